@@ -16,7 +16,6 @@ const LISTED_AFTER_DEATH: Duration = Duration::from_secs(3);
 const LIBRDKAFKA_DROPS_BROKERS: (u32, u32) = (2, 10);
 /// Clients whose version is that of their librdkafka. Other wrappers append it, as in `2.16.1-rdkafka-2.16.1`.
 const LIBRDKAFKA_NAMES: [&str; 3] = ["librdkafka", "confluent-kafka-go", "confluent-kafka-dotnet"];
-const JAVA_NAME: &str = "apache-kafka-java";
 const FRANZ_GO_NAME: &str = "kgo";
 /// A client can see the end of a leader's connections before this broker does. Only for franz-go does that cost more than this delay.
 const FRANZ_GO_DELAY: Duration = Duration::from_millis(25);
@@ -51,10 +50,10 @@ pub(super) fn is_still_listed(services: &Services, call: &Call<'_>, fenced: Brok
 }
 
 /// Whether Metadata omits this broker, although it is not fenced: it answers no probes, and has given up all its partitions. Java's share
-/// consumer keeps a leader until that responds or is no longer listed.
+/// consumer keeps a leader until that responds or is no longer listed, and other clients would keep it as a coordinator or ask it for metadata.
 pub(super) fn is_omitted(services: &Services, call: &Call<'_>, image: &ClusterImage, broker: BrokerId) -> bool {
     services.partitions.link_faults().unreachable.contains(&broker)
-        && has_name(call, JAVA_NAME)
+        && !has_name(call, OWN_NAME)
         && image.topics().flat_map(|topic| &topic.partitions).all(|partition| partition.leader != Some(broker))
 }
 
