@@ -18,7 +18,7 @@ use crate::kraft::membership::IsrExit;
 use crate::metadata::{Broker, ClusterImage};
 use crate::partition::Remedy;
 use crate::types::{BrokerEpoch, BrokerId};
-use coordinators::{CoordinatorMoves, OtherEnd};
+use coordinators::CoordinatorMoves;
 use kafka_protocol::messages::describe_quorum_response::PartitionData as QuorumDescription;
 use link::{Arrivals, Link};
 use probe::Prober;
@@ -113,7 +113,9 @@ impl Links {
         }
         let watched = self.peers.iter().filter(|(_, peer)| peer.is_watched);
         let faults = link::faults(&watched.map(|(id, peer)| (*id, &peer.link)).collect());
-        if partitions.link_faults().is_cut_off && !faults.is_cut_off {
+        let is_reached = self.peers.values().any(|peer| peer.is_watched && peer.link.silence.is_zero());
+        // The news of its own fence also shows that this broker has contact again.
+        if partitions.link_faults().is_cut_off && (is_reached || !is_active) {
             // The network is back, but clients retransmit their requests ever more rarely.
             member.suspects().report_silent(local);
         }
@@ -139,44 +141,38 @@ impl Links {
         for (partition, partition_epoch, remedy) in remedies {
             match remedy {
                 Remedy::Remove(silent) => {
-                    silent.iter().for_each(|id| self.reports.add(Leaver::Follower(*id), silence(id), &partition));
+                    silent.iter().for_each(|id| self.reports.add(Leaver::Follower(*id), silence(id), key(&partition)));
                 }
                 Remedy::GiveWay(successors) if successors.iter().all(|id| alive.contains(id)) => {
                     let (topic, index) = key(&partition);
                     exits.push(IsrExit { topic, index, partition_epoch });
                     let longest = successors.iter().map(silence).max().unwrap_or_default();
-                    self.reports.add(Leaver::Leader, longest, &partition);
+                    self.reports.add(Leaver::Leader, longest, (topic, index));
                 }
                 Remedy::GiveWay(_) => {}
             }
         }
-        exits.extend(self.coordinator_exits());
+        let image = self.replication.member.image();
+        let local = self.replication.member.membership().node_id;
+        exits.extend(self.coordinator_exits(&image, local));
         self.replication.report_exits(|all| all.for_links = exits);
         let Replication { member, partitions, .. } = &*self.replication;
-        if self.reports.end_round().contains(&Leaver::Leader) && partitions.link_faults().is_cut_off {
-            member.suspects().report_silent(member.membership().node_id);
+        if self.reports.end_round(&image, local).contains(&Leaver::Leader) && partitions.link_faults().is_cut_off {
+            member.suspects().report_silent(local);
         }
     }
 
     /// The exits that move coordinators away from broken links.
-    fn coordinator_exits(&mut self) -> Vec<IsrExit> {
-        let Replication { member, partitions, .. } = &*self.replication;
-        let image = member.image();
+    fn coordinator_exits(&mut self, image: &ClusterImage, local: BrokerId) -> Vec<IsrExit> {
         // With other controllers, both ends of the link would have to be fenced.
         if !image.controllers.keys().all(|id| image.answers_pings(*id)) {
             return Vec::new();
         }
-        let broken = || self.peers.iter().filter(|(_, peer)| peer.is_watched && peer.link.is_broken());
-        let end = |link: &Link| if link.is_answering() { OtherEnd::Answers } else { OtherEnd::Unreachable };
-        let ends = broken().map(|(id, peer)| (*id, end(&peer.link))).collect();
-        let exits = self.moves.exits(&image, member.membership().node_id, &ends, Instant::now());
-        let longest = broken().map(|(_, peer)| peer.link.broken_for()).max().unwrap_or_default();
-        let hosted = partitions.hosted();
-        for exit in &exits {
-            if let Some(partition) = hosted.topic_by_id(exit.topic).and_then(|topic| topic.partition(exit.index).ok()) {
-                self.reports.add(Leaver::Coordinator, longest, partition);
-            }
-        }
+        let watched = self.peers.iter().filter(|(_, peer)| peer.is_watched);
+        let ends: BTreeMap<_, _> = watched.filter_map(|(id, peer)| Some((*id, peer.link.broken_end()?))).collect();
+        let exits = self.moves.exits(image, local, &ends, Instant::now());
+        let longest = ends.keys().map(|id| self.peers[id].link.broken_for()).max().unwrap_or_default();
+        exits.iter().for_each(|exit| self.reports.add(Leaver::Coordinator, longest, (exit.topic, exit.index)));
         exits
     }
 }

@@ -11,7 +11,7 @@ use crate::kraft::membership::IsrExit;
 use crate::metadata::{ClusterImage, PartitionRegistration};
 use crate::replication::session::Key;
 use crate::types::{BrokerId, LeaderEpoch, PartitionIndex};
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -21,9 +21,9 @@ const MOVE_INTERVAL: Duration = Duration::from_secs(60);
 /// The other end of a broken link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum OtherEnd {
-    /// It answers probes, but its own requests do not arrive.
-    Answers,
-    /// It answers no probes.
+    /// Its requests do not arrive.
+    Silent,
+    /// They arrive, but it answers no probes.
     Unreachable,
 }
 
@@ -41,13 +41,13 @@ impl CoordinatorMoves {
         now: Instant,
     ) -> Vec<IsrExit> {
         self.0.retain(|_, (_, since)| now < *since + MOVE_INTERVAL);
-        let followers: Vec<_> = broken.iter().filter_map(|(id, end)| followers_of(image, *id, *end, local)).collect();
-        if followers.is_empty() {
+        if !broken.iter().any(|(id, end)| is_working_leader(image, *id, *end, local)) {
             return Vec::new();
         }
+        // A silent follower is removed first, so that it is not elected.
         let has_successor = |partition: &PartitionRegistration| {
-            let mut candidates = partition.isr.iter().filter(|id| **id != local && !broken.contains_key(id)).peekable();
-            candidates.peek().is_some() && candidates.all(|id| followers.iter().all(|of_one| of_one.contains(id)))
+            partition.isr.iter().all(|id| broken.get(id) != Some(&OtherEnd::Silent))
+                && partition.isr.iter().any(|id| *id != local && !broken.contains_key(id))
         };
         let mut exits = Vec::new();
         for topic in TOPICS.into_iter().filter_map(|name| image.topic(name)) {
@@ -65,12 +65,18 @@ impl CoordinatorMoves {
     }
 }
 
-/// The brokers that are in sync with `leader`, and so reach it. `None` if it leads nothing, or nothing shows that it is working.
-fn followers_of(image: &ClusterImage, leader: BrokerId, end: OtherEnd, local: BrokerId) -> Option<BTreeSet<BrokerId>> {
-    let led = || image.topics().flat_map(|topic| &topic.partitions).filter(|one| one.leader == Some(leader));
-    let has_removed_local = |one: &PartitionRegistration| one.replicas.contains(&local) && !one.isr.contains(&local);
-    let is_working = led().any(|one| end == OtherEnd::Answers || has_removed_local(one));
-    is_working.then(|| led().flat_map(|one| one.isr.iter().copied()).collect())
+/// Whether the broker at the other end of a broken link leads a partition, and works with the rest of the cluster.
+fn is_working_leader(image: &ClusterImage, other: BrokerId, end: OtherEnd, local: BrokerId) -> bool {
+    let all = || image.topics().flat_map(|topic| &topic.partitions);
+    let led = || all().filter(|one| one.leader == Some(other));
+    let is_shared =
+        |one: &PartitionRegistration| one.isr.contains(&other) && one.isr.iter().any(|id| *id != other && *id != local);
+    match end {
+        // By now, the controller has removed a broker that is silent for everybody from all ISRs with other members.
+        OtherEnd::Silent => led().next().is_some() && all().any(is_shared),
+        // If nobody reached it, it would give way instead of removing this broker.
+        OtherEnd::Unreachable => led().any(|one| one.replicas.contains(&local) && !one.isr.contains(&local)),
+    }
 }
 
 #[cfg(test)]
@@ -108,13 +114,15 @@ mod tests {
     }
 
     #[test]
-    fn a_coordinator_moves_only_to_a_broker_that_reaches_a_working_leader() {
+    fn a_coordinator_moves_only_for_a_working_leader_and_to_a_third_broker() {
         for (coordinator_isr, other_isr, end, expected) in [
-            (&[1, 3][..], &[2, 3][..], OtherEnd::Unreachable, true),
-            (&[1, 3], &[2, 1, 3], OtherEnd::Answers, true),
-            (&[1, 3], &[2, 1, 3], OtherEnd::Unreachable, false),
-            (&[1, 3], &[3, 1], OtherEnd::Answers, false),
-            (&[1, 3], &[2], OtherEnd::Unreachable, false),
+            (&[1, 3][..], &[2, 3][..], OtherEnd::Silent, true),
+            (&[1, 3], &[2, 1, 3], OtherEnd::Silent, true),
+            (&[1, 2, 3], &[2, 3], OtherEnd::Silent, false),
+            (&[1, 3], &[3, 2], OtherEnd::Silent, false),
+            (&[1, 3], &[2], OtherEnd::Silent, false),
+            (&[1, 2, 3], &[2, 3], OtherEnd::Unreachable, true),
+            (&[1, 2, 3], &[2, 1, 3], OtherEnd::Unreachable, false),
             (&[1, 2], &[2, 3], OtherEnd::Unreachable, false),
         ] {
             let image = image(coordinator_isr, other_isr, 0);

@@ -1,5 +1,6 @@
 //! The state of the link to one other broker, in both directions. This is pure: time passes only in [`Link::advance`].
 
+use super::coordinators::OtherEnd;
 use crate::partition::{LinkFaults, Missing};
 use crate::types::BrokerId;
 use std::collections::BTreeMap;
@@ -97,9 +98,13 @@ impl Link {
         self.has_probes && self.unanswered < ANSWERED_WITHIN
     }
 
-    /// Whether requests fail in at least one direction.
-    pub(super) fn is_broken(&self) -> bool {
-        self.missing() == Some(Missing::Probes) || self.unanswered >= SILENCE_MAX
+    /// How the other broker looks if requests fail in at least one direction.
+    pub(super) fn broken_end(&self) -> Option<OtherEnd> {
+        if self.missing() == Some(Missing::Probes) {
+            return Some(OtherEnd::Silent);
+        }
+        // If both directions fail, the silence can begin a moment later.
+        (self.unanswered >= SILENCE_MAX && !self.is_in_doubt()).then_some(OtherEnd::Unreachable)
     }
 
     /// The longer one of the times without requests and without responses.

@@ -1,11 +1,9 @@
 //! Logs one line for each failover that a failed link has caused, however many partitions it affects.
 
-use crate::partition::Partition;
-use crate::replication::key;
+use crate::metadata::{ClusterImage, PartitionRegistration};
 use crate::replication::session::Key;
 use crate::types::BrokerId;
-use std::collections::{BTreeMap, HashMap};
-use std::sync::Arc;
+use std::collections::{BTreeMap, HashSet};
 use std::time::Duration;
 use tokio::time::Instant;
 use tracing::warn;
@@ -29,17 +27,17 @@ struct Report {
     began: Instant,
     /// For how long no request had arrived by then.
     silence: Duration,
-    partitions: HashMap<Key, Arc<Partition>>,
+    partitions: HashSet<Key>,
     /// Whether a partition was added in this round.
     is_pending: bool,
 }
 
 impl Reports {
     /// Records that a partition still waits for `leaver` to leave its ISR.
-    pub(super) fn add(&mut self, leaver: Leaver, silence: Duration, partition: &Arc<Partition>) {
-        let new = || Report { began: Instant::now(), silence, partitions: HashMap::new(), is_pending: true };
+    pub(super) fn add(&mut self, leaver: Leaver, silence: Duration, partition: Key) {
+        let new = || Report { began: Instant::now(), silence, partitions: HashSet::new(), is_pending: true };
         let report = self.0.entry(leaver).or_insert_with(new);
-        report.partitions.insert(key(partition), partition.clone());
+        report.partitions.insert(partition);
         report.is_pending = true;
     }
 
@@ -49,10 +47,10 @@ impl Reports {
     }
 
     /// Ends a round, and logs the failovers for which no partition waits any more. Returns those that have changed a partition.
-    pub(super) fn end_round(&mut self) -> Vec<Leaver> {
+    pub(super) fn end_round(&mut self, image: &ClusterImage, local: BrokerId) -> Vec<Leaver> {
         let mut completed = Vec::new();
         self.0.retain(|leaver, report| {
-            let partitions = if report.is_pending { 0 } else { report.count_changed(*leaver) };
+            let partitions = if report.is_pending { 0 } else { report.count_changed(*leaver, image, local) };
             // Without a change, the link has recovered in time.
             if partitions > 0 {
                 report.log(*leaver, partitions);
@@ -65,15 +63,13 @@ impl Reports {
 }
 
 impl Report {
-    fn count_changed(&self, leaver: Leaver) -> usize {
-        let has_left = |partition: &&Arc<Partition>| {
-            let leadership = partition.leadership();
-            match leaver {
-                Leaver::Follower(broker) => leadership.is_local && !leadership.isr.contains(&broker),
-                Leaver::Leader | Leaver::Coordinator => !leadership.is_local,
-            }
+    fn count_changed(&self, leaver: Leaver, image: &ClusterImage, local: BrokerId) -> usize {
+        let has_left = |partition: &&PartitionRegistration| match leaver {
+            Leaver::Follower(broker) => partition.leader == Some(local) && !partition.isr.contains(&broker),
+            Leaver::Leader | Leaver::Coordinator => partition.leader != Some(local),
         };
-        self.partitions.values().filter(has_left).count()
+        let found = self.partitions.iter().filter_map(|(topic, index)| image.topic_by_id(*topic)?.partition(*index));
+        found.filter(has_left).count()
     }
 
     fn log(&self, leaver: Leaver, partitions: usize) {
