@@ -29,7 +29,7 @@ use executor::simulate;
 use kafka_protocol::messages::BrokerRegistrationRequest;
 use kafka_protocol::messages::broker_registration_request::Feature;
 use network::Link;
-use plan::{Flush, Plan};
+use plan::{Flush, Operator, Plan};
 use runner::{find_violation, seeds};
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
@@ -176,6 +176,25 @@ fn a_controller_that_lacks_its_majority_for_a_moment_resumes_its_duties() {
         timeout(TIMEOUT, quorum.wait_until_active()).await.expect("the waiting task wakes up");
         assert_eq!(quorum.state().epoch, epoch, "the controller was not elected again");
     });
+}
+
+#[test]
+fn a_leader_whose_resignation_is_interrupted_has_a_successor() {
+    // With one of these delays, a change of the voters takes effect just when the leader wakes up without a majority.
+    for delay_ms in (0..160).step_by(10) {
+        simulate(async {
+            let mut cluster = Cluster::start(Plan { operator: Operator::ChangesVoters, ..Plan::plain() }).await;
+            cluster.recover().await;
+            let leader = cluster.world.active().unwrap().0.id;
+            cluster.change_voter(NODES.into_iter().find(|id| *id != leader).unwrap());
+            sleep(Duration::from_millis(delay_ms)).await;
+            cluster.disk(leader).set_full(true);
+            sleep(TIMEOUT / 4).await;
+            cluster.freeze(leader);
+            sleep(TIMEOUT * 2).await;
+            cluster.finish().await;
+        });
+    }
 }
 
 #[test]

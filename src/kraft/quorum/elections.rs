@@ -60,9 +60,12 @@ impl Node {
         };
         let heartbeats = async {
             while members.nodes().count() > 1 {
+                // A resignation that was interrupted must be repeated: heartbeats would keep the others from electing a leader.
+                // A transfer of the leadership has this one round to finish.
+                let has_resigned = self.role.resigned_term.load(Ordering::Relaxed) >= vote.leader_id.term;
                 sleep(self.peers.settings.heartbeat_interval()).await;
                 let elected_at = *self.role.elected_at.lock();
-                if self.has_majority(members) || self.is_recent(elected_at) {
+                if !has_resigned && (self.has_majority(members) || self.is_recent(elected_at)) {
                     self.publish_leader();
                     // The majority may have been missing for a moment since the last round, which only the waiting tasks have seen.
                     self.role.changed.notify_waiters();
