@@ -206,6 +206,11 @@ impl Error {
         matches!(self, Error::Io { source, .. } if is_disk_full(source))
     }
 
+    /// True if the process or the system has too many open files, which says nothing about the disk.
+    pub(super) fn lacks_descriptors(&self) -> bool {
+        matches!(self, Error::Io { source, .. } if matches!(source.raw_os_error(), Some(libc::EMFILE | libc::ENFILE)))
+    }
+
     /// True if data was not in memory and the read must not wait for the disk.
     pub(super) fn is_not_in_memory(&self) -> bool {
         matches!(self, Error::Io { source, .. } if source.kind() == io::ErrorKind::WouldBlock)

@@ -245,14 +245,14 @@ impl DataDirectory {
         self.shared.failures.clone()
     }
 
-    /// Checks that a file can be written to `path`. A full disk is not an error.
+    /// Checks that a file can be written to `path`. A full disk is not an error, nor is a lack of file descriptors.
     ///
     /// # Errors
     /// The disk has failed or became read-only.
     pub fn check(disk: &Disk, path: &Path) -> Result<(), Error> {
         let file = path.join(CHECK);
         match checkpoint::replace(disk, &file, b"klamm").and_then(|()| checkpoint::remove(disk, &file)) {
-            Err(error) if error.is_disk_full() => Ok(()),
+            Err(error) if error.is_disk_full() || error.lacks_descriptors() => Ok(()),
             other => other,
         }
     }

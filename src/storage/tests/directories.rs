@@ -1,9 +1,10 @@
 //! The data directory: lock, owner, subdirectories.
 
 use super::*;
+use crate::runtime::{Change, Disk};
 use crate::types::ClusterId;
-use std::fs;
 use std::time::Duration;
+use std::{fs, io};
 
 #[test]
 fn a_directory_is_locked_while_it_is_open() {
@@ -146,4 +147,18 @@ fn a_failed_sync_is_reported_and_a_removed_log_is_not() {
     failures = directory.log_failures().subscribe();
     directory.remove_log(&log).unwrap();
     assert!(log.is_offline() && !log.has_failed() && !failures.has_changed().unwrap());
+}
+
+#[test]
+fn a_lack_of_file_descriptors_is_no_failure_of_the_directory() {
+    #[derive(Debug)]
+    struct Failing(i32);
+    impl DiskWatcher for Failing {
+        fn before(&self, _: &Change<'_>) -> io::Result<()> {
+            Err(io::Error::from_raw_os_error(self.0))
+        }
+    }
+    let directory = tempfile::tempdir().unwrap();
+    let check = |code| DataDirectory::check(&Disk::watched(Arc::new(Failing(code))), directory.path());
+    assert_eq!([libc::EMFILE, libc::ENFILE, libc::EIO].map(|code| check(code).is_ok()), [true, true, false]);
 }
