@@ -40,6 +40,8 @@ struct Node {
     rack: Option<String>,
     /// The first thing that would stop working if the node stopped now.
     restart_obstacle: Option<String>,
+    /// Whether it works with the controllers, but does not respond to this broker.
+    is_unreachable: bool,
 }
 
 #[derive(Serialize)]
@@ -121,7 +123,8 @@ impl Cluster {
             } else {
                 overview.restart_obstacles(summary.id).into_iter().next()
             };
-            Node { summary, listeners, rack, restart_obstacle }
+            let is_unreachable = overview.is_only_unreachable(summary.id);
+            Node { summary, listeners, rack, restart_obstacle, is_unreachable }
         };
 
         let planned = if is_alone { Ok(Vec::new()) } else { plan(overview, &Goals::default()) };
@@ -155,12 +158,16 @@ impl Cluster {
         table(
             "Nodes",
             &COLUMNS,
-            html! { @for Node { summary: node, listeners, rack, restart_obstacle } in &self.nodes { tr {
+            html! { @for Node { summary: node, listeners, rack, restart_obstacle, is_unreachable } in &self.nodes { tr {
                 th scope="row" {
                     (node.id)
                     small { (node.roles.replace(',', ", ")) @if let Some(rack) = rack { " in rack " (rack) } }
                 }
-                td { (badge(if node.state == "down" { Tone::Bad } else { Tone::Good }, node.state)) }
+                td { @if *is_unreachable {
+                    (badge(Tone::Warning, "unreachable from this broker"))
+                } @else {
+                    (badge(if node.state == "down" { Tone::Bad } else { Tone::Good }, node.state))
+                } }
                 td { @for listener in listeners { div { code { (listener) } } } }
                 @for number in [node.replicas, node.leaders, node.out_of_sync] { td.number { (count(number)) } }
                 td.number { (size(node.lag_bytes)) }

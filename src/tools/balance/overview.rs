@@ -110,6 +110,14 @@ impl Overview {
         self.brokers.get(&broker).is_some_and(|broker| broker.free_bytes.is_some())
     }
 
+    /// Whether a broker does not respond here, although it is unfenced and follows the metadata log.
+    #[cfg(feature = "console")]
+    pub fn is_only_unreachable(&self, broker: i32) -> bool {
+        let mut nodes = self.quorum.iter().flat_map(|quorum| quorum.current_voters.iter().chain(&quorum.observers));
+        let is_following = nodes.any(|node| node.replica_id.0 == broker && self.is_caught_up(node));
+        is_following && self.brokers.contains_key(&broker) && !self.is_up(broker)
+    }
+
     /// All nodes, by id.
     pub fn nodes(&self) -> Vec<NodeSummary> {
         let holders = self.partitions.values().flat_map(|partition| &partition.replicas);

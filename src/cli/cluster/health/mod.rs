@@ -180,7 +180,7 @@ fn advice(cause: &Cause) -> String {
         }
         Cause::Broker(id, BrokerFault::DiskFull) => format!("Free disk space on broker {id}, or shorten the retention."),
         Cause::Broker(id, BrokerFault::Behind) => {
-            format!("Wait for broker {id} to catch up. If its lag in `klamm cluster` does not shrink, check its log.")
+            format!("Wait for broker {id} to catch up. If its lag in `klamm cluster` does not shrink, check its log and the network between the brokers.")
         }
         Cause::SecondCluster(_) => {
             "A node with an empty disk has founded the cluster again, and clients may write to either. Stop that node, and follow \
