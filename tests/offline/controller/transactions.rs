@@ -3,7 +3,8 @@
 use kafka_protocol::messages::TransactionalId;
 
 use crate::support::broker::Broker;
-use crate::support::nodes::{partitions, quick_cluster};
+use crate::support::cluster::CONTROLLER;
+use crate::support::nodes::{id_of, partitions, quick_cluster};
 use crate::support::requests::{
     Topic, committed_values, create_request_on, fetch_request, new_name, text, the_partition, wait_until_led,
 };
@@ -12,10 +13,10 @@ use crate::support::wait_until;
 
 const ONE_COORDINATOR: &str = "transaction.state.log.num.partitions=1";
 
-/// Creates a topic whose only replica is on the broker `id`.
-fn topic_on(broker: &Broker, id: i32) -> Topic {
+/// Creates a topic whose only replica is on this broker.
+fn topic_on(broker: &Broker) -> Topic {
     let name = new_name();
-    assert_eq!(broker.client().call(&create_request_on(&name, &[&[id]], &[]), 7).topics[0].error_code, 0);
+    assert_eq!(broker.client().call(&create_request_on(&name, &[&[id_of(broker)]], &[]), 7).topics[0].error_code, 0);
     Topic { id: wait_until_led(&mut broker.client(), &name).topic_id, name }
 }
 
@@ -30,11 +31,12 @@ fn add(coordinator: &Broker, producer: &Transactor, topic: &Topic) {
 fn a_partition_without_a_leader_does_not_hold_back_the_markers_of_others() {
     let settings = [ONE_COORDINATOR, "transaction.state.log.replication.factor=1", "transaction.state.log.min.isr=1"];
     let cluster = quick_cluster().on_brokers(settings);
+    let _controller = cluster.node(CONTROLLER).start();
     let one = cluster.node(1).start();
-    let healthy = topic_on(&one, 1);
+    let healthy = topic_on(&one);
     let producer = abort_commit_and_begin(&mut one.client(), &healthy);
     let mut two = cluster.node(2).start();
-    let lost = topic_on(&one, 2);
+    let lost = topic_on(&two);
     add(&one, &producer, &lost);
     two.kill();
     wait_until("the partition has no leader", || partitions(&mut one.client(), &lost)[0].leader_id.0 < 0);
@@ -51,8 +53,9 @@ fn a_transaction_that_times_out_without_enough_replicas_is_aborted_when_they_ret
     const ABORTED: &str = "transaction timed out";
     let settings = [ONE_COORDINATOR, "transaction.state.log.replication.factor=2", "transaction.state.log.min.isr=2"];
     let cluster = quick_cluster().on_brokers(settings);
+    let _controller = cluster.node(CONTROLLER).start();
     let [mut coordinator, mut follower] = cluster.start([1, 2]);
-    let topic = topic_on(&coordinator, 1);
+    let topic = topic_on(&coordinator);
     let name = TransactionalId(text("pay"));
     wait_until("there is a coordinator", || coordinator.client().call(&find_coordinator(&name), 3).error_code == 0);
     if coordinator.client().call(&find_coordinator(&name), 3).node_id.0 == 2 {
