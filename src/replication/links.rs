@@ -14,7 +14,7 @@ mod probe;
 mod report;
 
 use super::{Replication, key};
-use crate::kraft::membership::IsrExit;
+use crate::kraft::membership::{IsrExit, Silence};
 use crate::metadata::{Broker, ClusterImage};
 use crate::partition::Remedy;
 use crate::types::{BrokerEpoch, BrokerId};
@@ -33,6 +33,8 @@ const ROUND_PAUSE: Duration = Duration::from_millis(250);
 const CONTROLLER_TIMEOUT: Duration = Duration::from_millis(500);
 /// A broker is alive if the active controller has had contact with it within this time.
 const ALIVE_WITHIN_MS: i64 = 1500;
+/// A broker has lost the controllers if they have answered no heartbeat for this long.
+const ISOLATED_AFTER: Duration = Duration::from_secs(3);
 /// A broker that is held back for this long is logged. The two directions of a link recover at different times.
 const LOGGED_AFTER: Duration = Duration::from_secs(3);
 
@@ -51,6 +53,8 @@ struct Peer {
 struct Links {
     replication: Arc<Replication>,
     peers: BTreeMap<BrokerId, Peer>,
+    /// Whether it has also lost the controllers since it was cut off from the other brokers. Otherwise, those may have failed.
+    was_isolated: bool,
     moves: CoordinatorMoves,
     reports: Reports,
 }
@@ -65,6 +69,7 @@ impl Replication {
         let mut links = Links {
             replication: self,
             peers: BTreeMap::new(),
+            was_isolated: false,
             moves: CoordinatorMoves::default(),
             reports: Reports::default(),
         };
@@ -113,11 +118,10 @@ impl Links {
         }
         let watched = self.peers.iter().filter(|(_, peer)| peer.is_watched);
         let faults = link::faults(&watched.map(|(id, peer)| (*id, &peer.link)).collect());
-        let is_reached = self.peers.values().any(|peer| peer.is_watched && peer.link.silence.is_zero());
-        // The news of its own fence also shows that this broker has contact again.
-        if partitions.link_faults().is_cut_off && (is_reached || !is_active) {
-            // The network is back, but clients retransmit their requests ever more rarely.
-            member.suspects().report_silent(local);
+        if faults.is_cut_off {
+            self.was_isolated |= member.time_since_heartbeat().is_some_and(|time| time >= ISOLATED_AFTER);
+        } else if std::mem::take(&mut self.was_isolated) {
+            member.suspects().report_silent(Silence::Returned);
         }
         partitions.set_link_faults(faults);
     }
@@ -158,7 +162,7 @@ impl Links {
         self.replication.report_exits(|all| all.for_links = exits);
         let Replication { member, partitions, .. } = &*self.replication;
         if self.reports.end_round(&image, local).contains(&Leaver::Leader) && partitions.link_faults().is_cut_off {
-            member.suspects().report_silent(local);
+            member.suspects().report_silent(Silence::GaveWay);
         }
     }
 

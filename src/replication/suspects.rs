@@ -4,7 +4,7 @@
 //! connection then clears a leader that is alive.
 
 use super::Replication;
-use crate::kraft::membership::{Suspects, VERDICT_WAIT_MAX};
+use crate::kraft::membership::{Silence, Suspects, VERDICT_WAIT_MAX};
 use crate::metadata::ClusterImage;
 use crate::types::BrokerId;
 use futures_util::future::join_all;
@@ -64,7 +64,7 @@ impl Replication {
             fenced.retain(|id| *id != local && suspects.suspected_since(*id).is_none());
             for id in fenced {
                 if timeout(SILENCE, self.member.connect(id, 2 * SILENCE)).await.is_err() {
-                    suspects.report_silent(id);
+                    suspects.report_silent(Silence::Fenced(id));
                 }
             }
         }

@@ -37,18 +37,20 @@ impl Clients {
         }
     }
 
-    /// Resets all connections. Returns their number.
-    pub(super) fn reset_all(&self) -> usize {
-        let clients = &self.0.lock().1;
-        clients.values().for_each(|(_, disconnector)| disconnector.reset());
-        clients.len()
+    /// Resets the selected connections. Returns their number.
+    pub(super) fn reset_if(&self, is_selected: impl FnMut(&Client) -> bool) -> usize {
+        self.end_if(is_selected, Disconnector::reset)
     }
 
     /// Ends the selected connections once they have responded to their Produce requests. Returns their number.
-    pub(super) fn finish_if(&self, mut is_selected: impl FnMut(&Client) -> bool) -> usize {
+    pub(super) fn finish_if(&self, is_selected: impl FnMut(&Client) -> bool) -> usize {
+        self.end_if(is_selected, Disconnector::end_input)
+    }
+
+    fn end_if(&self, mut is_selected: impl FnMut(&Client) -> bool, end: fn(&Disconnector)) -> usize {
         let mut clients: Vec<_> = self.0.lock().1.values().cloned().collect();
         clients.retain(|(client, _)| is_selected(client));
-        clients.iter().for_each(|(_, disconnector)| disconnector.end_input());
+        clients.iter().for_each(|(_, disconnector)| end(disconnector));
         clients.len()
     }
 

@@ -1,7 +1,8 @@
 //! Makes clients request metadata after a broker was fenced for silence. They would wait for its responses for up to a minute.
 //!
-//! A broker cannot send metadata unasked, but clients request it when a connection ends. A broker that nobody reaches resets all its
-//! connections when it gives up its partitions, since its own packets may still get out, and again when the network is back.
+//! A broker cannot send metadata unasked, but clients request it when a connection ends. A broker that nobody reaches resets its
+//! connections when it gives up its partitions, since its own packets may still get out, and again when the network is
+//! back, since TCP retransmits ever more rarely.
 //!
 //! Invariants for the other brokers:
 //! * only clients that [then abandon the silent broker](Software::drops_unlisted_brokers) are disconnected, and only if they use a topic
@@ -12,7 +13,7 @@
 
 use super::Server;
 use crate::metadata::Topic;
-use crate::server::api::{Client, Services, Software};
+use crate::server::api::{Client, Services, Silence, Software};
 use crate::types::{BrokerId, TopicName};
 use std::collections::{BTreeSet, HashMap};
 use std::time::Duration;
@@ -24,30 +25,31 @@ const TURNS: usize = 2;
 const TURN_INTERVAL: Duration = Duration::from_millis(500);
 
 impl Server {
-    /// Handles each broker that is fenced for silence. Never returns.
+    /// Handles each [`Silence`]. Never returns.
     pub async fn disconnect_clients_of_silent_brokers(self) {
         let services = self.handlers.services();
         let Some(suspects) = services.suspects() else { return std::future::pending().await };
         let mut silent = suspects.subscribe_silent();
         loop {
-            let broker = match silent.recv().await {
-                Ok(broker) if broker == services.config.node_id => {
-                    let count = self.clients.reset_all();
-                    info!(
-                        count,
-                        "reset all connections, so that clients stop waiting for requests that did not reach this broker"
-                    );
-                    continue;
+            match silent.recv().await {
+                Ok(Silence::Fenced(broker)) => {
+                    for turn in 0..TURNS {
+                        self.disconnect_in_turn(services, broker, turn);
+                        tokio::time::sleep(TURN_INTERVAL).await;
+                    }
                 }
-                Ok(broker) => broker,
-                Err(RecvError::Lagged(_)) => continue,
+                Ok(Silence::GaveWay) => self.reset_if(|_| true),
+                // The other brokers have disconnected these clients. If librdkafka loses its last connection too, its transactions can hang.
+                Ok(Silence::Returned) => self.reset_if(|client| !drops_unlisted_brokers(client)),
+                Err(RecvError::Lagged(_)) => {}
                 Err(RecvError::Closed) => unreachable!("the membership holds the sender"),
-            };
-            for turn in 0..TURNS {
-                self.disconnect_in_turn(services, broker, turn);
-                tokio::time::sleep(TURN_INTERVAL).await;
             }
         }
+    }
+
+    fn reset_if(&self, is_selected: impl FnMut(&Client) -> bool) {
+        let count = self.clients.reset_if(is_selected);
+        info!(count, "reset connections, so that clients stop waiting for requests that did not reach this broker");
     }
 
     fn disconnect_in_turn(&self, services: &Services, silent: BrokerId, turn: usize) {
@@ -61,8 +63,7 @@ impl Server {
             *is_due.entry(topic).or_insert_with_key(|name| find(name) == Some(services.config.node_id))
         };
         let count = self.clients.finish_if(|client: &Client| {
-            let is_helped = client.software.lock().as_ref().is_some_and(Software::drops_unlisted_brokers);
-            is_helped
+            drops_unlisted_brokers(client)
                 && client.activity.recent().into_iter().any(|used| has_turn(used.topic))
                 && !services.shares.has_session_on(client.peer)
         });
@@ -70,6 +71,10 @@ impl Server {
             info!(broker = %silent, count, "closed connections, so that clients stop waiting for a silent broker");
         }
     }
+}
+
+fn drops_unlisted_brokers(client: &Client) -> bool {
+    client.software.lock().as_ref().is_some_and(Software::drops_unlisted_brokers)
 }
 
 /// The leader that disconnects the topic's clients in this turn; `None` if the silent broker has no replica of it.

@@ -40,7 +40,7 @@ pub use newer_leaders::NewerLeaders;
 pub use own_controller::OwnController;
 pub use repeated_errors::RepeatedErrors;
 pub use stored_log::StoredLog;
-pub use suspects::{Suspects, VERDICT_WAIT_MAX};
+pub use suspects::{Silence, Suspects, VERDICT_WAIT_MAX};
 
 use crate::client::{Connections, Settings};
 use crate::metadata::{ClusterImage, Endpoint, Published, Replay};

@@ -20,7 +20,7 @@ const SILENT_MAX: usize = 16;
 #[derive(Debug)]
 pub struct Suspects {
     suspicions: watch::Sender<BTreeMap<BrokerId, Suspicion>>,
-    silent: broadcast::Sender<BrokerId>,
+    silent: broadcast::Sender<Silence>,
 }
 
 /// A connection to a broker has broken, and no new one has succeeded.
@@ -29,6 +29,17 @@ pub struct Suspicion {
     epoch: BrokerEpoch,
     /// When the connection broke.
     pub since: Instant,
+}
+
+/// A reason for which clients may wait for responses that will not come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Silence {
+    /// Another broker was fenced, and neither responds nor closes its connections.
+    Fenced(BrokerId),
+    /// This broker has given up its partitions, because nobody reaches it.
+    GaveWay,
+    /// This broker was cut off from all other nodes, and the network is back.
+    Returned,
 }
 
 impl Default for Suspects {
@@ -90,15 +101,14 @@ impl Suspects {
         }
     }
 
-    /// Reports a broker that has lost its partitions, and neither responds nor closes its connections. That is this broker if it is,
-    /// or has just been, cut off from all others.
-    pub fn report_silent(&self, broker: BrokerId) {
+    /// Reports that clients may be waiting in vain.
+    pub fn report_silent(&self, silence: Silence) {
         // It fails if nothing has subscribed.
-        let _ = self.silent.send(broker);
+        let _ = self.silent.send(silence);
     }
 
-    /// Subscribes to the brokers of [`report_silent`](Suspects::report_silent).
-    pub fn subscribe_silent(&self) -> broadcast::Receiver<BrokerId> {
+    /// Subscribes to the reports of [`report_silent`](Suspects::report_silent).
+    pub fn subscribe_silent(&self) -> broadcast::Receiver<Silence> {
         self.silent.subscribe()
     }
 }

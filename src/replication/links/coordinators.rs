@@ -5,7 +5,7 @@
 //!
 //! Invariants:
 //! * nothing moves because of a broker that may be dead, or whose listener nobody reaches. That broker loses its partitions instead;
-//! * a broker gives a partition away at most once a minute, because its successor may have a failed link too.
+//! * a broker gives a partition away at most every ten seconds, because its successor may have a failed link too.
 
 use crate::kraft::membership::IsrExit;
 use crate::metadata::{ClusterImage, PartitionRegistration};
@@ -16,7 +16,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 const TOPICS: [&str; 2] = ["__transaction_state", "__share_group_state"];
-const MOVE_INTERVAL: Duration = Duration::from_secs(60);
+const MOVE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The other end of a broken link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -132,10 +132,10 @@ mod tests {
     }
 
     #[test]
-    fn a_coordinator_that_comes_back_stays_for_a_minute() {
+    fn a_coordinator_that_comes_back_stays_for_ten_seconds() {
         let mut moves = CoordinatorMoves::default();
         let start = Instant::now();
-        for (seconds, epoch, expected) in [(0, 0, true), (1, 0, true), (59, 2, false), (60, 2, true)] {
+        for (seconds, epoch, expected) in [(0, 0, true), (1, 0, true), (9, 2, false), (10, 2, true)] {
             let now = start + Duration::from_secs(seconds);
             assert_eq!(gives_way(&mut moves, &image(&[1, 3], &[2, 3], epoch), OtherEnd::Unreachable, now), expected);
         }
