@@ -46,6 +46,10 @@ fn a_partition_without_a_leader_does_not_hold_back_the_markers_of_others() {
         let request = fetch_request(12, &healthy, &[(0, 0)]).with_isolation_level(1);
         committed_values(&the_partition(one.client().call(&request, 12), 12, &healthy)) == ["committed", "open"]
     });
+
+    two.restart();
+    // The next transaction begins only when the other broker has its marker, too.
+    add(&one, &producer, &healthy);
 }
 
 #[test]
