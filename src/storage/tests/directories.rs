@@ -1,7 +1,7 @@
 //! The data directory: lock, owner, subdirectories.
 
 use super::*;
-use crate::runtime::{Change, Disk};
+use crate::runtime::Change;
 use crate::types::ClusterId;
 use std::time::Duration;
 use std::{fs, io};
@@ -159,6 +159,6 @@ fn a_lack_of_file_descriptors_is_no_failure_of_the_directory() {
         }
     }
     let directory = tempfile::tempdir().unwrap();
-    let check = |code| DataDirectory::check(&Disk::watched(Arc::new(Failing(code))), directory.path());
+    let check = |code| DataDirectory::check(&runtime::Disk::watched(Arc::new(Failing(code))), directory.path());
     assert_eq!([libc::EMFILE, libc::ENFILE, libc::EIO].map(|code| check(code).is_ok()), [true, true, false]);
 }
