@@ -59,12 +59,13 @@ impl Replication {
             let image = images.borrow_and_update().clone();
             let mut fenced = std::mem::replace(&mut active, active_brokers(&image));
             fenced.retain(|id| image.brokers.get(id).is_some_and(|now| now.fenced && !now.in_controlled_shutdown));
+            let position = image.position.offset;
             drop(image);
             // If this broker's connection has broken, so have those of clients.
             fenced.retain(|id| *id != local && suspects.suspected_since(*id).is_none());
             for id in fenced {
                 if timeout(SILENCE, self.member.connect(id, 2 * SILENCE)).await.is_err() {
-                    suspects.report_silent(Silence::Fenced(id));
+                    suspects.report_silent(Silence::Fenced(id, position));
                 }
             }
         }

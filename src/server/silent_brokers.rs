@@ -9,13 +9,15 @@
 //!   with a replica there;
 //! * every Produce request that was read gets its response first, so a producer without idempotence writes nothing twice;
 //! * connections of share consumers stay, because their end releases records. Those to coordinators use no topic, and stay too;
-//! * brokers take turns, so that a client keeps a working connection for its request.
+//! * brokers take turns, so that a client keeps a working connection for its request. A connection stays once it has carried the new
+//!   metadata: it may be the last one, and the transactions of librdkafka 2.16 can hang after it has lost all of them.
 
 use super::Server;
 use crate::metadata::Topic;
 use crate::server::api::{Client, Services, Silence, Software};
-use crate::types::{BrokerId, TopicName};
+use crate::types::{BrokerId, Offset, TopicName};
 use std::collections::{BTreeSet, HashMap};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::sync::broadcast::error::RecvError;
 use tracing::info;
@@ -32,14 +34,14 @@ impl Server {
         let mut silent = suspects.subscribe_silent();
         loop {
             match silent.recv().await {
-                Ok(Silence::Fenced(broker)) => {
+                Ok(Silence::Fenced(broker, fenced_at)) => {
                     for turn in 0..TURNS {
-                        self.disconnect_in_turn(services, broker, turn);
+                        self.disconnect_in_turn(services, broker, fenced_at, turn);
                         tokio::time::sleep(TURN_INTERVAL).await;
                     }
                 }
                 Ok(Silence::GaveWay) => self.reset_if(|_| true),
-                // The other brokers have disconnected these clients. If librdkafka loses its last connection too, its transactions can hang.
+                // The other brokers have disconnected these clients. This may be their last connection.
                 Ok(Silence::Returned) => self.reset_if(|client| !drops_unlisted_brokers(client)),
                 Err(RecvError::Lagged(_)) => {}
                 Err(RecvError::Closed) => unreachable!("the membership holds the sender"),
@@ -52,7 +54,7 @@ impl Server {
         info!(count, "reset connections, so that clients stop waiting for requests that did not reach this broker");
     }
 
-    fn disconnect_in_turn(&self, services: &Services, silent: BrokerId, turn: usize) {
+    fn disconnect_in_turn(&self, services: &Services, silent: BrokerId, fenced_at: Offset, turn: usize) {
         let image = services.image();
         if image.brokers.get(&silent).is_some_and(|broker| !broker.fenced) {
             return;
@@ -64,6 +66,7 @@ impl Server {
         };
         let count = self.clients.finish_if(|client: &Client| {
             drops_unlisted_brokers(client)
+                && client.metadata_offset.load(Ordering::Relaxed) < fenced_at.0
                 && client.activity.recent().into_iter().any(|used| has_turn(used.topic))
                 && !services.shares.has_session_on(client.peer)
         });

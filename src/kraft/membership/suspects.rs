@@ -5,7 +5,7 @@
 //! `replication` writes it, and `server` reads it.
 
 use crate::metadata::{Broker, ClusterImage, Published};
-use crate::types::{BrokerEpoch, BrokerId};
+use crate::types::{BrokerEpoch, BrokerId, Offset};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::sync::{broadcast, watch};
@@ -34,8 +34,8 @@ pub struct Suspicion {
 /// A reason for which clients may wait for responses that will not come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Silence {
-    /// Another broker was fenced, and neither responds nor closes its connections.
-    Fenced(BrokerId),
+    /// Another broker neither responds nor closes its connections. The metadata has its fence from this position on.
+    Fenced(BrokerId, Offset),
     /// This broker has given up its partitions, because nobody reaches it.
     GaveWay,
     /// This broker was cut off from all other nodes, and the network is back.

@@ -9,7 +9,7 @@ use crate::security::{Authorizer, Operation, Principal, Resource};
 use crate::wire::{ApiKey, ErrorCode, RequestHeader};
 use parking_lot::Mutex;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, AtomicI64};
 use std::sync::{Arc, OnceLock};
 use tokio::time::Instant;
 use tracing::debug;
@@ -33,6 +33,8 @@ pub struct Client {
     pub activity: Activity,
     /// Whether a Produce request of the client is being handled at this moment.
     pub is_appending: AtomicBool,
+    /// The position in the metadata log of the last Metadata response.
+    pub metadata_offset: AtomicI64,
     /// Present if the connection carries heartbeats or pings. The controller notices when it is dropped.
     pub link: OnceLock<Arc<Link>>,
     /// Whether the connection has carried a ping.
@@ -50,6 +52,7 @@ impl Client {
             has_quotas: true,
             software: Mutex::default(),
             activity: Activity::default(),
+            metadata_offset: AtomicI64::new(-1),
             is_appending: AtomicBool::new(false),
             link: OnceLock::new(),
             has_pinged: AtomicBool::new(false),

@@ -113,10 +113,17 @@ fn after_a_fence_for_silence_only_clients_that_benefit_are_disconnected() {
         connect(&two, LIBRDKAFKA),
     ];
     let mut helped = producer(&two, LIBRDKAFKA, &affected, 1);
+    let mut informed = producer(&two, LIBRDKAFKA, &affected, 1);
     three.signal(Signal::STOP);
+    // On a slow machine, the broker's turn can come before this client has asked.
+    let mut latest = None;
+    wait_until("the metadata has the fence", || {
+        latest = informed.call_unless_killed(&metadata_request(&[]), 12);
+        latest.as_ref().is_none_or(|metadata| metadata.brokers.len() == 2)
+    });
     helped.expect_close();
     wait_until("the broker has logged it", || two.log().contains("stop waiting for a silent broker"));
-    for mut client in kept {
+    for mut client in kept.into_iter().chain(latest.map(|_| informed)) {
         assert_eq!(client.call(&metadata_request(&[]), 12).brokers.len(), 2);
     }
 }

@@ -31,6 +31,7 @@ use kafka_protocol::messages::metadata_response::{
 use kafka_protocol::messages::{BrokerId, MetadataRequest, MetadataResponse, TopicName as WireName};
 use kafka_protocol::protocol::StrBytes;
 use std::collections::{BTreeSet, HashSet};
+use std::sync::atomic::Ordering;
 use tracing::{info, warn};
 
 /// The bit fields of authorized operations if the request does not ask for them.
@@ -114,6 +115,7 @@ fn failed(services: &Services, call: &Call<'_>, request: &MetadataRequest, code:
 
 fn answer(services: &Services, call: &Call<'_>) -> MetadataResponse {
     let image = services.image();
+    call.client.metadata_offset.store(image.position.offset.0, Ordering::Relaxed);
     let (local, newer) = (services.config.node_id, services.newer_leaders());
     let listed = |id: crate::types::BrokerId, endpoints: &[Endpoint], rack: &Option<String>| {
         let endpoint = endpoints.iter().find(|endpoint| endpoint.name == call.client.listener)?;
