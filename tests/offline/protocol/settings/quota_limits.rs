@@ -105,7 +105,7 @@ fn the_rate_of_producers_and_consumers_is_within_a_tenth_of_their_quotas() {
     let seconds = |step: &mut dyn FnMut() -> usize, rate: f64| moved(Duration::from_millis(2_500), step) as f64 / rate;
     std::thread::scope(|scope| {
         scope.spawn(|| {
-            let passed = seconds(&mut producer(&broker, &topic, 100_000.0, 5_000), 100_000.0);
+            let passed = seconds(&mut producer(&broker, &topic, 100_000.0, 20_000), 100_000.0);
             assert!((passed / 10.5 - 1.0).abs() < 0.1, "produced the quota of {passed} seconds");
         });
         scope.spawn(|| {
