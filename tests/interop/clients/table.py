@@ -6,6 +6,11 @@ comes later. The broker is one whose cleaner looks often.
 
 import random
 
+import harness
+
+# kafka-python needs four seconds of CPU time for this, and gets a tenth of a core beside the other suites.
+harness.CASE_SECONDS = 90
+
 SETTINGS = {"cleanup_policy": "compact", "segment_bytes": "1048576", "min_cleanable_dirty_ratio": "0.01"}
 KEYS = 100
 ROUNDS = 12
