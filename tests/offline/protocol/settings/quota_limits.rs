@@ -100,12 +100,14 @@ fn the_rate_of_producers_and_consumers_is_within_a_tenth_of_their_quotas() {
     let broker = Broker::start();
     let topic = topic_with_records(&broker, 5_000);
     let empty = topic_with_records(&broker, 0);
+    // On three busy nodes, replication would limit the producer before its quota does.
+    let unreplicated = Topic::create_unreplicated(&mut Client::connect(broker.address()), &[]);
     // There are so few requests that a busy machine handles them in time. At the start, Kafka admits the bytes of all windows but
     // one at once, and those of the elapsed part of the last window.
     let seconds = |step: &mut dyn FnMut() -> usize, rate: f64| moved(Duration::from_millis(2_500), step) as f64 / rate;
     std::thread::scope(|scope| {
         scope.spawn(|| {
-            let passed = seconds(&mut producer(&broker, &topic, 100_000.0, 20_000), 100_000.0);
+            let passed = seconds(&mut producer(&broker, &unreplicated, 100_000.0, 5_000), 100_000.0);
             assert!((passed / 10.5 - 1.0).abs() < 0.1, "produced the quota of {passed} seconds");
         });
         scope.spawn(|| {
