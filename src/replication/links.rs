@@ -53,7 +53,7 @@ struct Peer {
 struct Links {
     replication: Arc<Replication>,
     peers: BTreeMap<BrokerId, Peer>,
-    /// Whether it has also lost the controllers since it was cut off from the other brokers. Otherwise, those may have failed.
+    /// Whether this broker also lost the controllers while it was cut off. If not, the other brokers may have failed instead.
     was_isolated: bool,
     moves: CoordinatorMoves,
     reports: Reports,

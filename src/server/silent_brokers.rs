@@ -1,8 +1,8 @@
 //! Makes clients request metadata after a broker was fenced for silence. They would wait for its responses for up to a minute.
 //!
-//! A broker cannot send metadata unasked, but clients request it when a connection ends. A broker that nobody reaches resets its
-//! connections when it gives up its partitions, since its own packets may still get out, and again when the network is
-//! back, since TCP retransmits ever more rarely.
+//! A broker cannot send metadata unasked, but clients request it when a connection ends. An unreachable broker resets its connections
+//! when it gives up its partitions, because its outgoing packets may still arrive. An isolated broker resets them when the network is
+//! back, because the clients' TCP retransmissions have backed off.
 //!
 //! Invariants for the other brokers:
 //! * only clients that [then abandon the silent broker](Software::drops_unlisted_brokers) are disconnected, and only if they use a topic

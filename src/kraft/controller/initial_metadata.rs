@@ -53,7 +53,7 @@ impl InitialMetadata {
         levels.into_iter().map(MetadataRecord::from).chain([in_sync.into()]).chain(self.credentials()).collect()
     }
 
-    /// Returns the initial records. They set a level for every feature, so that a later start does not treat a disabled one as new.
+    /// Returns the initial records, including those of disabled features. Without a record, a later start would treat a feature as new.
     pub(super) fn records_for_all(&self, features: &[Feature]) -> Vec<MetadataRecord> {
         features.iter().map(|feature| self.level(feature).into()).chain(self.credentials()).collect()
     }

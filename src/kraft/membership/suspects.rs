@@ -101,7 +101,7 @@ impl Suspects {
         }
     }
 
-    /// Reports that clients may be waiting in vain.
+    /// Reports that clients may be waiting for responses that will not arrive.
     pub fn report_silent(&self, silence: Silence) {
         // It fails if nothing has subscribed.
         let _ = self.silent.send(silence);

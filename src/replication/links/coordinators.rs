@@ -23,11 +23,11 @@ const MOVE_INTERVAL: Duration = Duration::from_secs(10);
 pub(super) enum OtherEnd {
     /// Its requests do not arrive.
     Silent,
-    /// They arrive, but it answers no probes.
+    /// Its requests arrive, but it does not respond to probes.
     Unreachable,
 }
 
-/// The partitions that this broker has lately given away, with the epoch in which it led them.
+/// The partitions that this broker has recently given up, with the epoch in which it led them.
 #[derive(Debug, Default)]
 pub(super) struct CoordinatorMoves(HashMap<Key, (LeaderEpoch, Instant)>);
 
@@ -72,9 +72,9 @@ fn is_working_leader(image: &ClusterImage, other: BrokerId, end: OtherEnd, local
     let is_shared =
         |one: &PartitionRegistration| one.isr.contains(&other) && one.isr.iter().any(|id| *id != other && *id != local);
     match end {
-        // By now, the controller has removed a broker that is silent for everybody from all ISRs with other members.
+        // If that broker had failed, the controller would already have removed it from every ISR with other members.
         OtherEnd::Silent => led().next().is_some() && all().any(is_shared),
-        // If nobody reached it, it would give way instead of removing this broker.
+        // A leader with an unreachable listener gives way. Only a working one removes this broker from an ISR.
         OtherEnd::Unreachable => led().any(|one| one.replicas.contains(&local) && !one.isr.contains(&local)),
     }
 }

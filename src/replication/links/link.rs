@@ -98,7 +98,7 @@ impl Link {
         self.has_probes && self.unanswered < ANSWERED_WITHIN
     }
 
-    /// How the other broker looks if requests fail in at least one direction.
+    /// The state of the other end; `None` if the link works in both directions.
     pub(super) fn broken_end(&self) -> Option<OtherEnd> {
         if self.missing() == Some(Missing::Probes) {
             return Some(OtherEnd::Silent);
@@ -107,7 +107,7 @@ impl Link {
         (self.unanswered >= SILENCE_MAX && !self.is_in_doubt()).then_some(OtherEnd::Unreachable)
     }
 
-    /// The longer one of the times without requests and without responses.
+    /// The time since the last request or the last response, whichever is longer.
     pub(super) fn broken_for(&self) -> Duration {
         self.silence.max(self.unanswered)
     }
