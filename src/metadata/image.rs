@@ -152,6 +152,11 @@ impl ClusterImage {
         self.topics.values()
     }
 
+    /// Whether this broker leads a partition. Reads all of them if not.
+    pub fn is_a_leader(&self, broker: BrokerId) -> bool {
+        self.topics().flat_map(|topic| &topic.partitions).any(|partition| partition.leader == Some(broker))
+    }
+
     /// Another topic whose name differs from this one only in `.` and `_`.
     pub fn colliding_topic(&self, name: &TopicName) -> Option<&TopicName> {
         if !may_collide(name) {

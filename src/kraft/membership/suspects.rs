@@ -11,8 +11,9 @@ use std::time::Duration;
 use tokio::sync::{broadcast, watch};
 use tokio::time::{Instant, sleep_until};
 
-/// How long after the start of a suspicion a fence is expected. It leaves time for the election of a controller.
-pub const VERDICT_WAIT_MAX: Duration = Duration::from_secs(1);
+/// How long after the start of a suspicion a fence is expected. It leaves time for the election of a controller, and is below the
+/// shortest request timeout that the manual recommends.
+pub const VERDICT_WAIT_MAX: Duration = Duration::from_millis(800);
 /// How many silent brokers may wait to be handled.
 const SILENT_MAX: usize = 16;
 
@@ -36,6 +37,8 @@ pub struct Suspicion {
 pub enum Silence {
     /// Another broker neither responds nor closes its connections. The metadata has its fence from this position on.
     Fenced(BrokerId, Offset),
+    /// Another broker answers no probes, and leads no partition from this position on.
+    Unreachable(BrokerId, Offset),
     /// This broker has given up its partitions, because nobody reaches it.
     GaveWay,
     /// This broker was cut off from all other nodes, and the network is back.
@@ -75,19 +78,19 @@ impl Suspects {
         self.suspicions.subscribe()
     }
 
-    /// Until when a fence may be expected; `None` if no active broker has become a suspect within [`VERDICT_WAIT_MAX`].
+    /// Until when new leaders may be expected; `None` if no active leader has become a suspect within [`VERDICT_WAIT_MAX`].
     pub fn verdict_deadline(&self, image: &ClusterImage) -> Option<Instant> {
         let is_active = |id, epoch| {
             let broker = image.brokers.get(id);
             broker.is_some_and(|broker| broker.epoch == epoch && !broker.fenced && !broker.in_controlled_shutdown)
         };
         let suspicions = self.suspicions.borrow();
-        let open = suspicions.iter().filter(|(id, suspicion)| is_active(*id, suspicion.epoch));
-        let deadline = open.map(|(_, suspicion)| suspicion.since + VERDICT_WAIT_MAX).max()?;
-        (deadline > Instant::now()).then_some(deadline)
+        let recent = suspicions.iter().filter(|(_, suspicion)| suspicion.since.elapsed() < VERDICT_WAIT_MAX);
+        let open = recent.filter(|(id, suspicion)| is_active(*id, suspicion.epoch) && image.is_a_leader(**id));
+        open.map(|(_, suspicion)| suspicion.since + VERDICT_WAIT_MAX).max()
     }
 
-    /// Waits until every suspect is fenced, has registered again or has responded, at most until `deadline`.
+    /// Waits until every suspect has lost its partitions, has registered again or has responded, at most until `deadline`.
     pub async fn wait_for_verdict(&self, published: &Published, deadline: Instant) {
         let mut images = published.subscribe();
         let mut suspicions = self.subscribe();

@@ -19,7 +19,7 @@ use crate::support::wait_until;
 const LIBRDKAFKA: (&str, &str) = ("librdkafka", "2.10.0");
 const JAVA: (&str, &str) = ("apache-kafka-java", "4.4.0");
 const TURNED_OFF: (&str, &str) = ("KLAMM_CLUSTER_FAST_FAILOVER", "false");
-const HOLD: Duration = Duration::from_secs(1);
+const HOLD: Duration = Duration::from_millis(800);
 const LISTED: Duration = Duration::from_secs(3);
 const NOT_LEADER: i16 = 6;
 
@@ -54,7 +54,7 @@ fn kill(leader: &mut Broker, follower: &Broker) -> Instant {
 }
 
 #[test]
-fn without_a_fence_metadata_and_coordinators_are_delayed_for_a_second() {
+fn without_a_fence_metadata_and_coordinators_are_delayed_for_a_moment() {
     let [mut controller, mut one, two] = Cluster::separate().start([CONTROLLER, 1, 2]);
     let topic = create(&[&one, &two], &[&[1, 2]]);
     let [mut for_metadata, mut for_coordinator] = [JAVA; 2].map(|software| connect(&two, software));
