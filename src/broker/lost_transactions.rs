@@ -3,11 +3,11 @@
 //! No other replica has what a power failure took from `__transaction_state`. The next commit of the same producer would commit the records
 //! of such a transaction too.
 
-use crate::coordinator::transaction::TRANSACTIONS_TOPIC;
 use crate::kraft::membership::{BrokerState, ClusterMembership};
 use crate::metadata::ClusterImage;
 use crate::partition::PartitionManager;
 use crate::server::api::Services;
+use crate::types::TRANSACTIONS_TOPIC;
 use std::time::Duration;
 use tokio::time::timeout;
 use tracing::warn;

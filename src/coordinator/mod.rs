@@ -29,6 +29,6 @@ pub use group::coordinator::GroupCoordinator;
 pub use group::error::{DetailedGroupError, GroupError};
 pub use group::offset_requests::Stability;
 pub use group::schema::CommittedOffset;
-pub use group::shard::{Commit, ListedGroup, OFFSETS_TOPIC};
+pub use group::shard::{Commit, ListedGroup};
 pub use group::share::{DescribedShareMember, SHARE_ASSIGNOR, ShareHeartbeat};
 pub use runtime::shard::Unavailable;

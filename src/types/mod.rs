@@ -21,7 +21,10 @@ pub use duration::parse_duration;
 pub use group::{GroupId, GroupKind, MemberId, TransactionalId};
 pub use moment::{IsoTime, moment};
 pub(crate) use name::METADATA_FOLDER;
-pub use name::{ClusterId, InvalidTopicName, TopicId, TopicName, TopicPartition, is_internal};
+pub use name::{
+    ClusterId, InvalidTopicName, OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC, TopicId, TopicName,
+    TopicPartition, is_internal,
+};
 pub use number::{
     BrokerEpoch, BrokerId, Generation, LeaderEpoch, MemberEpoch, Offset, OffsetAndEpoch, PartitionEpoch,
     PartitionIndex, ProducerEpoch, ProducerId, ProducerIdAndEpoch, Sequence, TimestampMs,

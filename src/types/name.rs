@@ -15,6 +15,13 @@ use uuid::Uuid;
 /// The folder of the cluster's metadata log, which is not a partition of a topic.
 pub(crate) const METADATA_FOLDER: &str = "__cluster_metadata-0";
 
+/// The internal topic that stores groups and committed offsets.
+pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
+/// The internal topic that stores transactions.
+pub const TRANSACTIONS_TOPIC: &str = "__transaction_state";
+/// The internal topic that stores the state of share partitions.
+pub const SHARE_STATE_TOPIC: &str = "__share_group_state";
+
 /// The name of a topic: 1 to 249 characters of `[a-zA-Z0-9._-]`, neither `.` nor `..`. Cheap to clone.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
@@ -76,7 +83,7 @@ impl TopicName {
 
 /// Whether this is the name of a topic that coordinators create and write (`Topic.INTERNAL_TOPICS`), even if it does not exist.
 pub fn is_internal(topic: &str) -> bool {
-    matches!(topic, "__consumer_offsets" | "__transaction_state" | "__share_group_state")
+    matches!(topic, OFFSETS_TOPIC | TRANSACTIONS_TOPIC | SHARE_STATE_TOPIC)
 }
 
 impl TryFrom<String> for TopicName {

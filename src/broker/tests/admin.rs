@@ -4,7 +4,7 @@ use super::*;
 use crate::broker::secured::Identity;
 use crate::coordinator::{Claim, Commit, CommittedOffset};
 use crate::record::BatchBuilder;
-use crate::types::{Generation, MemberId, Offset, PartitionIndex, TimestampMs, TopicName};
+use crate::types::{Generation, MemberId, OFFSETS_TOPIC, Offset, PartitionIndex, TimestampMs, TopicName};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use rustls::crypto::aws_lc_rs;
@@ -50,7 +50,7 @@ pub(super) async fn commit(broker: &Broker, group: &str, topic: &str, offset: i6
 async fn metrics_report_traffic_and_lag() {
     let data = tempfile::tempdir().unwrap();
     let broker = Broker::start(config_with_admin(&data, "127.0.0.1:0")).await.unwrap();
-    for topic in ["t", "u", crate::coordinator::OFFSETS_TOPIC] {
+    for topic in ["t", "u", OFFSETS_TOPIC] {
         create(&broker, topic, &[]).await;
     }
     let mut client = connect(&broker).await;

@@ -2,7 +2,7 @@
 
 use super::admin::{append_batch, ask, commit, config_with_admin, get, page, started_by, value};
 use super::*;
-use crate::types::{Offset, PartitionIndex, TimestampMs};
+use crate::types::{OFFSETS_TOPIC, Offset, PartitionIndex, TimestampMs};
 
 /// Resolves a relative link on a page.
 fn resolve(page: &str, link: &str) -> String {
@@ -27,7 +27,7 @@ async fn all_links_and_forms_stay_below_the_path_of_a_proxy() {
     let data = tempfile::tempdir().unwrap();
     let config = started_by(&data, "listen = \"127.0.0.1:0\"\nwrite = true\n");
     let broker = Broker::start(config).await.unwrap();
-    for topic in ["t", crate::coordinator::OFFSETS_TOPIC] {
+    for topic in ["t", OFFSETS_TOPIC] {
         create(&broker, topic, &[]).await;
     }
     append(&broker, "t", "v").await;
@@ -124,7 +124,7 @@ async fn metrics_without_partitions_have_sums_and_include_unused_listeners() {
     let data = tempfile::tempdir().unwrap();
     let config = started_by(&data, "listen = \"127.0.0.1:0\"\npartition_metrics = \"never\"\n");
     let broker = Broker::start(config).await.unwrap();
-    for topic in ["t", crate::coordinator::OFFSETS_TOPIC] {
+    for topic in ["t", OFFSETS_TOPIC] {
         create(&broker, topic, &[]).await;
     }
     for _ in 0..3 {

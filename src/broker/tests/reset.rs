@@ -2,11 +2,10 @@
 
 use super::admin::{ask, commit};
 use super::*;
-use crate::coordinator::transaction::TRANSACTIONS_TOPIC;
 use crate::coordinator::{
     Claim, GroupError, HeartbeatAction, HeartbeatRequest, JoinRequest, Protocol, Stability, Unavailable,
 };
-use crate::types::{Generation, PartitionIndex, TopicName, TopicPartition};
+use crate::types::{Generation, OFFSETS_TOPIC, PartitionIndex, TRANSACTIONS_TOPIC, TopicName, TopicPartition};
 
 async fn reset(broker: &Broker, host: &str, header: &str) -> (u16, String) {
     let request = format!("POST /api/v1/dev/reset HTTP/1.1\r\nHost: {host}\r\n{header}Connection: close\r\n\r\n");
@@ -69,7 +68,7 @@ async fn a_reset_broker_has_its_initial_topics_and_clients_continue() {
     let producer = transactions.begin(&"t".into(), 60_000, None, Some(crate::types::ProducerId(7))).await.unwrap();
     for round in 0..20 {
         broker.create_topic("other", None).await.unwrap();
-        broker.create_topic(crate::coordinator::OFFSETS_TOPIC, Some(1)).await.unwrap();
+        broker.create_topic(OFFSETS_TOPIC, Some(1)).await.unwrap();
         commit(&broker, "g", "orders", 1).await;
         let joined = groups
             .consumer_group_heartbeat(&"consumers".into(), heartbeat(HeartbeatAction::Join), |_| true)
@@ -90,7 +89,7 @@ async fn a_reset_broker_has_its_initial_topics_and_clients_continue() {
         assert_eq!((transaction.producer, transaction.partitions.len()), (producer, 0));
         assert_eq!(groups.describe(&"g".into()), Err(GroupError::Unavailable(Unavailable::NotCoordinator)));
         // The member looks up the coordinator again, which creates the topic.
-        broker.create_topic(crate::coordinator::OFFSETS_TOPIC, Some(1)).await.unwrap();
+        broker.create_topic(OFFSETS_TOPIC, Some(1)).await.unwrap();
         groups.host();
         let refusal = groups
             .consumer_group_heartbeat(&"consumers".into(), heartbeat(HeartbeatAction::Stay(joined.epoch)), |_| true)
@@ -102,7 +101,7 @@ async fn a_reset_broker_has_its_initial_topics_and_clients_continue() {
         broker.reset().await.unwrap();
     }
     // Offsets committed after the reset survive the deletion of the old topics.
-    broker.create_topic(crate::coordinator::OFFSETS_TOPIC, Some(1)).await.unwrap();
+    broker.create_topic(OFFSETS_TOPIC, Some(1)).await.unwrap();
     commit(&broker, "g", "orders", 1).await;
     let known = groups.offsets(&"g".into(), &[orders], Stability::AsIs).await.unwrap();
     assert!(matches!(&known[..], [Ok(Some(_))]), "{known:?}");

@@ -3,10 +3,10 @@
 use super::flush::{partition, until};
 use super::*;
 use crate::coordinator::Unavailable;
-use crate::coordinator::transaction::{ProducerIdAndEpoch, TRANSACTIONS_TOPIC, TransactionError, TransactionProtocol};
+use crate::coordinator::transaction::{ProducerIdAndEpoch, TransactionError, TransactionProtocol};
 use crate::partition::{Bound, Fetcher, Partition, Read};
 use crate::record::TransactionEnd;
-use crate::types::{Offset, ProducerId, Sequence, TransactionalId};
+use crate::types::{Offset, ProducerId, Sequence, TRANSACTIONS_TOPIC, TransactionalId};
 
 /// The first version of Produce that adds partitions to transactions.
 const PRODUCE_ADDS: (i16, i16) = (0, 12);

@@ -6,14 +6,12 @@ use crate::cli::units::counted;
 use crate::cli::{FAILED, Failure};
 use crate::client::admin::Admin;
 use crate::client::{Cluster, Error, Partition, check};
-use crate::types::GroupId;
+use crate::types::{GroupId, OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use crate::wire::ErrorCode;
 use std::collections::BTreeSet;
 use std::process::ExitCode;
 
 const NAMED_MAX: usize = 10;
-const OFFSETS_TOPIC: &str = "__consumer_offsets";
-const TRANSACTIONS_TOPIC: &str = "__transaction_state";
 
 /// Partitions that had no leader.
 #[derive(Default)]

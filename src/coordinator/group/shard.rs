@@ -23,7 +23,7 @@ use crate::coordinator::runtime::result::CoordinatorResult;
 use crate::coordinator::runtime::shard::{JavaHash, Now, Shard, Unavailable};
 use crate::metadata::ClusterImage;
 use crate::record::{EndMarker, TransactionEnd};
-use crate::types::{GroupId, GroupKind, Offset, PartitionIndex, ProducerId, TopicName, TopicPartition};
+use crate::types::{GroupId, GroupKind, OFFSETS_TOPIC, Offset, PartitionIndex, ProducerId, TopicName, TopicPartition};
 use std::collections::HashMap;
 use tokio::time::Instant;
 
@@ -33,9 +33,6 @@ mod members;
 mod share_groups;
 #[cfg(test)]
 mod tests;
-
-/// The internal topic that stores groups and committed offsets.
-pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
 #[derive(Debug, Default)]
 pub(crate) struct Groups {

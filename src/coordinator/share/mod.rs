@@ -17,7 +17,6 @@ mod store;
 mod tests;
 
 pub use error::StateError;
-pub use shard::SHARE_STATE_TOPIC;
 pub use state::{Delivery, RecordState, ShareKey, ShareState, StateRange, state_range};
 pub use store::StateStore;
 

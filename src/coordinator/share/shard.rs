@@ -13,13 +13,10 @@ use super::state::{Delivery, ShareKey, ShareState, combine, joined};
 use crate::coordinator::runtime::result::CoordinatorResult;
 use crate::coordinator::runtime::shard::{Now, Shard};
 use crate::metadata::ClusterImage;
-use crate::types::{LeaderEpoch, Offset, ProducerId, TimestampMs};
+use crate::types::{LeaderEpoch, Offset, ProducerId, SHARE_STATE_TOPIC, TimestampMs};
 use rangemap::RangeMap;
 use std::collections::HashMap;
 use tokio::time::Instant;
-
-/// The internal topic that stores the state of share partitions.
-pub const SHARE_STATE_TOPIC: &str = "__share_group_state";
 
 /// A state with more ranges gets no snapshot, which must fit into a segment. Its updates stay in the log until it has shrunk.
 const SNAPSHOT_RANGES_MAX: usize = 500_000;

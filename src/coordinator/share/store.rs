@@ -7,11 +7,11 @@
 //!
 //! Source: `DefaultStatePersister`, `PersisterStateManager`.
 
-use super::{SHARE_STATE_TOPIC, ShareCoordinator, ShareKey, ShareState, StateError, state_range};
+use super::{ShareCoordinator, ShareKey, ShareState, StateError, state_range};
 use crate::client::{Destination, Router, text};
 use crate::coordinator::runtime::retries::Retries;
 use crate::coordinator::runtime::shard::Unavailable;
-use crate::types::{BrokerId, LeaderEpoch, Offset, PartitionIndex};
+use crate::types::{BrokerId, LeaderEpoch, Offset, PartitionIndex, SHARE_STATE_TOPIC};
 use crate::wire::messages::{
     delete_share_group_state_request as delete, initialize_share_group_state_request as initialize,
     read_share_group_state_request as read, read_share_group_state_summary_request as summary,

@@ -11,12 +11,12 @@
 //! `ReplicaManager.maybeSendPartitionsToTransactionCoordinator`.
 
 use super::other_brokers::by_topic;
-use super::{ProducerIdAndEpoch, TRANSACTIONS_TOPIC, TransactionCoordinator, TransactionError, TransactionProtocol};
+use super::{ProducerIdAndEpoch, TransactionCoordinator, TransactionError, TransactionProtocol};
 use crate::client::{self, Destination, text, topic_name};
 use crate::coordinator::Unavailable;
 use crate::coordinator::runtime::retries::Retries;
 use crate::partition::{Partition, TransactionRole};
-use crate::types::{BrokerId, PartitionIndex, TopicName, TopicPartition, TransactionalId};
+use crate::types::{BrokerId, PartitionIndex, TRANSACTIONS_TOPIC, TopicName, TopicPartition, TransactionalId};
 use crate::wire::ErrorCode;
 use kafka_protocol::error::ParseResponseErrorCode;
 use kafka_protocol::messages::add_partitions_to_txn_request::{AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction};

@@ -6,13 +6,13 @@
 use super::other_brokers::Leaders;
 use super::shard::Transactions;
 use super::{ProducerIdAndEpoch, Transaction, TransactionCoordinator, result};
+use crate::coordinator::Unavailable;
 use crate::coordinator::runtime::Slot;
 use crate::coordinator::runtime::retries::Retries;
 use crate::coordinator::runtime::shard::Now;
-use crate::coordinator::{OFFSETS_TOPIC, Unavailable};
 use crate::partition::{Acks, LookupError, MarkerError, Partition};
 use crate::record::{EndMarker, TransactionEnd};
-use crate::types::{LeaderEpoch, Offset, TopicPartition, TransactionalId};
+use crate::types::{LeaderEpoch, OFFSETS_TOPIC, Offset, TopicPartition, TransactionalId};
 use futures_util::future::join_all;
 use std::collections::BTreeSet;
 use std::sync::Arc;

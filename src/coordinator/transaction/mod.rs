@@ -28,7 +28,7 @@ mod state;
 
 pub use crate::types::ProducerIdAndEpoch;
 pub use error::TransactionError;
-pub use shard::{ListedTransaction, TRANSACTIONS_TOPIC};
+pub use shard::ListedTransaction;
 pub use state::{Transaction, TransactionProtocol, TransactionState};
 
 use super::GroupCoordinator;

@@ -7,10 +7,9 @@
 //! markers, and take the batches of the next producer for duplicates.
 
 use super::{ProducerIdAndEpoch, Transaction, TransactionCoordinator, TransactionError, TransactionState};
-use crate::coordinator::OFFSETS_TOPIC;
 use crate::partition::ActiveProducer;
 use crate::record::{EndMarker, TransactionEnd};
-use crate::types::{ProducerEpoch, ProducerId, TopicPartition, TransactionalId};
+use crate::types::{OFFSETS_TOPIC, ProducerEpoch, ProducerId, TopicPartition, TransactionalId};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;

@@ -3,13 +3,10 @@
 use super::schema::TransactionRecord;
 use super::state::{Transaction, TransactionState};
 use crate::coordinator::runtime::shard::{JavaHash, Now, Shard};
-use crate::types::{ProducerId, ProducerIdAndEpoch, TimestampMs, TransactionalId};
+use crate::types::{ProducerId, ProducerIdAndEpoch, TRANSACTIONS_TOPIC, TimestampMs, TransactionalId};
 use std::collections::HashMap;
 use std::time::Duration;
 use tokio::time::Instant;
-
-/// The internal topic that stores transactions.
-pub const TRANSACTIONS_TOPIC: &str = "__transaction_state";
 
 #[derive(Debug, Default)]
 pub(crate) struct Transactions {

@@ -10,7 +10,7 @@ use crate::config::BrokerConfig;
 use crate::metadata::records::RemoveTopicRecord;
 use crate::metadata::{ClusterImage, IGNORES_CASE, PartitionRegistration, Topic, topic_records};
 use crate::quota::MutationQuota;
-use crate::types::{BrokerId, TimestampMs, TopicId, TopicName};
+use crate::types::{BrokerId, OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC, TimestampMs, TopicId, TopicName};
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
@@ -20,7 +20,7 @@ pub const PARTITIONS_PER_REQUEST_MAX: usize = 10_000;
 /// The name of Kafka's metadata log, which is not available for topics.
 const METADATA_LOG: &str = "__cluster_metadata";
 /// The names of logs that a broker needs, whether or not they exist yet.
-const RESERVED: [&str; 4] = [METADATA_LOG, "__consumer_offsets", "__transaction_state", "__share_group_state"];
+const RESERVED: [&str; 4] = [METADATA_LOG, OFFSETS_TOPIC, TRANSACTIONS_TOPIC, SHARE_STATE_TOPIC];
 
 /// A topic to create. Values of −1 in the request become `None`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -10,12 +10,12 @@
 use crate::kraft::membership::IsrExit;
 use crate::metadata::{ClusterImage, PartitionRegistration};
 use crate::replication::session::Key;
-use crate::types::{BrokerId, LeaderEpoch, PartitionIndex};
+use crate::types::{BrokerId, LeaderEpoch, PartitionIndex, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC};
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 use tokio::time::Instant;
 
-const TOPICS: [&str; 2] = ["__transaction_state", "__share_group_state"];
+const TOPICS: [&str; 2] = [TRANSACTIONS_TOPIC, SHARE_STATE_TOPIC];
 const MOVE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The other end of a broken link.
@@ -52,11 +52,12 @@ impl CoordinatorMoves {
         let mut exits = Vec::new();
         for topic in TOPICS.into_iter().filter_map(|name| image.topic(name)) {
             for (index, partition) in (0..).map(PartitionIndex).zip(&topic.partitions) {
-                if partition.leader == Some(local)
-                    && has_successor(partition)
-                    && self.0.entry((topic.id, index)).or_insert((partition.leader_epoch, now)).0
-                        == partition.leader_epoch
-                {
+                if partition.leader != Some(local) || !has_successor(partition) {
+                    continue;
+                }
+                let (given_up_in, _) = self.0.entry((topic.id, index)).or_insert((partition.leader_epoch, now));
+                // In a later epoch, the partition has just come back.
+                if *given_up_in == partition.leader_epoch {
                     exits.push(IsrExit { topic: topic.id, index, partition_epoch: partition.partition_epoch });
                 }
             }
@@ -68,14 +69,14 @@ impl CoordinatorMoves {
 /// Whether the broker at the other end of a broken link leads a partition, and works with the rest of the cluster.
 fn is_working_leader(image: &ClusterImage, other: BrokerId, end: OtherEnd, local: BrokerId) -> bool {
     let all = || image.topics().flat_map(|topic| &topic.partitions);
-    let led = || all().filter(|one| one.leader == Some(other));
+    let lacks_local = |one: &PartitionRegistration| one.replicas.contains(&local) && !one.isr.contains(&local);
     let is_shared =
         |one: &PartitionRegistration| one.isr.contains(&other) && one.isr.iter().any(|id| *id != other && *id != local);
     match end {
         // If that broker had failed, the controller would already have removed it from every ISR with other members.
-        OtherEnd::Silent => led().next().is_some() && all().any(is_shared),
+        OtherEnd::Silent => image.is_a_leader(other) && all().any(is_shared),
         // A leader with an unreachable listener gives way. Only a working one removes this broker from an ISR.
-        OtherEnd::Unreachable => led().any(|one| one.replicas.contains(&local) && !one.isr.contains(&local)),
+        OtherEnd::Unreachable => all().any(|one| one.leader == Some(other) && lacks_local(one)),
     }
 }
 

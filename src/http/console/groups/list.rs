@@ -2,7 +2,6 @@
 
 use super::row::{GroupRow, rows, table};
 use super::{all, share_group};
-use crate::coordinator::OFFSETS_TOPIC;
 use crate::http::console::brokers;
 use crate::http::console::html::layout::{Head, Section, empty, live, name_filter};
 use crate::http::console::html::table::{Sort, paged};
@@ -11,6 +10,7 @@ use crate::http::console::reports::{Query, Reports};
 use crate::http::console::request::PageRequest;
 use crate::http::error::HttpError;
 use crate::http::snapshot;
+use crate::types::OFFSETS_TOPIC;
 use maud::{Markup, html};
 use serde::Serialize;
 

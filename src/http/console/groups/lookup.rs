@@ -5,7 +5,6 @@
 
 use super::offsets::coordinator;
 use crate::client::admin::{Group, GroupLag, PartitionLag};
-use crate::coordinator::OFFSETS_TOPIC;
 use crate::http::console::brokers;
 use crate::http::console::partition::AnyPartition;
 use crate::http::console::request::PageRequest;
@@ -13,7 +12,7 @@ use crate::http::error::HttpError;
 use crate::http::lag::{add_offsets, first_unread_time, unread_since};
 use crate::http::snapshot;
 use crate::security::{Operation, Resource};
-use crate::types::{GroupId, GroupKind, TopicName, TopicPartition};
+use crate::types::{GroupId, GroupKind, OFFSETS_TOPIC, TopicName, TopicPartition};
 use crate::wire::{ErrorCode, name_of};
 use axum::http::StatusCode;
 use std::cmp::Reverse;

@@ -2,10 +2,10 @@
 
 use crate::client::Destination;
 use crate::client::admin::{Commits, Committer};
-use crate::coordinator::OFFSETS_TOPIC;
 use crate::http::console::brokers;
 use crate::http::console::request::PageRequest;
 use crate::http::error::HttpError;
+use crate::types::OFFSETS_TOPIC;
 use axum::http::StatusCode;
 
 /// The coordinator of a group; `None` if there cannot be any group yet.

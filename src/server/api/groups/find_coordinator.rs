@@ -11,15 +11,13 @@
 //! Source: `KafkaApis.handleFindCoordinatorRequest`.
 
 use super::conversions::text;
-use crate::coordinator::OFFSETS_TOPIC;
-use crate::coordinator::share::{SHARE_STATE_TOPIC, ShareKey};
-use crate::coordinator::transaction::TRANSACTIONS_TOPIC;
+use crate::coordinator::share::ShareKey;
 use crate::kraft::controller::{Created, Decided, NewTopic, TopicError};
 use crate::quota::MutationQuota;
 use crate::security::{Operation, Resource};
 use crate::server::api::failover::wait_for_new_leaders;
 use crate::server::api::{Call, Services};
-use crate::types::{GroupId, TransactionalId};
+use crate::types::{GroupId, OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC, TransactionalId};
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::find_coordinator_response::Coordinator;
 use kafka_protocol::messages::{BrokerId, FindCoordinatorRequest, FindCoordinatorResponse};

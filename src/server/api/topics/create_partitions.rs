@@ -7,11 +7,11 @@
 //!
 //! Source: `ControllerApis.createPartitions`, `ReplicationControlManager.createPartitions`.
 
-use crate::coordinator::OFFSETS_TOPIC;
 use crate::kraft::controller::{Mode, NewPartitions, TopicError};
 use crate::security::{Operation, Resource};
 use crate::server::api::errors::{controller_error, topic_error, topic_error_text};
 use crate::server::api::{Call, NodeContext, mutation_quota, throttle_ms};
+use crate::types::OFFSETS_TOPIC;
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use kafka_protocol::messages::create_partitions_response::CreatePartitionsTopicResult;

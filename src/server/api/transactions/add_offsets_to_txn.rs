@@ -8,11 +8,10 @@
 //! Source: `KafkaApis.handleAddOffsetsToTxnRequest`.
 
 use super::{authorize_transactional_id, error_for_version, producer};
-use crate::coordinator::OFFSETS_TOPIC;
 use crate::security::{Operation, Resource};
 use crate::server::api::groups::find_coordinator::create_offsets_topic;
 use crate::server::api::{Call, Services};
-use crate::types::{GroupId, TopicName, TopicPartition};
+use crate::types::{GroupId, OFFSETS_TOPIC, TopicName, TopicPartition};
 use crate::wire::ErrorCode;
 use crate::wire::error::code_of;
 use kafka_protocol::messages::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};

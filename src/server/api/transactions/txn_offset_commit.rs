@@ -13,13 +13,13 @@
 
 use super::{authorize_transactional_id, producer};
 use crate::coordinator::transaction::{TransactionError, TransactionProtocol};
-use crate::coordinator::{Commit, CommittedOffset, GroupError, OFFSETS_TOPIC, Unavailable};
+use crate::coordinator::{Commit, CommittedOffset, GroupError, Unavailable};
 use crate::security::{Operation, Resource};
 use crate::server::api::errors::{group_error, transaction_error};
 use crate::server::api::groups::conversions::claim;
 use crate::server::api::names::check_partition;
 use crate::server::api::{Call, Services};
-use crate::types::{GroupId, LeaderEpoch, Offset, TimestampMs, TopicId, TopicPartition};
+use crate::types::{GroupId, LeaderEpoch, OFFSETS_TOPIC, Offset, TimestampMs, TopicId, TopicPartition};
 use crate::wire::error::code_of;
 use crate::wire::messages::{
     TxnOffsetCommitRequest, TxnOffsetCommitResponse,

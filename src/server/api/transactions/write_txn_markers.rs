@@ -8,13 +8,12 @@
 //!
 //! Source: `KafkaApis.handleWriteTxnMarkersRequest`.
 
-use crate::coordinator::OFFSETS_TOPIC;
 use crate::partition::{Acks, MarkerError, Partition};
 use crate::record::{EndMarker, TransactionEnd};
 use crate::security::{Operation, Resource};
 use crate::server::api::errors::{append_error, lookup_error, producer_refusal, unacknowledged, unavailable};
 use crate::server::api::{Call, Services};
-use crate::types::{Offset, PartitionIndex, ProducerEpoch, ProducerId};
+use crate::types::{OFFSETS_TOPIC, Offset, PartitionIndex, ProducerEpoch, ProducerId};
 use crate::wire::ErrorCode;
 use crate::wire::error::code_of;
 use crate::wire::messages::{WriteTxnMarkersRequest, write_txn_markers_request::WritableTxnMarkerTopic};
