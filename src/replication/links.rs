@@ -47,6 +47,8 @@ struct Peer {
     /// Whether it is active, and this broker too.
     is_watched: bool,
     held_back_for: Duration,
+    /// Whether it is unreachable, and leads no partition.
+    has_given_way: bool,
 }
 
 /// The links of this broker.
@@ -78,6 +80,7 @@ impl Replication {
             let image = links.replication.member.image();
             let now = Instant::now();
             links.update(&image, now - std::mem::replace(&mut previous_round, now));
+            links.report_unreachable(&image);
             links.apply_remedies().await;
             let has_peers = !links.peers.is_empty();
             tokio::select! {
@@ -126,6 +129,17 @@ impl Links {
         partitions.set_link_faults(faults);
     }
 
+    /// Reports each unreachable broker once, when it has given up its partitions. Its clients may still wait for it.
+    fn report_unreachable(&mut self, image: &ClusterImage) {
+        let faults = self.replication.partitions.link_faults();
+        for (id, peer) in &mut self.peers {
+            let has_given_way = faults.unreachable.contains(id) && !image.is_a_leader(*id);
+            if !std::mem::replace(&mut peer.has_given_way, has_given_way) && has_given_way {
+                self.replication.member.suspects().report_silent(Silence::Unreachable(*id, image.position.offset));
+            }
+        }
+    }
+
     /// Asks the controllers for the changes that let the partitions led here commit records again.
     async fn apply_remedies(&mut self) {
         let remedies = self.replication.partitions.find_remedies();
@@ -161,7 +175,9 @@ impl Links {
         exits.extend(self.coordinator_exits(&image, local));
         self.replication.report_exits(|all| all.for_links = exits);
         let Replication { member, partitions, .. } = &*self.replication;
-        if self.reports.end_round(&image, local).contains(&Leaver::Leader) && partitions.link_faults().is_cut_off {
+        let completed = self.reports.end_round(&image, local);
+        partitions.isr_changes().link_failovers.add(completed.len() as u64);
+        if completed.contains(&Leaver::Leader) && partitions.link_faults().is_cut_off {
             member.suspects().report_silent(Silence::GaveWay);
         }
     }
@@ -184,7 +200,14 @@ impl Links {
 impl Peer {
     fn new(broker: &Broker) -> Peer {
         let link = if broker.sends_probes() { Link::with_probes() } else { Link::default() };
-        Peer { epoch: broker.epoch, link, prober: None, is_watched: false, held_back_for: Duration::ZERO }
+        Peer {
+            epoch: broker.epoch,
+            link,
+            prober: None,
+            is_watched: false,
+            held_back_for: Duration::ZERO,
+            has_given_way: false,
+        }
     }
 
     fn advance(&mut self, broker: BrokerId, elapsed: Duration, fetch: Option<Duration>) {

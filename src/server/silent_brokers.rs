@@ -2,7 +2,8 @@
 //!
 //! A broker cannot send metadata unasked, but clients request it when a connection ends. An unreachable broker resets its connections
 //! when it gives up its partitions, because its outgoing packets may still arrive. An isolated broker resets them when the network is
-//! back, because the clients' TCP retransmissions have backed off.
+//! back, because the clients' TCP retransmissions have backed off. franz-go would try to connect to an unreachable broker again, so the
+//! other brokers disconnect it first, as after a fence.
 //!
 //! Invariants for the other brokers:
 //! * only clients that [then abandon the silent broker](Software::drops_unlisted_brokers) are disconnected, and only if they use a topic
@@ -14,33 +15,35 @@
 
 use super::Server;
 use crate::metadata::Topic;
-use crate::server::api::{Client, Services, Silence, Software};
+use crate::server::api::{Client, Silence, Software};
 use crate::types::{BrokerId, Offset, TopicName};
 use std::collections::{BTreeSet, HashMap};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::sync::broadcast::error::RecvError;
+use tokio::time::sleep;
 use tracing::info;
 
 /// How many of a topic's leaders disconnect its clients. The second helps those that have sent their request to the silent broker.
-const TURNS: usize = 2;
+const TURNS: u32 = 2;
 const TURN_INTERVAL: Duration = Duration::from_millis(500);
 
 impl Server {
     /// Handles each [`Silence`]. Never returns.
     pub async fn disconnect_clients_of_silent_brokers(self) {
-        let services = self.handlers.services();
-        let Some(suspects) = services.suspects() else { return std::future::pending().await };
+        let Some(suspects) = self.handlers.services().suspects() else { return std::future::pending().await };
         let mut silent = suspects.subscribe_silent();
         loop {
             match silent.recv().await {
-                Ok(Silence::Fenced(broker, fenced_at)) => {
-                    for turn in 0..TURNS {
-                        self.disconnect_in_turn(services, broker, fenced_at, turn);
-                        tokio::time::sleep(TURN_INTERVAL).await;
-                    }
+                Ok(Silence::Fenced(broker, since)) => self.take_turns(broker, since, drops_unlisted_brokers).await,
+                Ok(Silence::Unreachable(broker, since)) => {
+                    self.take_turns(broker, since, connects_before_it_asks).await
                 }
-                Ok(Silence::GaveWay) => self.reset_if(|_| true),
+                Ok(Silence::GaveWay) => {
+                    self.reset_if(|client| !connects_before_it_asks(client));
+                    sleep(TURN_INTERVAL * (TURNS + 1)).await;
+                    self.reset_if(connects_before_it_asks);
+                }
                 // The other brokers have disconnected these clients. This may be their last connection.
                 Ok(Silence::Returned) => self.reset_if(|client| !drops_unlisted_brokers(client)),
                 Err(RecvError::Lagged(_)) => {}
@@ -51,12 +54,26 @@ impl Server {
 
     fn reset_if(&self, is_selected: impl FnMut(&Client) -> bool) {
         let count = self.clients.reset_if(is_selected);
-        info!(count, "reset connections, so that clients stop waiting for requests that did not reach this broker");
+        if count > 0 {
+            info!(count, "reset connections, so that clients stop waiting for requests that did not reach this broker");
+        }
     }
 
-    fn disconnect_in_turn(&self, services: &Services, silent: BrokerId, fenced_at: Offset, turn: usize) {
+    /// Disconnects the clients that benefit, if their metadata is older than `since`.
+    async fn take_turns(&self, silent: BrokerId, since: Offset, benefits: fn(&Client) -> bool) {
+        let is_selected =
+            |client: &Client| benefits(client) && client.metadata_offset.load(Ordering::Relaxed) < since.0;
+        for turn in 0..TURNS {
+            self.disconnect_in_turn(silent, turn as usize, is_selected);
+            sleep(TURN_INTERVAL).await;
+        }
+    }
+
+    fn disconnect_in_turn(&self, silent: BrokerId, turn: usize, is_selected: impl Fn(&Client) -> bool) {
+        let services = self.handlers.services();
         let image = services.image();
-        if image.brokers.get(&silent).is_some_and(|broker| !broker.fenced) {
+        let is_unreachable = services.partitions.link_faults().unreachable.contains(&silent);
+        if image.brokers.get(&silent).is_some_and(|broker| !broker.fenced && !is_unreachable) {
             return;
         }
         let mut is_due = HashMap::<TopicName, bool>::new();
@@ -65,8 +82,7 @@ impl Server {
             *is_due.entry(topic).or_insert_with_key(|name| find(name) == Some(services.config.node_id))
         };
         let count = self.clients.finish_if(|client: &Client| {
-            drops_unlisted_brokers(client)
-                && client.metadata_offset.load(Ordering::Relaxed) < fenced_at.0
+            is_selected(client)
                 && client.activity.recent().into_iter().any(|used| has_turn(used.topic))
                 && !services.shares.has_session_on(client.peer)
         });
@@ -78,6 +94,10 @@ impl Server {
 
 fn drops_unlisted_brokers(client: &Client) -> bool {
     client.software.lock().as_ref().is_some_and(Software::drops_unlisted_brokers)
+}
+
+fn connects_before_it_asks(client: &Client) -> bool {
+    client.software.lock().as_ref().is_some_and(Software::connects_before_it_asks)
 }
 
 /// The leader that disconnects the topic's clients in this turn; `None` if the silent broker has no replica of it.

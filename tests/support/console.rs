@@ -20,9 +20,13 @@ pub struct Console {
 
 impl Console {
     pub fn of(broker: &Broker) -> Console {
+        Console::at(&broker.console().to_string())
+    }
+
+    pub fn at(address: &str) -> Console {
         let config = Agent::config_builder().http_status_as_error(false).max_redirects(0).proxy(None);
         let agent = config.timeout_global(Some(Duration::from_secs(20))).build().into();
-        Console { agent, url: format!("http://{}", broker.console()), login: None }
+        Console { agent, url: format!("http://{address}"), login: None }
     }
 
     /// The same console for a user. `login` is `NAME:PASSWORD`.

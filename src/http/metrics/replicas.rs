@@ -8,6 +8,7 @@ use std::fmt;
 pub(super) fn write(page: &mut Page<'_>, running: &RunningBroker, snapshot: &Snapshot) -> fmt::Result {
     replica_states(page, snapshot)?;
     set_aside(page, running)?;
+    links(page, running)?;
     traffic(page, running, snapshot)
 }
 
@@ -45,6 +46,17 @@ fn set_aside(page: &mut Page<'_>, running: &RunningBroker) -> fmt::Result {
     page.counter("klamm_set_aside_records", help, running.context.services.partitions.set_aside_count())?;
     let folders = running.history.lock().leftovers().truncated;
     page.gauge("klamm_set_aside_folders", "Directories with records that followers have set aside", folders)
+}
+
+fn links(page: &mut Page<'_>, running: &RunningBroker) -> fmt::Result {
+    let partitions = &running.context.services.partitions;
+    let help = "Failovers that this broker has asked for because of a failed link";
+    page.counter("klamm_link_failovers", help, partitions.isr_changes().link_failovers.get())?;
+    let faults = partitions.link_faults();
+    let incoming = faults.silent.keys().map(|id| (id, "in"));
+    let failed = incoming.chain(faults.unreachable.iter().map(|id| (id, "out")));
+    let failed = failed.map(|(id, direction)| ([("broker", id.to_string()), ("direction", direction.to_owned())], 1));
+    page.gauges("klamm_failed_links", "Failed links between this broker and other active ones", failed)
 }
 
 /// Replication between brokers. All values are 0 on a single broker.

@@ -44,6 +44,8 @@ pub struct IsrChanges {
     pub expands: Counter,
     /// The controllers returned an error or did not respond.
     pub failures: Counter,
+    /// A failed link made a broker leave ISRs. Counts once for all partitions.
+    pub link_failovers: Counter,
 }
 
 impl IsrCriteria {

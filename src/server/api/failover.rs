@@ -22,7 +22,7 @@ const FRANZ_GO_DELAY: Duration = Duration::from_millis(25);
 /// Other nodes must not wait, because their requests may be part of the failover.
 const OWN_NAME: &str = "klamm";
 
-/// While this broker suspects a leader, waits until that leader is fenced or has responded; for a second at most.
+/// While this broker suspects a leader, waits until that leader is replaced or has responded; for less than a second.
 pub(super) async fn wait_for_new_leaders(services: &Services, call: &Call<'_>) {
     let Some(suspects) = services.suspects() else { return };
     if call.api == ApiKey::Metadata && has_name(call, FRANZ_GO_NAME) {
@@ -54,7 +54,7 @@ pub(super) fn is_still_listed(services: &Services, call: &Call<'_>, fenced: Brok
 pub(super) fn is_omitted(services: &Services, call: &Call<'_>, image: &ClusterImage, broker: BrokerId) -> bool {
     services.partitions.link_faults().unreachable.contains(&broker)
         && !has_name(call, OWN_NAME)
-        && image.topics().flat_map(|topic| &topic.partitions).all(|partition| partition.leader != Some(broker))
+        && !image.is_a_leader(broker)
 }
 
 fn has_name(call: &Call<'_>, name: &str) -> bool {
@@ -65,7 +65,13 @@ impl Software {
     /// Whether the client abandons its requests to a broker that Metadata does not list. Java does not: it waits for
     /// `request.timeout.ms`, and once it has the new leader, the blocked partition stalls its other partitions on that broker, too.
     pub(in crate::server) fn drops_unlisted_brokers(&self) -> bool {
-        self.name == FRANZ_GO_NAME || self.is_recent_librdkafka()
+        self.connects_before_it_asks() || self.is_recent_librdkafka()
+    }
+
+    /// Whether the client reacts to a broken connection by connecting again, and retries its requests elsewhere only after that has failed.
+    /// franz-go waits 10 s for each attempt.
+    pub(in crate::server) fn connects_before_it_asks(&self) -> bool {
+        self.name == FRANZ_GO_NAME
     }
 
     fn is_recent_librdkafka(&self) -> bool {

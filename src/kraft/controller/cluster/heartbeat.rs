@@ -9,7 +9,7 @@
 //! | unfenced | wants to shut down and leads nothing | fenced, and free to stop |
 //! | in controlled shutdown | leads nothing, and all others have applied that | fenced, and free to stop |
 //!
-//! An unfenced broker whose disk is full also names ISRs that it wants to leave ([`IsrExit`]).
+//! An unfenced broker with a full disk or a failed link also names ISRs that it wants to leave ([`IsrExit`]).
 //!
 //! Source: `BrokerHeartbeatManager.calculateNextBrokerState`, `ReplicationControlManager.processBrokerHeartbeat`.
 
@@ -19,7 +19,7 @@ use super::partition_change::PartitionChange;
 use super::request_error::RequestError;
 use crate::kraft::controller::Decision;
 use crate::kraft::membership::IsrExit;
-use crate::metadata::records::BrokerRegistrationChangeRecord;
+use crate::metadata::records::{BrokerRegistrationChangeRecord, NoOpRecord};
 use crate::metadata::{Broker, ClusterImage, METADATA_VERSION_4_3, PartitionRegistration};
 use crate::types::{BrokerId, Offset};
 use crate::wire::ErrorCode;
@@ -82,7 +82,7 @@ pub(super) fn decide(
     let progress = progress(broker);
     let is_caught_up = request.current_metadata_offset >= progress.registered_at.0;
     let current = current_state(broker);
-    let leads = || image.topics().any(|topic| topic.partitions.iter().any(|led| led.leader == Some(broker.id)));
+    let leads = || image.is_a_leader(broker.id);
     let state = match current {
         BrokerState::Fenced if request.want_shut_down => BrokerState::ShutdownNow,
         BrokerState::Fenced if !request.want_fence && is_caught_up => BrokerState::Unfenced,
@@ -100,7 +100,7 @@ pub(super) fn decide(
         change_state(&mut changes, broker, state);
     }
     if state == BrokerState::Unfenced {
-        IsrExit::from_fields(&request.unknown_tagged_fields).for_each(|exit| leave_isr(&mut changes, broker.id, exit));
+        leave_isrs(&mut changes, broker.id, IsrExit::from_fields(&request.unknown_tagged_fields));
     }
     remove_offline_directories(&mut changes, broker, &request.offline_log_dirs);
     if let Some(cordoned) = cordoned_directories(request) {
@@ -142,6 +142,16 @@ pub(super) fn fence(changes: &mut Changes<'_>, broker: &Broker) {
     }
     changes.update_leaders_and_isrs(BrokerEvent::Leaves(broker.id), |partition| partition.isr.contains(&broker.id));
     changes.push(BrokerRegistrationChangeRecord { fenced: Some(true), ..change_of(broker) });
+}
+
+/// Removes a broker from these ISRs, and explains that in the timeline.
+fn leave_isrs(changes: &mut Changes<'_>, broker: BrokerId, exits: impl Iterator<Item = IsrExit>) {
+    let before = changes.len();
+    exits.for_each(|exit| leave_isr(changes, broker, exit));
+    if changes.len() > before {
+        let cause = format!("Broker {broker} gave way, because of a failed link or a full disk. Its log says which.");
+        changes.push(NoOpRecord { cause: Some(cause), ..NoOpRecord::EMPTY });
+    }
 }
 
 /// Removes a broker from an ISR at its request, unless it is the last member. Another member leads if it did.

@@ -23,7 +23,7 @@ func reportProgress(arguments []string) {
 	connect := func(options ...kgo.Opt) *kgo.Client {
 		options = append(options, kgo.SeedBrokers(strings.Split(arguments[0], ",")...))
 		if arguments[4] == "tuned" {
-			options = append(options, kgo.RequestTimeoutOverhead(time.Second), kgo.MetadataMinAge(250*time.Millisecond))
+			options = append(options, kgo.RequestTimeoutOverhead(time.Second), kgo.DialTimeout(time.Second), kgo.MetadataMinAge(250*time.Millisecond))
 		}
 		client, err := kgo.NewClient(options...)
 		check(err)

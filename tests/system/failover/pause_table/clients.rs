@@ -36,7 +36,7 @@ pub enum Library {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Settings {
     Default,
-    /// With the two settings of `docs/operations/failover.md`.
+    /// With the short timeouts of `docs/operations/failover.md`.
     Tuned,
 }
 

@@ -16,6 +16,7 @@ use std::time::Duration;
 use crate::failover::cluster::{Cluster, Layout, WITH_ACLS};
 use crate::failover::nodes::Program;
 use crate::failover::{ONE_AT_A_TIME, ledger, variable};
+use crate::support::console::Console;
 use clients::{Client, Library, Settings};
 use report::Line;
 use round::{Round, wait_until_steady};
@@ -65,6 +66,34 @@ fn transactions_and_share_groups_continue_while_a_link_or_a_port_is_down() {
     }
     let [(is_right, summary)] = clients.map(Client::finish);
     assert!(is_right, "{summary}");
+}
+
+#[test]
+fn a_failed_link_shows_in_the_log_the_metrics_and_the_timeline() {
+    let _alone = ONE_AT_A_TIME.lock();
+    let mut cluster = Cluster::start(&Layout { has_default_timeouts: true, ..Layout::combined(Program::Klamm) });
+    let observer = cluster.active_controller() % 3 + 1;
+    let victim = observer % 3 + 1;
+    // The console listens only on the loopback address.
+    cluster.network.enter(observer);
+    let console = Console::at("127.0.0.1:9644");
+    let has_metric = |sample: &str| console.get("/metrics").1.contains(&format!("\n{sample}"));
+    let failed_link = |direction| format!("klamm_failed_links{{broker=\"{victim}\",direction=\"{direction}\"}} 1");
+    assert!(has_metric("klamm_link_failovers_total 0") && !has_metric("klamm_failed_links"));
+
+    cluster.network.cut(victim, observer);
+    cluster.network.cut(observer, victim);
+    cluster.wait_until("the follower was removed", |_| has_metric("klamm_link_failovers_total 1"));
+    assert!(has_metric(&failed_link("in")) && has_metric(&failed_link("out")));
+    assert_eq!(cluster.node(observer).log().matches("removed a follower from ISRs").count(), 1);
+    cluster.network.heal();
+    cluster.wait_until_settled();
+
+    cluster.network.block_port(victim, 9092);
+    let event = format!("Broker {victim} gave way");
+    cluster.wait_until("the timeline has the cause", |_| console.get("/events").1.contains(&event));
+    cluster.wait_until("it is logged", |cluster| cluster.node(victim).log().contains("gave up leaderships"));
+    assert!(has_metric(&failed_link("out")) && !has_metric(&failed_link("in")));
 }
 
 #[test]

@@ -32,7 +32,7 @@ impl Line {
         let recoveries = self.rounds.iter().filter_map(|round| round.recovery);
         let recovery = cell(recoveries.map(|length| Pause { length, is_open: false }));
         let mut cells = vec![
-            format!("{}{}", self.row.title, if settings == Settings::Tuned { ", two client settings" } else { "" }),
+            format!("{}{}", self.row.title, if settings == Settings::Tuned { ", short timeouts" } else { "" }),
             self.side.to_owned(),
             self.rounds.len().to_string(),
             if self.row.failure == Failure::Restart { format!("in sync: {recovery}") } else { recovery },
