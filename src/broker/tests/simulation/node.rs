@@ -13,6 +13,7 @@ use crate::storage;
 use crate::types::{BrokerId, ClusterId, TimestampMs};
 use std::collections::BTreeMap;
 use std::fs;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::SystemTime;
@@ -127,7 +128,10 @@ impl Node {
         self.may_seem_incomplete |= !self.world.ledger.lock().hosts.contains(&id);
         // Unlike a real power failure, this moves the ctime of the file, so that the folder looks like a copy.
         let topic_id = self.config.data_dir.join(format!("{TOPIC}-0/partition.metadata"));
-        self.may_seem_incomplete |= topic_id.exists() && self.disk.is_torn(&topic_id);
+        if topic_id.exists() && self.disk.is_torn(&topic_id) {
+            self.may_seem_incomplete = true;
+            advance_ctime(&topic_id);
+        }
         // Without this file, the next start counts as another boot of the machine.
         let _ = fs::remove_file(self.config.data_dir.join("klamm.boot"));
     }
@@ -169,6 +173,17 @@ impl Node {
         self.world.record(format_args!("node {} is restored", self.config.node_id));
         copy(&self.backup(), &self.config.data_dir);
     }
+}
+
+/// Makes this the file that has changed last. Otherwise, the ticks of the real clock would decide whether it is newer than others.
+fn advance_ctime(path: &Path) {
+    let touch = || {
+        fs::set_permissions(path, path.metadata().unwrap().permissions()).unwrap();
+        let file = path.metadata().unwrap();
+        (file.ctime(), file.ctime_nsec())
+    };
+    let first = touch();
+    while touch() == first {}
 }
 
 fn remove(directory: &Path) {
