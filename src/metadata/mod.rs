@@ -33,6 +33,7 @@ mod tests;
 
 pub use acl::{Acl, Operation, PatternType, Permission, ResourceType};
 pub use acl_index::{AclDecision, to_java_string};
+pub use acls::Acls;
 pub use control::ControlRecord;
 pub use directories::directory_id;
 pub use feature::{

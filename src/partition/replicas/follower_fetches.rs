@@ -1,7 +1,7 @@
 //! The fetches of followers as a whole, whichever partitions they name: which brokers send any, and how long they may wait.
 //!
 //! Invariants:
-//! * only brokers that `replication` has asked for are recorded, so that a client cannot fill the table;
+//! * only brokers of the cluster are recorded, so that a client cannot fill the table;
 //! * a follower adds a partition to its fetch only after the previous response. So after an election here, fetches wait only briefly
 //!   until the followers have had time to apply the same metadata.
 
@@ -29,6 +29,8 @@ struct State {
     /// The longest wait that each broker has asked for since the last [`take`](FollowerFetches::take).
     waits: BTreeMap<BrokerId, Option<Duration>>,
     elected_at: Option<Instant>,
+    /// When each broker last continued a fetch session.
+    continued_at: BTreeMap<BrokerId, Instant>,
 }
 
 impl FollowerFetches {
@@ -40,6 +42,15 @@ impl FollowerFetches {
         }
         state.elected_at.take_if(|at| at.elapsed() > AFTER_ELECTION);
         if state.elected_at.is_some() { wait.min(SHORT_WAIT) } else { wait }
+    }
+
+    /// Records that a registered broker continues a fetch session. That fetch stands for all partitions of the session.
+    pub fn record_session(&self, follower: BrokerId) {
+        self.state.lock().continued_at.insert(follower, Instant::now());
+    }
+
+    pub(super) fn session_continued_at(&self, follower: BrokerId) -> Option<Instant> {
+        self.state.lock().continued_at.get(&follower).copied()
     }
 
     /// The brokers that have fetched since the last call, each with its longest wait. From now on, `brokers` are recorded.

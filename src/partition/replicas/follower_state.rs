@@ -2,6 +2,7 @@
 //!
 //! This is pure state. `leader` updates it from fetches and derives the high watermark and the ISR from it.
 
+use super::follower_fetches::FollowerFetches;
 use crate::partition::leadership::Leadership;
 #[cfg(test)]
 use crate::runtime::simulation::{PlantedFault, has_planted};
@@ -31,6 +32,8 @@ pub(in crate::partition) struct Follower {
     pub(super) caught_up: Option<Instant>,
     /// The time of its last fetch under this leader, and the leader's log end offset then.
     pub(in crate::partition) last: Option<(Instant, Offset)>,
+    /// The last read for it found no records, and the leader has not noticed new ones since. Its session rarely reads such a partition.
+    pub(super) is_idle: bool,
     /// Its last fetch has qualified it for the ISR, and no proposal has used that yet.
     pub(super) may_join: bool,
     /// It began with an empty log under this leader, and has not reached the high watermark since.
@@ -116,6 +119,7 @@ impl Followers {
                 // A replica in the ISR has `replica.lag.time.max.ms` to show that it still belongs there.
                 caught_up: leadership.isr.contains(id).then_some(now),
                 last: None,
+                is_idle: false,
                 may_join: false,
                 is_copying_all: false,
             },
@@ -129,7 +133,7 @@ impl Followers {
     pub(in crate::partition) fn reset_departed(&mut self, isr_before: &[BrokerId], isr: &[BrokerId]) {
         for follower in &mut self.known {
             if isr_before.contains(&follower.fetcher.id) && !isr.contains(&follower.fetcher.id) {
-                follower.caught_up = None;
+                (follower.caught_up, follower.is_idle) = (None, false);
             }
         }
     }
@@ -166,6 +170,13 @@ impl Followers {
 }
 
 impl Follower {
+    /// Notes that the leader's log has grown. An idle follower was caught up at each fetch of its session, although none read the partition.
+    pub(super) fn end_idle_time(&mut self, fetches: &FollowerFetches) {
+        if std::mem::take(&mut self.is_idle) {
+            self.caught_up = self.caught_up.max(fetches.session_continued_at(self.fetcher.id));
+        }
+    }
+
     /// Whether it had all records of the leader within this time (`ReplicaState.isCaughtUp`).
     pub(super) fn was_caught_up_within(&self, lag_max: Duration) -> bool {
         self.caught_up.is_some_and(|caught_up| caught_up.elapsed() <= lag_max)

@@ -29,6 +29,8 @@ impl Partition {
             Proposal::Pending => return None,
             Proposal::Retry(change) => return Some(change),
         }
+        let behind = followers.known.iter_mut().filter(|follower| follower.end != Some(positions.log_end.offset));
+        behind.for_each(|follower| follower.end_idle_time(&self.background.isr.fetches));
         let (required_start, criteria) = (followers.required_start, self.background.isr.criteria());
         let silent = match self.remedy(&followers, &leadership) {
             Some(Remedy::Remove(silent)) => silent,

@@ -83,7 +83,9 @@ impl Partition {
                 && from >= end
             {
                 follower.caught_up = follower.caught_up.max(Some(at));
+                follower.end_idle_time(&self.background.isr.fetches);
             }
+            follower.is_idle = from >= log_end && leadership.isr.contains(&fetcher.id);
             (follower.last, follower.fetcher) = (Some((now, log_end)), fetcher);
             let has_deleted = has.start > follower.start;
             (follower.start, follower.end) = (has.start, Some(from));

@@ -1,42 +1,46 @@
 //! Chooses the partitions of a session that an incremental fetch reads, so that its cost follows what has changed.
 //!
 //! A partition is due until a read finds it idle, and again when it marks itself or a request names or moves it. All partitions are due when
-//! the [`Conditions`] change, and once in a while: that keeps a follower caught up on its idle partitions, and finds what changes with
-//! time alone.
+//! the [`Conditions`] change. Each second, a fixed number of them is also due in turn, which finds what changes with time alone.
 
+use crate::metadata::Acls;
 use crate::partition::{Bound, Fetcher, SessionWait};
-use crate::types::Offset;
+use crate::types::{BrokerEpoch, Offset};
 use std::net::SocketAddr;
+use std::sync::Weak;
 use std::time::Duration;
 use tokio::time::Instant;
 
-const FULL_PASS_INTERVAL: Duration = Duration::from_secs(1);
-/// How often a follower's session is read in full within `replica.lag.time.max.ms`, at least. The follower counts as caught up on an idle
-/// partition only as of the last read.
-const FULL_PASSES_PER_LAG: u32 = 10;
+const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
+const SWEPT_AT_ONCE: usize = 100;
 /// A partition can be due for three reasons at once, and a list grows by doubling.
 const POSITIONS_PER_PARTITION_MAX: usize = 8;
 
 /// Everything besides a partition and the client's position that the result of a read depends on.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq)]
 pub(in crate::server) struct Conditions {
     /// The connection, and with it the user and the listener.
     pub(in crate::server) peer: SocketAddr,
     pub(in crate::server) version: i16,
     pub(in crate::server) bound: Bound,
     pub(in crate::server) follower: Option<Fetcher>,
-    /// `replica.lag.time.max.ms`, for a follower.
-    pub(in crate::server) lag_max: Option<Duration>,
+    /// The epoch with which the follower is registered.
+    pub(in crate::server) registration: Option<BrokerEpoch>,
     pub(in crate::server) rack: Option<Box<str>>,
-    /// The position of the metadata, if its ACLs or brokers matter.
+    pub(in crate::server) acls: Option<AclsVersion>,
+    /// The position of the metadata, if the client may be sent to another broker.
     pub(in crate::server) metadata: Option<Offset>,
     /// Whether reads fail because the disk is stuck, or because a test has injected an error.
     pub(in crate::server) is_failing: bool,
 }
 
-impl Conditions {
-    fn full_pass_interval(&self) -> Duration {
-        self.lag_max.map_or(FULL_PASS_INTERVAL, |lag_max| FULL_PASS_INTERVAL.min(lag_max / FULL_PASSES_PER_LAG))
+/// The ACLs of an image, compared by identity. It does not keep them in memory.
+#[derive(Clone, Debug)]
+pub(in crate::server) struct AclsVersion(pub(in crate::server) Weak<Acls>);
+
+impl PartialEq for AclsVersion {
+    fn eq(&self, other: &AclsVersion) -> bool {
+        self.0.ptr_eq(&other.0)
     }
 }
 
@@ -46,20 +50,29 @@ pub(in crate::server) struct Due {
     pub(in crate::server) wait: SessionWait,
     /// Their positions in the session. During a round, each occurs once, in the order of the response.
     pub(in crate::server) positions: Vec<usize>,
-    last_full_pass: Option<(Conditions, Instant)>,
+    /// The conditions of the last round, and the time of the last sweep.
+    last: Option<(Conditions, Instant)>,
+    /// The position at which the next sweep begins.
+    sweep_from: usize,
 }
 
 impl Due {
-    /// Makes all `count` partitions due, if the conditions have changed or it is time.
-    pub(in crate::server) fn add_all_if_needed(&mut self, conditions: Conditions, count: usize) {
+    /// Makes all `count` partitions due if the conditions have changed, and otherwise the next ones if it is time for a sweep.
+    pub(in crate::server) fn add_unmarked(&mut self, conditions: Conditions, count: usize) {
         let now = Instant::now();
-        let is_recent = |(before, at): &(Conditions, Instant)| {
-            *before == conditions && now.duration_since(*at) < conditions.full_pass_interval()
-        };
-        if !self.last_full_pass.as_ref().is_some_and(is_recent) {
-            self.positions.clear();
-            self.positions.extend(0..count);
-            self.last_full_pass = Some((conditions, now));
+        match &mut self.last {
+            Some((before, swept_at)) if *before == conditions => {
+                if count > 0 && now.duration_since(*swept_at) >= SWEEP_INTERVAL {
+                    let swept = self.sweep_from..self.sweep_from + count.min(SWEPT_AT_ONCE);
+                    (self.sweep_from, *swept_at) = (swept.end % count, now);
+                    self.positions.extend(swept.map(|at| at % count));
+                }
+            }
+            _ => {
+                self.positions.clear();
+                self.positions.extend(0..count);
+                self.last = Some((conditions, now));
+            }
         }
     }
 
@@ -86,35 +99,35 @@ impl Due {
 mod tests {
     use super::*;
 
-    fn conditions(lag_max: Option<Duration>) -> Conditions {
+    fn conditions() -> Conditions {
         Conditions {
             peer: ([127, 0, 0, 1], 1).into(),
             version: 12,
             bound: Bound::LogEnd,
             follower: None,
-            lag_max,
+            registration: None,
             rack: None,
+            acls: None,
             metadata: None,
             is_failing: false,
         }
     }
 
-    fn is_full_pass(due: &mut Due, conditions: &Conditions) -> bool {
-        due.add_all_if_needed(conditions.clone(), 3);
-        std::mem::take(&mut due.positions) == [0, 1, 2]
+    fn take_due(due: &mut Due, conditions: Conditions) -> Vec<usize> {
+        due.add_unmarked(conditions, 150);
+        std::mem::take(&mut due.positions)
     }
 
     #[tokio::test(start_paused = true)]
-    async fn all_partitions_are_due_each_second_and_long_before_a_follower_would_lag() {
-        for (lag_max, interval) in [(None, 1000), (Some(30_000), 1000), (Some(500), 50)] {
-            let conditions = conditions(lag_max.map(Duration::from_millis));
-            let mut due = Due::default();
-            assert!(is_full_pass(&mut due, &conditions));
-            tokio::time::advance(Duration::from_millis(interval - 1)).await;
-            assert!(!is_full_pass(&mut due, &conditions));
+    async fn all_partitions_are_due_with_new_conditions_and_a_hundred_each_second() {
+        let mut due = Due::default();
+        assert_eq!(take_due(&mut due, conditions()), Vec::from_iter(0..150));
+        for expected in [Vec::from_iter(0..100), (100..150).chain(0..50).collect()] {
+            tokio::time::advance(Duration::from_millis(999)).await;
+            assert!(take_due(&mut due, conditions()).is_empty());
             tokio::time::advance(Duration::from_millis(1)).await;
-            assert!(is_full_pass(&mut due, &conditions));
-            assert!(is_full_pass(&mut due, &Conditions { metadata: Some(Offset(1)), ..conditions }));
+            assert_eq!(take_due(&mut due, conditions()), expected);
         }
+        assert_eq!(take_due(&mut due, Conditions { is_failing: true, ..conditions() }).len(), 150);
     }
 }

@@ -136,7 +136,7 @@ impl Context {
     pub(in crate::server) fn begin_round(&mut self, conditions: Conditions, bytes: u32) {
         let Context::Incremental(session) = self else { return };
         let Session { partitions, due, start, .. } = &mut **session;
-        due.add_all_if_needed(conditions, partitions.len());
+        due.add_unmarked(conditions, partitions.len());
         due.begin_round(bytes, *start, partitions.len());
     }
 }

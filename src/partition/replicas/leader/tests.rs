@@ -347,6 +347,28 @@ fn a_slow_replica_delays_the_high_watermark_until_it_is_removed_from_the_isr() {
     assert_eq!(high_watermark(&partition), 1);
 }
 
+#[tokio::test(start_paused = true)]
+async fn after_an_idle_time_a_follower_lags_only_from_the_last_fetch_of_its_session() {
+    for has_read_the_record in [false, true] {
+        let (_root, _directory, partition) = led(&[1, 2, 3]);
+        [2, 3].iter().for_each(|id| drop(fetch(&partition, *id, 0).unwrap()));
+        let continue_session = async || {
+            tokio::time::advance(Duration::from_secs(100)).await;
+            partition.background.isr.fetches.record_session(BrokerId(2));
+        };
+        continue_session().await;
+        append(&partition, Acks::All).unwrap();
+        if has_read_the_record {
+            fetch(&partition, 2, 0).unwrap();
+        }
+        let change = partition.isr_change().unwrap();
+        assert_eq!(Vec::from_iter(change.isr.iter().map(|(id, _)| *id)), ids(&[1, 2]), "broker 3 has stopped");
+        partition.complete_isr_change(&change, IsrChangeResult::NotApplied);
+        continue_session().await;
+        assert_eq!(partition.isr_change().unwrap().isr.len(), 1, "broker 2 fetches only other partitions");
+    }
+}
+
 fn ids(ids: &[i32]) -> Vec<BrokerId> {
     ids.iter().copied().map(BrokerId).collect()
 }

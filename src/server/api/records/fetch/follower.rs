@@ -29,6 +29,9 @@ pub(super) async fn read(
     (follower, wait): (BrokerId, Duration),
 ) -> (Vec<FetchedPartition>, Duration) {
     let fetches = services.partitions.follower_fetches();
+    if matches!(context, Context::Incremental(_)) && services.image().brokers.contains_key(&follower) {
+        fetches.record_session(follower);
+    }
     let mut has_waited_for_metadata = false;
     let mut election = fetches.next_election();
     limits.deadline -= wait - fetches.record(follower, wait);

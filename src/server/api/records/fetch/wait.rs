@@ -4,8 +4,9 @@ use super::read::{FetchedPartition, Limits, read_once};
 use super::response::retain_busy;
 use crate::partition::FetchWait;
 use crate::server::api::{Call, Services};
-use crate::server::context::due_partitions::Conditions;
+use crate::server::context::due_partitions::{AclsVersion, Conditions};
 use crate::server::context::fetch_sessions::Context;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -68,15 +69,17 @@ async fn read_changes(
 }
 
 fn conditions(services: &Services, call: &Call<'_>, limits: &Limits) -> Conditions {
-    let needs_metadata = limits.is_follower || limits.rack.is_some() || services.authorizer.is_on();
+    let image = (limits.is_follower || limits.rack.is_some() || services.authorizer.is_on()).then(|| services.image());
+    let image = image.as_deref();
     Conditions {
         peer: call.client.peer,
         version: limits.version,
         bound: limits.bound,
         follower: limits.follower,
-        lag_max: limits.follower.map(|_| services.config.replicas().lag_max),
+        registration: limits.follower.and_then(|follower| Some(image?.brokers.get(&follower.id)?.epoch)),
         rack: limits.rack.clone(),
-        metadata: needs_metadata.then(|| services.image().position.offset),
+        acls: image.map(|image| AclsVersion(Arc::downgrade(&image.acls))),
+        metadata: image.filter(|_| limits.rack.is_some()).map(|image| image.position.offset),
         is_failing: call.fault.is_some() || services.partitions.disk().is_stuck(),
     }
 }
