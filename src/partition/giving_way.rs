@@ -106,6 +106,7 @@ impl PartitionManager {
         let is_short = reserve.as_ref().is_some_and(|reserve| reserve.is_short(self.now()));
         if is_full.swap(is_short, Ordering::Relaxed) != is_short {
             // The fetchers look up their partitions again.
+            self.versions.reset();
             self.applied.send_modify(|_| {});
         }
     }

@@ -5,6 +5,7 @@
 
 use super::LookupError;
 use super::hosted::Partition;
+use crate::config::LogConfig;
 use crate::metadata;
 use crate::storage::Log;
 use crate::types::{PartitionIndex, TopicId, TopicName};
@@ -44,9 +45,33 @@ pub struct HostedTopic {
     pub id: TopicId,
     pub(super) metadata: Arc<metadata::Topic>,
     pub(super) partitions: Vec<HostedPartition>,
+    /// Higher than that of all earlier values, of any topic.
+    pub(super) version: u64,
+    has_full_disk: bool,
 }
 
 impl HostedTopic {
+    pub(super) fn new(
+        metadata: Arc<metadata::Topic>,
+        partitions: Vec<HostedPartition>,
+        version: u64,
+    ) -> Arc<HostedTopic> {
+        let has_full_disk = partitions.iter().any(|partition| matches!(partition, HostedPartition::DiskFull));
+        Arc::new(HostedTopic {
+            name: metadata.name.clone(),
+            id: metadata.id,
+            metadata,
+            partitions,
+            version,
+            has_full_disk,
+        })
+    }
+
+    /// Whether the settings of its logs on this broker meet a condition. All partitions share them.
+    pub(super) fn has_config(&self, condition: impl Fn(&LogConfig) -> bool) -> bool {
+        self.online_partitions().next().is_some_and(|partition| condition(&partition.config()))
+    }
+
     /// The online partitions on this broker.
     pub fn online_partitions(&self) -> impl Iterator<Item = &Arc<Partition>> {
         self.partitions.iter().filter_map(|hosted| match hosted {
@@ -91,7 +116,7 @@ impl HostedTopic {
 
     /// Whether a partition is offline because the disk was full.
     pub fn has_full_disk(&self) -> bool {
-        self.partitions.iter().any(|partition| matches!(partition, HostedPartition::DiskFull))
+        self.has_full_disk
     }
 }
 

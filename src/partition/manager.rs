@@ -14,6 +14,7 @@ use super::hosted::{Background, Partition};
 use super::hosted_topics::{HostedTopic, HostedTopics};
 use super::maintenance::flushes::FlushQueue;
 use super::replicas::isr_queue::{IsrChanges, IsrCriteria};
+use super::topic_cursor::{ChangedTopics, TopicCursor, TopicVersions};
 use super::{Error, LookupError};
 use crate::config::{BrokerConfig, DynamicSettings, LogConfig};
 use crate::metadata::{self, ClusterImage};
@@ -41,6 +42,7 @@ pub struct PartitionManager {
     /// `None` on a single broker.
     pub(super) registration: Mutex<Option<RegistrationFile>>,
     pub(super) hosted: ArcSwap<HostedTopics>,
+    pub(super) versions: TopicVersions,
     /// The position of the applied image.
     pub(super) applied: watch::Sender<Offset>,
     /// Changes when a log fails or works again.
@@ -72,6 +74,7 @@ impl PartitionManager {
             directory: Mutex::new(Some(directory)),
             registration: Mutex::new(None),
             hosted: ArcSwap::default(),
+            versions: TopicVersions::default(),
             applied: watch::Sender::new(Offset::ZERO),
             background,
             set_aside: Counter::default(),
@@ -91,6 +94,12 @@ impl PartitionManager {
     /// The topics and partitions as of the last applied image.
     pub fn hosted(&self) -> Guard<Arc<HostedTopics>> {
         self.hosted.load()
+    }
+
+    /// The topics whose metadata or logs were replaced since the last call with this cursor. These are all topics after a deletion, and
+    /// while the disk is full, when replicas stop and resume without new metadata.
+    pub fn changed_topics(&self, cursor: &mut TopicCursor) -> ChangedTopics {
+        cursor.advance(&self.versions, &self.hosted, self.is_disk_full())
     }
 
     /// The current time.
@@ -166,6 +175,7 @@ impl PartitionManager {
             before.topics().cloned().partition(|topic| image.topic_by_id(topic.id).is_some());
         if !deleted.is_empty() {
             self.hosted.store(Arc::new(HostedTopics::new(remaining)));
+            self.versions.reset();
             deleted.iter().for_each(|topic| Self::remove_topic(directory, topic));
             if let Err(e) = directory.sync_removals() {
                 error!(error = %e, "could not sync deletions; a power failure may restore deleted partitions");

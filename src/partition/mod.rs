@@ -25,6 +25,7 @@ mod replicas;
 mod sync;
 #[cfg(test)]
 mod tests;
+mod topic_cursor;
 mod transactions;
 mod usage;
 mod waits;
@@ -44,6 +45,7 @@ pub use replicas::follower_state::{Fetcher, IsrChange, IsrChangeResult};
 pub use replicas::isr_queue::IsrCriteria;
 pub use replicas::link_faults::{LinkFaults, Missing, Remedy};
 pub use replicas::truncation::FollowerTruncation;
+pub use topic_cursor::TopicCursor;
 pub use transactions::MarkerError;
 pub use waits::fetch::FetchWait;
 pub use waits::session::SessionWait;

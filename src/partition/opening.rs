@@ -48,7 +48,7 @@ impl PartitionManager {
         let mut opened = self.open_all(directory, jobs.len(), open).into_iter();
         let hosted = |topic: &&Arc<metadata::Topic>| {
             let partitions = opened.by_ref().take(topic.partitions.len()).collect();
-            Arc::new(HostedTopic { name: topic.name.clone(), id: topic.id, metadata: (*topic).clone(), partitions })
+            HostedTopic::new((*topic).clone(), partitions, self.versions.next())
         };
         topics.iter().map(hosted).collect()
     }

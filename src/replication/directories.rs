@@ -13,7 +13,7 @@ use crate::client::Error;
 use crate::kraft::membership::RepeatedErrors;
 use crate::metadata::directory_id::{LOST, MIGRATING, UNASSIGNED};
 use crate::metadata::{ClusterImage, PartitionRegistration};
-use crate::partition::{HostedTopic, LogHealth};
+use crate::partition::{HostedTopic, LogHealth, TopicCursor};
 use crate::runtime::on_blocking_pool;
 use crate::types::{BrokerId, PartitionIndex, TopicId};
 use std::sync::Arc;
@@ -31,13 +31,16 @@ impl Replication {
     pub(super) async fn follow_logs(self: Arc<Self>) {
         let mut applied = self.partitions.subscribe_applied();
         let mut failures = self.partitions.subscribe_log_health();
+        let mut cursor = TopicCursor::default();
         loop {
             applied.mark_unchanged();
-            failures.mark_unchanged();
-            self.assign_replicas().await;
+            self.assign_changed(&mut cursor).await;
             let changed = tokio::select! {
                 changed = applied.changed() => changed,
-                changed = failures.changed() => changed,
+                changed = failures.changed() => {
+                    cursor = TopicCursor::default();
+                    changed
+                }
             };
             if changed.is_err() {
                 return;
@@ -49,8 +52,14 @@ impl Replication {
     /// Retries until a controller has done it, because the controllers elect leaders when a broker is unfenced, and only from directories
     /// that are online at that time.
     pub async fn assign_replicas(&self) {
+        self.assign_changed(&mut TopicCursor::default()).await;
+    }
+
+    async fn assign_changed(&self, cursor: &mut TopicCursor) {
         let mut repeated_errors = RepeatedErrors::default();
-        while let Err(error) = self.try_to_assign().await {
+        while let Err(error) = self.try_to_assign(cursor).await {
+            // A log may have failed meanwhile.
+            *cursor = TopicCursor::default();
             if repeated_errors.is_new(&error) {
                 warn!(%error, "could not assign replicas to directories; retrying");
             }
@@ -58,10 +67,11 @@ impl Replication {
         }
     }
 
-    async fn try_to_assign(&self) -> Result<(), Error> {
+    async fn try_to_assign(&self, cursor: &mut TopicCursor) -> Result<(), Error> {
         let directory = self.member.membership().directory_id;
+        let topics: Vec<TopicId> = self.partitions.changed_topics(cursor).topics.iter().map(|topic| topic.id).collect();
         for wanted in [directory, LOST] {
-            let misplaced = self.misplaced(wanted, |has_failed| if has_failed { LOST } else { directory });
+            let misplaced = self.misplaced(&topics, wanted, cursor);
             for partitions in misplaced.chunks(ASSIGNED_AT_ONCE_MAX) {
                 self.member.assign_to_directory(wanted, partitions).await?;
             }
@@ -69,14 +79,16 @@ impl Replication {
         Ok(())
     }
 
-    /// The partitions whose replica belongs to the directory `wanted`, but is in another one according to the metadata.
-    fn misplaced(&self, wanted: Uuid, directory_for: impl Fn(bool) -> Uuid) -> Vec<(TopicId, PartitionIndex)> {
+    /// The partitions whose replica belongs to the directory `wanted`, but is in another one according to the metadata. The cursor
+    /// keeps their topics, and those of the replicas that are held back.
+    fn misplaced(&self, topics: &[TopicId], wanted: Uuid, cursor: &mut TopicCursor) -> Vec<(TopicId, PartitionIndex)> {
+        let directory_for = |has_failed| if has_failed { LOST } else { self.member.membership().directory_id };
         let image = self.member.image();
         let hosted = self.partitions.hosted();
         let local = self.member.membership().node_id;
         let mut misplaced = Vec::new();
-        for topic in image.topics() {
-            // The topic is not opened yet, or was deleted.
+        for topic in topics.iter().filter_map(|id| image.topic_by_id(*id)) {
+            // The topic was deleted.
             let Some(here) = hosted.topic_by_id(topic.id) else { continue };
             for (index, partition) in (0..).map(PartitionIndex).zip(&topic.partitions) {
                 let id = partition.replicas.iter().position(|replica| *replica == local);
@@ -84,9 +96,11 @@ impl Replication {
                 if let (Some(known), Some(health)) = (known, here.log_health(index))
                     && directory_for(must_be_replaced(health, partition, local)) == wanted
                     && *known != wanted
-                    && (wanted == LOST || !(is_empty(here, index) && is_held_back(&image, partition, local)))
                 {
-                    misplaced.push((topic.id, index));
+                    cursor.keep(topic.id);
+                    if wanted == LOST || !(is_empty(here, index) && is_held_back(&image, partition, local)) {
+                        misplaced.push((topic.id, index));
+                    }
                 }
             }
         }

@@ -16,7 +16,7 @@ use super::stalls::Stalls;
 use super::{FetcherId, Replication};
 use crate::client::{Connection, Error, check};
 use crate::kraft::membership::RepeatedErrors;
-use crate::partition::{FetchState, Partition};
+use crate::partition::{FetchState, HostedTopic, Partition, TopicCursor};
 use crate::types::{LeaderEpoch, Offset, PartitionIndex};
 use crate::wire::ErrorCode;
 use kafka_protocol::error::ParseResponseErrorCode;
@@ -43,8 +43,12 @@ pub(super) struct Fetcher {
     session: FetchSession,
     /// The partitions to copy.
     partitions: HashMap<Key, Arc<Partition>>,
+    /// The topics from which they were taken.
+    cursor: TopicCursor,
     /// Those of them that are throttled and outside the ISR.
-    throttled: Vec<Key>,
+    throttled: HashSet<Key>,
+    /// Those of them that were left out of the session until new metadata.
+    skipped: HashSet<Key>,
     /// The partitions whose state may differ from the last request.
     changed: HashSet<Key>,
     /// The partitions that are not fetched before a point in time.
@@ -70,7 +74,9 @@ impl Fetcher {
             id,
             session: FetchSession::default(),
             partitions: HashMap::new(),
-            throttled: Vec::new(),
+            cursor: TopicCursor::default(),
+            throttled: HashSet::new(),
+            skipped: HashSet::new(),
             changed: HashSet::new(),
             delayed: HashMap::new(),
             is_stale: true,
@@ -112,8 +118,8 @@ impl Fetcher {
                     }
                     connection = None;
                     self.session.reset();
-                    // The wait marks new metadata as seen.
-                    self.is_stale = true;
+                    // The wait marks new metadata as seen, and the error may have left any partition half handled.
+                    (self.is_stale, self.cursor) = (true, TopicCursor::default());
                     tokio::select! {
                         () = sleep(self.replication.cluster.replicas.backoff) => {}
                         changed = applied.changed() => if changed.is_err() { return },
@@ -123,18 +129,33 @@ impl Fetcher {
         }
     }
 
-    /// Looks up the partitions to copy.
+    /// Looks up the partitions to copy in the topics that have changed, and retries those that were left out.
     fn find_partitions(&mut self) {
-        self.partitions = self.replication.copied_partitions(self.id);
-        self.session.retain(|key| self.partitions.contains_key(key));
-        self.stalls.retain(|key| self.partitions.contains_key(key));
-        self.changed = self.partitions.keys().copied().collect();
+        let changed = self.replication.partitions.changed_topics(&mut self.cursor);
+        let copied = self.replication.copied_partitions(self.id, &changed.topics);
+        let keys_of = |topic: &Arc<HostedTopic>| {
+            let id = topic.id;
+            (0..).take(topic.partition_count()).map(move |index| (id, PartitionIndex(index)))
+        };
+        let outdated: Vec<Key> = match changed.are_all {
+            true => self.partitions.keys().copied().collect(),
+            false => changed.topics.iter().flat_map(keys_of).collect(),
+        };
+        for key in outdated {
+            self.throttled.remove(&key);
+            if !copied.contains_key(&key) && self.partitions.remove(&key).is_some() {
+                self.session.set(key, None);
+            }
+        }
         let local = self.replication.member.membership().node_id;
         let must_wait = |partition: &Partition| is_throttled(partition) && !partition.leadership().isr.contains(&local);
-        self.throttled = self.partitions.iter().filter(|(_, one)| must_wait(one)).map(|(key, _)| *key).collect();
+        self.throttled.extend(copied.iter().filter(|(_, one)| must_wait(one)).map(|(key, _)| *key));
+        self.changed.extend(copied.keys());
+        self.changed.extend(std::mem::take(&mut self.delayed).into_keys().chain(std::mem::take(&mut self.skipped)));
+        self.partitions.extend(copied);
+        self.stalls.retain(|key| self.partitions.contains_key(key));
         self.is_stale = false;
         self.found_at = Instant::now();
-        self.delayed = HashMap::new();
     }
 
     async fn fetch(
@@ -176,7 +197,8 @@ impl Fetcher {
             }
         });
         let may_be_interrupted = !std::mem::take(&mut self.was_interrupted);
-        let has_moved = self.replication.wait_for_moved_partition(self.id, &self.partitions, applied.clone());
+        let has_moved =
+            self.replication.wait_for_moved_partition(self.id, &self.partitions, self.cursor.clone(), applied.clone());
         let is_outdated = async {
             tokio::select! {
                 biased;
@@ -271,6 +293,9 @@ impl Fetcher {
             if is_uncompared {
                 // The log has just started again, or the leader epoch has changed.
                 self.delayed.insert(key, Instant::now());
+            }
+            if partition.is_some() && from.is_none() {
+                self.skipped.insert(key);
             }
             let requested = from.filter(|_| !is_uncompared).map(|from| self.fetch_partition(key.1, &from));
             self.session.set(key, requested);

@@ -11,7 +11,7 @@ use super::Replication;
 use crate::client::{Error, LeaderlessPartition};
 use crate::kraft::membership::RepeatedErrors;
 use crate::metadata::{Broker, ClusterImage};
-use crate::partition::PartitionManager;
+use crate::partition::{PartitionManager, TopicCursor};
 use crate::runtime::on_blocking_pool;
 use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, TopicPartition};
 use crate::wire::ErrorCode;
@@ -31,10 +31,10 @@ impl Replication {
     pub(super) async fn report_leaderless_logs(self: Arc<Self>) {
         let mut applied = self.partitions.subscribe_applied();
         let mut repeated_errors = RepeatedErrors::default();
-        let mut compared = Vec::new();
+        let (mut compared, mut cursor) = (Vec::new(), TopicCursor::default());
         loop {
             applied.mark_unchanged();
-            let own = own_logs(&self.partitions, self.member.membership().node_id, self.member.epoch());
+            let own = own_logs(&self.partitions, &mut cursor, self.member.membership().node_id, self.member.epoch());
             if own.is_empty() {
                 repeated_errors.end();
             } else if let Some(later) = self.report(&own, &compared).await {
@@ -107,13 +107,19 @@ impl Replication {
 }
 
 /// The local logs of the partitions that have no leader and other replicas.
-fn own_logs(partitions: &PartitionManager, broker: BrokerId, broker_epoch: BrokerEpoch) -> Vec<ReplicaLog> {
-    let hosted = partitions.hosted();
-    let logs = hosted.topics().flat_map(|topic| topic.online_partitions()).filter_map(|partition| {
+fn own_logs(
+    partitions: &PartitionManager,
+    cursor: &mut TopicCursor,
+    broker: BrokerId,
+    broker_epoch: BrokerEpoch,
+) -> Vec<ReplicaLog> {
+    let topics = partitions.changed_topics(cursor).topics;
+    let logs = topics.iter().flat_map(|topic| topic.online_partitions()).filter_map(|partition| {
         let leadership = partition.leadership();
         if leadership.leader.is_some() || leadership.replicas.len() < 2 {
             return None;
         }
+        cursor.keep(partition.topic_id());
         let positions = partition.positions();
         let epoch = partition.last_record_epoch().unwrap_or(LeaderEpoch::NONE);
         Some(ReplicaLog {

@@ -27,7 +27,7 @@ pub use outdated::await_confirmation;
 
 use crate::config::ClusterConfig;
 use crate::kraft::membership::{ClusterMembership, RepeatedErrors};
-use crate::partition::{Partition, PartitionManager};
+use crate::partition::{HostedTopic, Partition, PartitionManager, TopicCursor};
 use crate::quota::ReplicationTraffic;
 use crate::runtime::{Task, on_blocking_pool};
 use crate::types::{BrokerId, LeaderEpoch, Offset};
@@ -126,10 +126,10 @@ impl Replication {
 
     async fn run_fetchers(self: &Arc<Self>) {
         let mut applied = self.partitions.subscribe_applied();
-        let mut fetchers = Fetchers::default();
+        let (mut fetchers, mut cursor) = (Fetchers::default(), TopicCursor::default());
         loop {
             applied.borrow_and_update();
-            for id in self.needed_fetchers() {
+            for id in self.needed_fetchers(&mut cursor) {
                 let begin = || crate::runtime::spawn(Fetcher::new(self.clone(), id).run());
                 fetchers.0.entry(id).or_insert_with(begin);
             }
@@ -139,16 +139,15 @@ impl Replication {
         }
     }
 
-    /// The fetchers that have something to copy.
-    fn needed_fetchers(&self) -> HashSet<FetcherId> {
-        let hosted = self.partitions.hosted();
-        hosted.topics().flat_map(|topic| topic.online_partitions()).filter_map(|one| self.fetcher_for(one)).collect()
+    /// The fetchers that have something to copy from the topics that have changed.
+    fn needed_fetchers(&self, cursor: &mut TopicCursor) -> HashSet<FetcherId> {
+        let topics = self.partitions.changed_topics(cursor).topics;
+        topics.iter().flat_map(|topic| topic.online_partitions()).filter_map(|one| self.fetcher_for(one)).collect()
     }
 
-    /// The partitions that a fetcher copies.
-    fn copied_partitions(&self, id: FetcherId) -> HashMap<Key, Arc<Partition>> {
-        let hosted = self.partitions.hosted();
-        let all = hosted.topics().flat_map(|topic| topic.online_partitions());
+    /// The partitions of these topics that a fetcher copies.
+    fn copied_partitions(&self, id: FetcherId, topics: &[Arc<HostedTopic>]) -> HashMap<Key, Arc<Partition>> {
+        let all = topics.iter().flat_map(|topic| topic.online_partitions());
         all.filter(|one| self.fetcher_for(one) == Some(id)).map(|one| (key(one), one.clone())).collect()
     }
 
@@ -158,10 +157,12 @@ impl Replication {
         &self,
         id: FetcherId,
         known: &HashMap<Key, Arc<Partition>>,
+        mut cursor: TopicCursor,
         mut applied: watch::Receiver<Offset>,
     ) {
         while applied.changed().await.is_ok() {
-            let mut new = self.copied_partitions(id).into_iter().filter(|(key, _)| !known.contains_key(key));
+            let copied = self.copied_partitions(id, &self.partitions.changed_topics(&mut cursor).topics);
+            let mut new = copied.into_iter().filter(|(key, _)| !known.contains_key(key));
             if new.any(|(_, partition)| partition.leadership().epoch > LeaderEpoch(0)) {
                 return;
             }

@@ -36,12 +36,6 @@ impl FetchSession {
         }
     }
 
-    /// Removes the partitions for which `is_retained` returns `false`.
-    pub(super) fn retain(&mut self, is_retained: impl Fn(&Key) -> bool) {
-        let gone: Vec<Key> = self.partitions.keys().filter(|key| !is_retained(key)).copied().collect();
-        gone.into_iter().for_each(|key| self.set(key, None));
-    }
-
     pub(super) fn is_empty(&self) -> bool {
         self.partitions.is_empty()
     }
@@ -130,7 +124,7 @@ mod tests {
         let second = session.build_request(FetchRequest::default());
         assert_eq!((second.session_id, second.session_epoch, requested(&second)), (44, 1, 1));
         session.complete(44);
-        session.retain(|left| *left == key(1));
+        session.set(key(0), None);
         let third = session.build_request(FetchRequest::default());
         assert_eq!((third.session_epoch, requested(&third), third.forgotten_topics_data[0].partitions[0]), (2, 0, 0));
         session.reset();

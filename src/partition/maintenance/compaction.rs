@@ -27,7 +27,7 @@ const GROUP_BYTES_PER_PARTITION: u64 = 128 << 10;
 impl Maintenance {
     /// Whether this broker has a compacted log.
     pub fn has_compacted_logs(&self) -> bool {
-        self.partitions.online().iter().any(|partition| partition.config().compaction.is_some())
+        self.partitions.hosted().topics().any(|topic| topic.has_config(|config| config.compaction.is_some()))
     }
 
     /// The number of logs that could not be cleaned, and therefore grow.

@@ -155,7 +155,12 @@ impl Maintenance {
     /// setting demands one.
     pub fn find_old_records(&self) -> Option<Duration> {
         let now = self.partitions.clock.steady();
-        let due_in = self.partitions.online().iter().filter_map(|partition| partition.sync_if_old(now)).min();
+        let hosted = self.partitions.hosted();
+        let limited = hosted.topics().filter(|topic| topic.has_config(|config| config.flush_age_max.is_some()));
+        let due_in = limited
+            .flat_map(|topic| topic.online_partitions())
+            .filter_map(|partition| partition.sync_if_old(now))
+            .min();
         self.partitions.config().storage.flush_check_interval.or(due_in)
     }
 }

@@ -71,10 +71,7 @@ impl PartitionManager {
             changed.entry(topic.id).or_insert_with(|| topic.partitions.clone())[position] = hosted;
         }
         let topics = before.topics().map(|topic| match changed.remove(&topic.id) {
-            Some(partitions) => {
-                let (name, metadata) = (topic.name.clone(), topic.metadata.clone());
-                Arc::new(HostedTopic { name, id: topic.id, metadata, partitions })
-            }
+            Some(partitions) => HostedTopic::new(topic.metadata.clone(), partitions, self.versions.next()),
             None => topic.clone(),
         });
         self.hosted.store(Arc::new(HostedTopics::new(topics.collect())));
