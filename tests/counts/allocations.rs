@@ -89,6 +89,11 @@ pub struct Counted {
 
 impl Counted {
     pub fn start(settings: &str) -> Counted {
+        Counted::start_with(settings, Vec::new())
+    }
+
+    /// `overrides` have the form `KEY=VALUE`, with Kafka's names.
+    pub fn start_with(settings: &str, overrides: Vec<String>) -> Counted {
         let count: &'static Totals = Box::leak(Box::default());
         let runtime = runtime_of(count);
         let data = crate::support::files::memory_directory::make();
@@ -96,6 +101,7 @@ impl Counted {
             listen: vec!["127.0.0.1:0".into()],
             data_dir: Some(data.path().display().to_string()),
             admin_listen: Some(String::new()),
+            overrides,
             ..Flags::default()
         };
         let config = BrokerConfig::parse("klamm.toml", settings, &flags).expect("the configuration is valid");

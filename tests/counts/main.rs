@@ -13,6 +13,7 @@
 mod support;
 
 mod allocations;
+mod idle_partitions;
 mod limits;
 mod peaks;
 mod queues;
