@@ -108,6 +108,17 @@ impl Partition {
         true
     }
 
+    /// Whether the fetches of a follower that has all records still matter: only they let it join the ISR, or end the wait of the high
+    /// watermark for another one that was about to join.
+    pub fn needs_fetches_of(&self, follower: BrokerId) -> bool {
+        let leadership = self.leadership();
+        let has_uncommitted = || {
+            let positions = self.positions();
+            positions.high_watermark.offset < positions.log_end.offset
+        };
+        !leadership.isr.contains(&follower) || (leadership.isr.len() < leadership.replicas.len() && has_uncommitted())
+    }
+
     /// The followers in the ISR that have the offset `from`, the most complete one first (`ReplicaView.comparator`). A consumer can read
     /// from them. Other followers may never catch up.
     pub fn followers_with(&self, from: Offset) -> Vec<BrokerId> {

@@ -169,6 +169,19 @@ fn the_high_watermark_waits_for_a_caught_up_follower_that_may_join() {
     assert_eq!(change.isr.last(), Some(&(BrokerId(3), Some(EPOCH))));
 }
 
+#[tokio::test(start_paused = true)]
+async fn fetches_of_the_isr_end_the_wait_for_a_follower_that_does_not_join() {
+    let (_root, _directory, partition) = led(&[1, 2]);
+    fetch(&partition, 3, 0).unwrap();
+    append(&partition, Acks::All).unwrap();
+    fetch(&partition, 2, 1).unwrap();
+    assert_eq!((high_watermark(&partition), partition.needs_fetches_of(BrokerId(2))), (0, true));
+    tokio::time::advance(JOINING_PAUSE_MAX * 2).await;
+    fetch(&partition, 2, 1).unwrap();
+    assert_eq!((high_watermark(&partition), partition.needs_fetches_of(BrokerId(2))), (1, false));
+    assert!(partition.needs_fetches_of(BrokerId(3)));
+}
+
 #[test]
 fn the_high_watermark_does_not_wait_for_a_follower_that_is_fenced_or_slow() {
     for (eligible, lag_max) in [(&[2][..], Duration::from_secs(30)), (&[2, 3], Duration::ZERO)] {

@@ -100,7 +100,7 @@ pub(super) struct FetchedPartition {
     pub(super) aborted: Vec<(i64, i64)>,
     /// The bytes that the client could read, within the partition's limit.
     pub(super) available: usize,
-    /// The client has all records that it may read. A follower is also in the ISR, which it can join only by further fetches.
+    /// The client has all records that it may read, and the partition needs no further fetches of it.
     pub(super) is_caught_up: bool,
     pub(super) diverging: Option<(i32, i64)>,
     /// The log start offset has moved beyond that of the follower since the last response. DeleteRecords may be waiting for it.
@@ -340,10 +340,7 @@ impl<'a> Reader<'a> {
                     slice: read.slice,
                     available: available.min(usize::try_from(wanted.max_bytes).unwrap_or(0)).max(bytes),
                     is_caught_up: from >= read.positions.bound(self.limits.bound).offset
-                        && self
-                            .limits
-                            .follower
-                            .is_none_or(|follower| partition.leadership().isr.contains(&follower.id)),
+                        && !self.limits.follower.is_some_and(|follower| partition.needs_fetches_of(follower.id)),
                     diverging: None,
                     has_new_start: self.limits.is_follower
                         && known.log_start >= 0
