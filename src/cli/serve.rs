@@ -25,8 +25,7 @@ use tracing::{info, warn};
 /// Threads for fsync, reads from disk, and creating and deleting files.
 const BLOCKING_THREADS_MAX: usize = 24;
 
-/// With fewer file descriptors, a broker of ordinary size runs out: up to 2,048 are used for recently read closed segments, plus one for
-/// each connection and for each partition that is being written to.
+/// With fewer file descriptors, a broker of ordinary size runs out: segments take up to three quarters, and each connection needs one.
 const DESCRIPTORS_MIN: u64 = 4096;
 
 /// Notes on the options of `klamm serve`, which are also those of `klamm` without a command.
@@ -290,7 +289,7 @@ pub(super) fn raise_descriptor_limit() {
     if let Some(descriptors) = getrlimit(Resource::Nofile).current.filter(|count| *count < DESCRIPTORS_MIN) {
         warn!(
             descriptors,
-            "file descriptor limit is low: connections and partitions need one each, and a partition without one goes offline. Raise \
+            "file descriptor limit is low: partitions may take three quarters of it, and each connection needs one. Raise \
              it to at least {DESCRIPTORS_MIN} (ulimit -n, LimitNOFILE in systemd, --ulimit nofile in Docker)"
         );
     }

@@ -4,6 +4,7 @@ use crate::runtime::Disk;
 use crate::storage::Tuning;
 use crate::storage::directory::disk_reserve::DiskReserve;
 use crate::storage::segment::file_cache::FileCache;
+use crate::storage::segment::own_files::OwnFiles;
 use std::sync::Arc;
 use tokio::sync::watch;
 
@@ -13,6 +14,7 @@ pub(super) struct Shared {
     pub(super) disk: Disk,
     pub(super) tuning: Tuning,
     pub(super) files: FileCache,
+    pub(super) own_files: OwnFiles,
     pub(super) disk_reserve: Arc<DiskReserve>,
     /// Changes when a log fails.
     pub(super) failures: watch::Sender<()>,

@@ -1,5 +1,7 @@
 //! Thresholds that were measured, and that tests and benchmarks change.
 
+use rustix::process::{Resource, getrlimit};
+
 /// Thresholds of the storage layer. The defaults were measured.
 #[derive(Clone, Copy, Debug)]
 pub struct Tuning {
@@ -17,6 +19,9 @@ pub struct Tuning {
     pub copy_below_bytes: u64,
     /// The number of closed segments that are kept open, with two file descriptors each.
     pub open_segments_max: usize,
+    /// The number of active or unsynced segments that are kept open, with one file descriptor each. By default, these take half of the
+    /// process's descriptors, and closed segments at most a quarter.
+    pub own_files_max: usize,
     /// The recovery point moves after this many bytes were synced above it. This bounds what a start after a crash reads of each
     /// partition: a tenth of a second on a slow disk. Moving the recovery point writes a thousandth of these bytes.
     pub recovery_bytes_max: u64,
@@ -37,12 +42,15 @@ pub enum Allocation {
 
 impl Default for Tuning {
     fn default() -> Self {
+        let limit = getrlimit(Resource::Nofile).current;
+        let descriptors = limit.and_then(|limit| usize::try_from(limit).ok()).unwrap_or(usize::MAX);
         Tuning {
             map_below_bytes: 2 << 10,
             map_from_bytes: 64 << 10,
             fill_bytes: 64 << 10,
             copy_below_bytes: 16 << 10,
-            open_segments_max: 1024,
+            open_segments_max: (descriptors / 8).min(1024),
+            own_files_max: descriptors / 2,
             recovery_bytes_max: 64 << 20,
             allocation: Allocation::Ahead,
             reserve_bytes: 0,

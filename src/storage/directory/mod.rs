@@ -50,6 +50,7 @@ use crate::storage::log::segment_limits::milliseconds;
 use crate::storage::metadata_log::directory::{self, MetadataDirectory};
 use crate::storage::metadata_log::position;
 use crate::storage::segment::file_cache::FileCache;
+use crate::storage::segment::own_files::OwnFiles;
 use crate::storage::shared::Shared;
 use crate::storage::{Error, Tuning, checkpoint};
 use crate::types::{BrokerEpoch, BrokerId, ClusterId, LeaderEpoch, Offset, OffsetAndEpoch, TimestampMs, TopicId};
@@ -187,6 +188,7 @@ impl DataDirectory {
             shared: Arc::new(Shared {
                 disk_reserve: Arc::new(DiskReserve::new(disk.clone(), path, tuning.reserve_bytes)),
                 files: FileCache::new(tuning.open_segments_max),
+                own_files: OwnFiles::new(tuning.own_files_max),
                 disk,
                 tuning,
                 failures: watch::Sender::new(()),

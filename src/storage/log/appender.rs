@@ -172,16 +172,17 @@ impl<'a> Appender<'a> {
         now: TimestampMs,
     ) -> Result<(), AppendError> {
         let segment_bytes = segment_bytes(&self.state.config);
-        let writer = self.writer()?;
-        if let Err(source) = writer.reserve(bytes, segment_bytes, now) {
+        let file = self.writable_file().map_err(|error| self.take_offline(&error))?;
+        let writer = self.state.writer.as_mut().expect("it was created with the file");
+        if let Err(source) = writer.reserve(&file, bytes, segment_bytes, now) {
             return Err(self.append_error(bytes, self.io_error("allocate", source)));
         }
         let pieces = headers.chunks_exact(HEADER_BYTES).zip(accepted);
         let pieces = pieces.flat_map(|(header, batch)| [header, &batch.bytes[HEADER_BYTES..]]);
-        match writer.store(pieces, bytes) {
+        match writer.store(&file, pieces, bytes) {
             Ok(()) => Ok(()),
             // Only on file systems without preallocation. None of these bytes was published, and `trim` cuts them off.
-            Err(source) if is_disk_full(&source) && writer.trim().is_ok() => {
+            Err(source) if is_disk_full(&source) && writer.trim(&file).is_ok() => {
                 self.log.shared.disk_reserve.record_rejection(bytes, now);
                 Err(AppendError::DiskFull { bytes, source })
             }
@@ -204,18 +205,24 @@ impl<'a> Appender<'a> {
         if self.log.topic_partition.topic.is_internal() { Origin::Internal } else { Origin::Users }
     }
 
-    /// The writer of the active segment, opened by the first append.
-    fn writer(&mut self) -> Result<&mut Writer, AppendError> {
-        if self.state.writer.is_none() {
-            let path = self.state.active.path(&self.log.directory(), segment::LOG);
-            let file = match File::options().read(true).write(true).open(&path) {
-                Ok(file) => Arc::new(file),
-                Err(source) => return Err(self.take_offline(&self.io_error("open", source))),
-            };
-            self.state.active.set_file(file.clone());
-            self.state.writer = Some(Writer::new(file, self.state.active.end(), self.origin(), &self.log.shared));
+    /// The file of the active segment. The first call creates its writer.
+    #[inline(always)]
+    fn writable_file(&mut self) -> Result<Arc<File>, Error> {
+        self.state.writer.as_ref().and_then(Writer::file).map_or_else(|| self.open_for_writing(), Ok)
+    }
+
+    #[cold]
+    fn open_for_writing(&mut self) -> Result<Arc<File>, Error> {
+        let path = self.state.active.path(&self.log.directory(), segment::LOG);
+        let file = Arc::new(File::options().read(true).write(true).open(&path).map_err(Error::io("open", &path))?);
+        self.log.shared.own_files.set(&self.state.active, file.clone());
+        match &mut self.state.writer {
+            Some(writer) => writer.set_file(&file),
+            None => {
+                self.state.writer = Some(Writer::new(&file, self.state.active.end(), self.origin(), &self.log.shared))
+            }
         }
-        Ok(self.state.writer.as_mut().expect("created above"))
+        Ok(file)
     }
 
     /// Updates indexes, producers and transactions for batches that were stored, then publishes the new log end.
@@ -290,14 +297,14 @@ impl<'a> Appender<'a> {
         let file = Arc::new(self.close_and_create(base_offset).map_err(|error| self.append_error(0, error))?);
         let progress = index::IndexProgress::new(base_offset);
         let active = Arc::new(Segment::active(base_offset, base_bytes, 0, Index::default(), &progress));
-        active.set_file(file.clone());
+        self.log.shared.own_files.set(&active, file.clone());
         self.log.durability.record_new_file();
         self.log.segments.push(active.clone());
         closed.set_map(None);
         *closed.index().write() = None;
         let origin = self.origin();
         let state = &mut *self.state;
-        state.writer = Some(Writer::new(file, 0, origin, &self.log.shared));
+        state.writer = Some(Writer::new(&file, 0, origin, &self.log.shared));
         state.active = active;
         state.progress = progress;
         state.first_timestamp = None;
@@ -321,17 +328,10 @@ impl<'a> Appender<'a> {
     pub(in crate::storage) fn close_active(&mut self) -> Result<(), Error> {
         let (disk, directory) = (&self.log.shared.disk, self.log.directory());
         let active = self.state.active.clone();
-        let path = active.path(&directory, segment::LOG);
-        let trimmed = match &mut self.state.writer {
-            Some(writer) => writer.trim(),
-            None => File::options().read(true).write(true).open(&path).and_then(|file| {
-                disk.set_length(&file, active.end())?;
-                // With its own file, the segment counts as unsynced.
-                active.set_file(Arc::new(file));
-                Ok(())
-            }),
-        };
-        trimmed.map_err(Error::io("trim", &path))?;
+        let file = self.writable_file()?;
+        let writer = self.state.writer.as_mut().expect("it was created with the file");
+        writer.trim(&file).map_err(|source| self.io_error("trim", source))?;
+        active.record_trim();
         if let Some(index) = active.index().write().as_mut() {
             index.push_time(active.base_offset, self.state.progress.largest);
             index.write(

@@ -363,6 +363,11 @@ impl Log {
         self.state.lock().producers.expire(now, age_max)
     }
 
+    /// Whether it has the state of any idempotent producer.
+    pub fn has_producers(&self) -> bool {
+        !self.state.lock().producers.is_empty()
+    }
+
     pub(super) fn first_base_offset(&self) -> Offset {
         self.segments.load()[0].base_offset
     }
@@ -429,7 +434,10 @@ impl Log {
     /// Makes the next sync fail: a pipe cannot be synced.
     pub(crate) fn break_syncs(&self) {
         let (_, pipe) = std::io::pipe().unwrap();
-        self.state.lock().active.set_file(Arc::new(std::fs::File::from(std::os::fd::OwnedFd::from(pipe))));
+        let active = self.state.lock().active.clone();
+        // The writer would open a closed file again.
+        std::mem::forget(active.own_file());
+        self.shared.own_files.set(&active, Arc::new(std::fs::File::from(std::os::fd::OwnedFd::from(pipe))));
     }
 
     /// Whether the names of the log's files would survive a power cut.

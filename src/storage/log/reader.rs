@@ -19,6 +19,7 @@ use crate::storage::log::segment_list::index_of;
 use crate::storage::segment::Segment;
 use crate::storage::segment::reader::SegmentReader;
 use crate::types::{LeaderEpoch, Offset, TimestampMs};
+use std::sync::Arc;
 
 impl Log {
     /// Returns whole batches from `from` on, of at most `bytes_max` bytes unless `minimum` asks for the first batch. Waits for the
@@ -202,7 +203,7 @@ impl Log {
     /// A reader for the part of a segment below a bound; `None` if that part is empty, as after a compaction.
     fn segment_reader<'a>(
         &'a self,
-        segment: &'a Segment,
+        segment: &'a Arc<Segment>,
         bound_bytes: u64,
         reader: &'a FileReader,
     ) -> Result<Option<SegmentReader<'a>>, LogReadError> {

@@ -135,26 +135,33 @@ impl Log {
 
     /// Syncs all segments that may have unsynced bytes.
     fn sync_segments(&self) -> Result<(), Error> {
-        let directory = self.directory();
         let segments = self.segments.load_full();
         let first = index_of(&segments, self.synced());
         // The previous segment may have been closed after its last sync: its bytes are on disk, but not its length.
-        let first = first - usize::from(first > 0 && segments[first - 1].own_file().is_some());
+        let first = first - usize::from(first > 0 && segments[first - 1].has_unsynced_length());
         for (i, segment) in segments.iter().enumerate().skip(first) {
-            let path = segment.path(&directory, segment::LOG);
-            let file = match segment.own_file().map_or_else(|| File::open(&path).map(Arc::new), Ok) {
-                // Retention has deleted the segment.
-                Err(e) if e.kind() == io::ErrorKind::NotFound && segment.base_offset < self.first_base_offset() => {
-                    continue;
-                }
-                other => other.map_err(Error::io("open", &path))?,
-            };
-            self.shared.disk.sync_data(&file).map_err(Error::io("sync", &path))?;
+            self.sync_segment(segment)?;
             if i + 1 < segments.len() {
-                segment.release_file();
+                segment.record_last_sync();
             }
         }
         Ok(())
+    }
+
+    fn sync_segment(&self, segment: &Segment) -> Result<(), Error> {
+        let (path, end) = (segment.path(&self.directory(), segment::LOG), segment.end());
+        let file = match segment.own_file().map_or_else(|| File::open(&path).map(Arc::new), Ok) {
+            Err(e) if e.kind() == io::ErrorKind::NotFound && !self.has_segment(segment) => return Ok(()),
+            other => other.map_err(Error::io("open", &path))?,
+        };
+        self.shared.disk.sync_data(&file).map_err(Error::io("sync", &path))?;
+        segment.record_sync(end);
+        Ok(())
+    }
+
+    /// `false` if retention has deleted the segment, or the cleaner has replaced it.
+    fn has_segment(&self, segment: &Segment) -> bool {
+        segment.base_offset >= self.first_base_offset() && !segment.is_replaced()
     }
 
     /// Syncs the length and the indexes of the segments that were closed above the recovery point, because recovery neither trims
@@ -164,10 +171,9 @@ impl Log {
         // Include the previous segment: it may have been closed exactly at the recovery point.
         let first = index_of(&segments, self.recovery_point()).saturating_sub(1);
         for segment in &segments[first..segments.len() - 1] {
-            if let Some(file) = segment.own_file() {
-                let synced = self.shared.disk.sync_data(&file);
-                synced.map_err(Error::io("sync", &segment.path(&directory, segment::LOG)))?;
-                segment.release_file();
+            if segment.has_unsynced_length() {
+                self.sync_segment(segment)?;
+                segment.record_last_sync();
             }
             self.sync_transaction_index(segment.base_offset)?;
             for ending in [segment::INDEX, segment::TIME_INDEX] {

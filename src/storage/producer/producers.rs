@@ -338,6 +338,10 @@ impl Producers {
         });
         before - self.entries.len()
     }
+
+    pub(in crate::storage) fn is_empty(&self) -> bool {
+        self.entries.is_empty()
+    }
 }
 
 impl PendingProducers {

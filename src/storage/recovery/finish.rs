@@ -61,9 +61,8 @@ impl Recovery<'_> {
         if self.last_stop != LastStop::Clean
             && let Some(closed) = segments.get(place)
         {
-            // This segment may have been closed at the recovery point. Then its length is not on disk, and only a segment with its own file
-            // is synced again.
-            closed.set_file(Arc::new(self.directory.open_log_file(closed.base_offset)?));
+            // This segment may have been closed at the recovery point. Then its length is not on disk.
+            closed.record_trim();
         }
         segments.push(Arc::new(Segment::active(
             last.base_offset,

@@ -86,7 +86,6 @@ impl AsRef<[u8]> for MapSlice {
 #[derive(Debug)]
 pub(in crate::storage) struct MapWriter {
     map: Arc<Map>,
-    file: Arc<File>,
     allocated: usize,
 }
 
@@ -97,17 +96,17 @@ impl MapWriter {
     /// # Errors
     /// The operating system refuses to map the file, or the file is shorter than `allocated`.
     pub(in crate::storage) fn new(
-        file: &Arc<File>,
+        file: &File,
         length: u64,
         readable: u64,
         allocated: u64,
     ) -> io::Result<Option<MapWriter>> {
         let Some(permit) = Permit::take() else { return Ok(None) };
         let length = usize::try_from(length).map_err(io::Error::other)?;
-        let raw = MmapOptions::new().len(length).map_raw(file.as_ref())?;
+        let raw = MmapOptions::new().len(length).map_raw(file)?;
         let map = Map { raw, readable: AtomicUsize::new(0), _permit: permit };
-        let mut writer = MapWriter { map: Arc::new(map), file: file.clone(), allocated: 0 };
-        writer.set_allocated(allocated)?;
+        let mut writer = MapWriter { map: Arc::new(map), allocated: 0 };
+        writer.set_allocated(file, allocated)?;
         writer.publish(readable);
         Ok(Some(writer))
     }
@@ -121,8 +120,8 @@ impl MapWriter {
     ///
     /// # Errors
     /// The file is shorter than `to`.
-    pub(super) fn set_allocated(&mut self, to: u64) -> io::Result<()> {
-        if self.file.metadata()?.len() < to {
+    pub(super) fn set_allocated(&mut self, file: &File, to: u64) -> io::Result<()> {
+        if file.metadata()?.len() < to {
             return Err(io::Error::other("the file is shorter than its allocation"));
         }
         self.allocated = usize::try_from(to).map_err(io::Error::other)?.min(self.map.raw.len());
@@ -165,29 +164,29 @@ impl MapWriter {
 mod tests {
     use super::*;
 
-    fn mapped(allocated: u64) -> MapWriter {
-        let file = Arc::new(tempfile::tempfile().unwrap());
+    fn mapped(allocated: u64) -> (MapWriter, File) {
+        let file = tempfile::tempfile().unwrap();
         file.set_len(allocated).unwrap();
-        MapWriter::new(&file, 1 << 20, 0, allocated).unwrap().unwrap()
+        (MapWriter::new(&file, 1 << 20, 0, allocated).unwrap().unwrap(), file)
     }
 
     #[test]
     fn bytes_are_readable_once_published_and_outlive_the_writer() {
-        let mut writer = mapped(4096);
+        let (mut writer, file) = mapped(4096);
         let map = writer.map().clone();
         writer.store(0, b"gorge");
         assert!(map.slice(0..5).is_none());
         writer.publish(5);
         let slice = map.slice(1..5).unwrap();
-        writer.file.set_len(5).unwrap();
-        drop((writer, map));
+        file.set_len(5).unwrap();
+        drop((writer, map, file));
         assert_eq!(slice.as_ref(), b"orge");
     }
 
     #[test]
     #[should_panic(expected = "stored outside the free space")]
     fn published_bytes_are_not_rewritten() {
-        let mut writer = mapped(4096);
+        let (mut writer, _) = mapped(4096);
         writer.publish(10);
         writer.store(9, b"x");
     }
@@ -195,11 +194,12 @@ mod tests {
     #[test]
     #[should_panic(expected = "stored outside the free space")]
     fn nothing_is_stored_beyond_the_allocation() {
-        mapped(4096).store(4090, b"seven by");
+        mapped(4096).0.store(4090, b"seven by");
     }
 
     #[test]
     fn an_allocated_end_beyond_the_file_is_refused() {
-        assert!(mapped(4096).set_allocated(4097).is_err());
+        let (mut writer, file) = mapped(4096);
+        assert!(writer.set_allocated(&file, 4097).is_err());
     }
 }

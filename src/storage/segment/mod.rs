@@ -3,8 +3,9 @@
 //! Invariants:
 //! * bytes below `end` are whole batches and never change; `end` rises after they are stored;
 //! * the index is in memory while the segment is active, and only in its file after it is closed;
-//! * a segment has its own file descriptor while it has unsynced bytes, so that a failed sync is reported there. Otherwise its file is
-//!   opened through the bounded [`FileCache`](crate::storage::segment::file_cache::FileCache);
+//! * a segment has its own file descriptor while it is in use as the active one or has unsynced bytes, so that a failed sync is reported
+//!   there. [`OwnFiles`](own_files::OwnFiles) limits their number. Closed segments are read through the bounded
+//!   [`FileCache`](file_cache::FileCache);
 //! * the files of a closed segment are opened by name, under the lock of its index. Before the names refer to another segment, the old one
 //!   opens its file and loads its index ([`Segment::keep_readable`]).
 
@@ -14,6 +15,7 @@ pub(super) mod headers;
 pub(super) mod index;
 pub(super) mod index_files;
 mod map;
+pub(super) mod own_files;
 pub(super) mod reader;
 mod segment_index;
 pub(super) mod writer;
@@ -32,8 +34,8 @@ use parking_lot::Mutex;
 use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 
 /// The extensions of a segment's files.
 pub(super) const LOG: &str = "log";
@@ -77,7 +79,13 @@ pub(super) struct Segment {
     end: AtomicU64,
     /// A compacted segment lies completely below the bounds of all readers, even if their bounds are older than the compaction.
     is_compacted: bool,
+    /// The value of `end` before the last sync.
+    synced_end: AtomicU64,
+    /// The file was trimmed, and a power cut could undo that.
+    has_unsynced_length: AtomicBool,
     file: ArcSwapOption<File>,
+    /// The file of a segment that has lost its name.
+    kept_file: OnceLock<Arc<File>>,
     map: ArcSwapOption<Map>,
     index: DiskRwLock<Option<Index>>,
     largest_timestamp: AtomicI64,
@@ -95,7 +103,10 @@ impl Segment {
             key: NEXT_KEY.fetch_add(1, Ordering::Relaxed),
             end: AtomicU64::new(end),
             is_compacted: false,
+            synced_end: AtomicU64::new(end),
+            has_unsynced_length: AtomicBool::new(false),
             file: ArcSwapOption::empty(),
+            kept_file: OnceLock::new(),
             map: ArcSwapOption::empty(),
             index: DiskRwLock::new(None),
             largest_timestamp: AtomicI64::new(UNKNOWN),
@@ -143,18 +154,33 @@ impl Segment {
         if self.is_compacted { self.end() } else { bound_bytes.saturating_sub(self.base_bytes).min(self.end()) }
     }
 
-    pub(super) fn set_file(&self, file: Arc<File>) {
-        self.file.store(Some(file));
+    /// Records that the length of the file must be synced once the segment is closed, even if its bytes are on disk.
+    pub(super) fn record_trim(&self) {
+        self.has_unsynced_length.store(true, Ordering::Release);
     }
 
-    /// Drops the descriptor after a sync. The file cache then decides how long the file stays open.
-    pub(super) fn release_file(&self) {
+    pub(super) fn has_unsynced_length(&self) -> bool {
+        self.has_unsynced_length.load(Ordering::Acquire)
+    }
+
+    /// Records a sync of the bytes below `end`.
+    pub(super) fn record_sync(&self, end: u64) {
+        self.synced_end.store(end, Ordering::Relaxed);
+    }
+
+    /// Records the sync of a closed segment, and drops its descriptor. The file cache then decides how long the file stays open.
+    pub(super) fn record_last_sync(&self) {
+        self.has_unsynced_length.store(false, Ordering::Release);
         self.file.store(None);
+    }
+
+    fn is_synced(&self) -> bool {
+        self.synced_end.load(Ordering::Relaxed) >= self.end()
     }
 
     /// The descriptor that the bytes were written through, while the segment has it.
     pub(super) fn own_file(&self) -> Option<Arc<File>> {
-        self.file.load_full()
+        self.file.load_full().or_else(|| self.kept_file.get().cloned())
     }
 
     pub(super) fn set_map(&self, map: Option<Arc<Map>>) {
@@ -197,9 +223,14 @@ impl Segment {
         let (mut index, progress) = self.load_index(&file, directory, interval_bytes)?;
         index.push_time(self.base_offset, progress.largest);
         self.set_largest(progress.largest);
-        self.set_file(Arc::new(file));
+        self.kept_file.get_or_init(|| Arc::new(file));
         *self.index.write() = Some(index);
         Ok(())
+    }
+
+    /// Whether the names of its files may belong to another segment.
+    pub(super) fn is_replaced(&self) -> bool {
+        self.kept_file.get().is_some()
     }
 
     pub(super) fn path(&self, directory: &Path, ending: &str) -> PathBuf {
@@ -291,7 +322,7 @@ impl SegmentSource {
 impl Segment {
     /// Opens what a read needs. With [`ReadMode::Disk`], this may wait for the disk to open files and check indexes.
     pub(super) fn source(
-        &self,
+        self: &Arc<Self>,
         shared: &Shared,
         directory: &Path,
         interval_bytes: u32,
@@ -314,7 +345,7 @@ impl Segment {
                 // The appender may open the file at the same time. Both descriptors refer to the same file.
                 let path = self.path(directory, LOG);
                 let file = Arc::new(File::open(&path).map_err(Error::io("open", &path))?);
-                self.file.compare_and_swap(&None::<Arc<File>>, Some(file.clone()));
+                shared.own_files.offer(self, file.clone());
                 file
             }
         };

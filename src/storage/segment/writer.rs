@@ -18,7 +18,7 @@ use crate::storage::shared::Shared;
 use crate::types::TimestampMs;
 use std::fs::File;
 use std::io::{self, IoSlice};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use tracing::info;
 
 /// The first preallocation; later ones double the file.
@@ -46,7 +46,8 @@ pub(in crate::storage) enum Origin {
 #[derive(Debug)]
 pub(in crate::storage) struct Writer {
     disk: Disk,
-    file: Arc<File>,
+    /// The segment owns the file, and may have to close it. The map and the allocation outlast that.
+    file: Weak<File>,
     /// The position after the last stored byte.
     end: u64,
     /// The length of the file; `None` if the file system cannot preallocate.
@@ -70,13 +71,24 @@ enum MapState {
 
 impl Writer {
     /// Continues at `end`, which is also the length of the file.
-    pub(in crate::storage) fn new(file: Arc<File>, end: u64, origin: Origin, shared: &Arc<Shared>) -> Writer {
+    pub(in crate::storage) fn new(file: &Arc<File>, end: u64, origin: Origin, shared: &Arc<Shared>) -> Writer {
         let (allocated, map) = match shared.tuning.allocation {
             Allocation::Ahead => (Some(end), MapState::NotYet),
             Allocation::Never => (None, MapState::Refused),
         };
-        let (disk, shared) = (shared.disk.clone(), shared.clone());
+        let (disk, file, shared) = (shared.disk.clone(), Arc::downgrade(file), shared.clone());
         Writer { disk, file, end, allocated, filled: end, map, is_map_published: false, origin, shared }
+    }
+
+    /// The file that the other functions need; `None` if it has been closed.
+    #[inline(always)]
+    pub(in crate::storage) fn file(&self) -> Option<Arc<File>> {
+        self.file.upgrade()
+    }
+
+    /// Continues with another descriptor of the same file.
+    pub(in crate::storage) fn set_file(&mut self, file: &Arc<File>) {
+        self.file = Arc::downgrade(file);
     }
 
     /// Allocates space for `bytes` more, in a segment that will have at most `segment_bytes`.
@@ -84,7 +96,13 @@ impl Writer {
     /// # Errors
     /// The disk is full or failed. Nothing was written.
     #[inline(always)]
-    pub(in crate::storage) fn reserve(&mut self, bytes: u64, segment_bytes: u64, now: TimestampMs) -> io::Result<()> {
+    pub(in crate::storage) fn reserve(
+        &mut self,
+        file: &File,
+        bytes: u64,
+        segment_bytes: u64,
+        now: TimestampMs,
+    ) -> io::Result<()> {
         let needed = self.end + bytes;
         let Some(allocated) = self.allocated else {
             // Without preallocation, the previous write succeeded in taking its space.
@@ -97,8 +115,8 @@ impl Writer {
             let target = ahead.min(segment_bytes).max(needed);
             let grant = self.request(needed - allocated, target - allocated, now)?;
             let target = grant.map_or(target, |grant| allocated + grant.bytes);
-            let result = match self.allocate(allocated, target) {
-                Err(e) if is_disk_full(&e) && target > needed => self.allocate(allocated, needed),
+            let result = match self.allocate(file, allocated, target) {
+                Err(e) if is_disk_full(&e) && target > needed => self.allocate(file, allocated, needed),
                 other => other,
             };
             match result {
@@ -112,7 +130,7 @@ impl Writer {
                 }
             }
         }
-        self.map_when_large(segment_bytes);
+        self.map_when_large(file, segment_bytes);
         Ok(())
     }
 
@@ -123,11 +141,11 @@ impl Writer {
         }
     }
 
-    fn allocate(&mut self, from: u64, to: u64) -> io::Result<()> {
-        self.disk.allocate(&self.file, from, to)?;
+    fn allocate(&mut self, file: &File, from: u64, to: u64) -> io::Result<()> {
+        self.disk.allocate(file, from, to)?;
         self.allocated = Some(to);
         if let MapState::Mapped(map) = &mut self.map
-            && map.set_allocated(to).is_err()
+            && map.set_allocated(file, to).is_err()
         {
             self.map = MapState::Refused;
         }
@@ -141,11 +159,11 @@ impl Writer {
     }
 
     /// Maps the file once, with the full length that it can reach. Readers hold slices of the map, so it is never replaced.
-    fn map_when_large(&mut self, segment_bytes: u64) {
+    fn map_when_large(&mut self, file: &File, segment_bytes: u64) {
         let Some(allocated) = self.allocated else { return };
         if matches!(self.map, MapState::NotYet) && self.end >= self.shared.tuning.map_from_bytes {
             let length = segment_bytes.max(allocated);
-            self.map = match MapWriter::new(&self.file, length, self.end, allocated) {
+            self.map = match MapWriter::new(file, length, self.end, allocated) {
                 Ok(Some(map)) => MapState::Mapped(map),
                 Ok(None) | Err(_) => MapState::Refused,
             };
@@ -159,21 +177,22 @@ impl Writer {
     #[inline(always)]
     pub(in crate::storage) fn store<'a>(
         &mut self,
+        file: &File,
         pieces: impl Iterator<Item = &'a [u8]>,
         bytes: u64,
     ) -> io::Result<()> {
         let end = self.end + bytes;
         match &mut self.map {
             MapState::Mapped(map) if bytes < self.shared.tuning.map_below_bytes && map.reaches(end) => {
-                self.disk.store_by_map(&self.file, pieces, self.end, |position, piece| map.store(position, piece))?;
+                self.disk.store_by_map(file, pieces, self.end, |position, piece| map.store(position, piece))?;
             }
-            _ => self.write(pieces, bytes)?,
+            _ => self.write(file, pieces, bytes)?,
         }
         self.end = end;
         Ok(())
     }
 
-    fn write<'a>(&mut self, pieces: impl Iterator<Item = &'a [u8]>, bytes: u64) -> io::Result<()> {
+    fn write<'a>(&mut self, file: &File, pieces: impl Iterator<Item = &'a [u8]>, bytes: u64) -> io::Result<()> {
         let zeros = IoSlice::new(self.padding_after(self.end + bytes));
         let mut slices = Vec::with_capacity(pieces.size_hint().1.unwrap_or(0) + 1);
         slices.extend(pieces.filter(|piece| !piece.is_empty()).map(IoSlice::new));
@@ -181,10 +200,10 @@ impl Writer {
         if are_many && bytes < (slices.len() * PIECE_BYTES_MIN) as u64 {
             let mut together = Vec::with_capacity(bytes as usize);
             slices.iter().for_each(|piece| together.extend_from_slice(piece));
-            return self.disk.write_slices_at(&self.file, &mut [IoSlice::new(&together), zeros], self.end);
+            return self.disk.write_slices_at(file, &mut [IoSlice::new(&together), zeros], self.end);
         }
         slices.push(zeros);
-        self.disk.write_slices_at(&self.file, &mut slices, self.end)
+        self.disk.write_slices_at(file, &mut slices, self.end)
     }
 
     /// The padding to write after records that end at `end`. With zeros where the next records will go, the kernel keeps the file in few
@@ -220,14 +239,14 @@ impl Writer {
     }
 
     /// Releases the space allocated beyond the end.
-    pub(in crate::storage) fn trim(&mut self) -> io::Result<()> {
-        self.disk.set_length(&self.file, self.end)?;
+    pub(in crate::storage) fn trim(&mut self, file: &File) -> io::Result<()> {
+        self.disk.set_length(file, self.end)?;
         self.filled = self.end;
         if self.allocated.is_some() {
             self.allocated = Some(self.end);
         }
         match &mut self.map {
-            MapState::Mapped(map) => map.set_allocated(self.end),
+            MapState::Mapped(map) => map.set_allocated(file, self.end),
             MapState::NotYet | MapState::Refused => Ok(()),
         }
     }

@@ -259,17 +259,8 @@ fn a_failed_write_takes_the_log_offline_for_good() {
     let disk = Disk::unmapped(1 << 20);
     let (_directory, log) = disk.open();
     append(&log, &[batch(1, 10)]);
-    {
-        let mut state = log.state.lock();
-        let read_only = Arc::new(fs::File::open(&disk.files(".log")[0]).unwrap());
-        let end = state.active.end();
-        state.writer = Some(crate::storage::segment::writer::Writer::new(
-            read_only,
-            end,
-            crate::storage::segment::writer::Origin::Users,
-            &log.shared,
-        ));
-    }
+    let read_only = Arc::new(fs::File::open(&disk.files(".log")[0]).unwrap());
+    log.state.lock().writer.as_mut().unwrap().set_file(&read_only);
     assert!(matches!(try_append(&log, &[batch(1, 10)]), Err(AppendError::Offline)));
     assert!(log.is_offline());
     assert!(matches!(try_append(&log, &[batch(1, 10)]), Err(AppendError::Offline)));

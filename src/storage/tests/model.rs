@@ -141,6 +141,7 @@ proptest! {
         map_from_bytes in prop_oneof![Just(0_u64), Just(50_000), Just(u64::MAX)],
         fill_bytes in prop_oneof![Just(100_u64), Just(64 << 10)],
         open_segments_max in prop_oneof![Just(1_usize), Just(1000)],
+        own_files_max in prop_oneof![Just(1_usize), Just(1000)],
         allocate in any::<bool>(),
     ) {
         let mut disk = if allocate { Disk::new(segment_bytes) } else { Disk::unmapped(segment_bytes) };
@@ -149,6 +150,7 @@ proptest! {
         disk.tuning.map_from_bytes = map_from_bytes;
         disk.tuning.fill_bytes = fill_bytes;
         disk.tuning.open_segments_max = open_segments_max;
+        disk.tuning.own_files_max = own_files_max;
         run(&disk, &steps, &limits);
     }
 }

@@ -46,6 +46,46 @@ fn a_sync_covers_all_segments_and_closes_the_files_of_closed_ones() {
     assert_eq!(log.syncs(), 2);
 }
 
+#[test]
+fn logs_share_few_descriptors_and_synced_ones_lose_theirs_first() {
+    let mut disk = Disk::mapped(1 << 20);
+    disk.tuning.own_files_max = 2;
+    let directory = disk.open_directory();
+    let open = |index| {
+        let name = TopicPartition { partition: PartitionIndex(index), ..partition() };
+        directory.open_log(&name, TopicId::random(), disk.config.clone(), &disk.clock).unwrap()
+    };
+    let logs = [0, 1, 2].map(open);
+    let held_by_all = || logs.iter().flat_map(held).collect::<Vec<_>>();
+    logs[..2].iter().for_each(|log| drop(append(log, &[batch(1, 10)])));
+    logs[1].flush().unwrap();
+    append(&logs[2], &[batch(1, 10)]);
+    assert_eq!(held_by_all(), [true, false, true]);
+    for bytes in [10, 70_000, 10] {
+        logs.iter().for_each(|log| drop(append(log, &[batch(1, bytes)])));
+        assert_eq!(held_by_all().iter().filter(|is_held| **is_held).count(), 2);
+    }
+    for log in &logs {
+        assert_eq!((log.flush().unwrap().offset, contents(log).len()), (Offset(4), 4));
+    }
+}
+
+#[test]
+fn the_length_of_a_closed_segment_is_synced_although_it_has_lost_its_descriptor() {
+    let mut disk = Disk::new(500);
+    disk.tuning.own_files_max = 1;
+    let synced = Arc::new(Synced::default());
+    let directory = disk.open_watched(synced.clone()).unwrap();
+    let log = disk.open_log(&directory).unwrap();
+    append(&log, &[batch(1, 300)]);
+    log.flush().unwrap();
+    append(&log, &[batch(1, 300)]);
+    assert_eq!(held(&log), [false, true]);
+    synced.0.lock().clear();
+    log.flush().unwrap();
+    assert_eq!(synced.0.lock()[..2], ["00000000000000000000.log", "00000000000000000001.log"]);
+}
+
 /// Records the current names of the files that are synced.
 #[derive(Debug, Default)]
 struct Synced(parking_lot::Mutex<Vec<String>>);
@@ -120,7 +160,8 @@ fn a_segment_that_was_closed_at_the_recovery_point_before_a_kill_is_synced_again
     drop((directory, log));
     let (_directory, log) = disk.open();
     assert_eq!(log.recovery_point(), Offset(1));
-    assert!(held(&log)[0], "its length may not be on disk");
+    let closed = log.segments.load()[0].clone();
+    assert!(closed.has_unsynced_length());
     log.flush_and_move_recovery_point().unwrap();
-    assert!(!held(&log)[0]);
+    assert!(!closed.has_unsynced_length());
 }

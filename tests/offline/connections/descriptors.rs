@@ -7,7 +7,7 @@ use crate::connections::{call, connect};
 use crate::support::batch::Batch;
 use crate::support::broker::Broker;
 use crate::support::raw::Client;
-use crate::support::requests::{Topic, create_request, new_name, produce, produce_at};
+use crate::support::requests::{Topic, create_request, fetch, new_name, produce, produce_at, values};
 use crate::support::vitals::{descriptors, observe, processor_time};
 
 const DESCRIPTORS: u32 = 128;
@@ -55,4 +55,32 @@ fn a_broker_without_descriptors_serves_its_clients_and_accepts_new_ones_later() 
     let log = broker.log();
     assert!(log.matches(warning).count() < 5, "the warning is not repeated");
     assert!(!log.contains("panicked"));
+}
+
+#[test]
+fn a_broker_serves_more_partitions_than_it_has_descriptors() {
+    const PARTITIONS: i32 = 600;
+    let mut broker = Broker::start_with_descriptors(400, &[]);
+    // Each record but the first closes a segment.
+    let topic = Topic::create(&mut broker.client(), PARTITIONS, &[("segment.ms", "1")]);
+    for offset in 0..4 {
+        let mut client = broker.client();
+        let value = |index: i32| format!("{offset} of {index}");
+        for index in 0..PARTITIONS {
+            produce_at(&mut client, &topic, index, Batch::of(&[&value(index)]).build(), offset);
+        }
+        match offset {
+            0 => {}
+            2 => assert!(broker.stop().0.success()),
+            _ => broker.kill(),
+        }
+        if offset > 0 {
+            assert!(!broker.log().contains("ERROR"), "{}", broker.log());
+            broker.restart();
+        }
+        let mut client = broker.client();
+        for index in 0..PARTITIONS {
+            assert_eq!(values(&fetch(&mut client, 12, &topic, index, offset)), [value(index)]);
+        }
+    }
 }
