@@ -2,7 +2,6 @@
 //!
 //! Invariants:
 //! * each request has the highest version that both sides support, according to ApiVersions;
-//! * memory for a response is allocated as its bytes arrive, not by its length field;
 //! * if the broker limits the lifetime of a login, the client logs in again before it expires (KIP-368);
 //! * callers drop the connection after an error;
 //! * once it is dropped, the kernel does not send a request again that [`Connection::ask`] gave up on.
@@ -10,6 +9,7 @@
 //! Generic functions only encode and decode, and the others return boxed futures. The compiler copies an `async fn` with all that it awaits
 //! for each type of request and into each calling module.
 
+use super::frames::Frames;
 use super::settings::Login;
 use super::transport::{self, Header, RawRequest, RawResponse, common_version, versions_with_topic_names};
 use super::{Error, Settings, check, scram, text, tls};
@@ -65,6 +65,7 @@ impl Stream for tokio::io::DuplexStream {
 #[derive(Debug)]
 pub struct Connection {
     stream: BufReader<Box<dyn Stream>>,
+    frames: Frames,
     address: StrBytes,
     client_id: StrBytes,
     timeout: Duration,
@@ -153,6 +154,7 @@ impl Connection {
     async fn begin(stream: Box<dyn Stream>, address: &str, settings: &Settings) -> Result<Connection, Error> {
         let mut connection = Connection {
             stream: BufReader::new(stream),
+            frames: Frames::default(),
             address: text(address),
             client_id: text(&settings.client_id),
             timeout: settings.timeout,
@@ -241,6 +243,11 @@ impl Connection {
     /// Makes later requests identify topics by ID, as requests between brokers do.
     pub fn use_topic_ids(&mut self) {
         self.topics_by = TopicsBy::Id;
+    }
+
+    /// Keeps the memory of a response for the next one. Fresh memory for large responses costs more than their copy from the socket.
+    pub fn reuse_memory(&mut self) {
+        self.frames.is_reused = true;
     }
 
     /// The address of the broker.
@@ -393,12 +400,7 @@ impl Connection {
                 "the response is not from a Kafka broker, or the listener needs TLS (security.protocol)",
             ));
         }
-        let mut frame = Vec::new();
-        (&mut self.stream).take(u64::from(length)).read_to_end(&mut frame).await?;
-        if frame.len() < length as usize {
-            return Err(std::io::ErrorKind::UnexpectedEof.into());
-        }
-        Ok(frame.into())
+        self.frames.read(&mut self.stream, length as usize).await
     }
 
     fn unreadable(&self, reason: &dyn fmt::Display) -> Error {

@@ -14,6 +14,7 @@ mod connections;
 mod discovery;
 mod epochs;
 mod error;
+mod frames;
 mod library_settings;
 mod member;
 mod probe;

@@ -239,7 +239,8 @@ impl Fetcher {
             Some(connection) => Ok(connection),
             None => {
                 let timeout = self.replication.cluster.replicas.fetch_wait + RESPONSE_TIMEOUT;
-                let opened = self.replication.member.connect(self.id.0, timeout).await?;
+                let mut opened = self.replication.member.connect(self.id.0, timeout).await?;
+                opened.reuse_memory();
                 debug!(broker = %self.id.0, peer = opened.address(), "connected to a leader");
                 self.replication.member.suspects().clear(self.id.0);
                 Ok(kept.insert(opened))
