@@ -32,6 +32,7 @@ use crate::server::api::{
 use crate::wire::api::NodeRole;
 use crate::wire::{ApiKey, HeaderError, RequestHeader, api_versions, parse_header};
 use bytes::Bytes;
+use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use session::Session;
 use std::collections::VecDeque;
@@ -580,9 +581,15 @@ impl Connection {
         Ok(())
     }
 
-    fn take_answer(&mut self, (answer, answered): (Vec<u8>, Answered)) {
-        self.out.bytes.extend_from_slice(&answer);
-        self.record_answered(answered);
+    /// Takes the response to the first Produce request, and those that are ready behind it. A producer that gets them together also
+    /// sends its next requests together, and the followers copy these with one fetch.
+    fn take_answer(&mut self, first: (Vec<u8>, Answered)) {
+        let mut next = Some(first);
+        while let Some((answer, answered)) = next {
+            self.out.bytes.extend_from_slice(&answer);
+            self.record_answered(answered);
+            next = front_answer(&mut self.waiting, &self.handlers, &self.client).now_or_never();
+        }
     }
 
     /// Records that the response to these requests is in `out`.
