@@ -4,9 +4,10 @@
 
 use super::AdminContext;
 use super::lag::Lags;
-use super::snapshot::{PartitionState, partitions};
+use super::snapshot::partitions;
 use super::traffic::{Traffic, Volume};
 use crate::client::admin::GroupLag;
+use crate::partition::Chore;
 use crate::runtime::metrics::Distribution;
 use crate::server::RequestStatistics;
 use crate::storage::StrayFiles;
@@ -115,7 +116,11 @@ impl History {
 
     /// Takes a sample. `groups` are those that this broker coordinates.
     pub(super) fn sample(&mut self, context: &AdminContext, groups: &[GroupLag]) {
-        self.traffic.update::<PartitionState>(&partitions(context).0);
+        let visits = context.services.partitions.visits(Chore::Traffic);
+        match visits.are_all {
+            true => self.traffic.update(&visits.partitions),
+            false => self.traffic.add(&visits.partitions),
+        }
         let now = Counters::now(&self.traffic, context.server.requests());
         let time = now.at - self.last.at;
         let requests = since(&now.requests, Some(&self.last.requests));

@@ -106,10 +106,15 @@ impl Traffic {
 
     /// Adds the traffic since the last call. `partitions` must be complete: topics without a partition in it are removed.
     pub(super) fn update<P: AsRef<Partition>>(&mut self, partitions: &[P]) {
-        let mut seen = HashSet::new();
+        self.add(partitions);
+        let seen: HashSet<_> = partitions.iter().map(|partition| partition.as_ref().topic_id()).collect();
+        self.topics.retain(|id, _| seen.contains(id));
+    }
+
+    /// Adds the traffic of these partitions since they were last counted.
+    pub(super) fn add<P: AsRef<Partition>>(&mut self, partitions: &[P]) {
         for partition in partitions.iter().map(AsRef::as_ref) {
             let (name, now) = (partition.topic_partition(), Volume::read(partition));
-            seen.insert(partition.topic_id());
             let new = || Topic { name: name.topic.clone(), sum: Volume::default(), last: HashMap::new() };
             let topic = self.topics.entry(partition.topic_id()).or_insert_with(new);
             let before = topic.last.insert(name.partition.0, now).unwrap_or_default();
@@ -117,7 +122,6 @@ impl Traffic {
             topic.sum.add(&more);
             self.sum.add(&more);
         }
-        self.topics.retain(|id, _| seen.contains(id));
     }
 
     /// The total of all topics, including deleted ones.

@@ -49,7 +49,9 @@ impl Partition {
         }
         // Only committed records are deleted.
         log.lock().set_high_watermark(start)?;
-        log.advance_log_start(start).map(drop)
+        let advanced = log.advance_log_start(start);
+        self.mark_changed();
+        advanced.map(drop)
     }
 
     /// Waits until the followers have saved this log start offset. The leader must have [saved](PartitionManager::save_log_starts) it.

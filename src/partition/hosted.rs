@@ -10,6 +10,7 @@
 mod reading;
 
 use super::availability::{AtomicEpoch, Availability};
+use super::chores::{Chore, Chores, Key, Marks};
 use super::durability::{ALL_SYNCED, Durability, SyncNeed};
 use super::leadership::Leadership;
 use super::maintenance::flushes::{FlushQueue, FlushState, Flushable};
@@ -75,6 +76,7 @@ pub struct Partition {
     pub(super) unsynced_since: AtomicI64,
     flush_state: Mutex<FlushState>,
     usage: PerThread<Usage>,
+    pub(super) marks: Marks,
     /// The high watermark in the leader's last response.
     pub(super) leader_end: AtomicI64,
     /// Set if this follower began with an empty log.
@@ -101,6 +103,7 @@ pub(super) struct Background {
     /// The partitions whose ISR may have to change.
     pub(super) isr: Arc<IsrQueue<Partition>>,
     pub(super) availability: Arc<Availability>,
+    pub(super) chores: Arc<Chores>,
 }
 
 impl Flushable for Partition {
@@ -132,6 +135,7 @@ impl Partition {
             unsynced_since: AtomicI64::new(ALL_SYNCED),
             flush_state: Mutex::default(),
             usage: PerThread::default(),
+            marks: Marks::default(),
             leader_end: AtomicI64::default(),
             full_copy: Mutex::default(),
             newer_epoch: AtomicEpoch::default(),
@@ -209,6 +213,21 @@ impl Partition {
         self.topic_id
     }
 
+    pub(super) fn key(&self) -> Key {
+        (self.topic_id, self.topic_partition.partition)
+    }
+
+    /// Lets all chores visit it, after a change of its log.
+    #[inline]
+    pub(super) fn mark_changed(&self) {
+        self.background.chores.mark(&self.marks, self.key(), None);
+    }
+
+    /// Lets one chore visit it.
+    pub(super) fn mark_for(&self, chore: Chore) {
+        self.background.chores.mark(&self.marks, self.key(), Some(chore));
+    }
+
     /// Its leader and replicas, as of the last applied metadata.
     pub fn leadership(&self) -> Arc<Leadership> {
         self.leadership.load_full()
@@ -221,6 +240,9 @@ impl Partition {
 
     /// The counters of this thread.
     pub fn usage(&self) -> &Usage {
+        if !self.marks.has(Chore::Traffic) {
+            self.mark_for(Chore::Traffic);
+        }
         self.usage.mine()
     }
 
@@ -347,6 +369,7 @@ impl Partition {
         let is_readable = after.high_watermark.bytes > before.high_watermark.bytes;
         // Followers also read above the high watermark.
         if is_readable || after.log_end.bytes > before.log_end.bytes {
+            self.mark_changed();
             self.waits.moved(|bound| after.bound(bound).bytes - before.bound(bound).bytes);
         }
         if is_readable {
@@ -435,17 +458,18 @@ impl Partition {
             return Err(ReadError::OutOfRange { log_start: positions.log_start, end: positions.high_watermark.offset });
         }
         self.log.advance_log_start(to.max(positions.log_start))?;
+        self.mark_changed();
         self.waits.wake_all();
         Ok(self.requested_start())
     }
 
-    /// Removes the segments that retention no longer keeps. Their files are deleted later. Blocks on the disk.
+    /// Removes the segments that retention no longer keeps, and returns their number. Their files are deleted later. Blocks on the disk.
     ///
     /// Only the leader decides which records are too old. A follower with a wrong clock would lose records and stay in the ISR.
     ///
     /// # Errors
     /// A segment could not be removed.
-    pub(super) fn delete_old_segments(&self, now: TimestampMs) -> Result<(), storage::Error> {
+    pub(super) fn delete_old_segments(&self, now: TimestampMs) -> Result<usize, storage::Error> {
         let deleted = if self.check_leader(None).is_ok() && !self.refuses_records() {
             self.log.delete_old_segments(now)
         } else {
@@ -455,11 +479,12 @@ impl Partition {
         if !matches!(deleted, Ok(0)) {
             self.wake_all();
         }
-        deleted.map(drop)
+        deleted
     }
 
     /// Wakes all requests that wait for this partition, so that they check its state again.
     pub(super) fn wake_all(&self) {
+        self.mark_changed();
         self.waits.wake_all();
         self.wake_producers();
     }

@@ -48,6 +48,7 @@ pub struct HostedTopic {
     /// Higher than that of all earlier values, of any topic.
     pub(super) version: u64,
     has_full_disk: bool,
+    opened_count: usize,
 }
 
 impl HostedTopic {
@@ -57,6 +58,8 @@ impl HostedTopic {
         version: u64,
     ) -> Arc<HostedTopic> {
         let has_full_disk = partitions.iter().any(|partition| matches!(partition, HostedPartition::DiskFull));
+        let opened_count =
+            partitions.iter().filter(|partition| matches!(partition, HostedPartition::Online(_))).count();
         Arc::new(HostedTopic {
             name: metadata.name.clone(),
             id: metadata.id,
@@ -64,6 +67,7 @@ impl HostedTopic {
             partitions,
             version,
             has_full_disk,
+            opened_count,
         })
     }
 
@@ -149,6 +153,11 @@ impl HostedTopics {
     /// Finds a topic by its id.
     pub fn topic_by_id(&self, id: TopicId) -> Option<&Arc<HostedTopic>> {
         self.by_id.get(&id)
+    }
+
+    /// The number of partitions whose logs were opened.
+    pub(super) fn partition_count(&self) -> usize {
+        self.topics().map(|topic| topic.opened_count).sum()
     }
 
     /// The partitions whose logs were opened. Some may have failed since.

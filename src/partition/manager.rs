@@ -10,11 +10,12 @@
 //! Source: `kafka.server.ReplicaManager`, `BrokerMetadataPublisher`.
 
 use super::availability::Availability;
+use super::chores::CHORES;
 use super::hosted::{Background, Partition};
 use super::hosted_topics::{HostedTopic, HostedTopics};
 use super::maintenance::flushes::FlushQueue;
 use super::replicas::isr_queue::{IsrChanges, IsrCriteria};
-use super::topic_cursor::{ChangedTopics, TopicCursor, TopicVersions};
+use super::topic_cursor::{ChangedTopics, Plan, TopicCursor, TopicVersions};
 use super::{Error, LookupError};
 use crate::config::{BrokerConfig, DynamicSettings, LogConfig};
 use crate::metadata::{self, ClusterImage};
@@ -43,6 +44,7 @@ pub struct PartitionManager {
     pub(super) registration: Mutex<Option<RegistrationFile>>,
     pub(super) hosted: ArcSwap<HostedTopics>,
     pub(super) versions: TopicVersions,
+    pub(super) plans: [Mutex<Plan>; CHORES],
     /// The position of the applied image.
     pub(super) applied: watch::Sender<Offset>,
     /// Changes when a log fails or works again.
@@ -64,6 +66,7 @@ impl PartitionManager {
             deletions: Arc::default(),
             isr: Arc::default(),
             availability: Arc::new(Availability::new(directory.disk().clone(), directory.disk_reserve())),
+            chores: Arc::default(),
         };
         PartitionManager {
             local: config.node_id,
@@ -75,6 +78,7 @@ impl PartitionManager {
             registration: Mutex::new(None),
             hosted: ArcSwap::default(),
             versions: TopicVersions::default(),
+            plans: Default::default(),
             applied: watch::Sender::new(Offset::ZERO),
             background,
             set_aside: Counter::default(),

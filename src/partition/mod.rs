@@ -10,6 +10,7 @@
 //! Handlers find partitions through [`PartitionManager`]. `broker` passes cluster images to it, and schedules [`Maintenance`].
 
 mod availability;
+mod chores;
 mod deletion;
 mod durability;
 mod error;
@@ -28,12 +29,14 @@ mod tests;
 mod topic_cursor;
 mod transactions;
 mod usage;
+mod visits;
 mod waits;
 
 pub use crate::storage::{
     ActiveProducer, Bound, FollowError, LeaderBatch, Minimum, Outcome, ProducerError, Slice, TransactionRole,
     Truncation,
 };
+pub use chores::Chore;
 pub use error::{AppendError, Error, LookupError, ReadError};
 pub use hosted::{Acks, EpochEnd, Partition, Read, ReadOutcome, Replica, TimestampOffset, Unacknowledged};
 pub use hosted_topics::{HostedTopic, HostedTopics, LogHealth};

@@ -31,6 +31,7 @@ impl Partition {
             self.advance_high_watermark(&mut log);
             (before, log.positions(), sync)
         };
+        self.mark_changed();
         self.notify_progress(&before, &after);
         if sync == SyncNeed::Due {
             self.request_sync();

@@ -2,10 +2,11 @@
 //!
 //! Invariant: a cursor holds no topic, so a task that waits keeps no file open.
 
+use super::chores::Key;
 use super::hosted_topics::{HostedTopic, HostedTopics};
-use crate::types::TopicId;
+use crate::types::{TimestampMs, TopicId};
 use arc_swap::ArcSwap;
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -31,6 +32,13 @@ pub struct ChangedTopics {
     pub topics: Vec<Arc<HostedTopic>>,
     /// Whether these are all topics. Only then can others have been deleted.
     pub are_all: bool,
+}
+
+/// The topics that a chore has seen, and the visits that it has postponed.
+#[derive(Debug, Default)]
+pub(super) struct Plan {
+    pub(super) topics: TopicCursor,
+    pub(super) later: HashMap<Key, TimestampMs>,
 }
 
 impl TopicVersions {

@@ -44,7 +44,7 @@ impl Replication {
                 biased;
                 () = sleep_until(next) => {
                     next = tokio::time::Instant::now() + interval;
-                    self.partitions.online()
+                    self.partitions.partitions_with_lag()
                 }
                 partitions = self.partitions.partitions_to_sync() => partitions,
             };

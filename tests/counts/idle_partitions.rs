@@ -1,6 +1,6 @@
 //! The work of a cluster's broker follows what has changed, however many idle partitions it leads and follows.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use crate::allocations::Counted;
 use crate::support::cluster::{CONTROLLER, Cluster};
@@ -23,6 +23,41 @@ fn new_metadata_and_records_allocate_no_more_beside_ten_times_the_idle_partition
     let many = bytes_beside(MANY, few * 6 / 5);
     println!("a change of a setting and a record: {few} bytes beside {FEW} partitions, {many} beside {MANY}");
     assert!(many <= few * 6 / 5);
+}
+
+#[test]
+fn periodic_work_allocates_no_more_beside_ten_times_the_idle_partitions() {
+    let _alone = lock();
+    let few = idle_bytes_beside(FEW, u64::MAX);
+    let many = idle_bytes_beside(MANY, few * 6 / 5);
+    println!("two idle seconds: {few} bytes with {FEW} partitions, {many} with {MANY}");
+    assert!(many <= few * 6 / 5);
+}
+
+/// The bytes that a broker allocates in two seconds, with many checks of ISRs, retention and checkpoints. Repeats the count once, and
+/// then while it is above `enough`.
+fn idle_bytes_beside(idle: usize, enough: u64) -> u64 {
+    let cluster = Cluster::separate();
+    let [_controller, _other] = cluster.start([CONTROLLER, 2]);
+    let often = [
+        "replica.lag.time.max.ms=1000",
+        "log.retention.check.interval.ms=100",
+        "log.flush.offset.checkpoint.interval.ms=100",
+    ];
+    let broker = Counted::start_with("", cluster.node(1).set(often).settings());
+    let mut client = Client::connect(&broker.target.address);
+    let topic = create(&mut client, idle);
+    wait_until("the broker leads", || produce(&mut client, 9, &topic, 0, batch("kept")).error_code == 0);
+    let count = || {
+        let before = broker.allocated_bytes();
+        std::thread::sleep(Duration::from_secs(2));
+        broker.allocated_bytes() - before
+    };
+    let (deadline, mut best) = (Instant::now() + PATIENCE, count().min(count()));
+    while best > enough && Instant::now() < deadline {
+        best = best.min(count());
+    }
+    best
 }
 
 /// The bytes that a broker allocates for a change of a setting and a record. Repeats the count while it is above `enough`.

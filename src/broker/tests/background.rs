@@ -97,3 +97,28 @@ async fn a_background_flush_releases_a_deleted_partition() {
     until("something has its files open", || one.upgrade().is_none()).await;
     broker.shutdown().await.unwrap();
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_chore_visits_only_partitions_with_new_records_or_metadata() {
+    let data = tempfile::tempdir().unwrap();
+    let broker = Broker::start(config(&data)).await.unwrap();
+    // A single broker checks no ISR itself.
+    let visited = || {
+        let partitions = broker.maintenance.partitions().visits(crate::partition::Chore::Isr).partitions;
+        Vec::from_iter(partitions.iter().map(|partition| partition.topic_partition().topic.to_string()))
+    };
+    let mut stream = connect(&broker).await;
+    for topic in ["idle", "busy"] {
+        create(&broker, topic, &[]).await;
+        assert_eq!(visited(), [topic]);
+    }
+    for _ in 0..2 {
+        assert!(visited().is_empty());
+        for _ in 0..2 {
+            stream.write_all(&produce(1, "busy", -1, 20_000, "a")).await.unwrap();
+            assert_eq!(produced(answer(&mut stream).await.1).0, NONE);
+        }
+        assert_eq!(visited(), ["busy"]);
+    }
+    broker.shutdown().await.unwrap();
+}

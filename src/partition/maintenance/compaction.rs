@@ -54,7 +54,9 @@ impl Maintenance {
             }
             for (claim, durable) in claims.iter().zip(prepared) {
                 let partition = &claim.partition;
-                match durable.and_then(|durable| self.clean(partition, durable)) {
+                let cleaned = durable.and_then(|durable| self.clean(partition, durable));
+                partition.mark_changed();
+                match cleaned {
                     Ok(true) => {}
                     // The next run may find disk space, or a recovery point.
                     Ok(false) => drop(tried.insert(key(partition))),
@@ -74,9 +76,10 @@ impl Maintenance {
     fn claim_dirtiest(&self, tried: &HashSet<Key>) -> Vec<Claim<'_>> {
         self.compaction.claim(|excluded| {
             let mut dirty = Vec::new();
-            let online = self.partitions.online();
-            let partitions = online.len();
-            for partition in online {
+            let hosted = self.partitions.hosted();
+            let partitions = hosted.partition_count();
+            let compacted = hosted.topics().filter(|topic| topic.has_config(|config| config.compaction.is_some()));
+            for partition in compacted.flat_map(|topic| topic.online_partitions()).cloned() {
                 let key = key(&partition);
                 if excluded.contains(&key) || tried.contains(&key) {
                     continue;

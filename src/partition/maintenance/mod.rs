@@ -9,13 +9,16 @@ mod compaction_state;
 pub(super) mod flushes;
 mod tasks;
 
+use super::chores::Chore;
 use super::hosted::Partition;
 use super::manager::PartitionManager;
+use super::visits::Visits;
 use crate::storage::{self, evict_directory_from_page_cache};
 use crate::types::{TimestampMs, TopicPartition};
 use compaction_state::CompactionState;
 use flushes::DueFlushes;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tracing::error;
 
@@ -24,12 +27,17 @@ use tracing::error;
 pub struct Maintenance {
     pub(super) partitions: Arc<PartitionManager>,
     pub(super) compaction: CompactionState,
+    has_failed_checkpoint: AtomicBool,
 }
 
 impl Maintenance {
     /// Creates it for the partitions of a manager.
     pub fn new(partitions: Arc<PartitionManager>) -> Maintenance {
-        Maintenance { partitions, compaction: CompactionState::default() }
+        Maintenance {
+            partitions,
+            compaction: CompactionState::default(),
+            has_failed_checkpoint: AtomicBool::new(false),
+        }
     }
 
     /// The manager of the partitions.
@@ -40,13 +48,23 @@ impl Maintenance {
     /// Removes the segments that retention no longer keeps. [`delete_due`](Maintenance::delete_due) deletes their files later. Blocks on
     /// the disk.
     pub fn delete_old_segments(&self) {
-        for partition in self.partitions.online() {
+        let mut has_removed = false;
+        for partition in self.partitions.visits(Chore::Retention).partitions {
             let now = self.partitions.clock.settled_for(partition.config().retention.unwrap_or(Duration::MAX));
-            if let Err(e) = partition.delete_old_segments(now) {
-                log_failure(&partition, &e, "could not delete old segments");
+            let removed = partition.delete_old_segments(now);
+            has_removed |= !matches!(removed, Ok(0));
+            match removed.and_then(|_| partition.log().next_removal()) {
+                Ok(None) => {}
+                Ok(Some(at)) => self.partitions.visit_at(Chore::Retention, &partition, at),
+                Err(e) => {
+                    log_failure(&partition, &e, "could not delete old segments");
+                    partition.mark_for(Chore::Retention);
+                }
             }
         }
-        self.schedule_deletions();
+        if has_removed {
+            self.schedule_deletions();
+        }
     }
 
     /// Deletes the files and directories whose delay has passed, and returns the time until the next ones are due. Blocks on the disk.
@@ -85,19 +103,29 @@ impl Maintenance {
     /// Removes the state of producers that were idle for too long.
     pub fn expire_producers(&self) {
         let (now, expiry) = (self.partitions.clock.settled(), self.partitions.config().storage.producer_expiry);
-        for partition in self.partitions.online() {
+        for partition in self.partitions.visits(Chore::Producers).partitions {
             partition.log().expire_producers(now, expiry);
+            if partition.log().has_producers() {
+                partition.mark_for(Chore::Producers);
+            }
         }
     }
 
-    /// Syncs all logs and advances their recovery points, below which recovery after a crash need not read. Blocks on the disk.
+    /// Syncs the logs that have changed and advances their recovery points, below which recovery after a crash need not read. Blocks on
+    /// the disk.
     pub fn move_recovery_points(&self) {
-        for partition in self.partitions.online() {
+        let Visits { partitions, are_all } = self.partitions.visits(Chore::Checkpoint);
+        for partition in &partitions {
             if let Err(e) = partition.move_recovery_point() {
-                log_failure(&partition, &e, "could not sync log");
+                log_failure(partition, &e, "could not sync log");
+            }
+            if partition.log().recovery_point() < partition.positions().log_end.offset {
+                partition.mark_for(Chore::Checkpoint);
             }
         }
-        self.checkpoint();
+        if are_all || !partitions.is_empty() || self.has_failed_checkpoint.load(Ordering::Relaxed) {
+            self.checkpoint();
+        }
     }
 
     /// Waits until a checkpoint is due: a large sync has advanced a recovery point, or a broker of a cluster has opened or removed a log.
@@ -109,6 +137,7 @@ impl Maintenance {
     pub fn checkpoint(&self) -> bool {
         let directory = self.partitions.directory.lock();
         let written = directory.as_ref().map(|directory| directory.checkpoint(&self.partitions.hosted().logs()));
+        self.has_failed_checkpoint.store(matches!(written, Some(Err(_))), Ordering::Relaxed);
         if let Some(Err(e)) = &written {
             error!(error = %e, "could not write checkpoint files");
             self.partitions.suspect_directory();

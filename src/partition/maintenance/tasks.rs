@@ -21,6 +21,8 @@ const INTERVAL_MIN: Duration = Duration::from_millis(100);
 /// The minimum interval of recovery-point checkpoints. On a disk that writes gigabytes per second, recovery points move many times in it.
 /// In return, recovery after a crash reads up to one second more of data.
 const CHECKPOINT_PAUSE: Duration = Duration::from_secs(1);
+/// The pause is that much longer for this many partitions, because the files have a line for each.
+const PARTITIONS_PER_PAUSE: f64 = 10_000.0;
 
 /// Stands for "no time limit".
 const FOREVER: Duration = Duration::from_secs(365 * 24 * 60 * 60);
@@ -173,6 +175,7 @@ async fn checkpoint_recovery_points(maintenance: Arc<Maintenance>) {
         maintenance.recovery_points_moved().await;
         let moved = maintenance.clone();
         on_blocking_pool(move || moved.checkpoint()).await;
-        tokio::time::sleep(CHECKPOINT_PAUSE).await;
+        let partitions = maintenance.partitions().hosted().partition_count() as f64;
+        tokio::time::sleep(CHECKPOINT_PAUSE.mul_f64(1.0 + partitions / PARTITIONS_PER_PAUSE)).await;
     }
 }

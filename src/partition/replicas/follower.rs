@@ -207,6 +207,8 @@ impl Partition {
             }
             let before = log.positions();
             let appended = log.append_as_follower(fetched.records, now);
+            // Also after an error, or if the response only confirms the high watermark.
+            self.mark_changed();
             let is_refused = matches!(appended, Err(FollowError::Append(AppendError::DiskFull { .. })));
             self.refused_in.set(if is_refused { epoch } else { LeaderEpoch::NONE });
             if self.move_durable_end(&log) == SyncNeed::Due {
@@ -240,6 +242,7 @@ impl Partition {
             let TopicPartition { topic, partition } = self.topic_partition();
             warn!(%topic, %partition, offset = %start, %error, "could not advance the log start offset to the leader's");
         }
+        self.mark_changed();
         // Consumers may read from this follower.
         self.waits().wake_all();
     }

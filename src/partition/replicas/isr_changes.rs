@@ -10,6 +10,7 @@
 use super::follower_fetches::FollowerFetches;
 use super::follower_state::{Follower, Followers, IsrChange, IsrChangeResult, Proposal};
 use super::link_faults::{LinkFaults, Remedy};
+use crate::partition::chores::Chore;
 use crate::partition::hosted::Partition;
 use crate::partition::leadership::Leadership;
 use crate::partition::manager::PartitionManager;
@@ -72,6 +73,13 @@ impl Partition {
         })
     }
 
+    /// Whether it is led here, and a follower in the ISR lacks records. Only then can time alone change the ISR.
+    fn has_follower_behind(&self) -> bool {
+        let (leadership, log_end) = (self.leadership(), self.positions().log_end.offset);
+        let is_behind = |one: &Follower| one.end != Some(log_end) && leadership.isr.contains(&one.fetcher.id);
+        leadership.is_local && self.followers().lock().known.iter().any(is_behind)
+    }
+
     /// What this leader must do about silent followers.
     pub(super) fn remedy(&self, followers: &Followers, leadership: &Leadership) -> Option<Remedy> {
         self.background.isr.link_faults.load().remedy(followers, &leadership.isr, self.required_in_sync(leadership))
@@ -113,6 +121,14 @@ impl Partition {
 }
 
 impl PartitionManager {
+    /// The partitions led here whose followers may have been behind for too long.
+    pub fn partitions_with_lag(&self) -> Vec<Arc<Partition>> {
+        let mut partitions = self.visits(Chore::Isr).partitions;
+        partitions.retain(|partition| partition.has_follower_behind());
+        partitions.iter().for_each(|partition| partition.mark_for(Chore::Isr));
+        partitions
+    }
+
     /// The fetches that followers send to this broker.
     pub fn follower_fetches(&self) -> &FollowerFetches {
         &self.background.isr.fetches

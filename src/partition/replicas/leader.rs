@@ -10,6 +10,7 @@
 use super::follower_state::{Fetcher, Follower, Proposal};
 use super::full_copy::FULL_COPY_PAUSE_MAX;
 use crate::partition::ReadError;
+use crate::partition::chores::Chore;
 use crate::partition::hosted::{Partition, Read, ReadOutcome};
 use crate::partition::leadership::Leadership;
 use crate::storage::{self, Bound, Position};
@@ -98,6 +99,9 @@ impl Partition {
             self.advance_high_watermark(&mut log);
             (before, log.positions(), may_join, has_deleted)
         };
+        if from < log_end && !self.marks.has(Chore::Isr) {
+            self.mark_for(Chore::Isr);
+        }
         if has_deleted {
             self.wake_producers();
         }

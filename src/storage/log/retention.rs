@@ -119,8 +119,30 @@ impl Log {
         result
     }
 
+    /// The earliest time at which [`delete_old_segments`](Log::delete_old_segments) can remove a segment, unless the log or its settings
+    /// change; `None` if it never can.
+    ///
+    /// # Errors
+    /// The oldest segment cannot be read.
+    pub fn next_removal(&self) -> Result<Option<TimestampMs>, Error> {
+        let _removals = self.segments.lock_removals();
+        self.check_online()?;
+        let (segments, positions) = (self.segments.load_full(), self.positions());
+        if segments.len() == 1 && segments[0].end() == 0 {
+            return Ok(None);
+        }
+        // Whether the active segment can go depends on the disk.
+        let is_surplus = self.config().retention_bytes == Some(0) || positions.log_start >= positions.log_end.offset;
+        if is_surplus { Ok(Some(TimestampMs(i64::MIN))) } else { self.expiry(&segments[0]) }
+    }
+
     fn is_expired(&self, segment: &Segment, now: TimestampMs) -> Result<bool, Error> {
-        let Some(retention) = self.config().retention else { return Ok(false) };
+        Ok(self.expiry(segment)?.is_some_and(|expiry| now > expiry))
+    }
+
+    /// The time after which a segment is too old.
+    fn expiry(&self, segment: &Segment) -> Result<Option<TimestampMs>, Error> {
+        let Some(retention) = self.config().retention else { return Ok(None) };
         let directory = self.directory();
         let mut newest = segment.largest(&directory)?.0;
         if newest < TimestampMs(0) {
@@ -129,7 +151,7 @@ impl Log {
             newest = TimestampMs(milliseconds(modified.duration_since(UNIX_EPOCH).unwrap_or_default()));
         }
         self.warn_if_in_future(segment, newest);
-        Ok(i128::from(now.0) - i128::from(newest.0) > retention.as_millis() as i128)
+        Ok(Some(TimestampMs(newest.0.saturating_add(milliseconds(retention)))))
     }
 
     /// Whether retention by time is blocked, because a record of the oldest segment has a timestamp in the future.
