@@ -4,14 +4,16 @@
 use crate::Result;
 use crate::frames::CLIENT_ID;
 use bytes::{BufMut, Bytes, BytesMut};
-use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
+use kafka_protocol::messages::create_topics_request::{
+    CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig,
+};
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestTopic;
 use kafka_protocol::messages::{
-    ApiVersionsRequest, CreateTopicsRequest, DeleteTopicsRequest, FindCoordinatorRequest, GroupId,
+    ApiVersionsRequest, BrokerId, CreateTopicsRequest, DeleteTopicsRequest, FindCoordinatorRequest, GroupId,
     IncrementalAlterConfigsRequest, InitProducerIdRequest, ListOffsetsRequest, MetadataRequest, OffsetCommitRequest,
     OffsetCommitResponse, OffsetFetchRequest, RequestHeader, ResponseHeader, TopicName,
 };
@@ -51,15 +53,36 @@ impl Admin {
 
     /// Creates a topic and waits until all partitions have a leader.
     pub fn create_topic(&mut self, name: &str, partitions: usize, settings: &[(&str, &str)]) -> Result<()> {
+        self.create_replicated(name, partitions, 1, settings)
+    }
+
+    /// As [`create_topic`](Admin::create_topic). Several replicas are on the nodes from 1 on, and this connection must be to node 1.
+    pub fn create_replicated(
+        &mut self,
+        name: &str,
+        partitions: usize,
+        replicas: usize,
+        settings: &[(&str, &str)],
+    ) -> Result<()> {
         let text = |text: &str| StrBytes::from_string(text.into());
         let setting = |(name, value): &(&str, &str)| {
             CreatableTopicConfig::default().with_name(text(name)).with_value(Some(text(value)))
         };
         let topic = CreatableTopic::default()
             .with_name(TopicName(text(name)))
-            .with_num_partitions(i32::try_from(partitions)?)
-            .with_replication_factor(1)
             .with_configs(settings.iter().map(setting).collect());
+        let assignment = |index| {
+            let nodes = (1..).take(replicas).map(BrokerId).collect();
+            CreatableReplicaAssignment::default().with_partition_index(index).with_broker_ids(nodes)
+        };
+        let count = i32::try_from(partitions)?;
+        let topic = match replicas {
+            1 => topic.with_num_partitions(count).with_replication_factor(1),
+            _ => topic
+                .with_num_partitions(-1)
+                .with_replication_factor(-1)
+                .with_assignments((0..count).map(assignment).collect()),
+        };
         let request = CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(30_000);
         let answer = self.call(&request, 4)?;
         check("CreateTopics", answer.topics.first().ok_or("no topic in the response")?.error_code)?;
@@ -251,7 +274,7 @@ fn outcome(answer: &[u8]) -> Result<i16> {
     Ok(codes.into_iter().find(|code| *code != 0).unwrap_or(0))
 }
 
-fn check(api: &str, code: i16) -> Result<()> {
+pub fn check(api: &str, code: i16) -> Result<()> {
     match code {
         0 => Ok(()),
         _ => Err(format!("{api} failed with error {code}").into()),

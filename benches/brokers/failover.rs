@@ -8,7 +8,7 @@
 mod table;
 
 use crate::Result;
-use std::path::PathBuf;
+use std::path::Path;
 use std::process::Command;
 use table::ROWS;
 
@@ -20,9 +20,6 @@ pub struct Options {
     /// Measure only this side of the rows `failover`
     #[arg(long, value_parser = ["klamm", "kafka"])]
     side: Option<String>,
-    /// Use this binary of Klamm for the rows `failover`, instead of the one of this build
-    #[arg(long, value_name = "FILE")]
-    binary: Option<PathBuf>,
     /// Run the long rows of `failover` this many times
     #[arg(long, default_value_t = 1)]
     long_runs: usize,
@@ -35,16 +32,15 @@ pub fn list(keys: &[String]) -> impl Iterator<Item = (&'static str, &'static str
 }
 
 /// Prints the table for the rows that `keys` name. They need root, so they run only then.
-pub fn run(keys: &[String], runs: usize, options: &Options) -> Result<()> {
+pub fn run(keys: &[String], runs: usize, binary: &Path, options: &Options) -> Result<()> {
     let keys: Vec<&str> = keys.iter().map(String::as_str).filter(|key| key.starts_with(PREFIX)).collect();
     if keys.is_empty() {
         return Ok(());
     }
-    let binary = options.binary.clone().unwrap_or_else(|| env!("CARGO_BIN_EXE_klamm").into());
     let status = Command::new(env!("CARGO"))
         .current_dir(env!("CARGO_MANIFEST_DIR"))
         .args(["test", "--test", "system", "--", "--ignored", "--nocapture", "--exact", TEST])
-        .env("KLAMM_TEST_BINARY", std::fs::canonicalize(binary)?)
+        .env("KLAMM_TEST_BINARY", binary)
         .env("KLAMM_TEST_ROWS", keys.join(","))
         .env("KLAMM_TEST_ROUNDS", runs.to_string())
         .env("KLAMM_TEST_LONG_ROUNDS", options.long_runs.to_string())

@@ -36,7 +36,7 @@ impl Content {
     }
 
     /// Records of random letters with different frequencies, which Huffman coding compresses to about half.
-    fn batch(&self) -> Vec<u8> {
+    pub fn batch(&self) -> Vec<u8> {
         let now =
             SystemTime::now().duration_since(UNIX_EPOCH).expect("the clock is later than 1970").as_millis() as i64;
         let mut builder = BatchBuilder::new(Offset(0)).compression(self.compression);

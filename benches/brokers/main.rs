@@ -10,6 +10,7 @@ mod admin;
 #[allow(dead_code)]
 mod certificates;
 mod cleaning;
+mod cluster;
 mod controller;
 mod disk;
 mod encryption;
@@ -69,14 +70,20 @@ struct Arguments {
     /// Start Klamm with this command instead of the binary of this build
     #[arg(long, value_name = "COMMAND")]
     klamm: Option<String>,
+    /// Use this binary of Klamm for the rows `cluster` and `failover`
+    #[arg(long, value_name = "FILE", default_value = env!("CARGO_BIN_EXE_klamm"), hide_default_value = true)]
+    binary: PathBuf,
     /// Keep the brokers' data in this directory, which needs 20 GB
     #[arg(long, value_name = "DIRECTORY", default_value = "target/tmp")]
     directory: PathBuf,
-    /// Use the Apache Kafka jars in this directory. Without it, rows with Java clients are skipped
+    /// Use the Apache Kafka jars in this directory. Without it, rows with Java clients are skipped, and the rows `cluster` lack Apache Kafka
     #[arg(long, value_name = "CLASS_PATH")]
     tools: Option<PathBuf>,
     #[command(flatten)]
     failover: failover::Options,
+    /// Be a node of the minimal cluster
+    #[arg(long, hide = true)]
+    minimal: Option<cluster::minimal::Role>,
     /// List all rows
     #[arg(long)]
     list: bool,
@@ -89,15 +96,20 @@ const WARM_UP: Duration = Duration::from_secs(60);
 
 fn main() -> Result<()> {
     let arguments = Arguments::parse();
+    if let Some(role) = arguments.minimal {
+        return cluster::minimal::serve(role, &arguments.directory);
+    }
     let is_chosen = |row: &&Row| arguments.rows.is_empty() || arguments.rows.iter().any(|key| row.key.starts_with(key));
     let chosen: Vec<&Row> = rows::all().filter(is_chosen).collect();
+    let replicated: Vec<&Row> = cluster::rows().filter(is_chosen).collect();
     if arguments.list {
-        chosen.iter().for_each(|row| println!("{}\t{}", row.key, row.title));
+        chosen.iter().chain(&replicated).for_each(|row| println!("{}\t{}", row.key, row.title));
         failover::list(&arguments.rows).for_each(|(key, title)| println!("{key}\t{title}"));
         return Ok(());
     }
-    failover::run(&arguments.rows, arguments.runs, &arguments.failover)?;
-    if chosen.is_empty() {
+    let binary = std::fs::canonicalize(&arguments.binary)?;
+    failover::run(&arguments.rows, arguments.runs, &binary, &arguments.failover)?;
+    if chosen.is_empty() && replicated.is_empty() {
         return Ok(());
     }
     check_congestion_control()?;
@@ -115,29 +127,49 @@ fn main() -> Result<()> {
         recipe.command = recipe.command.replace("{identity}", &identity.to_string_lossy());
     }
     let controllers = std::iter::once(controller::klamm()).chain(arguments.controllers.clone());
-    let mut bench = Bench::new(root.path(), arguments.tools.clone(), controllers.collect());
-    let peers: Vec<Peer> =
-        recipes.iter().map(|recipe| Peer::start(recipe, &root.path().join(&recipe.name))).collect::<Result<_>>()?;
-    for peer in peers.iter().filter(|peer| arguments.virtual_machines.contains(&peer.name)) {
-        eprintln!("warming up {}", peer.name);
-        let begun = Instant::now();
-        while begun.elapsed() < WARM_UP {
-            wire::warm_up(&mut bench, peer)?;
+    let mut bench = Bench::new(root.path(), binary, arguments.tools.clone(), controllers.collect());
+    let start = |recipe: &Recipe| Peer::start(recipe, &root.path().join(&recipe.name));
+    if !chosen.is_empty() {
+        let peers: Vec<Peer> = recipes.iter().map(start).collect::<Result<_>>()?;
+        for peer in peers.iter().filter(|peer| arguments.virtual_machines.contains(&peer.name)) {
+            warm_up(&mut bench, peer, wire::warm_up)?;
         }
+        print_table(&mut bench, &chosen, &peers, &arguments);
     }
-    let names: Vec<String> = recipes.iter().map(|recipe| recipe.name.clone()).collect();
+    if !replicated.is_empty() {
+        let mut peers = cluster::start_all(&bench)?;
+        peers.extend(recipes.iter().find(|recipe| recipe.name == report::FLOOR).map(start).transpose()?);
+        for peer in peers.iter().filter(|peer| peer.name == cluster::KAFKA) {
+            warm_up(&mut bench, peer, cluster::warm_up)?;
+        }
+        print_table(&mut bench, &replicated, &peers, &arguments);
+    }
+    Ok(())
+}
+
+fn warm_up(bench: &mut Bench, peer: &Peer, load: fn(&mut Bench, &Peer) -> Result<()>) -> Result<()> {
+    eprintln!("warming up {}", peer.name);
+    let begun = Instant::now();
+    while begun.elapsed() < WARM_UP {
+        load(bench, peer)?;
+    }
+    Ok(())
+}
+
+fn print_table(bench: &mut Bench, rows: &[&Row], peers: &[Peer], arguments: &Arguments) {
+    let names: Vec<String> = peers.iter().map(|peer| peer.name.clone()).collect();
     let mut all: BTreeMap<&str, Results> = BTreeMap::new();
     print!("{}", report::head(&names));
-    for row in chosen {
+    for row in rows {
         if row.needs_tools && arguments.tools.is_none() {
             eprintln!("{}\tskipped: needs --tools", row.key);
             continue;
         }
-        let results = run(&mut bench, row, &peers, arguments.runs);
+        let results = run(bench, row, peers, arguments.runs);
         all.insert(row.key, results);
         print!("{}", report::lines(row.title, row.figures, row.key, &all, &names));
     }
-    Ok(())
+    println!();
 }
 
 fn run(bench: &mut Bench, row: &Row, peers: &[Peer], runs: usize) -> Results {
@@ -150,6 +182,7 @@ fn run(bench: &mut Bench, row: &Row, peers: &[Peer], runs: usize) -> Results {
                 continue;
             }
             match (row.measure)(bench, peer) {
+                Ok(values) if values.is_empty() => {}
                 Ok(values) => {
                     eprintln!("{}\t{}\t{values:.3?}", row.key, peer.name);
                     results.values.entry(peer.name.clone()).or_default().push(values);

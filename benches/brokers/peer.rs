@@ -20,7 +20,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 const STARTS_WITHIN: Duration = Duration::from_secs(120);
-const STOPS_WITHIN: Duration = Duration::from_secs(60);
+const STOPS_WITHIN: Duration = Duration::from_secs(600);
 const DELETES_WITHIN: Duration = Duration::from_secs(60);
 
 /// The name and start command of a broker.
@@ -54,6 +54,8 @@ pub struct Peer {
     data: PathBuf,
     child: Child,
     process: u32,
+    /// The other nodes of its cluster. Its CPU time and memory include theirs.
+    pub others: Vec<Peer>,
 }
 
 /// Memory of a process in bytes.
@@ -163,6 +165,7 @@ impl Peer {
             data: data.into(),
             process: child.id(),
             child,
+            others: Vec::new(),
         })
     }
 
@@ -192,6 +195,14 @@ impl Peer {
         Ok(())
     }
 
+    /// Starts a broker that has ended again, on the same port, without waiting for it.
+    pub fn restart(&mut self) -> Result<()> {
+        let mut started = Peer::spawn(&self.recipe, &self.data, self.address.port())?;
+        started.others = std::mem::take(&mut self.others);
+        *self = started;
+        Ok(())
+    }
+
     /// The recipe, from which another instance can be started.
     pub fn recipe(&self) -> &Recipe {
         &self.recipe
@@ -204,6 +215,7 @@ impl Peer {
 
     /// Waits until all files of a deleted topic are gone, so that the next measurement can reuse their memory.
     pub fn wait_until_gone(&self, topic: &str) -> Result<()> {
+        self.others.iter().try_for_each(|other| other.wait_until_gone(topic))?;
         let begins = format!("{topic}-");
         let deadline = Instant::now() + DELETES_WITHIN;
         loop {
@@ -224,10 +236,11 @@ impl Peer {
         let clock = (!(self.process as libc::clockid_t) << 3) | 2;
         let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
         // SAFETY: `time` is a timespec that the call may write.
-        match unsafe { libc::clock_gettime(clock, &mut time) } {
-            0 => Ok(Duration::new(time.tv_sec as u64, time.tv_nsec as u32)),
-            _ => Err(format!("{} is not running", self.name).into()),
+        if unsafe { libc::clock_gettime(clock, &mut time) } != 0 {
+            return Err(format!("{} is not running", self.name).into());
         }
+        let others = self.others.iter().map(Peer::processor_time).sum::<Result<Duration>>()?;
+        Ok(Duration::new(time.tv_sec as u64, time.tv_nsec as u32) + others)
     }
 
     pub fn memory(&self) -> Result<Memory> {
@@ -236,7 +249,12 @@ impl Peer {
             let line = status.lines().find(|line| line.starts_with(name)).ok_or("the field is missing")?;
             Ok(line.split_whitespace().nth(1).ok_or("the field is empty")?.parse::<u64>()? << 10)
         };
-        Ok(Memory { anonymous: field("RssAnon:")?, resident: field("VmRSS:")? })
+        let mut all = Memory { anonymous: field("RssAnon:")?, resident: field("VmRSS:")? };
+        for other in &self.others {
+            let Memory { anonymous, resident } = other.memory()?;
+            all = Memory { anonymous: all.anonymous + anonymous, resident: all.resident + resident };
+        }
+        Ok(all)
     }
 
     /// Bytes read from the disk since the start.

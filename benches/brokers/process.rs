@@ -107,7 +107,7 @@ pub const ROWS: &[Row] = &[
     once("idle-100", "idle, 100 long-polling consumers", &[idle(&[Value(15.0)])], idle_long_polls),
 ];
 
-const fn once(
+pub const fn once(
     key: &'static str,
     title: &'static str,
     figures: &'static [Figure],
@@ -292,7 +292,7 @@ fn memory_of_connections(bench: &mut Bench, of: &Peer) -> Result<Vec<f64>> {
     Ok(vec![each(before.anonymous, after.anonymous), each(before.resident, after.resident)])
 }
 
-fn idle_time(peer: &Peer, action: impl FnOnce() -> Result<()>) -> Result<Vec<f64>> {
+pub fn idle_time(peer: &Peer, action: impl FnOnce() -> Result<()>) -> Result<Vec<f64>> {
     let (begun, processor_time) = (Instant::now(), peer.processor_time()?);
     action()?;
     let used = peer.processor_time()? - processor_time;

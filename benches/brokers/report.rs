@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 
 /// The name of the minimal server that some bounds refer to.
-const FLOOR: &str = "floor";
+pub const FLOOR: &str = "floor";
 
 /// A measured value of a row.
 #[derive(Debug)]

@@ -24,12 +24,14 @@ pub struct Row {
     pub needs_tls: bool,
     /// The row measures a controller instead of a broker.
     pub needs_controller: bool,
+    /// Returns the figures, or none if the row does not apply to this broker.
     pub measure: fn(&mut Bench, &Peer) -> Result<Vec<f64>>,
 }
 
 /// Shared state of all rows.
 pub struct Bench {
     root: PathBuf,
+    binary: PathBuf,
     tools: Option<PathBuf>,
     controllers: Vec<Recipe>,
     topics: u32,
@@ -81,8 +83,8 @@ pub const fn row(
 }
 
 impl Bench {
-    pub fn new(root: &Path, tools: Option<PathBuf>, controllers: Vec<Recipe>) -> Bench {
-        Bench { root: root.into(), tools, controllers, topics: 0 }
+    pub fn new(root: &Path, binary: PathBuf, tools: Option<PathBuf>, controllers: Vec<Recipe>) -> Bench {
+        Bench { root: root.into(), binary, tools, controllers, topics: 0 }
     }
 
     /// How to start the controller with this name.
@@ -93,6 +95,11 @@ impl Bench {
     /// The directory for data of temporary brokers.
     pub fn root(&self) -> &Path {
         &self.root
+    }
+
+    /// The binary of Klamm for the nodes of a cluster.
+    pub fn binary(&self) -> &Path {
+        &self.binary
     }
 
     /// The class path with Apache Kafka's jars.
@@ -110,7 +117,7 @@ impl Bench {
         settings: &[(&str, &str)],
         action: impl FnOnce(&str) -> Result<T>,
     ) -> Result<T> {
-        memory::warm(&self.root, bytes as usize + WARM_BYTES)?;
+        memory::warm(&self.root, bytes as usize * (1 + peer.others.len()) + WARM_BYTES)?;
         self.topics += 1;
         let topic = format!("bench-{}", self.topics);
         let topic = topic.as_str();
@@ -138,7 +145,7 @@ pub fn with_named_topic<T>(
     action: impl FnOnce() -> Result<T>,
 ) -> Result<T> {
     let settings: Vec<(&str, &str)> = [("file.delete.delay.ms", "0")].iter().chain(settings).copied().collect();
-    Admin::connect(peer.address)?.create_topic(name, partitions, &settings)?;
+    Admin::connect(peer.address)?.create_replicated(name, partitions, 1 + peer.others.len(), &settings)?;
     let done = action();
     // A new connection, because brokers close those that are idle for ten minutes.
     Admin::connect(peer.address)?.delete_topic(name)?;

@@ -18,7 +18,7 @@ use std::time::Duration;
 
 const BATCH_1M: Content = Content::plain(1000, 1000);
 pub const BATCH_64K: Content = Content::plain(64, 1000);
-const BATCH_16K: Content = Content::plain(16, 1000);
+pub const BATCH_16K: Content = Content::plain(16, 1000);
 const BATCH_2K: Content = Content::plain(2, 1000);
 pub const RECORD_1K: Content = Content::plain(1, 1000);
 pub const RECORD_100B: Content = Content::plain(1, 100);
@@ -208,7 +208,7 @@ pub fn warm_up(bench: &mut Bench, peer: &Peer) -> Result<()> {
 }
 
 impl Bench {
-    fn produce(&mut self, peer: &Peer, load: &Load) -> Result<Served> {
+    pub fn produce(&mut self, peer: &Peer, load: &Load) -> Result<Served> {
         self.with_topic(peer, load.bytes_max, load.partitions, &[], |topic| produce::run(peer, topic, load))
     }
 
@@ -246,7 +246,7 @@ impl Bench {
         Ok(vec![fetched.processor_micros_per_request()])
     }
 
-    fn acknowledgements(&mut self, peer: &Peer, per_second: u32) -> Result<Vec<f64>> {
+    pub fn acknowledgements(&mut self, peer: &Peer, per_second: u32) -> Result<Vec<f64>> {
         let pace = AppendSpeed { content: RECORD_1K, per_second, time: Duration::from_secs(4) };
         Ok(summary(
             &self.with_topic(peer, pace.bytes(), 1, &[], |topic| latency::acknowledgements(peer, topic, &pace))?,

@@ -1,0 +1,83 @@
+//! Starts three combined nodes with default settings: of Klamm, of Apache Kafka, or of the minimal cluster.
+
+use super::minimal::{self, MINIMAL};
+use crate::Result;
+use crate::admin::Admin;
+use crate::peer::{self, Peer, Recipe};
+use crate::rows::Bench;
+use kafka_protocol::messages::MetadataRequest;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+pub const KLAMM: &str = "klamm";
+pub const KAFKA: &str = "kafka";
+pub const NODES: usize = 3;
+
+const JOIN_WITHIN: Duration = Duration::from_secs(120);
+const PAUSE: Duration = Duration::from_millis(10);
+
+/// Starts a cluster of each kind, and returns its node 1. Apache Kafka needs its jars.
+pub fn start_all(bench: &Bench) -> Result<Vec<Peer>> {
+    let folder = |name: &str| bench.root().join(format!("cluster-{name}"));
+    let mut all = vec![start(bench, KLAMM, &folder(KLAMM))?, minimal::start(&folder(MINIMAL))?];
+    if bench.jars().is_ok() {
+        all.push(start(bench, KAFKA, &folder(KAFKA))?);
+    }
+    Ok(all)
+}
+
+/// Starts a new cluster of [`KLAMM`] or [`KAFKA`] in `folder`, and returns its node 1.
+pub fn start(bench: &Bench, name: &str, folder: &Path) -> Result<Peer> {
+    let ports = (0..NODES).map(|_| peer::free_port()).collect::<Result<Vec<_>>>()?;
+    let voters: Vec<String> = (1..).zip(&ports).map(|(id, port)| format!("{id}@127.0.0.1:{port}")).collect();
+    let mut nodes = Vec::new();
+    for (id, controller_port) in (1..).zip(ports) {
+        let command = match name {
+            KAFKA => kafka(&bench.jars()?, id, controller_port, &voters.join(",")),
+            _ => klamm(bench.binary(), id, &voters.join(",")),
+        };
+        let data = folder.join(format!("node-{id}"));
+        std::fs::create_dir_all(&data)?;
+        nodes.push(Peer::spawn(&Recipe { name: name.into(), command }, &data, peer::free_port()?)?);
+    }
+    for node in &mut nodes {
+        wait_for_brokers(&mut node.wait_until_ready(PAUSE)?)?;
+    }
+    let mut first = nodes.remove(0);
+    first.others = nodes;
+    Ok(first)
+}
+
+fn klamm(binary: &Path, id: i32, voters: &str) -> String {
+    format!(
+        "exec {} serve --node-id {id} --listen 127.0.0.1:{{port}} --data-dir {{data}} --admin-listen '' --controllers {voters}",
+        binary.display()
+    )
+}
+
+/// The files of a deleted topic are removed after a second, because rows wait for that.
+fn kafka(jars: &str, id: i32, controller_port: u16, voters: &str) -> String {
+    let settings = format!(
+        "node.id={id} process.roles=broker,controller controller.quorum.voters={voters} log.dirs={{data}} \
+         listeners=PLAINTEXT://127.0.0.1:{{port}},CONTROLLER://127.0.0.1:{controller_port} \
+         controller.listener.names=CONTROLLER min.insync.replicas=2 log.segment.delete.delay.ms=1000 \
+         log.initial.task.delay.ms=1000"
+    );
+    let java = format!("java -Xmx1g -XX:+UseG1GC -cp '{jars}'");
+    format!(
+        "[ -f {{data}}.properties ] || (printf '%s\\n' {settings} > {{data}}.properties && \
+         {java} kafka.tools.StorageTool format --cluster-id AAAAAAAAAAAAAAAAAAAAAQ --config {{data}}.properties) && \
+         exec {java} kafka.Kafka {{data}}.properties"
+    )
+}
+
+fn wait_for_brokers(admin: &mut Admin) -> Result<()> {
+    let deadline = Instant::now() + JOIN_WITHIN;
+    while admin.call(&MetadataRequest::default().with_topics(Some(Vec::new())), 8)?.brokers.len() < NODES {
+        if Instant::now() > deadline {
+            return Err(format!("the cluster does not have {NODES} brokers").into());
+        }
+        std::thread::sleep(PAUSE);
+    }
+    Ok(())
+}
