@@ -1,7 +1,7 @@
 //! Sends responses, which consist of bytes and slices of log files.
 //!
 //! Invariants:
-//! * everything is sent in the order of the queue, and a slice shares packets with the bytes around it;
+//! * everything is sent in the order of the queue, and a header shares a packet with the slice that follows it;
 //! * a full socket suspends the task instead of spinning;
 //! * a slice that is not in memory is read by a blocking thread, which needs a permit. The permit is returned before waiting for the
 //!   socket.
@@ -28,17 +28,6 @@ pub enum Sent {
 /// # Errors
 /// Errors of the socket, or `UnexpectedEof` if a file is shorter than its slice.
 pub fn send_at_once(stream: &mut Stream, out: &mut Outgoing) -> io::Result<Sent> {
-    if !out.continues_after_slice() {
-        return send_parts(stream, out);
-    }
-    // `sendfile` ends its packet. Each packet can wake the client, which then waits for the rest.
-    stream.set_cork(true)?;
-    let sent = send_parts(stream, out);
-    let released = stream.set_cork(false);
-    sent.and_then(|sent| released.map(|()| sent))
-}
-
-fn send_parts(stream: &mut Stream, out: &mut Outgoing) -> io::Result<Sent> {
     while !out.is_empty() || stream.holds_output() {
         if !out.prepare() && !stream.holds_output() {
             return Ok(Sent::UpToColdSlice);

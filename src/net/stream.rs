@@ -172,11 +172,6 @@ impl Stream {
         self.tls.as_ref().is_some_and(|tls| tls.holds_output())
     }
 
-    /// While set, the socket sends only full packets.
-    pub(super) fn set_cork(&self, is_set: bool) -> io::Result<()> {
-        Ok(rustix::net::sockopt::set_tcp_cork(&self.socket, is_set)?)
-    }
-
     /// Sends the next part of `out`, or of the output that was taken from it.
     pub(super) fn send_some(&mut self, out: &mut Outgoing) -> io::Result<()> {
         let Stream { socket, tls } = self;

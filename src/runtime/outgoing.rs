@@ -106,11 +106,6 @@ impl Outgoing {
         (self.bytes.len() - self.sent) as u64 + self.splices.iter().map(|s| s.slice.length).sum::<u64>()
     }
 
-    /// Whether it has a slice, and something behind it.
-    pub fn continues_after_slice(&self) -> bool {
-        self.splices.len() > 1 || self.splices.front().is_some_and(|first| first.at < self.bytes.len())
-    }
-
     /// The next part to send.
     pub fn next(&self) -> Next<'_> {
         let end = self.splices.front().map_or(self.bytes.len(), |s| s.at);
