@@ -289,7 +289,7 @@ pub(super) fn raise_descriptor_limit() {
     if let Some(descriptors) = getrlimit(Resource::Nofile).current.filter(|count| *count < DESCRIPTORS_MIN) {
         warn!(
             descriptors,
-            "file descriptor limit is low: partitions may take three quarters of it, and each connection needs one. Raise \
+            "file descriptor limit is low: partitions may take most of it, and each connection needs one. Raise \
              it to at least {DESCRIPTORS_MIN} (ulimit -n, LimitNOFILE in systemd, --ulimit nofile in Docker)"
         );
     }

@@ -87,7 +87,14 @@ mod tests {
         let mut out = Outgoing::default();
         out.bytes.extend_from_slice(b"head");
         let (disk, presence) = (Disk::system(), Presence::Unknown);
-        out.splice(FileSlice { file: Arc::new(file), position: 1000, length: 18_000_000, disk, presence });
+        out.splice(FileSlice {
+            file: Arc::new(file),
+            position: 1000,
+            length: 18_000_000,
+            disk,
+            presence,
+            count: Default::default(),
+        });
         out.bytes.extend_from_slice(b"tail");
         let sender = tokio::spawn(async move { send(&mut server, &mut out, None, &BlockingPermits::new(1)).await });
         let mut received = Vec::new();

@@ -285,7 +285,14 @@ mod tests {
         let mut out = Outgoing::default();
         out.bytes.extend_from_slice(b"head");
         let (disk, presence) = (Disk::system(), Presence::Unknown);
-        out.splice(FileSlice { file: Arc::new(file), position: 1000, length: 8_000_000, disk, presence });
+        out.splice(FileSlice {
+            file: Arc::new(file),
+            position: 1000,
+            length: 8_000_000,
+            disk,
+            presence,
+            count: Default::default(),
+        });
         out.bytes.extend_from_slice(b"tail");
         send(&mut stream, &mut out, None, &BlockingPermits::new(1)).await.unwrap();
         stream.close();

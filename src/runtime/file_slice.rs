@@ -24,6 +24,8 @@ pub struct FileSlice {
     pub disk: Disk,
     /// Whether the bytes are known to be in memory.
     pub presence: Presence,
+    /// Counts the slices that keep a file open, by its references.
+    pub count: Arc<()>,
 }
 
 /// Whether bytes of a file are known to be in memory.
@@ -97,7 +99,8 @@ mod tests {
         let file = Arc::new(file);
         for (hole, present) in [(2 << 20, 1 << 20), (600 << 10, 512 << 10), (300 << 10, 256 << 10), (1000, 0)] {
             let (disk, presence) = (Disk::watched(Arc::new(Hole(hole))), Presence::Unknown);
-            let slice = FileSlice { file: file.clone(), position: 0, length: 1 << 20, disk, presence };
+            let slice =
+                FileSlice { file: file.clone(), position: 0, length: 1 << 20, disk, presence, count: Arc::default() };
             assert_eq!(slice.present_bytes(), present, "{hole}");
         }
     }

@@ -180,7 +180,14 @@ mod tests {
         let file = Arc::new(tempfile::tempfile().unwrap());
         let mut out = Outgoing::default();
         out.bytes.extend_from_slice(b"head");
-        out.splice(FileSlice { file, position: 7, length: 5, disk: Disk::system(), presence: Presence::Certain });
+        out.splice(FileSlice {
+            file,
+            position: 7,
+            length: 5,
+            disk: Disk::system(),
+            presence: Presence::Certain,
+            count: Default::default(),
+        });
         out.bytes.extend_from_slice(b"tail");
         assert_eq!(out.waiting_bytes(), 13);
         assert!(matches!(out.next(), Next::Bytes { bytes: b"head", more: true }));
@@ -199,7 +206,14 @@ mod tests {
     fn removed_responses_are_not_sent() {
         let file = || Arc::new(tempfile::tempfile().unwrap());
         let (disk, presence) = (Disk::system(), Presence::Certain);
-        let slice = || FileSlice { file: file(), position: 0, length: 5, disk: disk.clone(), presence };
+        let slice = || FileSlice {
+            file: file(),
+            position: 0,
+            length: 5,
+            disk: disk.clone(),
+            presence,
+            count: Default::default(),
+        };
         let mut out = Outgoing::default();
         out.bytes.extend_from_slice(b"kept");
         out.splice(slice());
@@ -214,7 +228,14 @@ mod tests {
     #[test]
     fn slices_are_checked_again_after_waiting_for_a_client() {
         let file = Arc::new(tempfile::tempfile().unwrap());
-        let slice = FileSlice { file, position: 0, length: 5, disk: Disk::system(), presence: Presence::Certain };
+        let slice = FileSlice {
+            file,
+            position: 0,
+            length: 5,
+            disk: Disk::system(),
+            presence: Presence::Certain,
+            count: Default::default(),
+        };
         let mut out = Outgoing::default();
         out.splice(slice);
         assert!(out.prepare());

@@ -15,6 +15,8 @@ pub(super) struct Shared {
     pub(super) tuning: Tuning,
     pub(super) files: FileCache,
     pub(super) own_files: OwnFiles,
+    /// Each [`FileSlice`](crate::runtime::FileSlice) has a reference.
+    pub(super) slices: Arc<()>,
     pub(super) disk_reserve: Arc<DiskReserve>,
     /// Changes when a log fails.
     pub(super) failures: watch::Sender<()>,

@@ -22,6 +22,10 @@ pub struct Tuning {
     /// The number of active or unsynced segments that are kept open, with one file descriptor each. By default, these take half of the
     /// process's descriptors, and closed segments at most a quarter.
     pub own_files_max: usize,
+    /// The number of reads that may refer to a file until they are sent. Further ones are copied.
+    pub slices_max: usize,
+    /// The number of segments that the cleaner merges into one, which it must open together.
+    pub merged_segments_max: usize,
     /// The recovery point moves after this many bytes were synced above it. This bounds what a start after a crash reads of each
     /// partition: a tenth of a second on a slow disk. Moving the recovery point writes a thousandth of these bytes.
     pub recovery_bytes_max: u64,
@@ -51,6 +55,8 @@ impl Default for Tuning {
             copy_below_bytes: 16 << 10,
             open_segments_max: (descriptors / 8).min(1024),
             own_files_max: descriptors / 2,
+            slices_max: descriptors / 32,
+            merged_segments_max: (descriptors / 64).max(2),
             recovery_bytes_max: 64 << 20,
             allocation: Allocation::Ahead,
             reserve_bytes: 0,

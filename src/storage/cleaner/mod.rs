@@ -134,16 +134,17 @@ impl Log {
     ) -> Result<Option<CompactionResult>, Error> {
         let Some(compaction) = self.config().compaction else { return Ok(None) };
         let Some(range) = self.cleanable(&compaction, durable, now)? else { return Ok(None) };
-        match self.clean_range(&range, &compaction, limits, now) {
+        let start = range.segments[0].base_offset;
+        match self.clean_range(range, &compaction, limits, now) {
             // Retention has deleted a segment.
-            Err(error) if error.is_not_found() && self.first_base_offset() > range.segments[0].base_offset => Ok(None),
+            Err(error) if error.is_not_found() && self.first_base_offset() > start => Ok(None),
             other => other.map(Some),
         }
     }
 
     fn clean_range(
         &self,
-        range: &Range,
+        mut range: Range,
         compaction: &Compaction,
         limits: &CleanerLimits,
         now: TimestampMs,
@@ -153,7 +154,7 @@ impl Log {
         // markers. A consumer that sees an aborted transaction without its marker would also skip what the producer committed later.
         self.aborted.remove_below(range.first_dirty);
         let aborted = AbortedRecords::for_log(self);
-        let keys = self.collect_keys(range, &aborted, limits, &mut throttle)?;
+        let keys = self.collect_keys(&range, &aborted, limits, &mut throttle)?;
         let to = keys.end();
         // `now` may ignore a jump of the clock. If the jump is right, a horizon from before it would end too early.
         let cleaned_at = now.max(self.clock.now());
@@ -169,14 +170,14 @@ impl Log {
         };
         let mut scratch = rewrite::Scratch::default();
         let mut done = CompactionResult { to, bytes_before: 0, bytes_after: 0 };
-        let reached = range.segments.partition_point(|s| s.base_offset < to);
-        let mut first = 0;
-        while first < reached {
-            let after = self.group_end(range, first, reached);
-            let group = &range.segments[first..after];
+        let mut left = range.segments.partition_point(|s| s.base_offset < to);
+        while left > 0 {
+            // Replaced segments keep their files open until they are dropped.
+            let count = self.group_length(&range, left.min(self.shared.tuning.merged_segments_max));
+            let group: Vec<_> = range.segments.drain(..count).collect();
             done.bytes_before += group.iter().map(|s| s.end()).sum::<u64>();
-            done.bytes_after += self.rewrite(group, &rules, &mut scratch, &mut throttle)?;
-            first = after;
+            done.bytes_after += self.rewrite(&group, &rules, &mut scratch, &mut throttle)?;
+            left -= count;
         }
         self.set_cleaned(to);
         Ok(done)
@@ -250,20 +251,19 @@ impl Log {
         Ok(keys.finish())
     }
 
-    /// The end of a group of segments that begins at `first` and becomes one segment. The group must fit the segment size and the indexes
+    /// How many of the first `most` segments become one segment. The group must fit the segment size and the indexes
     /// (`Cleaner.groupSegmentsBySize`).
-    fn group_end(&self, range: &Range, first: usize, end: usize) -> usize {
+    fn group_length(&self, range: &Range, most: usize) -> usize {
         let (config, directory) = (self.config(), self.directory());
         let (mut bytes, mut index_bytes) = (0, 0);
         let fits = |nth: &usize| {
             let segment = &range.segments[*nth];
             bytes += segment.end();
             index_bytes += segment.path(&directory, segment::INDEX).metadata().map_or(0, |found| found.len());
-            let is_indexable = index::relative(range.segments[first].base_offset, range.end_of(*nth)).is_some();
+            let is_indexable = index::relative(range.segments[0].base_offset, range.end_of(*nth)).is_some();
             bytes <= segment_bytes(&config) && index_bytes <= u64::from(config.segment_index_bytes) && is_indexable
         };
-        let count = (first..end).take_while(fits).count();
-        first + count.max(1)
+        (0..most).take_while(fits).count().max(1)
     }
 
     /// The end of each producer's last batch, of which at least the header must stay.

@@ -81,16 +81,17 @@ impl Log {
             let to = path(&directory, new.base_offset, ending, to);
             disk.rename(&from, &to).map_err(Error::io("rename", &from))
         };
-        for segment in old {
-            segment.keep_readable(&directory, self.config().index_interval_bytes)?;
-        }
-        self.merge_transaction_indexes(old)?;
-        checkpoint::sync_directory(disk, &directory)?;
+        let interval_bytes = self.config().index_interval_bytes;
+        let kept = old.iter().try_for_each(|segment| segment.keep_readable(&directory, interval_bytes));
+        let merged = kept.and_then(|()| self.merge_transaction_indexes(old));
+        let release = || old.iter().for_each(|segment| segment.release_kept());
+        merged.and_then(|()| checkpoint::sync_directory(disk, &directory)).inspect_err(|_| release())?;
         let prepared = CLEANED_ENDINGS.iter().try_for_each(|ending| rename(ending, CLEANED, SWAP));
         if let Err(error) = prepared.and_then(|()| checkpoint::sync_directory(disk, &directory)) {
             // A later start must not find these files: the log may have changed by then.
             let removed = remove(disk, &directory, new.base_offset, &CLEANED_ENDINGS, SWAP);
             removed.inspect_err(|error| self.take_offline(error))?;
+            release();
             return Err(error);
         }
         // After a failure from here on, only the next start can tell which files are valid.

@@ -189,6 +189,7 @@ impl DataDirectory {
                 disk_reserve: Arc::new(DiskReserve::new(disk.clone(), path, tuning.reserve_bytes)),
                 files: FileCache::new(tuning.open_segments_max),
                 own_files: OwnFiles::new(tuning.own_files_max),
+                slices: Arc::default(),
                 disk,
                 tuning,
                 failures: watch::Sender::new(()),

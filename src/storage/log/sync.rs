@@ -150,7 +150,8 @@ impl Log {
 
     fn sync_segment(&self, segment: &Segment) -> Result<(), Error> {
         let (path, end) = (segment.path(&self.directory(), segment::LOG), segment.end());
-        let file = match segment.own_file().map_or_else(|| File::open(&path).map(Arc::new), Ok) {
+        let open = || self.shared.own_files.open(|| File::open(&path)).map(Arc::new);
+        let file = match segment.own_file().map_or_else(open, Ok) {
             Err(e) if e.kind() == io::ErrorKind::NotFound && !self.has_segment(segment) => return Ok(()),
             other => other.map_err(Error::io("open", &path))?,
         };

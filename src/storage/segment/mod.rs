@@ -34,8 +34,8 @@ use parking_lot::Mutex;
 use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock};
 
 /// The extensions of a segment's files.
 pub(super) const LOG: &str = "log";
@@ -85,7 +85,7 @@ pub(super) struct Segment {
     has_unsynced_length: AtomicBool,
     file: ArcSwapOption<File>,
     /// The file of a segment that has lost its name.
-    kept_file: OnceLock<Arc<File>>,
+    kept_file: ArcSwapOption<File>,
     map: ArcSwapOption<Map>,
     index: DiskRwLock<Option<Index>>,
     largest_timestamp: AtomicI64,
@@ -106,7 +106,7 @@ impl Segment {
             synced_end: AtomicU64::new(end),
             has_unsynced_length: AtomicBool::new(false),
             file: ArcSwapOption::empty(),
-            kept_file: OnceLock::new(),
+            kept_file: ArcSwapOption::empty(),
             map: ArcSwapOption::empty(),
             index: DiskRwLock::new(None),
             largest_timestamp: AtomicI64::new(UNKNOWN),
@@ -180,7 +180,7 @@ impl Segment {
 
     /// The descriptor that the bytes were written through, while the segment has it.
     pub(super) fn own_file(&self) -> Option<Arc<File>> {
-        self.file.load_full().or_else(|| self.kept_file.get().cloned())
+        self.file.load_full().or_else(|| self.kept_file.load_full())
     }
 
     pub(super) fn set_map(&self, map: Option<Arc<Map>>) {
@@ -223,14 +223,20 @@ impl Segment {
         let (mut index, progress) = self.load_index(&file, directory, interval_bytes)?;
         index.push_time(self.base_offset, progress.largest);
         self.set_largest(progress.largest);
-        self.kept_file.get_or_init(|| Arc::new(file));
+        self.kept_file.store(Some(Arc::new(file)));
         *self.index.write() = Some(index);
         Ok(())
     }
 
+    /// Undoes [`keep_readable`](Segment::keep_readable), if the segment stays in its log.
+    pub(super) fn release_kept(&self) {
+        *self.index.write() = None;
+        self.kept_file.store(None);
+    }
+
     /// Whether the names of its files may belong to another segment.
     pub(super) fn is_replaced(&self) -> bool {
-        self.kept_file.get().is_some()
+        self.kept_file.load().is_some()
     }
 
     pub(super) fn path(&self, directory: &Path, ending: &str) -> PathBuf {
@@ -344,7 +350,7 @@ impl Segment {
             None => {
                 // The appender may open the file at the same time. Both descriptors refer to the same file.
                 let path = self.path(directory, LOG);
-                let file = Arc::new(File::open(&path).map_err(Error::io("open", &path))?);
+                let file = Arc::new(shared.own_files.open(|| File::open(&path)).map_err(Error::io("open", &path))?);
                 shared.own_files.offer(self, file.clone());
                 file
             }

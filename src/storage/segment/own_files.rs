@@ -9,6 +9,7 @@ use crate::storage::segment::Segment;
 use parking_lot::Mutex;
 use std::collections::VecDeque;
 use std::fs::File;
+use std::io;
 use std::sync::{Arc, Weak};
 use tracing::warn;
 
@@ -36,6 +37,27 @@ impl OwnFiles {
         OwnFiles { capacity: capacity.max(1), queue: Mutex::default() }
     }
 
+    /// Opens a file. While the process has no descriptor left, it closes the files of other segments.
+    pub(in crate::storage) fn open(&self, open: impl Fn() -> io::Result<File>) -> io::Result<File> {
+        loop {
+            match open() {
+                Err(error) if matches!(error.raw_os_error(), Some(libc::EMFILE | libc::ENFILE)) && self.close_one() => {
+                }
+                opened => return opened,
+            }
+        }
+    }
+
+    /// Returns `false` if no segment has a file.
+    fn close_one(&self) -> bool {
+        let mut queue = self.queue.lock();
+        let had_any = !queue.segments.is_empty();
+        let oldest = queue.take_oldest();
+        drop(queue);
+        oldest.inspect(|oldest| oldest.file.store(None));
+        had_any
+    }
+
     /// Gives a segment the file that it is written through.
     pub(in crate::storage) fn set(&self, segment: &Arc<Segment>, file: Arc<File>) {
         if segment.file.swap(Some(file)).is_none() {
@@ -60,7 +82,7 @@ impl OwnFiles {
         drop(queue);
         if must_warn {
             warn!(
-                descriptors = self.capacity,
+                descriptors = 2 * self.capacity,
                 "more partitions are being written than can keep their files open, which costs time. Raise the file descriptor limit to \
                  twice the number of partitions"
             );

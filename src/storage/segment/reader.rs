@@ -140,10 +140,14 @@ impl SegmentReader<'_> {
 
     fn slice(&self, start: u64, end: u64) -> Result<Slice, LogReadError> {
         let shared = &self.log.shared;
-        if end - start >= shared.tuning.copy_below_bytes {
+        // A slice keeps its file open until it is sent, and one response can have thousands.
+        if end - start >= shared.tuning.copy_below_bytes
+            && Arc::strong_count(&shared.slices) <= shared.tuning.slices_max
+        {
             let presence = if end <= self.present_end { Presence::Certain } else { Presence::Unknown };
             let (file, disk) = (self.source.file().clone(), shared.disk.clone());
-            return Ok(Slice::File(FileSlice { file, position: start, length: end - start, disk, presence }));
+            let count = shared.slices.clone();
+            return Ok(Slice::File(FileSlice { file, position: start, length: end - start, disk, presence, count }));
         }
         let map = self.source.map().filter(|_| end <= self.present_end);
         let mapped = map.and_then(|map| map.slice(start..end));

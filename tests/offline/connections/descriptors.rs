@@ -1,14 +1,17 @@
 //! File descriptor exhaustion: the broker waits without using the CPU, and accepts connections again once descriptors are free.
 
 use std::net::TcpStream;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use crate::connections::{call, connect};
 use crate::support::batch::Batch;
 use crate::support::broker::Broker;
 use crate::support::raw::Client;
-use crate::support::requests::{Topic, create_request, fetch, new_name, produce, produce_at, values};
+use crate::support::requests::{
+    Topic, create_request, fetch, fetch_request, new_name, produce, produce_at, set, values,
+};
 use crate::support::vitals::{descriptors, observe, processor_time};
+use crate::support::wait_until;
 
 const DESCRIPTORS: u32 = 128;
 
@@ -83,4 +86,42 @@ fn a_broker_serves_more_partitions_than_it_has_descriptors() {
             assert_eq!(values(&fetch(&mut client, 12, &topic, index, offset)), [value(index)]);
         }
     }
+}
+
+#[test]
+fn one_fetch_returns_large_batches_of_more_partitions_than_there_are_descriptors() {
+    const PARTITIONS: i32 = 600;
+    let broker = Broker::start_with_descriptors(400, &[]);
+    let mut client = broker.client();
+    let topic = Topic::create(&mut client, PARTITIONS, &[]);
+    let value = |index: i32| format!("{index:20000}");
+    for index in 0..PARTITIONS {
+        produce_at(&mut client, &topic, index, Batch::of(&[&value(index)]).build(), 0);
+    }
+    let all: Vec<_> = (0..PARTITIONS).map(|index| (index, 0)).collect();
+    let fetched = client.call(&fetch_request(12, &topic, &all).with_max_bytes(50 << 20), 12).responses.remove(0);
+    assert_eq!(fetched.partitions.len(), all.len());
+    for partition in &fetched.partitions {
+        assert_eq!(values(partition), [value(partition.partition_index)]);
+    }
+    assert!(!broker.log().contains("ERROR"), "{}", broker.log());
+}
+
+#[test]
+fn a_partition_with_more_segments_than_there_are_descriptors_is_compacted() {
+    const SEGMENTS: i64 = 500;
+    let broker = Broker::start_with_descriptors(400, &["log.cleaner.backoff.ms=10"]);
+    let mut client = broker.client();
+    // The cleaner begins when all records are old enough, and each of them closes a segment.
+    let settings = [("cleanup.policy", "compact"), ("segment.ms", "1"), ("min.compaction.lag.ms", "3600000")];
+    let topic = Topic::create(&mut client, 1, &settings);
+    let start = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis() as i64 - 10_000;
+    for offset in 0..SEGMENTS {
+        produce_at(&mut client, &topic, 0, Batch::at(&["v"], start + 2 * offset).with_key("k").build(), offset);
+    }
+    set(&mut client, &topic, "min.compaction.lag.ms", Some("0"));
+    let segments = || std::fs::read_dir(broker.data().join(format!("{}-0", topic.name.as_str()))).unwrap();
+    let logs = || segments().filter(|file| file.as_ref().unwrap().path().extension().is_some_and(|end| end == "log"));
+    wait_until("the segments are merged", || logs().count() < 100);
+    assert!(!broker.log().contains("ERROR"), "{}", broker.log());
 }
