@@ -35,6 +35,12 @@ pub use polled::polled;
 pub use system_calls::{FileLock, lock_file, unlock_file};
 pub use task::{Task, in_process, spawn};
 
+/// How many file descriptors this process may have.
+pub fn descriptor_limit() -> usize {
+    let limit = rustix::process::getrlimit(rustix::process::Resource::Nofile).current;
+    limit.and_then(|limit| usize::try_from(limit).ok()).unwrap_or(usize::MAX)
+}
+
 /// The processor time of this thread, which other load on the machine hardly changes.
 #[cfg(test)]
 pub(crate) fn thread_time() -> std::time::Duration {

@@ -207,7 +207,7 @@ impl Error {
     }
 
     /// True if the process or the system has too many open files, which says nothing about the disk.
-    pub(super) fn lacks_descriptors(&self) -> bool {
+    pub fn lacks_descriptors(&self) -> bool {
         matches!(self, Error::Io { source, .. } if matches!(source.raw_os_error(), Some(libc::EMFILE | libc::ENFILE)))
     }
 

@@ -1,6 +1,6 @@
 //! Thresholds that were measured, and that tests and benchmarks change.
 
-use rustix::process::{Resource, getrlimit};
+use crate::runtime::descriptor_limit;
 
 /// Thresholds of the storage layer. The defaults were measured.
 #[derive(Clone, Copy, Debug)]
@@ -46,8 +46,7 @@ pub enum Allocation {
 
 impl Default for Tuning {
     fn default() -> Self {
-        let limit = getrlimit(Resource::Nofile).current;
-        let descriptors = limit.and_then(|limit| usize::try_from(limit).ok()).unwrap_or(usize::MAX);
+        let descriptors = descriptor_limit();
         Tuning {
             map_below_bytes: 2 << 10,
             map_from_bytes: 64 << 10,

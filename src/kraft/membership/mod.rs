@@ -116,6 +116,7 @@ struct Inner {
     published: Arc<Published>,
     controllers: Arc<ControllerChannel>,
     brokers: Connections,
+    request_permits: peers::RequestPermits,
     applied: watch::Receiver<Offset>,
     desired_state: watch::Sender<DesiredState>,
     state: watch::Receiver<BrokerState>,
@@ -237,6 +238,7 @@ impl ClusterMembership {
         });
         let member = ClusterMembership(Arc::new(Inner {
             brokers: Connections::new(membership.to_brokers.clone()),
+            request_permits: peers::RequestPermits::default(),
             membership,
             published,
             controllers,

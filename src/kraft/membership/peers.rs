@@ -1,18 +1,47 @@
 //! Connections to the other brokers of the cluster.
 //!
-//! Invariant: a name may lead to the wrong node for a while. Such a connection is closed, so that the name is resolved again.
+//! Invariants:
+//! * a name may lead to the wrong node for a while. Such a connection is closed, so that the name is resolved again;
+//! * each request of the router has a connection of its own, so their number is limited for each broker.
 
 use super::{ClusterMembership, Suspects};
 use crate::client::{Connection, Error, RawRequest, RawResponse, Transport, address, text};
 use crate::metadata::records::resource_type;
+use crate::runtime::descriptor_limit;
 use crate::types::BrokerId;
 use crate::wire::{ApiKey, ErrorCode};
 use futures_util::future::BoxFuture;
 use kafka_protocol::messages::DescribeConfigsRequest;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::protocol::Request;
+use parking_lot::Mutex;
+use std::collections::HashMap;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+/// The requests to one broker may take this share of the file descriptors.
+const DESCRIPTORS_PER_REQUEST: usize = 64;
+const REQUESTS_MIN: usize = 8;
+/// Far below the number of local ports.
+const REQUESTS_MAX: usize = 1024;
+
+/// The permits for requests, by broker.
+#[derive(Debug, Default)]
+pub(super) struct RequestPermits(Mutex<HashMap<BrokerId, Arc<Semaphore>>>);
+
+impl RequestPermits {
+    async fn take(&self, broker: BrokerId, timeout: Duration) -> Result<OwnedSemaphorePermit, Error> {
+        let count = || (descriptor_limit() / DESCRIPTORS_PER_REQUEST).clamp(REQUESTS_MIN, REQUESTS_MAX);
+        let permits = self.0.lock().entry(broker).or_insert_with(|| Arc::new(Semaphore::new(count()))).clone();
+        let permit = tokio::time::timeout(timeout, permits.acquire_owned()).await.ok().and_then(Result::ok);
+        permit.ok_or_else(|| Error::Unreachable {
+            address: format!("broker {broker}"),
+            reason: "too many earlier requests wait for it".into(),
+        })
+    }
+}
 
 impl ClusterMembership {
     /// The other brokers that seem to have failed.
@@ -101,8 +130,27 @@ impl Transport for ClusterMembership {
         request: RawRequest<'a>,
     ) -> BoxFuture<'a, Result<RawResponse, Error>> {
         Box::pin(async move {
+            let _permit = self.0.request_permits.take(BrokerId(broker), timeout).await?;
             let connection = self.take_connection(BrokerId(broker), timeout).await?;
             self.0.brokers.ask_raw(connection, request).await
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn requests_to_a_silent_broker_are_limited_and_delay_none_to_others() {
+        let (permits, second) = (RequestPermits::default(), Duration::from_secs(1));
+        let mut taken = Vec::new();
+        while let Ok(permit) = permits.take(BrokerId(1), second).await {
+            taken.push(permit);
+            assert!(taken.len() <= (descriptor_limit() / DESCRIPTORS_PER_REQUEST).max(REQUESTS_MIN));
+        }
+        assert!(permits.take(BrokerId(2), second).await.is_ok());
+        taken.pop();
+        assert!(permits.take(BrokerId(1), second).await.is_ok());
     }
 }

@@ -65,7 +65,10 @@ impl Maintenance {
                         warn!(%topic, partition = %index, %error, "not enough disk space to compact log; retrying later");
                         tried.insert(key(partition));
                     }
-                    Err(error) => self.compaction.mark_uncleanable(partition, &error),
+                    Err(error) => {
+                        self.compaction.mark_uncleanable(partition, &error);
+                        tried.insert(key(partition));
+                    }
                 }
             }
             self.checkpoint();

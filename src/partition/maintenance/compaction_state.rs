@@ -6,7 +6,7 @@ use crate::types::{PartitionIndex, TopicId, TopicPartition};
 use parking_lot::Mutex;
 use std::collections::HashSet;
 use std::sync::Arc;
-use tracing::error;
+use tracing::{error, warn};
 
 /// The identity of a log.
 pub(in crate::partition) type Key = (TopicId, PartitionIndex);
@@ -50,9 +50,11 @@ impl Excluded {
 
     /// Excludes a log until the next start, and logs the error, unless the log is offline or was removed.
     pub(super) fn mark_uncleanable(&mut self, partition: &Partition, error: &storage::Error) {
-        if !partition.log().is_offline() && self.uncleanable.insert(key(partition)) {
-            let TopicPartition { topic, partition } = partition.topic_partition();
-            error!(%topic, %partition, %error, "could not compact log; it grows until a restart tries again");
+        let TopicPartition { topic, partition: index } = partition.topic_partition();
+        if error.lacks_descriptors() {
+            warn!(%topic, partition = %index, %error, "could not compact log; retrying later. Raise the file descriptor limit");
+        } else if !partition.log().is_offline() && self.uncleanable.insert(key(partition)) {
+            error!(%topic, partition = %index, %error, "could not compact log; it grows until a restart tries again");
         }
     }
 }
