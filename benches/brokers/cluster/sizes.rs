@@ -92,7 +92,8 @@ fn addresses(first: &Peer) -> Vec<SocketAddr> {
 fn beside_idle(first: &mut Peer, count: usize) -> Result<Vec<f64>> {
     let median = || Ok::<_, Box<dyn std::error::Error>>(latency::acknowledgements(first, TOPIC, &PACE)?.quantile(0.5));
     // The first pass warms up.
-    let without = median().and_then(|_| median())?;
+    let median = || median().and_then(|_| median());
+    let without = median()?;
     Partitions::create(&addresses(first), count)?;
     std::thread::sleep(SETTLES_IN);
     let idle = idle_time(first, || {
