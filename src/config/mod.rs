@@ -35,7 +35,7 @@ pub use model::authorizer::AuthorizerConfig;
 pub use model::broker::{BrokerConfig, CleanerLimits, QuotasConfig, TransactionsConfig};
 pub use model::cluster::ClusterConfig;
 pub use model::compression::CompressedBatches;
-pub use model::groups::{ConsumerGroupsConfig, ConsumerTimes, GroupsConfig, ShareGroupsConfig};
+pub use model::groups::{ConsumerGroupsConfig, ConsumerTimes, GroupsConfig, MigrationPolicy, ShareGroupsConfig};
 pub use model::listeners::listener::{HostPort, Listener, Protocol};
 pub use model::listeners::outgoing::OutgoingConfig;
 pub use model::listeners::password::Password;

@@ -27,7 +27,7 @@ pub use group::classic::{
 pub use group::consumer::{DescribedConsumer, DescribedConsumerGroup, HeartbeatAction, HeartbeatRequest};
 pub use group::coordinator::GroupCoordinator;
 pub use group::error::{DetailedGroupError, GroupError};
-pub use group::offset_requests::Stability;
+pub use group::offset_requests::{Committers, Stability};
 pub use group::schema::CommittedOffset;
 pub use group::shard::{Commit, ListedGroup};
 pub use group::share::{DescribedShareMember, SHARE_ASSIGNOR, ShareHeartbeat};

@@ -112,7 +112,10 @@ pub(super) fn hides_records(replica: &Partition) -> bool {
     let positions = replica.positions();
     positions.high_watermark.offset < positions.log_end.offset
         && (replica.leadership().leader.is_none()
-            || matches!(replica.latest(Bound::HighWatermark, None), Err(ReadError::HighWatermarkUnknown)))
+            || matches!(
+                replica.latest(Bound::HighWatermark, crate::partition::Replica::Leader, None),
+                Err(ReadError::HighWatermarkUnknown)
+            ))
 }
 
 /// [`first_unread_time`] in a partition on this broker.

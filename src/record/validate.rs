@@ -47,7 +47,7 @@ pub struct Rules<'a> {
 /// How thoroughly compressed batches are checked. All records of uncompressed ones are checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Strictness {
-    /// Only the header.
+    /// Only the header, unless its largest timestamp is out of range.
     Header,
     /// All records, decompressed up to `DECOMPRESSED_BYTES_MAX`.
     Full,
@@ -432,10 +432,6 @@ impl TimestampBounds {
         };
         let age = self.now.wrapping_sub(timestamp.0);
         timestamp == TimestampMs::NONE || (age <= before && age >= -after)
-    }
-
-    fn fault(&self, timestamp: TimestampMs) -> Option<String> {
-        (!self.hold(timestamp)).then(|| self.describe(&timestamp.to_string()))
     }
 
     fn describe(&self, timestamp: &str) -> String {

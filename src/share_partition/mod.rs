@@ -46,11 +46,13 @@ use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::watch;
-use tokio::time::Instant;
+use tokio::sync::{Notify, watch};
+use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 const COLD_READS_AT_ONCE_MAX: usize = 2;
+/// How long a new session waits at least for the end of another one.
+const CLOSE_NOTICED_WITHIN: Duration = Duration::from_millis(50);
 /// How long the totals of a group are kept after its last session.
 const TOTALS_KEPT_FOR: Duration = Duration::from_secs(24 * 60 * 60);
 
@@ -58,6 +60,7 @@ const TOTALS_KEPT_FOR: Duration = Duration::from_secs(24 * 60 * 60);
 pub struct SharePartitions {
     cx: Arc<ShareContext>,
     sessions: Mutex<Sessions>,
+    session_ended: Notify,
     groups: Mutex<HashMap<GroupId, GroupShares>>,
     stopped: CancellationToken,
 }
@@ -105,7 +108,13 @@ impl SharePartitions {
             batches: BatchCache::default(),
             waiting_memory: Arc::default(),
         });
-        SharePartitions { cx, sessions: Mutex::default(), groups: Mutex::default(), stopped: CancellationToken::new() }
+        SharePartitions {
+            cx,
+            sessions: Mutex::default(),
+            session_ended: Notify::new(),
+            groups: Mutex::default(),
+            stopped: CancellationToken::new(),
+        }
     }
 
     /// The stored states of all share partitions in the cluster.
@@ -113,13 +122,26 @@ impl SharePartitions {
         &self.cx.states
     }
 
-    /// Opens a session on a connection.
+    /// Opens a session on a connection. If there are too many, it waits until `deadline` for one to end, such as that of the connection
+    /// which the client has just closed. A refused client tries again at once.
     ///
     /// # Errors
     /// The broker has too many sessions.
-    pub fn open_session(&self, consumer: &ShareConsumer, connection: SocketAddr) -> Result<(), SessionError> {
-        let count_max = self.cx.partitions.config().groups.share.sessions_max as usize;
-        self.sessions.lock().open(consumer, connection, count_max)
+    pub async fn open_session(
+        &self,
+        consumer: &ShareConsumer,
+        connection: SocketAddr,
+        deadline: Instant,
+    ) -> Result<(), SessionError> {
+        let deadline = deadline.max(Instant::now() + CLOSE_NOTICED_WITHIN);
+        loop {
+            let ended = self.session_ended.notified();
+            let count_max = self.cx.partitions.config().groups.share.sessions_max as usize;
+            let opened = self.sessions.lock().open(consumer, connection, count_max);
+            if opened.is_ok() || timeout_at(deadline, ended).await.is_err() {
+                return opened;
+            }
+        }
     }
 
     /// Checks the epoch of a request, and adds and removes partitions of its session.
@@ -166,6 +188,7 @@ impl SharePartitions {
             .for_each(|share| share.change_and_store(|window, now| window.release_member(&consumer.member, now.time)));
         let mut sessions = self.sessions.lock();
         sessions.close(consumer);
+        self.session_ended.notify_one();
         if !sessions.has_group(&consumer.group)
             && let Some(group) = self.groups.lock().get_mut(&consumer.group)
         {

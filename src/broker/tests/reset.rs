@@ -97,7 +97,10 @@ async fn a_reset_broker_has_its_initial_topics_and_clients_continue() {
             .unwrap_err();
         assert_eq!(refusal.error, GroupError::UnknownMember);
         let claim = Claim { member_id: "m".into(), instance_id: None, generation: Generation(joined.epoch.0) };
-        assert_eq!(groups.commit(&"consumers".into(), &claim, Vec::new()).await, Err(GroupError::UnknownMember));
+        assert_eq!(
+            groups.commit(&"consumers".into(), &claim, crate::coordinator::Committers::All, Vec::new()).await,
+            Err(GroupError::UnknownMember)
+        );
         broker.reset().await.unwrap();
     }
     // Offsets committed after the reset survive the deletion of the old topics.

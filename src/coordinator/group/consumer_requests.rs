@@ -8,6 +8,7 @@ use super::consumer::{ConsumerGroupContext, DescribedConsumerGroup, HeartbeatReq
 use super::expressions::resolve;
 use super::modern::HeartbeatReply;
 use super::shard::Groups;
+use crate::config::MigrationPolicy;
 use crate::coordinator::{DetailedGroupError, GroupCoordinator, GroupError};
 use crate::types::{GroupId, MemberEpoch, MemberId};
 use tracing::info;
@@ -54,6 +55,11 @@ impl GroupCoordinator {
     pub(super) async fn join_consumer_group(&self, group: &GroupId, request: &JoinRequest) -> Option<JoinReply> {
         if !self.has_consumer_group_members(group) {
             return None;
+        }
+        if self.config.consumer.migration == MigrationPolicy::Disabled {
+            info!(%group, client_id = %request.client_id,
+                "refused a classic member in a consumer group; set group.protocol=consumer, or change group.consumer.migration.policy");
+            return Some(JoinReply::refused(GroupError::InconsistentProtocol, request.member_id.clone()));
         }
         if request.takes_id_first && request.instance_id.is_none() && !request.member_id.is_some() {
             return Some(JoinReply::refused(GroupError::MemberIdRequired, MemberId::random(&request.client_id)));

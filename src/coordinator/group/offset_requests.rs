@@ -21,6 +21,15 @@ pub enum Stability {
     Awaited,
 }
 
+/// The members that may use a version of OffsetCommit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Committers {
+    /// Those of both protocols.
+    All,
+    /// Those of the classic protocol. Others get [`GroupError::StaleMemberEpoch`].
+    Classic,
+}
+
 impl GroupCoordinator {
     /// Commits offsets. Returns an outcome for each.
     ///
@@ -30,12 +39,16 @@ impl GroupCoordinator {
         &self,
         group: &GroupId,
         claim: &Claim,
+        committers: Committers,
         commits: Vec<Commit>,
     ) -> Result<Vec<Result<(), GroupError>>, GroupError> {
         let image = self.images.load_full();
         let cx = |now| ShardContext { config: &self.config, image: &image, now };
-        let committed =
-            self.runtime.update_and_replicate(group, |shard, now| shard.commit(group, claim, commits, &cx(now)));
+        let committed = self.runtime.update_and_replicate(group, |shard, now| {
+            let is_refused = committers == Committers::Classic
+                && shard.consumer_group(group).is_some_and(|group| group.uses_consumer_protocol(&claim.member_id));
+            if is_refused { Err(GroupError::StaleMemberEpoch) } else { shard.commit(group, claim, commits, &cx(now)) }
+        });
         committed.await.map_err(|error| self.unknown_group(error))
     }
 

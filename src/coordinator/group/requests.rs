@@ -98,7 +98,7 @@ impl Group {
         match self {
             Group::Classic(group) => group.admit_commit_in_transaction(claim).map(|()| Admitted::All),
             Group::Consumer(group) => group.admit_commit_in_transaction(claim),
-            Group::Share(_) => Err(GroupError::UnknownGroup),
+            Group::Share(_) => Err(GroupError::ShareGroup),
         }
     }
 

@@ -144,9 +144,10 @@ impl Partition {
         &self,
         at: TimestampMs,
         up_to: Bound,
+        replica: Replica,
         current_epoch: Option<LeaderEpoch>,
     ) -> Result<Option<TimestampOffset>, ReadError> {
-        self.check_leader(current_epoch)?;
+        self.check_replica(replica, current_epoch)?;
         Ok(self.log.offset_for_timestamp(at, up_to)?.map(TimestampOffset::from))
     }
 
@@ -164,9 +165,10 @@ impl Partition {
     /// [`ReadError`].
     pub fn offset_of_max_timestamp(
         &self,
+        replica: Replica,
         current_epoch: Option<LeaderEpoch>,
     ) -> Result<Option<TimestampOffset>, ReadError> {
-        self.check_leader(current_epoch)?;
+        self.check_replica(replica, current_epoch)?;
         Ok(self.log.offset_of_max_timestamp(Bound::HighWatermark)?.map(TimestampOffset::from))
     }
 
@@ -174,8 +176,8 @@ impl Partition {
     ///
     /// # Errors
     /// [`ReadError`].
-    pub fn earliest(&self, current_epoch: Option<LeaderEpoch>) -> Result<TimestampOffset, ReadError> {
-        self.check_leader(current_epoch)?;
+    pub fn earliest(&self, replica: Replica, current_epoch: Option<LeaderEpoch>) -> Result<TimestampOffset, ReadError> {
+        self.check_replica(replica, current_epoch)?;
         let offset = self.log.positions().log_start;
         Ok(TimestampOffset { offset, timestamp: TimestampMs::NONE, epoch: self.log.epoch_at(offset) })
     }
@@ -184,8 +186,13 @@ impl Partition {
     ///
     /// # Errors
     /// [`ReadError`].
-    pub fn latest(&self, up_to: Bound, current_epoch: Option<LeaderEpoch>) -> Result<TimestampOffset, ReadError> {
-        self.check_leader(current_epoch)?;
+    pub fn latest(
+        &self,
+        up_to: Bound,
+        replica: Replica,
+        current_epoch: Option<LeaderEpoch>,
+    ) -> Result<TimestampOffset, ReadError> {
+        self.check_replica(replica, current_epoch)?;
         let offset = self.log.positions().bound(up_to).offset;
         if self.is_end_unknown(up_to) {
             return Err(ReadError::HighWatermarkUnknown);

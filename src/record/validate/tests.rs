@@ -237,10 +237,8 @@ fn kip_467_records_with_timestamps_out_of_range_are_listed() {
         let indexes: Vec<_> = invalid.records().iter().map(|record| record.index).collect();
         assert_eq!(indexes, [2, 4]);
         assert!(invalid.records()[0].message.contains("should be within"));
-        // For a compressed batch, only the largest timestamp in its header is checked, so that no record is listed.
         let header = validate_produced(&bytes, &Rules { strictness: Strictness::Header, ..rules });
-        let blamed = header.unwrap_err().records().len();
-        assert_eq!(blamed, if codec == Compression::None { 2 } else { 0 });
+        assert_eq!(header, Err(invalid));
     }
 }
 

@@ -16,8 +16,8 @@ use crate::security::{ListenerSecurity, Principal};
 use crate::server::Server;
 use crate::server::api::{Call, Client, respond};
 use crate::server::requests::Answered;
-use crate::wire::{self, ApiKey, HeaderError, RequestHeader, api_versions, parse_header};
-use kafka_protocol::messages::{SaslAuthenticateRequest, SaslHandshakeRequest};
+use crate::wire::{self, ApiKey, ErrorCode, HeaderError, RequestHeader, api_versions, parse_header};
+use kafka_protocol::messages::{ApiVersionsResponse, SaslAuthenticateRequest, SaslHandshakeRequest};
 use kafka_protocol::protocol::{Encodable, HeaderVersion, Message};
 use std::io;
 use std::pin::pin;
@@ -52,6 +52,8 @@ pub(in crate::server) enum AuthenticationError {
         "received {0} before login; set security.protocol=SASL_SSL or SASL_PLAINTEXT, and sasl.mechanism, in the client"
     )]
     NotLoggedIn(ApiKey),
+    #[error("received {0} in the middle of a login")]
+    InLogin(ApiKey),
     #[error("malformed {0} request")]
     Malformed(ApiKey),
     #[error("{}", .0.reason)]
@@ -174,6 +176,11 @@ impl UnauthenticatedClient<'_> {
             let (api, version) = (header.api_key, header.api_version);
             let malformed = |_| AuthenticationError::Malformed(api);
             let end = match api {
+                ApiKey::ApiVersions if self.session.is_logging_in() => {
+                    let response = ApiVersionsResponse::default().with_error_code(ErrorCode::IllegalSaslState.code());
+                    self.answer(&header, &response)?;
+                    Some(Err(AuthenticationError::InLogin(api)))
+                }
                 ApiKey::ApiVersions => {
                     let call = Call::new(&self.client, &header, received_at, frame.len());
                     let answered = respond(&self.server.handlers, &call, body, &mut self.out).await;

@@ -57,7 +57,9 @@ impl SharePartition {
             FirstOffset::Age(age) => i64::try_from(age.as_millis()).unwrap_or(i64::MAX),
         };
         let since = TimestampMs(self.cx.clock.now().0.saturating_sub(age).max(0));
-        let search = || self.partition.offset_for_timestamp(since, Bound::HighWatermark, None);
+        let search = || {
+            self.partition.offset_for_timestamp(since, Bound::HighWatermark, crate::partition::Replica::Leader, None)
+        };
         let found = self.cx.cold_reads.take().await.run_blocking(search).ok()?;
         Some(found.map_or(positions.high_watermark.offset, |found| found.offset))
     }

@@ -10,6 +10,7 @@ mod followers;
 mod forwarding;
 mod kills;
 mod operating;
+mod other_brokers;
 mod outages;
 mod own_controller;
 mod queues;

@@ -109,7 +109,7 @@ impl Ledger {
         self.expect(!partition.refuses_to_lead(), || format!("leader {id} has found records of a later epoch"));
         self.check_replica(id, partition);
         let last = self.records.iter().rfind(|(_, (epoch, _))| *epoch <= leadership.epoch).map(|(offset, _)| *offset);
-        if let Ok(latest) = partition.latest(Bound::HighWatermark, None) {
+        if let Ok(latest) = partition.latest(Bound::HighWatermark, crate::partition::Replica::Leader, None) {
             self.expect(Some(latest.offset) > last, || {
                 format!("the high watermark of leader {id} fell to {}", latest.offset)
             });

@@ -10,8 +10,8 @@
 //!
 //! Invariants:
 //! * A partition that a member owns or is revoking belongs to no other member.
-//! * A revocation is complete when the member confirms it in the epoch that requested it. In Kafka, the member keeps its old epoch until
-//!   then. If it has been assigned a partition, has not started to read it, and misses the revocation, two members read the partition.
+//! * A revocation is complete when the member confirms it in the epoch that requested it. As in Kafka, the member keeps its epoch until
+//!   then, but only if it has reported its partitions. Otherwise, a report without them may mean that it is about to read them.
 //!
 //! Source: `CurrentAssignmentBuilder`, `ConsumerGroupMember`.
 
@@ -91,6 +91,8 @@ pub(super) struct Reconciliation<'a> {
     pub has_new_topics: bool,
     /// The member is joining: it owns what it says, and nothing that it was assigned before.
     pub joins: bool,
+    /// The member has reported that it owns all partitions that it was assigned.
+    pub has_reported: bool,
 }
 
 impl CurrentAssignment {
@@ -113,6 +115,16 @@ impl CurrentAssignment {
     /// Whether the member owns or is revoking all of these partitions.
     pub(super) fn holds(&self, partitions: &Partitions) -> bool {
         partitions.iter().all(|(topic, all)| all.iter().all(|index| self.since(*topic, *index).is_some()))
+    }
+
+    /// Whether these partitions include all that the member may read or is revoking.
+    pub(super) fn is_part_of(&self, owned: &Partitions) -> bool {
+        self.held().all(|(topic, index)| owned.get(&topic).is_some_and(|all| all.contains(&index)))
+    }
+
+    /// Whether the member has got a partition since `before`.
+    pub(super) fn has_more_than(&self, before: &CurrentAssignment) -> bool {
+        self.held().any(|(topic, index)| before.since(topic, index).is_none())
     }
 
     /// The partitions that the member may read.
@@ -145,7 +157,9 @@ impl CurrentAssignment {
         }
         let previous = if to.epoch == self.epoch { self.previous } else { to.confirmed };
         if !revoking.is_empty() && (!to.joins || owns(&revoking)) {
-            return CurrentAssignment { epoch: to.epoch, previous, state: MemberState::Revoking, assigned, revoking };
+            let keeps_epoch = to.has_reported && self.epoch > MemberEpoch::FIRST;
+            let (epoch, previous) = if keeps_epoch { (self.epoch, self.previous) } else { (to.epoch, previous) };
+            return CurrentAssignment { epoch, previous, state: MemberState::Revoking, assigned, revoking };
         }
         let mut state = MemberState::Stable;
         for (topic, target) in to.target {

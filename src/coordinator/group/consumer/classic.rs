@@ -152,7 +152,7 @@ impl ConsumerGroup {
         if must_join { Err(GroupError::RebalanceInProgress) } else { Ok(()) }
     }
 
-    /// The ids of classic members that leave. Administrators remove static members by their instance ids.
+    /// The ids of members that leave. Administrators remove members of both protocols, static ones by their instance ids.
     pub(crate) fn find_leavers(&self, leavers: &[LeavingMember]) -> Vec<Result<MemberId, GroupError>> {
         let find = |leaver: &LeavingMember| {
             let known = leaver.instance_id.as_ref().filter(|_| !leaver.member_id.is_some());
@@ -160,8 +160,7 @@ impl ConsumerGroup {
                 Some(instance) => self.variant.static_members.get(instance).ok_or(GroupError::UnknownMember)?,
                 None => &leaver.member_id,
             };
-            let member = self.find(id, leaver.instance_id.as_ref()).map_err(|detailed| detailed.error)?;
-            member.classic().map(|_| id.clone()).ok_or(GroupError::UnknownMember)
+            self.find(id, leaver.instance_id.as_ref()).map(|_| id.clone()).map_err(|detailed| detailed.error)
         };
         leavers.iter().map(find).collect()
     }

@@ -69,6 +69,11 @@ impl ConsumerGroup {
         }
     }
 
+    /// Whether this is a member that uses the consumer protocol.
+    pub(crate) fn uses_consumer_protocol(&self, id: &MemberId) -> bool {
+        self.members.get(id).is_some_and(|member| member.classic().is_none())
+    }
+
     /// Checks whether a producer may commit offsets in its transaction. It need not name a member.
     pub(crate) fn admit_commit_in_transaction<'a>(&'a self, claim: &'a Claim) -> Result<Admitted<'a>, GroupError> {
         let names_member = claim.member_id.is_some() || claim.instance_id.is_some();

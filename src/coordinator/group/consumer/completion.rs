@@ -21,7 +21,7 @@ pub(crate) enum ConsumerGroupCompletion {
 #[derive(Debug)]
 pub(crate) enum SessionRenewal {
     /// The member stays in the group.
-    Heartbeat { member: MemberId, ack: AssignmentAck },
+    Heartbeat { member: MemberId, ack: AssignmentAck, has_reported: bool },
     /// A static member has left and will return.
     TemporaryLeave { member: MemberId },
 }

@@ -103,6 +103,12 @@ impl<'a> Draft<'a> {
         best.and_then(|at| Assignor::named(&assignors[at])).unwrap_or(Assignor::Uniform)
     }
 
+    /// Whether the change makes another assignor the preferred one.
+    pub(super) fn changes_assignor(&self, cx: &ConsumerGroupContext<'_>) -> bool {
+        let before = Draft { changed: None, removed: &[], ..*self };
+        before.assignor(&cx.config.assignors) != self.assignor(&cx.config.assignors)
+    }
+
     fn members(&self) -> impl Iterator<Item = Changed<'a>> {
         let unchanged = self.group.members.iter().filter(|(id, _)| self.is_unchanged(id));
         let unchanged = unchanged.filter_map(|(id, member)| {

@@ -156,7 +156,9 @@ impl ConsumerGroup {
             removed: &removed,
             resolved: cx.resolved,
         };
-        let (target_epoch, target) = self.update_target(&draft, has_new_topics, cx, &mut records);
+        let needs_assignment = has_new_topics
+            || before.is_some_and(|before| before.assignor != subscription.assignor) && draft.changes_assignor(cx);
+        let (target_epoch, target) = self.update_target(&draft, needs_assignment, cx, &mut records);
 
         let before = from.known.map(|known| &known.current);
         let current = match before {
@@ -168,6 +170,7 @@ impl ConsumerGroup {
             Some(current) => Cow::Borrowed(current),
             None => Cow::Owned(CurrentAssignment::default()),
         };
+        let has_reported = from.former.is_none() && from.known.is_some_and(|known| known.has_reported(request));
         let next = if current.is_reconciled(target_epoch) && !has_new_topics {
             current
         } else {
@@ -175,8 +178,9 @@ impl ConsumerGroup {
             let target = subscribed_part(&target, &topics);
             let owned = request.owned.as_ref();
             let joins = request.action == HeartbeatAction::Join;
+            let (target, confirmed) = (&*target, epoch);
             let to =
-                Reconciliation { epoch: target_epoch, target: &target, owned, confirmed: epoch, has_new_topics, joins };
+                Reconciliation { epoch: target_epoch, target, owned, confirmed, has_new_topics, joins, has_reported };
             let is_free = |topic, index| {
                 let reader = self.variant.readers.get(&(topic, index));
                 reader.is_none_or(|reader| *reader == from.id || Some(reader) == from.former)
@@ -184,6 +188,7 @@ impl ConsumerGroup {
             Cow::Owned(current.reconcile(&to, is_free))
         };
         let has_changed = before.is_none_or(|before| *before != *next);
+        let has_reported = has_reported && !(has_changed && before.is_some_and(|before| next.has_more_than(before)));
         let ack = ack_after(request, epoch, from.known, &next);
         let is_full_request = request.rebalance_timeout.is_some()
             && (request.topics.is_some() || request.expression.is_some())
@@ -202,7 +207,7 @@ impl ConsumerGroup {
             debug!(group = %self.id, member = %from.id, member_epoch = %next.epoch, state = ?next.state, "updated member assignment");
             records.push(ConsumerGroupRecord::Current(from.id.clone(), Some(next.into_owned())));
         }
-        let renewal = SessionRenewal::Heartbeat { member: from.id, ack };
+        let renewal = SessionRenewal::Heartbeat { member: from.id, ack, has_reported };
         Ok(CoordinatorResult { records, reply, completion: ConsumerGroupCompletion::Renewal(renewal) })
     }
 
@@ -249,12 +254,12 @@ impl ConsumerGroup {
         }
     }
 
-    /// Increases the group epoch if subscriptions or topics have changed, and computes a target assignment for it if that is due. Returns
+    /// Increases the group epoch if subscriptions, topics or the assignor have changed, and computes a target assignment for it if that is due. Returns
     /// the epoch of the current target assignment, and the part of the requesting member.
     fn update_target(
         &self,
         draft: &Draft<'_>,
-        has_new_topics: bool,
+        needs_assignment: bool,
         cx: &ConsumerGroupContext<'_>,
         records: &mut Vec<ConsumerGroupRecord>,
     ) -> (MemberEpoch, Arc<Partitions>) {
@@ -264,10 +269,10 @@ impl ConsumerGroup {
             self.variant.expressions.get(expression).is_none_or(|known| known.topics != resolved.topics)
         };
         let expressions: Vec<_> = cx.resolved.iter().filter(matches_others).collect();
-        if has_new_topics || !expressions.is_empty() || self.variant.seen_metadata < Some(cx.image.position.offset) {
+        if needs_assignment || !expressions.is_empty() || self.variant.seen_metadata < Some(cx.image.position.offset) {
             let found = draft.topics(cx.image);
             let topics_hash = hash_topics(&found);
-            if has_new_topics
+            if needs_assignment
                 || !expressions.is_empty()
                 || topics_hash != self.topics_hash
                 || epoch == MemberEpoch::FIRST
@@ -334,7 +339,10 @@ fn ack_after(
     let has_new_partitions =
         known.is_none_or(|known| known.current != *next && known.current.partitions() != next.partitions());
     let is_acknowledged = match known.map_or(AssignmentAck::Epoch, |known| known.ack) {
-        AssignmentAck::Partitions => epoch == next.epoch && request.owned.as_ref() == Some(&next.partitions()),
+        AssignmentAck::Partitions => {
+            known.is_some_and(|known| known.current.epoch == epoch)
+                && request.owned.as_ref() == Some(&next.partitions())
+        }
         AssignmentAck::Epoch => epoch == next.epoch,
         AssignmentAck::Received => true,
     };

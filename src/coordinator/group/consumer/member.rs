@@ -1,5 +1,6 @@
 //! One member of a consumer group.
 
+use super::HeartbeatRequest;
 use super::assignment::CurrentAssignment;
 use super::record::{ClassicMember, Subscription};
 use crate::config::ConsumerTimes;
@@ -26,6 +27,8 @@ pub(crate) struct ConsumerMember {
     pub(super) target: Option<Arc<Partitions>>,
     pub(super) current: CurrentAssignment,
     pub(super) ack: AssignmentAck,
+    /// It has reported that it owns its partitions, and has got no others since.
+    pub(super) reported_all: bool,
     /// When the session ends; `None` before it begins.
     pub(super) expires_at: Option<Instant>,
     /// When the member is removed if it has not revoked its partitions.
@@ -35,6 +38,11 @@ pub(crate) struct ConsumerMember {
 impl ConsumerMember {
     pub(super) fn session_timeout(&self, times: &ConsumerTimes) -> Duration {
         self.classic().map_or(times.session_timeout, |classic| classic.session_timeout)
+    }
+
+    /// Whether it has reported all its partitions, in this request or before.
+    pub(super) fn has_reported(&self, request: &HeartbeatRequest) -> bool {
+        self.reported_all || request.owned.as_ref().is_some_and(|owned| self.current.is_part_of(owned))
     }
 
     /// What the member sent in JoinGroup, if it uses the classic protocol.

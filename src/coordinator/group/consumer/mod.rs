@@ -180,7 +180,8 @@ impl ConsumerGroup {
     /// Ends a member's request after its records have been applied.
     pub(crate) fn complete(&mut self, renewal: SessionRenewal, cx: &ConsumerGroupContext<'_>) {
         match renewal {
-            SessionRenewal::Heartbeat { member, ack } => {
+            SessionRenewal::Heartbeat { member, ack, has_reported } => {
+                self.members.get_mut(&member).into_iter().for_each(|member| member.reported_all = has_reported);
                 self.renew_session(&member, ack, cx);
                 self.follow_metadata(cx);
             }

@@ -220,17 +220,13 @@ fn with_two_members() -> (World, Partitions, Partitions) {
         "a must revoke partitions first"
     );
     let kept = world.heartbeat(&beat("a", 2)).unwrap();
-    assert_eq!(kept.epoch, MemberEpoch(3));
+    assert_eq!(kept.epoch, MemberEpoch(2));
     let kept = kept.assignment.unwrap();
     assert_eq!(world.heartbeat(&beat("b", 3)).unwrap().assignment, None, "a still reads them");
-    assert_eq!(
-        world.heartbeat(&reads("a", 2, &kept)).unwrap().assignment,
-        Some(kept.clone()),
-        "it may not have heard of it"
-    );
+    assert_eq!(world.heartbeat(&reads("a", 2, &all)).unwrap().assignment, Some(kept.clone()), "it has not heard of it");
     assert_eq!(world.heartbeat(&beat("b", 3)).unwrap().assignment, None, "a may still read them");
     assert_eq!(world.group.state(), "Reconciling");
-    assert_eq!(world.heartbeat(&reads("a", 3, &kept)).unwrap().epoch, MemberEpoch(3));
+    assert_eq!(world.heartbeat(&reads("a", 2, &kept)).unwrap().epoch, MemberEpoch(3));
     let given = world.heartbeat(&beat("b", 3)).unwrap().assignment.unwrap();
     assert_eq!((count(&kept), count(&given)), (2, 2));
     world.heartbeat(&reads("b", 3, &given)).unwrap();
@@ -248,6 +244,21 @@ fn a_partition_is_revoked_before_another_member_gets_it() {
     assert_eq!(world.heartbeat(&reads("a", 3, &kept)).unwrap().epoch, MemberEpoch(3));
     assert_eq!(world.heartbeat(&reads("b", 3, &given)).unwrap().epoch, MemberEpoch(3));
     assert_eq!(world.log.len(), written);
+}
+
+#[test]
+fn a_member_that_has_not_reported_its_partitions_revokes_them_in_a_new_epoch() {
+    let mut world = World::new(&[("t", 4)]);
+    world.heartbeat(&join("a", &["t"])).unwrap();
+    world.pass(2 * SECOND);
+    world.heartbeat(&join("b", &["t"])).unwrap();
+    let nothing = Partitions::new();
+    for _ in 0..2 {
+        assert_eq!(world.heartbeat(&reads("a", 2, &nothing)).unwrap().epoch, MemberEpoch(3));
+        assert_eq!(world.heartbeat(&beat("b", 3)).unwrap().assignment, None, "a may be about to read them");
+    }
+    world.heartbeat(&reads("a", 3, &nothing)).unwrap();
+    assert_eq!(count(&world.heartbeat(&beat("b", 3)).unwrap().assignment.unwrap()), 2);
 }
 
 /// KAFKA-19222, KAFKA-19233, KAFKA-19235.

@@ -51,11 +51,9 @@ impl Groups {
         if !self.groups.contains_key(id) && claim.generation.0 < 0 {
             self.entry(id, cx.now);
         }
-        let group = self.group(id).ok_or(GroupError::IllegalGeneration)?;
-        let admitted = group.admit_commit_in_transaction(claim).map_err(for_producer)?;
-        let mut result = self.commit_admitted(id, commits, &admitted, cx);
-        result.reply.iter_mut().for_each(|outcome| *outcome = outcome.map_err(for_producer));
-        Ok(result)
+        let group = self.group(id).ok_or(GroupError::UnknownGroup)?;
+        let admitted = group.admit_commit_in_transaction(claim)?;
+        Ok(self.commit_admitted(id, commits, &admitted, cx))
     }
 
     /// Commits the offsets that the client may commit, unless their metadata is too long.
@@ -205,9 +203,4 @@ impl Groups {
             |(id, entry): (&GroupId, &Entry)| entry.offsets.tombstones(id, |topic, _, _| topics.contains(topic));
         CoordinatorResult::new(self.groups.iter().flat_map(tombstones).collect(), ())
     }
-}
-
-/// The error for a producer, which has a generation instead of a member epoch.
-fn for_producer(error: GroupError) -> GroupError {
-    if error == GroupError::StaleMemberEpoch { GroupError::IllegalGeneration } else { error }
 }

@@ -361,7 +361,7 @@ fn producers_commit_offsets_of_consumer_groups_without_naming_a_member() {
     assert_eq!(commit("a", None, 3), Ok(()));
     assert_eq!(commit("", None, 3), Err(GroupError::UnknownMember));
     assert_eq!(commit("", Some("i"), -1), Err(GroupError::UnknownMember));
-    assert_eq!(commit("a", None, -1), Err(GroupError::IllegalGeneration));
+    assert_eq!(commit("a", None, -1), Err(GroupError::StaleMemberEpoch));
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! LeaveGroup (key 13), versions 0–5.
 //!
-//! Removes members from a classic group at once, instead of at the end of their sessions.
+//! Removes members from a classic or consumer group at once, instead of at the end of their sessions.
 //!
 //! Versions:
 //! * 3: several members, static ones by their instance ids, each with its own error (KIP-345)

@@ -11,7 +11,7 @@
 //!
 //! Source: `KafkaApis.handleOffsetCommitRequest`.
 
-use crate::coordinator::{Claim, Commit, CommittedOffset, GroupError};
+use crate::coordinator::{Claim, Commit, CommittedOffset, Committers, GroupError};
 use crate::security::{Operation, Resource};
 use crate::server::api::errors::group_error;
 use crate::server::api::names::check_partition;
@@ -50,7 +50,8 @@ pub(in crate::server) async fn handle<'a>(
             generation: Generation(request.generation),
         };
         let count = commits.len();
-        let committed = services.groups.commit(&group, &claim, commits).await;
+        let committers = if call.version < VERSION_MEMBER_EPOCH { Committers::Classic } else { Committers::All };
+        let committed = services.groups.commit(&group, &claim, committers, commits).await;
         let committed = committed.unwrap_or_else(|error| vec![Err(error); count]);
         let code = |error| match error {
             GroupError::UnknownGroup if call.version < VERSION_MEMBER_EPOCH => ErrorCode::IllegalGeneration,

@@ -5,6 +5,7 @@ use crate::partition::{HostedTopic, HostedTopics, LookupError, Partition};
 use crate::security::{Operation, Resource};
 use crate::server::api::errors::lookup_error;
 use crate::server::api::{Call, Services};
+use crate::types::{BrokerId, LeaderEpoch, PartitionIndex, TopicId};
 use crate::wire::{CurrentLeader, ErrorCode, NodeEndpoint, TopicRef};
 
 /// Finds a topic by name or id, and authorizes the client. A topic that does not exist can be authorized only by its name.
@@ -72,9 +73,31 @@ impl Leaders {
         partition: &Partition,
     ) -> CurrentLeader {
         let leadership = partition.leadership();
-        let (topic, index) = (partition.topic_id(), partition.topic_partition().partition);
-        let newer = services.newer_leaders().and_then(|newer| newer.after(topic, index, leadership.epoch).cloned());
-        let (leader, epoch) = newer.map_or((leadership.leader, leadership.epoch), |newer| (newer.leader, newer.epoch));
+        let id = (partition.topic_id(), partition.topic_partition().partition);
+        self.add(services, listener, id, (leadership.leader, leadership.epoch))
+    }
+
+    /// Like [`name`](Leaders::name), for a partition that may have no replica here.
+    pub(in crate::server) fn name_by_id(
+        &mut self,
+        services: &Services,
+        call: &Call<'_>,
+        (topic, index): (TopicId, PartitionIndex),
+    ) -> Option<CurrentLeader> {
+        let image = services.image();
+        let partition = image.topic_by_id(topic)?.partition(index)?;
+        Some(self.add(services, &call.client.listener, (topic, index), (partition.leader, partition.leader_epoch)))
+    }
+
+    fn add(
+        &mut self,
+        services: &Services,
+        listener: &str,
+        (topic, index): (TopicId, PartitionIndex),
+        known: (Option<BrokerId>, LeaderEpoch),
+    ) -> CurrentLeader {
+        let newer = services.newer_leaders().and_then(|newer| newer.after(topic, index, known.1).cloned());
+        let (leader, epoch) = newer.map_or(known, |newer| (newer.leader, newer.epoch));
         let leader_id = leader.map_or(-1, |leader| leader.0);
         if self.0.iter().all(|known| known.node_id != leader_id)
             && let Some(broker) = leader.and_then(|leader| services.image().brokers.get(&leader).cloned())

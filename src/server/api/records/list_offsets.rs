@@ -17,7 +17,7 @@
 //!
 //! Source: `KafkaApis.handleListOffsetRequest`, `UnifiedLog.fetchOffsetByTimestamp`.
 
-use crate::partition::{Bound, Partition, ReadError, TimestampOffset};
+use crate::partition::{Bound, Partition, ReadError, Replica, TimestampOffset};
 use crate::runtime::on_blocking_pool;
 use crate::security::{Operation, Resource};
 use crate::server::api::errors::{lookup_error, read_error};
@@ -40,6 +40,8 @@ const READ_COMMITTED: i8 = 1;
 /// The first version whose clients understand OFFSET_NOT_AVAILABLE.
 const VERSION_OFFSET_NOT_AVAILABLE: i16 = 5;
 const CONSUMER: i32 = -1;
+/// The replica id of a client that may also ask a follower.
+const DEBUGGING_CONSUMER: i32 = -2;
 
 /// The position whose offset a client requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -79,6 +81,7 @@ pub(in crate::server) async fn handle(
     } else {
         Bound::HighWatermark
     };
+    let replica = if request.replica_id.0 == DEBUGGING_CONSUMER { Replica::Any } else { Replica::Leader };
     let duplicates = duplicate_partitions(&request);
     let mut rejected = HashSet::new();
     let mut topics = Vec::with_capacity(request.topics.len());
@@ -97,7 +100,7 @@ pub(in crate::server) async fn handle(
             } else if let Err(code) = allowed {
                 Err(code)
             } else {
-                find(services, name, wanted, call.version, bound).await
+                find(services, name, wanted, call.version, bound, replica).await
             };
             partitions.push(answer(wanted.partition_index, call.version, found));
         }
@@ -137,16 +140,17 @@ async fn find(
     wanted: &ListOffsetsPartition,
     version: i16,
     bound: Bound,
+    replica: Replica,
 ) -> Result<Option<TimestampOffset>, ErrorCode> {
     let point = Point::from_timestamp(wanted.timestamp, version).ok_or(ErrorCode::UnsupportedVersion)?;
     let partition = services.partitions.find(topic, PartitionIndex(wanted.partition_index)).map_err(lookup_error)?;
     let epoch = LeaderEpoch(wanted.current_leader_epoch);
     let epoch = (version >= 4 && epoch != LeaderEpoch::NONE).then_some(epoch);
     let found = match point {
-        Point::Latest => partition.latest(bound, epoch).map(Some),
-        Point::Earliest => partition.earliest(epoch).map(Some),
-        Point::Tiered => partition.earliest(epoch).map(|_| None),
-        Point::MaxTimestamp | Point::Time(_) => search(partition, point, bound, epoch).await,
+        Point::Latest => partition.latest(bound, replica, epoch).map(Some),
+        Point::Earliest => partition.earliest(replica, epoch).map(Some),
+        Point::Tiered => partition.earliest(replica, epoch).map(|_| None),
+        Point::MaxTimestamp | Point::Time(_) => search(partition, point, bound, replica, epoch).await,
     };
     found.map_err(|e| match read_error(&e) {
         ErrorCode::OffsetNotAvailable if version < VERSION_OFFSET_NOT_AVAILABLE => ErrorCode::LeaderNotAvailable,
@@ -159,11 +163,12 @@ async fn search(
     partition: Arc<Partition>,
     point: Point,
     bound: Bound,
+    replica: Replica,
     epoch: Option<LeaderEpoch>,
 ) -> Result<Option<TimestampOffset>, ReadError> {
     let search = move || match point {
-        Point::Time(at) => partition.offset_for_timestamp(at, bound, epoch),
-        _ => partition.offset_of_max_timestamp(epoch),
+        Point::Time(at) => partition.offset_for_timestamp(at, bound, replica, epoch),
+        _ => partition.offset_of_max_timestamp(replica, epoch),
     };
     on_blocking_pool(search).await
 }

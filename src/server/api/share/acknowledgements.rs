@@ -138,8 +138,7 @@ pub(super) fn other_leader(
 ) -> Option<CurrentLeader> {
     let has_moved =
         [ErrorCode::NotLeaderOrFollower, ErrorCode::FencedLeaderEpoch].iter().any(|moved| moved.code() == code);
-    let partition = has_moved.then(|| find_partition(services, call, id).ok())??;
-    Some(leaders.name(services, call, &partition))
+    has_moved.then(|| leaders.name_by_id(services, call, id))?
 }
 
 /// Groups the entries of partitions, which are sorted, by topic.

@@ -148,11 +148,9 @@ async fn open_session(
             Some("A request that opens a share session cannot have acknowledgements.".into()),
         ));
     }
-    let opened = services.shares.open_session(consumer, call.client.peer);
+    let opened = services.shares.open_session(consumer, call.client.peer, deadline).await;
     if opened == Err(SessionError::TooManySessions) {
         warn!(group = %consumer.group, member = %consumer.member, "refused a share consumer; raise group.share.max.share.sessions");
-        // As in Kafka, because clients try again at once.
-        tokio::time::sleep_until(deadline).await;
     }
     opened.map_err(session_refusal)
 }

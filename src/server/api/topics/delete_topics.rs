@@ -24,6 +24,8 @@ use tracing::info;
 
 /// Kafka's message if `delete.topic.enable` is false.
 const DELETION_DISABLED: &str = "Topic deletion is disabled.";
+/// The first version whose clients understand TOPIC_DELETION_DISABLED.
+const VERSION_DELETION_DISABLED: i16 = 3;
 /// The first version whose clients understand THROTTLING_QUOTA_EXCEEDED.
 const VERSION_STRICT_QUOTA: i16 = 5;
 
@@ -94,7 +96,12 @@ fn permitted(
     let unauthorized =
         || refused(call.fault.unwrap_or(ErrorCode::TopicAuthorizationFailed), TOPIC_AUTHORIZATION_FAILED);
     if !context.config.topics.delete {
-        return Err(refused(ErrorCode::TopicDeletionDisabled, DELETION_DISABLED));
+        let code = if call.version < VERSION_DELETION_DISABLED {
+            ErrorCode::InvalidRequest
+        } else {
+            ErrorCode::TopicDeletionDisabled
+        };
+        return Err(refused(code, DELETION_DISABLED));
     }
     let image = context.image();
     let found = find(&image, &topic);

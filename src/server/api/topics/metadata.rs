@@ -16,7 +16,7 @@
 //!
 //! Source: `KafkaApis.handleTopicMetadataRequest`.
 
-use super::partition_view::partitions_from;
+use super::partition_view::{PartitionView, partitions_from};
 use crate::kraft::controller::{NewTopic, TopicError};
 use crate::metadata::{Broker, ClusterImage, Endpoint, Topic};
 use crate::security::{Operation, Resource};
@@ -33,6 +33,9 @@ use kafka_protocol::protocol::StrBytes;
 use std::collections::{BTreeSet, HashSet};
 use std::sync::atomic::Ordering;
 use tracing::{info, warn};
+
+/// The first version whose clients understand LISTENER_NOT_FOUND.
+const VERSION_LISTENER_NOT_FOUND: i16 = 6;
 
 /// The bit fields of authorized operations if the request does not ask for them.
 const OPERATIONS_NOT_REQUESTED: i32 = i32::MIN;
@@ -240,6 +243,7 @@ async fn create(services: &Services, call: &Call<'_>, names: Vec<String>) {
 fn described(services: &Services, image: &ClusterImage, call: &Call<'_>, topic: &Topic) -> MetadataResponseTopic {
     let hosted = services.partitions.hosted();
     let partitions = partitions_from(services, call, image, &hosted, topic, 0).map(|view| {
+        let view = for_version(view, image, call);
         MetadataResponsePartition::default()
             .with_error_code(view.code)
             .with_partition_index(view.index)
@@ -254,6 +258,25 @@ fn described(services: &Services, image: &ClusterImage, call: &Call<'_>, topic: 
         .with_topic_id(topic.id.0)
         .with_is_internal(topic.name.is_internal())
         .with_partitions(partitions.collect())
+}
+
+/// Version 0 has only the replicas that the client can reach, and reports the others as an error.
+fn for_version(mut view: PartitionView, image: &ClusterImage, call: &Call<'_>) -> PartitionView {
+    if call.version < VERSION_LISTENER_NOT_FOUND && view.code == ErrorCode::ListenerNotFound.code() {
+        view.code = ErrorCode::LeaderNotAvailable.code();
+    }
+    if call.version == 0 {
+        let is_reachable = |id: &BrokerId| {
+            let broker = image.brokers.get(&crate::types::BrokerId(id.0));
+            broker.is_some_and(|broker| !broker.fenced && call.endpoint(broker).is_some())
+        };
+        if view.code == 0 && !view.replicas.iter().all(is_reachable) {
+            view.code = ErrorCode::ReplicaNotAvailable.code();
+        }
+        view.replicas.retain(is_reachable);
+        view.isr.retain(is_reachable);
+    }
+    view
 }
 
 fn may(call: &Call<'_>, operation: Operation, topic: &str) -> bool {

@@ -7,7 +7,7 @@
 //! * 3: the member that consumes (KIP-447)
 //! * 4: TRANSACTION_ABORTABLE
 //! * 5: adds the group's partition to the transaction; earlier versions need AddOffsetsToTxn (KIP-890)
-//! * 6: topic ids (KIP-1319)
+//! * 6: topic ids, STALE_MEMBER_EPOCH and GROUP_ID_NOT_FOUND (KIP-1319)
 //!
 //! Source: `KafkaApis.handleTxnOffsetCommitRequest`, `GroupCoordinatorService.commitTransactionalOffsets`.
 
@@ -32,27 +32,36 @@ const VERSION_ABORTABLE: i16 = 4;
 const VERSION_ADDS_PARTITION: i16 = 5;
 const VERSION_TOPIC_IDS: i16 = 6;
 
-/// The error code if no offset is committed.
-struct CommitError(ErrorCode);
+/// Why an offset is not committed.
+#[derive(Clone, Copy)]
+enum CommitError {
+    Group(GroupError),
+    Transaction(TransactionError),
+}
 
 impl From<GroupError> for CommitError {
     fn from(error: GroupError) -> CommitError {
-        CommitError(match error {
-            // On this error, producers look for the coordinator again, or wait.
-            GroupError::Unavailable(_) => ErrorCode::CoordinatorNotAvailable,
-            error => group_error(error),
-        })
+        CommitError::Group(error)
     }
 }
 
 impl CommitError {
-    fn for_version(version: i16, error: TransactionError) -> CommitError {
-        CommitError(match error {
-            TransactionError::Unavailable(_) | TransactionError::Concurrent => ErrorCode::CoordinatorNotAvailable,
-            TransactionError::ProducerFenced => ErrorCode::InvalidProducerEpoch,
-            TransactionError::NotAdded if version < VERSION_ABORTABLE => ErrorCode::InvalidTxnState,
-            error => transaction_error(error),
-        })
+    fn code(self, version: i16) -> ErrorCode {
+        use CommitError::{Group, Transaction};
+        match self {
+            // On this error, producers look for the coordinator again, or wait.
+            Group(GroupError::Unavailable(_))
+            | Transaction(TransactionError::Unavailable(_) | TransactionError::Concurrent) => {
+                ErrorCode::CoordinatorNotAvailable
+            }
+            Group(GroupError::StaleMemberEpoch | GroupError::UnknownGroup) if version < VERSION_TOPIC_IDS => {
+                ErrorCode::IllegalGeneration
+            }
+            Group(error) => group_error(error),
+            Transaction(TransactionError::ProducerFenced) => ErrorCode::InvalidProducerEpoch,
+            Transaction(TransactionError::NotAdded) if version < VERSION_ABORTABLE => ErrorCode::InvalidTxnState,
+            Transaction(error) => transaction_error(error),
+        }
     }
 }
 
@@ -95,15 +104,17 @@ pub(in crate::server) async fn handle(
             Some(partition) => services.transactions.admit_one(&id, producer, &partition, protocol).await,
             None => Err(Unavailable::NotCoordinator.into()),
         };
-        let committed = services.groups.commit_in_transaction(&group, &claim, producer, commits, |_| {
-            role.map_err(|error| CommitError::for_version(call.version, error))
-        });
+        let committed = services
+            .groups
+            .commit_in_transaction(&group, &claim, producer, commits, |_| role.map_err(CommitError::Transaction));
         let committed = match committed.await {
-            Ok(committed) => committed.into_iter().map(|outcome| outcome.map_err(group_error)).collect(),
-            Err(CommitError(code)) => vec![Err(code); count],
+            Ok(committed) => committed.into_iter().map(|outcome| outcome.map_err(CommitError::Group)).collect(),
+            Err(error) => vec![Err(error); count],
         };
         let waiting = outcomes.iter_mut().filter(|outcome| outcome.is_ok());
-        waiting.zip(committed).for_each(|(outcome, committed)| *outcome = committed);
+        waiting
+            .zip(committed)
+            .for_each(|(outcome, committed)| *outcome = committed.map_err(|error| error.code(call.version)));
     }
     let mut outcomes = outcomes.iter();
     let topics = request.topics.into_iter().map(|topic| {

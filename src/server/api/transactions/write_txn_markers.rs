@@ -11,7 +11,7 @@
 use crate::partition::{Acks, MarkerError, Partition};
 use crate::record::{EndMarker, TransactionEnd};
 use crate::security::{Operation, Resource};
-use crate::server::api::errors::{append_error, lookup_error, producer_refusal, unacknowledged, unavailable};
+use crate::server::api::errors::{append_error, lookup_error, producer_refusal, unacknowledged};
 use crate::server::api::{Call, Services};
 use crate::types::{OFFSETS_TOPIC, Offset, PartitionIndex, ProducerEpoch, ProducerId};
 use crate::wire::ErrorCode;
@@ -86,7 +86,9 @@ fn append(
 ) -> Result<(Arc<Partition>, Offset), ErrorCode> {
     match topic {
         OFFSETS_TOPIC => {
-            let appended = services.groups.end_transaction(index, marker).map_err(unavailable)?;
+            // A coordinator of Apache Kafka throws on the errors of a group coordinator.
+            let appended =
+                services.groups.end_transaction(index, marker).map_err(|_| ErrorCode::NotLeaderOrFollower)?;
             appended.map_err(|refusal| producer_refusal(&refusal))
         }
         _ => {

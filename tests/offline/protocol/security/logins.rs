@@ -186,3 +186,12 @@ fn an_invalid_token_is_rejected() {
         "the session ends with the token: {answer:?}"
     );
 }
+
+#[test]
+fn api_versions_in_the_middle_of_a_login_ends_it() {
+    let secured = Secured::start(NOTHING_MORE);
+    let mut client = connect(&secured);
+    assert_eq!(handshake(&mut client, "PLAIN", 1), 0);
+    assert_eq!(client.call(&ApiVersionsRequest::default(), 0).error_code, ResponseError::IllegalSaslState.code());
+    client.expect_close();
+}

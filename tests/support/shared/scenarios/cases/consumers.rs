@@ -4,8 +4,8 @@
 
 use kafka_protocol::messages::consumer_group_heartbeat_request::TopicPartitions;
 use kafka_protocol::messages::{
-    ConsumerGroupDescribeRequest, ConsumerGroupHeartbeatRequest, DeleteGroupsRequest, DescribeGroupsRequest, GroupId,
-    ListGroupsRequest, TopicName,
+    ConsumerGroupDescribeRequest, ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, DeleteGroupsRequest,
+    DescribeGroupsRequest, GroupId, ListGroupsRequest, TopicName,
 };
 
 use super::groups::{group, stable};
@@ -33,9 +33,9 @@ fn owned(topic: &Topic, partitions: &[i32]) -> Option<Vec<TopicPartitions>> {
 
 /// Creates a topic and waits until the coordinators have it too: in Apache Kafka, they may get it later than other parts of the
 /// broker.
-fn topic(run: &mut Run) -> Topic {
-    let topic = run.topic("read", 2, &[]);
-    let early = group(run, "early");
+fn topic(run: &mut Run, name: &str) -> Topic {
+    let topic = run.topic(name, 2, &[]);
+    let early = group(run, &format!("early-{name}"));
     run.call_until(&join(&early, "a", &[&topic.name]), 1, |answer| {
         answer.assignment.as_ref().is_some_and(|given| !given.topic_partitions.is_empty())
     });
@@ -44,7 +44,7 @@ fn topic(run: &mut Run) -> Topic {
 }
 
 pub fn heartbeat(run: &mut Run) {
-    let topic = topic(run);
+    let topic = topic(run, "read");
     let unknown = run.name("unknown");
     let first = group(run, "first");
     let joining = join(&first, "a", &[&topic.name, &unknown]);
@@ -90,10 +90,40 @@ pub fn heartbeat(run: &mut Run) {
 
     let (classic, _) = stable(run, "classic");
     run.step("a group of the classic protocol", &beat(&classic, "a", 2));
+    reconcile(run);
+}
+
+/// A group whose member `a` has both partitions of the topic in epoch 2, and has reported them.
+pub fn with_member(run: &mut Run, name: &str, instance: Option<&str>) -> (GroupId, Topic) {
+    let topic = topic(run, name);
+    let group = group(run, name);
+    run.call(&join(&group, "a", &[&topic.name]).with_instance_id(instance.map(text)), 1);
+    run.call(&beat(&group, "a", 2).with_topic_partitions(owned(&topic, &[0, 1])), 1);
+    (group, topic)
+}
+
+fn reconcile(run: &mut Run) {
+    let (group, topic) = with_member(run, "changing", None);
+    let preferring = |assignor: &str, epoch| beat(&group, "a", epoch).with_server_assignor(Some(text(assignor)));
+    run.step("a preference for the assignor in use", &preferring("uniform", 2));
+    run.step_until(
+        "a preference for another assignor",
+        || preferring("range", 2),
+        |answer| answer.member_epoch != 2,
+        |answer| answer.assignment = None,
+    );
+    run.call(&beat(&group, "a", 3).with_topic_partitions(owned(&topic, &[0, 1])), 1);
+    run.call(&join(&group, "b", &[&topic.name]), 1);
+    let is_smaller = |answer: &ConsumerGroupHeartbeatResponse| {
+        answer.assignment.as_ref().is_some_and(|given| given.topic_partitions[0].partitions.len() == 1)
+    };
+    let unpaced = |answer: &mut ConsumerGroupHeartbeatResponse| answer.heartbeat_interval_ms = 0;
+    run.step_until("a member must give up a partition", || beat(&group, "a", 3), is_smaller, unpaced);
+    run.step("it has given it up", &beat(&group, "a", 3).with_topic_partitions(owned(&topic, &[0])));
 }
 
 pub fn describe(run: &mut Run) {
-    let topic = topic(run);
+    let topic = topic(run, "read");
     let described = group(run, "first");
     let request = join(&described, "a", &[&topic.name]).with_rack_id(Some(text("here")));
     run.call(&request.with_server_assignor(Some(text("range"))), 1);

@@ -218,6 +218,16 @@ pub fn leave(run: &mut Run) {
     run.step("a group that does not exist", &leave(&unknown, &[(&member, None)]));
     run.step("a group without a name", &leave(&GroupId(text("")), &[(&member, None)]));
     run.read("afterwards", &DescribeGroupsRequest::default().with_groups(vec![first]), 4);
+    let (modern, _) = super::consumers::with_member(run, "modern", None);
+    for step in ["a member of the consumer protocol", "that member again"] {
+        run.step(step, &leave(&modern, &[(&text("a"), None)]));
+    }
+    if several {
+        let (modern, _) = super::consumers::with_member(run, "static", Some("one"));
+        for step in ["an instance of the consumer protocol", "that instance again"] {
+            run.step(step, &leave(&modern, &[(&text(""), Some("one"))]));
+        }
+    }
 }
 
 fn commit_request(version: i16, group: &GroupId, topic: &Topic, partitions: &[i32]) -> OffsetCommitRequest {
@@ -274,6 +284,10 @@ pub fn commit(run: &mut Run) {
         commit_request(version, &nowhere, &topic, &[0]).with_generation_id_or_member_epoch(1)
     });
     run.step("a group without a name", &commit_request(version, &GroupId(text("")), &topic, &[0]));
+
+    let (modern, _) = super::consumers::with_member(run, "modern", None);
+    let request = commit_request(version, &modern, &topic, &[0]).with_member_id(text("a"));
+    run.step("a member of the consumer protocol", &request.with_generation_id_or_member_epoch(2));
 
     let (group, member) = joined(run, "members");
     let by = |member: &StrBytes, generation: i32| {

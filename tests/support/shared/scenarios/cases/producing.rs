@@ -132,6 +132,8 @@ pub fn produce(run: &mut Run) {
     run.step("too old", &to(&recent, &[(0, batch().build())]));
     let hours = run.topic("future", 1, &[("message.timestamp.after.max.ms", "1000"), ("retention.ms", "-1")]);
     run.step("in the future", &to(&hours, &[(0, Batch::at(&["a"], 4_000_000_000_000).build())]));
+    let compressed = Batch::at(&["a", "b"], 4_000_000_000_000).with_attributes(GZIP);
+    run.step("in the future, compressed", &to(&hours, &[(0, compressed.build())]));
     let alone = run.topic("alone", 1, &[("min.insync.replicas", "2")]);
     run.step("too few in sync", &to(&alone, &[(0, batch().build())]));
     run.step("too few in sync, acks=1", &to(&alone, &[(0, batch().build())]).with_acks(1));

@@ -216,6 +216,13 @@ pub fn commit_offsets(run: &mut Run) {
         let unknown_member =
             request(&writer, &topic, "m").with_member_id(text("nobody")).with_generation_id_or_member_epoch(3);
         run.step("of an unknown member", &unknown_member);
+        let nowhere = GroupId(run.name("nowhere").0);
+        let nowhere = in_group(run, &writer, unknown_member, &nowhere);
+        run.step("for an unknown group", &nowhere);
+        let (members, _) = super::consumers::with_member(run, "members", None);
+        let of_member = request(&writer, &topic, "m").with_member_id(text("a")).with_generation_id_or_member_epoch(3);
+        let of_member = in_group(run, &writer, of_member, &members);
+        run.step("of a member of the consumer protocol, with a future epoch", &of_member);
     }
     run.step("an offset", &request(&writer, &topic, "m"));
     let asked = OffsetFetchRequestTopics::default().with_name(topic.name.clone()).with_partition_indexes(vec![0, 1]);
@@ -226,6 +233,23 @@ pub fn commit_offsets(run: &mut Run) {
     assert_eq!(run.call(&writer.end(true), 3).error_code, 0);
     wait_until_complete(run, &writer);
     run.read("after the end", &fetch.with_require_stable(true), 8);
+}
+
+/// The request for another group, which is added to the transaction.
+fn in_group(
+    run: &mut Run,
+    writer: &Transactor,
+    request: TxnOffsetCommitRequest,
+    group: &GroupId,
+) -> TxnOffsetCommitRequest {
+    run.wait_for_group_coordinator(group);
+    let added = AddOffsetsToTxnRequest::default()
+        .with_transactional_id(writer.name.clone())
+        .with_producer_id(writer.id)
+        .with_producer_epoch(writer.epoch)
+        .with_group_id(group.clone());
+    run.call(&added, 3);
+    request.with_group_id(group.clone())
 }
 
 pub fn write_markers(run: &mut Run) {
@@ -257,6 +281,9 @@ pub fn write_markers(run: &mut Run) {
         run.step("of a new epoch", &of_level_2(writer.epoch + 1));
     }
     run.step("of an earlier epoch", &marker(&topic, writer.epoch - 1));
+    let offsets = run.offsets_topic();
+    run.step("for offsets", &marker(&offsets, writer.epoch + 1));
+    run.step("for offsets, late", &marker(&offsets, writer.epoch));
     let fetch = fetch_request(12, &topic, &[(0, 0)]).with_isolation_level(1);
     run.read("the readable records", &fetch, 12);
 }
