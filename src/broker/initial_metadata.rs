@@ -7,7 +7,8 @@
 use crate::config::BrokerConfig;
 use crate::kraft::controller::{InitialMetadata, InitialUser};
 use crate::metadata::{
-    CLUSTER_FEATURES, METADATA_VERSION, METADATA_VERSION_4_3, METADATA_VERSION_MIN, SHARE_VERSION, ScramMechanism,
+    CLUSTER_FEATURES, METADATA_VERSION, METADATA_VERSION_4_3, METADATA_VERSION_4_4, METADATA_VERSION_MIN,
+    SHARE_VERSION, ScramMechanism,
 };
 use crate::security::sasl::scram::{self, ITERATIONS_MAX, ITERATIONS_MIN};
 use crate::storage::{self, DataDirectory};
@@ -55,8 +56,8 @@ impl Choices {
             choices.set_feature(text)?;
         }
         let levels = &mut choices.initial.features;
-        if levels.get(METADATA_VERSION).is_some_and(|level| *level < METADATA_VERSION_WITH_SHARE_GROUPS) {
-            levels.entry(SHARE_VERSION.into()).or_insert(0);
+        if let Some(level) = levels.get(METADATA_VERSION).copied().filter(|level| *level <= METADATA_VERSION_4_3) {
+            levels.entry(SHARE_VERSION.into()).or_insert(i16::from(level >= METADATA_VERSION_WITH_SHARE_GROUPS));
         }
         choices.initial.users = users.iter().map(|text| user(text)).collect::<Result<_, _>>()?;
         Ok(choices)
@@ -73,10 +74,10 @@ impl Choices {
     }
 
     fn set_metadata_version(&mut self, wanted: i16, given: &str) {
-        let level = wanted.clamp(METADATA_VERSION_MIN, METADATA_VERSION_4_3);
+        let level = wanted.clamp(METADATA_VERSION_MIN, METADATA_VERSION_4_4);
         if level != wanted {
             self.notes.push(format!(
-                "{given} is not among the supported releases, 4.1 to 4.3: using the nearest one, {METADATA_VERSION}={level}"
+                "{given} is not among the supported releases, 4.1 to 4.4: using the nearest one, {METADATA_VERSION}={level}"
             ));
         }
         self.initial.features.insert(METADATA_VERSION.into(), level);
@@ -114,7 +115,9 @@ fn release_level(release: &str) -> Option<i16> {
         (4, 2, Some(0)) => METADATA_VERSION_WITH_SHARE_GROUPS,
         (4, 2, _) => METADATA_VERSION_WITH_SHARE_GROUPS + 1,
         (4, 3, _) => METADATA_VERSION_4_3,
-        (4.., ..) => METADATA_VERSION_4_3 + 1,
+        (4, 4, Some(step @ 0..2)) => METADATA_VERSION_4_3 + 1 + i16::from(step),
+        (4, 4, _) => METADATA_VERSION_4_4,
+        (4.., ..) => METADATA_VERSION_4_4 + 1,
     })
 }
 
@@ -179,12 +182,19 @@ mod tests {
     #[test]
     fn releases_and_features_become_supported_levels() {
         for (release, features, expected, notes) in [
-            (Some("4.2.0"), &[][..], "metadata.version=29", 0),
-            (Some("4.2-IV0"), &["streams.version=0"], "metadata.version=28", 0),
+            (Some("4.2.0"), &[][..], "metadata.version=29 share.version=1", 0),
+            (Some("4.2-IV0"), &["streams.version=0"], "metadata.version=28 share.version=1", 0),
             (Some("4.1"), &[], "metadata.version=27 share.version=0", 0),
             (Some("3.9-IV0"), &["share.version=1"], "metadata.version=27 share.version=1", 1),
-            (Some("5.0"), &[], "metadata.version=30", 1),
-            (None, &["metadata.version=30", "transaction.version=1"], "metadata.version=30 transaction.version=1", 0),
+            (Some("4.3"), &[], "metadata.version=30 share.version=1", 0),
+            (Some("4.4-IV1"), &[], "metadata.version=32", 0),
+            (Some("5.0"), &[], "metadata.version=33", 1),
+            (
+                None,
+                &["metadata.version=30", "transaction.version=1"],
+                "metadata.version=30 share.version=1 transaction.version=1",
+                0,
+            ),
         ] {
             assert_eq!(levels(release, features), Ok((expected.into(), notes)), "{release:?} {features:?}");
         }

@@ -466,13 +466,13 @@ async fn kip_584_features_are_finalized_once_in_new_and_old_directories_and_newe
     };
     let broker = Broker::start(config(&data)).await.unwrap();
     let finalized = features(&broker);
-    let levels = [("group.version", 1), ("metadata.version", 29), ("share.version", 2), ("transaction.version", 2)];
+    let levels = [("group.version", 1), ("metadata.version", 33), ("share.version", 2), ("transaction.version", 2)];
     assert_eq!(finalized, levels.map(|(name, level)| (name.to_owned(), level)));
     // The state that a version without features leaves.
     change(&broker, "metadata.version", 0).await;
     // A feature that was disabled remains disabled.
     change(&broker, "transaction.version", 0).await;
-    let levels = [("group.version", 1), ("metadata.version", 29), ("share.version", 2), ("transaction.version", 0)];
+    let levels = [("group.version", 1), ("metadata.version", 33), ("share.version", 2), ("transaction.version", 0)];
     let finalized = levels.map(|(name, level)| (name.to_owned(), level));
     broker.shutdown().await.unwrap();
 

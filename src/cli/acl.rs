@@ -164,10 +164,11 @@ fn warnings(name: &str, pattern: i8, user: &str, host: &str) -> Vec<String> {
         Some(_) => {}
     }
     match host.parse::<IpAddr>() {
-        Err(_) if host == "*" => {}
-        Err(_) => {
-            warnings.push(format!("'{host}' matches no client: use one IP address, not a host name or a network"))
-        }
+        // The broker refuses an invalid range.
+        Err(_) if host == "*" || host.contains('/') => {}
+        Err(_) => warnings.push(format!(
+            "'{host}' matches no client: use an IP address or a range such as 10.0.0.0/8, not a host name"
+        )),
         Ok(address) if address.is_unspecified() => {
             warnings.push(format!("'{host}' matches no client: for all addresses, use '*'"));
         }
@@ -352,7 +353,6 @@ mod tests {
             ("t", LITERAL, "app-*", "*", "no wildcard"),
             ("t", LITERAL, "CN=a, OU=b", "*", "no blanks"),
             ("t", LITERAL, "a", "app.example.com", "host name"),
-            ("t", LITERAL, "a", "10.0.0.0/8", "network"),
             ("t", LITERAL, "a", "0.0.0.0", "for all addresses"),
             ("t", LITERAL, "a,b", "*", "one user"),
             ("t", LITERAL, "", "*", "empty"),
@@ -362,6 +362,7 @@ mod tests {
             assert!(warnings(name, pattern, user, host).concat().contains(expected), "{expected}");
         }
         assert!(warnings("*", LITERAL, "*", "10.0.0.1").is_empty());
+        assert!(warnings("*", LITERAL, "*", "10.0.0.0/8").is_empty());
         assert!(warnings("team-", PREFIXED, r"CN=a,O=b\, Inc.", "0:0:0:0:0:0:0:1").is_empty());
     }
 }

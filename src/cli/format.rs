@@ -42,7 +42,7 @@ pub(super) struct Arguments {
     /// Create this user in a new cluster: SCRAM-SHA-256=[name=NAME,password=PASSWORD] [repeatable]
     #[arg(short = 'S', long, value_name = "USER")]
     add_scram: Vec<String>,
-    /// Give a new cluster the features of this release of Apache Kafka, 4.1 to 4.3.
+    /// Give a new cluster the features of this release of Apache Kafka, 4.1 to 4.4.
     #[arg(short, long, value_name = "VERSION")]
     release_version: Option<String>,
     /// Give a feature of a new cluster this level [repeatable]

@@ -7,6 +7,7 @@
 //! A lookup returns all operations at once, as a bit field, because some requests need several.
 
 use super::acl::{Acl, Operation, PatternType, Permission, ResourceType};
+use super::address_range::AddressRange;
 use std::collections::HashMap;
 use std::hash::{BuildHasherDefault, Hasher};
 use std::net::IpAddr;
@@ -125,7 +126,7 @@ impl AclDecision {
         self.is_protected = true;
         let by_user = find(&grants.by_user, client.hash, client.name.as_bytes());
         for grant in grants.everyone.iter().chain(by_user.into_iter().flatten()) {
-            if grant.host.is_none_or(|only| only == client.host) {
+            if grant.host.is_none_or(|only| only.contains(client.host)) {
                 self.allowed |= grant.allowed;
                 self.denied |= grant.denied;
             }
@@ -144,8 +145,8 @@ struct Grants {
 
 #[derive(Clone, Copy, Debug)]
 struct Grant {
-    /// The only client address that it applies to; `None` for all.
-    host: Option<IpAddr>,
+    /// The client addresses that it applies to; `None` for all.
+    host: Option<AddressRange>,
     allowed: Operations,
     denied: Operations,
 }
@@ -155,7 +156,8 @@ fn grant(acl: &Acl) -> Option<(&str, Grant)> {
     let (kind, name) = acl.principal.split_once(':')?;
     let host = match acl.host.as_str() {
         WILDCARD => None,
-        host => Some(host.parse().ok().filter(|address| to_java_string(*address) == host)?),
+        host if host.contains('/') => Some(AddressRange::parse(host)?),
+        host => Some(AddressRange::of(host.parse().ok().filter(|address| to_java_string(*address) == host)?)),
     };
     let operations = operations(acl);
     let (allowed, denied) = match acl.permission {

@@ -7,7 +7,7 @@
 //!   the old protocol, which works at every level.
 //! * `group.version` 1 enables groups with the consumer protocol (KIP-848).
 //! * `share.version` 1 enables share groups (KIP-932), 2 their dead letters (KIP-1191).
-//! * `metadata.version` determines the content of the metadata. The supported levels are those of Kafka 4.1 to 4.3.
+//! * `metadata.version` determines the content of the metadata. The supported levels are those of Kafka 4.1 to 4.4.
 //!   `docs/internals/decisions/0008-features.md` explains why this feature is
 //!   finalized and others are not.
 
@@ -49,10 +49,12 @@ pub const METADATA_VERSION: &str = "metadata.version";
 const METADATA_VERSION_4_1: i16 = 27;
 /// The lowest supported level of `metadata.version`.
 pub const METADATA_VERSION_MIN: i16 = METADATA_VERSION_4_1;
-/// `IBP_4_2_IV1`.
-pub const METADATA_VERSION_4_2: i16 = 29;
 /// `IBP_4_3_IV0`, which adds cordoned log directories. Brokers need not have any. Lower levels would lose them.
 pub const METADATA_VERSION_4_3: i16 = 30;
+/// `IBP_4_4_IV1`, which adds ranges of addresses to ACLs.
+pub const METADATA_VERSION_ADDRESS_RANGES: i16 = 32;
+/// `IBP_4_4_IV2`, which adds the record that unregisters a controller.
+pub const METADATA_VERSION_4_4: i16 = 33;
 
 /// The feature of eligible leader replicas (KIP-966).
 pub const ELR_VERSION: &str = "eligible.leader.replicas.version";
@@ -77,16 +79,16 @@ pub const LINK_PROBES: Feature = Feature { name: "klamm.link.probes.version", le
 pub const IGNORES_CASE: Feature = Feature { name: "klamm.ignores.case.version", levels: 0..=1, initial: 0 };
 
 /// The features that this version supports. The level of the cluster must be within the range, and a feature that is not listed must be at
-/// level 0. The initial levels are those of a new cluster of Kafka 4.3.
+/// level 0. The initial levels are those of a new cluster of Kafka 4.4.
 pub const CLUSTER_FEATURES: &[Feature] = &[
     Feature { name: ELR_VERSION, levels: 0..=1, initial: 1 },
     Feature { name: "group.version", levels: 0..=1, initial: 1 },
     Feature { name: KRAFT_VERSION.0, levels: 0..=1, initial: 0 },
     Feature {
         name: METADATA_VERSION,
-        levels: METADATA_VERSION_4_1..=METADATA_VERSION_4_3,
-        initial: METADATA_VERSION_4_3,
+        levels: METADATA_VERSION_4_1..=METADATA_VERSION_4_4,
+        initial: METADATA_VERSION_4_4,
     },
-    Feature { name: SHARE_VERSION, levels: 0..=2, initial: 1 },
+    Feature { name: SHARE_VERSION, levels: 0..=2, initial: SHARE_VERSION_DEAD_LETTERS },
     Feature { name: "transaction.version", levels: 0..=2, initial: 2 },
 ];

@@ -14,6 +14,7 @@
 mod acl;
 mod acl_index;
 mod acls;
+mod address_range;
 mod control;
 mod directories;
 mod feature;
@@ -34,12 +35,13 @@ mod tests;
 pub use acl::{Acl, Operation, PatternType, Permission, ResourceType};
 pub use acl_index::{AclDecision, to_java_string};
 pub use acls::Acls;
+pub use address_range::AddressRange;
 pub use control::ControlRecord;
 pub use directories::directory_id;
 pub use feature::{
     CLUSTER_FEATURES, ELR_VERSION, Feature, IGNORES_CASE, KRAFT_VERSION, LINK_PROBES, LOG_REPORTS, METADATA_VERSION,
-    METADATA_VERSION_4_2, METADATA_VERSION_4_3, METADATA_VERSION_MIN, PINGS, RECORD_SELECTION, SHARE_VERSION,
-    SHARE_VERSION_DEAD_LETTERS, SupportedFeature,
+    METADATA_VERSION_4_3, METADATA_VERSION_4_4, METADATA_VERSION_ADDRESS_RANGES, METADATA_VERSION_MIN, PINGS,
+    RECORD_SELECTION, SHARE_VERSION, SHARE_VERSION_DEAD_LETTERS, SupportedFeature,
 };
 pub use image::{ClusterImage, Effect, Inconsistent, topic_records};
 pub use model::{Broker, Endpoint, PartitionRegistration, Placement, SecurityProtocol, Topic};

@@ -240,6 +240,7 @@ macro_rules! each_api {
             DescribeShareGroupOffsets = 90, DescribeShareGroupOffsetsRequest: 0..=1, broker, async share::describe_share_group_offsets::handle;
             AlterShareGroupOffsets = 91, AlterShareGroupOffsetsRequest: 0..=0, broker, async share::alter_share_group_offsets::handle;
             DeleteShareGroupOffsets = 92, DeleteShareGroupOffsetsRequest: 0..=0, broker, async share::delete_share_group_offsets::handle;
+            UnregisterController = 94, UnregisterControllerRequest: 0..=0, controller, async cluster::unregister_controller::handle;
         }
     };
 }
@@ -342,7 +343,7 @@ mod tests {
             assert!(std::ptr::eq(api.key.api(), api));
             assert_eq!(ApiKey::from_code(api.key.code()), Some(api.key));
         }
-        for absent in [-1, 4, 94, i16::MIN, i16::MAX] {
+        for absent in [-1, 4, 95, i16::MIN, i16::MAX] {
             assert_eq!(ApiKey::from_code(absent), None);
         }
     }
@@ -360,7 +361,7 @@ mod tests {
 
     #[test]
     fn names_versions_and_headers_agree_with_the_crate() {
-        for api in APIS {
+        for api in APIS.iter().filter(|api| api.key != ApiKey::UnregisterController) {
             let theirs = CrateKey::try_from(api.key.code()).unwrap();
             assert_eq!(format!("{theirs:?}"), api.key.name());
             let known = api.key.for_request(KnownVersions);

@@ -90,7 +90,7 @@ mod tests {
         let keys: Vec<i16> = response.api_keys.iter().map(|api| api.api_key).collect();
         let expected = [
             1, 17, 18, 19, 20, 29, 30, 31, 32, 33, 36, 37, 43, 44, 45, 46, 49, 51, 52, 53, 54, 55, 56, 57, 58, 59, 60,
-            62, 63, 64, 67, 70, 73, 80, 81,
+            62, 63, 64, 67, 70, 73, 80, 81, 94,
         ];
         assert_eq!(keys, expected);
     }

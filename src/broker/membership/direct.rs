@@ -11,8 +11,8 @@ use crate::kraft::controller::{
 };
 use crate::kraft::membership::{BrokerState, NewerLeaders, Requester, Suspects};
 use crate::metadata::{
-    CLUSTER_FEATURES, ClusterImage, ELR_VERSION, Endpoint, Feature, KRAFT_VERSION, METADATA_VERSION,
-    METADATA_VERSION_4_2, Published, RECORD_SELECTION, SHARE_VERSION, SHARE_VERSION_DEAD_LETTERS, SupportedFeature,
+    CLUSTER_FEATURES, ClusterImage, ELR_VERSION, Endpoint, Feature, KRAFT_VERSION, Published, RECORD_SELECTION,
+    SupportedFeature,
 };
 use crate::quota::MutationQuota;
 use crate::runtime::Clock;
@@ -27,18 +27,10 @@ use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 use tracing::info;
 
-/// The features of a single broker. It lacks those that need other nodes, and no node of Apache Kafka limits its `share.version`.
+/// The features of a single broker. It lacks those that need other nodes.
 static BROKER_FEATURES: LazyLock<Vec<Feature>> = LazyLock::new(|| {
     let supported = CLUSTER_FEATURES.iter().filter(|feature| ![ELR_VERSION, KRAFT_VERSION.0].contains(&feature.name));
-    let adjusted = supported.cloned().map(|feature| match feature.name {
-        METADATA_VERSION => {
-            let levels = *feature.levels.start()..=METADATA_VERSION_4_2;
-            Feature { levels, initial: METADATA_VERSION_4_2, ..feature }
-        }
-        SHARE_VERSION => Feature { initial: SHARE_VERSION_DEAD_LETTERS, ..feature },
-        _ => feature,
-    });
-    adjusted.collect()
+    supported.cloned().collect()
 });
 
 pub(in crate::broker) struct DirectMembership {

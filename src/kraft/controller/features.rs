@@ -10,13 +10,14 @@ use crate::metadata::records::{
     ConfigRecord, FeatureLevelRecord, MetadataRecord, RegisterControllerRecord, resource_type,
 };
 use crate::metadata::{
-    ClusterImage, ELR_VERSION, Feature, KRAFT_VERSION, METADATA_VERSION, METADATA_VERSION_4_3, SupportedFeature,
+    ClusterImage, ELR_VERSION, Feature, KRAFT_VERSION, METADATA_VERSION, METADATA_VERSION_4_3, METADATA_VERSION_4_4,
+    METADATA_VERSION_ADDRESS_RANGES, SupportedFeature,
 };
 use crate::types::BrokerId;
 use std::collections::{BTreeSet, HashMap};
 use uuid::Uuid;
 
-/// The features of Kafka 4.3. Their level is 0 unless they are finalized.
+/// The features of Kafka 4.4. Their level is 0 unless they are finalized.
 const KNOWN: [&str; 7] = [
     "eligible.leader.replicas.version",
     "group.version",
@@ -140,7 +141,8 @@ fn check(image: &ClusterImage, update: &FeatureUpdate, finalized: i16, rules: &F
                       unsafe downgrade.";
         return Err(reason.into());
     }
-    if name == METADATA_VERSION && finalized >= METADATA_VERSION_4_3 && *level < METADATA_VERSION_4_3 {
+    let adds_metadata = [METADATA_VERSION_4_3, METADATA_VERSION_ADDRESS_RANGES, METADATA_VERSION_4_4];
+    if name == METADATA_VERSION && adds_metadata.iter().any(|adding| (*level + 1..=finalized).contains(adding)) {
         return Err("Refusing to perform the requested downgrade because it might delete metadata information.".into());
     }
     Ok(())

@@ -608,7 +608,7 @@ fn kip_584_all_brokers_must_support_a_level_and_no_metadata_may_be_lost() {
 
 #[test]
 fn a_feature_level_of_a_newer_version_is_an_error() {
-    for (name, level) in [("metadata.version", 31), ("transaction.version", 3), ("new.version", 1)] {
+    for (name, level) in [("metadata.version", 34), ("transaction.version", 3), ("new.version", 1)] {
         let mut image = image(1);
         image.apply(TimestampMs(7), &[FeatureLevelRecord { name: name.into(), feature_level: level }.into()]).unwrap();
         let refused = features::decide_initial_levels(&image, FEATURES).unwrap_err();

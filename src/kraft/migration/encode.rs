@@ -7,7 +7,8 @@ use crate::metadata::records::{
     FeatureLevelRecord, LeaderRecoveryState, MetadataRecord, PartitionRecord, RegisterBrokerRecord,
 };
 use crate::metadata::{
-    CLUSTER_FEATURES, ClusterImage, ControlRecord, ELR_VERSION, METADATA_VERSION, METADATA_VERSION_MIN, SHARE_VERSION,
+    AddressRange, CLUSTER_FEATURES, ClusterImage, ControlRecord, ELR_VERSION, METADATA_VERSION,
+    METADATA_VERSION_ADDRESS_RANGES, METADATA_VERSION_MIN, SHARE_VERSION,
 };
 use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, PartitionEpoch, TimestampMs, TopicId};
 use kafka_protocol::messages::SnapshotHeaderRecord;
@@ -97,7 +98,9 @@ fn levels(image: &ClusterImage) -> impl Iterator<Item = MetadataRecord> {
     let supported = CLUSTER_FEATURES.iter().filter(|feature| feature.initial > 0 && feature.name != ELR_VERSION);
     let mut levels: BTreeMap<_, _> = supported.map(|feature| (feature.name, feature.initial)).collect();
     levels.extend(image.features.iter().map(|(name, level)| (name.as_str(), *level)));
-    levels.insert(METADATA_VERSION, METADATA_VERSION_MIN);
+    // Earlier releases would ignore an ACL for a range of addresses, even one that denies.
+    let has_ranges = image.acls.iter().any(|acl| AddressRange::parse(&acl.host).is_some());
+    levels.insert(METADATA_VERSION, if has_ranges { METADATA_VERSION_ADDRESS_RANGES } else { METADATA_VERSION_MIN });
     // Kafka 4.3 and older do not start with a higher level.
     levels.entry(SHARE_VERSION).and_modify(|level| *level = (*level).min(1));
     let records =

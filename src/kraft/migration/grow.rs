@@ -95,8 +95,7 @@ fn obstacles(
     }));
     if unsupported_features_error(new.image()).is_some() {
         found.push(format!(
-            "controller {id} was formatted with features that Klamm does not have: {AGAIN}, with --feature metadata.version=30 \
-             --feature streams.version=0"
+            "controller {id} was formatted with features that Klamm does not have: {AGAIN}, with --feature streams.version=0"
         ));
     }
     if !new.image().brokers.is_empty() {

@@ -1401,6 +1401,15 @@ pub(super) const REQUESTS: &[Definition] = &[
             ])), // Topics
         ],
     }, // DeleteShareGroupOffsets
+    Definition {
+        key: 94,
+        versions: (0, 0),
+        flexible_from: 0,
+        is_for_brokers: true,
+        request: &[
+            INT32, // ControllerId
+        ],
+    }, // UnregisterController
 ];
 
 /// The sizes of the structures in a request, in the order of its fields.
@@ -1500,6 +1509,7 @@ pub(in crate::wire) fn struct_sizes(key: i16) -> Vec<usize> {
             sizes!(alter_share_group_offsets_request: AlterShareGroupOffsetsRequestTopic, AlterShareGroupOffsetsRequestPartition)
         }
         92 => sizes!(delete_share_group_offsets_request: DeleteShareGroupOffsetsRequestTopic),
+        94 => sizes!(unregister_controller_request: ),
         _ => panic!("no supported API has this key"),
     }
 }

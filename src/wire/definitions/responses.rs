@@ -89,4 +89,5 @@ responses! {
     DescribeShareGroupOffsetsResponse throttled { groups[error_code topics[partitions[error_code]]] }
     AlterShareGroupOffsetsResponse throttled { error_code responses[partitions[error_code]] }
     DeleteShareGroupOffsetsResponse throttled { error_code responses[error_code] }
+    UnregisterControllerResponse throttled { error_code }
 }

@@ -647,6 +647,32 @@ pub mod txn_offset_commit_response {
 }
 pub use txn_offset_commit_response::TxnOffsetCommitResponse;
 
+pub mod unregister_controller_request {
+    structure! {
+        UnregisterControllerRequest {
+            controller_id, with_controller_id: i32;
+        }
+    }
+
+    message!(UnregisterControllerRequest: 0..=0, flexible from 0, headers from 1, asks 94 for super::UnregisterControllerResponse);
+}
+pub use unregister_controller_request::UnregisterControllerRequest;
+
+pub mod unregister_controller_response {
+    use super::prelude::*;
+
+    structure! {
+        UnregisterControllerResponse {
+            throttle_time_ms, with_throttle_time_ms: i32;
+            error_code, with_error_code: i16;
+            error_message, with_error_message: Option<StrBytes> = Some(Default::default());
+        }
+    }
+
+    message!(UnregisterControllerResponse: 0..=0, flexible from 0, headers from 0);
+}
+pub use unregister_controller_response::UnregisterControllerResponse;
+
 pub mod write_share_group_state_request {
     use super::prelude::*;
 

@@ -28,26 +28,27 @@ fn kafka_features_describes_and_changes_feature_levels() {
         output(&["describe"]).lines().map(line).collect()
     };
     let before = describe();
+    // The tool of Kafka 4.3 has no name for the level of 4.4.
     let expected = [
         "Feature: group.version SupportedMinVersion: 0 SupportedMaxVersion: 1 FinalizedVersionLevel: 1",
-        "Feature: metadata.version SupportedMinVersion: 4.1-IV1 SupportedMaxVersion: 4.2-IV1 \
-         FinalizedVersionLevel: 4.2-IV1",
+        "Feature: metadata.version SupportedMinVersion: 4.1-IV1 SupportedMaxVersion: UNKNOWN 33 \
+         FinalizedVersionLevel: UNKNOWN 33",
         "Feature: share.version SupportedMinVersion: 0 SupportedMaxVersion: 2 FinalizedVersionLevel: 2",
         "Feature: transaction.version SupportedMinVersion: 0 SupportedMaxVersion: 2 FinalizedVersionLevel: 2",
     ];
     assert_eq!(before.iter().map(|(levels, _)| levels).collect::<Vec<_>>(), expected);
     assert!(before.iter().all(|(_, epoch)| epoch.parse::<i64>().is_ok_and(|epoch| epoch > 0)), "{before:?}");
 
-    let upgraded = output(&["upgrade", "--feature", "metadata.version=29"]);
-    assert!(upgraded.contains("metadata.version was upgraded to 29."), "{upgraded}");
-    assert!(output(&["upgrade", "--metadata", "4.2-IV1"]).contains("metadata.version was upgraded to 29."));
+    let upgraded = output(&["upgrade", "--feature", "metadata.version=33"]);
+    assert!(upgraded.contains("metadata.version was upgraded to 33."), "{upgraded}");
     assert!(output(&["downgrade", "--feature", "streams.version=0"]).contains("streams.version was downgraded to 0."));
     let all = "The update failed for all features since the following feature had an error: Invalid update version";
     for (words, text) in [
-        (&["upgrade", "--feature", "metadata.version=30"][..], "Local controller 1 only supports versions 27-29"),
-        (&["upgrade", "--feature", "metadata.version=30", "--dry-run"], "Can not upgrade metadata.version to 30."),
-        (&["downgrade", "--metadata", "4.0-IV3"], "Local controller 1 only supports versions 27-29"),
-        (&["downgrade", "--metadata", "3.9-IV0", "--unsafe"], "Local controller 1 only supports versions 27-29"),
+        (&["upgrade", "--feature", "metadata.version=34"][..], "Local controller 1 only supports versions 27-33"),
+        (&["upgrade", "--feature", "metadata.version=34", "--dry-run"], "Can not upgrade metadata.version to 34."),
+        (&["downgrade", "--metadata", "4.3-IV0"], "it might delete metadata information"),
+        (&["downgrade", "--metadata", "4.0-IV3"], "Local controller 1 only supports versions 27-33"),
+        (&["downgrade", "--metadata", "3.9-IV0", "--unsafe"], "Local controller 1 only supports versions 27-33"),
         (&["upgrade", "--feature", "transaction.version=3"], "Local controller 1 only supports versions 0-2"),
         (&["upgrade", "--release-version", "4.1-IV1"], "5 out of 5 operation(s) failed."),
         (&["disable", "--feature", "nope"], "Feature nope not found."),

@@ -87,7 +87,7 @@ fn a_controller_describes_controllers_and_its_quorum() {
         "transaction.version",
         "kraft.version",
     ];
-    assert_eq!(levels.map(level), [Some(30), Some(1), Some(1), Some(1), Some(2), Some(1)]);
+    assert_eq!(levels.map(level), [Some(33), Some(1), Some(1), Some(2), Some(2), Some(1)]);
 
     use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
     let topic = TopicData::default()
@@ -154,7 +154,7 @@ fn features_change_if_all_nodes_support_the_level() {
     for (feature, level, refusal) in [
         ("transaction.version", 1, None),
         ("transaction.version", 3, Some("Local controller 100 only supports versions 0-2")),
-        ("metadata.version", 29, Some("Refusing to perform the requested downgrade")),
+        ("metadata.version", 32, Some("Refusing to perform the requested downgrade")),
         ("eligible.leader.replicas.version", 0, None),
         ("eligible.leader.replicas.version", 1, None),
         ("share.version", 3, Some("Local controller 100 only supports versions 0-2")),

@@ -312,6 +312,10 @@ pub fn frame_of(random: &mut Random, topic: &Topic, api: ApiKey, version: i16) -
             let id = BrokerId(*random.pick(&[-1, 1, 77]));
             encode(&UnregisterBrokerRequest::default().with_broker_id(id), version)
         }
+        ApiKey::UnregisterController => {
+            let request = klamm::internal::wire::messages::UnregisterControllerRequest::default();
+            encode(&request.with_controller_id(*random.pick(&[-1, 1, 77])), version)
+        }
         ApiKey::DescribeClientQuotas => {
             let component = ComponentData::default().with_entity_type(text("user")).with_match_type(2);
             encode(&DescribeClientQuotasRequest::default().with_components(vec![component]), version)

@@ -12,7 +12,7 @@ use crate::support::raw::decode_response;
 use crate::support::requests::metadata_request;
 
 /// The supported versions, as Apache Kafka 4.4 advertises them (key: lowest, highest).
-const SUPPORTED: [(i16, (i16, i16)); 73] = [
+const SUPPORTED: [(i16, (i16, i16)); 74] = [
     (0, (0, 13)),
     (1, (4, 18)),
     (2, (1, 11)),
@@ -86,6 +86,7 @@ const SUPPORTED: [(i16, (i16, i16)); 73] = [
     (90, (0, 1)),
     (91, (0, 0)),
     (92, (0, 0)),
+    (94, (0, 0)),
 ];
 
 fn request() -> ApiVersionsRequest {

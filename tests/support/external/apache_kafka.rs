@@ -31,7 +31,7 @@ const DATA: &str = "data";
 const SETTINGS: &str = "server.properties";
 const NAMES: &str = "controller.listener.names=CONTROLLER";
 /// Features that a new cluster enables by default and Klamm lacks, turned off.
-pub const FEATURES: &[&str] = &["metadata.version=30", "streams.version=0"];
+pub const FEATURES: &[&str] = &["streams.version=0"];
 /// Lets a single broker host the internal topics.
 pub const ALONE: &[&str] = &[
     "offsets.topic.replication.factor=1",

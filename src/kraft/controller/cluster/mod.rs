@@ -38,6 +38,7 @@ use crate::metadata::records::MetadataRecord;
 use crate::metadata::{CLUSTER_FEATURES, ClusterImage, Feature};
 use crate::types::{BrokerEpoch, BrokerId, Offset, TimestampMs};
 use crate::wire::ErrorCode;
+use crate::wire::messages::{UnregisterControllerRequest, UnregisterControllerResponse};
 use crate::wire::replica_logs::{self, ReplicaLog};
 use best_replica::ReportedLogs;
 use bytes::Bytes;
@@ -245,6 +246,18 @@ impl Controller {
         match self.answer(|image| registration::decide_removal(image, &self.cluster.settings, id)).await {
             Ok(_) => UnregisterBrokerResponse::default().with_error_message(None),
             Err(error) => UnregisterBrokerResponse::default()
+                .with_error_code(error.code.code())
+                .with_error_message(error.message()),
+        }
+    }
+
+    /// UnregisterController: removes the registration of a former controller.
+    pub async fn unregister_controller(&self, request: UnregisterControllerRequest) -> UnregisterControllerResponse {
+        let id = BrokerId(request.controller_id);
+        let is_voter = || self.quorum.members().iter().any(|member| member.id == id && member.is_voter);
+        match self.answer(|image| registration::decide_controller_removal(image, id, is_voter())).await {
+            Ok(_) => UnregisterControllerResponse::default().with_error_message(None),
+            Err(error) => UnregisterControllerResponse::default()
                 .with_error_code(error.code.code())
                 .with_error_message(error.message()),
         }

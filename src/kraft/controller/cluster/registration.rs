@@ -14,14 +14,15 @@ use crate::kraft::controller::Decision;
 use crate::kraft::controller::limits::{REGISTERED_ITEMS_MAX, REGISTRATION_BYTES_MAX};
 use crate::kraft::controller::share_settings;
 use crate::metadata::records::{
-    MetadataRecord, RegisterBrokerRecord, RegisterControllerRecord, UnregisterBrokerRecord,
+    MetadataRecord, RegisterBrokerRecord, RegisterControllerRecord, UnregisterBrokerRecord, UnregisterControllerRecord,
 };
 use crate::metadata::{
-    Broker, ClusterImage, Endpoint, KRAFT_VERSION, METADATA_VERSION, PartitionRegistration, SecurityProtocol,
-    SupportedFeature, Topic, directory_id,
+    Broker, ClusterImage, Endpoint, KRAFT_VERSION, METADATA_VERSION, METADATA_VERSION_4_4, PartitionRegistration,
+    SecurityProtocol, SupportedFeature, Topic, directory_id,
 };
 use crate::types::{BrokerEpoch, BrokerId};
 use crate::wire::ErrorCode;
+use crate::wire::error::CONTROLLER_ID_NOT_REGISTERED;
 use crate::wire::replica_logs::{self, RetainedRecords};
 use kafka_protocol::messages::{BrokerRegistrationRequest, ControllerRegistrationRequest};
 use std::collections::HashSet;
@@ -240,6 +241,27 @@ pub(super) fn decide_removal(
     changes.update_leaders_and_isrs(BrokerEvent::Leaves(id), |partition| partition.isr.contains(&id));
     changes.push(UnregisterBrokerRecord { broker_id: id, broker_epoch: broker.epoch });
     Ok(changes.with_reply(()))
+}
+
+/// Decides the removal of a controller's registration.
+pub(super) fn decide_controller_removal(
+    image: &ClusterImage,
+    id: BrokerId,
+    is_voter: bool,
+) -> Result<Decision<()>, RequestError> {
+    let (code, text) = if is_voter {
+        (ErrorCode::InvalidRequest, format!("Controller ID {id} is a voter; remove it from the quorum first."))
+    } else if image.metadata_version() < METADATA_VERSION_4_4 {
+        (
+            ErrorCode::UnsupportedVersion,
+            "The current MetadataVersion is too old to support controller unregistration.".into(),
+        )
+    } else if !image.controllers.contains_key(&id) {
+        (CONTROLLER_ID_NOT_REGISTERED, format!("Controller ID {id} is not currently registered."))
+    } else {
+        return Ok((vec![UnregisterControllerRecord { controller_id: id }.into()], ()));
+    };
+    Err(RequestError::new(code, text))
 }
 
 /// Decides the registration of a controller (KIP-919). One that is registered already in the same way needs no record.

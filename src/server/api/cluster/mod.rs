@@ -11,4 +11,5 @@ pub(super) mod members;
 pub(super) mod metadata_log;
 pub(super) mod raft_voters;
 pub(super) mod unregister_broker;
+pub(super) mod unregister_controller;
 pub(super) mod update_features;

@@ -6,7 +6,7 @@
 //! Source: `AclApis`, `AclControlManager`, `DescribeAclsRequest`, `CreateAclsRequest`, `DeleteAclsRequest`.
 
 use crate::kraft::controller::{AclFilter, PatternFilter};
-use crate::metadata::{Acl, PatternType, Permission, ResourceType};
+use crate::metadata::{Acl, AddressRange, METADATA_VERSION_ADDRESS_RANGES, PatternType, Permission, ResourceType};
 use crate::security::{CLUSTER_NAME, Operation, Resource};
 use crate::server::api::errors::{ApiError, CLUSTER_AUTHORIZATION_FAILED, controller_error};
 use crate::server::api::{Call, NodeContext, RequestError};
@@ -93,7 +93,11 @@ pub(in crate::server) async fn create(
     }
     let parsed: Vec<Result<Acl, ApiError<Cow<'static, str>>>> =
         match permitted(context, call, Operation::Alter, "No Authorizer is configured.") {
-            Ok(()) => request.creations.iter().map(|acl| parse(acl).map_err(invalid)).collect(),
+            Ok(()) => request
+                .creations
+                .iter()
+                .map(|acl| parse(acl).map_err(invalid).and_then(|acl| check_host(acl, context)))
+                .collect(),
             Err(refused) => vec![Err(refused); request.creations.len()],
         };
     let valid: Vec<Acl> = parsed.iter().flatten().cloned().collect();
@@ -185,6 +189,21 @@ fn invalid(text: String) -> ApiError<Cow<'static, str>> {
 
 fn text_of(text: impl Into<String>) -> StrBytes {
     StrBytes::from_string(text.into())
+}
+
+fn check_host(acl: Acl, context: &NodeContext) -> Result<Acl, ApiError<Cow<'static, str>>> {
+    match acl.host.as_str() {
+        "" => Err(invalid("Host pattern cannot be null or empty".into())),
+        host if !host.contains('/') => Ok(acl),
+        _ if context.image().metadata_version() < METADATA_VERSION_ADDRESS_RANGES => {
+            let text = "CIDR-based ACL host patterns require metadata version 4.4-IV1 or higher.";
+            Err((ErrorCode::UnsupportedVersion, text.into()))
+        }
+        host if AddressRange::parse(host).is_none() => {
+            Err(invalid(format!("Invalid CIDR notation '{host:.100}': write it as 10.0.0.0/8 or 2001:db8::/32")))
+        }
+        _ => Ok(acl),
+    }
 }
 
 /// Parses an ACL, or returns Kafka's error message.

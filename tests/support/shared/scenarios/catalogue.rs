@@ -1,6 +1,6 @@
 //! All scenarios, by family of APIs.
 
-use kafka_protocol::messages::ApiKey;
+use klamm::internal::wire::ApiKey;
 
 use super::cases::{
     acls, clients, cluster, configs, consumers, groups, guarded, guarded_shares, metadata, placement, producing,
@@ -45,6 +45,7 @@ pub static SCENARIOS: &[Scenario] = &[
     scenario("describe-quorum", ApiKey::DescribeQuorum, cluster::describe_quorum),
     scenario("update-features", ApiKey::UpdateFeatures, cluster::update_features),
     scenario("unregister-broker", ApiKey::UnregisterBroker, cluster::unregister_broker),
+    scenario("unregister-controller", ApiKey::UnregisterController, cluster::unregister_controller),
     scenario("add-raft-voter", ApiKey::AddRaftVoter, cluster::add_raft_voter),
     scenario("remove-raft-voter", ApiKey::RemoveRaftVoter, cluster::remove_raft_voter),
     scenario("describe-client-quotas", ApiKey::DescribeClientQuotas, clients::describe_quotas),
@@ -156,6 +157,8 @@ pub static GUARDED: &[Scenario] = &[
     guarded("guarded-list-partition-reassignments", ApiKey::ListPartitionReassignments, guarded::list_reassignments),
     guarded("guarded-list-config-resources", ApiKey::ListConfigResources, guarded::list_config_resources),
     guarded("guarded-unregister-broker", ApiKey::UnregisterBroker, guarded::unregister_broker),
+    guarded("guarded-unregister-controller", ApiKey::UnregisterController, guarded::unregister_controller),
+    guarded("guarded-address-ranges", ApiKey::CreateAcls, guarded::address_ranges),
     guarded("guarded-add-raft-voter", ApiKey::AddRaftVoter, guarded::add_raft_voter),
     guarded("guarded-remove-raft-voter", ApiKey::RemoveRaftVoter, guarded::remove_raft_voter),
     guarded("guarded-update-features", ApiKey::UpdateFeatures, guarded::update_features),

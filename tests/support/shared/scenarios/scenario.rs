@@ -13,10 +13,10 @@ use std::sync::atomic::{AtomicU16, Ordering};
 use bytes::BufMut;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{
-    ApiKey, DescribeTransactionsRequest, FindCoordinatorRequest, GroupId, OffsetFetchRequest, TopicName,
-    TransactionalId,
+    self, DescribeTransactionsRequest, FindCoordinatorRequest, GroupId, OffsetFetchRequest, TopicName, TransactionalId,
 };
 use kafka_protocol::protocol::{Request, StrBytes};
+use klamm::internal::wire::ApiKey;
 
 use super::normalize::Names;
 use super::ranges;
@@ -58,7 +58,8 @@ impl Scenario {
     /// The supported versions of the API, or those planned for it.
     pub fn versions(&self) -> RangeInclusive<i16> {
         let (lowest, highest) = ranges::recorded()[&(self.api as i16)];
-        lowest.max(self.api.valid_versions().min)..=highest
+        let encodable = messages::ApiKey::try_from(self.api as i16).map_or(0, |known| known.valid_versions().min);
+        lowest.max(encodable)..=highest
     }
 
     /// Returns the responses of this broker at this version, step by step.
@@ -258,6 +259,11 @@ impl Run {
         self.client.call(request, version)
     }
 
+    /// Sends an unrecorded request as the client of the steps.
+    pub fn call_restricted<R: Request>(&mut self, request: &R, version: i16) -> R::Response {
+        self.restricted.as_mut().expect("the broker has an authorizer").0.call(request, version)
+    }
+
     /// Sends a request to the scenario's API at the run's version, and records the response.
     pub fn step<R: Request>(&mut self, step: &str, request: &R) -> R::Response
     where
@@ -340,7 +346,7 @@ fn outcome(target: &Target, api: ApiKey, version: i16, body: &[u8]) -> &'static 
     frame.put_i16(version);
     frame.put_i32(7);
     frame.put_i16(-1);
-    if api.request_header_version(version) >= 2 {
+    if api.api().request_header_version(version) >= 2 {
         frame.put_u8(0);
     }
     frame.extend_from_slice(body);

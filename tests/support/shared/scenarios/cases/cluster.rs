@@ -135,6 +135,13 @@ pub fn unregister_broker(run: &mut Run) {
     }
 }
 
+pub fn unregister_controller(run: &mut Run) {
+    for id in [7, -1, 1] {
+        let request = klamm::internal::wire::messages::UnregisterControllerRequest::default().with_controller_id(id);
+        run.step(&format!("controller {id}"), &request);
+    }
+}
+
 pub fn add_raft_voter(run: &mut Run) {
     let request = AddRaftVoterRequest::default().with_cluster_id(None).with_timeout_ms(1000).with_voter_id(7);
     run.step("no directory", &request);

@@ -5,6 +5,7 @@
 
 use kafka_protocol::messages::add_partitions_to_txn_request::{AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction};
 use kafka_protocol::messages::alter_configs_request as full;
+use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
@@ -670,6 +671,42 @@ pub fn list_config_resources(run: &mut Run) {
 
 pub fn unregister_broker(run: &mut Run) {
     on_cluster(run, operation::ALTER, &UnregisterBrokerRequest::default().with_broker_id(BrokerId(7)));
+}
+
+pub fn unregister_controller(run: &mut Run) {
+    let request = klamm::internal::wire::messages::UnregisterControllerRequest::default().with_controller_id(7);
+    on_cluster(run, operation::ALTER, &request);
+}
+
+/// The client of the steps has an address in 127.1.0.0/16.
+pub fn address_ranges(run: &mut Run) {
+    let rule = |name: &TopicName, host: &str| {
+        AclCreation::default()
+            .with_resource_type(2)
+            .with_resource_name(name.0.clone())
+            .with_resource_pattern_type(3)
+            .with_principal(text("User:*"))
+            .with_host(text(host))
+            .with_operation(operation::READ)
+            .with_permission_type(3)
+    };
+    let hosts = ["127.1.0.0/16", "127.1.0.7/15", "127.2.0.0/16", "0.0.0.0/0", "::/0", "127.1.0.0/33", "host/8", ""];
+    let names: Vec<_> = (0..hosts.len()).map(|number| run.name(&number.to_string())).collect();
+    let rules = names.iter().zip(hosts).map(|(name, host)| rule(name, host)).collect();
+    let mut created = run.call(&CreateAclsRequest::default().with_creations(rules), run.version());
+    created.results.iter_mut().for_each(|result| result.error_message = None);
+    run.record("rules for ranges", &created);
+    run.wait_for_changes();
+    let seen = run.call_restricted(&crate::support::requests::metadata_request(&Vec::from_iter(&names)), 12).topics;
+    let code =
+        |name: &TopicName| seen.iter().find(|topic| topic.name.as_ref() == Some(name)).map(|topic| topic.error_code);
+    let mut results = created;
+    results
+        .results
+        .iter_mut()
+        .zip(&names)
+        .for_each(|(result, name)| result.error_code = code(name).expect("each topic has a result"));
+    run.record("the errors of their topics", &results);
 }
 
 pub fn add_raft_voter(run: &mut Run) {

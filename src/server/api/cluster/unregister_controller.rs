@@ -1,0 +1,23 @@
+//! UnregisterController (key 94), version 0.
+//!
+//! Apache Kafka refuses only the active controller. Klamm refuses every voter, whose registration says which features it supports.
+//!
+//! Source: `ControllerApis.handleUnregisterController`, `ClusterControlManager.unregisterController`.
+
+use crate::security::Operation;
+use crate::server::api::errors::cluster_error_message;
+use crate::server::api::{Call, NodeContext, authorized_controller};
+use crate::wire::messages::{UnregisterControllerRequest, UnregisterControllerResponse};
+
+pub(in crate::server) async fn handle(
+    context: &NodeContext,
+    call: &Call<'_>,
+    request: UnregisterControllerRequest,
+) -> UnregisterControllerResponse {
+    match authorized_controller(context, call, Operation::Alter) {
+        Ok(controller) => controller.unregister_controller(request).await,
+        Err(code) => UnregisterControllerResponse::default()
+            .with_error_code(code.code())
+            .with_error_message(cluster_error_message(code)),
+    }
+}
