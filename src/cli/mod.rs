@@ -137,6 +137,8 @@ enum Command {
     Config(config::Arguments),
     /// Assign a new data directory to a cluster; a single broker does not need it.
     Format(format::Arguments),
+    /// Check whether a cluster of Apache Kafka can move to Klamm.
+    Migrate(ClusterCommand<cluster::readiness::Command>),
     /// Convert a data directory of Apache Kafka for Klamm.
     Adopt(adopt::Arguments),
     /// Convert a data directory of Klamm for Apache Kafka.
@@ -200,6 +202,7 @@ pub fn run(started: Instant) -> ExitCode {
         Command::Health(arguments) => health::run(&arguments),
         Command::Config(arguments) => config::run(&arguments),
         Command::Format(arguments) => format::run(&arguments),
+        Command::Migrate(arguments) => cluster::readiness::run(&arguments),
         Command::Adopt(arguments) => adopt::run(&arguments),
         Command::Release(arguments) => release::run(&arguments),
         Command::Backup(arguments) => backup::run(&arguments),

@@ -65,7 +65,7 @@ pub use tables::first_offset::FirstOffset;
 pub use tables::group_table::{
     SETTINGS as GROUP_SETTINGS, check as check_group_configs, check_anywhere as check_group_config_anywhere,
 };
-pub use tables::names::{is_known_name, unknown_name};
+pub use tables::names::{is_known_name, refusal_of_broker_setting, unknown_name};
 pub use tables::native_table::KEYS as NATIVE_KEYS;
 pub use tables::setting::{Disposition, Setting, Update, Visibility};
 pub use tables::topic_table::SETTINGS as TOPIC_SETTINGS;

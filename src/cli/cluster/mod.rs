@@ -6,6 +6,7 @@ mod health;
 mod migration;
 mod moves;
 pub(super) mod nodes;
+pub(super) mod readiness;
 mod rebalance;
 mod recover;
 mod throttle;
@@ -17,7 +18,7 @@ use crate::client::{Cluster, Destination, check, text};
 use crate::types::parse_duration;
 use clap::{Args, Subcommand};
 use controllers::describe_quorum;
-use kafka_protocol::messages::ApiVersionsRequest;
+use kafka_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse};
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -151,14 +152,18 @@ async fn info(cluster: &mut Cluster, output: Output) -> Result<ExitCode, Failure
     Ok(ExitCode::SUCCESS)
 }
 
-async fn features(cluster: &mut Cluster, output: Output) -> Result<ExitCode, Failure> {
+async fn api_versions(cluster: &mut Cluster) -> Result<ApiVersionsResponse, Failure> {
     let request = |version| match version {
         ..3 => ApiVersionsRequest::default(),
         _ => ApiVersionsRequest::default()
             .with_client_software_name(text("klamm"))
             .with_client_software_version(text(env!("CARGO_PKG_VERSION"))),
     };
-    let response = cluster.ask(Destination::AnyBroker, request).await?;
+    Ok(cluster.ask(Destination::AnyBroker, request).await?)
+}
+
+async fn features(cluster: &mut Cluster, output: Output) -> Result<ExitCode, Failure> {
+    let response = api_versions(cluster).await?;
     let mut table = Table::new(&["feature", "level", "lowest", "highest"]);
     for feature in response.supported_features {
         let level = response.finalized_features.iter().find(|finalized| finalized.name == feature.name);

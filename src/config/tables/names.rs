@@ -3,7 +3,7 @@
 //! Invariants: a message says what the name is or where it belongs, or else suggests the most similar known name, if there is one.
 
 use super::native_table::{KEYS, LISTENER_KEYS};
-use super::setting::Setting;
+use super::setting::{Disposition, Setting};
 use super::{broker_table, topic_table};
 use crate::config::sources::references;
 
@@ -60,6 +60,12 @@ pub(in crate::config) fn find(name: &str) -> Option<(String, &'static Setting)> 
     let mut settings = rest.match_indices('.').filter_map(|(at, _)| broker_table::find(&rest[at + 1..]));
     let setting = settings.find(|setting| can_be_set_per_listener(setting.name))?;
     Some((name[..name.len() - setting.name.len()].to_lowercase(), setting))
+}
+
+/// Why Klamm does not start with this value of a broker setting, if it refuses the setting. A secret has no value.
+pub fn refusal_of_broker_setting(name: &str, value: Option<&str>) -> Option<&'static str> {
+    let (_, setting) = find(name).filter(|(_, setting)| setting.disposition == Disposition::Refused)?;
+    value.is_none_or(|value| !setting.changes_nothing(value)).then_some(setting.documentation)
 }
 
 /// Whether this is a setting of brokers or topics, or a key of the configuration file as `SECTION.KEY`.

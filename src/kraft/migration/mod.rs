@@ -11,6 +11,7 @@ mod encode;
 pub(crate) mod grow;
 mod member;
 pub(crate) mod plan;
+pub(crate) mod readiness;
 pub(crate) mod release;
 
 pub use grow::{grow, plan_growth};

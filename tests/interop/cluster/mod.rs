@@ -4,6 +4,7 @@ mod failed_logs;
 mod joining;
 mod metrics;
 mod nearest_replica;
+mod readiness;
 mod secured;
 mod throttled;
 mod tools;
