@@ -184,6 +184,9 @@ impl Report {
 
     async fn add_cluster(&mut self, settings: Settings, connection: &ConnectionOptions) -> Result<(), Failure> {
         self.secrets.hide("sasl.password", &settings.login.password);
+        if let Some(secret) = &settings.login.tokens.source.client_secret {
+            self.secrets.hide("sasl.oauthbearer.client.secret", &secret.0);
+        }
         let cluster = &mut Cluster::connect(settings).await?;
         self.cluster_id = cluster.metadata(Some(Vec::new())).await?.cluster_id.map(|id| id.to_string());
         let broker_command = |id| (format!("settings-of-broker-{id}.txt"), format!("config show broker {id}"));

@@ -11,6 +11,7 @@
 
 use super::frames::Frames;
 use super::settings::Login;
+use super::tokens::Tokens;
 use super::transport::{self, Header, RawRequest, RawResponse, common_version, versions_with_topic_names};
 use super::{Error, Settings, check, scram, text, tls};
 use crate::wire::{ApiKey, ErrorCode};
@@ -201,7 +202,7 @@ impl Connection {
 
     /// Logs in, if the security protocol requires it.
     async fn log_in(&mut self) -> Result<(), Error> {
-        let Some(Login { mechanism, user, password }) = &self.login.clone() else { return Ok(()) };
+        let Some(Login { mechanism, user, password, tokens }) = &self.login.clone() else { return Ok(()) };
         let mechanism = if mechanism.is_empty() { "PLAIN" } else { mechanism };
         let handshake = SaslHandshakeRequest::default().with_mechanism(text(mechanism));
         let agreed = self.exchange(|_| handshake).await?;
@@ -209,6 +210,13 @@ impl Connection {
         check(agreed.error_code, None, format!("mechanism {mechanism} (the broker supports {})", known.join(", ")))?;
         if mechanism == "PLAIN" {
             return self.authenticate(format!("\0{user}\0{password}").into_bytes(), user).await.map(drop);
+        }
+        if mechanism == "OAUTHBEARER" {
+            let accepted = self.present(tokens).await;
+            if matches!(accepted, Err(Error::Refused(_))) {
+                tokens.discard().await;
+            }
+            return accepted;
         }
         let (exchange, first) = scram::Exchange::begin(mechanism, user, password);
         let challenge = self.authenticate(first, user).await?;
@@ -220,6 +228,16 @@ impl Connection {
                 Err(self.unreachable("the broker could not prove that it knows the user's password: check its address"))
             }
         }
+    }
+
+    async fn present(&mut self, tokens: &Tokens) -> Result<(), Error> {
+        let who = "this client with a token";
+        if !self.authenticate(tokens.first_message(self.address()).await?, who).await?.is_empty() {
+            // The broker has refused the token, and returns its error after this acknowledgement.
+            self.authenticate(vec![1], who).await?;
+            return Err(self.unreadable(&"the broker has neither accepted nor refused the token"));
+        }
+        Ok(())
     }
 
     async fn authenticate(&mut self, bytes: Vec<u8>, user: &str) -> Result<Bytes, Error> {

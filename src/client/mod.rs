@@ -27,6 +27,7 @@ mod router;
 mod scram;
 mod settings;
 mod tls;
+mod tokens;
 mod transport;
 
 pub use admin::OffsetSpec;

@@ -1,5 +1,6 @@
 //! Client settings, by their names in librdkafka and the Java clients.
 
+use super::tokens::{self, Tokens};
 use super::{Error, library_settings, registry_settings};
 use crate::config::{
     OutgoingConfig, Password, Providers, RegistryConfig, Store, parse_login_module, read_properties, unknown_name,
@@ -92,12 +93,14 @@ pub enum Unchecked {
 /// SASL credentials.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Login {
-    /// `PLAIN`, `SCRAM-SHA-256` or `SCRAM-SHA-512`.
+    /// `PLAIN`, `SCRAM-SHA-256`, `SCRAM-SHA-512` or `OAUTHBEARER`.
     pub mechanism: String,
     /// The user name.
     pub user: String,
     /// The password.
     pub password: String,
+    /// The tokens for OAUTHBEARER.
+    pub tokens: Tokens,
 }
 
 impl fmt::Debug for Login {
@@ -144,6 +147,7 @@ impl Settings {
             mechanism: login.mechanism.name().into(),
             user: login.user.clone(),
             password: login.password.0.clone(),
+            tokens: Tokens::new(login.tokens.clone()),
         });
         Settings {
             client_id,
@@ -248,10 +252,10 @@ impl Settings {
                 _ => return Err(wrong("true or false")),
             },
             "sasl.mechanism" | "sasl.mechanisms" => {
-                let known = ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"];
+                let known = ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER"];
                 self.login.mechanism = value.to_ascii_uppercase();
                 if !known.contains(&self.login.mechanism.as_str()) {
-                    return Err(wrong("PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512"));
+                    return Err(wrong("PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER"));
                 }
             }
             "sasl.username" => self.login.user = value.to_owned(),
@@ -261,6 +265,9 @@ impl Settings {
                     parse_login_module(value).map_err(|reason| Error::Usage(format!("{name}: {reason}")))?;
                 match (module.options.remove("username"), module.options.remove("password")) {
                     (Some(user), Some(password)) => (self.login.user, self.login.password) = (user, password),
+                    _ if module.class.ends_with("OAuthBearerLoginModule") => {
+                        self.login.tokens.source.add_options(&module.options)
+                    }
                     _ => return Err(wrong("a login module with username=\"…\" and password=\"…\"")),
                 }
             }
@@ -274,12 +281,22 @@ impl Settings {
                 };
                 self.tls.stores.identity = Some(Store::Text { pem: Password(pem), key_password: None });
             }
+            "https.ca.location" => {
+                let store = Store::File { path: value.into(), key_path: None, password: None, key_password: None };
+                self.login.tokens.source.truststore = Some(store);
+            }
+            _ if self.login.tokens.set(&name, value) => {}
             _ if registry_settings::set(&mut self.registry, &name, value) => {}
             _ if WITHOUT_EFFECT.contains(&name.as_str()) || library_settings::contains(&name) => {
                 self.without_effect.push(name)
             }
             _ => {
-                let known = WITHOUT_EFFECT.iter().chain(WITH_EFFECT).chain(registry_settings::NAMES).copied();
+                let known = WITHOUT_EFFECT
+                    .iter()
+                    .chain(WITH_EFFECT)
+                    .chain(registry_settings::NAMES)
+                    .chain(tokens::NAMES)
+                    .copied();
                 return Err(Error::Usage(unknown_name("client setting", &name, known)));
             }
         }
@@ -322,6 +339,7 @@ const WITH_EFFECT: &[&str] = &[
     "compression.codec",
     "compression.type",
     "enable.ssl.certificate.verification",
+    "https.ca.location",
     "isolation.level",
     "metadata.broker.list",
     "request.required.acks",
@@ -449,8 +467,6 @@ const WITHOUT_EFFECT: &[&str] = &[
     "sasl.oauthbearer.assertion.private.key.file",
     "sasl.oauthbearer.assertion.private.key.passphrase",
     "sasl.oauthbearer.assertion.template.file",
-    "sasl.oauthbearer.client.credentials.client.id",
-    "sasl.oauthbearer.client.credentials.client.secret",
     "sasl.oauthbearer.clock.skew.seconds",
     "sasl.oauthbearer.expected.audience",
     "sasl.oauthbearer.expected.issuer",
@@ -461,10 +477,8 @@ const WITHOUT_EFFECT: &[&str] = &[
     "sasl.oauthbearer.jwks.endpoint.url",
     "sasl.oauthbearer.jwt.retriever.class",
     "sasl.oauthbearer.jwt.validator.class",
-    "sasl.oauthbearer.scope",
     "sasl.oauthbearer.scope.claim.name",
     "sasl.oauthbearer.sub.claim.name",
-    "sasl.oauthbearer.token.endpoint.url",
     "security.providers",
     "send.buffer.bytes",
     "share.acknowledgement.mode",

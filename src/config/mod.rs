@@ -41,6 +41,7 @@ pub use model::listeners::outgoing::OutgoingConfig;
 pub use model::listeners::password::Password;
 pub use model::listeners::sasl_config::{KeySource, SaslConfig, SaslMechanism, TokensConfig};
 pub use model::listeners::tls_config::{ClientAuth, Store, TlsConfig, TlsVersion};
+pub use model::listeners::token_source::TokenSource;
 pub use model::log::{Compaction, LogConfig};
 pub use model::mask::MaskedField;
 pub use model::roles::ControllerConfig;

@@ -160,7 +160,7 @@ impl Warnings<'_> {
     fn about_controllers(&mut self) {
         let among_others = self.config.controller.as_ref().filter(|controller| controller.has_others());
         let login = among_others.and_then(|controller| controller.to_controllers.login.as_ref());
-        if login.is_some_and(|login| login.mechanism != SaslMechanism::Plain) {
+        if login.is_some_and(|login| ![SaslMechanism::Plain, SaslMechanism::OAuthBearer].contains(&login.mechanism)) {
             let message = "controllers cannot form a quorum with SCRAM, because its users are in the metadata, which needs that quorum. \
                            Their logins fail with SASL_AUTHENTICATION_FAILED: use PLAIN or client certificates between them";
             self.add(&["sasl.mechanism.controller.protocol"], message);

@@ -69,6 +69,7 @@ const NOT_SETTINGS: &[&str] = &[
     "server.properties",
     "share.acknowledgement.mode",
     "share.acquire.mode",
+    "sasl.oauthbearer.token.command",
     "share.version",
     "socket.timeout.ms",
     "ssl.ca.location",

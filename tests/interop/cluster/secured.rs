@@ -161,3 +161,37 @@ fn a_broker_joins_a_cluster_with_tls_and_sasl_and_logs_wrong_credentials_once() 
     let log = rejected.log();
     assert!(log.matches("WARN").count() == 1 && log.contains("or sasl.jaas.config"), "{log}");
 }
+
+#[test]
+fn a_broker_and_a_command_log_in_to_apache_kafka_with_a_token() {
+    use base64::Engine;
+    let module = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required";
+    let settings = [
+        "listener.security.protocol.map=CONTROLLER:SASL_PLAINTEXT,PLAINTEXT:PLAINTEXT",
+        "controller.listener.names=CONTROLLER",
+        "sasl.enabled.mechanisms=OAUTHBEARER",
+        "sasl.mechanism.controller.protocol=OAUTHBEARER",
+        &format!(
+            "listener.name.controller.oauthbearer.sasl.jaas.config={module} unsecuredLoginStringClaim_sub=\"node\";"
+        ),
+    ];
+    let kafka = ApacheKafka::start(&[&settings[..], ALONE].concat(), FEATURES);
+    let part = |json: &str| base64::engine::general_purpose::URL_SAFE_NO_PAD.encode(json);
+    let token =
+        |end: u64| format!("{}.{}.", part(r#"{"alg":"none"}"#), part(&format!(r#"{{"sub":"node","exp":{end}}}"#)));
+    let file = tempfile::NamedTempFile::new().expect("a temporary file can be made");
+    std::fs::write(&file, token(4_000_000_000)).expect("the file can be written");
+    let url = format!("sasl.oauthbearer.token.endpoint.url=file://{}", file.path().display());
+    let klamm = Node::broker(2, kafka.controller()).set(&settings[..4]).set([&url]).set(ALONE).start();
+    replicate_both_ways([&Endpoint::theirs(&kafka), &Endpoint::ours(2, &klamm)], &["one"]);
+
+    let expired = format!("sasl.oauthbearer.token.command=echo {}", token(1));
+    let login = ["-X", "security.protocol=SASL_PLAINTEXT", "-X", "sasl.mechanism=OAUTHBEARER", "-X", &expired];
+    let refused =
+        crate::support::nodes::klamm(&[&["cluster", "quorum", "-b", kafka.controller()], &login[..]].concat());
+    assert!(
+        refused.errors.contains("SASL_AUTHENTICATION_FAILED") && refused.errors.contains("invalid_token"),
+        "{}",
+        refused.errors
+    );
+}

@@ -10,5 +10,6 @@ pub(crate) mod queues;
 mod records;
 mod registries;
 mod schemas;
+mod tokens;
 mod transactions;
 mod unreachable;

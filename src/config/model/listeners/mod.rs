@@ -7,3 +7,4 @@ pub(in crate::config) mod password;
 pub(in crate::config) mod sasl_config;
 pub(in crate::config) mod security;
 pub(in crate::config) mod tls_config;
+pub(in crate::config) mod token_source;

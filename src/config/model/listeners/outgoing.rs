@@ -2,7 +2,7 @@
 //!
 //! Invariants:
 //! * settings with the prefix `listener.name.NAME.` of the target listener take precedence over general ones;
-//! * a connection that uses SASL has a user name and a password.
+//! * a connection that uses SASL has a user name and a password, or a source of tokens.
 //!
 //! Source: `ChannelBuilders.clientChannelBuilder`, `JaasContext.loadServerContext`, `KafkaConfig.validateValues`.
 
@@ -11,6 +11,7 @@ use super::password::Password;
 use super::sasl_config::SaslMechanism;
 use super::security;
 use super::tls_config::Store;
+use super::token_source::TokenSource;
 use crate::config::error::Error;
 use crate::config::sources::settings::Settings;
 
@@ -41,12 +42,14 @@ impl OutgoingConfig {
 /// The credentials of a broker.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LoginConfig {
-    /// `PLAIN` or a SCRAM mechanism.
+    /// The mechanism. OAUTHBEARER needs only `tokens`, and the others only the name and password.
     pub mechanism: SaslMechanism,
     /// The user's name.
     pub user: String,
     /// The password.
     pub password: Password,
+    /// Where the tokens come from.
+    pub tokens: TokenSource,
 }
 
 /// How to connect to a listener with this name and protocol. `mechanism` is the setting with the SASL mechanism.
@@ -80,10 +83,11 @@ fn login(settings: &Settings, listener: &str, name: &'static str) -> Result<Logi
     let (mechanism, module) = match SaslMechanism::from_name(text) {
         Some(plain @ SaslMechanism::Plain) => (plain, "plain.PlainLoginModule"),
         Some(scram @ (SaslMechanism::ScramSha256 | SaslMechanism::ScramSha512)) => (scram, "scram.ScramLoginModule"),
-        Some(SaslMechanism::OAuthBearer) | None => {
+        Some(SaslMechanism::OAuthBearer) => return token_login(settings, listener, name),
+        None => {
             let reason = format!(
-                "{name} is {text}, which Klamm does not support for logging in to listener {listener}: use PLAIN, SCRAM-SHA-256 \
-                 or SCRAM-SHA-512"
+                "{name} is {text}, which Klamm does not support for logging in to listener {listener}: use PLAIN, SCRAM-SHA-256, \
+                 SCRAM-SHA-512 or OAUTHBEARER"
             );
             return Err(settings.invalid(name, reason));
         }
@@ -91,7 +95,9 @@ fn login(settings: &Settings, listener: &str, name: &'static str) -> Result<Logi
     let own = settings.for_listener(listener, Some(mechanism));
     let mut module_options = security::login_module(&own)?.map(|module| module.options).unwrap_or_default();
     match (module_options.remove("username"), module_options.remove("password")) {
-        (Some(user), Some(password)) => Ok(LoginConfig { mechanism, user, password: Password(password) }),
+        (Some(user), Some(password)) => {
+            Ok(LoginConfig { mechanism, user, password: Password(password), tokens: TokenSource::default() })
+        }
         _ => {
             let listener = listener.to_lowercase();
             let mechanism = mechanism.name().to_lowercase();
@@ -103,4 +109,29 @@ fn login(settings: &Settings, listener: &str, name: &'static str) -> Result<Logi
             Err(settings.invalid(name, reason))
         }
     }
+}
+
+fn token_login(settings: &Settings, listener: &str, name: &'static str) -> Result<LoginConfig, Error> {
+    let mechanism = SaslMechanism::OAuthBearer;
+    let own = settings.for_listener(listener, Some(mechanism));
+    let text = |name: &str| own.string(name).unwrap_or_default().trim().to_owned();
+    let mut tokens = TokenSource {
+        url: text("sasl.oauthbearer.token.endpoint.url"),
+        client_id: text("sasl.oauthbearer.client.credentials.client.id"),
+        client_secret: security::password(&own, "sasl.oauthbearer.client.credentials.client.secret"),
+        scope: text("sasl.oauthbearer.scope"),
+        ..TokenSource::default()
+    };
+    security::login_module(&own)?.iter().for_each(|module| tokens.add_options(&module.options));
+    let is_endpoint = ["https://", "http://"].iter().any(|scheme| tokens.url.starts_with(scheme));
+    if !(tokens.url.starts_with("file:")
+        || is_endpoint && !tokens.client_id.is_empty() && tokens.client_secret.is_some())
+    {
+        let reason = format!(
+            "this node has no token for listener {listener}: set sasl.oauthbearer.token.endpoint.url to a file:// address, or to an \
+             https:// address with sasl.oauthbearer.client.credentials.client.id and .secret"
+        );
+        return Err(settings.invalid(name, reason));
+    }
+    Ok(LoginConfig { mechanism, user: String::new(), password: Password(String::new()), tokens })
 }

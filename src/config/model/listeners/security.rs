@@ -12,6 +12,7 @@ use super::listener::{Listener, Protocol, mapped_protocol};
 use super::password::Password;
 use super::sasl_config::{KeySource, SaslConfig, SaslMechanism, TokensConfig};
 use super::tls_config::{ClientAuth, Store, TlsConfig, TlsVersion};
+use super::token_source;
 use crate::config::error::Error;
 use crate::config::sources::jaas::{self, LoginModule};
 use crate::config::sources::settings::Settings;
@@ -72,7 +73,7 @@ fn versions(settings: &Settings) -> Result<Vec<TlsVersion>, Error> {
     if versions.is_empty() { Err(settings.invalid(name, "set it to TLSv1.3, TLSv1.2 or both")) } else { Ok(versions) }
 }
 
-fn password(settings: &Settings, name: &str) -> Option<Password> {
+pub(super) fn password(settings: &Settings, name: &str) -> Option<Password> {
     settings.string(name).filter(|text| !text.is_empty()).map(|text| Password(text.into()))
 }
 
@@ -224,9 +225,10 @@ fn tokens(settings: &Settings, listener: &str) -> Result<TokensConfig, Error> {
                 own.invalid(HANDLER, format!("{UNSECURED} accepts any token, but {name} is set: leave one out"))
             );
         }
-        Some(url) if url.starts_with("https://") || url.starts_with("http://") => {
-            Some(KeySource::Url { url: url.into(), truststore: truststore_of_login_module(&own)? })
-        }
+        Some(url) if url.starts_with("https://") || url.starts_with("http://") => Some(KeySource::Url {
+            url: url.into(),
+            truststore: login_module(&own)?.and_then(|module| token_source::truststore_of(&module.options)),
+        }),
         Some(url) => match url.strip_prefix("file:") {
             Some(path) => Some(KeySource::File(format!("/{}", path.trim_start_matches('/')).into())),
             None => return Err(own.invalid(name, format!("{name} must begin with https://, http:// or file:///"))),
@@ -251,15 +253,4 @@ fn tokens(settings: &Settings, listener: &str) -> Result<TokensConfig, Error> {
             u64::try_from(own.number("sasl.oauthbearer.clock.skew.seconds")).unwrap_or_default(),
         ),
     })
-}
-
-/// The `ssl.truststore.…` options of OAUTHBEARER's login module. As in Kafka, they apply to the server of the keys
-/// (`JaasOptionsUtils`).
-fn truststore_of_login_module(settings: &Settings) -> Result<Option<Store>, Error> {
-    let Some(LoginModule { mut options, .. }) = login_module(settings)? else { return Ok(None) };
-    let mut option = |name: &str| options.remove(name).filter(|text| !text.is_empty());
-    let password = option("ssl.truststore.password").map(Password);
-    let pem = option("ssl.truststore.certificates").map(|pem| Store::Text { pem: Password(pem), key_password: None });
-    let path = option("ssl.truststore.location").map(PathBuf::from);
-    Ok(path.map(|path| Store::File { path, key_path: None, password, key_password: None }).or(pem))
 }
