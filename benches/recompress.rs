@@ -13,6 +13,7 @@ use std::time::Duration;
 const NOW: TimestampMs = TimestampMs(1_800_000_000_000);
 const RULES: Rules = Rules {
     message_bytes_max: 10 << 20,
+    record_bytes_max: None,
     timestamp_type: TimestampType::CreateTime,
     timestamp_before_max: Duration::from_millis(i64::MAX as u64),
     timestamp_after_max: Duration::from_secs(3600),

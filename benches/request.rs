@@ -27,6 +27,7 @@ const CREATE_TOPICS_VERSION: i16 = 7;
 fn rules(strictness: Strictness) -> Rules<'static> {
     Rules {
         message_bytes_max: 10 << 20,
+        record_bytes_max: None,
         timestamp_type: TimestampType::CreateTime,
         timestamp_before_max: Duration::from_millis(i64::MAX as u64),
         timestamp_after_max: Duration::from_secs(3600),

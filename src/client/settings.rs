@@ -375,6 +375,7 @@ const WITHOUT_EFFECT: &[&str] = &[
     "batch.num.messages",
     "batch.size",
     "bootstrap.controllers",
+    "bootstrap.resolve.timeout.ms",
     "broker.address.family",
     "broker.version.fallback",
     "buffer.memory",
@@ -416,6 +417,7 @@ const WITHOUT_EFFECT: &[&str] = &[
     "max.poll.records",
     "max.request.size",
     "message.send.max.retries",
+    "metadata.cluster.check.enable",
     "metadata.max.age.ms",
     "metadata.max.idle.ms",
     "metadata.recovery.rebootstrap.trigger.ms",
@@ -429,6 +431,7 @@ const WITHOUT_EFFECT: &[&str] = &[
     "partitioner.availability.timeout.ms",
     "partitioner.class",
     "partitioner.ignore.keys",
+    "partitioner.rack.aware",
     "queue.buffering.max.kbytes",
     "queue.buffering.max.messages",
     "queue.buffering.max.ms",
@@ -456,6 +459,8 @@ const WITHOUT_EFFECT: &[&str] = &[
     "sasl.login.refresh.window.jitter",
     "sasl.login.retry.backoff.max.ms",
     "sasl.login.retry.backoff.ms",
+    "sasl.oauthbearer.allow.unverified.audience",
+    "sasl.oauthbearer.allow.unverified.issuer",
     "sasl.oauthbearer.assertion.algorithm",
     "sasl.oauthbearer.assertion.claim.aud",
     "sasl.oauthbearer.assertion.claim.exp.seconds",
@@ -581,12 +586,12 @@ mod tests {
 
     #[test]
     fn all_settings_of_java_clients_are_known() {
-        let of_kafka = include_str!("../../tests/golden/kafka-4.3-client-settings.tsv").lines();
+        let of_kafka = include_str!("../../tests/golden/kafka-4.4-client-settings.tsv").lines();
         for name in of_kafka.filter(|line| !line.starts_with('#')).filter_map(|line| line.split('\t').next()) {
-            let is_known = WITH_EFFECT.contains(&name) || WITHOUT_EFFECT.contains(&name);
+            let is_known = [WITH_EFFECT, WITHOUT_EFFECT, tokens::NAMES].iter().any(|names| names.contains(&name));
             assert!(is_known, "{name}");
         }
-        for name in WITH_EFFECT {
+        for name in WITH_EFFECT.iter().chain(tokens::NAMES) {
             let message = Settings::default().set(name, "\0").err().map(|error| error.to_string()).unwrap_or_default();
             assert!(!message.contains("unknown"), "{message}");
         }

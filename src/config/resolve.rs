@@ -200,6 +200,7 @@ fn network(settings: &Settings) -> Result<NetworkConfig, Error> {
         request_bytes_max,
         request_memory_bytes: request_memory(settings, request_bytes_max)?,
         idle_time_max: u64::try_from(settings.number("connections.max.idle.ms")).ok().map(Duration::from_millis),
+        connections_per_second_max: settings.count("max.connection.creation.rate"),
         connections_max: settings.count("max.connections"),
         connections_per_address_max,
         connections_per_address_overrides,

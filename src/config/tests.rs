@@ -22,6 +22,16 @@ const AFTER_KAFKA_4_3: &[&str] = &[
     "errors.deadletterqueue.group.enable",
     "errors.deadletterqueue.topic.name.prefix",
     "group.share.max.release.backoff.ms",
+    "group.streams.assignors",
+    "group.streams.rack.aware.assignment.tags",
+    "group.streams.topology.description.plugin.class",
+    "log.remote.copy.lag.bytes",
+    "log.remote.copy.lag.ms",
+    "max.decompressed.message.bytes",
+    "remote.copy.lag.bytes",
+    "remote.copy.lag.ms",
+    "sasl.oauthbearer.allow.unverified.audience",
+    "sasl.oauthbearer.allow.unverified.issuer",
 ];
 
 const SHOWN_FILE: &str = include_str!("../../config/klamm.toml");
@@ -63,7 +73,7 @@ fn tables_are_sorted_and_have_valid_defaults() {
 #[test]
 fn topic_settings_inherit_from_broker_settings_of_the_same_type() {
     let broker = BrokerConfig::default();
-    for topic in TOPIC_SETTINGS.iter() {
+    for topic in TOPIC_SETTINGS.iter().filter(|topic| topic.visibility != Visibility::Internal) {
         let Some(broker_name) = topic.broker_name else {
             let is_log_setting = topic.disposition == Disposition::Served
                 && topic.name != super::tables::topic_table::TAKES_DEAD_LETTERS;

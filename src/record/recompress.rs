@@ -72,7 +72,7 @@ fn rewrite(
     let mut index = 0;
     while let Some(record) = records.next_record() {
         let record = record.map_err(invalid_records)?;
-        checker.record(index, &record)?;
+        checker.unpacked_record(index, &record)?;
         if checker.is_valid() {
             rewriter.append(checker.info(), &record);
         }

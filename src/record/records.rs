@@ -58,13 +58,7 @@ impl<'a> RecordView<'a> {
     /// Writes the record, with its length.
     pub(super) fn put(&self, out: &mut Vec<u8>) {
         let count = i32::try_from(self.headers.len()).expect("the format has a 32-bit number of headers");
-        let body_bytes = 1
-            + varlong_bytes(self.timestamp_delta)
-            + varint_bytes(self.offset_delta)
-            + nullable_bytes(self.key)
-            + nullable_bytes(self.value)
-            + varint_bytes(count)
-            + self.headers.rest.len();
+        let body_bytes = self.body_bytes();
         out.reserve(varint_bytes(body_bytes as i32) + body_bytes);
         put_varint(out, body_bytes as i32);
         out.push(0); // attributes, which have no meaning yet
@@ -74,6 +68,17 @@ impl<'a> RecordView<'a> {
         put_nullable(out, self.value);
         put_varint(out, count);
         out.extend_from_slice(self.headers.rest);
+    }
+
+    /// The size of the record without its length.
+    #[inline]
+    pub(super) fn body_bytes(&self) -> usize {
+        1 + varlong_bytes(self.timestamp_delta)
+            + varint_bytes(self.offset_delta)
+            + nullable_bytes(self.key)
+            + nullable_bytes(self.value)
+            + varint_bytes(self.headers.count.cast_signed())
+            + self.headers.rest.len()
     }
 
     /// The record's timestamp in a batch with this header. With `LogAppendTime`, it is that of the batch (`DefaultRecordBatch`).

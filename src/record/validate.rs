@@ -30,6 +30,8 @@ use std::time::Duration;
 pub struct Rules<'a> {
     /// `max.message.bytes`.
     pub message_bytes_max: u32,
+    /// `max.decompressed.message.bytes`, if it is set. All batches are then decompressed.
+    pub record_bytes_max: Option<u32>,
     /// `message.timestamp.type`.
     pub timestamp_type: TimestampType,
     /// `message.timestamp.before.max.ms`.
@@ -277,11 +279,12 @@ fn check_records(batch: &BatchView<'_>, rules: &Rules<'_>) -> Result<Option<Time
     check_payload(batch)?;
     match (codec, rules.strictness) {
         (Compression::None, _) => checker.plain(batch.payload())?,
-        (_, Strictness::Header) if rules.compacted.is_none() => {
-            return match checker.bounds.fault(info.max_timestamp) {
-                None => Ok(None),
-                Some(message) => Err(InvalidBatch::InvalidTimestamp { message, records: Vec::new() }),
-            };
+        (_, Strictness::Header)
+            if rules.compacted.is_none()
+                && rules.record_bytes_max.is_none()
+                && checker.bounds.hold(info.max_timestamp) =>
+        {
+            return Ok(None);
         }
         _ => checker.compressed(batch)?,
     }
@@ -300,6 +303,7 @@ pub(super) struct RecordChecker<'a> {
     info: &'a BatchInfo,
     bounds: TimestampBounds,
     compacted: Option<&'a TopicPartition>,
+    record_bytes_max: Option<u32>,
     max: TimestampMs,
     /// The first invalid records.
     errors: Vec<RecordError>,
@@ -314,6 +318,7 @@ impl<'a> RecordChecker<'a> {
             info,
             bounds: TimestampBounds::new(rules),
             compacted: rules.compacted,
+            record_bytes_max: rules.record_bytes_max,
             max: TimestampMs::NONE,
             errors: Vec::new(),
             error_count: 0,
@@ -372,14 +377,27 @@ impl<'a> RecordChecker<'a> {
         let mut records = batch.records(DECOMPRESSED_BYTES_MAX).map_err(invalid_records)?;
         let mut index = 0;
         while let Some(record) = records.next_record() {
-            self.record(index, &record.map_err(invalid_records)?)?;
+            self.unpacked_record(index, &record.map_err(invalid_records)?)?;
             index += 1;
         }
         Ok(())
     }
 
+    /// Checks a record of a batch that may be compressed.
+    pub(super) fn unpacked_record(&mut self, index: i32, record: &RecordView<'_>) -> Result<(), InvalidBatch> {
+        let limit = self.record_bytes_max.filter(|_| self.info.attributes.compression() != Ok(Compression::None));
+        if let Some((bytes, most)) =
+            limit.map(|most| (record.body_bytes(), most)).filter(|(bytes, most)| *bytes > *most as usize)
+        {
+            return Err(invalid(format!(
+                "Invalid record size: {bytes} exceeds the configured maximum record size of {most}."
+            )));
+        }
+        self.record(index, record)
+    }
+
     #[inline(always)]
-    pub(super) fn record(&mut self, index: i32, record: &RecordView<'_>) -> Result<(), InvalidBatch> {
+    fn record(&mut self, index: i32, record: &RecordView<'_>) -> Result<(), InvalidBatch> {
         if record.offset_delta != index {
             let fault = "its offset delta does not match its position in the batch";
             return Err(invalid_records(Malformed::Record { index, fault }));

@@ -1,4 +1,4 @@
-//! Connection limits: `max.connections`, `max.connections.per.ip` and its overrides.
+//! Connection limits: `max.connections`, `max.connections.per.ip` and its overrides, and `max.connection.creation.rate`.
 //!
 //! Invariants:
 //! * at the overall limit, the broker stops accepting until a connection closes. Above the limit of an address, it closes new connections
@@ -10,7 +10,9 @@ use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 #[derive(Debug)]
 pub(super) struct Limits {
@@ -18,6 +20,8 @@ pub(super) struct Limits {
     /// The number of connections, including one that is about to be accepted.
     open: Arc<watch::Sender<u32>>,
     addresses: Arc<Mutex<HashMap<IpAddr, u32>>>,
+    /// When the last connections would have been accepted at an even pace.
+    paced_until: Mutex<Instant>,
 }
 
 /// A reserved connection within the overall limit, released on drop.
@@ -36,7 +40,12 @@ pub(super) struct Admission {
 
 impl Limits {
     pub(super) fn new(config: watch::Receiver<Arc<BrokerConfig>>) -> Limits {
-        Limits { config, open: Arc::new(watch::Sender::new(0)), addresses: Arc::default() }
+        Limits {
+            config,
+            open: Arc::new(watch::Sender::new(0)),
+            addresses: Arc::default(),
+            paced_until: Mutex::new(Instant::now()),
+        }
     }
 
     /// Waits until the overall limit allows another connection.
@@ -59,6 +68,23 @@ impl Limits {
                 // If the configuration can no longer change, only a closed connection can make room.
                 Ok(()) = config.changed() => {}
             }
+        }
+    }
+
+    /// Waits until the rate allows a new connection on a listener. Those of one second may come at once.
+    pub(super) async fn pace(&self, listener: &str) {
+        let rate = self.config.borrow().network.connections_per_second_max;
+        if rate == i32::MAX.unsigned_abs() || self.config.borrow().is_only_for_nodes(listener) {
+            return;
+        }
+        let (now, second) = (Instant::now(), Duration::from_secs(1));
+        let wait = {
+            let mut until = self.paced_until.lock();
+            *until = now.max(*until) + second / rate.max(1);
+            (*until - now).saturating_sub(second)
+        };
+        if !wait.is_zero() {
+            tokio::time::sleep(wait).await;
         }
     }
 
@@ -120,6 +146,20 @@ mod tests {
     fn limits(all: u32, per_address: u32, overrides: &[(&str, u32)]) -> (Limits, Changes) {
         let changes = watch::Sender::new(config(all, per_address, overrides));
         (Limits::new(changes.subscribe()), changes)
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn new_connections_are_paced_after_those_of_a_second() {
+        let mut config = BrokerConfig::default();
+        config.network.connections_per_second_max = 10;
+        let changes = watch::Sender::new(Arc::new(config));
+        let (limits, start) = (Limits::new(changes.subscribe()), Instant::now());
+        for (count, seconds) in [(10, 0), (30, 3)] {
+            for _ in 0..count {
+                limits.pace("PLAINTEXT").await;
+            }
+            assert_eq!(start.elapsed().as_secs(), seconds);
+        }
     }
 
     #[tokio::test]

@@ -100,6 +100,7 @@ impl Server {
         loop {
             let reservation = self.limits.reserve().await;
             let (stream, peer) = listener.accept().await;
+            self.limits.pace(&security.name).await;
             let Some(admission) = self.limits.admit(peer.ip(), reservation) else {
                 warn!(%peer, "refused connection: too many from this address (max.connections.per.ip)");
                 continue;

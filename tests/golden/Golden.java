@@ -1,7 +1,7 @@
 // Prints what the files beside this one hold, from the classes of Apache Kafka on the class path; tests/interop/golden.rs runs it.
 //
-//   java -cp JARS Golden.java settings                          kafka-4.3-settings.tsv
-//   java -cp JARS Golden.java clients                           kafka-4.3-client-settings.tsv
+//   java -cp JARS Golden.java settings                          kafka-4.4-settings.tsv
+//   java -cp JARS Golden.java clients                           kafka-4.4-client-settings.tsv
 //   java -cp JARS Golden.java describe BOOTSTRAP CASE NAME=VALUE...   rows of kafka-4.3-describe-configs.tsv
 //
 // "describe" asks for broker 1 and for a topic with retention.ms=1000, which it makes. The settings that are given are set

@@ -72,14 +72,14 @@ fn compare_or_write(file: &str, rows: &[String]) {
 
 #[test]
 fn settings_match_apache_kafka() {
-    let tools = Tools::gather();
-    compare_or_write("kafka-4.3-settings.tsv", &print(&tools, &["settings"]));
+    let tools = Tools::gather_version("4.4.0");
+    compare_or_write("kafka-4.4-settings.tsv", &print(&tools, &["settings"]));
 }
 
 #[test]
 fn client_settings_match_apache_kafka() {
-    let tools = Tools::gather();
-    compare_or_write("kafka-4.3-client-settings.tsv", &print(&tools, &["clients"]));
+    let tools = Tools::gather_version("4.4.0");
+    compare_or_write("kafka-4.4-client-settings.tsv", &print(&tools, &["clients"]));
 }
 
 #[test]

@@ -89,6 +89,13 @@ impl BrokerConfig {
         configured.or(self.listeners.first().map(|listener| listener.name.as_str())).unwrap_or_default()
     }
 
+    /// Whether a listener is for controllers, or for brokers while clients have another one.
+    pub fn is_only_for_nodes(&self, listener: &str) -> bool {
+        let mut for_clients = self.listeners.iter().filter(|one| !one.is_for_controllers).map(|one| one.name.as_str());
+        let is_for_brokers = self.cluster.is_some() && self.inter_broker_listener() == listener;
+        for_clients.clone().all(|name| name != listener) || is_for_brokers && for_clients.any(|name| name != listener)
+    }
+
     /// The directory of the metadata log.
     pub fn metadata_folder(&self) -> PathBuf {
         self.metadata_dir.as_ref().unwrap_or(&self.data_dir).join(METADATA_FOLDER)
@@ -125,6 +132,8 @@ pub struct NetworkConfig {
     pub request_memory_bytes: u64,
     /// `connections.max.idle.ms`. `None`: idle connections stay open.
     pub idle_time_max: Option<Duration>,
+    /// `max.connection.creation.rate`.
+    pub connections_per_second_max: u32,
     /// `max.connections`.
     pub connections_max: u32,
     /// `max.connections.per.ip`.

@@ -12,6 +12,9 @@ use crate::types::TimestampType;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+/// The default of `max.decompressed.message.bytes`, the largest array of Java.
+const RECORD_BYTES_UNLIMITED: u32 = 2_147_483_639;
+
 /// How a log is compacted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Compaction {
@@ -52,6 +55,8 @@ pub struct LogConfig {
     pub file_delete_delay: Duration,
     /// `max.message.bytes`: the largest batch that a producer may send, in bytes.
     pub message_bytes_max: u32,
+    /// `max.decompressed.message.bytes`, if it is set.
+    pub record_bytes_max: Option<u32>,
     /// `message.timestamp.type`.
     pub timestamp_type: TimestampType,
     /// `message.timestamp.before.max.ms`: how far in the past a record's timestamp may be.
@@ -97,7 +102,14 @@ impl LogConfig {
         let segment_age_max = layers.duration("segment.ms")?;
         let lag_max = compaction.and_then(|compaction| compaction.lag_max);
         Ok(LogConfig {
-            segment_bytes: layers.count("segment.bytes")?,
+            segment_bytes: match layers
+                .overrides
+                .get("internal.segment.bytes")
+                .and_then(|text| text.trim().parse().ok())
+            {
+                Some(bytes) => bytes,
+                None => layers.count("segment.bytes")?,
+            },
             segment_age_max: lag_max.map_or(segment_age_max, |lag_max| lag_max.min(segment_age_max)),
             segment_jitter_max: layers.duration("segment.jitter.ms")?,
             segment_index_bytes: layers.count("segment.index.bytes")?,
@@ -108,6 +120,8 @@ impl LogConfig {
             compaction,
             file_delete_delay: layers.duration("file.delete.delay.ms")?,
             message_bytes_max: layers.count("max.message.bytes")?,
+            record_bytes_max: Some(layers.count("max.decompressed.message.bytes")?)
+                .filter(|bytes| *bytes < RECORD_BYTES_UNLIMITED),
             timestamp_type: match layers.value("message.timestamp.type")? {
                 Value::String(text) if text == "LogAppendTime" => TimestampType::LogAppendTime,
                 _ => TimestampType::CreateTime,

@@ -1,7 +1,7 @@
 //! A topic's settings as data: validation, DescribeConfigs and `docs/reference/configuration.md` follow this table.
 //!
 //! Invariants:
-//! * names, allowed values and the broker settings behind them are those of Apache Kafka 4.3 (`LogConfig`,
+//! * names, allowed values and the broker settings behind them are those of Apache Kafka 4.4 (`LogConfig`,
 //!   `ServerTopicConfigSynonyms`);
 //! * each setting of the log has a broker setting of the same type, whose value is its default.
 
@@ -26,6 +26,7 @@ const SERVED: &[(&str, &str)] = &[
     ("flush.ms", "log.flush.interval.ms"),
     ("index.interval.bytes", "log.index.interval.bytes"),
     ("max.compaction.lag.ms", "log.cleaner.max.compaction.lag.ms"),
+    ("max.decompressed.message.bytes", "max.decompressed.message.bytes"),
     ("max.message.bytes", "message.max.bytes"),
     ("message.timestamp.after.max.ms", "log.message.timestamp.after.max.ms"),
     ("message.timestamp.before.max.ms", "log.message.timestamp.before.max.ms"),

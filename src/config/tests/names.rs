@@ -4,7 +4,7 @@ use super::{AFTER_KAFKA_4_3, environment, from_overrides, warnings};
 use crate::config::sources::import::import_properties;
 use crate::config::*;
 
-const KAFKA_SETTINGS: &str = include_str!("../../../tests/golden/kafka-4.3-settings.tsv");
+const KAFKA_SETTINGS: &str = include_str!("../../../tests/golden/kafka-4.4-settings.tsv");
 
 /// Defaults that differ from Kafka's. `docs/reference/configuration.md` has the reasons.
 const OTHER_DEFAULTS: &[&str] = &[

@@ -2,7 +2,8 @@
 //!
 //! Invariants:
 //! * a token must be signed with a key of the listener's key source. On a development listener it must be unsigned;
-//! * a token with an audience is only accepted if `sasl.oauthbearer.expected.audience` contains it (RFC 7519, section 4.1.3).
+//! * a token with an audience is only accepted if `sasl.oauthbearer.expected.audience` contains it (RFC 7519, section 4.1.3). Without that
+//!   setting, `sasl.oauthbearer.allow.unverified.audience` accepts any.
 //!
 //! Source: `OAuthBearerClientInitialResponse`, `BrokerJwtValidator` with the defaults of jose4j's `JwtConsumerBuilder`,
 //! `OAuthBearerUnsecuredValidatorCallbackHandler`.
@@ -88,6 +89,7 @@ fn check_claims(claims: &Claims, config: &TokensConfig, now: f64) -> Result<(), 
     let is_expected =
         |audience: &Value| audience.as_str().is_some_and(|name| config.audiences.iter().any(|a| a == name));
     match claim("aud") {
+        _ if config.accepts_any_audience && config.audiences.is_empty() => Ok(()),
         None if config.audiences.is_empty() => Ok(()),
         None => Err("it has no claim 'aud', and sasl.oauthbearer.expected.audience is set".into()),
         Some(Value::Array(audiences)) if audiences.iter().any(is_expected) => Ok(()),
@@ -140,6 +142,7 @@ mod tests {
         let config = TokensConfig {
             keys: None,
             refresh_interval: Duration::MAX,
+            accepts_any_audience: false,
             audiences: audiences.iter().map(|name| name.to_string()).collect(),
             issuer: None,
             user_claim: "sub".into(),

@@ -67,6 +67,8 @@ pub struct TokensConfig {
     pub refresh_interval: Duration,
     /// `sasl.oauthbearer.expected.audience`. If it is empty, only tokens without an audience are accepted.
     pub audiences: Vec<String>,
+    /// `sasl.oauthbearer.allow.unverified.audience`.
+    pub accepts_any_audience: bool,
     /// `sasl.oauthbearer.expected.issuer`.
     pub issuer: Option<String>,
     /// `sasl.oauthbearer.sub.claim.name`: the claim with the user's name.

@@ -246,6 +246,7 @@ fn tokens(settings: &Settings, listener: &str) -> Result<TokensConfig, Error> {
     Ok(TokensConfig {
         keys,
         refresh_interval: Duration::from_millis(u64::try_from(refresh_ms).unwrap_or(0).max(1000)),
+        accepts_any_audience: own.boolean("sasl.oauthbearer.allow.unverified.audience"),
         audiences: own.list("sasl.oauthbearer.expected.audience"),
         issuer: own.string("sasl.oauthbearer.expected.issuer").filter(|issuer| !issuer.is_empty()).map(str::to_owned),
         user_claim: own.string("sasl.oauthbearer.sub.claim.name").unwrap_or_default().trim().into(),

@@ -280,6 +280,7 @@ impl<'a> Run<'a> {
         };
         let rules = Rules {
             message_bytes_max: config.message_bytes_max,
+            record_bytes_max: config.record_bytes_max,
             timestamp_type: config.timestamp_type,
             timestamp_before_max: config.timestamp_before_max,
             timestamp_after_max: config.timestamp_after_max,

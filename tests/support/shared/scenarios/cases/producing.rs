@@ -125,6 +125,18 @@ pub fn produce(run: &mut Run) {
 
     let small = run.topic("small", 1, &[("max.message.bytes", "100"), ("retention.ms", "-1")]);
     run.step("too large", &to(&small, &[(0, Batch::at(&["x".repeat(100).as_str()], TIME).build())]));
+    let limited = run.topic(
+        "limited",
+        1,
+        &[("max.decompressed.message.bytes", "56"), ("internal.segment.bytes", "1000"), ("retention.ms", "-1")],
+    );
+    for (bytes, attributes) in [(50, GZIP), (51, GZIP), (51, 0), (1000, 0)] {
+        let batch = Batch::at(&["x".repeat(bytes).as_str()], TIME).with_attributes(attributes);
+        run.step(
+            &format!("limits of records and segments: {bytes} bytes, codec {attributes}"),
+            &to(&limited, &[(0, batch.build())]),
+        );
+    }
     let stamped = run.topic("stamped", 1, &[("message.timestamp.type", "LogAppendTime")]);
     run.step("LogAppendTime", &to(&stamped, &[(0, batch().build())]));
     run.read("LogAppendTime, read", &fetch_request(12, &stamped, &[(0, 0)]), 12);
