@@ -24,6 +24,7 @@ const ZSTD: &[u8] = include_bytes!("../data/batches/zstd.log");
 
 const RULES: Rules = Rules {
     message_bytes_max: 1 << 20,
+    record_bytes_max: None,
     timestamp_type: TimestampType::CreateTime,
     timestamp_before_max: Duration::from_millis(i64::MAX as u64),
     timestamp_after_max: Duration::from_secs(3600),
