@@ -1,4 +1,4 @@
-//! The addresses that an ACL applies to: one, or a range in CIDR notation (KIP-1276).
+//! The addresses that an ACL applies to: one, or a range in CIDR notation.
 
 use std::net::IpAddr;
 
