@@ -6,10 +6,11 @@
 //! * sockets keep the kernel's buffer sizes, because setting them disables auto-tuning (measured: a fixed 64 KiB was four times slower on
 //!   loopback).
 
+use crate::runtime::are_descriptors_scarce;
 use socket2::{Domain, Protocol, SockRef, Socket, Type};
 use std::io;
 use std::net::SocketAddr;
-use std::os::fd::AsRawFd;
+use std::os::fd::AsFd;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
@@ -17,11 +18,6 @@ use tracing::{info, warn};
 
 /// The pause before accepting again when the process is out of file descriptors.
 const EXHAUSTED_PAUSE: Duration = Duration::from_millis(100);
-
-/// The share of file descriptors that is reserved for files: one eighth.
-const RESERVED_PART: u64 = 8;
-/// The maximum number of reserved file descriptors.
-const RESERVED_MAX: u64 = 256;
 
 /// A bound socket that accepts connections.
 #[derive(Debug)]
@@ -97,16 +93,10 @@ impl Listener {
         }
     }
 
-    /// Fails with the system's own error if only the reserve is left. A new descriptor always gets the lowest free number, which therefore
-    /// shows how many are in use.
+    /// Fails with the system's own error if only the reserve is left.
     fn check_reserve(&self) -> io::Result<()> {
-        let Some(limit) = rustix::process::getrlimit(rustix::process::Resource::Nofile).current else { return Ok(()) };
-        let lowest_free = rustix::io::fcntl_dupfd_cloexec(&self.socket, 0)?;
-        let reserve = (limit / RESERVED_PART).min(RESERVED_MAX);
-        match u64::try_from(lowest_free.as_raw_fd()) {
-            Ok(number) if number + reserve < limit => Ok(()),
-            _ => Err(rustix::io::Errno::MFILE.into()),
-        }
+        let newest = rustix::io::fcntl_dupfd_cloexec(&self.socket, 0)?;
+        if are_descriptors_scarce(newest.as_fd()) { Err(rustix::io::Errno::MFILE.into()) } else { Ok(()) }
     }
 }
 

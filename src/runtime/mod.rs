@@ -4,6 +4,7 @@
 mod blocking;
 mod clock;
 mod deadline;
+mod descriptors;
 mod disk;
 mod disk_monitor;
 mod file_reader;
@@ -23,6 +24,7 @@ mod task;
 pub use blocking::{BlockingPermit, BlockingPermits, on_blocking_pool, spawn_blocking};
 pub use clock::Clock;
 pub use deadline::{READ_WITHIN, grace, overdue_by, sleep_until, timeout_at};
+pub use descriptors::{are_descriptors_scarce, descriptor_limit};
 pub use disk::{Change, Disk, DiskWatcher, ReadMode, Space, cannot_allocate, is_disk_full};
 pub use disk_monitor::{DiskCondition, with_awaited_syncs};
 pub use file_reader::{FileReader, evict_from_page_cache, not_in_memory};
@@ -34,12 +36,6 @@ pub use parallel::{Parallel, in_parallel};
 pub use polled::polled;
 pub use system_calls::{FileLock, lock_file, unlock_file};
 pub use task::{Task, in_process, spawn};
-
-/// How many file descriptors this process may have.
-pub fn descriptor_limit() -> usize {
-    let limit = rustix::process::getrlimit(rustix::process::Resource::Nofile).current;
-    limit.and_then(|limit| usize::try_from(limit).ok()).unwrap_or(usize::MAX)
-}
 
 /// The processor time of this thread, which other load on the machine hardly changes.
 #[cfg(test)]

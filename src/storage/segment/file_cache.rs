@@ -1,12 +1,15 @@
 //! A cache of open closed segments, shared by all logs of a directory.
 //!
-//! Invariants: the cache holds at most `capacity` segments. A segment that a reader uses stays open after it left the cache.
+//! Invariants: the cache holds at most `capacity` segments, and does not grow while descriptors are scarce.
+//! A segment that a reader uses stays open after it left the cache.
 
+use crate::runtime::are_descriptors_scarce;
 use crate::storage::Error;
 use crate::storage::segment::closed_index::ClosedIndex;
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::fs::File;
+use std::os::fd::AsFd;
 use std::sync::Arc;
 
 /// The log file and the offset index of a closed segment: two file descriptors.
@@ -49,12 +52,13 @@ impl FileCache {
             return Ok(found);
         }
         let opened = Arc::new(open()?);
+        let may_grow = !are_descriptors_scarce(opened.file.as_fd());
         let mut slots = self.slots.lock();
         if let Some(found) = slots.get(key) {
             return Ok(found);
         }
         // A linear search is good enough: it happens only after two files were opened.
-        let evicted = if slots.open.len() < self.capacity { None } else { slots.remove_oldest() };
+        let evicted = if may_grow && slots.open.len() < self.capacity { None } else { slots.remove_oldest() };
         slots.uses += 1;
         let uses = slots.uses;
         slots.open.insert(key, (opened.clone(), uses));

@@ -1,15 +1,18 @@
 //! Limits the descriptors that segments have of their own, so that a broker can have more partitions than descriptors.
 //!
 //! Invariants:
-//! * at most `capacity` segments have their own file, besides those that are [kept readable](Segment::keep_readable);
+//! * at most `capacity` segments have their own file, besides those that are [kept readable](Segment::keep_readable). Their
+//!   number does not grow while descriptors are scarce;
 //! * a file with unsynced bytes is closed only if the oldest files all have some. Its sync then opens it again. Linux reports a failed
 //!   write-back to that descriptor too, unless it has dropped the inode from memory meanwhile.
 
+use crate::runtime::are_descriptors_scarce;
 use crate::storage::segment::Segment;
 use parking_lot::Mutex;
 use std::collections::VecDeque;
 use std::fs::File;
 use std::io;
+use std::os::fd::AsFd;
 use std::sync::{Arc, Weak};
 use tracing::warn;
 
@@ -60,22 +63,23 @@ impl OwnFiles {
 
     /// Gives a segment the file that it is written through.
     pub(in crate::storage) fn set(&self, segment: &Arc<Segment>, file: Arc<File>) {
-        if segment.file.swap(Some(file)).is_none() {
-            self.add(segment);
+        if segment.file.swap(Some(file.clone())).is_none() {
+            self.add(segment, &file);
         }
     }
 
     /// Gives a segment a file for reading, unless it has got one meanwhile.
     pub(super) fn offer(&self, segment: &Arc<Segment>, file: Arc<File>) {
-        if segment.file.compare_and_swap(&None::<Arc<File>>, Some(file)).is_none() {
-            self.add(segment);
+        if segment.file.compare_and_swap(&None::<Arc<File>>, Some(file.clone())).is_none() {
+            self.add(segment, &file);
         }
     }
 
-    fn add(&self, segment: &Arc<Segment>) {
+    fn add(&self, segment: &Arc<Segment>, file: &File) {
+        let may_grow = !are_descriptors_scarce(file.as_fd());
         let mut queue = self.queue.lock();
         queue.remove_released();
-        let oldest = if queue.segments.len() < self.capacity { None } else { queue.take_oldest() };
+        let oldest = if may_grow && queue.segments.len() < self.capacity { None } else { queue.take_oldest() };
         queue.segments.push_back(Arc::downgrade(segment));
         let must_warn = oldest.as_ref().is_some_and(|oldest| !oldest.is_synced()) && !queue.has_warned;
         queue.has_warned |= must_warn;

@@ -125,3 +125,21 @@ fn a_partition_with_more_segments_than_there_are_descriptors_is_compacted() {
     wait_until("the segments are merged", || logs().count() < 100);
     assert!(!broker.log().contains("ERROR"), "{}", broker.log());
 }
+
+#[test]
+fn readers_and_writers_leave_the_reserve_alone_while_connections_have_all_other_descriptors() {
+    const SEGMENTS: i64 = 100;
+    let broker = Broker::start_with_descriptors(400, &[]);
+    let mut client = broker.client();
+    let topic = Topic::create(&mut client, 1, &[("segment.ms", "1"), ("retention.ms", "-1"), ("flush.messages", "1")]);
+    let write =
+        |client: &mut Client, offset| produce_at(client, &topic, 0, Batch::at(&["v"], 2 * offset).build(), offset);
+    (0..SEGMENTS).for_each(|offset| write(&mut client, offset));
+    let _crowd: Vec<_> = (0..400).map(|_| TcpStream::connect(broker.address()).unwrap()).collect();
+    wait_until("the broker accepts no more", || broker.log().contains("out of file descriptors"));
+    for offset in 0..SEGMENTS {
+        assert_eq!(values(&fetch(&mut client, 12, &topic, 0, offset))[0], "v");
+        write(&mut client, SEGMENTS + offset);
+    }
+    assert!(!broker.log().contains("ERROR"), "{}", broker.log());
+}
