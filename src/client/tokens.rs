@@ -12,6 +12,7 @@ use crate::security::http_client;
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use serde_json::Value;
+use std::io::Read;
 use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -19,6 +20,7 @@ use tokio::sync::Mutex;
 use tokio::time::Instant;
 
 const FETCH_TIME_MAX: Duration = Duration::from_secs(10);
+const COMMAND_TIME_MAX: Duration = Duration::from_secs(20);
 const RESPONSE_BYTES_MAX: u64 = 1 << 20;
 /// The lifetime of a token that does not state one.
 const DEFAULT_LIFETIME: Duration = Duration::from_secs(60);
@@ -153,13 +155,21 @@ fn fetch(source: &TokenSource) -> Result<(String, Duration), Failure> {
 
 fn run(command: &str) -> Result<String, Failure> {
     let failed = |reason: &dyn std::fmt::Display| Failure::Lasting(format!("sasl.oauthbearer.token.command: {reason}"));
-    let output = Command::new("sh").args(["-c", command]).stdin(Stdio::null()).stderr(Stdio::inherit()).output();
-    let output = output.map_err(|error| failed(&error))?;
-    if output.status.success() {
-        Ok(String::from_utf8_lossy(&output.stdout).into())
-    } else {
-        Err(failed(&output.status))
-    }
+    let mut shell = Command::new("sh");
+    let mut child = shell
+        .args(["-c", command])
+        .stdin(Stdio::null())
+        .stdout(Stdio::piped())
+        .spawn()
+        .map_err(|error| failed(&error))?;
+    let (stdout, (sender, printed)) = (child.stdout.take().expect("it is piped"), std::sync::mpsc::channel());
+    std::thread::spawn(move || sender.send(std::io::read_to_string(stdout.take(RESPONSE_BYTES_MAX))));
+    let Ok(text) = printed.recv_timeout(COMMAND_TIME_MAX) else {
+        _ = child.kill().and_then(|()| child.wait());
+        return Err(failed(&format_args!("it did not end within {} s", COMMAND_TIME_MAX.as_secs())));
+    };
+    let status = child.wait().map_err(|error| failed(&error))?;
+    if status.success() { text.map_err(|error| failed(&error)) } else { Err(failed(&status)) }
 }
 
 /// Asks an identity provider, with the grant `client_credentials` (RFC 6749, section 4.4).
