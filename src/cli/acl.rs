@@ -72,7 +72,7 @@ Examples:
         /// Allow these operations, separated by commas.
         #[arg(long, value_name = "OPERATIONS", value_delimiter = ',', required = true)]
         operation: Vec<String>,
-        /// Apply only to clients at this IP address.
+        /// Apply only to clients at this IP address, or in a range such as 10.0.0.0/8.
         #[arg(long, value_name = "ADDRESS", default_value = "*")]
         host: String,
         /// Deny the operations instead, even if other rules allow them.
@@ -164,6 +164,9 @@ fn warnings(name: &str, pattern: i8, user: &str, host: &str) -> Vec<String> {
         Some(_) => {}
     }
     match host.parse::<IpAddr>() {
+        Err(_) if host.contains('/') && host.to_ascii_lowercase().starts_with("::ffff:") => {
+            warnings.push(format!("'{host}' matches no client: write it as a range of IPv4, such as 10.0.0.0/8"));
+        }
         // The broker refuses an invalid range.
         Err(_) if host == "*" || host.contains('/') => {}
         Err(_) => warnings.push(format!(
@@ -353,6 +356,7 @@ mod tests {
             ("t", LITERAL, "app-*", "*", "no wildcard"),
             ("t", LITERAL, "CN=a, OU=b", "*", "no blanks"),
             ("t", LITERAL, "a", "app.example.com", "host name"),
+            ("t", LITERAL, "a", "::ffff:10.0.0.0/104", "range of IPv4"),
             ("t", LITERAL, "a", "0.0.0.0", "for all addresses"),
             ("t", LITERAL, "a,b", "*", "one user"),
             ("t", LITERAL, "", "*", "empty"),

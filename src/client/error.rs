@@ -186,7 +186,7 @@ fn hint(code: i16) -> Option<&'static str> {
         | GroupAuthorizationFailed
         | ClusterAuthorizationFailed
         | TransactionalIdAuthorizationFailed => "Ask an administrator of the cluster for permission",
-        SaslAuthenticationFailed => "Check sasl.username and sasl.password, or sasl.jaas.config",
+        SaslAuthenticationFailed => "Check sasl.username and sasl.password, the token, or sasl.jaas.config",
         UnsupportedSaslMechanism => "Set sasl.mechanism to one that the broker supports",
         TopicAlreadyExists => "Choose another name, or add --if-not-exists",
         InvalidReplicationFactor => "To list the brokers, run `klamm cluster info`",

@@ -96,24 +96,23 @@ fn print(findings: &[Finding], output: Output) -> Result<ExitCode, Failure> {
         Effect::Warning => "warning",
     };
     let gravest = findings.first().map(|finding| finding.effect);
+    let verdict = match gravest {
+        Some(Effect::Blocks) => "the cluster cannot move node by node",
+        Some(Effect::First) => "the cluster can move node by node after the steps marked `first`",
+        Some(Effect::Warning) | None => "the cluster can move node by node",
+    };
     if output.is_for_people() {
         for Finding { effect, what, advice } in findings {
             println!("{}: {}\n  {advice}", word(*effect), crate::cli::printable(what));
         }
-        println!(
-            "{}",
-            match gravest {
-                Some(Effect::Blocks) => "the cluster cannot move node by node",
-                Some(Effect::First) => "the cluster can move node by node after the steps marked `first`",
-                Some(Effect::Warning) | None => "the cluster can move node by node",
-            }
-        );
+        println!("{verdict}");
     } else {
         let mut table = Table::new(&["effect", "finding", "advice"]);
         for Finding { effect, what, advice } in findings {
             table.row(cells![word(*effect), what.clone(), advice.clone()]);
         }
         output.print(&table)?;
+        eprintln!("{verdict}");
     }
     Ok(if gravest.is_some_and(|effect| effect != Effect::Warning) { ExitCode::from(FAILED) } else { ExitCode::SUCCESS })
 }
