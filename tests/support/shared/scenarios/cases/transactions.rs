@@ -203,12 +203,7 @@ pub fn commit_offsets(run: &mut Run) {
     run.step_of("not added", &request(&writer, &topic, "m"), |response| {
         unify_versions(&mut response.topics[0].partitions[0].error_code);
     });
-    let added = AddOffsetsToTxnRequest::default()
-        .with_transactional_id(writer.name.clone())
-        .with_producer_id(writer.id)
-        .with_producer_epoch(writer.epoch)
-        .with_group_id(group.clone());
-    run.call(&added, 3);
+    add_group(run, &writer, &group);
     run.step("of another epoch", &request(&Transactor { epoch: writer.epoch + 1, ..writer.clone() }, &topic, "m"));
     run.step("an unknown topic", &request(&writer, &unknown, "m"));
     run.step("too long metadata", &request(&writer, &topic, &"m".repeat(5000)));
@@ -243,13 +238,17 @@ fn in_group(
     group: &GroupId,
 ) -> TxnOffsetCommitRequest {
     run.wait_for_group_coordinator(group);
+    add_group(run, writer, group);
+    request.with_group_id(group.clone())
+}
+
+fn add_group(run: &mut Run, writer: &Transactor, group: &GroupId) {
     let added = AddOffsetsToTxnRequest::default()
         .with_transactional_id(writer.name.clone())
         .with_producer_id(writer.id)
         .with_producer_epoch(writer.epoch)
         .with_group_id(group.clone());
     run.call(&added, 3);
-    request.with_group_id(group.clone())
 }
 
 pub fn write_markers(run: &mut Run) {
