@@ -16,6 +16,9 @@ use super::messages::ApiVersionsRequest;
 use kafka_protocol::messages::ApiVersionsResponse;
 use kafka_protocol::messages::api_versions_response::ApiVersion;
 
+/// The last key that kafka-python 3.0 has a name for. Its `api_versions()` raises an error if the response has a later one.
+const KAFKA_PYTHON_3_0_LAST_KEY: ApiKey = ApiKey::DeleteShareGroupOffsets;
+
 /// The response to `request`: all APIs that a node with this role handles. `INVALID_REQUEST` if the name or version of the client's software does not match
 /// Kafka's pattern, or if the request states only one of cluster and broker.
 #[must_use]
@@ -25,7 +28,10 @@ pub fn respond(role: NodeRole, version: i16, request: &ApiVersionsRequest) -> Ap
     if version >= 3 && !(is_whole && software.iter().all(|name| is_software_name(name))) {
         return ApiVersionsResponse::default().with_error_code(ErrorCode::InvalidRequest.code());
     }
-    let apis = APIS.iter().filter(|api| api.is_served_by(role));
+    let is_kafka_python_3_0 =
+        &*request.client_software_name == "kafka-python" && request.client_software_version.starts_with("3.0.");
+    let is_readable = |api: &Api| !is_kafka_python_3_0 || api.key <= KAFKA_PYTHON_3_0_LAST_KEY;
+    let apis = APIS.iter().filter(|api| api.is_served_by(role) && is_readable(api));
     ApiVersionsResponse::default().with_api_keys(apis.map(advertise).collect())
 }
 
@@ -70,7 +76,7 @@ mod tests {
     fn every_version_lists_every_api_as_advertised() {
         for version in ApiKey::ApiVersions.api().versions.clone() {
             let mut frame = Vec::new();
-            let response = respond(NodeRole::Broker, version, &request_of("kafka-python", "3.0.12"));
+            let response = respond(NodeRole::Broker, version, &request_of("librdkafka", "2.12.1"));
             encode_response(&mut frame, 7, version, &response).unwrap();
             let mut body = &frame[8..];
             let read = ApiVersionsResponse::decode(&mut body, version.min(4)).unwrap();
@@ -82,6 +88,15 @@ mod tests {
             assert_eq!(ranges, expected);
             assert_eq!(ranges[0], (0, 0..=13), "KAFKA-18659");
         }
+    }
+
+    #[test]
+    fn kafka_python_3_0_gets_no_key_that_it_has_no_name_for() {
+        let last_key = |version| {
+            let response = respond(NodeRole::Broker, 4, &request_of("kafka-python", version));
+            response.api_keys.last().unwrap().api_key
+        };
+        assert_eq!([last_key("3.0.12"), last_key("3.1.0")], [92, 94]);
     }
 
     #[test]
