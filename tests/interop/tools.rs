@@ -68,7 +68,7 @@ fn kafka_configs_changes_and_describes_topics() {
     );
     assert!(!described.contains("segment.ms"), "{described}");
     let all = tools.run(CONFIG_COMMAND, "--describe --topic t --all");
-    assert_eq!(all.lines().count(), 1 + 34, "{all}");
+    assert_eq!(all.lines().count(), 1 + 37, "{all}");
     expect(
         &all,
         "min.cleanable.dirty.ratio=0.5 sensitive=false synonyms={DEFAULT_CONFIG:log.cleaner.min.cleanable.ratio=0.5}",
@@ -107,7 +107,8 @@ fn kafka_configs_changes_and_describes_brokers() {
     assert_eq!(described.lines().count(), 2, "only the settings of this broker: {described}");
     assert!(described.contains("log.segment.bytes=2000000"), "{described}");
     let all = tools.run(CONFIG_COMMAND, "--describe --broker 1 --all");
-    assert_eq!(all.lines().count(), 1 + 343, "{all}");
+    // A heading, the settings of Apache Kafka 4.4, and `group.share.max.release.backoff.ms`.
+    assert_eq!(all.lines().count(), 1 + 350 + 1, "{all}");
     expect(
         &all,
         "log.retention.ms=7000 sensitive=false synonyms={DYNAMIC_DEFAULT_BROKER_CONFIG:log.retention.ms=7000, \

@@ -213,7 +213,12 @@ fn kafka_broker_api_versions_lists_exactly_the_supported_versions() {
     let broker = Broker::start_ours(&[]);
     let output = tools.session(&broker).output(BROKER_API_VERSIONS, &[]);
     let lines: Vec<&str> = output.lines().map(str::trim).filter(|line| line.contains("): ")).collect();
-    let apis: Vec<_> = APIS.iter().filter(|api| api.is_served_by(NodeRole::Broker)).collect();
+    let served = APIS.iter().filter(|api| api.is_served_by(NodeRole::Broker));
+    // The tool is from Apache Kafka 4.3, and has no names for the APIs of 4.4.
+    let (apis, newer): (Vec<_>, Vec<_>) = served.partition(|api| api.key.code() <= 92);
+    for api in newer {
+        assert!(output.contains(&format!("UNKNOWN({}): ", api.key.code())), "{output}");
+    }
     for api in &apis {
         let versions = api.advertised();
         let (min, max) = (versions.start(), versions.end());
