@@ -44,3 +44,6 @@ pub use frame::{EncodeError, decode, encode_response};
 pub use header::{HeaderError, RequestHeader, parse_header};
 pub use malformed::Malformed;
 pub use partition_fields::{CurrentLeader, NodeEndpoint, TopicRef};
+
+/// Klamm's tagged field of a group in StreamsGroupDescribe: why the group is not ready, as text.
+pub const STREAMS_OBSTACLE_TAG: i32 = 10_000;

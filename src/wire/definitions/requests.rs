@@ -1358,6 +1358,104 @@ pub(super) const REQUESTS: &[Definition] = &[
         ],
     }, // ReadShareGroupStateSummary
     Definition {
+        key: 88,
+        versions: (0, 1),
+        flexible_from: 0,
+        is_for_brokers: true,
+        request: &[
+            STRING,                   // GroupId
+            STRING,                   // MemberId
+            INT32,                    // MemberEpoch
+            INT32,                    // EndpointInformationEpoch
+            STRING.nullable_since(0), // InstanceId
+            STRING.nullable_since(0), // RackId
+            INT32,                    // RebalanceTimeoutMs
+            structure(&Kind::Struct(&[
+                INT32, // Epoch
+                structures(&Kind::Struct(&[
+                    STRING,         // SubtopologyId
+                    array(&STRING), // SourceTopics
+                    array(&STRING), // SourceTopicRegex
+                    structures(&Kind::Struct(&[
+                        STRING, // Name
+                        INT32,  // Partitions
+                        INT16,  // ReplicationFactor
+                        structures(&Kind::Struct(&[
+                            STRING, // Key
+                            STRING, // Value
+                        ])), // TopicConfigs
+                    ])), // StateChangelogTopics
+                    array(&STRING), // RepartitionSinkTopics
+                    structures(&Kind::Struct(&[
+                        STRING, // Name
+                        INT32,  // Partitions
+                        INT16,  // ReplicationFactor
+                        structures(&Kind::Struct(&[
+                            STRING, // Key
+                            STRING, // Value
+                        ])), // TopicConfigs
+                    ])), // RepartitionSourceTopics
+                    structures(&Kind::Struct(&[
+                        array(&INT16), // SourceTopics
+                        array(&INT16), // SourceTopicRegex
+                        array(&INT16), // RepartitionSourceTopics
+                    ])), // CopartitionGroups
+                ])), // Subtopologies
+            ]))
+            .nullable_since(0), // Topology
+            structures(&Kind::Struct(&[
+                STRING,        // SubtopologyId
+                array(&INT32), // Partitions
+            ]))
+            .nullable_since(0), // ActiveTasks
+            structures(&Kind::Struct(&[
+                STRING,        // SubtopologyId
+                array(&INT32), // Partitions
+            ]))
+            .nullable_since(0), // StandbyTasks
+            structures(&Kind::Struct(&[
+                STRING,        // SubtopologyId
+                array(&INT32), // Partitions
+            ]))
+            .nullable_since(0), // WarmupTasks
+            STRING.nullable_since(0), // ProcessId
+            structure(&Kind::Struct(&[
+                STRING, // Host
+                INT16,  // Port
+            ]))
+            .nullable_since(0), // UserEndpoint
+            structures(&Kind::Struct(&[
+                STRING, // Key
+                STRING, // Value
+            ]))
+            .nullable_since(0), // ClientTags
+            structures(&Kind::Struct(&[
+                STRING, // SubtopologyId
+                INT32,  // Partition
+                INT64,  // Offset
+            ]))
+            .nullable_since(0), // TaskOffsets
+            structures(&Kind::Struct(&[
+                STRING, // SubtopologyId
+                INT32,  // Partition
+                INT64,  // Offset
+            ]))
+            .nullable_since(0), // TaskEndOffsets
+            BOOL,                     // ShutdownApplication
+        ],
+    }, // StreamsGroupHeartbeat
+    Definition {
+        key: 89,
+        versions: (0, 1),
+        flexible_from: 0,
+        is_for_brokers: true,
+        request: &[
+            array(&STRING), // GroupIds
+            BOOL,           // IncludeAuthorizedOperations
+            BOOL.since(1),  // IncludeTopologyDescription
+        ],
+    }, // StreamsGroupDescribe
+    Definition {
         key: 90,
         versions: (0, 1),
         flexible_from: 0,
@@ -1401,6 +1499,48 @@ pub(super) const REQUESTS: &[Definition] = &[
             ])), // Topics
         ],
     }, // DeleteShareGroupOffsets
+    Definition {
+        key: 93,
+        versions: (0, 0),
+        flexible_from: 0,
+        is_for_brokers: true,
+        request: &[
+            STRING, // GroupId
+            STRING, // MemberId
+            INT32,  // TopologyEpoch
+            structure(&Kind::Struct(&[
+                structures(&Kind::Struct(&[
+                    STRING, // SubtopologyId
+                    structures(&Kind::Struct(&[
+                        STRING,                   // Name
+                        INT8,                     // NodeType
+                        array(&STRING),           // SourceTopics
+                        STRING.nullable_since(0), // SinkTopic
+                        array(&STRING),           // Stores
+                        array(&STRING),           // Successors
+                    ])), // Nodes
+                ])), // Subtopologies
+                structures(&Kind::Struct(&[
+                    structure(&Kind::Struct(&[
+                        STRING,                   // Name
+                        INT8,                     // NodeType
+                        array(&STRING),           // SourceTopics
+                        STRING.nullable_since(0), // SinkTopic
+                        array(&STRING),           // Stores
+                        array(&STRING),           // Successors
+                    ])), // Source
+                    structure(&Kind::Struct(&[
+                        STRING,                   // Name
+                        INT8,                     // NodeType
+                        array(&STRING),           // SourceTopics
+                        STRING.nullable_since(0), // SinkTopic
+                        array(&STRING),           // Stores
+                        array(&STRING),           // Successors
+                    ])), // Processor
+                ])), // GlobalStores
+            ])), // TopologyDescription
+        ],
+    }, // StreamsGroupTopologyDescriptionUpdate
     Definition {
         key: 94,
         versions: (0, 0),
@@ -1502,6 +1642,10 @@ pub(in crate::wire) fn struct_sizes(key: i16) -> Vec<usize> {
         85 => sizes!(write_share_group_state_request: WriteStateData, PartitionData, StateBatch),
         86 => sizes!(delete_share_group_state_request: DeleteStateData, PartitionData),
         87 => sizes!(read_share_group_state_summary_request: ReadStateSummaryData, PartitionData),
+        88 => {
+            sizes!(streams_group_heartbeat_request: Topology, Subtopology, TopicInfo, KeyValue, TopicInfo, KeyValue, CopartitionGroup, TaskIds, TaskIds, TaskIds, Endpoint, KeyValue, TaskOffset, TaskOffset)
+        }
+        89 => sizes!(streams_group_describe_request: ),
         90 => {
             sizes!(describe_share_group_offsets_request: DescribeShareGroupOffsetsRequestGroup, DescribeShareGroupOffsetsRequestTopic)
         }
@@ -1509,6 +1653,9 @@ pub(in crate::wire) fn struct_sizes(key: i16) -> Vec<usize> {
             sizes!(alter_share_group_offsets_request: AlterShareGroupOffsetsRequestTopic, AlterShareGroupOffsetsRequestPartition)
         }
         92 => sizes!(delete_share_group_offsets_request: DeleteShareGroupOffsetsRequestTopic),
+        93 => {
+            sizes!(streams_group_topology_description_update_request: TopologyDescription, TopologyDescriptionSubtopology, TopologyDescriptionNode, TopologyDescriptionGlobalStore, TopologyDescriptionNode, TopologyDescriptionNode)
+        }
         94 => sizes!(unregister_controller_request: ),
         _ => panic!("no supported API has this key"),
     }

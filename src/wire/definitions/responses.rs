@@ -86,8 +86,11 @@ responses! {
     WriteShareGroupStateResponse { results[partitions[error_code]] }
     DeleteShareGroupStateResponse { results[partitions[error_code]] }
     ReadShareGroupStateSummaryResponse { results[partitions[error_code]] }
+    StreamsGroupHeartbeatResponse throttled { error_code }
+    StreamsGroupDescribeResponse throttled { groups[error_code] }
     DescribeShareGroupOffsetsResponse throttled { groups[error_code topics[partitions[error_code]]] }
     AlterShareGroupOffsetsResponse throttled { error_code responses[partitions[error_code]] }
     DeleteShareGroupOffsetsResponse throttled { error_code responses[error_code] }
+    StreamsGroupTopologyDescriptionUpdateResponse throttled { error_code }
     UnregisterControllerResponse throttled { error_code }
 }

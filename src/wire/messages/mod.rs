@@ -581,6 +581,388 @@ pub mod share_fetch_response {
 }
 pub use share_fetch_response::ShareFetchResponse;
 
+pub mod streams_group_describe_request {
+    use super::prelude::*;
+
+    structure! {
+        StreamsGroupDescribeRequest {
+            group_ids, with_group_ids: Vec<GroupId>;
+            include_authorized_operations, with_include_authorized_operations: bool;
+            include_topology_description, with_include_topology_description: bool, since 1;
+        }
+    }
+
+    message!(StreamsGroupDescribeRequest: 0..=1, flexible from 0, headers from 1, asks 89 for super::StreamsGroupDescribeResponse);
+}
+pub use streams_group_describe_request::StreamsGroupDescribeRequest;
+
+pub mod streams_group_describe_response {
+    use super::prelude::*;
+
+    structure! {
+        StreamsGroupDescribeResponse {
+            throttle_time_ms, with_throttle_time_ms: i32;
+            groups, with_groups: Vec<DescribedGroup>;
+        }
+    }
+
+    message!(StreamsGroupDescribeResponse: 0..=1, flexible from 0, headers from 0);
+
+    structure! {
+        DescribedGroup {
+            error_code, with_error_code: i16;
+            error_message, with_error_message: Option<StrBytes>;
+            group_id, with_group_id: GroupId;
+            group_state, with_group_state: StrBytes;
+            group_epoch, with_group_epoch: i32;
+            assignment_epoch, with_assignment_epoch: i32;
+            topology, with_topology: Option<Topology>;
+            members, with_members: Vec<Member>;
+            authorized_operations, with_authorized_operations: i32 = -2147483648;
+            topology_description, with_topology_description: Option<TopologyDescription>, since 1;
+            topology_description_status, with_topology_description_status: i8, since 1;
+            assignor_name, with_assignor_name: Option<StrBytes>, since 1;
+        }
+    }
+
+    structure! {
+        Topology {
+            epoch, with_epoch: i32;
+            subtopologies, with_subtopologies: Option<Vec<Subtopology>>;
+        }
+    }
+
+    structure! {
+        Subtopology {
+            subtopology_id, with_subtopology_id: StrBytes;
+            source_topics, with_source_topics: Vec<TopicName>;
+            repartition_sink_topics, with_repartition_sink_topics: Vec<TopicName>;
+            state_changelog_topics, with_state_changelog_topics: Vec<TopicInfo>;
+            repartition_source_topics, with_repartition_source_topics: Vec<TopicInfo>;
+        }
+    }
+
+    structure! {
+        TopicInfo {
+            name, with_name: TopicName;
+            partitions, with_partitions: i32;
+            replication_factor, with_replication_factor: i16;
+            topic_configs, with_topic_configs: Vec<KeyValue>;
+        }
+    }
+
+    structure! {
+        KeyValue {
+            key, with_key: StrBytes;
+            value, with_value: StrBytes;
+        }
+    }
+
+    structure! {
+        Member {
+            member_id, with_member_id: StrBytes;
+            member_epoch, with_member_epoch: i32;
+            instance_id, with_instance_id: Option<StrBytes>;
+            rack_id, with_rack_id: Option<StrBytes>;
+            client_id, with_client_id: StrBytes;
+            client_host, with_client_host: StrBytes;
+            topology_epoch, with_topology_epoch: i32;
+            process_id, with_process_id: StrBytes;
+            user_endpoint, with_user_endpoint: Option<Endpoint>;
+            client_tags, with_client_tags: Vec<KeyValue>;
+            task_offsets, with_task_offsets: Vec<TaskOffset>;
+            task_end_offsets, with_task_end_offsets: Vec<TaskOffset>;
+            assignment, with_assignment: Assignment;
+            target_assignment, with_target_assignment: Assignment;
+            is_classic, with_is_classic: bool;
+        }
+    }
+
+    structure! {
+        Endpoint {
+            host, with_host: StrBytes;
+            port, with_port: u16;
+        }
+    }
+
+    structure! {
+        TaskOffset {
+            subtopology_id, with_subtopology_id: StrBytes;
+            partition, with_partition: i32;
+            offset, with_offset: i64;
+        }
+    }
+
+    structure! {
+        Assignment {
+            active_tasks, with_active_tasks: Vec<TaskIds>;
+            standby_tasks, with_standby_tasks: Vec<TaskIds>;
+            warmup_tasks, with_warmup_tasks: Vec<TaskIds>;
+        }
+    }
+
+    structure! {
+        TaskIds {
+            subtopology_id, with_subtopology_id: StrBytes;
+            partitions, with_partitions: Vec<i32>;
+        }
+    }
+
+    structure! {
+        TopologyDescription {
+            subtopologies, with_subtopologies: Vec<TopologyDescriptionSubtopology>, since 1;
+            global_stores, with_global_stores: Vec<TopologyDescriptionGlobalStore>, since 1;
+        }
+    }
+
+    structure! {
+        TopologyDescriptionSubtopology {
+            subtopology_id, with_subtopology_id: StrBytes, since 1;
+            nodes, with_nodes: Vec<TopologyDescriptionNode>, since 1;
+        }
+    }
+
+    structure! {
+        TopologyDescriptionNode {
+            name, with_name: StrBytes, since 1;
+            node_type, with_node_type: i8, since 1;
+            source_topics, with_source_topics: Vec<TopicName>, since 1;
+            sink_topic, with_sink_topic: Option<TopicName>, since 1;
+            stores, with_stores: Vec<StrBytes>, since 1;
+            successors, with_successors: Vec<StrBytes>, since 1;
+        }
+    }
+
+    structure! {
+        TopologyDescriptionGlobalStore {
+            source, with_source: TopologyDescriptionNode, since 1;
+            processor, with_processor: TopologyDescriptionNode, since 1;
+        }
+    }
+}
+pub use streams_group_describe_response::StreamsGroupDescribeResponse;
+
+pub mod streams_group_heartbeat_request {
+    use super::prelude::*;
+
+    structure! {
+        StreamsGroupHeartbeatRequest {
+            group_id, with_group_id: GroupId;
+            member_id, with_member_id: StrBytes;
+            member_epoch, with_member_epoch: i32;
+            endpoint_information_epoch, with_endpoint_information_epoch: i32;
+            instance_id, with_instance_id: Option<StrBytes>;
+            rack_id, with_rack_id: Option<StrBytes>;
+            rebalance_timeout_ms, with_rebalance_timeout_ms: i32 = -1;
+            topology, with_topology: Option<Topology>;
+            active_tasks, with_active_tasks: Option<Vec<TaskIds>>;
+            standby_tasks, with_standby_tasks: Option<Vec<TaskIds>>;
+            warmup_tasks, with_warmup_tasks: Option<Vec<TaskIds>>;
+            process_id, with_process_id: Option<StrBytes>;
+            user_endpoint, with_user_endpoint: Option<Endpoint>;
+            client_tags, with_client_tags: Option<Vec<KeyValue>>;
+            task_offsets, with_task_offsets: Option<Vec<TaskOffset>>;
+            task_end_offsets, with_task_end_offsets: Option<Vec<TaskOffset>>;
+            shutdown_application, with_shutdown_application: bool;
+        }
+    }
+
+    message!(StreamsGroupHeartbeatRequest: 0..=1, flexible from 0, headers from 1, asks 88 for super::StreamsGroupHeartbeatResponse);
+
+    structure! {
+        Topology {
+            epoch, with_epoch: i32;
+            subtopologies, with_subtopologies: Vec<Subtopology>;
+        }
+    }
+
+    structure! {
+        Subtopology {
+            subtopology_id, with_subtopology_id: StrBytes;
+            source_topics, with_source_topics: Vec<TopicName>;
+            source_topic_regex, with_source_topic_regex: Vec<StrBytes>;
+            state_changelog_topics, with_state_changelog_topics: Vec<TopicInfo>;
+            repartition_sink_topics, with_repartition_sink_topics: Vec<TopicName>;
+            repartition_source_topics, with_repartition_source_topics: Vec<TopicInfo>;
+            copartition_groups, with_copartition_groups: Vec<CopartitionGroup>;
+        }
+    }
+
+    structure! {
+        TopicInfo {
+            name, with_name: TopicName;
+            partitions, with_partitions: i32;
+            replication_factor, with_replication_factor: i16;
+            topic_configs, with_topic_configs: Vec<KeyValue>;
+        }
+    }
+
+    structure! {
+        KeyValue {
+            key, with_key: StrBytes;
+            value, with_value: StrBytes;
+        }
+    }
+
+    structure! {
+        CopartitionGroup {
+            source_topics, with_source_topics: Vec<i16>;
+            source_topic_regex, with_source_topic_regex: Vec<i16>;
+            repartition_source_topics, with_repartition_source_topics: Vec<i16>;
+        }
+    }
+
+    structure! {
+        TaskIds {
+            subtopology_id, with_subtopology_id: StrBytes;
+            partitions, with_partitions: Vec<i32>;
+        }
+    }
+
+    structure! {
+        Endpoint {
+            host, with_host: StrBytes;
+            port, with_port: u16;
+        }
+    }
+
+    structure! {
+        TaskOffset {
+            subtopology_id, with_subtopology_id: StrBytes;
+            partition, with_partition: i32;
+            offset, with_offset: i64;
+        }
+    }
+}
+pub use streams_group_heartbeat_request::StreamsGroupHeartbeatRequest;
+
+pub mod streams_group_heartbeat_response {
+    use super::prelude::*;
+
+    structure! {
+        StreamsGroupHeartbeatResponse {
+            throttle_time_ms, with_throttle_time_ms: i32;
+            error_code, with_error_code: i16;
+            error_message, with_error_message: Option<StrBytes>;
+            member_id, with_member_id: StrBytes;
+            member_epoch, with_member_epoch: i32;
+            heartbeat_interval_ms, with_heartbeat_interval_ms: i32;
+            acceptable_recovery_lag_legacy, with_acceptable_recovery_lag_legacy: i32, until 0;
+            task_offset_interval_ms, with_task_offset_interval_ms: i32;
+            acceptable_recovery_lag, with_acceptable_recovery_lag: i64, since 1 = -1;
+            status, with_status: Option<Vec<Status>> = Some(Default::default());
+            active_tasks, with_active_tasks: Option<Vec<TaskIds>>;
+            standby_tasks, with_standby_tasks: Option<Vec<TaskIds>>;
+            warmup_tasks, with_warmup_tasks: Option<Vec<TaskIds>>;
+            topology_description_required, with_topology_description_required: bool, since 1;
+            endpoint_information_epoch, with_endpoint_information_epoch: i32;
+            partitions_by_user_endpoint, with_partitions_by_user_endpoint: Option<Vec<EndpointToPartitions>>;
+        }
+    }
+
+    message!(StreamsGroupHeartbeatResponse: 0..=1, flexible from 0, headers from 0);
+
+    structure! {
+        Status {
+            status_code, with_status_code: i8;
+            status_detail, with_status_detail: StrBytes;
+        }
+    }
+
+    structure! {
+        TaskIds {
+            subtopology_id, with_subtopology_id: StrBytes;
+            partitions, with_partitions: Vec<i32>;
+        }
+    }
+
+    structure! {
+        EndpointToPartitions {
+            user_endpoint, with_user_endpoint: Endpoint;
+            active_partitions, with_active_partitions: Vec<TopicPartition>;
+            standby_partitions, with_standby_partitions: Vec<TopicPartition>;
+        }
+    }
+
+    structure! {
+        Endpoint {
+            host, with_host: StrBytes;
+            port, with_port: u16;
+        }
+    }
+
+    structure! {
+        TopicPartition {
+            topic, with_topic: TopicName;
+            partitions, with_partitions: Vec<i32>;
+        }
+    }
+}
+pub use streams_group_heartbeat_response::StreamsGroupHeartbeatResponse;
+
+pub mod streams_group_topology_description_update_request {
+    use super::prelude::*;
+
+    structure! {
+        StreamsGroupTopologyDescriptionUpdateRequest {
+            group_id, with_group_id: GroupId;
+            member_id, with_member_id: StrBytes;
+            topology_epoch, with_topology_epoch: i32;
+            topology_description, with_topology_description: TopologyDescription;
+        }
+    }
+
+    message!(StreamsGroupTopologyDescriptionUpdateRequest: 0..=0, flexible from 0, headers from 1, asks 93 for super::StreamsGroupTopologyDescriptionUpdateResponse);
+
+    structure! {
+        TopologyDescription {
+            subtopologies, with_subtopologies: Vec<TopologyDescriptionSubtopology>;
+            global_stores, with_global_stores: Vec<TopologyDescriptionGlobalStore>;
+        }
+    }
+
+    structure! {
+        TopologyDescriptionSubtopology {
+            subtopology_id, with_subtopology_id: StrBytes;
+            nodes, with_nodes: Vec<TopologyDescriptionNode>;
+        }
+    }
+
+    structure! {
+        TopologyDescriptionNode {
+            name, with_name: StrBytes;
+            node_type, with_node_type: i8;
+            source_topics, with_source_topics: Vec<TopicName>;
+            sink_topic, with_sink_topic: Option<TopicName>;
+            stores, with_stores: Vec<StrBytes>;
+            successors, with_successors: Vec<StrBytes>;
+        }
+    }
+
+    structure! {
+        TopologyDescriptionGlobalStore {
+            source, with_source: TopologyDescriptionNode;
+            processor, with_processor: TopologyDescriptionNode;
+        }
+    }
+}
+pub use streams_group_topology_description_update_request::StreamsGroupTopologyDescriptionUpdateRequest;
+
+pub mod streams_group_topology_description_update_response {
+    use super::prelude::*;
+
+    structure! {
+        StreamsGroupTopologyDescriptionUpdateResponse {
+            throttle_time_ms, with_throttle_time_ms: i32;
+            error_code, with_error_code: i16;
+            error_message, with_error_message: Option<StrBytes>;
+        }
+    }
+
+    message!(StreamsGroupTopologyDescriptionUpdateResponse: 0..=0, flexible from 0, headers from 0);
+}
+pub use streams_group_topology_description_update_response::StreamsGroupTopologyDescriptionUpdateResponse;
+
 pub mod txn_offset_commit_request {
     use super::prelude::*;
 
