@@ -8,7 +8,7 @@ use crate::config::BrokerConfig;
 use crate::kraft::controller::{InitialMetadata, InitialUser};
 use crate::metadata::{
     CLUSTER_FEATURES, METADATA_VERSION, METADATA_VERSION_4_3, METADATA_VERSION_4_4, METADATA_VERSION_MIN,
-    SHARE_VERSION, ScramMechanism,
+    SHARE_VERSION, STREAMS_VERSION, ScramMechanism,
 };
 use crate::security::sasl::scram::{self, ITERATIONS_MAX, ITERATIONS_MIN};
 use crate::storage::{self, DataDirectory};
@@ -58,6 +58,8 @@ impl Choices {
         let levels = &mut choices.initial.features;
         if let Some(level) = levels.get(METADATA_VERSION).copied().filter(|level| *level <= METADATA_VERSION_4_3) {
             levels.entry(SHARE_VERSION.into()).or_insert(i16::from(level >= METADATA_VERSION_WITH_SHARE_GROUPS));
+            // Streams groups came one level later.
+            levels.entry(STREAMS_VERSION.into()).or_insert(i16::from(level > METADATA_VERSION_WITH_SHARE_GROUPS));
         }
         choices.initial.users = users.iter().map(|text| user(text)).collect::<Result<_, _>>()?;
         Ok(choices)
@@ -89,7 +91,6 @@ impl Choices {
         match CLUSTER_FEATURES.iter().find(|feature| feature.name == name) {
             Some(_) if name == METADATA_VERSION => self.set_metadata_version(level, text),
             Some(feature) if feature.levels.contains(&level) => drop(self.initial.features.insert(name.into(), level)),
-            None if name == "streams.version" && level == 0 => {}
             Some(_) | None => return Err(InvalidChoice::Level { name: name.into(), level }),
         }
         Ok(())
@@ -182,17 +183,17 @@ mod tests {
     #[test]
     fn releases_and_features_become_supported_levels() {
         for (release, features, expected, notes) in [
-            (Some("4.2.0"), &[][..], "metadata.version=29 share.version=1", 0),
-            (Some("4.2-IV0"), &["streams.version=0"], "metadata.version=28 share.version=1", 0),
-            (Some("4.1"), &[], "metadata.version=27 share.version=0", 0),
-            (Some("3.9-IV0"), &["share.version=1"], "metadata.version=27 share.version=1", 1),
-            (Some("4.3"), &[], "metadata.version=30 share.version=1", 0),
+            (Some("4.2.0"), &[][..], "metadata.version=29 share.version=1 streams.version=1", 0),
+            (Some("4.2-IV0"), &[], "metadata.version=28 share.version=1 streams.version=0", 0),
+            (Some("4.1"), &[], "metadata.version=27 share.version=0 streams.version=0", 0),
+            (Some("3.9-IV0"), &["share.version=1"], "metadata.version=27 share.version=1 streams.version=0", 1),
+            (Some("4.3"), &["streams.version=0"], "metadata.version=30 share.version=1 streams.version=0", 0),
             (Some("4.4-IV1"), &[], "metadata.version=32", 0),
             (Some("5.0"), &[], "metadata.version=33", 1),
             (
                 None,
                 &["metadata.version=30", "transaction.version=1"],
-                "metadata.version=30 share.version=1 transaction.version=1",
+                "metadata.version=30 share.version=1 streams.version=1 transaction.version=1",
                 0,
             ),
         ] {
@@ -200,7 +201,7 @@ mod tests {
         }
         assert!(matches!(levels(Some("4"), &[]), Err(InvalidChoice::Release(_))));
         assert!(matches!(levels(None, &["group.version"]), Err(InvalidChoice::Feature(_))));
-        for unsupported in ["streams.version=1", "group.version=2", "grop.version=0"] {
+        for unsupported in ["streams.version=2", "group.version=2", "grop.version=0"] {
             assert!(matches!(levels(None, &[unsupported]), Err(InvalidChoice::Level { .. })), "{unsupported}");
         }
     }

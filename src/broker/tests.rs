@@ -466,18 +466,17 @@ async fn kip_584_features_are_finalized_once_in_new_and_old_directories_and_newe
     };
     let broker = Broker::start(config(&data)).await.unwrap();
     let finalized = features(&broker);
-    let levels = [("group.version", 1), ("metadata.version", 33), ("share.version", 2), ("transaction.version", 2)];
-    assert_eq!(finalized, levels.map(|(name, level)| (name.to_owned(), level)));
+    let names = ["group", "metadata", "share", "streams", "transaction"].map(|name| format!("{name}.version"));
+    let at_levels = |levels: [i16; 5]| names.clone().into_iter().zip(levels).collect::<Vec<_>>();
+    assert_eq!(finalized, at_levels([1, 33, 2, 1, 2]));
     // The state that a version without features leaves.
     change(&broker, "metadata.version", 0).await;
     // A feature that was disabled remains disabled.
     change(&broker, "transaction.version", 0).await;
-    let levels = [("group.version", 1), ("metadata.version", 33), ("share.version", 2), ("transaction.version", 0)];
-    let finalized = levels.map(|(name, level)| (name.to_owned(), level));
     broker.shutdown().await.unwrap();
 
     let broker = Broker::start(config(&data)).await.unwrap();
-    assert_eq!(features(&broker), finalized);
+    assert_eq!(features(&broker), at_levels([1, 33, 2, 1, 0]));
     change(&broker, "metadata.version", 99).await;
     broker.shutdown().await.unwrap();
     let refused = Broker::start(config(&data)).await.err().expect("it does not start");

@@ -35,6 +35,7 @@ pub use model::authorizer::AuthorizerConfig;
 pub use model::broker::{BrokerConfig, CleanerLimits, QuotasConfig, TransactionsConfig};
 pub use model::cluster::ClusterConfig;
 pub use model::compression::CompressedBatches;
+pub use model::groups::StreamsGroupSettings;
 pub use model::groups::{ConsumerGroupsConfig, ConsumerTimes, GroupsConfig, MigrationPolicy, ShareGroupsConfig};
 pub use model::listeners::listener::{HostPort, Listener, Protocol};
 pub use model::listeners::outgoing::OutgoingConfig;

@@ -61,7 +61,8 @@ fn group_offsets(id: &GroupId, groups: &GroupCoordinator) -> Option<(usize, Offs
     if members > 0
         && let Ok(Some(group)) = groups.describe(id)
     {
-        for partition in group.members.iter().flat_map(|member| assigned_partitions(&member.assignment)) {
+        let assigned = group.members.iter().flat_map(|member| assigned_partitions(&member.assignment));
+        for partition in assigned.chain(groups.partitions_of_tasks(id)) {
             offsets.entry(partition).or_insert(None);
         }
     }

@@ -7,6 +7,7 @@
 //!   the old protocol, which works at every level.
 //! * `group.version` 1 enables groups with the consumer protocol (KIP-848).
 //! * `share.version` 1 enables share groups (KIP-932), 2 their dead letters (KIP-1191).
+//! * `streams.version` 1 enables streams groups (KIP-1071).
 //! * `metadata.version` determines the content of the metadata. The supported levels are those of Kafka 4.1 to 4.4.
 //!   `docs/internals/decisions/0008-features.md` explains why this feature is
 //!   finalized and others are not.
@@ -65,6 +66,8 @@ pub const KRAFT_VERSION: (&str, i16) = ("kraft.version", 1);
 pub const SHARE_VERSION: &str = "share.version";
 /// The level of [`SHARE_VERSION`] with dead letters. Kafka 4.3 does not support it.
 pub const SHARE_VERSION_DEAD_LETTERS: i16 = 2;
+/// The feature of streams groups.
+pub const STREAMS_VERSION: &str = "streams.version";
 /// A feature that Klamm's brokers name when they register, and that is never finalized: their share groups support delays and order per
 /// key.
 pub const RECORD_SELECTION: Feature = Feature { name: "klamm.share.selection.version", levels: 0..=1, initial: 0 };
@@ -90,5 +93,6 @@ pub const CLUSTER_FEATURES: &[Feature] = &[
         initial: METADATA_VERSION_4_4,
     },
     Feature { name: SHARE_VERSION, levels: 0..=2, initial: SHARE_VERSION_DEAD_LETTERS },
+    Feature { name: STREAMS_VERSION, levels: 0..=1, initial: 1 },
     Feature { name: "transaction.version", levels: 0..=2, initial: 2 },
 ];

@@ -41,7 +41,7 @@ pub use directories::directory_id;
 pub use feature::{
     CLUSTER_FEATURES, ELR_VERSION, Feature, IGNORES_CASE, KRAFT_VERSION, LINK_PROBES, LOG_REPORTS, METADATA_VERSION,
     METADATA_VERSION_4_3, METADATA_VERSION_4_4, METADATA_VERSION_ADDRESS_RANGES, METADATA_VERSION_MIN, PINGS,
-    RECORD_SELECTION, SHARE_VERSION, SHARE_VERSION_DEAD_LETTERS, SupportedFeature,
+    RECORD_SELECTION, SHARE_VERSION, SHARE_VERSION_DEAD_LETTERS, STREAMS_VERSION, SupportedFeature,
 };
 pub use image::{ClusterImage, Effect, Inconsistent, topic_records};
 pub use model::{Broker, Endpoint, PartitionRegistration, Placement, SecurityProtocol, Topic};

@@ -88,11 +88,13 @@ pub enum GroupKind {
     Consumer,
     /// Members share partitions, and acknowledge single records.
     Share,
+    /// The coordinator assigns the tasks of a Kafka Streams application.
+    Streams,
 }
 
 impl GroupKind {
     /// All kinds.
-    pub const ALL: [GroupKind; 3] = [GroupKind::Classic, GroupKind::Consumer, GroupKind::Share];
+    pub const ALL: [GroupKind; 4] = [GroupKind::Classic, GroupKind::Consumer, GroupKind::Share, GroupKind::Streams];
 
     /// Kafka's name of the group type.
     pub fn name(self) -> &'static str {
@@ -100,6 +102,7 @@ impl GroupKind {
             GroupKind::Classic => "classic",
             GroupKind::Consumer => "consumer",
             GroupKind::Share => "share",
+            GroupKind::Streams => "streams",
         }
     }
 }

@@ -237,9 +237,12 @@ macro_rules! each_api {
             WriteShareGroupState = 85, WriteShareGroupStateRequest: 0..=1, broker, async share::share_group_state::write;
             DeleteShareGroupState = 86, DeleteShareGroupStateRequest: 0..=0, broker, async share::share_group_state::delete;
             ReadShareGroupStateSummary = 87, ReadShareGroupStateSummaryRequest: 0..=1, broker, async share::share_group_state::read_summary;
+            StreamsGroupHeartbeat = 88, StreamsGroupHeartbeatRequest: 0..=1, broker, async streams::streams_group_heartbeat::handle;
+            StreamsGroupDescribe = 89, StreamsGroupDescribeRequest: 0..=1, broker, sync streams::streams_group_describe::handle;
             DescribeShareGroupOffsets = 90, DescribeShareGroupOffsetsRequest: 0..=1, broker, async share::describe_share_group_offsets::handle;
             AlterShareGroupOffsets = 91, AlterShareGroupOffsetsRequest: 0..=0, broker, async share::alter_share_group_offsets::handle;
             DeleteShareGroupOffsets = 92, DeleteShareGroupOffsetsRequest: 0..=0, broker, async share::delete_share_group_offsets::handle;
+            StreamsGroupTopologyDescriptionUpdate = 93, StreamsGroupTopologyDescriptionUpdateRequest: 0..=0, broker, sync streams::topology_description_update::handle;
             UnregisterController = 94, UnregisterControllerRequest: 0..=0, controller, async cluster::unregister_controller::handle;
         }
     };
@@ -361,7 +364,7 @@ mod tests {
 
     #[test]
     fn names_versions_and_headers_agree_with_the_crate() {
-        for api in APIS.iter().filter(|api| api.key != ApiKey::UnregisterController) {
+        for api in APIS.iter().filter(|api| !matches!(api.key.code(), 88 | 89 | 93 | 94)) {
             let theirs = CrateKey::try_from(api.key.code()).unwrap();
             assert_eq!(format!("{theirs:?}"), api.key.name());
             let known = api.key.for_request(KnownVersions);

@@ -8,9 +8,9 @@ use crate::cli::{ClusterCommand, FAILED, Failure, with_cluster};
 use crate::client::{Cluster, Destination, check, text};
 use crate::kraft::migration::readiness::{Effect, Finding, Replicas, Report};
 use clap::Subcommand;
+use kafka_protocol::messages::DescribeConfigsRequest;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::describe_configs_response::DescribeConfigsResourceResult;
-use kafka_protocol::messages::{DescribeConfigsRequest, ListGroupsRequest};
 use std::process::ExitCode;
 
 /// `ConfigResource.Type`.
@@ -43,11 +43,6 @@ async fn read(cluster: &mut Cluster) -> Result<Report, Failure> {
         let set = settings.into_iter().flatten().filter(|setting| setting.config_source != DEFAULT);
         let set = set.map(|setting| (setting.name.to_string(), setting.value.map(|value| value.to_string())));
         report.brokers.insert(id, set.collect());
-        cluster.admin().check_group_access(id).await?;
-        let listed = cluster.ask(Destination::Broker(id), |_| ListGroupsRequest::default()).await?;
-        check(listed.error_code, None, format!("could not list groups of broker {id}"))?;
-        let streams = listed.groups.iter().filter(|group| group.group_type.eq_ignore_ascii_case("streams"));
-        report.streams_groups.extend(streams.map(|group| group.group_id.to_string()));
     }
     let partitions = partition_states(found.topics);
     let mut topics: Vec<String> = partitions.keys().map(|(topic, _)| topic.clone()).collect();

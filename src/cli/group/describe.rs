@@ -1,8 +1,8 @@
-//! `klamm group describe`, for classic, consumer and share groups.
+//! `klamm group describe`, for groups of all kinds.
 
 use crate::cli::Failure;
 use crate::cli::input::position;
-use crate::cli::output::group_lag::{add_times_if_allowed, report_gaps, seconds};
+use crate::cli::output::group_lag::{add_times_if_allowed, report_gaps, report_obstacle, seconds};
 use crate::cli::output::{Output, Table, cells, share_group};
 use crate::client::Cluster;
 use crate::client::admin::{Group, GroupLag, ShareStatuses};
@@ -14,6 +14,9 @@ pub(crate) async fn describe(cluster: &mut Cluster, output: Output, name: &str) 
     let group = admin.describe_group(name).await?;
     let mut about = Table::new(&["group", "state", "assignor", "members"]);
     about.row(cells![name, group.state.clone(), group.assignor.clone(), group.members.len()]);
+    if group.kind == GroupKind::Streams && !output.is_for_people() {
+        about.column("not ready", [group.obstacle.as_deref().into()].into_iter());
+    }
     let mut lag = admin.lag(&group).await?;
     let mut partitions = partitions(&group, &lag);
     let statuses = if group.kind == GroupKind::Share { admin.share_statuses(name).await } else { ShareStatuses::new() };
@@ -30,7 +33,9 @@ pub(crate) async fn describe(cluster: &mut Cluster, output: Output, name: &str) 
     }
     let mut tables = vec![("group", about), ("members", members(&group)), ("partitions", partitions)];
     tables.extend(oldest);
+    tables.extend((group.kind == GroupKind::Streams).then(|| ("tasks", tasks(&group))));
     output.print_all(&tables)?;
+    report_obstacle(&group);
     report_gaps(&lag);
     Ok(())
 }
@@ -50,7 +55,9 @@ fn members(group: &Group) -> Table {
 
 fn partitions(group: &Group, lag: &GroupLag) -> Table {
     let mut table = match group.kind {
-        GroupKind::Classic | GroupKind::Consumer => Table::new(&["topic", "partition", "committed", "end", "lag"]),
+        GroupKind::Classic | GroupKind::Consumer | GroupKind::Streams => {
+            Table::new(&["topic", "partition", "committed", "end", "lag"])
+        }
         GroupKind::Share => Table::new(&["topic", "partition", "start", "end", "lag"]),
     };
     for lag in &lag.partitions {
@@ -68,6 +75,16 @@ fn partitions(group: &Group, lag: &GroupLag) -> Table {
             owners.extend(member.partitions.iter().map(|partition| (partition, member.client_id.as_str())));
         }
         table.column("client", lag.partitions.iter().map(|lag| owners.get(&lag.partition).copied().into()));
+    }
+    table
+}
+
+fn tasks(group: &Group) -> Table {
+    let mut table = Table::new(&["task", "active", "standbys"]);
+    let client_id = |at: &usize| group.members[*at].client_id.as_str();
+    for task in &group.tasks {
+        let standbys: Vec<&str> = task.standbys.iter().map(client_id).collect();
+        table.row(cells![task.id.as_str(), task.active.as_ref().map(client_id), standbys]);
     }
     table
 }

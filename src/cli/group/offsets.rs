@@ -198,7 +198,9 @@ pub(super) async fn delete_offsets(
         return Ok(());
     }
     match found.kind {
-        GroupKind::Classic | GroupKind::Consumer => cluster.admin().delete_committed(group, &partitions).await?,
+        GroupKind::Classic | GroupKind::Consumer | GroupKind::Streams => {
+            cluster.admin().delete_committed(group, &partitions).await?
+        }
         GroupKind::Share => cluster.admin().delete_start_offsets(group, topics).await?,
     }
     report_done(format_args!("deleted the offsets of group {group} in {}", counted(count, "partition")));

@@ -6,10 +6,10 @@ mod trend;
 
 use super::connection::offline::{await_group_coordinators, check_coordinator, missing_groups};
 use super::input::position;
-use super::output::group_lag::{add_times_if_allowed, check_exists, report_gaps, seconds};
+use super::output::group_lag::{add_times_if_allowed, check_exists, report_gaps, report_obstacle, seconds};
 use super::output::{Output, Table, cells, share_group};
 use super::{ConnectionOptions, FAILED, Failure, printable, units, with_cluster};
-use crate::client::admin::{Admin, GroupLag, PartitionLag, ShareStatuses};
+use crate::client::admin::{Admin, Group, GroupLag, PartitionLag, ShareStatuses, Task};
 use crate::config::Unit;
 use crate::types::{GroupId, GroupKind, TimestampMs, parse_duration};
 use crate::wire::share_status::ShareStatus;
@@ -105,6 +105,7 @@ impl Limit {
 
 /// The lag of a group at one time.
 struct Reading {
+    described: Group,
     lag: GroupLag,
     at: TimestampMs,
     /// Only for a share group on a terminal.
@@ -183,6 +184,7 @@ pub(super) fn run(arguments: &Arguments) -> ExitCode {
                 print!("\x1b[H\x1b[J");
             }
             arguments.output.print(&table(arguments, &all, &trends))?;
+            all.iter().for_each(|group| report_obstacle(&group.described));
             all.iter().for_each(|group| report_gaps(&group.lag));
             let has_all_groups = !arguments.groups.is_empty() || missing_groups(cluster).await?.is_empty();
             if arguments.watch {
@@ -215,7 +217,8 @@ async fn read(admin: &Admin, arguments: &Arguments) -> Result<Vec<Reading>, Fail
     };
     let mut all = Vec::new();
     for name in names {
-        let mut lag = admin.lag(&admin.find_group(&name).await?).await?;
+        let described = admin.find_group(&name).await?;
+        let mut lag = admin.lag(&described).await?;
         let is_share_group = lag.kind == GroupKind::Share;
         // An assignment may name a partition that was deleted, or that the user may not describe.
         lag.partitions
@@ -232,7 +235,7 @@ async fn read(admin: &Admin, arguments: &Arguments) -> Result<Vec<Reading>, Fail
         if arguments.output.is_for_people() && is_share_group {
             statuses = admin.share_statuses(&name).await;
         }
-        all.push(Reading { lag, at, statuses });
+        all.push(Reading { described, lag, at, statuses });
     }
     all.sort_by_key(|group| std::cmp::Reverse(group.records()));
     if arguments.output.is_for_people() && !arguments.asks_for_seconds() {
@@ -249,6 +252,7 @@ fn table(arguments: &Arguments, all: &[Reading], trends: &Trends) -> Table {
     // The group and the seconds of each row.
     let mut rows: Vec<(&str, Option<u64>)> = Vec::new();
     let mut statuses: Vec<Vec<&ShareStatus>> = Vec::new();
+    let mut tasks: Vec<Option<&Task>> = Vec::new();
     for group in all {
         let name = group.lag.id.as_str();
         if arguments.groups.is_empty() {
@@ -257,7 +261,11 @@ fn table(arguments: &Arguments, all: &[Reading], trends: &Trends) -> Table {
             statuses.push(group.statuses.values().collect());
             continue;
         }
+        let readers =
+            group.described.tasks.iter().flat_map(|task| task.partitions.iter().map(move |read| (read, task)));
+        let readers: HashMap<_, _> = readers.collect();
         for lag in &group.lag.partitions {
+            tasks.push(readers.get(&lag.partition).copied());
             table.row(cells![
                 name,
                 lag.partition.topic.as_str(),
@@ -273,6 +281,10 @@ fn table(arguments: &Arguments, all: &[Reading], trends: &Trends) -> Table {
     let is_for_people = arguments.output.is_for_people();
     if is_for_people || arguments.asks_for_seconds() {
         table.column("lag seconds", rows.iter().map(|(_, seconds)| (*seconds).into()));
+    }
+    if is_for_people && tasks.iter().any(Option::is_some) {
+        table.column("task", tasks.iter().map(|task| task.map(|task| task.id.as_str()).into()));
+        table.column("standbys", tasks.iter().map(|task| task.map(|task| task.standbys.len()).into()));
     }
     if statuses.iter().any(|row| !row.is_empty()) {
         share_group::add_columns(&mut table, &statuses);

@@ -2,7 +2,7 @@
 
 use crate::cli::units::counted;
 use crate::cli::{Failure, printable};
-use crate::client::admin::{Admin, GroupLag, PartitionLag};
+use crate::client::admin::{Admin, Group, GroupLag, PartitionLag};
 use crate::client::{Error, check};
 use crate::types::{GroupKind, TimestampMs};
 use crate::wire::ErrorCode;
@@ -32,6 +32,13 @@ fn nearest<'a>(name: &str, known: impl Iterator<Item = &'a String>) -> Option<&'
     let distances = known.map(|known| (strsim::damerau_levenshtein(name, known), known.as_str()));
     let (distance, nearest) = distances.min()?;
     (distance <= name.chars().count().div_ceil(3)).then_some(nearest)
+}
+
+/// Says on standard error why a streams group cannot run.
+pub(crate) fn report_obstacle(group: &Group) {
+    if let Some(obstacle) = &group.obstacle {
+        eprintln!("klamm: {}", printable(format_args!("group {} is not ready: {obstacle}", group.id)));
+    }
 }
 
 /// Says on standard error in how many partitions the lag does not count from a committed offset, or is unknown.

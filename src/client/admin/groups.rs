@@ -1,4 +1,4 @@
-//! Lists, describes and deletes classic, consumer and share groups.
+//! Lists, describes and deletes groups of all kinds.
 
 use super::{ANY_NAME, Admin, ask_each, is_transient, topic_partitions};
 use crate::client::{Destination, Error, check, text};
@@ -30,6 +30,22 @@ pub struct Group {
     pub state: String,
     pub assignor: String,
     pub members: Vec<Member>,
+    /// The tasks of a streams group.
+    pub tasks: Vec<Task>,
+    /// Why a streams group is not ready.
+    pub obstacle: Option<String>,
+}
+
+/// A task of a streams group. Members are indexes into [`Group::members`].
+pub struct Task {
+    /// Its name in Kafka Streams: subtopology and partition, such as `0_3`.
+    pub id: String,
+    /// The partitions that it reads.
+    pub partitions: Vec<TopicPartition>,
+    /// The member that runs it; `None` while it moves.
+    pub active: Option<usize>,
+    /// The members that keep a copy of its state.
+    pub standbys: Vec<usize>,
 }
 
 /// A member of a group, with its assignment.
@@ -48,8 +64,12 @@ impl Group {
     }
 
     fn dead(id: &str) -> Group {
-        let assignor = String::new();
-        Group { id: id.into(), kind: GroupKind::Classic, state: DEAD.into(), assignor, members: Vec::new() }
+        Group::new(id.into(), GroupKind::Classic, DEAD, "", Vec::new())
+    }
+
+    /// A group without tasks.
+    fn new(id: GroupId, kind: GroupKind, state: &str, assignor: &str, members: Vec<Member>) -> Group {
+        Group { id, kind, state: state.into(), assignor: assignor.into(), members, tasks: Vec::new(), obstacle: None }
     }
 }
 
@@ -91,7 +111,7 @@ impl Admin {
         if classic.as_ref().is_ok_and(|group| !group.is_dead()) {
             return classic;
         }
-        for kind in [GroupKind::Consumer, GroupKind::Share] {
+        for kind in [GroupKind::Consumer, GroupKind::Share, GroupKind::Streams] {
             let found = match self.describe_groups(coordinator, kind, &ids).await {
                 Err(Error::Unsupported { .. }) => continue,
                 found => found?.pop(),
@@ -136,6 +156,7 @@ impl Admin {
                 let request = ShareGroupDescribeRequest::default().with_group_ids(ids);
                 self.ask(to, |_| request).await?.groups.iter().map(share_group).collect()
             }
+            GroupKind::Streams => self.describe_streams_groups(to, ids).await?,
         })
     }
 
@@ -157,9 +178,7 @@ fn classic_group(found: &describe_groups_response::DescribedGroup) -> Result<Gro
         address: address(&member.client_host),
         partitions: assigned_partitions(&member.member_assignment),
     });
-    let state = found.group_state.to_string();
-    let assignor = found.protocol_data.to_string();
-    Ok(Group { id, kind: GroupKind::Classic, state, assignor, members: members.collect() })
+    Ok(Group::new(id, GroupKind::Classic, &found.group_state, &found.protocol_data, members.collect()))
 }
 
 fn consumer_group(found: &consumer_group_describe_response::DescribedGroup) -> Result<Group, Error> {
@@ -175,9 +194,7 @@ fn consumer_group(found: &consumer_group_describe_response::DescribedGroup) -> R
             partitions: topics.flat_map(|topic| topic_partitions(&topic.topic_name, &topic.partitions)).collect(),
         }
     });
-    let state = found.group_state.to_string();
-    let assignor = found.assignor_name.to_string();
-    Ok(Group { id, kind: GroupKind::Consumer, state, assignor, members: members.collect() })
+    Ok(Group::new(id, GroupKind::Consumer, &found.group_state, &found.assignor_name, members.collect()))
 }
 
 fn share_group(found: &share_group_describe_response::DescribedGroup) -> Result<Group, Error> {
@@ -193,12 +210,10 @@ fn share_group(found: &share_group_describe_response::DescribedGroup) -> Result<
             partitions: topics.flat_map(|topic| topic_partitions(&topic.topic_name, &topic.partitions)).collect(),
         }
     });
-    let state = found.group_state.to_string();
-    let assignor = found.assignor_name.to_string();
-    Ok(Group { id, kind: GroupKind::Share, state, assignor, members: members.collect() })
+    Ok(Group::new(id, GroupKind::Share, &found.group_state, &found.assignor_name, members.collect()))
 }
 
 /// A client's address without the slash of Java's notation.
-fn address(host: &str) -> String {
+pub(super) fn address(host: &str) -> String {
     host.trim_start_matches('/').to_owned()
 }

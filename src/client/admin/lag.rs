@@ -125,7 +125,7 @@ impl GroupLag {
         self.partitions.iter().filter_map(|lag| lag.time(now)).max()
     }
 
-    /// The positions of a classic or consumer group, without the offsets of the partitions.
+    /// The positions of a group that commits offsets, without the offsets of the partitions.
     fn from_commits(group: &Group, commits: &Commits) -> GroupLag {
         let assigned = group.members.iter().flat_map(|member| &member.partitions);
         let mut offsets: BTreeMap<TopicPartition, Option<Offset>> = assigned.map(|name| (name.clone(), None)).collect();
@@ -165,7 +165,7 @@ impl Admin {
 
     async fn read_lag(&self, group: &Group) -> Result<GroupLag, Error> {
         let mut lag = match group.kind {
-            GroupKind::Classic | GroupKind::Consumer => self.positions(group).await?,
+            GroupKind::Classic | GroupKind::Consumer | GroupKind::Streams => self.positions(group).await?,
             GroupKind::Share => {
                 let coordinator = Destination::Group(group.id.as_str());
                 let mut groups = self.fetch_share_positions(coordinator, std::slice::from_ref(&group.id)).await?;
@@ -179,7 +179,7 @@ impl Admin {
     async fn positions(&self, group: &Group) -> Result<GroupLag, Error> {
         let id = group.id.as_str();
         Ok(match group.kind {
-            GroupKind::Classic | GroupKind::Consumer => {
+            GroupKind::Classic | GroupKind::Consumer | GroupKind::Streams => {
                 GroupLag::from_commits(group, &self.committed_with_metadata(id).await?)
             }
             GroupKind::Share => GroupLag::from_share_positions(group, self.share_positions(id).await?),

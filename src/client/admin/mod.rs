@@ -14,11 +14,12 @@ mod producers;
 mod records;
 mod share_groups;
 mod sizes;
+mod streams_groups;
 mod topics;
 mod transactions;
 
 pub use committed::{Commits, Committer};
-pub use groups::{Group, Member};
+pub use groups::{Group, Member, Task};
 pub use lag::{GroupLag, ONLY_MARKERS, PartitionLag};
 pub use offsets::{OffsetSpec, Position};
 pub use producers::Suspects;

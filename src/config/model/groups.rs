@@ -2,6 +2,7 @@
 
 use crate::config::error::Error;
 use crate::config::sources::settings::Settings;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// Settings of groups and their offsets.
@@ -33,6 +34,10 @@ pub struct GroupsConfig {
     pub consumer: ConsumerGroupsConfig,
     /// Settings of share groups.
     pub share: ShareGroupsConfig,
+    /// Whether `group.coordinator.rebalance.protocols` contains `streams`.
+    pub serves_streams: bool,
+    /// The settings of streams groups without their own values.
+    pub streams: StreamsGroupSettings,
 }
 
 /// Settings of groups with the consumer protocol (KIP-848).
@@ -120,6 +125,7 @@ pub struct ConsumerTimes {
 
 impl GroupsConfig {
     pub(in crate::config) fn from_settings(settings: &Settings) -> Result<GroupsConfig, Error> {
+        let protocols = settings.list("group.coordinator.rebalance.protocols");
         Ok(GroupsConfig {
             initial_rebalance_delay: settings.duration_or_zero("group.initial.rebalance.delay.ms"),
             session_timeout_min: settings.duration_or_zero("group.min.session.timeout.ms"),
@@ -133,7 +139,7 @@ impl GroupsConfig {
             topic_segment_bytes: settings.count("offsets.topic.segment.bytes"),
             topic_replication_factor: settings.short("offsets.topic.replication.factor"),
             consumer: ConsumerGroupsConfig {
-                is_served: settings.list("group.coordinator.rebalance.protocols").iter().any(|name| name == "consumer"),
+                is_served: protocols.iter().any(|name| name == "consumer"),
                 times: ConsumerTimes {
                     session_timeout: settings.duration("group.consumer.session.timeout.ms"),
                     heartbeat_interval: settings.duration("group.consumer.heartbeat.interval.ms"),
@@ -156,6 +162,8 @@ impl GroupsConfig {
                 topic_replication_factor: settings.short("share.coordinator.state.topic.replication.factor"),
                 topic_insync_replicas_min: settings.count("share.coordinator.state.topic.min.isr"),
             },
+            serves_streams: protocols.iter().any(|name| name == "streams"),
+            streams: StreamsGroupSettings::from_settings(settings),
         })
     }
 }
@@ -169,4 +177,38 @@ fn assignors(settings: &Settings) -> Result<Vec<String>, Error> {
         _ => Err(settings.invalid(setting, format!("unknown assignor {name}: use uniform or range"))),
     };
     settings.list(setting).into_iter().map(known).collect()
+}
+
+/// The settings of a streams group (KIP-1071).
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StreamsGroupSettings {
+    /// `streams.session.timeout.ms`: how long a member can be silent.
+    pub session_timeout: Duration,
+    /// `streams.heartbeat.interval.ms`.
+    pub heartbeat_interval: Duration,
+    /// `streams.assignment.interval.ms`: the minimum time between two target assignments.
+    pub assignment_interval: Duration,
+    /// `streams.initial.rebalance.delay.ms`: how long the first member waits for others.
+    pub initial_delay: Duration,
+    /// `streams.num.standby.replicas`.
+    pub standby_replicas: u32,
+    /// `streams.rack.aware.assignment.tags`.
+    pub rack_aware_tags: Arc<[String]>,
+    /// `group.streams.max.size`: members.
+    pub size_max: u32,
+}
+
+impl StreamsGroupSettings {
+    /// The settings of a group that has none of its own.
+    fn from_settings(settings: &Settings) -> StreamsGroupSettings {
+        StreamsGroupSettings {
+            session_timeout: settings.duration("group.streams.session.timeout.ms"),
+            heartbeat_interval: settings.duration("group.streams.heartbeat.interval.ms"),
+            assignment_interval: settings.duration("group.streams.assignment.interval.ms"),
+            initial_delay: settings.duration("group.streams.initial.rebalance.delay.ms"),
+            standby_replicas: settings.count("group.streams.num.standby.replicas"),
+            rack_aware_tags: settings.list("group.streams.rack.aware.assignment.tags").into(),
+            size_max: settings.count("group.streams.max.size"),
+        }
+    }
 }

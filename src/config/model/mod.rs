@@ -14,6 +14,7 @@ pub(super) mod roles;
 pub(super) mod schema_registry;
 pub(super) mod share_settings;
 pub(super) mod single_bootstrap;
+mod streams_settings;
 pub(super) mod throttles;
 pub(super) mod topic;
 pub(super) mod voters;

@@ -1,5 +1,4 @@
-//! A group's settings as data: those of the consumer protocol, of share groups, and of streams groups, which Klamm does not support
-//! yet.
+//! A group's settings as data: those of the consumer protocol, of share groups, and of streams groups.
 //!
 //! Invariants:
 //! * names, types, allowed values and messages are those of `GroupConfig` in Apache Kafka 4.4, except for the settings that it lacks;
@@ -17,6 +16,7 @@ use std::time::Duration;
 const ASSIGNMENT_INTERVAL: &str = "consumer.assignment.interval.ms";
 const HEARTBEAT_INTERVAL: &str = "consumer.heartbeat.interval.ms";
 const SESSION_TIMEOUT: &str = "consumer.session.timeout.ms";
+const STANDBY_REPLICAS: &str = "streams.num.standby.replicas";
 
 /// All settings of a group, sorted by name.
 pub static SETTINGS: LazyLock<Vec<Setting>> = LazyLock::new(|| {
@@ -30,6 +30,12 @@ pub static SETTINGS: LazyLock<Vec<Setting>> = LazyLock::new(|| {
         inherited("share.partition.max.record.locks", "group.share.partition.max.record.locks").at_least(100),
         inherited("share.record.lock.duration.ms", "group.share.record.lock.duration.ms").at_least(1000),
         inherited("share.session.timeout.ms", "group.share.session.timeout.ms"),
+        inherited("streams.assignment.interval.ms", "group.streams.assignment.interval.ms"),
+        inherited("streams.heartbeat.interval.ms", "group.streams.heartbeat.interval.ms"),
+        inherited("streams.initial.rebalance.delay.ms", "group.streams.initial.rebalance.delay.ms"),
+        inherited(STANDBY_REPLICAS, "group.streams.num.standby.replicas"),
+        inherited("streams.rack.aware.assignment.tags", "group.streams.rack.aware.assignment.tags"),
+        inherited("streams.session.timeout.ms", "group.streams.session.timeout.ms"),
     ]);
 
     all.sort_by_key(|setting| setting.name);
@@ -44,6 +50,9 @@ fn find(name: &str) -> Option<&'static Setting> {
 fn bounds(name: &str, broker: &BrokerConfig) -> Option<(i64, i64)> {
     if name.starts_with("share.release.backoff.") {
         return Some((0, broker.effective.number("group.share.max.release.backoff.ms")));
+    }
+    if name == STANDBY_REPLICAS {
+        return Some((0, broker.effective.number("group.streams.max.standby.replicas")));
     }
     let (protocol, what) = name.split_once('.')?;
     let bound = |end| broker_table::find(&format!("group.{protocol}.{end}.{what}"));
@@ -61,7 +70,11 @@ pub fn check(configs: &BTreeMap<String, String>, broker: &BrokerConfig) -> Resul
         if let (Value::Number(number), Some((least, most))) = (parse(name, text)?, bounds(name, broker))
             && !(least..=most).contains(&number)
         {
-            return Err(format!("{name} must be in the range {least} to {most} inclusive."));
+            return Err(if name == STANDBY_REPLICAS {
+                format!("{name} must be less than or equal to {most}")
+            } else {
+                format!("{name} must be in the range {least} to {most} inclusive.")
+            });
         }
     }
     Ok(())
@@ -140,7 +153,8 @@ mod tests {
                 invalid("share.record.lock.duration.ms", "1", "Value must be at least 1000"),
             ),
             ("share.auto.offset.reset", "earliest", None),
-            ("streams.num.standby.replicas", "2", None),
+            (STANDBY_REPLICAS, "2", None),
+            (STANDBY_REPLICAS, "3", Some(format!("{STANDBY_REPLICAS} must be less than or equal to 2"))),
         ] {
             assert_eq!(check(&configs(&[(name, value)]), &broker).err(), message, "{name}={value}");
         }

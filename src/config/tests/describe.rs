@@ -7,7 +7,8 @@ use std::collections::BTreeMap;
 const KAFKA_ANSWERS: &str = include_str!("../../../tests/golden/kafka-4.3-describe-configs.tsv");
 
 /// Names with another value or source here, each with its reason in `exceptions`; the golden file leaves out the others.
-const OTHER_VALUES: &[&str] = &["queued.max.request.bytes", "sasl.server.max.receive.size"];
+const OTHER_VALUES: &[&str] =
+    &["group.streams.initial.rebalance.delay.ms", "queued.max.request.bytes", "sasl.server.max.receive.size"];
 
 /// The settings in the file, and those of all brokers and of this one at run time, of each case of the golden file.
 type Case =

@@ -10,6 +10,7 @@ const KAFKA_SETTINGS: &str = include_str!("../../../tests/golden/kafka-4.4-setti
 const OTHER_DEFAULTS: &[&str] = &[
     "broker.id",
     "controller.listener.names",
+    "group.streams.initial.rebalance.delay.ms",
     "listeners",
     "log.dir",
     "node.id",

@@ -7,6 +7,7 @@
 use super::classic::{ClassicGroupCompletion, ClassicGroupContext};
 use super::consumer::{ConsumerGroupCompletion, ConsumerGroupResult, SessionRenewal};
 use super::schema::Record;
+use super::streams::StreamsCompletion;
 use crate::coordinator::runtime::result::CoordinatorResult;
 use crate::coordinator::runtime::shard::Unavailable;
 use crate::types::GroupId;
@@ -20,6 +21,8 @@ pub(crate) enum GroupCompletion {
     None,
     /// Renews the session of a consumer group member.
     Renewal(SessionRenewal),
+    /// Renews the session of a streams group member.
+    Streams(StreamsCompletion),
     /// Lets the members of a group that has become a classic one join again.
     Downgrade,
     /// Replies to waiting members of a classic group.
@@ -30,7 +33,10 @@ impl GroupCompletion {
     /// The outcome of the request. A failed append fails it, unless its client waits for a reply of the completion.
     pub(crate) fn outcome(&self, appended: Result<(), Unavailable>) -> Result<(), Unavailable> {
         match self {
-            GroupCompletion::None | GroupCompletion::Renewal(_) | GroupCompletion::Downgrade => appended,
+            GroupCompletion::None
+            | GroupCompletion::Renewal(_)
+            | GroupCompletion::Streams(_)
+            | GroupCompletion::Downgrade => appended,
             GroupCompletion::Classic(_) => Ok(()),
         }
     }

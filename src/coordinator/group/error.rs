@@ -41,6 +41,12 @@ pub enum GroupError {
     /// The regular expression is malformed, or matching it takes too long.
     #[error("the regular expression is not valid")]
     InvalidExpression,
+    /// The request contradicts the topology of its streams group.
+    #[error("the request does not fit the group's topology")]
+    InvalidRequest,
+    /// The topology of a streams group cannot work.
+    #[error("the topology is not valid")]
+    InvalidTopology,
     /// The member must join again.
     #[error("the group is rebalancing")]
     RebalanceInProgress,

@@ -1,13 +1,14 @@
-//! A group of any kind: classic, consumer (KIP-848) or share (KIP-932).
+//! A group of any kind: classic, consumer (KIP-848), share (KIP-932) or streams (KIP-1071).
 //!
-//! An empty group, or one that only has offsets, can change between the classic and the consumer protocol: the first member that joins
-//! decides. A share group has no committed offsets, and keeps its id until it is deleted.
+//! An empty group, or one that only has offsets, can change between the classic protocol and the consumer or streams protocol: the first
+//! member that joins decides. A share group has no committed offsets, and keeps its id until it is deleted.
 //!
 //! Invariant: a request or record that may reach a group of any kind goes through [`Group`], which selects the code of that kind.
 //!
 //! Source: the interface `Group`.
 
 mod admin_requests;
+mod admitted;
 pub(super) mod classic;
 mod classic_requests;
 pub(super) mod completion;
@@ -18,7 +19,7 @@ pub(super) mod coordinator;
 pub(super) mod error;
 mod expiry;
 mod expressions;
-mod modern;
+pub(super) mod modern;
 pub(super) mod offset_requests;
 pub(super) mod offsets;
 mod requests;
@@ -26,6 +27,8 @@ pub(super) mod schema;
 pub(super) mod shard;
 pub(super) mod share;
 mod share_requests;
+pub(super) mod streams;
+mod streams_requests;
 mod tasks;
 
 use super::runtime::shard::{Now, Unavailable};
@@ -40,6 +43,8 @@ use error::GroupError;
 use schema::Record;
 use share::record::ShareGroupRecord;
 use share::{SHARE, SHARE_ASSIGNOR, ShareGroup, ShareGroupContext};
+use streams::record::StreamsGroupRecord;
+use streams::{STREAMS, STREAMS_ASSIGNOR, StreamsGroup, StreamsGroupContext};
 use tokio::time::Instant;
 
 #[derive(Debug)]
@@ -47,6 +52,7 @@ pub(super) enum Group {
     Classic(ClassicGroup),
     Consumer(ConsumerGroup),
     Share(ShareGroup),
+    Streams(StreamsGroup),
 }
 
 /// The input of an operation on a group of any kind.
@@ -80,7 +86,7 @@ pub struct DescribedGroup {
     pub protocol_type: String,
     /// The name of the assignor; empty unless the group is stable.
     pub protocol: String,
-    /// All members, unless it is a share group.
+    /// All members, unless it is a share or streams group.
     pub members: Vec<DescribedMember>,
 }
 
@@ -89,6 +95,12 @@ impl<'a> GroupContext<'a> {
     pub(super) fn consumer(&self, id: &GroupId) -> ConsumerGroupContext<'a> {
         let times = self.broker.consumer_times(self.image.group_configs.get(id.as_str()));
         ConsumerGroupContext { now: self.now, config: &self.config.consumer, times, image: self.image, resolved: &[] }
+    }
+
+    /// The input of an operation on the streams group with this id.
+    pub(super) fn streams(&self, id: &GroupId) -> StreamsGroupContext<'a> {
+        let settings = self.broker.streams_group(self.image.group_configs.get(id.as_str()));
+        StreamsGroupContext { now: self.now, image: self.image, settings }
     }
 }
 
@@ -107,6 +119,11 @@ impl RecordEffect {
             Record::Share { group, record: ShareGroupRecord::Group(None) } => (group, Self::Delete(GroupKind::Share)),
             Record::Share { group, record } if record.is_tombstone() => (group, Self::DeletePart),
             Record::Share { group, .. } => (group, Self::Write(GroupKind::Share)),
+            Record::Streams { group, record: StreamsGroupRecord::Group(None) } => {
+                (group, Self::Delete(GroupKind::Streams))
+            }
+            Record::Streams { group, record } if record.is_tombstone() => (group, Self::DeletePart),
+            Record::Streams { group, .. } => (group, Self::Write(GroupKind::Streams)),
         };
         Some((id.clone(), effect))
     }
@@ -119,6 +136,7 @@ impl Group {
             GroupKind::Classic => Group::Classic(ClassicGroup::new(id, now.time)),
             GroupKind::Consumer => Group::Consumer(ConsumerGroup::new(id)),
             GroupKind::Share => Group::Share(ShareGroup::new(id)),
+            GroupKind::Streams => Group::Streams(StreamsGroup::new(id)),
         }
     }
 
@@ -128,7 +146,8 @@ impl Group {
             (Group::Classic(group), Record::Group { stored: Some(stored), .. }) => group.apply(stored, now),
             (Group::Consumer(group), Record::Consumer { record, .. }) => group.apply(record, now),
             (Group::Share(group), Record::Share { record, .. }) => group.apply(record, now),
-            (Group::Classic(_) | Group::Consumer(_) | Group::Share(_), _) => {}
+            (Group::Streams(group), Record::Streams { record, .. }) => group.apply(record, now),
+            (Group::Classic(_) | Group::Consumer(_) | Group::Share(_) | Group::Streams(_), _) => {}
         }
     }
 
@@ -137,6 +156,7 @@ impl Group {
         match self {
             Group::Classic(group) => group.restart_sessions(now),
             Group::Consumer(group) => group.restart_revocations(now),
+            Group::Streams(group) => group.restart_revocations(now),
             Group::Share(_) => {}
         }
     }
@@ -165,6 +185,10 @@ impl Group {
                     ShareGroupContext { now: cx.now, image: cx.image, settings, size_max: cx.config.share.size_max };
                 GroupResult::without_completion(Record::for_share_group(id, group.expire(grace_ends_at, &cx)), ())
             }
+            Group::Streams(group) => {
+                let records = group.expire(grace_ends_at, &cx.streams(id));
+                GroupResult::without_completion(Record::for_streams_group(id, records), ())
+            }
         }
     }
 
@@ -187,7 +211,11 @@ impl Group {
                 let cx = cx.consumer(&group.id);
                 group.complete(renewal, &cx);
             }
-            (Group::Classic(_) | Group::Consumer(_) | Group::Share(_), _) => {}
+            (Group::Streams(group), GroupCompletion::Streams(completion)) => {
+                let cx = cx.streams(&group.id);
+                group.complete(completion, &cx);
+            }
+            (Group::Classic(_) | Group::Consumer(_) | Group::Share(_) | Group::Streams(_), _) => {}
         }
     }
 
@@ -196,6 +224,7 @@ impl Group {
             Group::Classic(group) => (group.stable_protocol().unwrap_or_default(), group.described_members()),
             Group::Consumer(group) => (group.assignor(&config.consumer.assignors), group.described_members(image)),
             Group::Share(_) => (SHARE_ASSIGNOR, Vec::new()),
+            Group::Streams(_) => (STREAMS_ASSIGNOR, Vec::new()),
         };
         DescribedGroup {
             kind: self.kind(),
@@ -211,6 +240,7 @@ impl Group {
             Group::Classic(_) => GroupKind::Classic,
             Group::Consumer(_) => GroupKind::Consumer,
             Group::Share(_) => GroupKind::Share,
+            Group::Streams(_) => GroupKind::Streams,
         }
     }
 
@@ -220,6 +250,7 @@ impl Group {
             Group::Classic(group) => group.state().name(),
             Group::Consumer(group) => group.state(),
             Group::Share(group) => group.state(),
+            Group::Streams(group) => group.state(),
         }
     }
 
@@ -229,6 +260,7 @@ impl Group {
             Group::Classic(group) => group.protocol_type().unwrap_or_default(),
             Group::Consumer(_) => CONSUMERS,
             Group::Share(_) => SHARE,
+            Group::Streams(_) => STREAMS,
         }
     }
 
@@ -238,6 +270,7 @@ impl Group {
             Group::Classic(group) => group.state() == GroupState::Empty,
             Group::Consumer(group) => group.is_empty(),
             Group::Share(group) => group.is_empty(),
+            Group::Streams(group) => group.is_empty(),
         }
     }
 
@@ -245,7 +278,7 @@ impl Group {
     pub(super) fn is_deletable(&self) -> bool {
         match self {
             Group::Classic(group) => group.is_deletable(),
-            Group::Consumer(group) => group.is_empty(),
+            Group::Consumer(_) | Group::Streams(_) => self.is_empty(),
             Group::Share(_) => false,
         }
     }
@@ -253,7 +286,7 @@ impl Group {
     /// Whether the share coordinators may have states of the group, which must be deleted before it.
     pub(super) fn has_partition_states(&self) -> bool {
         match self {
-            Group::Classic(_) | Group::Consumer(_) => false,
+            Group::Classic(_) | Group::Consumer(_) | Group::Streams(_) => false,
             Group::Share(_) => true,
         }
     }
@@ -263,6 +296,7 @@ impl Group {
             Group::Classic(group) => group.member_count(),
             Group::Consumer(group) => group.member_count(),
             Group::Share(group) => group.member_count(),
+            Group::Streams(group) => group.member_count(),
         }
     }
 
@@ -272,6 +306,7 @@ impl Group {
             Group::Classic(group) => group.due(),
             Group::Consumer(group) => group.due(),
             Group::Share(group) => group.due(),
+            Group::Streams(group) => group.due(),
         }
     }
 
@@ -281,6 +316,7 @@ impl Group {
             Group::Classic(_) => vec![Record::Group { group: id.clone(), stored: None }],
             Group::Consumer(group) => Record::for_consumer_group(id, group.tombstones()),
             Group::Share(_) => Record::for_share_group(id, ShareGroup::tombstones()),
+            Group::Streams(_) => Record::for_streams_group(id, StreamsGroup::tombstones()),
         }
     }
 }

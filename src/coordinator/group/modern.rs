@@ -1,4 +1,5 @@
-//! The base of groups whose assignment the coordinator computes: consumer groups (KIP-848) and share groups (KIP-932).
+//! The base of groups whose assignment the coordinator computes: consumer groups (KIP-848), share groups (KIP-932) and streams
+//! groups (KIP-1071).
 //!
 //! The group epoch increases when members, their subscriptions or their topics change, and a target assignment follows for it. Members
 //! keep their sessions with heartbeats. A [`Variant`] adds its records, its assignors, and the way in which a member reaches its target.
@@ -14,14 +15,18 @@ use super::error::{DetailedGroupError, GroupError};
 use crate::types::{GroupId, MemberEpoch, MemberId, PartitionIndex, TimestampMs, TopicId};
 use crate::wire::codec::layouts;
 use siphasher::sip::SipHasher13;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fmt::Debug;
 use std::hash::Hasher;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
 /// The pause before expired members are removed again, if their tombstones could not be appended.
 pub(crate) const RETRY_PAUSE: Duration = Duration::from_secs(1);
+
+/// A member that waits for its assignment sends this many times as many heartbeats.
+pub(super) const WAITING_HEARTBEATS: u32 = 10;
 
 /// Partitions by topic. Topics without partitions are left out.
 pub(crate) type Partitions = BTreeMap<TopicId, BTreeSet<PartitionIndex>>;
@@ -47,6 +52,19 @@ pub(crate) struct ModernGroup<V: Variant> {
     pub members: BTreeMap<MemberId, V::Member>,
     pub variant: V,
     due: Option<Instant>,
+}
+
+/// What a member does with a heartbeat.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum HeartbeatAction {
+    /// It joins without an assignment.
+    Join,
+    /// It stays in the group and has confirmed this epoch.
+    Stay(MemberEpoch),
+    /// It leaves the group.
+    Leave,
+    /// A static member leaves and will return.
+    LeaveForNow,
 }
 
 /// The reply to a heartbeat.
@@ -201,11 +219,48 @@ impl<V: Variant> ModernGroup<V> {
     }
 }
 
+impl HeartbeatAction {
+    /// The action of a heartbeat with this member epoch.
+    pub fn for_epoch(epoch: MemberEpoch) -> HeartbeatAction {
+        match epoch {
+            MemberEpoch::FIRST => HeartbeatAction::Join,
+            MemberEpoch::LEFT => HeartbeatAction::Leave,
+            MemberEpoch::AWAY => HeartbeatAction::LeaveForNow,
+            epoch => HeartbeatAction::Stay(epoch),
+        }
+    }
+}
+
 impl HeartbeatReply {
     /// The reply to a member that has left, permanently or temporarily as `epoch` says.
     pub(crate) fn left(id: &MemberId, epoch: MemberEpoch) -> HeartbeatReply {
         HeartbeatReply { member_id: id.clone(), epoch, interval: Duration::ZERO, assignment: None }
     }
+}
+
+/// Checks that a request with an instance id comes from the static member that has it.
+pub(super) fn check_instance(
+    static_members: &HashMap<Arc<str>, MemberId>,
+    id: &MemberId,
+    instance: Option<&Arc<str>>,
+) -> Result<(), DetailedGroupError> {
+    let Some(instance) = instance else { return Ok(()) };
+    match static_members.get(instance) {
+        Some(known) if known == id => Ok(()),
+        Some(known) => {
+            let message = format!("Static member {id} with instance id {instance} was fenced by member {known}.");
+            Err(DetailedGroupError::new(GroupError::FencedInstanceId, message))
+        }
+        None => Err(DetailedGroupError::new(GroupError::UnknownMember, format!("Instance id {instance} is unknown."))),
+    }
+}
+
+/// The error for a member that joins with the instance id of one that has not left.
+pub(super) fn unreleased_instance_error(id: &MemberId, instance: &str, owner: &MemberId) -> DetailedGroupError {
+    let message = format!(
+        "Static member {id} with instance id {instance} cannot join the group because the instance id is owned by {owner} member."
+    );
+    DetailedGroupError::new(GroupError::UnreleasedInstanceId, message)
 }
 
 /// A hash of topics and their numbers of partitions; 0 if there are none.

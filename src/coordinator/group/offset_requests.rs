@@ -24,7 +24,7 @@ pub enum Stability {
 /// The members that may use a version of OffsetCommit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Committers {
-    /// Those of both protocols.
+    /// Those of all protocols.
     All,
     /// Those of the classic protocol. Others get [`GroupError::StaleMemberEpoch`].
     Classic,
@@ -46,7 +46,7 @@ impl GroupCoordinator {
         let cx = |now| ShardContext { config: &self.config, image: &image, now };
         let committed = self.runtime.update_and_replicate(group, |shard, now| {
             let is_refused = committers == Committers::Classic
-                && shard.consumer_group(group).is_some_and(|group| group.uses_consumer_protocol(&claim.member_id));
+                && shard.group(group).is_some_and(|group| group.has_member_with_epoch(&claim.member_id));
             if is_refused { Err(GroupError::StaleMemberEpoch) } else { shard.commit(group, claim, commits, &cx(now)) }
         });
         committed.await.map_err(|error| self.unknown_group(error))

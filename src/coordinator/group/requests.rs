@@ -1,22 +1,22 @@
 //! How each kind of group handles the requests that clients may send to any group: those of the classic protocol, and those for offsets.
 
 use super::{Group, GroupContext};
+use crate::coordinator::group::admitted::Admitted;
 use crate::coordinator::group::classic::{
     Claim, ClassicGroupContext, JoinReply, JoinRequest, LeavingMember, PendingReply, ReplySender, SyncReply,
     SyncRequest,
 };
-use crate::coordinator::group::consumer::Admitted;
 use crate::coordinator::group::error::GroupError;
 use crate::coordinator::runtime::shard::Now;
 use crate::metadata::ClusterImage;
-use crate::types::{MemberEpoch, MemberId, TimestampMs};
+use crate::types::{Generation, MemberEpoch, MemberId, TimestampMs};
 
 impl Group {
     /// Whether JoinGroup replaces the group by a classic one.
     pub(crate) fn becomes_classic_on_join(&self) -> bool {
         match self {
             Group::Classic(_) | Group::Share(_) => false,
-            Group::Consumer(group) => group.is_empty(),
+            Group::Consumer(_) | Group::Streams(_) => self.is_empty(),
         }
     }
 
@@ -29,7 +29,7 @@ impl Group {
     ) {
         match self {
             Group::Classic(group) => group.join(request, sender, cx),
-            Group::Consumer(_) | Group::Share(_) => {
+            Group::Consumer(_) | Group::Share(_) | Group::Streams(_) => {
                 let reply = JoinReply::refused(GroupError::InconsistentProtocol, request.member_id);
                 cx.replies.push(PendingReply::Join(sender, reply));
             }
@@ -47,7 +47,7 @@ impl Group {
         let reply = match self {
             Group::Classic(group) => return group.sync(request, sender, cx),
             Group::Consumer(group) => group.sync_classic(&request, image),
-            Group::Share(_) => Err(GroupError::UnknownMember),
+            Group::Share(_) | Group::Streams(_) => Err(GroupError::UnknownMember),
         };
         cx.replies.push(PendingReply::Sync(sender, reply.unwrap_or_else(SyncReply::refused)));
     }
@@ -60,7 +60,7 @@ impl Group {
                 let cx = cx.consumer(&group.id);
                 group.heartbeat_classic(claim, &cx)
             }
-            Group::Share(_) => Err(GroupError::UnknownMember),
+            Group::Share(_) | Group::Streams(_) => Err(GroupError::UnknownMember),
         }
     }
 
@@ -72,7 +72,7 @@ impl Group {
     ) -> Option<Vec<Result<(), GroupError>>> {
         match self {
             Group::Classic(group) => Some(group.leave(leavers, cx)),
-            Group::Consumer(_) | Group::Share(_) => None,
+            Group::Consumer(_) | Group::Share(_) | Group::Streams(_) => None,
         }
     }
 
@@ -80,7 +80,7 @@ impl Group {
     pub(crate) fn begin_commit(&mut self, claim: &Claim, now: Now) -> Result<(), GroupError> {
         match self {
             Group::Classic(group) => group.admit_commit(claim, now),
-            Group::Consumer(_) | Group::Share(_) => Ok(()),
+            Group::Consumer(_) | Group::Share(_) | Group::Streams(_) => Ok(()),
         }
     }
 
@@ -88,17 +88,29 @@ impl Group {
     pub(crate) fn admit_commit<'a>(&'a self, claim: &'a Claim) -> Result<Admitted<'a>, GroupError> {
         match self {
             Group::Classic(_) => Ok(Admitted::All),
-            Group::Consumer(group) => group.admit_commit(claim),
+            Group::Consumer(group) => Ok(group.admit_commit(claim)?.map_or(Admitted::All, Admitted::Consumer)),
+            Group::Streams(group) => Ok(group.admit_commit(claim)?.map_or(Admitted::All, Admitted::Streams)),
             Group::Share(_) => Err(GroupError::ShareGroup),
         }
     }
 
-    /// The partitions for which a producer may commit offsets in its transaction.
+    /// The partitions for which a producer may commit offsets in its transaction. It need not name a member.
     pub(crate) fn admit_commit_in_transaction<'a>(&'a self, claim: &'a Claim) -> Result<Admitted<'a>, GroupError> {
+        let is_member =
+            claim.generation != Generation::NONE || claim.member_id.is_some() || claim.instance_id.is_some();
         match self {
             Group::Classic(group) => group.admit_commit_in_transaction(claim).map(|()| Admitted::All),
-            Group::Consumer(group) => group.admit_commit_in_transaction(claim),
-            Group::Share(_) => Err(GroupError::ShareGroup),
+            Group::Consumer(_) | Group::Streams(_) if !is_member => Ok(Admitted::All),
+            Group::Consumer(_) | Group::Share(_) | Group::Streams(_) => self.admit_commit(claim),
+        }
+    }
+
+    /// Whether this is a member that has an epoch instead of a generation.
+    pub(crate) fn has_member_with_epoch(&self, id: &MemberId) -> bool {
+        match self {
+            Group::Classic(_) | Group::Share(_) => false,
+            Group::Consumer(group) => group.uses_consumer_protocol(id),
+            Group::Streams(group) => group.members.contains_key(id),
         }
     }
 
@@ -107,6 +119,7 @@ impl Group {
         match self {
             Group::Classic(_) | Group::Share(_) => Ok(()),
             Group::Consumer(group) => group.admit_fetch(member, epoch),
+            Group::Streams(group) => group.admit_fetch(member, epoch),
         }
     }
 
@@ -115,6 +128,7 @@ impl Group {
         match self {
             Group::Classic(group) => group.subscribes_to(topic),
             Group::Consumer(group) => group.subscribes_to(topic),
+            Group::Streams(group) => group.subscribes_to(topic),
             Group::Share(_) => false,
         }
     }
@@ -123,7 +137,7 @@ impl Group {
     pub(crate) fn check_offsets_deletable(&self) -> Result<(), GroupError> {
         match self {
             Group::Classic(group) => group.check_offsets_deletable(),
-            Group::Consumer(_) => Ok(()),
+            Group::Consumer(_) | Group::Streams(_) => Ok(()),
             Group::Share(_) => Err(GroupError::UnknownGroup),
         }
     }
@@ -132,7 +146,7 @@ impl Group {
     pub(crate) fn unused_since(&self, committed_at: TimestampMs) -> Option<TimestampMs> {
         match self {
             Group::Classic(group) => group.unused_since(committed_at),
-            Group::Consumer(_) => Some(committed_at),
+            Group::Consumer(_) | Group::Streams(_) => Some(committed_at),
             Group::Share(_) => None,
         }
     }

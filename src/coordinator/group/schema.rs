@@ -1,13 +1,14 @@
 //! The records of `__consumer_offsets`, byte by byte as Kafka writes them.
 //!
 //! The table has a row for each type of key. Each kind of group defines the values of its records in its own `record.rs`. Records of
-//! other group types are skipped.
+//! unknown types are skipped.
 //!
 //! Source: `group-coordinator/src/main/resources/common/message/*.json`, `GroupCoordinatorRecordHelpers`.
 
 use super::classic::StoredGroup;
 use super::consumer::record::ConsumerGroupRecord;
 use super::share::record::{ShareGroupRecord, UntaggedHash};
+use super::streams::record::StreamsGroupRecord;
 use crate::coordinator::runtime::record_table::{UnreadTags, Versions, record_table};
 use crate::coordinator::runtime::shard::LogRecord;
 use crate::types::{GroupId, LeaderEpoch, Offset, PartitionIndex, TimestampMs, TopicName};
@@ -36,6 +37,11 @@ pub(crate) enum Record {
     Share {
         group: GroupId,
         record: ShareGroupRecord,
+    },
+    /// A part of a streams group.
+    Streams {
+        group: GroupId,
+        record: StreamsGroupRecord,
     },
 }
 
@@ -80,6 +86,14 @@ record_table! {
             => Record::Share { group, record: ShareGroupRecord::Target(id, value) };
         14: key(group, id), value(value) => Record::Share { group, record: ShareGroupRecord::Current(id, value) };
         15: key(group), value(value) => Record::Share { group, record: ShareGroupRecord::States(value) };
+
+        17: key(group), value(value) => Record::Streams { group, record: StreamsGroupRecord::Group(value) };
+        19: key(group, id), value(value) => Record::Streams { group, record: StreamsGroupRecord::Member(id, value) };
+        20: key(group), value(value) => Record::Streams { group, record: StreamsGroupRecord::TargetEpoch(value) };
+        21: key(group, id), value(value as WithTags)
+            => Record::Streams { group, record: StreamsGroupRecord::Target(id, value) };
+        22: key(group, id), value(value) => Record::Streams { group, record: StreamsGroupRecord::Current(id, value) };
+        23: key(group), value(value) => Record::Streams { group, record: StreamsGroupRecord::Topology(value) };
     }
 }
 
@@ -117,6 +131,14 @@ impl Record {
     /// Wraps the records of a share group.
     pub(super) fn for_share_group(id: &GroupId, records: impl IntoIterator<Item = ShareGroupRecord>) -> Vec<Record> {
         records.into_iter().map(|record| Record::Share { group: id.clone(), record }).collect()
+    }
+
+    /// Wraps the records of a streams group.
+    pub(super) fn for_streams_group(
+        id: &GroupId,
+        records: impl IntoIterator<Item = StreamsGroupRecord>,
+    ) -> Vec<Record> {
+        records.into_iter().map(|record| Record::Streams { group: id.clone(), record }).collect()
     }
 }
 

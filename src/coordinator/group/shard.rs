@@ -3,7 +3,7 @@
 //! Invariants:
 //! * There is no I/O. An operation returns records, and [`apply`](Shard::apply) changes the state when they are in the log.
 //! * Replaying the log restores the state that wrote it.
-//! * Only `consumer_groups.rs` and `share_groups.rs`, which have the requests of one kind each, look inside a [`Group`].
+//! * Only the files `*_groups.rs`, which have the requests of one kind each, look inside a [`Group`].
 //! * Every group has a record or an offset. An empty group without offsets ends with a tombstone.
 //!
 //! Called by [`GroupCoordinator`](crate::coordinator::GroupCoordinator), under the shard's lock.
@@ -31,6 +31,7 @@ mod commits;
 mod consumer_groups;
 mod members;
 mod share_groups;
+mod streams_groups;
 #[cfg(test)]
 mod tests;
 

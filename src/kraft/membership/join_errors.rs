@@ -92,9 +92,9 @@ mod tests {
         let levels = [("metadata.version", 30), ("group.version", 1), ("kraft.version", 1), ("transaction.version", 2)];
         image.features = levels.map(|(name, level)| (name.to_owned(), level)).into();
         assert_eq!(unsupported_features_error(&image), None);
-        image.features.extend([("share.version".into(), 1), ("streams.version".into(), 1)]);
+        image.features.extend([("streams.version".into(), 1), ("future.version".into(), 1)]);
         let refusal = unsupported_features_error(&image).unwrap();
-        assert!(refusal.ends_with("downgrade --feature streams.version=0"), "{refusal}");
+        assert!(refusal.ends_with("downgrade --feature future.version=0"), "{refusal}");
         image.features = [("metadata.version".to_owned(), 99)].into();
         assert!(
             unsupported_features_error(&image)

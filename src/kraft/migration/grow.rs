@@ -95,7 +95,7 @@ fn obstacles(
     }));
     if unsupported_features_error(new.image()).is_some() {
         found.push(format!(
-            "controller {id} was formatted with features that Klamm does not have: {AGAIN}, with --feature streams.version=0"
+            "controller {id} was formatted with features that Klamm does not have: {AGAIN}, with --release-version 4.4"
         ));
     }
     if !new.image().brokers.is_empty() {

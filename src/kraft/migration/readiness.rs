@@ -9,7 +9,6 @@ use crate::config::{check_topic_configs, refusal_of_broker_setting};
 use crate::metadata::{CLUSTER_FEATURES, METADATA_VERSION, METADATA_VERSION_MIN};
 use std::collections::BTreeMap;
 
-const STREAMS_VERSION: &str = "streams.version";
 /// How many names a finding lists.
 const NAMES_SHOWN_MAX: usize = 5;
 
@@ -22,8 +21,6 @@ pub struct Report {
     pub brokers: BTreeMap<i32, BTreeMap<String, Option<String>>>,
     /// The overrides of each topic.
     pub topics: BTreeMap<String, BTreeMap<String, String>>,
-    /// The groups with the Streams protocol.
-    pub streams_groups: Vec<String>,
     /// All partitions.
     pub partitions: Vec<Replicas>,
 }
@@ -88,10 +85,10 @@ impl Report {
             )];
         }
         let enabled = self.features.iter().filter(|(_, level)| **level != 0);
-        enabled.filter_map(|(name, level)| self.of_feature(name, *level)).collect()
+        enabled.filter_map(|(name, level)| Self::of_feature(name, *level)).collect()
     }
 
-    fn of_feature(&self, name: &str, level: i16) -> Option<Finding> {
+    fn of_feature(name: &str, level: i16) -> Option<Finding> {
         let what = format!("{name} is at level {level}");
         let tool = "kafka-features.sh --bootstrap-server HOST:PORT";
         Some(match CLUSTER_FEATURES.iter().find(|feature| feature.name == name).map(|feature| &feature.levels) {
@@ -105,11 +102,6 @@ impl Report {
                 Effect::Blocks,
                 what,
                 format!("Use a version of Klamm that supports more than level {}", levels.end()),
-            ),
-            None if name == STREAMS_VERSION && !self.streams_groups.is_empty() => finding(
-                Effect::Blocks,
-                format!("groups use the Streams protocol: {}", listed(&self.streams_groups)),
-                "Restart these applications with group.protocol=classic, or delete their groups",
             ),
             None => finding(Effect::First, what, format!("Run `{tool} downgrade --feature {name}=0`")),
         })

@@ -122,6 +122,8 @@ pub(super) fn group_error(e: GroupError) -> ErrorCode {
         GroupError::StaleMemberEpoch => ErrorCode::StaleMemberEpoch,
         GroupError::UnreleasedInstanceId => ErrorCode::UnreleasedInstanceId,
         GroupError::InvalidExpression => ErrorCode::InvalidRegularExpression,
+        GroupError::InvalidRequest => ErrorCode::InvalidRequest,
+        GroupError::InvalidTopology => ErrorCode::StreamsInvalidTopology,
         GroupError::MaxSizeReached => ErrorCode::GroupMaxSizeReached,
         GroupError::NotEmpty => ErrorCode::NonEmptyGroup,
         GroupError::UnknownGroup | GroupError::ShareGroup => ErrorCode::GroupIdNotFound,

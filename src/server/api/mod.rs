@@ -24,6 +24,7 @@ mod response;
 mod routes;
 mod security;
 mod share;
+mod streams;
 mod topics;
 mod transactions;
 

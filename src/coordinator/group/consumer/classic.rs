@@ -9,12 +9,13 @@ use super::assignment::MemberState;
 use super::completion::ConsumerGroupResult;
 use super::member::ConsumerMember;
 use super::record::ClassicMember;
-use super::{ConsumerGroup, ConsumerGroupContext, HeartbeatAction, HeartbeatRequest};
+use super::{ConsumerGroup, ConsumerGroupContext, HeartbeatRequest};
 use crate::coordinator::group::classic::{
     CONSUMERS, Claim, JoinReply, JoinRequest, LeavingMember, Protocol, SyncReply, SyncRequest,
 };
 use crate::coordinator::group::consumer_protocol::{assignment, partitions_by_id, read_subscription};
 use crate::coordinator::group::error::{DetailedGroupError, GroupError};
+use crate::coordinator::group::modern::HeartbeatAction;
 use crate::coordinator::runtime::result::CoordinatorResult;
 use crate::metadata::ClusterImage;
 use crate::types::{Generation, MemberEpoch, MemberId};

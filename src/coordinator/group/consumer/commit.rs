@@ -12,20 +12,18 @@ use super::ConsumerGroup;
 use super::assignment::CurrentAssignment;
 use crate::coordinator::group::classic::Claim;
 use crate::coordinator::group::error::GroupError;
-use crate::types::{Generation, MemberEpoch, MemberId, PartitionIndex, TopicId};
+use crate::types::{MemberEpoch, MemberId, PartitionIndex, TopicId};
 use std::cmp::Ordering;
 
-/// The partitions for which a client may commit offsets.
-pub(crate) enum Admitted<'a> {
-    /// All partitions.
-    All,
+/// A member that commits offsets, and the partitions for which it may.
+pub(crate) enum Committer<'a> {
     /// All partitions, but offsets of partitions that other members read must not move backwards.
     Member { group: &'a ConsumerGroup, id: &'a MemberId, error: GroupError },
     /// The partitions that a member has had since this epoch or longer.
     Since { current: &'a CurrentAssignment, epoch: MemberEpoch, error: GroupError },
 }
 
-impl Admitted<'_> {
+impl Committer<'_> {
     /// Checks whether an offset may be committed for a partition. `topic` is `None` if the topic has been deleted.
     pub(crate) fn check(
         &self,
@@ -34,13 +32,12 @@ impl Admitted<'_> {
         moves_backwards: impl FnOnce() -> bool,
     ) -> Result<(), GroupError> {
         match self {
-            Admitted::All => Ok(()),
-            Admitted::Member { group, id, error } => {
+            Committer::Member { group, id, error } => {
                 let reader = topic.and_then(|topic| group.variant.readers.get(&(topic, index)));
                 let has_other_reader = reader.is_some_and(|reader| reader != *id);
                 if has_other_reader && moves_backwards() { Err(*error) } else { Ok(()) }
             }
-            Admitted::Since { current, epoch, error } => {
+            Committer::Since { current, epoch, error } => {
                 let since = topic.and_then(|topic| current.since(topic, index));
                 if since.is_some_and(|since| since <= *epoch) { Ok(()) } else { Err(*error) }
             }
@@ -49,12 +46,12 @@ impl Admitted<'_> {
 }
 
 impl ConsumerGroup {
-    /// Checks whether a client may commit offsets.
-    pub(crate) fn admit_commit<'a>(&'a self, claim: &'a Claim) -> Result<Admitted<'a>, GroupError> {
+    /// Checks whether a client may commit offsets. `None`: it is no member, and may commit any.
+    pub(crate) fn admit_commit<'a>(&'a self, claim: &'a Claim) -> Result<Option<Committer<'a>>, GroupError> {
         let epoch = MemberEpoch(claim.generation.0);
         // An administrator, or a consumer that assigns its partitions itself.
         if epoch < MemberEpoch::FIRST && self.members.is_empty() {
-            return Ok(Admitted::All);
+            return Ok(None);
         }
         let member = self.members.get(&claim.member_id).ok_or(GroupError::UnknownMember)?;
         let is_classic = member.classic().is_some();
@@ -62,25 +59,16 @@ impl ConsumerGroup {
         match epoch.cmp(&member.current.epoch) {
             Ordering::Equal => {
                 let error = if is_classic { GroupError::RebalanceInProgress } else { error };
-                Ok(Admitted::Member { group: self, id: &claim.member_id, error })
+                Ok(Some(Committer::Member { group: self, id: &claim.member_id, error }))
             }
             Ordering::Greater => Err(error),
-            Ordering::Less => Ok(Admitted::Since { current: &member.current, epoch, error }),
+            Ordering::Less => Ok(Some(Committer::Since { current: &member.current, epoch, error })),
         }
     }
 
     /// Whether this is a member that uses the consumer protocol.
     pub(crate) fn uses_consumer_protocol(&self, id: &MemberId) -> bool {
         self.members.get(id).is_some_and(|member| member.classic().is_none())
-    }
-
-    /// Checks whether a producer may commit offsets in its transaction. It need not name a member.
-    pub(crate) fn admit_commit_in_transaction<'a>(&'a self, claim: &'a Claim) -> Result<Admitted<'a>, GroupError> {
-        let names_member = claim.member_id.is_some() || claim.instance_id.is_some();
-        if claim.generation == Generation::NONE && !names_member {
-            return Ok(Admitted::All);
-        }
-        self.admit_commit(claim)
     }
 
     /// Checks whether a client may fetch offsets. Only a client that names a member must be one.

@@ -12,9 +12,12 @@ use super::member::{AssignmentAck, ConsumerMember};
 use super::record::{
     ClassicMember, ConsumerGroupRecord, ResolvedExpression, SubscribedTopics, Subscription, member_tombstones,
 };
-use super::{ConsumerGroup, ConsumerGroupContext, HeartbeatAction, HeartbeatRequest};
-use crate::coordinator::group::error::{DetailedGroupError, GroupError};
-use crate::coordinator::group::modern::{GroupMetadata, HeartbeatReply, Partitions, hash_topics};
+use super::{ConsumerGroup, ConsumerGroupContext, HeartbeatRequest};
+use crate::coordinator::group::error::DetailedGroupError;
+use crate::coordinator::group::modern::{
+    GroupMetadata, HeartbeatAction, HeartbeatReply, Partitions, WAITING_HEARTBEATS, check_instance, hash_topics,
+    unreleased_instance_error,
+};
 use crate::coordinator::runtime::result::CoordinatorResult;
 use crate::types::{MemberEpoch, MemberId, TopicId};
 use std::borrow::Cow;
@@ -22,9 +25,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use tracing::{debug, info};
 use uuid::Uuid;
-
-/// A member that waits for partitions sends this many times as many heartbeats.
-const WAITING_HEARTBEATS: u32 = 10;
 
 /// The member that sends a request.
 pub(super) struct Requester<'a> {
@@ -73,12 +73,7 @@ impl ConsumerGroup {
         if let Some((former, known)) = former.and_then(|former| self.members.get_key_value(former)) {
             let is_classic = classic.is_some() || known.classic().is_some();
             if known.current.epoch != MemberEpoch::AWAY && !is_classic {
-                let instance = request.instance.as_deref().unwrap_or_default();
-                let message = format!(
-                    "Static member {id} with instance id {instance} cannot join the group because the instance id is \
-                     owned by {former} member."
-                );
-                return Err(DetailedGroupError::new(GroupError::UnreleasedInstanceId, message));
+                return Err(unreleased_instance_error(&id, request.instance.as_deref().unwrap_or_default(), former));
             }
             info!(group = %self.id, member = %id, previous_member = %former, "static member returned");
             return Ok(Requester { id, former: Some(former), known: Some(known) });
@@ -108,20 +103,7 @@ impl ConsumerGroup {
         id: &MemberId,
         instance: Option<&Arc<str>>,
     ) -> Result<&ConsumerMember, DetailedGroupError> {
-        if let Some(instance) = instance {
-            match self.variant.static_members.get(instance) {
-                None => {
-                    let message = format!("Instance id {instance} is unknown.");
-                    return Err(DetailedGroupError::new(GroupError::UnknownMember, message));
-                }
-                Some(known) if known != id => {
-                    let message =
-                        format!("Static member {id} with instance id {instance} was fenced by member {known}.");
-                    return Err(DetailedGroupError::new(GroupError::FencedInstanceId, message));
-                }
-                Some(_) => {}
-            }
-        }
+        check_instance(&self.variant.static_members, id, instance)?;
         self.find_member(id)
     }
 

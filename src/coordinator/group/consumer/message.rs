@@ -2,26 +2,13 @@
 
 use super::record::{ResolvedExpression, Subscription};
 use crate::config::{ConsumerGroupsConfig, ConsumerTimes};
-use crate::coordinator::group::modern::Partitions;
+use crate::coordinator::group::modern::{HeartbeatAction, Partitions};
 use crate::coordinator::runtime::shard::Now;
 use crate::metadata::ClusterImage;
-use crate::types::{MemberEpoch, MemberId};
+use crate::types::MemberId;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
-
-/// What a member does with a heartbeat.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum HeartbeatAction {
-    /// It joins without partitions.
-    Join,
-    /// It stays in the group and has confirmed this epoch.
-    Stay(MemberEpoch),
-    /// It leaves the group.
-    Leave,
-    /// A static member leaves and will return.
-    LeaveForNow,
-}
 
 /// A ConsumerGroupHeartbeat request. Fields that are `None` have not changed.
 #[derive(Clone, Debug)]

@@ -29,9 +29,9 @@ pub(crate) mod record;
 mod tests;
 
 pub use describe::{DescribedConsumer, DescribedConsumerGroup};
-pub use message::{HeartbeatAction, HeartbeatRequest};
+pub use message::HeartbeatRequest;
 
-pub(crate) use commit::Admitted;
+pub(crate) use commit::Committer;
 pub(crate) use completion::{ConsumerGroupCompletion, ConsumerGroupResult, SessionRenewal};
 pub(crate) use convert::upgrade;
 pub(crate) use message::ConsumerGroupContext;

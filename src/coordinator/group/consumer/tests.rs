@@ -7,7 +7,7 @@ use crate::config::{BrokerConfig, ConsumerGroupsConfig};
 use crate::coordinator::group::classic::{Claim, JoinReply, JoinRequest, Protocol};
 use crate::coordinator::group::error::{DetailedGroupError, GroupError};
 use crate::coordinator::group::expressions::resolve;
-use crate::coordinator::group::modern::{HeartbeatReply, Partitions};
+use crate::coordinator::group::modern::{HeartbeatAction, HeartbeatReply, Partitions};
 use crate::coordinator::group::schema::Record;
 use crate::coordinator::runtime::result::CoordinatorResult;
 use crate::coordinator::runtime::shard::{LogRecord, Now};
@@ -392,7 +392,8 @@ fn members_commit_offsets_of_partitions_that_they_have_had_since_their_epoch() {
     world.put_topic("t", 6);
     world.heartbeat(&beat("a", 3)).unwrap();
     let commit = |world: &World, member, epoch, index| {
-        world.group.admit_commit(&claim(member, epoch)).and_then(|admitted| admitted.check(Some(topic), index, || true))
+        let claim = claim(member, epoch);
+        world.group.admit_commit(&claim)?.map_or(Ok(()), |member| member.check(Some(topic), index, || true))
     };
     let old = *kept[&topic].first().unwrap();
     let new = *world.group.members["a"].current.assigned[&topic].iter().find(|(_, since)| since.0 == 4).unwrap().0;

@@ -1,8 +1,8 @@
 //! Committed offsets: which clients may commit and fetch them, and when they expire.
 
 use super::{Commit, Entry, Groups, Outcomes, ShardContext};
+use crate::coordinator::group::admitted::Admitted;
 use crate::coordinator::group::classic::Claim;
-use crate::coordinator::group::consumer::Admitted;
 use crate::coordinator::group::error::GroupError;
 use crate::coordinator::group::offsets::{Offsets, TopicOffsets, is_expired, tombstone};
 use crate::coordinator::group::schema::{CommittedOffset, Record};
@@ -70,12 +70,9 @@ impl Groups {
         for Commit { topic, partition, committed } in commits {
             let outcome = if committed.metadata.encode_utf16().count() > metadata_max {
                 Err(GroupError::MetadataTooLarge)
-            } else if matches!(admitted, Admitted::All) {
-                Ok(())
             } else {
-                let topic_id = cx.image.topic(topic.as_str()).map(|topic| topic.id);
                 let moves_backwards = || self.moves_backwards(id, &topic, partition, committed.offset);
-                admitted.check(topic_id, partition, moves_backwards)
+                admitted.check(&topic, partition, cx.image, moves_backwards)
             };
             if outcome.is_ok() {
                 records.push(Record::Offset { group: id.clone(), topic, partition, committed: Some(committed) });

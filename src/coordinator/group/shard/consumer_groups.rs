@@ -4,11 +4,9 @@ use super::{Groups, Outcomes};
 use crate::coordinator::group::Group;
 use crate::coordinator::group::classic::{ClassicGroupContext, JoinReply, JoinRequest, LeavingMember};
 use crate::coordinator::group::completion::GroupResult;
-use crate::coordinator::group::consumer::{
-    self, ConsumerGroup, ConsumerGroupContext, HeartbeatAction, HeartbeatRequest,
-};
+use crate::coordinator::group::consumer::{self, ConsumerGroup, ConsumerGroupContext, HeartbeatRequest};
 use crate::coordinator::group::error::{DetailedGroupError, GroupError};
-use crate::coordinator::group::modern::HeartbeatReply;
+use crate::coordinator::group::modern::{HeartbeatAction, HeartbeatReply};
 use crate::coordinator::group::schema::Record;
 use crate::metadata::ClusterImage;
 use crate::types::{GroupId, MemberId};

@@ -3,7 +3,8 @@
 use super::*;
 use crate::config::BrokerConfig;
 use crate::coordinator::group::classic::{Claim, ClassicGroup, StoredGroup, StoredMember};
-use crate::coordinator::group::consumer::{HeartbeatAction, HeartbeatRequest};
+use crate::coordinator::group::consumer::HeartbeatRequest;
+use crate::coordinator::group::modern::HeartbeatAction;
 use crate::coordinator::runtime::partition_for;
 use crate::coordinator::runtime::shard::LogRecord;
 use crate::metadata::PartitionRegistration;

@@ -5,6 +5,7 @@
 use super::lookup::{FoundGroup, find};
 use super::row::{GroupRow, behind, rows, state};
 use super::share_group::{self, SharePage};
+use super::tasks::{self, TaskRow};
 use crate::client::admin::{Group, GroupLag, Member, PartitionLag};
 use crate::http::console::brokers;
 use crate::http::console::html::chart::{Chart, Unit, charts};
@@ -43,6 +44,9 @@ pub(super) struct GroupPage {
     members: Vec<MemberRow>,
     /// The largest lag first.
     partitions: Vec<PartitionRow>,
+    /// Only for a streams group.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    tasks: Option<Vec<TaskRow>>,
 }
 
 #[derive(Serialize)]
@@ -80,7 +84,9 @@ pub(super) enum AnyGroup {
 pub(super) fn build(request: &PageRequest) -> Result<AnyGroup, HttpError> {
     let found = find(request)?;
     Ok(match found.group.kind {
-        GroupKind::Classic | GroupKind::Consumer => AnyGroup::Consumers(build_for_consumers(request, found)),
+        GroupKind::Classic | GroupKind::Consumer | GroupKind::Streams => {
+            AnyGroup::Consumers(build_for_consumers(request, found))
+        }
         GroupKind::Share => AnyGroup::Share(share_group::build(request, &found.group, &found.lag)),
     })
 }
@@ -125,12 +131,16 @@ fn build_for_consumers(request: &PageRequest, found: FoundGroup) -> GroupPage {
         charts: report.map(chart).into_iter().collect(),
         members: members(&described.members, report),
         partitions: partitions(request, &lag.partitions, &owners(&described.members)),
+        tasks: (described.kind == GroupKind::Streams).then(|| tasks::rows(&described, &lag)),
         assignor: described.assignor,
     }
 }
 
 /// The likely cause of the group's lag.
 fn diagnosis(group: &Group, lag: &GroupLag, history: &[i64]) -> String {
+    if let Some(obstacle) = &group.obstacle {
+        return format!("The application cannot run. {obstacle}");
+    }
     let unread = lag.records(None);
     if let unknown @ 1.. = lag.unknown_partitions() {
         return format!(
@@ -268,6 +278,7 @@ impl Page for GroupPage {
                 }
             }))
             @if !self.charts.is_empty() { (live("charts", charts(&request.address, "Lag", &self.charts))) }
+            @if let Some(rows) = &self.tasks { (live("tasks", tasks::render(rows))) }
             (live("partitions", self.render_partitions(request)))
             (live("members", self.render_members()))
             (self.reset_form(request))

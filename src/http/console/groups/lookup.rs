@@ -121,7 +121,7 @@ fn collect(request: &PageRequest, mut groups: Vec<GroupLag>, is_wanted: impl Fn(
 /// Adds what this broker has of a group from the admin client.
 fn add_local_state(request: &PageRequest, group: &mut GroupLag) {
     match group.kind {
-        GroupKind::Classic | GroupKind::Consumer => {
+        GroupKind::Classic | GroupKind::Consumer | GroupKind::Streams => {
             for lag in &mut group.partitions {
                 let found = request.services().partitions.find(lag.partition.topic.as_str(), lag.partition.partition);
                 let Ok(replica) = found else { continue };

@@ -7,6 +7,7 @@ mod lookup;
 mod offsets;
 mod row;
 mod share_group;
+mod tasks;
 
 use super::page::page;
 use crate::http::AdminState;

@@ -69,7 +69,11 @@ pub(in crate::http::console) fn table(groups: &[GroupRow], sort: Option<Sort<'_>
         &COLUMNS,
         sort,
         html! { @for group in groups { tr {
-            th scope="row" { a href=(group_address(&group.id)) { (name(&group.id)) } @if group.kind == GroupKind::Share.name() { " " (badge(Tone::Neutral, "share group")) } }
+            th scope="row" { a href=(group_address(&group.id)) { (name(&group.id)) }
+                @if [GroupKind::Share.name(), GroupKind::Streams.name()].contains(&group.kind) {
+                    " " (badge(Tone::Neutral, &format!("{} group", group.kind)))
+                }
+            }
             td { (state(&group.state)) }
             td.number { (count(group.members)) }
             td.number { @if group.is_growing && group.lag > 0 { (badge(Tone::Warning, "growing")) " " } (group.unread()) }

@@ -6,7 +6,7 @@ fn with_features(features: &[(&str, i16)]) -> Report {
 }
 
 fn ready() -> Report {
-    with_features(&[(METADATA_VERSION, 33), ("share.version", 2), (STREAMS_VERSION, 0)])
+    with_features(&[(METADATA_VERSION, 33), ("share.version", 2), ("streams.version", 1)])
 }
 
 fn found(report: &Report) -> Vec<(Effect, String)> {
@@ -23,10 +23,8 @@ fn features_need_a_step_or_block_the_move() {
     assert_eq!(effects(&Report::default()), [First]);
     assert_eq!(effects(&with_features(&[(METADATA_VERSION, 25)])), [First]);
     assert_eq!(effects(&with_features(&[(METADATA_VERSION, 34)])), [Blocks]);
-    let streams = with_features(&[(METADATA_VERSION, 33), (STREAMS_VERSION, 1)]);
-    assert!(streams.findings()[0].advice.contains("downgrade --feature streams.version=0"));
-    let used = Report { streams_groups: vec!["counter".into()], ..streams };
-    assert_eq!(found(&used), [(Blocks, "groups use the Streams protocol: counter".into())]);
+    let unknown = with_features(&[(METADATA_VERSION, 33), ("future.version", 1)]);
+    assert!(unknown.findings()[0].advice.contains("downgrade --feature future.version=0"));
 }
 
 #[test]

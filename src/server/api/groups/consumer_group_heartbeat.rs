@@ -137,12 +137,7 @@ fn heartbeat(call: &Call<'_>, request: ConsumerGroupHeartbeatRequest) -> Heartbe
     };
     HeartbeatRequest {
         member_id: MemberId::from(request.member_id.as_str()),
-        action: match request.member_epoch {
-            JOIN => HeartbeatAction::Join,
-            LEAVE => HeartbeatAction::Leave,
-            LEAVE_STATIC_MEMBER => HeartbeatAction::LeaveForNow,
-            epoch => HeartbeatAction::Stay(MemberEpoch(epoch)),
-        },
+        action: HeartbeatAction::for_epoch(MemberEpoch(request.member_epoch)),
         instance: owned(&request.instance_id),
         rack: owned(&request.rack_id),
         rebalance_timeout: Some(request.rebalance_timeout_ms).filter(|time| *time != UNCHANGED).map(milliseconds),

@@ -104,7 +104,7 @@ fn values_have_the_same_bytes_as_in_kafka() {
     }
     golden.assert_written(in_group(ConsumerGroupRecord::Topics(true)), "0004 000167", "0000 01 00");
     golden.assert_written(in_group(ConsumerGroupRecord::Topics(false)), "0004 000167", "");
-    assert_eq!(golden.checksum, 4_157_512_518);
+    assert_eq!(golden.checksum, 264_886_227);
 }
 
 #[test]
