@@ -27,6 +27,7 @@ mod getting_started;
 const NOT_SETTINGS: &[&str] = &[
     "auto.offset.reset",
     "basic.auth.user.info",
+    "application.id",
     "bootstrap.checkpoint",
     "bootstrap.servers",
     "client.properties",

@@ -25,6 +25,7 @@ pub mod refusal;
 pub mod registry;
 pub mod requests;
 pub mod secured;
+pub mod streams_member;
 pub mod transactions;
 pub mod vitals;
 

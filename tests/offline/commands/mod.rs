@@ -10,6 +10,7 @@ pub(crate) mod queues;
 mod records;
 mod registries;
 mod schemas;
+mod streams_groups;
 mod tokens;
 mod transactions;
 mod unreachable;

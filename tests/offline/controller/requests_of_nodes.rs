@@ -159,7 +159,7 @@ fn features_change_if_all_nodes_support_the_level() {
         ("eligible.leader.replicas.version", 1, None),
         ("share.version", 3, Some("Local controller 100 only supports versions 0-2")),
         ("share.version", 0, None),
-        ("streams.version", 1, Some("Local controller 100 does not support this feature.")),
+        ("future.version", 1, Some("Local controller 100 does not support this feature.")),
     ] {
         let update = FeatureUpdateKey::default()
             .with_feature(text(feature))

@@ -97,6 +97,22 @@ pub const ACCEPTED: &[Difference] = &[
     ),
     accepted("guarded-consumer-group-heartbeat", "topic *", "member_epoch", "2", "*", ONLY_MEMBER),
     accepted("guarded-consumer-group-heartbeat", "topic *", "assignment.topic_partitions*", "*", "*", ONLY_MEMBER),
+    accepted(
+        "streams-group-describe",
+        "a group that is not ready",
+        "*unknown_tagged_fields*",
+        "*",
+        "*",
+        "a tagged field, which other clients skip, says why",
+    ),
+    accepted(
+        "streams-group-heartbeat",
+        "another topology in an empty group",
+        "*",
+        "*",
+        "*",
+        "an empty group accepts a new topology",
+    ),
     accepted("metadata", "neither name nor id", "*", "*", "*", FAILS),
     accepted("incremental-alter-configs", "operation *", "*", "*", "*", FAILS),
     accepted("alter-configs", "resource type *", "responses[0].error_message", "*", "*", RESOURCE_TYPE),
@@ -158,7 +174,7 @@ pub const FAILS: &str = "Kafka fails with an exception, UNKNOWN_SERVER_ERROR";
 const RESOURCE_TYPE: &str = "the message names the unsupported type";
 const VOTER_MESSAGE: &str = "the message says what the voter lacks, or has the ID of the cluster";
 const LISTENER: &str = "there is no controller listener";
-const FEATURES: &str = "Klamm only has group.version, metadata.version, share.version and transaction.version; the epoch is that of its metadata log";
+const FEATURES: &str = "a single broker lacks the features of clusters; the epoch is that of its metadata log";
 
 pub const fn accepted(
     scenario: &'static str,

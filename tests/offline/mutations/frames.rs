@@ -66,6 +66,7 @@ use klamm::internal::wire::messages::{
 
 use crate::mutations::node_frames::frame_for_controllers;
 use crate::mutations::share_frames::frame_for_share_groups;
+use crate::mutations::streams_frames::frame_for_streams_groups;
 use crate::support::batch::{Batch, CONTROL, Record, TRANSACTIONAL, ZSTD};
 use crate::support::queues::share_requests::StateKeys;
 use crate::support::random::Random;
@@ -486,6 +487,9 @@ pub fn frame_of(random: &mut Random, topic: &Topic, api: ApiKey, version: i16) -
         | ApiKey::ShareGroupDescribe
         | ApiKey::ShareGroupHeartbeat
         | ApiKey::WriteShareGroupState => frame_for_share_groups(random, topic, api, version),
+        ApiKey::StreamsGroupDescribe
+        | ApiKey::StreamsGroupHeartbeat
+        | ApiKey::StreamsGroupTopologyDescriptionUpdate => frame_for_streams_groups(random, topic, api, version),
         ApiKey::AlterPartition
         | ApiKey::Vote
         | ApiKey::BeginQuorumEpoch

@@ -12,6 +12,7 @@ mod healthy;
 mod mutate;
 mod node_frames;
 mod share_frames;
+mod streams_frames;
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::{Shutdown, TcpStream};

@@ -12,7 +12,7 @@ use crate::support::raw::decode_response;
 use crate::support::requests::metadata_request;
 
 /// The supported versions, as Apache Kafka 4.4 advertises them (key: lowest, highest).
-const SUPPORTED: [(i16, (i16, i16)); 74] = [
+const SUPPORTED: [(i16, (i16, i16)); 77] = [
     (0, (0, 13)),
     (1, (4, 18)),
     (2, (1, 11)),
@@ -83,9 +83,12 @@ const SUPPORTED: [(i16, (i16, i16)); 74] = [
     (85, (0, 1)),
     (86, (0, 0)),
     (87, (0, 1)),
+    (88, (0, 1)),
+    (89, (0, 1)),
     (90, (0, 1)),
     (91, (0, 0)),
     (92, (0, 0)),
+    (93, (0, 0)),
     (94, (0, 0)),
 ];
 

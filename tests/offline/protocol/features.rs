@@ -60,8 +60,8 @@ fn kip_584_api_versions_returns_feature_levels_and_an_epoch_that_grows_with_the_
             assert_eq!((lowest, highest, finalized), (27, 33, 33), "the levels of Kafka 4.1 to 4.4");
             let response = api_versions(&mut client, version);
             // KAFKA-17492: below version 4, features with minimum level 0 are left out.
-            let levels = if version < 4 { 1 } else { 4 };
-            assert_eq!((response.supported_features.len(), response.finalized_features.len()), (levels, 4));
+            let levels = if version < 4 { 1 } else { 5 };
+            assert_eq!((response.supported_features.len(), response.finalized_features.len()), (levels, 5));
         }
         Topic::create(&mut client, 1, &[]);
         assert!(metadata_version(&mut client, version).3 > epoch, "version {version}");
@@ -98,14 +98,14 @@ fn kip_584_an_update_to_the_finalized_level_succeeds_at_every_version() {
 
 #[test]
 fn kip_584_invalid_levels_are_rejected_with_kafkas_messages_at_every_version() {
-    let (broker, mut client) = connect();
+    let (_broker, mut client) = connect();
     let controller = active_controller(&mut client);
     let (lowest, highest, finalized, _) = metadata_version(&mut client, 4);
     let range = format!("Local controller {controller} only supports versions {lowest}-{highest}");
     let unsupported = format!("Local controller {controller} does not support this feature.");
     let negative = "A feature version cannot be less than 0.";
     let unknown_type = "The controller does not support the given upgrade type.";
-    let mut cases = vec![
+    let cases = [
         (METADATA_VERSION, highest + 1, UPGRADE, range.as_str()),
         (METADATA_VERSION, lowest - 1, SAFE_DOWNGRADE, &range),
         (METADATA_VERSION, 0, SAFE_DOWNGRADE, &range),
@@ -116,9 +116,6 @@ fn kip_584_invalid_levels_are_rejected_with_kafkas_messages_at_every_version() {
         ("klamm.nothing", 0, UPGRADE, "Feature klamm.nothing not found."),
         ("klamm.nothing", i16::MIN, UPGRADE, negative),
     ];
-    if broker.is_klamm() {
-        cases.push(("streams.version", 1, UPGRADE, &unsupported));
-    }
     for version in 0..=2 {
         let unknown_types = [0, 4, -1].map(|kind| (METADATA_VERSION, finalized, kind, unknown_type));
         let typed = if version >= 1 { &unknown_types[..] } else { &[] };
@@ -149,7 +146,7 @@ fn kip_584_a_validation_returns_the_same_errors_and_changes_nothing() {
     for version in 1..=2 {
         for (name, wanted, code) in [
             (METADATA_VERSION, finalized, 0),
-            ("streams.version", 0, 0),
+            ("kraft.version", 0, 0),
             (METADATA_VERSION, finalized + 1, ResponseError::InvalidUpdateVersion.code()),
         ] {
             let request = UpdateFeaturesRequest::default()

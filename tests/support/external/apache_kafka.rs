@@ -30,8 +30,6 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(60);
 const DATA: &str = "data";
 const SETTINGS: &str = "server.properties";
 const NAMES: &str = "controller.listener.names=CONTROLLER";
-/// Features that a new cluster enables by default and Klamm lacks, turned off.
-pub const FEATURES: &[&str] = &["streams.version=0"];
 /// Lets a single broker host the internal topics.
 pub const ALONE: &[&str] = &[
     "offsets.topic.replication.factor=1",

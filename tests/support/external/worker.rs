@@ -42,6 +42,12 @@ impl Worker {
         wait_until_within(timeout, "the client makes progress", || self.done.load(Relaxed) > before + by);
     }
 
+    /// Ends the program like a crash.
+    pub fn kill(mut self) {
+        self.process.kill().expect("the client can be killed");
+        self.process.wait().expect("the client can be awaited");
+    }
+
     /// Ends the program and returns its result.
     #[track_caller]
     pub fn finish(mut self) -> String {

@@ -4,7 +4,7 @@ use klamm::internal::wire::ApiKey;
 
 use super::cases::{
     acls, clients, cluster, configs, consumers, groups, guarded, guarded_shares, metadata, placement, producing,
-    reading, share_fetch, share_groups, share_states, tokens, topics, transactions,
+    reading, share_fetch, share_groups, share_states, streams_groups, tokens, topics, transactions,
 };
 use super::scenario::{Run, Scenario};
 
@@ -78,6 +78,10 @@ pub static SCENARIOS: &[Scenario] = &[
     scenario("write-share-state", ApiKey::WriteShareGroupState, share_states::write),
     scenario("delete-share-state", ApiKey::DeleteShareGroupState, share_states::delete),
     scenario("read-share-state-summary", ApiKey::ReadShareGroupStateSummary, share_states::read_summary),
+    scenario("streams-group-heartbeat", ApiKey::StreamsGroupHeartbeat, streams_groups::heartbeat),
+    scenario("streams-topologies", ApiKey::StreamsGroupHeartbeat, streams_groups::topologies),
+    scenario("streams-group-describe", ApiKey::StreamsGroupDescribe, streams_groups::describe),
+    scenario("streams-description", ApiKey::StreamsGroupTopologyDescriptionUpdate, streams_groups::update_description),
     scenario("describe-user-scram-credentials", ApiKey::DescribeUserScramCredentials, clients::describe_scram),
     scenario("alter-user-scram-credentials", ApiKey::AlterUserScramCredentials, clients::alter_scram),
     scenario("sasl-handshake", ApiKey::SaslHandshake, clients::handshake),
@@ -135,6 +139,13 @@ pub static GUARDED: &[Scenario] = &[
     guarded("guarded-write-share-state", ApiKey::WriteShareGroupState, guarded_shares::write_state),
     guarded("guarded-delete-share-state", ApiKey::DeleteShareGroupState, guarded_shares::delete_state),
     guarded("guarded-read-share-state-summary", ApiKey::ReadShareGroupStateSummary, guarded_shares::read_state_summary),
+    guarded("guarded-streams-group-heartbeat", ApiKey::StreamsGroupHeartbeat, streams_groups::guarded_heartbeat),
+    guarded("guarded-streams-group-describe", ApiKey::StreamsGroupDescribe, streams_groups::guarded_describe),
+    guarded(
+        "guarded-streams-description",
+        ApiKey::StreamsGroupTopologyDescriptionUpdate,
+        streams_groups::guarded_update_description,
+    ),
     guarded("guarded-find-coordinator", ApiKey::FindCoordinator, guarded::find_coordinator_of),
     guarded("guarded-join-group", ApiKey::JoinGroup, guarded::join_group),
     guarded("guarded-sync-group", ApiKey::SyncGroup, guarded::sync_group),

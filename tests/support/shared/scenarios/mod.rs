@@ -33,6 +33,8 @@ pub const SETTINGS: &[&str] = &[
     "group.share.max.share.sessions=200",
     "group.share.max.size=2",
     "group.share.min.record.lock.duration.ms=1000",
+    "group.streams.assignment.interval.ms=0",
+    "group.streams.initial.rebalance.delay.ms=0",
     "share.coordinator.state.topic.num.partitions=1",
 ];
 

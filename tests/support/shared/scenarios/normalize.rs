@@ -102,6 +102,7 @@ const UNORDERED: &[(&str, &str, &str)] = &[
     ("DeleteGroupsResponse", "results", "group_id"),
     ("ConsumerGroupDescribeResponse", "groups", "group_id"),
     ("ConsumerGroupDescribeResponse", "subscribed_topic_names", EVERYTHING),
+    ("StreamsGroupHeartbeatResponse", "active_tasks", "subtopology_id"),
     ("ShareGroupDescribeResponse", "groups", "group_id"),
     ("DescribeShareGroupOffsetsResponse", "groups", "group_id"),
     ("DescribeShareGroupOffsetsResponse", "topics", "topic_name"),

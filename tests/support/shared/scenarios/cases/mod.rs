@@ -15,6 +15,7 @@ pub mod reading;
 pub mod share_fetch;
 pub mod share_groups;
 pub mod share_states;
+pub mod streams_groups;
 pub mod tokens;
 pub mod topics;
 pub mod transactions;

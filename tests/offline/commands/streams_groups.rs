@@ -1,0 +1,73 @@
+//! Streams groups on the command line and in the console.
+
+use crate::support::console::{each, start};
+use crate::support::programs::shell::Shell;
+use crate::support::raw::Client;
+use crate::support::requests::{new_group, topic_name};
+use crate::support::streams_member::{STREAMS_HEARTBEAT, StreamsMember, internal, reading};
+use crate::support::wait_until;
+use serde_json::json;
+
+fn heartbeat(client: &mut Client, member: &mut StreamsMember) {
+    member.apply(&client.call(&member.heartbeat(), STREAMS_HEARTBEAT)).expect("the heartbeat succeeds");
+}
+
+#[test]
+fn tasks_standbys_and_lag_are_shown_also_after_a_restart() {
+    let (mut broker, console) = start("");
+    let shell = Shell::new(broker.address());
+    let mut client = broker.client();
+    let group = new_group(&mut client);
+    let id = group.as_str();
+    shell.output("klamm topic create wide -p 2; klamm topic create narrow -p 1; seq 3 | klamm produce wide -p 1");
+    shell.output(&format!("klamm config set group {id} streams.num.standby.replicas=1"));
+    let subtopology = reading("0", &[&topic_name("wide"), &topic_name("narrow")]);
+    let subtopologies = [subtopology.with_state_changelog_topics(vec![internal(&topic_name("log"))])];
+    let mut members = ["a", "b"].map(|name| StreamsMember::new(name, &group, &subtopologies));
+    wait_until("both members have a task and a standby", || {
+        members.iter_mut().for_each(|member| heartbeat(&mut client, member));
+        members.iter().all(|member| member.active_count() == 1 && member.standby.len() == 1 && !member.must_report)
+    });
+
+    let described = shell.json(&format!("klamm group describe {id}"));
+    assert_eq!(each(&described["tasks"], "task"), json!(["0_0", "0_1"]));
+    assert_eq!(described["tasks"][0]["standbys"], json!([described["tasks"][0]["active"]]));
+    assert_eq!(each(&described["partitions"], "lag"), json!([0, 0, 3]), "narrow has no second partition");
+    let lag = shell.on_terminal(&format!("klamm lag {id} --seconds"));
+    assert!(lag.contains("STANDBYS") && lag.contains("0_1"), "{lag}");
+    let page = console.json(&format!("/group?id={id}"));
+    assert_eq!((each(&page["tasks"], "id"), each(&page["tasks"], "lag")), (json!(["0_1", "0_0"]), json!([3, 0])));
+    assert!(console.get(&format!("/group?id={id}")).1.contains("Active on"));
+    wait_until("the list has the lag", || console.json("/groups")["groups"][0]["lag"] == 3);
+
+    broker.kill();
+    broker.start_again(&[]);
+    assert_eq!(Shell::new(broker.address()).json(&format!("klamm group describe {id}")), described);
+}
+
+#[test]
+fn the_reason_why_a_group_is_not_ready_is_shown_and_logged_once() {
+    let (broker, console) = start("");
+    let shell = Shell::new(broker.address());
+    let mut client = broker.client();
+    let group = new_group(&mut client);
+    let id = group.as_str();
+    let changelog = internal(&topic_name("log")).with_replication_factor(5);
+    let subtopology = reading("0", &[&topic_name("in")]).with_state_changelog_topics(vec![changelog]);
+    let mut member = StreamsMember::new("a", &group, &[subtopology]);
+    let mut assert_reason = |reason: &str| {
+        (0..2).for_each(|_| heartbeat(&mut client, &mut member));
+        assert_eq!(member.interval.as_secs(), 5);
+        for command in ["lag", "group describe"] {
+            let errors = shell.run(&format!("klamm {command} {id}")).errors;
+            assert!(errors.contains(&format!("group {id} is not ready: {reason}")), "{errors}");
+        }
+        assert!(console.json(&format!("/group?id={id}"))["diagnosis"].as_str().unwrap().contains(reason));
+    };
+    assert_reason("Source topics in are missing.");
+    shell.output("klamm topic create in");
+    assert_reason(
+        "Internal topics are missing: log; Creation failed: log (Unable to replicate the partition 5 time(s)",
+    );
+    assert_eq!(broker.log().matches("could not create the internal topics of a streams group").count(), 1);
+}
