@@ -34,6 +34,7 @@ fn kafka_features_describes_and_changes_feature_levels() {
         "Feature: metadata.version SupportedMinVersion: 4.1-IV1 SupportedMaxVersion: UNKNOWN 33 \
          FinalizedVersionLevel: UNKNOWN 33",
         "Feature: share.version SupportedMinVersion: 0 SupportedMaxVersion: 2 FinalizedVersionLevel: 2",
+        "Feature: streams.version SupportedMinVersion: 0 SupportedMaxVersion: 1 FinalizedVersionLevel: 1",
         "Feature: transaction.version SupportedMinVersion: 0 SupportedMaxVersion: 2 FinalizedVersionLevel: 2",
     ];
     assert_eq!(before.iter().map(|(levels, _)| levels).collect::<Vec<_>>(), expected);
@@ -41,7 +42,6 @@ fn kafka_features_describes_and_changes_feature_levels() {
 
     let upgraded = output(&["upgrade", "--feature", "metadata.version=33"]);
     assert!(upgraded.contains("metadata.version was upgraded to 33."), "{upgraded}");
-    assert!(output(&["downgrade", "--feature", "streams.version=0"]).contains("streams.version was downgraded to 0."));
     let all = "The update failed for all features since the following feature had an error: Invalid update version";
     for (words, text) in [
         (&["upgrade", "--feature", "metadata.version=34"][..], "Local controller 1 only supports versions 27-33"),
@@ -58,7 +58,7 @@ fn kafka_features_describes_and_changes_feature_levels() {
     }
     assert_eq!(describe(), before, "nothing has changed");
     assert!(output(&["disable", "--feature", "transaction.version"]).contains("transaction.version was disabled."));
-    assert!(describe()[3].0.ends_with("FinalizedVersionLevel: 0"));
+    assert!(describe()[4].0.ends_with("FinalizedVersionLevel: 0"));
 
     let mapped = output(&["version-mapping", "--release-version", "4.1-IV1"]);
     assert!(mapped.contains("metadata.version=27 (4.1-IV1)"), "{mapped}");
@@ -229,7 +229,6 @@ fn kafka_broker_api_versions_lists_exactly_the_supported_versions() {
     }
     let usable = lines.iter().filter(|line| line.contains("usable")).count();
     assert_eq!(usable, apis.len(), "{output}");
-    assert!(output.contains("StreamsGroupHeartbeat(88): UNSUPPORTED"), "{output}");
 }
 
 const ACL_COMMAND: &str = "org.apache.kafka.tools.AclCommand";

@@ -19,6 +19,7 @@ mod queues;
 mod quotas;
 mod records;
 mod security;
+mod streams_groups;
 mod topics;
 mod transactions;
 mod truncation;

@@ -6,7 +6,7 @@ use kafka_protocol::ResponseError;
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
 use tempfile::TempDir;
 
-use super::{ALONE, FEATURES, create, partition_state, produce};
+use super::{ALONE, create, partition_state, produce};
 use crate::external::apache_kafka::ApacheKafka;
 use crate::support::batch::Batch;
 use crate::support::broker::Broker;
@@ -39,7 +39,7 @@ fn write(client: &mut Client, topic: &Topic) -> Option<i16> {
 
 #[test]
 fn replicas_on_failed_logs_and_disks_are_replaced_and_return_after_a_repair() {
-    let kafka = ApacheKafka::start(ALONE, FEATURES);
+    let kafka = ApacheKafka::start(ALONE, &[]);
     let klamm = join(&kafka, tempfile::tempdir().expect("a temporary directory can be made"));
     let (mut theirs, mut ours) = (Client::connect(kafka.address()), Client::connect(klamm.address()));
     let [failing, healthy, followed] = [[2, 1], [2, 1], [1, 2]].map(|replicas| create(&mut theirs, &replicas));

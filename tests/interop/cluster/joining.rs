@@ -1,6 +1,6 @@
 //! A broker joins a cluster, replicates, leads, stops and returns.
 
-use super::{ALONE, Endpoint, FEATURES, create, join, log, partition_state, produce, replicate_both_ways};
+use super::{ALONE, Endpoint, create, join, log, partition_state, produce, replicate_both_ways};
 use crate::external::apache_kafka::ApacheKafka;
 use crate::support::raw::Client;
 use crate::support::requests::{fetch, values};
@@ -8,7 +8,7 @@ use crate::support::wait_until;
 
 #[test]
 fn a_broker_joins_a_cluster_replicates_leads_and_stops_without_a_failed_produce() {
-    let kafka = ApacheKafka::start(ALONE, FEATURES);
+    let kafka = ApacheKafka::start(ALONE, &[]);
     let mut klamm = join(&kafka, 2, &[]);
     let [_, led] =
         replicate_both_ways([&Endpoint::theirs(&kafka), &Endpoint::ours(2, &klamm)], &["one", "two", "three"]);
@@ -32,7 +32,7 @@ fn a_broker_joins_a_cluster_replicates_leads_and_stops_without_a_failed_produce(
 #[test]
 fn a_broker_starts_from_a_snapshot_and_serves_while_the_controllers_are_down() {
     let settings = [&["metadata.log.max.record.bytes.between.snapshots=1"], ALONE].concat();
-    let kafka = ApacheKafka::start(&settings, FEATURES);
+    let kafka = ApacheKafka::start(&settings, &[]);
     let mut client = Client::connect(kafka.address());
     let old = create(&mut client, &[1]);
     produce(&mut client, &old, "old");

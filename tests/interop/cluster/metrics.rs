@@ -3,7 +3,7 @@
 use std::io::{Read, Write};
 use std::net::TcpStream;
 
-use super::{ALONE, Endpoint, FEATURES, create, join, partition_state, replicate_both_ways};
+use super::{ALONE, Endpoint, create, join, partition_state, replicate_both_ways};
 use crate::external::apache_kafka::ApacheKafka;
 use crate::support::cluster::Node;
 use crate::support::wait_until;
@@ -16,7 +16,7 @@ fn metric(page: &str, name: &str) -> f64 {
 
 #[test]
 fn metrics_show_replication_and_in_sync_replicas() {
-    let kafka = ApacheKafka::start(ALONE, FEATURES);
+    let kafka = ApacheKafka::start(ALONE, &[]);
     let klamm = Node::broker(2, kafka.controller()).with_console().start();
     let mut other = join(&kafka, 3, &[]);
     let address = klamm.console();

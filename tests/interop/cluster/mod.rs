@@ -11,7 +11,7 @@ mod tools;
 
 use std::path::PathBuf;
 
-use crate::external::apache_kafka::{ALONE, ApacheKafka, FEATURES};
+use crate::external::apache_kafka::{ALONE, ApacheKafka};
 use crate::support::batch::Batch;
 use crate::support::broker::Broker;
 use crate::support::cluster::Node;

@@ -6,7 +6,7 @@ use kafka_protocol::ResponseError;
 use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::messages::{FetchRequest, TransactionalId};
 
-use super::{ALONE, Endpoint, FEATURES, join, produce, replicate_both_ways};
+use super::{ALONE, Endpoint, join, produce, replicate_both_ways};
 use crate::external::apache_kafka::ApacheKafka;
 use crate::external::java::Tools;
 use crate::support::batch::{Batch, TRANSACTIONAL};
@@ -32,7 +32,7 @@ fn fetch_from(client: &mut Client, topic: &Topic, rack: &str, offset: i64) -> Pa
 #[test]
 fn kip_392_consumers_read_from_the_follower_in_their_rack() {
     let theirs = [&[SELECTOR, "broker.rack=a"], ALONE].concat();
-    let kafka = ApacheKafka::start(&theirs, FEATURES);
+    let kafka = ApacheKafka::start(&theirs, &[]);
     let tools = Tools::gather();
     let (klamm, second) =
         (join(&kafka, 2, &[SELECTOR, "broker.rack=b"]), join(&kafka, 3, &[SELECTOR, "broker.rack=c"]));

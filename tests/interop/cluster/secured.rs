@@ -14,7 +14,7 @@ use kafka_protocol::messages::{
 };
 use klamm::internal::client::salted_password;
 
-use super::{ALONE, Endpoint, FEATURES, replicate_both_ways};
+use super::{ALONE, Endpoint, replicate_both_ways};
 use crate::external::apache_kafka::{ApacheKafka, CLUSTER_ID};
 use crate::support::acls::{ALLOW, CLUSTER, LITERAL, allow_only_localhost, operation};
 use crate::support::certificates::NodeCertificates;
@@ -115,7 +115,7 @@ fn a_broker_joins_a_cluster_with_tls_and_sasl_and_logs_wrong_credentials_once() 
     let certificates = NodeCertificates::new();
     let secured = secured(&certificates);
     let secured: Vec<&str> = secured.iter().map(String::as_str).collect();
-    let kafka = ApacheKafka::start(&[&secured[..], ALONE].concat(), FEATURES);
+    let kafka = ApacheKafka::start(&[&secured[..], ALONE].concat(), &[]);
     allow_only_localhost(kafka.address());
     create_broker_users(&mut Client::connect(kafka.address()));
 
@@ -175,7 +175,7 @@ fn a_broker_and_a_command_log_in_to_apache_kafka_with_a_token() {
             "listener.name.controller.oauthbearer.sasl.jaas.config={module} unsecuredLoginStringClaim_sub=\"node\";"
         ),
     ];
-    let kafka = ApacheKafka::start(&[&settings[..], ALONE].concat(), FEATURES);
+    let kafka = ApacheKafka::start(&[&settings[..], ALONE].concat(), &[]);
     let part = |json: &str| base64::engine::general_purpose::URL_SAFE_NO_PAD.encode(json);
     let token =
         |end: u64| format!("{}.{}.", part(r#"{"alg":"none"}"#), part(&format!(r#"{{"sub":"node","exp":{end}}}"#)));

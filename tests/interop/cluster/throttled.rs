@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use kafka_protocol::messages::IncrementalAlterConfigsRequest;
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 
-use super::{ALONE, Endpoint, FEATURES, create, join, partition_state, produce};
+use super::{ALONE, Endpoint, create, join, partition_state, produce};
 use crate::external::apache_kafka::ApacheKafka;
 use crate::external::commands::REASSIGN_PARTITIONS;
 use crate::external::java::{Session, Tools};
@@ -71,7 +71,7 @@ fn set_rate(client: &mut Client, side: &str) {
 
 #[test]
 fn throttled_replication_stays_below_its_limit() {
-    let kafka = ApacheKafka::start(&[&[SHORT], ALONE].concat(), FEATURES);
+    let kafka = ApacheKafka::start(&[&[SHORT], ALONE].concat(), &[]);
     let tools = Tools::gather();
     let (klamm, other, tools) = (join(&kafka, 2, &[SHORT]), join(&kafka, 3, &[SHORT]), tools.machine());
     let (one, two, three) = (Endpoint::theirs(&kafka), Endpoint::ours(2, &klamm), Endpoint::ours(3, &other));

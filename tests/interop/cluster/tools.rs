@@ -5,7 +5,7 @@ use std::process::Stdio;
 
 use uuid::Uuid;
 
-use super::{ALONE, Endpoint, FEATURES, create, join, log, partition_state, produce};
+use super::{ALONE, Endpoint, create, join, log, partition_state, produce};
 use crate::external::apache_kafka::{ApacheKafka, CLUSTER_ID};
 use crate::external::commands::{
     BROKER_API_VERSIONS, CLUSTER_TOOL, CONFIG_COMMAND, CONSUMER_GROUPS, DELETE_RECORDS, FEATURE_COMMAND, GET_OFFSETS,
@@ -46,7 +46,7 @@ fn find(client: &mut Client, name: &str) -> Topic {
 
 #[test]
 fn cluster_tools_print_the_same_for_every_broker() {
-    let kafka = ApacheKafka::start(ALONE, FEATURES);
+    let kafka = ApacheKafka::start(ALONE, &[]);
     let tools = Tools::gather();
     let (klamm, other, session) = (join(&kafka, 2, &[]), join(&kafka, 3, &[]), tools.machine());
     let nodes = [Endpoint::theirs(&kafka), Endpoint::ours(2, &klamm), Endpoint::ours(3, &other)];
@@ -112,7 +112,7 @@ fn cluster_tools_print_the_same_for_every_broker() {
 
 #[test]
 fn cluster_tools_can_make_changes_through_any_broker() {
-    let kafka = ApacheKafka::start(ALONE, FEATURES);
+    let kafka = ApacheKafka::start(ALONE, &[]);
     let tools = Tools::gather();
     let (klamm, mut other, session) = (join(&kafka, 2, &[]), join(&kafka, 3, &[]), tools.machine());
     let (theirs, ours) = (Endpoint::theirs(&kafka), Endpoint::ours(2, &klamm));
@@ -160,7 +160,7 @@ fn cluster_tools_can_make_changes_through_any_broker() {
 
 #[test]
 fn after_an_unclean_election_all_replicas_follow_the_new_leader() {
-    let kafka = ApacheKafka::start(ALONE, FEATURES);
+    let kafka = ApacheKafka::start(ALONE, &[]);
     let tools = Tools::gather();
     let (mut klamm, mut other, session) = (join(&kafka, 2, &[]), join(&kafka, 3, &[]), tools.machine());
     let theirs = Endpoint::theirs(&kafka);

@@ -13,7 +13,7 @@ use crate::support::files::memory_directory;
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, commit_request, new_group, produce_at, wait_until_led};
 use crate::support::wait_until;
-use crate::swap::{ALONE, FEATURES, Producer, are_in_sync, assert_done, assert_rejected, log};
+use crate::swap::{ALONE, Producer, are_in_sync, assert_done, assert_rejected, log};
 
 /// The committed offsets of a group, once its coordinator has loaded them.
 fn committed(client: &mut Client, group: &GroupId) -> Vec<i64> {
@@ -44,7 +44,7 @@ fn assign_to_both(client: &mut Client, topic: &Topic) {
 
 #[test]
 fn a_single_broker_becomes_the_first_of_a_cluster_and_keeps_its_data() {
-    let controller = NewController::format(FEATURES);
+    let controller = NewController::format(&[]);
     let metadata = controller.data();
     let to_controller = ["--controller", metadata.to_str().expect("a temporary path is text")];
     let directory = memory_directory::make();
@@ -113,8 +113,6 @@ fn unsuitable_controllers_are_rejected_and_unchanged() {
     };
     let before = files();
     let to_controller = ["--controller", metadata.to_str().expect("a temporary path is text")];
-    for message in ["was formatted for cluster", "was formatted with features that Klamm does not have"] {
-        assert_rejected("release", &data, &to_controller, message);
-        assert!(files() == before, "{message}");
-    }
+    assert_rejected("release", &data, &to_controller, "was formatted for cluster");
+    assert!(files() == before);
 }

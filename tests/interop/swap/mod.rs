@@ -6,7 +6,7 @@ mod traffic;
 
 use std::path::Path;
 
-use crate::external::apache_kafka::{ALONE, ApacheKafka, FEATURES};
+use crate::external::apache_kafka::{ALONE, ApacheKafka};
 use crate::external::commands::DUMP_LOG;
 use crate::external::java::Tools;
 use crate::support::batch::Batch;
@@ -113,7 +113,7 @@ impl Producer {
 
 #[test]
 fn a_broker_switches_to_klamm_and_back_and_keeps_its_data() {
-    let kafka = ApacheKafka::start(ALONE, FEATURES);
+    let kafka = ApacheKafka::start(ALONE, &[]);
     let second = kafka.join(2, memory_directory::make(), ALONE);
     let data = second.data();
     let mut theirs = Client::connect(kafka.address());
@@ -171,7 +171,7 @@ fn a_broker_switches_to_klamm_and_back_and_keeps_its_data() {
 
 #[test]
 fn a_broker_with_several_log_directories_cannot_be_adopted() {
-    let kafka = ApacheKafka::start(ALONE, FEATURES);
+    let kafka = ApacheKafka::start(ALONE, &[]);
     let directory = memory_directory::make();
     let (data, other) = (directory.path().join("data"), directory.path().join("other"));
     let both = format!("log.dirs={},{}", data.display(), other.display());

@@ -15,7 +15,7 @@ use crate::support::files::memory_directory;
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, create_request, new_name};
 use crate::support::wait_until_within;
-use crate::swap::{FEATURES, are_in_sync, are_led, assert_done};
+use crate::swap::{are_in_sync, are_led, assert_done};
 
 const PROGRAM: &str = "confluent_kafka_swap";
 const PARTITIONS: i32 = 3;
@@ -62,7 +62,7 @@ fn assert_unchanged(before: &InactiveSegments, data: &Path, topic: &Topic) {
 
 #[test]
 fn clients_keep_working_while_brokers_switch_to_klamm_and_back() {
-    let kafka = ApacheKafka::start(SETTINGS, FEATURES);
+    let kafka = ApacheKafka::start(SETTINGS, &[]);
     let [second, third] = [2, 3].map(|id| kafka.join(id, memory_directory::make(), SETTINGS));
     let mut client = Client::connect(kafka.address());
     let name = new_name();

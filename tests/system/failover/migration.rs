@@ -13,7 +13,7 @@ use crate::external::java::Tools;
 use crate::failover::cluster::{Cluster, RELEASE, SETTINGS, TIMEOUT, WITH_ACLS, ask, controllers, quorum, voters};
 use crate::failover::network::address;
 use crate::failover::nodes::{Node, klamm};
-use crate::failover::{ONE_AT_A_TIME, ledger};
+use crate::failover::{ONE_AT_A_TIME, ledger, streams};
 use crate::support::broker;
 use crate::support::certificates::NodeCertificates;
 use crate::support::cluster::Role;
@@ -31,11 +31,15 @@ fn tools() -> Tools {
 }
 
 fn with_voters(ids: &[u8]) -> String {
-    format!("{SETTINGS}{WITH_ACLS}controller.quorum.voters={}\n", voters(ids))
+    format!("{SETTINGS}{WITH_ACLS}{}controller.quorum.voters={}\n", streams::SETTINGS, voters(ids))
 }
 
 fn with_bootstrap(ids: &[&[u8]]) -> String {
-    format!("{SETTINGS}{WITH_ACLS}controller.quorum.bootstrap.servers={}\n", controllers(&ids.concat()))
+    format!(
+        "{SETTINGS}{WITH_ACLS}{}controller.quorum.bootstrap.servers={}\n",
+        streams::SETTINGS,
+        controllers(&ids.concat())
+    )
 }
 
 /// Runs `klamm adopt` or `klamm release` on the directory of a stopped node.
@@ -84,12 +88,15 @@ fn run_with_kill(cluster: &mut Cluster, command: &[&str], (victim, after): (u8, 
 fn a_running_cluster_of_apache_kafka_becomes_klamm_and_returns() {
     let _alone = ONE_AT_A_TIME.lock();
     let (program, tools) = (ledger::program(), tools());
+    let application = streams::program();
     let mut cluster = Cluster::without_nodes(&[BROKERS, OF_KLAMM, OF_KAFKA].concat());
     for id in BROKERS {
         cluster.add_node(id, Role::Both, Some(&tools), &with_voters(&BROKERS)).format(&tools, &[]);
     }
     cluster.start_nodes();
     let (clients, mut random) = (ledger::start(program, &cluster), Random::seeded());
+    let application = streams::start(&application, &cluster, &["ledger", "instance=state"]);
+    application.expect_progress(50, TIMEOUT);
 
     let dynamic = FeatureUpdateKey::default().with_feature(text("kraft.version")).with_max_version_level(1);
     let upgrade = UpdateFeaturesRequest::default().with_feature_updates(vec![dynamic]);
@@ -120,6 +127,7 @@ fn a_running_cluster_of_apache_kafka_becomes_klamm_and_returns() {
             node.start_and_kill(random.milliseconds(300));
         });
     }
+    application.expect_progress(50, TIMEOUT);
 
     for id in OF_KAFKA {
         let node = cluster.add_node(id, Role::Controller, Some(&tools), &with_bootstrap(&[&OF_KLAMM, &OF_KAFKA]));
@@ -140,10 +148,8 @@ fn a_running_cluster_of_apache_kafka_becomes_klamm_and_returns() {
             node.start_and_kill(random.milliseconds(2000));
         });
     }
-    // Klamm's controllers are still registered, and lack this feature.
-    let streams = FeatureUpdateKey::default().with_feature(text("streams.version")).with_max_version_level(1);
-    let upgrade = UpdateFeaturesRequest::default().with_feature_updates(vec![streams]);
-    cluster.wait_until("Streams groups are enabled", |_| ask(1, &upgrade, 2).is_some_and(|done| done.error_code == 0));
+    application.expect_progress(50, TIMEOUT);
+    println!("{}", application.finish());
     clients.expect_progress(100, TIMEOUT);
     ledger::check(clients, &mut cluster);
 }

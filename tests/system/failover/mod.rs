@@ -20,6 +20,7 @@ mod pause_table;
 mod pauses;
 mod proxy;
 mod soak;
+mod streams;
 
 use std::sync::Mutex;
 use std::time::{Duration, Instant};

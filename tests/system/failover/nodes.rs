@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::external::apache_kafka::{CLUSTER_ID, FEATURES};
+use crate::external::apache_kafka::CLUSTER_ID;
 use crate::external::java::Tools;
 use crate::external::require;
 use crate::failover::disk::Disk;
@@ -116,7 +116,6 @@ impl Node {
     pub fn format(&self, tools: &Tools, options: &[&str]) {
         let mut command = tools.command("kafka.tools.StorageTool");
         command.args(["format", "--cluster-id", CLUSTER_ID, "--config"]).arg(self.built.file()).args(options);
-        command.args(FEATURES.iter().flat_map(|feature| ["--feature", feature]));
         run(&mut command, b"", Duration::from_secs(60)).expect_success("kafka-storage format");
     }
 
