@@ -32,6 +32,9 @@ mod report;
 mod rows;
 #[path = "../../tests/support/queues/share_session.rs"]
 mod share_session;
+#[allow(dead_code, reason = "the benchmark needs no internal topics")]
+#[path = "../../tests/support/streams_member.rs"]
+mod streams_member;
 mod tools;
 mod transactions;
 mod wire;

@@ -1,4 +1,4 @@
-//! A large consumer group (KIP-848): the time until all partitions are assigned, and the cost of heartbeats afterwards.
+//! A large consumer group (KIP-848) or streams group (KIP-1071): the time until all partitions are assigned, and the cost of heartbeats afterwards.
 
 use crate::Result;
 use crate::admin::{Admin, decode, frame};
@@ -6,8 +6,10 @@ use crate::group_member::{GroupMember, HEARTBEAT};
 use crate::groups::in_step;
 use crate::link::{self, Link};
 use crate::peer::{Peer, Served};
+use crate::streams_member::{self, STREAMS_HEARTBEAT, StreamsMember};
 use kafka_protocol::messages::{ConsumerGroupHeartbeatResponse, GroupId, TopicName};
 use kafka_protocol::protocol::StrBytes;
+use klamm::internal::wire::messages::StreamsGroupHeartbeatResponse;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
@@ -20,9 +22,24 @@ const PARTITIONS: usize = TOPICS * PARTITIONS_OF_TOPIC;
 const SHARE: usize = PARTITIONS / MEMBERS;
 const SETTLES_WITHIN: Duration = Duration::from_secs(120);
 
+/// A member with either protocol.
+pub trait Member {
+    fn new(id: &str, group: &GroupId, topics: &[TopicName]) -> Self;
+    fn heartbeat_frame(&self) -> Result<Vec<u8>>;
+    /// Applies a response, and returns the time until the next heartbeat.
+    fn apply_response(&mut self, response: &[u8]) -> Result<Duration>;
+    /// Checks that a response has no error.
+    fn check(response: &[u8]) -> Result<()>;
+    /// Its epoch, if it has reported its share of the partitions.
+    fn settled_epoch(&self) -> Option<i32>;
+    /// Its partitions, each with the name or the id of its topic.
+    fn partitions(&self) -> Vec<(String, i32)>;
+    fn leave(&self, admin: &mut Admin) -> Result<()>;
+}
+
 /// A group with all partitions assigned.
-pub struct Group {
-    members: Vec<GroupMember>,
+pub struct Group<M> {
+    members: Vec<M>,
     links: Vec<Link>,
     pub time: Duration,
     pub processor_time: Duration,
@@ -39,12 +56,12 @@ fn topic_name(number: usize) -> String {
     format!("shared-{number}")
 }
 
-impl Group {
+impl<M: Member> Group<M> {
     /// Lets 1,000 members join at once, each on its own connection, and waits until all partitions are assigned.
-    pub fn join(peer: &Peer, name: &str) -> Result<Group> {
+    pub fn join(peer: &Peer, name: &str) -> Result<Group<M>> {
         let text = |text: &str| StrBytes::from_string(text.into());
         let topics: Vec<TopicName> = (0..TOPICS).map(|topic| TopicName(text(&topic_name(topic)))).collect();
-        let member = |number| GroupMember::new(&format!("{name}-{number}"), &GroupId(text(name)), &topics);
+        let member = |number| M::new(&format!("{name}-{number}"), &GroupId(text(name)), &topics);
         let links = (0..MEMBERS).map(|_| peer.connect()).collect::<Result<Vec<Link>>>()?;
         let (mut group, processor_time) = (
             Group {
@@ -65,7 +82,7 @@ impl Group {
             }
             let now = Instant::now();
             for (at, due) in due.iter_mut().enumerate().filter(|(_, due)| due.is_some_and(|due| due <= now)) {
-                group.links[at].send(&frame(&group.members[at].heartbeat(), HEARTBEAT)?)?;
+                group.links[at].send(&group.members[at].heartbeat_frame()?)?;
                 *due = None;
             }
             let next = due.iter().flatten().min().map(|next| next.saturating_duration_since(Instant::now()));
@@ -73,10 +90,8 @@ impl Group {
             for at in &ready {
                 group.links[*at].fill()?;
                 while let Some(answer) = group.links[*at].next_frame() {
-                    let answer = decode(group.links[*at].bytes(answer), HEARTBEAT)?;
-                    let member = &mut group.members[*at];
-                    member.apply(&answer).map_err(|code| format!("a heartbeat failed with error {code}"))?;
-                    due[*at] = Some(Instant::now() + if member.must_report { Duration::ZERO } else { member.interval });
+                    let pause = group.members[*at].apply_response(group.links[*at].bytes(answer))?;
+                    due[*at] = Some(Instant::now() + pause);
                 }
             }
         }
@@ -86,32 +101,92 @@ impl Group {
     }
 
     fn is_stable(&self) -> bool {
-        let first = &self.members[0];
         // Cheap checks first: usually one of them fails.
-        let has_share = |member: &GroupMember| {
-            !member.must_report && member.epoch == first.epoch && member.partitions.len() == SHARE
-        };
-        if !self.members.iter().all(has_share) {
+        let epoch = self.members[0].settled_epoch();
+        if epoch.is_none() || self.members.iter().any(|member| member.settled_epoch() != epoch) {
             return false;
         }
-        let assigned: BTreeSet<_> = self.members.iter().flat_map(|member| &member.partitions).collect();
+        let assigned: BTreeSet<_> = self.members.iter().flat_map(M::partitions).collect();
         assigned.len() == PARTITIONS
     }
 
     /// Sends heartbeats without changes, for some of the members and at this pace.
     pub fn send_heartbeats(&self, peer: &Peer, members: usize, per_second: u32, time: Duration) -> Result<Served> {
-        let frames = self.members[..members].iter().map(|member| Ok(frame(&member.heartbeat(), HEARTBEAT)?.to_vec()));
-        let frames = frames.collect::<Result<Vec<Vec<u8>>>>()?;
-        let check = |answer: &[u8]| match decode::<ConsumerGroupHeartbeatResponse>(answer, HEARTBEAT)?.error_code {
-            0 => Ok(()),
-            code => Err(format!("a heartbeat failed with error {code}").into()),
-        };
-        Ok(in_step(peer, members, per_second, time, |member, _| Ok(frames[member].clone()), check)?.0)
+        let frames = self.members[..members].iter().map(M::heartbeat_frame).collect::<Result<Vec<Vec<u8>>>>()?;
+        Ok(in_step(peer, members, per_second, time, |member, _| Ok(frames[member].clone()), M::check)?.0)
     }
 
     /// Removes all members from the group.
     pub fn leave(self, peer: &Peer) -> Result<()> {
         let mut admin = Admin::connect(peer.address)?;
-        self.members.iter().try_for_each(|member| admin.call(&member.leave_request(), HEARTBEAT).map(drop))
+        self.members.iter().try_for_each(|member| member.leave(&mut admin))
+    }
+}
+
+fn outcome(code: i16) -> Result<()> {
+    if code == 0 { Ok(()) } else { Err(format!("a heartbeat failed with error {code}").into()) }
+}
+
+impl Member for GroupMember {
+    fn new(id: &str, group: &GroupId, topics: &[TopicName]) -> GroupMember {
+        GroupMember::new(id, group, topics)
+    }
+
+    fn heartbeat_frame(&self) -> Result<Vec<u8>> {
+        Ok(frame(&self.heartbeat(), HEARTBEAT)?.to_vec())
+    }
+
+    fn apply_response(&mut self, response: &[u8]) -> Result<Duration> {
+        self.apply(&decode(response, HEARTBEAT)?).or_else(outcome)?;
+        Ok(if self.must_report { Duration::ZERO } else { self.interval })
+    }
+
+    fn check(response: &[u8]) -> Result<()> {
+        outcome(decode::<ConsumerGroupHeartbeatResponse>(response, HEARTBEAT)?.error_code)
+    }
+
+    fn settled_epoch(&self) -> Option<i32> {
+        (!self.must_report && self.partitions.len() == SHARE).then_some(self.epoch)
+    }
+
+    fn partitions(&self) -> Vec<(String, i32)> {
+        self.partitions.iter().map(|(topic, index)| (topic.to_string(), *index)).collect()
+    }
+
+    fn leave(&self, admin: &mut Admin) -> Result<()> {
+        admin.call(&self.leave_request(), HEARTBEAT).map(drop)
+    }
+}
+
+/// Each topic has its own subtopology, so each partition is a task.
+impl Member for StreamsMember {
+    fn new(id: &str, group: &GroupId, topics: &[TopicName]) -> StreamsMember {
+        let subtopologies: Vec<_> = topics.iter().map(|topic| streams_member::reading(topic, &[topic])).collect();
+        StreamsMember::new(id, group, &subtopologies)
+    }
+
+    fn heartbeat_frame(&self) -> Result<Vec<u8>> {
+        Ok(frame(&self.heartbeat(), STREAMS_HEARTBEAT)?.to_vec())
+    }
+
+    fn apply_response(&mut self, response: &[u8]) -> Result<Duration> {
+        self.apply(&decode(response, STREAMS_HEARTBEAT)?).or_else(outcome)?;
+        Ok(if self.must_report { Duration::ZERO } else { self.interval })
+    }
+
+    fn check(response: &[u8]) -> Result<()> {
+        outcome(decode::<StreamsGroupHeartbeatResponse>(response, STREAMS_HEARTBEAT)?.error_code)
+    }
+
+    fn settled_epoch(&self) -> Option<i32> {
+        (!self.must_report && self.active_count() == SHARE).then_some(self.epoch)
+    }
+
+    fn partitions(&self) -> Vec<(String, i32)> {
+        self.active.iter().flat_map(|(topic, all)| all.iter().map(|index| (topic.clone(), *index))).collect()
+    }
+
+    fn leave(&self, admin: &mut Admin) -> Result<()> {
+        admin.call(&streams_member::beat(&self.group, &self.id, -1), STREAMS_HEARTBEAT).map(drop)
     }
 }

@@ -6,9 +6,10 @@
 use crate::Result;
 use crate::admin::Admin;
 use crate::frames::{FetchFrame, FetchLimits, ProduceFrame, Session, fetch_answer, produce_answer};
+use crate::group_member::GroupMember;
 use crate::groups;
 use crate::link::{self, Link};
-use crate::members::{self, Group};
+use crate::members::{self, Group, Member};
 use crate::peer::{self, Memory, Peer, Recipe};
 use crate::produce::{self, Load};
 use crate::report::Better::Lower;
@@ -16,6 +17,7 @@ use crate::report::Bound::{Ratio, Value};
 use crate::report::Compared::{Best, Median};
 use crate::report::{Bound, Figure};
 use crate::rows::{Bench, Row, figure, row};
+use crate::streams_member::StreamsMember;
 use crate::wire::{BATCH_64K, RECORD_100B};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -31,6 +33,13 @@ const IDLE: Duration = Duration::from_secs(10);
 const PARTITIONS: usize = 1000;
 const CONNECTIONS: usize = 1000;
 const CONSUMERS: usize = 100;
+
+const LARGE_GROUP: &[Figure] = &[
+    figure("until all partitions are assigned", "s", Lower, Median, &[]),
+    figure("broker CPU until then", "s", Lower, Best, &[Ratio("kafka", 0.25)]),
+    figure("anonymous memory", "MB", Lower, Median, &[Ratio("kafka", 0.25)]),
+    figure("broker CPU of a heartbeat that changes nothing, 16 members at 10,000/s", "µs", Lower, Best, &[Value(10.0)]),
+];
 const TOPIC: &str = "own";
 const LONG_POLL: FetchLimits =
     FetchLimits { wait_ms: 500, bytes_min: 1, bytes_max: 50 << 20, partition_bytes_max: 1 << 20 };
@@ -66,19 +75,14 @@ pub const ROWS: &[Row] = &[
     once(
         "members-1000",
         "1,000 members join a consumer group (KIP-848) at once, for ten topics with 10,000 partitions",
-        &[
-            figure("until all partitions are assigned", "s", Lower, Median, &[]),
-            figure("broker CPU until then", "s", Lower, Best, &[Ratio("kafka", 0.25)]),
-            figure("anonymous memory", "MB", Lower, Median, &[Ratio("kafka", 0.25)]),
-            figure(
-                "broker CPU of a heartbeat that changes nothing, 16 members at 10,000/s",
-                "µs",
-                Lower,
-                Best,
-                &[Value(10.0)],
-            ),
-        ],
-        large_group,
+        LARGE_GROUP,
+        large_group::<GroupMember>,
+    ),
+    once(
+        "streams-1000",
+        "1,000 members join a streams group (KIP-1071) at once, for ten subtopologies with 10,000 tasks",
+        LARGE_GROUP,
+        large_group::<StreamsMember>,
     ),
     once("memory-idle", "memory, idle", &memory(&[Value(8.0)]), |b, p| memory_after(b, p, |_| Ok(()))),
     once(
@@ -205,13 +209,13 @@ fn start_with_commits(bench: &mut Bench, of: &Peer) -> Result<Vec<f64>> {
 }
 
 /// Measures the second group, so that a Java virtual machine has warmed up.
-fn large_group(bench: &mut Bench, of: &Peer) -> Result<Vec<f64>> {
+fn large_group<M: Member>(bench: &mut Bench, of: &Peer) -> Result<Vec<f64>> {
     let own = TemporaryBroker::start(bench, of.recipe())?;
     members::prepare(&own.peer)?;
-    let first = Group::join(&own.peer, "first")?;
+    let first = Group::<M>::join(&own.peer, "first")?;
     first.send_heartbeats(&own.peer, 16, 10_000, SETTLES_IN)?;
     first.leave(&own.peer)?;
-    let group = Group::join(&own.peer, "second")?;
+    let group = Group::<M>::join(&own.peer, "second")?;
     let memory = own.peer.memory()?;
     let heartbeats = group.send_heartbeats(&own.peer, 16, 10_000, SETTLES_IN)?;
     Ok(vec![
