@@ -11,8 +11,7 @@ use crate::kraft::controller::{
 };
 use crate::kraft::membership::{BrokerState, NewerLeaders, Requester, Suspects};
 use crate::metadata::{
-    CLUSTER_FEATURES, ClusterImage, ELR_VERSION, Endpoint, Feature, KRAFT_VERSION, Published, RECORD_SELECTION,
-    SupportedFeature,
+    CLUSTER_FEATURES, ClusterImage, ELR_VERSION, Endpoint, Feature, Published, RECORD_SELECTION, SupportedFeature,
 };
 use crate::quota::MutationQuota;
 use crate::runtime::Clock;
@@ -27,10 +26,11 @@ use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 use tracing::info;
 
-/// The features of a single broker. It lacks those that need other nodes.
+/// The features of a single broker. It begins without eligible leader replicas, which would store `min.insync.replicas` in the metadata and
+/// so override later changes of its configuration file.
 static BROKER_FEATURES: LazyLock<Vec<Feature>> = LazyLock::new(|| {
-    let supported = CLUSTER_FEATURES.iter().filter(|feature| ![ELR_VERSION, KRAFT_VERSION.0].contains(&feature.name));
-    supported.cloned().collect()
+    let initial = |feature: &Feature| if feature.name == ELR_VERSION { 0 } else { feature.initial };
+    CLUSTER_FEATURES.iter().map(|feature| Feature { initial: initial(feature), ..feature.clone() }).collect()
 });
 
 pub(in crate::broker) struct DirectMembership {

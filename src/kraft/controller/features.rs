@@ -83,7 +83,8 @@ pub(super) fn decide_updates(
         if let Err(reason) = check(image, update, finalized, rules) {
             return (Vec::new(), Err(InvalidUpdate { name, level, reason }));
         }
-        if level != finalized {
+        // Klamm's quorum always has the highest level of `kraft.version`, which is not in the metadata.
+        if level != finalized && name != KRAFT_VERSION.0 {
             if name == ELR_VERSION && finalized == 0 {
                 records.extend(one_min_insync_replicas(image, rules.min_insync_replicas));
             }
@@ -123,9 +124,6 @@ fn check(image: &ClusterImage, update: &FeatureUpdate, finalized: i16, rules: &F
         None if *level != 0 => return Err(format!("Local controller {controller} does not support this feature.")),
         None if !KNOWN.contains(&name.as_str()) => return Err(format!("Feature {name} not found.")),
         None => {}
-    }
-    if name == KRAFT_VERSION.0 && *level != finalized {
-        return Err("Klamm's controller cannot change this feature.".into());
     }
     for broker in image.brokers.values() {
         check_node(&format!("Broker {}", broker.id), &broker.features, update)?;

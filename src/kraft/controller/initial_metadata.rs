@@ -55,7 +55,12 @@ impl InitialMetadata {
 
     /// Returns the initial records, including those of disabled features. Without a record, a later start would treat a feature as new.
     pub(super) fn records_for_all(&self, features: &[Feature]) -> Vec<MetadataRecord> {
-        features.iter().map(|feature| self.level(feature).into()).chain(self.credentials()).collect()
+        features
+            .iter()
+            .filter(|feature| feature.initial != 0)
+            .map(|feature| self.level(feature).into())
+            .chain(self.credentials())
+            .collect()
     }
 
     fn level(&self, feature: &Feature) -> FeatureLevelRecord {

@@ -60,7 +60,7 @@ fn kip_584_api_versions_returns_feature_levels_and_an_epoch_that_grows_with_the_
             assert_eq!((lowest, highest, finalized), (27, 33, 33), "the levels of Kafka 4.1 to 4.4");
             let response = api_versions(&mut client, version);
             // KAFKA-17492: below version 4, features with minimum level 0 are left out.
-            let levels = if version < 4 { 1 } else { 5 };
+            let levels = if version < 4 { 1 } else { 7 };
             assert_eq!((response.supported_features.len(), response.finalized_features.len()), (levels, 5));
         }
         Topic::create(&mut client, 1, &[]);
