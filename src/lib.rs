@@ -13,6 +13,7 @@ pub mod broker;
 #[doc(hidden)]
 pub mod cli;
 mod client;
+mod client_metrics;
 mod config;
 mod coordinator;
 mod http;

@@ -46,7 +46,8 @@ pub(super) const XERIAL_BLOCK_BYTES: usize = 32 << 10;
 const SNAPPY_RATIO_MAX: usize = 64 / 3 + 1;
 
 impl Compression {
-    pub(super) fn from_id(id: u8) -> Option<Compression> {
+    /// The codec with this number in the protocol.
+    pub(crate) fn from_id(id: u8) -> Option<Compression> {
         Some(match id {
             0 => Compression::None,
             1 => Compression::Gzip,
@@ -68,7 +69,7 @@ impl Compression {
     }
 
     /// Decompresses `payload` as a stream; `None` if it is not compressed.
-    pub(super) fn open<'a>(
+    pub(crate) fn open<'a>(
         self,
         payload: &'a [u8],
         decompressed_bytes_max: usize,
