@@ -1,8 +1,10 @@
-//! Reloads certificates when their files change, and warns before they expire.
+//! Reloads certificates when their files or settings change, and warns before they expire.
 
+use crate::config::BrokerConfig;
 use crate::security::{ListenerSecurity, Tls, TlsError};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
+use tokio::sync::watch::Receiver;
 use tokio::time::Instant;
 use tracing::{error, info, warn};
 
@@ -13,16 +15,36 @@ const REMINDER_INTERVAL: Duration = Duration::from_secs(24 * 60 * 60);
 /// Warnings start this long before a certificate expires.
 const WARNED_BEFORE: Duration = Duration::from_secs(30 * 24 * 60 * 60);
 
-/// Reloads the certificates of all listeners whenever their files change. Never returns.
-pub(super) async fn watch(listener_security: Arc<[Arc<ListenerSecurity>]>) {
+/// Reloads the certificates of all listeners whenever their files or settings change. Never returns.
+pub(super) async fn watch(listener_security: Arc<[Arc<ListenerSecurity>]>, mut configs: Receiver<Arc<BrokerConfig>>) {
     loop {
         listener_security.iter().for_each(|security| warn_if_expiring(security));
         let reminded_at = Instant::now();
         while reminded_at.elapsed() < REMINDER_INTERVAL {
-            tokio::time::sleep(CHECK_INTERVAL).await;
-            reload_by(&listener_security, Tls::reload_if_changed).await;
+            tokio::select! {
+                () = tokio::time::sleep(CHECK_INTERVAL) => reload_by(&listener_security, Tls::reload_if_changed).await,
+                Ok(()) = configs.changed() => {
+                    let config = configs.borrow_and_update().clone();
+                    apply_settings(&listener_security, &config).await;
+                }
+            }
         }
     }
+}
+
+/// Gives the listeners the stores that were set at run time.
+pub(super) async fn apply_settings(listener_security: &Arc<[Arc<ListenerSecurity>]>, config: &BrokerConfig) {
+    for (listener, security) in config.listeners.iter().zip(listener_security.iter()) {
+        let Some(tls) = &security.tls else { continue };
+        match config.tls_with(&listener.name, &config.dynamic().own) {
+            Ok(stores) => tls.configure(stores),
+            Err(error) => error!(
+                listener = listener.name,
+                error, "ignoring invalid dynamic settings of a listener; change or delete them"
+            ),
+        }
+    }
+    reload_by(listener_security, Tls::reload_if_changed).await;
 }
 
 /// Reloads changed certificates now. Also repeats errors that were already logged.

@@ -113,7 +113,9 @@ impl Broker {
         users::warn_if_no_users(&self.listener_security, &image);
         let logins = self.listener_security.iter().filter_map(|security| security.sasl.as_ref());
         futures_util::future::join_all(logins.map(Sasl::prepare)).await;
-        self.supervisor.run(certificates::watch(self.listener_security.clone()));
+        let configs = self.partitions.subscribe_config();
+        certificates::apply_settings(&self.listener_security, &self.partitions.config()).await;
+        self.supervisor.run(certificates::watch(self.listener_security.clone(), configs));
     }
 
     async fn serve(&self, listeners: Vec<Opened>) -> Result<(), Error> {

@@ -25,8 +25,9 @@ mod warnings;
 pub use dynamic::client_metrics::check as check_client_metrics;
 pub use dynamic::describe::{
     ConfigEntry, ConfigSource, broker_entries, client_metrics_entries, default_broker_entries, group_entries,
-    topic_entries,
+    listener_entries, topic_entries,
 };
+pub use dynamic::listener_stores::listener_of_store;
 pub use dynamic::stored::{DynamicLevel, DynamicSettings};
 pub use dynamic::{DynamicConfigError, broker_list_default, is_fixed_at_start};
 pub use error::{Error, Warning};

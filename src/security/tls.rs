@@ -38,7 +38,6 @@ pub enum TlsError {
 /// TLS on one listener.
 #[derive(Debug)]
 pub struct Tls {
-    config: TlsConfig,
     rules: PrincipalRules,
     current: ArcSwap<Loaded>,
     last_read: Mutex<LastRead>,
@@ -51,11 +50,13 @@ struct Loaded {
     expires_at: SystemTime,
 }
 
-/// The state of the files at the last read, and its result.
+/// The configuration, the state of its files at the last read, and the result of that.
 #[derive(Debug)]
 struct LastRead {
+    config: TlsConfig,
     stamps: Vec<Stamp>,
-    has_failed: bool,
+    /// Whether the current certificates are not those of the files.
+    is_outdated: bool,
     reported_error: Option<String>,
 }
 
@@ -71,9 +72,17 @@ impl Tls {
         let rules = PrincipalRules::parse(&config.principal_rules)
             .map_err(|reason| TlsError::Settings(format!("ssl.principal.mapping.rules: {reason}")))?;
         // Taken before the files are read, so that the next check detects changes in the meantime.
-        let last_read = LastRead { stamps: stamps(&config), has_failed: false, reported_error: None };
-        let current = ArcSwap::from_pointee(Loaded::read(&config)?);
-        Ok(Tls { config, rules, current, last_read: Mutex::new(last_read) })
+        let last_read = LastRead { stamps: stamps(&config), config, is_outdated: false, reported_error: None };
+        let current = ArcSwap::from_pointee(Loaded::read(&last_read.config)?);
+        Ok(Tls { rules, current, last_read: Mutex::new(last_read) })
+    }
+
+    /// Makes the next reload use other stores.
+    pub fn configure(&self, config: TlsConfig) {
+        let mut last = self.last_read.lock();
+        if last.config != config {
+            *last = LastRead { stamps: stamps(&config), config, is_outdated: true, reported_error: None };
+        }
     }
 
     /// The configuration for the next connection.
@@ -92,22 +101,22 @@ impl Tls {
     /// Why the files are unusable. The same error is returned only once.
     pub fn reload_if_changed(&self) -> Result<bool, TlsError> {
         let mut last = self.last_read.lock();
-        let stamps = stamps(&self.config);
+        let stamps = stamps(&last.config);
         let has_changed = stamps != last.stamps;
         // The stamps do not show changes of owners or modes, of a file or of the directories above it.
-        if !has_changed && !last.has_failed {
+        if !has_changed && !last.is_outdated {
             return Ok(false);
         }
         last.stamps = stamps;
-        let error = match Loaded::read(&self.config) {
+        let error = match Loaded::read(&last.config) {
             Ok(loaded) => {
                 self.current.store(Arc::new(loaded));
-                (last.has_failed, last.reported_error) = (false, None);
+                (last.is_outdated, last.reported_error) = (false, None);
                 return Ok(true);
             }
             Err(error) => error,
         };
-        last.has_failed = true;
+        last.is_outdated = true;
         // If certificate and key are in two files, a renewal replaces one after the other. The second has until the next check.
         let is_half_renewed = has_changed && matches!(error, TlsError::Store(StoreError::KeyMismatch { .. }));
         let text = error.to_string();

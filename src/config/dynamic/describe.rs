@@ -6,7 +6,7 @@
 //!   come before defaults, and values for a single broker before those for all. The list is empty or begins with the requested name;
 //! * a value is normalized; a broker's synonym is shown as it was set.
 
-use super::client_metrics;
+use super::{client_metrics, listener_stores};
 use crate::config::tables::broker_table::setting;
 use crate::config::tables::setting::{Family, Setting, Update, Visibility};
 use crate::config::tables::value::Kind;
@@ -54,6 +54,8 @@ pub struct ConfigSynonym {
 /// A setting as DescribeConfigs returns it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConfigEntry {
+    /// The prefix of this name and of its synonyms if the setting is for a single listener; otherwise empty.
+    pub scope: String,
     /// Kafka's name.
     pub name: &'static str,
     /// The value; `None` for Kafka's `null` and for secrets.
@@ -91,6 +93,16 @@ pub fn broker_entries(broker: &BrokerConfig) -> Vec<ConfigEntry> {
         .collect();
     entries.sort_by_key(|entry| entry.name);
     entries
+}
+
+/// The settings of single listeners that were set at run time.
+pub fn listener_entries(broker: &BrokerConfig) -> Vec<ConfigEntry> {
+    let entry = |(name, text): (&String, &String)| {
+        let (_, setting) = listener_stores::find(name)?;
+        let synonyms = vec![synonym(setting, text, ConfigSource::DynamicBroker)];
+        Some(ConfigEntry { scope: name.strip_suffix(setting.name)?.into(), ..entry(setting, Some(text), synonyms) })
+    };
+    broker.dynamic.own.iter().filter_map(entry).collect()
 }
 
 /// The settings that were set at run time for all brokers, sorted by name.
@@ -158,6 +170,7 @@ fn upon(
 fn entry(setting: &'static Setting, value: Option<&str>, synonyms: Vec<ConfigSynonym>) -> ConfigEntry {
     let sensitive = setting.is_sensitive();
     ConfigEntry {
+        scope: String::new(),
         name: setting.name,
         value: value.filter(|_| !sensitive).map(|text| setting.normalized(text)),
         read_only: setting.update == Update::ReadOnly,

@@ -12,6 +12,7 @@
 pub(super) mod client_metrics;
 pub(super) mod describe;
 mod java_pattern;
+pub(super) mod listener_stores;
 mod reload;
 pub(super) mod stored;
 mod topic_defaults;
@@ -23,6 +24,7 @@ use super::tables::broker_table;
 use super::tables::names::has_listener_prefix;
 use super::tables::setting::{Setting, Update};
 use super::tables::value::Kind;
+use listener_stores::PER_LISTENER_ONLY;
 use stored::{DynamicLevel, DynamicSettings};
 
 use std::collections::BTreeMap;
@@ -37,20 +39,6 @@ pub enum DynamicConfigError {
     #[error("{0}")]
     InvalidConfig(String),
 }
-
-/// Settings that Kafka changes at run time only for single listeners (`DynamicSecurityConfigs`).
-const PER_LISTENER_ONLY: &[&str] = &[
-    "ssl.key.password",
-    "ssl.keystore.certificate.chain",
-    "ssl.keystore.key",
-    "ssl.keystore.location",
-    "ssl.keystore.password",
-    "ssl.keystore.type",
-    "ssl.truststore.certificates",
-    "ssl.truststore.location",
-    "ssl.truststore.password",
-    "ssl.truststore.type",
-];
 
 /// Settings that Kafka changes at run time and Klamm only at a restart.
 const RESTART_ONLY: &[&str] = &[
@@ -188,12 +176,15 @@ impl BrokerConfig {
         check_names(changed)?;
         let invalid = |text: String| DynamicConfigError::InvalidRequest(text);
         for (name, text) in changed {
-            let setting = find(name).expect("names were checked");
+            let setting = find(name).or_else(|| Some(listener_stores::find(name)?.1)).expect("names were checked");
             setting.parse(text).map_err(|error| invalid(error.to_string()))?;
         }
         if level == DynamicLevel::Defaults {
             let text = "Cannot update these configs at default cluster level, broker id must be specified";
             refuse_all(changed, text, |setting| setting.update == Update::PerBroker)?;
+            if let Some(name) = changed.keys().find(|name| listener_stores::find(name).is_some()) {
+                return Err(invalid(format!("{text}: [{name}]")));
+            }
         }
         for name in THREADS.iter().chain(RESTART_ONLY) {
             let at_start = self.settings.string(name).unwrap_or_default();
@@ -236,7 +227,7 @@ fn check_names(changed: &BTreeMap<String, String>) -> Result<(), DynamicConfigEr
     refuse_all(changed, "Cannot update these configs dynamically", |setting| setting.update == Update::ReadOnly)?;
     let text = "These security configs can be dynamically updated only per-listener using the listener prefix";
     refuse_all(changed, text, |setting| PER_LISTENER_ONLY.contains(&setting.name))?;
-    match changed.keys().find(|name| find(name).is_none()) {
+    match changed.keys().find(|name| find(name).is_none() && listener_stores::find(name).is_none()) {
         Some(name) => Err(DynamicConfigError::InvalidConfig(unknown(name))),
         None => Ok(()),
     }
@@ -245,8 +236,8 @@ fn check_names(changed: &BTreeMap<String, String>) -> Result<(), DynamicConfigEr
 fn unknown(name: &str) -> String {
     if has_listener_prefix(name) {
         format!(
-            "'{name}' applies to a single listener and only changes with a restart: change the file and restart. New certificates \
-             in the same files are loaded without one"
+            "'{name}' applies to a single listener and only changes with a restart: change the file and restart. Only its key store \
+             and its trust store can change at run time"
         )
     } else {
         format!("Unknown config name: {name}")

@@ -4,7 +4,7 @@
 //!
 //! Source: `ApiKeys.forwardable`, `ForwardingManager`, `KafkaApis.forwardToController`.
 
-use super::configs::alter_configs::{BROKER_LOGGER, has_invalid_group, reword_unknown_brokers};
+use super::configs::alter_configs::{BROKER_LOGGER, has_invalid_change, reword_unknown_brokers};
 use super::finish::{Used, finish};
 use super::response::AnyResponse;
 use super::{Call, ControllerRoute, Handlers, NodeContext, RequestError, complete, handle, respond};
@@ -47,7 +47,7 @@ pub async fn forward(
     let ControllerRoute::Forwarded(forwarder) = &handlers.to_controller else {
         return Box::pin(respond(handlers, call, body, out)).await;
     };
-    if Box::pin(has_invalid_group(handlers, call, body)).await {
+    if Box::pin(has_invalid_change(handlers, call, body)).await {
         return Box::pin(respond(handlers, call, body, out)).await;
     }
     let forwarded = forwarder.forward(frame.clone(), &call.requester()).await;

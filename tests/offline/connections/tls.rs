@@ -10,6 +10,7 @@ use rustls::pki_types::{CertificateDer, ServerName, pem::PemObject};
 use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 
 use super::connect;
+use crate::support::programs::shell::Shell;
 use crate::support::secured::{NOTHING_MORE, Secured};
 use crate::support::vitals::memory;
 use crate::support::wait_until;
@@ -72,6 +73,48 @@ fn connections_without_tls_use_little_memory_and_do_not_affect_others() {
     let log = secured.broker.log();
     assert!(log.contains("speaks HTTP") && log.contains("does not speak TLS"), "{log}");
     drop((silent, half));
+}
+
+#[test]
+fn a_listener_gets_another_key_store_at_run_time_and_keeps_it_after_a_restart() {
+    const LOCATION: &str = "listener.name.sasl_ssl.ssl.keystore.location";
+    let mut secured = Secured::start(NOTHING_MORE);
+    let shown = |secured: &Secured| {
+        let mut client = connect_with_tls(secured);
+        call(&mut client);
+        client.conn.peer_certificates().unwrap()[0].clone()
+    };
+    let klamm = |secured: &Secured, words: &str| {
+        Shell::new(&secured.broker.address_of("PLAINTEXT")).run(&format!("klamm config {words}"))
+    };
+    let before = shown(&secured);
+    let other = secured.file("other.pem");
+    for (change, reason) in [
+        (format!("1 {LOCATION}={}", other.display()), "No such file"),
+        (format!("1 {LOCATION}=/dev/zero"), "too large"),
+        (format!("'' {LOCATION}=x"), "broker id must be specified"),
+        ("1 listener.name.nope.ssl.keystore.location=x".into(), "no listener NOPE with TLS"),
+    ] {
+        let refused = klamm(&secured, &format!("set broker {change}"));
+        assert!(!refused.succeeded && refused.errors.contains(reason), "{change}: {}", refused.errors);
+    }
+    secured.authority.sign_broker(&other, 500);
+    let password = "listener.name.sasl_ssl.ssl.truststore.password=sesame";
+    let changed = klamm(&secured, &format!("set broker 1 {LOCATION}={} {password}", other.display()));
+    assert!(changed.succeeded && !changed.errors.contains("unknown"), "{}", changed.errors);
+    wait_until("new connections get the new certificate", || shown(&secured) != before);
+    let after = shown(&secured);
+    let described = klamm(&secured, "show broker 1").output;
+    assert!(
+        described.contains(LOCATION) && !(changed.output + &described + &secured.broker.log()).contains("sesame"),
+        "{described}"
+    );
+
+    secured.broker.kill();
+    secured.broker.start_again(&[]);
+    assert_eq!(shown(&secured), after);
+    assert!(klamm(&secured, &format!("set broker 1 {LOCATION}=")).succeeded);
+    wait_until("new connections get the certificate of the file", || shown(&secured) == before);
 }
 
 #[test]

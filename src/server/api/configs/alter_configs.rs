@@ -6,7 +6,7 @@
 //!
 //! Source: `ControllerApis.handleIncrementalAlterConfigs`, `ConfigAdminManager`.
 
-use super::loggers;
+use super::{listener_stores, loggers};
 use crate::kraft::controller::{self, ConfigChanges, ConfigOperation, ConfiguredResource, Mode, OtherOverrides};
 use crate::metadata::ClusterImage;
 use crate::metadata::records::NoOpRecord;
@@ -152,7 +152,7 @@ async fn alter(
     for (named, operations) in resources {
         let mut may = may_change(handlers, call, &named, counts[&named], others);
         if let (Ok(_), Ok(operations)) = (&may, &operations) {
-            may = check_group(handlers, &named, operations).await.and(may);
+            may = check_on_broker(handlers, call, &named, operations, others).await.and(may);
         }
         let settled = match (may, operations) {
             (Err(refusal), _) | (Ok(_), Err(refusal)) => Some(Err(refusal)),
@@ -171,14 +171,17 @@ async fn alter(
         };
         outcomes.push((named, settled));
     }
-    let is_refused = outcomes.iter().any(|(named, outcome)| named.kind == GROUP && outcome.is_some());
+    let is_refused = outcomes.iter().any(|(named, outcome)| [GROUP, BROKER].contains(&named.kind) && outcome.is_some());
     let count = changes.len();
     let decided = match decide(handlers, call, changes, mode).await {
         Ok(outcomes) => outcomes,
         // A broker can forward only a whole request.
         Err(controller::Error::OnlyControllers) if is_refused => {
             vec![
-                Err((ErrorCode::InvalidRequest, "Not changed, because the change of a group is invalid.".into()));
+                Err((
+                    ErrorCode::InvalidRequest,
+                    "Not changed, because the change of a group or broker is invalid.".into()
+                ));
                 count
             ]
         }
@@ -221,10 +224,21 @@ fn author(call: &Call<'_>) -> NoOpRecord {
     }
 }
 
-/// Checks the settings of a group that depend on its state.
-async fn check_group(handlers: &Handlers, named: &Named, operations: &Operations) -> Outcome {
-    // A controller has no way to the groups. The broker that forwards a request has checked it.
+/// Checks the settings that depend on the state of a group, or on the files of a broker.
+async fn check_on_broker(
+    handlers: &Handlers,
+    call: &Call<'_>,
+    named: &Named,
+    operations: &Operations,
+    others: OtherOverrides,
+) -> Outcome {
+    // A controller has no way to them. The broker that forwards a request has checked it.
     let Some(services) = &handlers.broker else { return Ok(()) };
+    if named.kind == BROKER && !named.name.is_empty() && !listener_stores::concerned(operations).is_empty() {
+        may_change(handlers, call, named, 1, others)?;
+        let checked = Box::pin(listener_stores::check(handlers, operations, others)).await;
+        checked.map_err(|reason| (ErrorCode::InvalidRequest, reason))?;
+    }
     for (name, operation) in operations.iter().filter(|_| named.kind == GROUP) {
         if let ConfigOperation::Set(Some(value)) = operation {
             let checked = Box::pin(check_dead_letter_topic(services, &named.name, (name, value))).await;
@@ -234,15 +248,17 @@ async fn check_group(handlers: &Handlers, named: &Named, operations: &Operations
     Ok(())
 }
 
-/// Whether a request has a change of a group that this broker refuses, and so must not forward.
-pub(in crate::server) async fn has_invalid_group(handlers: &Handlers, call: &Call<'_>, body: &[u8]) -> bool {
-    let changes = match call.api {
-        ApiKey::AlterConfigs => wire::decode(call.version, body).map(full_changes),
-        ApiKey::IncrementalAlterConfigs => wire::decode(call.version, body).map(incremental_changes),
+/// Whether a request has a change that this broker refuses, and so must not forward.
+pub(in crate::server) async fn has_invalid_change(handlers: &Handlers, call: &Call<'_>, body: &[u8]) -> bool {
+    let (changes, others) = match call.api {
+        ApiKey::AlterConfigs => (wire::decode(call.version, body).map(full_changes), OtherOverrides::Remove),
+        ApiKey::IncrementalAlterConfigs => {
+            (wire::decode(call.version, body).map(incremental_changes), OtherOverrides::Keep)
+        }
         _ => return false,
     };
     for (named, operations) in changes.unwrap_or_default() {
-        if check_group(handlers, &named, &operations.unwrap_or_default()).await.is_err() {
+        if check_on_broker(handlers, call, &named, &operations.unwrap_or_default(), others).await.is_err() {
             return true;
         }
     }

@@ -8,7 +8,8 @@
 use super::alter_configs::{BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, TOPIC};
 use super::loggers;
 use crate::config::{
-    ConfigEntry, broker_entries, client_metrics_entries, default_broker_entries, group_entries, topic_entries,
+    ConfigEntry, broker_entries, client_metrics_entries, default_broker_entries, group_entries, listener_entries,
+    topic_entries,
 };
 use crate::security::{Operation, Resource};
 use crate::server::api::errors::{
@@ -47,7 +48,7 @@ pub(in crate::server) fn handle(
             BROKER_LOGGER => levels(context, call, resource)
                 .map(|levels| levels.into_iter().filter(|(name, _)| is_wanted(name)).map(level).collect()),
             _ => entries(context, call, resource).map(|entries| {
-                let entries = entries.into_iter().filter(|entry| is_wanted(entry.name));
+                let entries = entries.into_iter().filter(|entry| is_wanted(&format!("{}{}", entry.scope, entry.name)));
                 entries.map(|entry| described(entry, &request)).collect()
             }),
         };
@@ -105,7 +106,7 @@ fn entries(
         // The empty name stands for the dynamic configuration of all brokers.
         BROKER if name.is_empty() => Ok(default_broker_entries(&context.settings())),
         BROKER => match this_broker(context, name) {
-            Ok(_) => Ok(broker_entries(&context.settings())),
+            Ok(_) => Ok([broker_entries, listener_entries].map(|entries| entries(&context.settings())).concat()),
             Err(reason) => {
                 let local = context.config.node_id;
                 let text = match reason {
@@ -140,13 +141,13 @@ fn coded(code: ErrorCode) -> (ErrorCode, String) {
 fn described(entry: ConfigEntry, request: &DescribeConfigsRequest) -> DescribeConfigsResourceResult {
     let synonyms = entry.synonyms.iter().filter(|_| request.include_synonyms).map(|synonym| {
         DescribeConfigsSynonym::default()
-            .with_name(StrBytes::from_string(synonym.name.to_string()))
+            .with_name(StrBytes::from_string(format!("{}{}", entry.scope, synonym.name)))
             .with_value(synonym.value.clone().map(StrBytes::from_string))
             .with_source(synonym.source.code())
     });
     let documentation = request.include_documentation.then(|| StrBytes::from_string(entry.documentation.to_string()));
     DescribeConfigsResourceResult::default()
-        .with_name(StrBytes::from_string(entry.name.to_string()))
+        .with_name(StrBytes::from_string(format!("{}{}", entry.scope, entry.name)))
         .with_synonyms(synonyms.collect())
         .with_value(entry.value.map(StrBytes::from_string))
         .with_read_only(entry.read_only)
