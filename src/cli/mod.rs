@@ -13,10 +13,10 @@
 #[macro_use]
 mod print;
 
-mod acl;
 mod adopt;
 mod backup;
 mod bench;
+mod clients;
 mod cluster;
 mod completion;
 mod config;
@@ -37,7 +37,6 @@ mod mistakes;
 mod output;
 mod produce;
 mod profile;
-mod quota;
 mod redrive;
 mod release;
 mod serve;
@@ -46,11 +45,11 @@ mod terminal;
 mod topic;
 mod txn;
 mod units;
-mod user;
 mod word_order;
 
 use clap::error::{ContextKind, ContextValue};
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
+use clients::{acl, metrics, quota, user};
 use connection::options::ConnectionOptions;
 use connection::{run_to_end, with_cluster};
 use failure::{Failure, report_retries, report_wait, usage};
@@ -109,6 +108,9 @@ enum Command {
     Lag(lag::Arguments),
     /// Send the dead letters of a share group back.
     Redrive(redrive::Arguments),
+    /// Subscribe to the metrics of clients.
+    #[command(alias = "clients")]
+    Client(ClusterCommand<metrics::Command>),
     /// List and set client quotas.
     #[command(alias = "quotas")]
     Quota(ClusterCommand<quota::Command>),
@@ -191,6 +193,7 @@ pub fn run(started: Instant) -> ExitCode {
         Command::Group(arguments) => group::run(&arguments),
         Command::Lag(arguments) => lag::run(&arguments),
         Command::Redrive(arguments) => redrive::run(&arguments),
+        Command::Client(arguments) => metrics::run(&arguments),
         Command::Quota(arguments) => quota::run(&arguments),
         Command::Acl(arguments) => acl::run(&arguments),
         Command::User(arguments) => user::run(&arguments),

@@ -256,26 +256,7 @@ pub(super) async fn alter(
     name: &str,
     settings: &[String],
 ) -> Result<(), Failure> {
-    let config = |setting: &String| {
-        let setting = units::without_unit(setting);
-        let (name, value) = setting
-            .split_once('=')
-            .ok_or_else(|| usage(format!("'{setting}': expected NAME=VALUE, or NAME= for the default")))?;
-        let (operation, value) = if value.is_empty() { (DELETE, None) } else { (SET, Some(text(value))) };
-        let config = AlterableConfig::default().with_name(text(name.trim())).with_value(value);
-        Ok::<_, Failure>(config.with_config_operation(operation))
-    };
-    let resource = AlterConfigsResource::default()
-        .with_resource_type(resource_type.code())
-        .with_resource_name(text(name))
-        .with_configs(settings.iter().map(config).collect::<Result<_, _>>()?);
-    check_resets(cluster, resource_type, name, settings).await?;
-    let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
-    for result in cluster.ask(resource_type.destination(name)?, |_| request).await?.responses {
-        let checked =
-            check(result.error_code, result.error_message.as_deref(), format!("{} {name}", resource_type.name()));
-        checked.map_err(|error| resource_type.with_hint(error, settings))?;
-    }
+    send_changes(cluster, resource_type, name, settings).await?;
     let mut changes = Vec::new();
     for (setting, value) in settings.iter().filter_map(|setting| setting.split_once('=')) {
         // Brokers accept unknown settings, for plugins.
@@ -296,6 +277,36 @@ pub(super) async fn alter(
     }
     let resource = if name.is_empty() { "all brokers".to_owned() } else { format!("{} {name}", resource_type.name()) };
     report_done(format_args!("changed {resource}: {}", changes.join(", ")));
+    Ok(())
+}
+
+/// Like [`alter`], but prints nothing.
+pub(super) async fn send_changes(
+    cluster: &mut Cluster,
+    resource_type: ResourceType,
+    name: &str,
+    settings: &[String],
+) -> Result<(), Failure> {
+    let config = |setting: &String| {
+        let setting = units::without_unit(setting);
+        let (name, value) = setting
+            .split_once('=')
+            .ok_or_else(|| usage(format!("'{setting}': expected NAME=VALUE, or NAME= for the default")))?;
+        let (operation, value) = if value.is_empty() { (DELETE, None) } else { (SET, Some(text(value))) };
+        let config = AlterableConfig::default().with_name(text(name.trim())).with_value(value);
+        Ok::<_, Failure>(config.with_config_operation(operation))
+    };
+    let resource = AlterConfigsResource::default()
+        .with_resource_type(resource_type.code())
+        .with_resource_name(text(name))
+        .with_configs(settings.iter().map(config).collect::<Result<_, _>>()?);
+    check_resets(cluster, resource_type, name, settings).await?;
+    let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
+    for result in cluster.ask(resource_type.destination(name)?, |_| request).await?.responses {
+        let checked =
+            check(result.error_code, result.error_message.as_deref(), format!("{} {name}", resource_type.name()));
+        checked.map_err(|error| resource_type.with_hint(error, settings))?;
+    }
     Ok(())
 }
 

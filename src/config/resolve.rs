@@ -88,6 +88,7 @@ impl BrokerConfig {
                 fetch_bytes_max: settings.count("fetch.max.bytes"),
                 fetch_sessions_max: settings.count("max.incremental.fetch.session.cache.slots"),
                 described_partitions_max: settings.count("max.request.partition.size.limit"),
+                telemetry_bytes_max: settings.count("telemetry.max.bytes"),
             },
             quotas: QuotasConfig {
                 windows: settings.count("quota.window.num"),

@@ -18,6 +18,9 @@ use kafka_protocol::protocol::{Decodable, Message};
 use std::fmt;
 use std::ops::RangeInclusive;
 
+/// The APIs that a broker advertises only while there is a subscription to client metrics.
+pub const TELEMETRY_APIS: [ApiKey; 2] = [ApiKey::GetTelemetrySubscriptions, ApiKey::PushTelemetry];
+
 /// The contents of an Envelope begin with these bytes if they are a message between Klamm's controllers. No API has this key.
 pub const QUORUM_MESSAGE: &[u8] = b"KLQ1";
 /// As [`QUORUM_MESSAGE`], for the temporary quorum of a takeover from Apache Kafka.
@@ -224,6 +227,8 @@ macro_rules! each_api {
             ConsumerGroupDescribe = 69, ConsumerGroupDescribeRequest: 0..=1, broker, sync groups::consumer_group_describe::handle;
             ControllerRegistration = 70, ControllerRegistrationRequest: 0..=0, only_controller, async cluster::members::register_controller;
             AssignReplicasToDirs = 73, AssignReplicasToDirsRequest: 0..=0, only_controller, async cluster::members::assign_replicas_to_dirs;
+            GetTelemetrySubscriptions = 71, GetTelemetrySubscriptionsRequest: 0..=0, broker, sync client_metrics::get_telemetry_subscriptions::handle;
+            PushTelemetry = 72, PushTelemetryRequest: 0..=0, broker, sync client_metrics::push_telemetry::handle;
             ListConfigResources = 74, ListConfigResourcesRequest: 0..=1, broker, sync configs::list_config_resources::handle;
             DescribeTopicPartitions = 75, DescribeTopicPartitionsRequest: 0..=0, broker, sync topics::describe_topic_partitions::handle;
             ShareGroupHeartbeat = 76, ShareGroupHeartbeatRequest: 1..=1, broker, async share::share_group_heartbeat::handle;

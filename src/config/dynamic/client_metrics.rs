@@ -1,5 +1,4 @@
-//! Client metrics subscriptions (KIP-714) as settings. Klamm stores and describes them, but does not advertise
-//! GetTelemetrySubscriptions, so no client fetches them. Apache Kafka does the same without a plug-in that receives telemetry.
+//! Client metrics subscriptions (KIP-714) as settings. `client_metrics` applies them to clients.
 //!
 //! Invariants: names, types, defaults, limits and messages are those of `ClientMetricsConfigs` in Apache Kafka 4.3.
 

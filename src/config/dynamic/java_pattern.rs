@@ -1,6 +1,7 @@
 //! Checks the brackets and repetitions of a Java regular expression (`java.util.regex.Pattern`).
 //!
-//! Kafka rejects a subscription whose pattern does not compile. Klamm never runs the patterns, so this check suffices.
+//! Kafka rejects a subscription whose pattern does not compile. Klamm runs the patterns with a library that lacks some of
+//! Java's syntax, but must accept the same subscriptions.
 //!
 //! Invariants: a valid pattern is never rejected. Errors inside character classes, and in the names of groups, properties and back
 //! references, are not detected.

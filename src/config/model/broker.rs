@@ -168,6 +168,8 @@ pub struct ResponsesConfig {
     pub fetch_sessions_max: u32,
     /// `max.request.partition.size.limit`: partitions in one DescribeTopicPartitions response.
     pub described_partitions_max: u32,
+    /// `telemetry.max.bytes`: the size of the metrics in one request of a client.
+    pub telemetry_bytes_max: u32,
 }
 
 /// The time windows of client quotas.

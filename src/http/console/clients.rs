@@ -1,11 +1,13 @@
 //! The clients of all brokers, grouped by address, user, software and listener.
 
+use super::client_metrics;
 use super::html::layout::{Head, Section, empty, live, name_filter};
 use super::html::table::{Column, paged, table};
 use super::html::text::{count, name};
 use super::page::Page;
 use super::reports::{Origin, Query, Reports};
 use super::request::PageRequest;
+use crate::client_metrics::ClientReport;
 use crate::http::error::HttpError;
 use crate::security::{Operation, Resource};
 use maud::{Markup, html};
@@ -15,6 +17,8 @@ use std::collections::BTreeMap;
 #[derive(Serialize)]
 pub(super) struct Clients {
     clients: Vec<Row>,
+    /// The clients that push their metrics.
+    reporting: Vec<ClientReport>,
 }
 
 #[derive(Serialize)]
@@ -26,8 +30,9 @@ struct Row {
 
 pub(super) fn build(request: &PageRequest) -> Result<Clients, HttpError> {
     request.authorize(Operation::Describe, Resource::Cluster)?;
-    let connections = connections(request).into_iter();
-    Ok(Clients { clients: connections.map(|(origin, connections)| Row { origin, connections }).collect() })
+    let clients = connections(request).into_iter().map(|(origin, connections)| Row { origin, connections }).collect();
+    let query = Query { reporting_clients: Some(request.param("q").trim().to_lowercase()), ..Query::default() };
+    Ok(Clients { clients, reporting: client_metrics::gather(request, &query) })
 }
 
 /// The number of connections to all brokers from each origin that contains the field `q`.
@@ -67,6 +72,12 @@ impl Page for Clients {
                     } } }))
                 }
                 (links)
+            }))
+            (live("metrics", html! {
+                h2 { "Metrics of clients" }
+                @if self.reporting.is_empty() {
+                    p.empty { "No client here sends metrics. Those that start after " code { "klamm client subscribe" } " do." }
+                } @else { (client_metrics::render_list(&self.reporting)) }
             }))
         }
     }

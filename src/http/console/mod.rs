@@ -9,6 +9,7 @@
 mod address;
 mod assets;
 mod brokers;
+mod client_metrics;
 mod clients;
 mod cluster;
 mod events;
@@ -47,6 +48,7 @@ pub(super) fn routes() -> Router<Arc<AdminState>> {
         .merge(groups::routes())
         .merge(security::routes())
         .route("/clients", page(clients::build))
+        .route("/client", page(client_metrics::build))
         .route("/transactions", page(transactions::build))
         .route("/transactions/abort", post(transactions::abort))
         .route("/cluster", get(cluster::show))

@@ -4,6 +4,7 @@
 //! kafka_exporter, and lags in time those of kafka-lag-exporter. Metrics that Kafka lacks begin with `klamm_`.
 
 mod broker;
+mod clients;
 mod groups;
 mod replicas;
 mod requests;
@@ -106,6 +107,7 @@ impl Collector for Metrics {
         topics::write(page, &self.running, &self.snapshot)?;
         groups::write(page, &self.running, &self.snapshot, names_partitions)?;
         share_groups::write(page, &self.running)?;
+        clients::write(page, &self.running)?;
         match names_partitions {
             true => topics::write_partitions(page, &self.snapshot),
             false => topics::write_sizes(page, &self.snapshot),

@@ -9,6 +9,7 @@
 
 mod activity;
 mod call;
+mod client_metrics;
 mod cluster;
 mod configs;
 pub mod envelope;

@@ -10,6 +10,7 @@ mod observers;
 mod producer_ids;
 
 use crate::client::Router;
+use crate::client_metrics::ClientMetrics;
 use crate::config::{BrokerConfig, QuotasConfig};
 use crate::coordinator::GroupCoordinator;
 use crate::coordinator::share::{ShareCoordinator, StateStore};
@@ -127,6 +128,8 @@ pub struct Services {
     pub transactions: Arc<TransactionCoordinator>,
     /// The share partitions that this broker leads, and the way to their stored states.
     pub shares: Arc<SharePartitions>,
+    /// The clients that push their metrics to this broker.
+    pub client_metrics: ClientMetrics,
     /// Permits to recompress batches on blocking threads.
     pub recompression: BlockingPermits,
     /// Whether appends are slow.
@@ -167,6 +170,7 @@ impl Services {
             groups,
             transactions: Arc::new(transactions),
             shares,
+            client_metrics: ClientMetrics::default(),
             recompression: BlockingPermits::new(std::thread::available_parallelism().map_or(1, NonZeroUsize::get)),
             append_speed: AppendSpeed::new(),
             replication: Arc::new(ReplicationTraffic::new(replication_windows(config))),

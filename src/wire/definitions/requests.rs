@@ -1116,6 +1116,28 @@ pub(super) const REQUESTS: &[Definition] = &[
         ],
     }, // ControllerRegistration
     Definition {
+        key: 71,
+        versions: (0, 0),
+        flexible_from: 0,
+        is_for_brokers: true,
+        request: &[
+            UUID, // ClientInstanceId
+        ],
+    }, // GetTelemetrySubscriptions
+    Definition {
+        key: 72,
+        versions: (0, 0),
+        flexible_from: 0,
+        is_for_brokers: true,
+        request: &[
+            UUID,  // ClientInstanceId
+            INT32, // SubscriptionId
+            BOOL,  // Terminating
+            INT8,  // CompressionType
+            BYTES, // Metrics
+        ],
+    }, // PushTelemetry
+    Definition {
         key: 73,
         versions: (0, 0),
         flexible_from: 0,
@@ -1628,6 +1650,8 @@ pub(in crate::wire) fn struct_sizes(key: i16) -> Vec<usize> {
         68 => sizes!(consumer_group_heartbeat_request: TopicPartitions),
         69 => sizes!(consumer_group_describe_request: ),
         70 => sizes!(controller_registration_request: Listener, Feature),
+        71 => sizes!(get_telemetry_subscriptions_request: ),
+        72 => sizes!(push_telemetry_request: ),
         73 => sizes!(assign_replicas_to_dirs_request: DirectoryData, TopicData, PartitionData),
         74 => sizes!(list_config_resources_request: ),
         75 => sizes!(describe_topic_partitions_request: TopicRequest, Cursor),

@@ -72,6 +72,8 @@ responses! {
     ConsumerGroupHeartbeatResponse throttled { error_code }
     ConsumerGroupDescribeResponse throttled { groups[error_code] }
     ControllerRegistrationResponse throttled { error_code }
+    GetTelemetrySubscriptionsResponse throttled { error_code }
+    PushTelemetryResponse throttled { error_code }
     AssignReplicasToDirsResponse throttled { error_code directories[topics[partitions[error_code]]] }
     ListConfigResourcesResponse throttled { error_code }
     DescribeTopicPartitionsResponse throttled { topics[error_code partitions[error_code]] }

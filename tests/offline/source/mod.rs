@@ -34,6 +34,7 @@ const LAYERS: &[(&str, &[&[&str]])] = &[
     ("metadata", &[LOWEST, &["config", "record", "wire"]]),
     ("security", &[LOWEST, &["config", "metadata"]]),
     ("quota", &[LOWEST, &["runtime", "metadata"]]),
+    ("client_metrics", &[LOWEST, &["record", "metadata"]]),
     ("net", &[LOWEST, &["runtime", "runtime::metrics", "config", "wire", "security"]]),
     ("tools", &[]),
     ("tools::filter", &[&["types", "record"]]),
@@ -79,6 +80,7 @@ const LAYERS: &[(&str, &[&[&str]])] = &[
             &[
                 "wire",
                 "security",
+                "client_metrics",
                 "quota",
                 "client",
                 "kraft::liveness",
@@ -98,6 +100,7 @@ const LAYERS: &[(&str, &[&[&str]])] = &[
             &[
                 "wire",
                 "security",
+                "client_metrics",
                 "quota",
                 "storage",
                 "kraft::membership",
@@ -138,6 +141,7 @@ const LAYERS: &[(&str, &[&[&str]])] = &[
                 "runtime",
                 "config",
                 "record",
+                "client_metrics",
                 "wire",
                 "net",
                 "tools::filter",

@@ -7,7 +7,7 @@ use super::row::{GroupRow, behind, rows, state};
 use super::share_group::{self, SharePage};
 use super::tasks::{self, TaskRow};
 use crate::client::admin::{Group, GroupLag, Member, PartitionLag};
-use crate::http::console::brokers;
+use crate::client_metrics::ClientReport;
 use crate::http::console::html::chart::{Chart, Unit, charts};
 use crate::http::console::html::form::{Form, hidden};
 use crate::http::console::html::layout::{Head, Section, live, tile};
@@ -16,6 +16,7 @@ use crate::http::console::html::text::{count, counted, name};
 use crate::http::console::page::Page;
 use crate::http::console::reports::{Query, Report, Reports};
 use crate::http::console::request::PageRequest;
+use crate::http::console::{brokers, client_metrics};
 use crate::http::error::HttpError;
 use crate::security::{Operation, Resource};
 use crate::types::{GroupKind, TimestampMs, TopicPartition};
@@ -42,6 +43,8 @@ pub(super) struct GroupPage {
     /// Empty if the coordinator does not report the history of the lag.
     charts: Vec<Chart>,
     members: Vec<MemberRow>,
+    /// What the members report about themselves.
+    reporting: Vec<ClientReport>,
     /// The largest lag first.
     partitions: Vec<PartitionRow>,
     /// Only for a streams group.
@@ -124,10 +127,12 @@ fn build_for_consumers(request: &PageRequest, found: FoundGroup) -> GroupPage {
         let values = report.lags.iter().map(|lag| *lag as f64);
         Chart::new("Unread records", Unit::Records, TimestampMs(report.sampled_at_ms), values)
     };
+    let reporting = client_metrics::of_members(request, &described.members);
     GroupPage {
         coordinator,
         group: rows(request, std::slice::from_ref(&lag), &reports).remove(0),
-        diagnosis: beyond_end(&lag).unwrap_or_else(|| diagnosis(&described, &lag, history)),
+        diagnosis: beyond_end(&lag).unwrap_or_else(|| diagnosis(&described, &lag, history, &reporting)),
+        reporting,
         charts: report.map(chart).into_iter().collect(),
         members: members(&described.members, report),
         partitions: partitions(request, &lag.partitions, &owners(&described.members)),
@@ -137,7 +142,7 @@ fn build_for_consumers(request: &PageRequest, found: FoundGroup) -> GroupPage {
 }
 
 /// The likely cause of the group's lag.
-fn diagnosis(group: &Group, lag: &GroupLag, history: &[i64]) -> String {
+fn diagnosis(group: &Group, lag: &GroupLag, history: &[i64], reporting: &[ClientReport]) -> String {
     if let Some(obstacle) = &group.obstacle {
         return format!("The application cannot run. {obstacle}");
     }
@@ -167,6 +172,9 @@ fn diagnosis(group: &Group, lag: &GroupLag, history: &[i64]) -> String {
         return format!(
             "{orphans} partitions with unread records are not assigned to any member. The members may have changed their subscriptions."
         );
+    }
+    if let Some(explanation) = client_metrics::explain_lag(reporting) {
+        return explanation;
     }
     if let uncommitted @ 1.. = lag.uncommitted_partitions() {
         return format!(
@@ -280,7 +288,10 @@ impl Page for GroupPage {
             @if !self.charts.is_empty() { (live("charts", charts(&request.address, "Lag", &self.charts))) }
             @if let Some(rows) = &self.tasks { (live("tasks", tasks::render(rows))) }
             (live("partitions", self.render_partitions(request)))
-            (live("members", self.render_members()))
+            (live("members", html! {
+                (self.render_members())
+                @if !self.reporting.is_empty() { h2 { "Metrics of the members" } (client_metrics::render_list(&self.reporting)) }
+            }))
             (self.reset_form(request))
         }
     }

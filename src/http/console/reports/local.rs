@@ -12,6 +12,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::time::Instant;
 
 /// The limit for the strings that clients have chosen, in each list for another broker. One client ID can have 32 KiB.
 const CLIENT_BYTES_MAX: usize = 1 << 20;
@@ -29,6 +30,7 @@ pub(super) fn build(running: &RunningBroker, query: &Query) -> Report {
     add_topics(&mut report, running, query);
     add_history(&mut report, &running.history.lock(), query);
     add_clients(&mut report, &running.context.server.clients(), query);
+    add_reporting_clients(&mut report, running, query);
     if query.overview {
         report.findings = broker_findings(running);
         report.share_findings = share_findings(&running.context.services);
@@ -127,6 +129,22 @@ fn add_clients(report: &mut Report, clients: &[Arc<Client>], query: &Query) {
         let lacks_clients =
             truncate(&mut report.topic.clients, max, |row| row.client_id.len() + length(row.software.as_ref()));
         report.is_truncated = lacks_origins || lacks_clients;
+    }
+}
+
+fn add_reporting_clients(report: &mut Report, running: &RunningBroker, query: &Query) {
+    let (Some(wanted), Some(broker)) = (&query.reporting_clients, &running.context.services.broker) else { return };
+    report.reporting_clients = broker.client_metrics.reports(Instant::now());
+    report.reporting_clients.retain(|client| {
+        let mut fields = [&client.instance, &client.client_id, &client.address]
+            .into_iter()
+            .chain(&client.user)
+            .chain(&client.software);
+        (query.addresses.is_empty() || query.addresses.contains(&client.address))
+            && fields.any(|field| field.to_lowercase().contains(wanted))
+    });
+    if let Some(max) = query.clients_max {
+        report.is_truncated |= truncate(&mut report.reporting_clients, max, |client| client.client_id.len());
     }
 }
 

@@ -5,6 +5,7 @@
 //! * a report is not filtered by permissions. The page does that.
 
 use super::finding::Finding;
+use crate::client_metrics::ClientReport;
 use crate::http::history::TopicRates;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
@@ -27,6 +28,8 @@ pub(in crate::http::console) struct Query {
     pub addresses: BTreeSet<String>,
     /// [`Report::clients`] that contain this string, which is in lower case.
     pub clients: Option<String>,
+    /// [`Report::reporting_clients`] that contain this string, which is in lower case. With [`Query::addresses`], only those there.
+    pub reporting_clients: Option<String>,
     /// The limit for each list of clients.
     pub clients_max: Option<usize>,
 }
@@ -52,6 +55,8 @@ pub(in crate::http::console) struct Report {
     pub software: BTreeMap<String, String>,
     /// The number of connections from each origin.
     pub clients: Vec<(Origin, usize)>,
+    /// The clients that push their metrics to the broker.
+    pub reporting_clients: Vec<ClientReport>,
     /// Whether a list of clients has exceeded the query's limit.
     pub is_truncated: bool,
 }

@@ -16,7 +16,7 @@
 
 use crate::metadata::{ClusterImage, Feature, KRAFT_VERSION};
 use crate::server::api::{Call, NodeContext, Software};
-use crate::wire::api::NodeRole;
+use crate::wire::api::{NodeRole, TELEMETRY_APIS};
 use crate::wire::messages::ApiVersionsRequest;
 use crate::wire::{ErrorCode, api_versions};
 use kafka_protocol::messages::ApiVersionsResponse;
@@ -28,11 +28,15 @@ pub(in crate::server) fn handle(
     call: &Call<'_>,
     request: ApiVersionsRequest,
 ) -> ApiVersionsResponse {
-    let response = api_versions::respond(context.role, call.version, &request);
+    let mut response = api_versions::respond(context.role, call.version, &request);
+    let image = context.image();
+    if image.client_metrics.is_empty() {
+        // Clients then neither ask for a subscription nor collect metrics.
+        response.api_keys.retain(|api| !TELEMETRY_APIS.iter().any(|key| key.code() == api.api_key));
+    }
     if call.version < 3 || response.error_code != 0 {
         return response;
     }
-    let image = context.image();
     if let Some(cluster) = &request.cluster_id
         && (**cluster != *image.cluster_id.0 || request.node_id != context.config.node_id.0)
     {

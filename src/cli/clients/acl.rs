@@ -1,8 +1,8 @@
 //! `klamm acl`: access rules.
 
-use super::output::{Table, cells, report_done};
-use super::units::counted;
-use super::{ClusterCommand, Confirmation, Failure, printable, usage, with_cluster};
+use crate::cli::output::{Table, cells, report_done};
+use crate::cli::units::counted;
+use crate::cli::{ClusterCommand, Confirmation, Failure, printable, usage, with_cluster};
 use crate::client::{Cluster, Destination, check, text};
 use clap::{Args, Subcommand};
 use kafka_protocol::messages::create_acls_request::AclCreation;
@@ -42,7 +42,7 @@ const OPERATIONS: [&str; 15] = [
 
 /// The subcommands of `klamm acl`.
 #[derive(Subcommand, Clone, Debug)]
-pub(super) enum Command {
+pub(in crate::cli) enum Command {
     /// List rules.
     #[command(visible_alias = "ls")]
     List {
@@ -87,6 +87,9 @@ Examples:
         /// Select only rules of this user.
         #[arg(long, value_name = "USER")]
         user: Option<String>,
+        /// Select only rules for this address or range, as `klamm acl list` shows it.
+        #[arg(long, value_name = "ADDRESS")]
+        host: Option<String>,
         #[command(flatten)]
         confirmation: Confirmation,
     },
@@ -95,7 +98,7 @@ Examples:
 /// The resource of a rule.
 #[derive(Args, Clone, Debug)]
 #[group(multiple = true)]
-pub(super) struct Resource {
+pub(in crate::cli) struct Resource {
     /// Select a topic, or '*' for all topics.
     #[arg(long, value_name = "NAME", conflicts_with_all = ["group", "transactional_id", "cluster"])]
     topic: Option<String>,
@@ -220,11 +223,11 @@ fn name(names: &[&'static str], code: i8) -> &'static str {
     usize::try_from(code).ok().and_then(|code| names.get(code).copied()).unwrap_or("unknown")
 }
 
-pub(super) fn run(arguments: &ClusterCommand<Command>) -> ExitCode {
+pub(in crate::cli) fn run(arguments: &ClusterCommand<Command>) -> ExitCode {
     with_cluster(&arguments.connection, async |cluster| {
         match &arguments.command {
             Command::List { resource, user } => {
-                arguments.output.print(&list(cluster, resource, user.as_deref()).await?)?
+                arguments.output.print(&list(cluster, resource, user.as_deref(), None).await?)?
             }
             Command::Create { resource, user, operation, host, deny } => {
                 let (kind, name) = resource
@@ -254,22 +257,27 @@ pub(super) fn run(arguments: &ClusterCommand<Command>) -> ExitCode {
                 let rest = if resource.prefix { "*" } else { "" };
                 report_done(format_args!("{} {verb} {operations}: {kind} {name}{rest}", principal(user)));
             }
-            Command::Delete { resource, user, confirmation } => {
-                delete(cluster, resource, user.as_deref(), *confirmation).await?
+            Command::Delete { resource, user, host, confirmation } => {
+                delete(cluster, resource, user.as_deref(), host.as_deref(), *confirmation).await?
             }
         }
         Ok(ExitCode::SUCCESS)
     })
 }
 
-async fn list(cluster: &mut Cluster, resource: &Resource, user: Option<&str>) -> Result<Table, Failure> {
+async fn list(
+    cluster: &mut Cluster,
+    resource: &Resource,
+    user: Option<&str>,
+    host: Option<&str>,
+) -> Result<Table, Failure> {
     let named = resource.named();
     let request = DescribeAclsRequest::default()
         .with_resource_type_filter(named.map_or(ANY, |(kind, _)| kind))
         .with_resource_name_filter(named.map(|(_, name)| text(name)))
         .with_pattern_type_filter(if resource.prefix { PREFIXED } else { ANY })
         .with_principal_filter(user.map(|user| text(&principal(user))))
-        .with_host_filter(None)
+        .with_host_filter(host.map(text))
         .with_operation(ANY)
         .with_permission_type(ANY);
     let response = cluster.ask(Destination::Controller, |_| request).await?;
@@ -295,13 +303,14 @@ async fn delete(
     cluster: &mut Cluster,
     resource: &Resource,
     user: Option<&str>,
+    host: Option<&str>,
     confirmation: Confirmation,
 ) -> Result<(), Failure> {
     let named = resource.named();
-    if named.is_none() && user.is_none() {
-        return Err(usage("no rules selected: add --user, --topic, --group, --transactional-id or --cluster"));
+    if named.is_none() && user.is_none() && host.is_none() {
+        return Err(usage("no rules selected: add --user, --host, --topic, --group, --transactional-id or --cluster"));
     }
-    let rules = list(cluster, resource, user).await?;
+    let rules = list(cluster, resource, user, host).await?;
     if rules.is_empty() {
         return Err(usage("no rule matches"));
     }
@@ -313,7 +322,7 @@ async fn delete(
         .with_resource_name_filter(named.map(|(_, name)| text(name)))
         .with_pattern_type_filter(if resource.prefix { PREFIXED } else { ANY })
         .with_principal_filter(user.map(|user| text(&principal(user))))
-        .with_host_filter(None)
+        .with_host_filter(host.map(text))
         .with_operation(ANY)
         .with_permission_type(ANY);
     let request = DeleteAclsRequest::default().with_filters(vec![filter]);

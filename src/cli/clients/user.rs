@@ -4,9 +4,9 @@
 //! * a password is never a command-line argument, because other users of the machine can read these;
 //! * only the salted hash of a password is sent to the cluster.
 
-use super::input::password_input;
-use super::output::{Table, cells, report_done};
-use super::{ClusterCommand, Confirmation, Failure, printable, usage, with_cluster};
+use crate::cli::input::password_input;
+use crate::cli::output::{Table, cells, report_done};
+use crate::cli::{ClusterCommand, Confirmation, Failure, printable, usage, with_cluster};
 use crate::client::{Cluster, Destination, check, salted_password, text};
 use clap::Subcommand;
 use kafka_protocol::messages::alter_user_scram_credentials_request::{
@@ -21,7 +21,7 @@ const MECHANISMS: [(i8, &str); 2] = [(1, "SCRAM-SHA-256"), (2, "SCRAM-SHA-512")]
 
 /// The subcommands of `klamm user`.
 #[derive(Subcommand, Clone, Debug)]
-pub(super) enum Command {
+pub(in crate::cli) enum Command {
     /// List users with SCRAM credentials.
     #[command(visible_alias = "ls")]
     List,
@@ -48,7 +48,7 @@ Example:
     },
 }
 
-pub(super) fn run(arguments: &ClusterCommand<Command>) -> ExitCode {
+pub(in crate::cli) fn run(arguments: &ClusterCommand<Command>) -> ExitCode {
     with_cluster(&arguments.connection, async |cluster| {
         match &arguments.command {
             Command::List => {

@@ -1,7 +1,7 @@
 //! `klamm quota`: client quotas.
 
-use super::output::{Output, Table, cells, report_done};
-use super::{ClusterCommand, Failure, usage, with_cluster};
+use crate::cli::output::{Output, Table, cells, report_done};
+use crate::cli::{ClusterCommand, Failure, usage, with_cluster};
 use crate::client::{Cluster, Destination, Error, Refused, check, text};
 use crate::config::{to_number, unit_hint, unknown_name};
 use clap::{Args, Subcommand};
@@ -22,7 +22,7 @@ const NAMES: [&str; 5] = [
 
 /// The subcommands of `klamm quota`.
 #[derive(Subcommand, Clone, Debug)]
-pub(super) enum Command {
+pub(in crate::cli) enum Command {
     /// List all quotas.
     #[command(visible_alias = "ls")]
     List,
@@ -49,7 +49,7 @@ Examples:
 #[allow(rustdoc::invalid_html_tags, reason = "the comments are help texts")]
 #[derive(Args, Clone, Debug)]
 #[group(required = true, multiple = true)]
-pub(super) struct QuotaEntity {
+pub(in crate::cli) struct QuotaEntity {
     /// Apply to this user; '<default>' is for all users without quotas of their own.
     #[arg(long, value_name = "NAME")]
     user: Option<String>,
@@ -61,7 +61,7 @@ pub(super) struct QuotaEntity {
     ip: Option<String>,
 }
 
-pub(super) fn run(arguments: &ClusterCommand<Command>) -> ExitCode {
+pub(in crate::cli) fn run(arguments: &ClusterCommand<Command>) -> ExitCode {
     with_cluster(&arguments.connection, async |cluster| {
         match &arguments.command {
             Command::List => list(cluster, arguments.output).await?,
