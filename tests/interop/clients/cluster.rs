@@ -10,7 +10,7 @@ use crate::support::batch::Batch;
 use crate::support::broker::Broker;
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, metadata_request, produce_at};
-use klamm::internal::wire::api::{APIS, NodeRole};
+use klamm::internal::wire::api::{APIS, NodeRole, TELEMETRY_APIS};
 
 #[test]
 fn kafka_features_describes_and_changes_feature_levels() {
@@ -30,7 +30,9 @@ fn kafka_features_describes_and_changes_feature_levels() {
     let before = describe();
     // The tool of Kafka 4.3 has no name for the level of 4.4.
     let expected = [
+        "Feature: eligible.leader.replicas.version SupportedMinVersion: 0 SupportedMaxVersion: 1 FinalizedVersionLevel: 0",
         "Feature: group.version SupportedMinVersion: 0 SupportedMaxVersion: 1 FinalizedVersionLevel: 1",
+        "Feature: kraft.version SupportedMinVersion: 0 SupportedMaxVersion: 1 FinalizedVersionLevel: 0",
         "Feature: metadata.version SupportedMinVersion: 4.1-IV1 SupportedMaxVersion: UNKNOWN 33 \
          FinalizedVersionLevel: UNKNOWN 33",
         "Feature: share.version SupportedMinVersion: 0 SupportedMaxVersion: 2 FinalizedVersionLevel: 2",
@@ -58,7 +60,13 @@ fn kafka_features_describes_and_changes_feature_levels() {
     }
     assert_eq!(describe(), before, "nothing has changed");
     assert!(output(&["disable", "--feature", "transaction.version"]).contains("transaction.version was disabled."));
-    assert!(describe()[4].0.ends_with("FinalizedVersionLevel: 0"));
+    assert!(describe()[6].0.ends_with("FinalizedVersionLevel: 0"));
+
+    let release = ["--bootstrap-server", broker.address(), "upgrade", "--release-version", "4.4"];
+    let upgraded = Tools::gather_version("4.4.0").run(FEATURE_COMMAND, &release, "");
+    assert_eq!(upgraded.code, Some(0), "{}{}", upgraded.output, upgraded.errors);
+    let after = describe();
+    assert!(after[0].0.ends_with("Level: 1") && after[6].0.ends_with("Level: 2"), "{after:?}");
 
     let mapped = output(&["version-mapping", "--release-version", "4.1-IV1"]);
     assert!(mapped.contains("metadata.version=27 (4.1-IV1)"), "{mapped}");
@@ -213,7 +221,7 @@ fn kafka_broker_api_versions_lists_exactly_the_supported_versions() {
     let broker = Broker::start_ours(&[]);
     let output = tools.session(&broker).output(BROKER_API_VERSIONS, &[]);
     let lines: Vec<&str> = output.lines().map(str::trim).filter(|line| line.contains("): ")).collect();
-    let served = APIS.iter().filter(|api| api.is_served_by(NodeRole::Broker));
+    let served = APIS.iter().filter(|api| api.is_served_by(NodeRole::Broker) && !TELEMETRY_APIS.contains(&api.key));
     // The tool is from Apache Kafka 4.3, and has no names for the APIs of 4.4.
     let (apis, newer): (Vec<_>, Vec<_>) = served.partition(|api| api.key.code() <= 92);
     for api in newer {

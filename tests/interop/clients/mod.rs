@@ -4,6 +4,7 @@
 //! * With `KLAMM_TEST_BOOTSTRAP=host:port`, the same tests run against that broker (see `docs/internals/testing.md`).
 
 mod administration;
+mod client_metrics;
 mod cluster;
 mod compaction;
 mod console;

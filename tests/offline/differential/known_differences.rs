@@ -113,6 +113,14 @@ pub const ACCEPTED: &[Difference] = &[
         "*",
         "an empty group accepts a new topology",
     ),
+    accepted(
+        "get-telemetry-subscriptions",
+        "*",
+        "delta_temporality",
+        "true",
+        "false",
+        "totals stay right when a push is lost",
+    ),
     accepted("metadata", "neither name nor id", "*", "*", "*", FAILS),
     accepted("incremental-alter-configs", "operation *", "*", "*", "*", FAILS),
     accepted("alter-configs", "resource type *", "responses[0].error_message", "*", "*", RESOURCE_TYPE),
@@ -174,7 +182,8 @@ pub const FAILS: &str = "Kafka fails with an exception, UNKNOWN_SERVER_ERROR";
 const RESOURCE_TYPE: &str = "the message names the unsupported type";
 const VOTER_MESSAGE: &str = "the message says what the voter lacks, or has the ID of the cluster";
 const LISTENER: &str = "there is no controller listener";
-const FEATURES: &str = "a single broker lacks the features of clusters; the epoch is that of its metadata log";
+const FEATURES: &str =
+    "a single broker begins without eligible leader replicas, and supports fewer levels of metadata.version";
 
 pub const fn accepted(
     scenario: &'static str,

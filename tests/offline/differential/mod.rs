@@ -21,7 +21,7 @@ use crate::support::files::memory_directory;
 use crate::support::raw::Client;
 use crate::support::requests::wait_until_led;
 use klamm::internal::wire::ApiKey;
-use klamm::internal::wire::api::{APIS, NodeRole};
+use klamm::internal::wire::api::{APIS, NodeRole, TELEMETRY_APIS};
 use known_differences::{ACCEPTED, Difference, Found};
 
 /// The responses to each scenario, by its name.
@@ -98,11 +98,16 @@ fn every_api_has_a_scenario() {
     // Every client may use these APIs, and those of delegation tokens, which are disabled.
     let is_open = |key: ApiKey| {
         matches!(key, ApiKey::ApiVersions | ApiKey::SaslHandshake | ApiKey::SaslAuthenticate)
+            || TELEMETRY_APIS.contains(&key)
             || key.name().ends_with("DelegationToken")
     };
     for api in APIS.iter().filter(|api| api.is_served_by(NodeRole::Broker)) {
         assert!(GUARDED.iter().any(|scenario| scenario.api as i16 == api.key.code()) || is_open(api.key));
-        assert!(SCENARIOS.iter().any(|scenario| scenario.api as i16 == api.key.code()), "{} has none", api.key);
+        assert!(
+            SCENARIOS.iter().chain(LAST).any(|scenario| scenario.api as i16 == api.key.code()),
+            "{} has none",
+            api.key
+        );
     }
 }
 

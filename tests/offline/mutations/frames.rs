@@ -44,12 +44,13 @@ use kafka_protocol::messages::{
     DescribeAclsRequest, DescribeClientQuotasRequest, DescribeClusterRequest, DescribeConfigsRequest,
     DescribeDelegationTokenRequest, DescribeGroupsRequest, DescribeProducersRequest, DescribeQuorumRequest,
     DescribeTopicPartitionsRequest, DescribeTransactionsRequest, DescribeUserScramCredentialsRequest,
-    ElectLeadersRequest, EndTxnRequest, ExpireDelegationTokenRequest, FindCoordinatorRequest, GroupId,
-    HeartbeatRequest, IncrementalAlterConfigsRequest, InitProducerIdRequest, JoinGroupRequest, LeaveGroupRequest,
-    ListConfigResourcesRequest, ListGroupsRequest, ListOffsetsRequest, ListPartitionReassignmentsRequest,
-    ListTransactionsRequest, OffsetDeleteRequest, OffsetForLeaderEpochRequest, ProducerId, RenewDelegationTokenRequest,
-    RequestHeader, SaslAuthenticateRequest, SaslHandshakeRequest, SyncGroupRequest, UnregisterBrokerRequest,
-    UpdateFeaturesRequest, alter_configs_request, consumer_group_heartbeat_request, incremental_alter_configs_request,
+    ElectLeadersRequest, EndTxnRequest, ExpireDelegationTokenRequest, FindCoordinatorRequest,
+    GetTelemetrySubscriptionsRequest, GroupId, HeartbeatRequest, IncrementalAlterConfigsRequest, InitProducerIdRequest,
+    JoinGroupRequest, LeaveGroupRequest, ListConfigResourcesRequest, ListGroupsRequest, ListOffsetsRequest,
+    ListPartitionReassignmentsRequest, ListTransactionsRequest, OffsetDeleteRequest, OffsetForLeaderEpochRequest,
+    ProducerId, PushTelemetryRequest, RenewDelegationTokenRequest, RequestHeader, SaslAuthenticateRequest,
+    SaslHandshakeRequest, SyncGroupRequest, UnregisterBrokerRequest, UpdateFeaturesRequest, alter_configs_request,
+    consumer_group_heartbeat_request, incremental_alter_configs_request,
 };
 use kafka_protocol::protocol::{Encodable, Request};
 use klamm::internal::wire::ApiKey;
@@ -487,6 +488,11 @@ pub fn frame_of(random: &mut Random, topic: &Topic, api: ApiKey, version: i16) -
         | ApiKey::ShareGroupDescribe
         | ApiKey::ShareGroupHeartbeat
         | ApiKey::WriteShareGroupState => frame_for_share_groups(random, topic, api, version),
+        ApiKey::GetTelemetrySubscriptions => encode(&GetTelemetrySubscriptionsRequest::default(), version),
+        ApiKey::PushTelemetry => {
+            let request = PushTelemetryRequest::default().with_client_instance_id(topic.id);
+            encode(&request.with_metrics(vec![0x0a, 2, 0x12, 0].into()), version)
+        }
         ApiKey::StreamsGroupDescribe
         | ApiKey::StreamsGroupHeartbeat
         | ApiKey::StreamsGroupTopologyDescriptionUpdate => frame_for_streams_groups(random, topic, api, version),

@@ -13,7 +13,15 @@ use crate::support::wait_until_within;
 pub struct Worker {
     process: Child,
     done: Arc<AtomicU64>,
-    reading: JoinHandle<String>,
+    /// `None` once the result has been taken.
+    reading: Option<JoinHandle<String>>,
+}
+
+impl Drop for Worker {
+    fn drop(&mut self) {
+        let _ = self.process.kill();
+        let _ = self.process.wait();
+    }
 }
 
 impl Worker {
@@ -32,7 +40,7 @@ impl Worker {
             }
             others
         });
-        Worker { process, done, reading }
+        Worker { process, done, reading: Some(reading) }
     }
 
     /// Waits until more than `by` further records are acknowledged.
@@ -52,7 +60,7 @@ impl Worker {
     #[track_caller]
     pub fn finish(mut self) -> String {
         drop(self.process.stdin.take());
-        let result = self.reading.join().expect("the reading thread does not panic");
+        let result = self.reading.take().expect("it ends only once").join().expect("the reading thread does not panic");
         let status = self.process.wait().expect("the client can be awaited");
         assert!(status.success(), "{result}");
         result

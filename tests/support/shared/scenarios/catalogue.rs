@@ -3,8 +3,8 @@
 use klamm::internal::wire::ApiKey;
 
 use super::cases::{
-    acls, clients, cluster, configs, consumers, groups, guarded, guarded_shares, metadata, placement, producing,
-    reading, share_fetch, share_groups, share_states, streams_groups, tokens, topics, transactions,
+    acls, client_metrics, clients, cluster, configs, consumers, groups, guarded, guarded_shares, metadata, placement,
+    producing, reading, share_fetch, share_groups, share_states, streams_groups, tokens, topics, transactions,
 };
 use super::scenario::{Run, Scenario};
 
@@ -82,6 +82,7 @@ pub static SCENARIOS: &[Scenario] = &[
     scenario("streams-topologies", ApiKey::StreamsGroupHeartbeat, streams_groups::topologies),
     scenario("streams-group-describe", ApiKey::StreamsGroupDescribe, streams_groups::describe),
     scenario("streams-description", ApiKey::StreamsGroupTopologyDescriptionUpdate, streams_groups::update_description),
+    scenario("push-telemetry", ApiKey::PushTelemetry, client_metrics::push),
     scenario("describe-user-scram-credentials", ApiKey::DescribeUserScramCredentials, clients::describe_scram),
     scenario("alter-user-scram-credentials", ApiKey::AlterUserScramCredentials, clients::alter_scram),
     scenario("sasl-handshake", ApiKey::SaslHandshake, clients::handshake),
@@ -96,7 +97,10 @@ pub static SCENARIOS: &[Scenario] = &[
 ];
 
 /// The scenario that runs after all others, because it affects the whole broker.
-pub static LAST: &[Scenario] = &[scenario("share-limits", ApiKey::ShareGroupHeartbeat, share_groups::limits)];
+pub static LAST: &[Scenario] = &[
+    scenario("share-limits", ApiKey::ShareGroupHeartbeat, share_groups::limits),
+    scenario("get-telemetry-subscriptions", ApiKey::GetTelemetrySubscriptions, client_metrics::get_subscriptions),
+];
 
 /// The scenarios for brokers with an authorizer.
 pub static GUARDED: &[Scenario] = &[

@@ -17,6 +17,7 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::{Request, StrBytes};
 use klamm::internal::wire::ApiKey;
+use klamm::internal::wire::api::TELEMETRY_APIS;
 
 use super::normalize::Names;
 use super::ranges;
@@ -57,6 +58,10 @@ pub struct Target {
 impl Scenario {
     /// The supported versions of the API, or those planned for it.
     pub fn versions(&self) -> RangeInclusive<i16> {
+        // Apache Kafka serves these without a plug-in, but does not advertise them.
+        if TELEMETRY_APIS.contains(&self.api) {
+            return self.api.api().versions.clone();
+        }
         let (lowest, highest) = ranges::recorded()[&(self.api as i16)];
         let encodable = messages::ApiKey::try_from(self.api as i16).map_or(0, |known| known.valid_versions().min);
         lowest.max(encodable)..=highest

@@ -1,6 +1,7 @@
 //! The steps, with one file for each family of APIs.
 
 pub mod acls;
+pub mod client_metrics;
 pub mod clients;
 pub mod cluster;
 pub mod configs;
