@@ -111,7 +111,7 @@ fn a_listener_gets_another_key_store_at_run_time_and_keeps_it_after_a_restart() 
     );
 
     secured.broker.kill();
-    secured.broker.start_again(&[]);
+    secured.broker.restart();
     assert_eq!(shown(&secured), after);
     assert!(klamm(&secured, &format!("set broker 1 {LOCATION}=")).succeeded);
     wait_until("new connections get the certificate of the file", || shown(&secured) == before);
