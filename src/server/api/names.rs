@@ -1,4 +1,4 @@
-//! Finds topics and partitions by the names in requests.
+//! The names in requests: finds their topics and partitions, and limits repetitions.
 
 use super::{Call, Services};
 use crate::security::{Operation, Resource};
@@ -6,6 +6,22 @@ use crate::types::{PartitionIndex, TopicPartition};
 use crate::wire::{ErrorCode, TopicRef};
 use kafka_protocol::messages::TopicName as WireName;
 use kafka_protocol::protocol::StrBytes;
+use std::collections::HashMap;
+use std::hash::Hash;
+
+/// How often a request can ask for everything about the same thing.
+const REPEATS_MAX: usize = 4;
+
+/// Drops further repetitions of an entry with a key. A few bytes can name a large group, so that each one could cost megabytes.
+pub(super) fn limit_repeats<T, K: Eq + Hash>(mut entries: Vec<T>, key: impl Fn(&T) -> Option<K>) -> Vec<T> {
+    let mut counts = HashMap::<K, usize>::new();
+    if entries.len() > REPEATS_MAX {
+        entries.retain(|entry| {
+            key(entry).is_none_or(|key| *counts.entry(key).and_modify(|count| *count += 1).or_insert(1) <= REPEATS_MAX)
+        });
+    }
+    entries
+}
 
 /// Converts the name of a topic for a response.
 pub(super) fn wire_name(name: &str) -> WireName {

@@ -6,6 +6,7 @@ use crate::support::raw::Client;
 use crate::support::requests::{new_group, topic_name};
 use crate::support::streams_member::{STREAMS_HEARTBEAT, StreamsMember, internal, reading};
 use crate::support::wait_until;
+use klamm::internal::wire::messages::StreamsGroupDescribeRequest;
 use serde_json::json;
 
 fn heartbeat(client: &mut Client, member: &mut StreamsMember) {
@@ -70,4 +71,14 @@ fn the_reason_why_a_group_is_not_ready_is_shown_and_logged_once() {
         "Internal topics are missing: log; Creation failed: log (Unable to replicate the partition 5 time(s)",
     );
     assert_eq!(broker.log().matches("could not create the internal topics of a streams group").count(), 1);
+}
+
+#[test]
+fn a_request_that_repeats_a_group_gets_only_a_few_descriptions() {
+    let (broker, _) = start("");
+    let mut client = broker.client();
+    let group = new_group(&mut client);
+    heartbeat(&mut client, &mut StreamsMember::new("a", &group, &[reading("0", &[&topic_name("in")])]));
+    let described = client.call(&StreamsGroupDescribeRequest::default().with_group_ids(vec![group; 1000]), 0).groups;
+    assert_eq!(described.iter().map(|group| group.members.len()).collect::<Vec<_>>(), [1; 4]);
 }

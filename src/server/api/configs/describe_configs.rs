@@ -15,6 +15,7 @@ use crate::security::{Operation, Resource};
 use crate::server::api::errors::{
     CLUSTER_AUTHORIZATION_FAILED, GROUP_AUTHORIZATION_FAILED, TOPIC_AUTHORIZATION_FAILED,
 };
+use crate::server::api::names::limit_repeats;
 use crate::server::api::{Call, NodeContext};
 use crate::server::context::{NotThisBroker, this_broker};
 use crate::types::TopicName;
@@ -35,7 +36,11 @@ pub(in crate::server) fn handle(
     call: &Call<'_>,
     request: DescribeConfigsRequest,
 ) -> DescribeConfigsResponse {
-    let results = request.resources.iter().map(|resource| {
+    let resources = limit_repeats(request.resources.iter().collect(), |resource| {
+        let wants_all = resource.configuration_keys.as_ref().is_none_or(Vec::is_empty);
+        wants_all.then(|| (resource.resource_type, resource.resource_name.clone()))
+    });
+    let results = resources.into_iter().map(|resource| {
         let result = DescribeConfigsResult::default()
             // Without an error, Kafka's message is empty, not null.
             .with_error_message(Some(StrBytes::default()))

@@ -13,7 +13,7 @@ use crate::coordinator::{DescribedConsumer, DescribedConsumerGroup};
 use crate::metadata::ClusterImage;
 use crate::security::{Operation, Resource};
 use crate::server::api::errors::{ApiError, group_error};
-use crate::server::api::names::wire_name;
+use crate::server::api::names::{limit_repeats, wire_name};
 use crate::server::api::{Call, Services};
 use crate::types::{GroupId, PartitionIndex, TopicId};
 use crate::wire::ErrorCode;
@@ -34,7 +34,7 @@ pub(in crate::server) fn handle(
     request: ConsumerGroupDescribeRequest,
 ) -> ConsumerGroupDescribeResponse {
     let mut groups = Vec::with_capacity(request.group_ids.len());
-    for id in request.group_ids {
+    for id in limit_repeats(request.group_ids, |id| Some(id.clone())) {
         let described = describe(services, call, id.as_str()).unwrap_or_else(|(code, message)| {
             DescribedGroup::default().with_error_code(code.code()).with_error_message(message.map(|text| text.into()))
         });

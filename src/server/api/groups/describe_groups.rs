@@ -13,6 +13,7 @@ use super::conversions::text;
 use crate::coordinator::{DescribedMember, GroupKind};
 use crate::security::{Operation, Resource};
 use crate::server::api::errors::group_error;
+use crate::server::api::names::limit_repeats;
 use crate::server::api::{Call, Services};
 use crate::types::GroupId;
 use crate::wire::ErrorCode;
@@ -30,7 +31,7 @@ pub(in crate::server) fn handle(
     request: DescribeGroupsRequest,
 ) -> DescribeGroupsResponse {
     let mut groups = Vec::with_capacity(request.groups.len());
-    for id in request.groups {
+    for id in limit_repeats(request.groups, |id| Some(id.clone())) {
         let described = describe(services, call, id.as_str());
         let operations = match request.include_authorized_operations && described.error_code == 0 {
             true => call.authorized_operations(Resource::Group(id.as_str())),

@@ -17,7 +17,7 @@ use crate::coordinator::{CommittedOffset, GroupError, Stability, Unavailable};
 use crate::metadata::ClusterImage;
 use crate::security::{Operation, Resource};
 use crate::server::api::errors::group_error;
-use crate::server::api::names::wire_name;
+use crate::server::api::names::{limit_repeats, wire_name};
 use crate::server::api::{Call, Services};
 use crate::types::{GroupId, LeaderEpoch, MemberEpoch, MemberId, PartitionIndex, TopicId, TopicName, TopicPartition};
 use crate::wire::ErrorCode;
@@ -52,7 +52,7 @@ pub(in crate::server) async fn handle(
         return one_group(call.version, topics, found);
     }
     let mut groups = Vec::with_capacity(request.groups.len());
-    for mut group in request.groups {
+    for mut group in limit_repeats(request.groups, |group| group.topics.is_none().then(|| group.group_id.clone())) {
         let image = services.image();
         let unknown = match call.version {
             ..VERSION_TOPIC_IDS => Vec::new(),

@@ -13,7 +13,7 @@ use super::{Refusal, check_enabled, code_and_message, group_refusal, plain, stan
 use crate::coordinator::GroupError;
 use crate::coordinator::share::StateError;
 use crate::security::{Operation, Resource};
-use crate::server::api::names::wire_name;
+use crate::server::api::names::{limit_repeats, wire_name};
 use crate::server::api::{Call, Services};
 use crate::types::{GroupId, LeaderEpoch, PartitionIndex};
 use crate::wire::ErrorCode;
@@ -35,7 +35,9 @@ pub(in crate::server) async fn handle(
 ) -> DescribeShareGroupOffsetsResponse {
     let wants_status = request.unknown_tagged_fields.contains_key(&STATUS_TAG);
     let mut groups = Vec::with_capacity(request.groups.len());
-    for group in request.groups {
+    for group in
+        limit_repeats(request.groups, |group| (wants_status || group.topics.is_none()).then(|| group.group_id.clone()))
+    {
         let id = GroupId::from(group.group_id.as_str());
         let outcome = match check(services, call, &id) {
             Ok(()) if wants_status => Ok(statuses(services, call, &id)),

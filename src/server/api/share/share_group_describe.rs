@@ -9,7 +9,7 @@ use crate::coordinator::{DescribedShareMember, SHARE_ASSIGNOR};
 use crate::metadata::ClusterImage;
 use crate::security::{Operation, Resource};
 use crate::server::api::groups::conversions::text;
-use crate::server::api::names::wire_name;
+use crate::server::api::names::{limit_repeats, wire_name};
 use crate::server::api::{Call, Services};
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::share_group_describe_response::{Assignment, DescribedGroup, Member, TopicPartitions};
@@ -21,7 +21,7 @@ pub(in crate::server) fn handle(
     call: &Call<'_>,
     request: ShareGroupDescribeRequest,
 ) -> ShareGroupDescribeResponse {
-    let groups = request.group_ids.into_iter().map(|id| {
+    let groups = limit_repeats(request.group_ids, |id| Some(id.clone())).into_iter().map(|id| {
         let outcome = describe(services, call, id.as_str());
         let (code, message) = code_and_message(&outcome);
         let mut group = outcome.unwrap_or_default().with_error_code(code).with_error_message(message);
