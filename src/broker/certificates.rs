@@ -1,6 +1,7 @@
 //! Reloads certificates when their files or settings change, and warns before they expire.
 
 use crate::config::BrokerConfig;
+use crate::runtime::on_blocking_pool;
 use crate::security::{ListenerSecurity, Tls, TlsError};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -25,26 +26,51 @@ pub(super) async fn watch(listener_security: Arc<[Arc<ListenerSecurity>]>, mut c
                 () = tokio::time::sleep(CHECK_INTERVAL) => reload_by(&listener_security, Tls::reload_if_changed).await,
                 Ok(()) = configs.changed() => {
                     let config = configs.borrow_and_update().clone();
-                    apply_settings(&listener_security, &config).await;
+                    if !configure(&listener_security, &config).is_empty() {
+                        reload_by(&listener_security, Tls::reload_if_changed).await;
+                    }
                 }
             }
         }
     }
 }
 
-/// Gives the listeners the stores that were set at run time.
-pub(super) async fn apply_settings(listener_security: &Arc<[Arc<ListenerSecurity>]>, config: &BrokerConfig) {
-    for (listener, security) in config.listeners.iter().zip(listener_security.iter()) {
-        let Some(tls) = &security.tls else { continue };
-        match config.tls_with(&listener.name, &config.dynamic().own) {
-            Ok(stores) => tls.configure(stores),
+/// Gives the listeners the stores that were set at run time, before they accept connections. If one cannot be used, its listener refuses all
+/// clients: the configuration file may trust an authority that has been removed since.
+pub(super) async fn apply_stored_settings(listener_security: &Arc<[Arc<ListenerSecurity>]>, config: &BrokerConfig) {
+    for security in configure(listener_security, config) {
+        let reloaded = on_blocking_pool({
+            let security = security.clone();
+            move || {
+                let tls = security.tls.as_ref()?;
+                tls.withdraw();
+                tls.reload().err()
+            }
+        });
+        if let Some(error) = reloaded.await {
+            error!(listener = security.name, %error,
+                "refusing all clients of a listener, because the stores that were set at run time cannot be used; restore them, or delete these settings");
+        }
+    }
+}
+
+/// Gives the listeners their current settings, and returns those that must read other stores.
+fn configure<'a>(
+    listener_security: &'a [Arc<ListenerSecurity>],
+    config: &BrokerConfig,
+) -> Vec<&'a Arc<ListenerSecurity>> {
+    let mut changed = Vec::new();
+    for security in listener_security.iter().take(config.listeners.len()) {
+        let Some(tls) = security.tls.as_ref().filter(|_| !config.connects_with(&security.name)) else { continue };
+        match config.tls_with(&security.name, &config.dynamic().own) {
+            Ok(stores) => changed.extend(tls.configure(stores).then_some(security)),
             Err(error) => error!(
-                listener = listener.name,
+                listener = security.name,
                 error, "ignoring invalid dynamic settings of a listener; change or delete them"
             ),
         }
     }
-    reload_by(listener_security, Tls::reload_if_changed).await;
+    changed
 }
 
 /// Reloads changed certificates now. Also repeats errors that were already logged.

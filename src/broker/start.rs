@@ -114,7 +114,7 @@ impl Broker {
         let logins = self.listener_security.iter().filter_map(|security| security.sasl.as_ref());
         futures_util::future::join_all(logins.map(Sasl::prepare)).await;
         let configs = self.partitions.subscribe_config();
-        certificates::apply_settings(&self.listener_security, &self.partitions.config()).await;
+        certificates::apply_stored_settings(&self.listener_security, &self.partitions.config()).await;
         self.supervisor.run(certificates::watch(self.listener_security.clone(), configs));
     }
 

@@ -15,6 +15,7 @@ use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use rustls::pki_types::CertificateDer;
+use rustls::server::ResolvesServerCertUsingSni;
 use rustls::sign::SingleCertAndKey;
 use rustls::{ServerConfig, SupportedCipherSuite};
 use std::os::unix::fs::MetadataExt;
@@ -77,12 +78,21 @@ impl Tls {
         Ok(Tls { rules, current, last_read: Mutex::new(last_read) })
     }
 
-    /// Makes the next reload use other stores.
-    pub fn configure(&self, config: TlsConfig) {
+    /// Makes the next reload use these stores. Returns whether they differ from the current ones.
+    pub fn configure(&self, config: TlsConfig) -> bool {
         let mut last = self.last_read.lock();
-        if last.config != config {
+        let differs = last.config != config;
+        if differs {
             *last = LastRead { stamps: stamps(&config), config, is_outdated: true, reported_error: None };
         }
+        differs
+    }
+
+    /// Lets all handshakes fail until a reload has new certificates.
+    pub fn withdraw(&self) {
+        let mut server = ServerConfig::clone(&self.server());
+        server.cert_resolver = Arc::new(ResolvesServerCertUsingSni::new());
+        self.current.store(Arc::new(Loaded { server: Arc::new(server), expires_at: self.expires_at() }));
     }
 
     /// The configuration for the next connection.

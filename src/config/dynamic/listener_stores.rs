@@ -26,10 +26,11 @@ pub(super) const PER_LISTENER_ONLY: &[&str] = &[
     "ssl.truststore.type",
 ];
 
-/// The prefix and the setting, if the name is one of these settings for a single listener.
+/// The prefix and the setting, if the name is one of these settings for a single listener. As in Kafka, it must be in lower case.
 pub(super) fn find(name: &str) -> Option<(String, &'static Setting)> {
-    names::find(name)
-        .filter(|(scope, setting)| scope.starts_with(LISTENER_PREFIX) && PER_LISTENER_ONLY.contains(&setting.name))
+    names::find(name).filter(|(scope, setting)| {
+        scope.starts_with(LISTENER_PREFIX) && name.starts_with(scope) && PER_LISTENER_ONLY.contains(&setting.name)
+    })
 }
 
 /// The listener to which a setting of a store applies, in upper case; `None` for other settings.
@@ -60,9 +61,10 @@ impl BrokerConfig {
         settings.and_then(|settings| security::tls(&settings, listener)).map_err(Error::into_message)
     }
 
-    /// Whether this broker uses the stores of a listener to connect to other nodes.
+    /// Whether this node uses the stores of a listener to connect to other nodes. They cannot change at run time.
     pub fn connects_with(&self, listener: &str) -> bool {
-        let mut outgoing = self.cluster.iter().flat_map(|cluster| [&cluster.to_brokers, &cluster.to_controllers]);
-        outgoing.any(|outgoing| outgoing.listener == listener)
+        let as_broker = self.cluster.iter().flat_map(|cluster| [&cluster.to_brokers, &cluster.to_controllers]);
+        let as_controller = self.controller.iter().map(|controller| &controller.to_controllers);
+        as_broker.chain(as_controller).any(|outgoing| outgoing.listener == listener)
     }
 }

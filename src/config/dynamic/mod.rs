@@ -234,7 +234,9 @@ fn check_names(changed: &BTreeMap<String, String>) -> Result<(), DynamicConfigEr
 }
 
 fn unknown(name: &str) -> String {
-    if has_listener_prefix(name) {
+    if listener_stores::find(&name.to_lowercase()).is_some() {
+        format!("Unknown config name: {name}. Write it in lower case")
+    } else if has_listener_prefix(name) {
         format!(
             "'{name}' applies to a single listener and only changes with a restart: change the file and restart. Only its key store \
              and its trust store can change at run time"

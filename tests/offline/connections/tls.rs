@@ -91,9 +91,11 @@ fn a_listener_gets_another_key_store_at_run_time_and_keeps_it_after_a_restart() 
     let other = secured.file("other.pem");
     for (change, reason) in [
         (format!("1 {LOCATION}={}", other.display()), "No such file"),
-        (format!("1 {LOCATION}=/dev/zero"), "too large"),
+        (format!("1 {LOCATION}=/dev/zero"), "is not a file"),
+        (format!("1 {LOCATION}={}", secured.file("expired.pem").display()), "has expired"),
+        (format!("1 {}=x", LOCATION.replace("sasl_ssl", "SASL_SSL")), "in lower case"),
         (format!("'' {LOCATION}=x"), "broker id must be specified"),
-        ("1 listener.name.nope.ssl.keystore.location=x".into(), "no listener NOPE with TLS"),
+        ("1 listener.name.nope.ssl.keystore.type=PEM".into(), "no listener NOPE with TLS"),
     ] {
         let refused = klamm(&secured, &format!("set broker {change}"));
         assert!(!refused.succeeded && refused.errors.contains(reason), "{change}: {}", refused.errors);
@@ -113,8 +115,14 @@ fn a_listener_gets_another_key_store_at_run_time_and_keeps_it_after_a_restart() 
     secured.broker.kill();
     secured.broker.restart();
     assert_eq!(shown(&secured), after);
+    secured.broker.kill();
+    std::fs::remove_file(&other).unwrap();
+    secured.broker.restart();
+    assert!(connect_with_tls(&secured).write_all(API_VERSIONS).is_err(), "the stores of the file do not apply again");
+    assert!(secured.broker.log().contains("refusing all clients of a listener"));
     assert!(klamm(&secured, &format!("set broker 1 {LOCATION}=")).succeeded);
-    wait_until("new connections get the certificate of the file", || shown(&secured) == before);
+    wait_until("the listener accepts clients", || connect_with_tls(&secured).write_all(API_VERSIONS).is_ok());
+    assert_eq!(shown(&secured), before);
 }
 
 #[test]

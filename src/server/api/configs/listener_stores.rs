@@ -6,6 +6,7 @@ use crate::runtime::on_blocking_pool;
 use crate::security::Tls;
 use crate::server::api::NodeContext;
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::SystemTime;
 
 /// The listeners whose stores a change concerns.
 pub(super) fn concerned(operations: &[(String, ConfigOperation)]) -> BTreeSet<String> {
@@ -22,20 +23,44 @@ pub(super) async fn check(
     let mut after = if others == OtherOverrides::Keep { config.dynamic().own.clone() } else { BTreeMap::new() };
     for (name, operation) in operations {
         match operation {
-            ConfigOperation::Set(Some(text)) => after.insert(name.clone(), text.clone()),
+            ConfigOperation::Set(Some(text)) => {
+                if name.ends_with(".location") && !text.trim().is_empty() {
+                    check_file(text.trim().to_owned()).await?;
+                }
+                after.insert(name.clone(), text.clone())
+            }
             _ => after.remove(name),
         };
     }
     // A listener without such settings has the stores with which the broker started, or is gone.
     let set: BTreeSet<String> = after.keys().filter_map(|name| listener_of_store(name)).collect();
+    let only_deletes = operations.iter().all(|(_, operation)| matches!(operation, ConfigOperation::Delete));
     for listener in concerned(operations).intersection(&set) {
+        let of_file = config.tls_with(listener, &BTreeMap::new());
+        if only_deletes && (of_file.is_err() || config.connects_with(listener)) {
+            continue;
+        }
         let tls = config.tls_with(listener, &after)?;
-        if config.connects_with(listener) && Ok(&tls) != config.tls_with(listener, &BTreeMap::new()).as_ref() {
+        if config.connects_with(listener) && Ok(&tls) != of_file.as_ref() {
             return Err(format!(
                 "this broker also connects to other nodes with the stores of {listener}: replace their files instead"
             ));
         }
-        on_blocking_pool(move || Tls::load(tls)).await.map_err(|error| format!("listener {listener}: {error}"))?;
+        let loaded =
+            on_blocking_pool(move || Tls::load(tls)).await.map_err(|error| format!("listener {listener}: {error}"))?;
+        if loaded.expires_at() < SystemTime::now() {
+            return Err(format!("listener {listener}: the certificate has expired"));
+        }
     }
     Ok(())
+}
+
+/// Refuses pipes and devices, whose reads may never end.
+async fn check_file(path: String) -> Result<(), String> {
+    on_blocking_pool(move || match std::fs::metadata(&path) {
+        Ok(found) if found.is_file() => Ok(()),
+        Ok(_) => Err(format!("{path} is not a file")),
+        Err(error) => Err(format!("{path}: {error}")),
+    })
+    .await
 }
