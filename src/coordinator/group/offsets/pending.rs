@@ -82,7 +82,12 @@ impl PendingOffsets {
         offsets.iter().map(|(_, committed)| committed.offset).max()
     }
 
-    /// The partitions whose offsets an open transaction may change.
+    /// The groups and partitions whose offsets an open transaction may change.
+    pub(crate) fn keys(&self) -> impl Iterator<Item = &(GroupId, TopicPartition)> {
+        self.offsets.keys()
+    }
+
+    /// The partitions of a group whose offsets an open transaction may change.
     pub(crate) fn partitions<'a>(&'a self, group: &'a GroupId) -> impl Iterator<Item = &'a TopicPartition> {
         self.offsets.keys().filter(move |(owner, _)| owner == group).map(|(_, partition)| partition)
     }

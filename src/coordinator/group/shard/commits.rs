@@ -198,6 +198,9 @@ impl Groups {
     pub(crate) fn delete_topics(&self, topics: &HashSet<TopicName>) -> CoordinatorResult<Record, ()> {
         let tombstones =
             |(id, entry): (&GroupId, &Entry)| entry.offsets.tombstones(id, |topic, _, _| topics.contains(topic));
-        CoordinatorResult::new(self.groups.iter().flat_map(tombstones).collect(), ())
+        // An open transaction must not commit its offsets for a new topic with the same name.
+        let pending = self.pending.keys().filter(|(_, key)| topics.contains(&key.topic));
+        let pending = pending.map(|(id, key)| tombstone(id, &key.topic, key.partition));
+        CoordinatorResult::new(self.groups.iter().flat_map(tombstones).chain(pending).collect(), ())
     }
 }

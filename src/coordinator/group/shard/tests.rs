@@ -100,6 +100,21 @@ impl World {
 }
 
 #[test]
+fn an_offset_in_an_open_transaction_is_deleted_with_its_topic() {
+    let mut world = World::new();
+    let producer = crate::types::ProducerId(1);
+    for name in ["t", "u"] {
+        let Commit { topic, partition, committed } = new_commit(name, 5, world.now);
+        let record = Record::Offset { group: "g".into(), topic, partition, committed: Some(committed) };
+        world.shard.apply(record, Some(producer), world.now);
+    }
+    let deleted = HashSet::from([TopicName::new("t").unwrap()]);
+    world.change(|shard, _, _| Ok(shard.delete_topics(&deleted))).unwrap();
+    let committed = world.shard.pending.commit(producer);
+    assert_eq!(committed.iter().map(|(_, key, _)| key.topic.as_str()).collect::<Vec<_>>(), ["u"]);
+}
+
+#[test]
 fn offsets_survive_a_restart_until_their_topic_or_group_is_deleted() {
     let mut world = World::new();
     world.commit("g", "t", 5);
