@@ -5,7 +5,7 @@ use crate::config::{
     BrokerConfig, DynamicLevel, DynamicSettings, check_client_metrics, check_group_config_anywhere, check_topic_configs,
 };
 use crate::metadata::records::{ConfigRecord, MetadataRecord, resource_type};
-use crate::metadata::{ClusterImage, PartitionRegistration, Placement, Replay, Topic};
+use crate::metadata::{CLUSTER_FEATURES, ClusterImage, ELR_VERSION, PartitionRegistration, Placement, Replay, Topic};
 use crate::storage::KafkaDirectory;
 use crate::types::{BrokerId, LeaderEpoch, PartitionEpoch, PartitionIndex, TimestampMs, TopicId};
 use std::collections::{BTreeMap, HashSet};
@@ -48,10 +48,13 @@ pub(super) fn build(directory: &KafkaDirectory, replay: &Replay) -> Result<Plan,
         return Err(Error::Unservable(refused));
     }
     image.apply(TimestampMs(0), &changes).expect("they are of topics and partitions of the image");
-    // The node registers itself, and finalizes its own features.
+    // The node registers itself, and finalizes the features that are left without a level.
     image.brokers.clear();
     image.controllers = Arc::default();
-    image.features.clear();
+    image.features.retain(|name, level| {
+        name != ELR_VERSION
+            && CLUSTER_FEATURES.iter().any(|feature| feature.name == name && feature.levels.contains(level))
+    });
     image.delegation_tokens = Arc::default();
     let (topics, partitions) = (image.topics().len(), image.topics().map(|topic| topic.partitions.len()).sum());
     let cluster_id = directory.cluster_id().clone();
