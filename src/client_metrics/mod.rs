@@ -201,7 +201,7 @@ impl ClientReport {
 
 impl Sender<'_> {
     fn report(&self, figures: Figures) -> ClientReport {
-        let short = |name: &str| name[..name.floor_char_boundary(NAME_BYTES_MAX)].to_owned();
+        let short = |name: &str| name[..name.floor_char_boundary(NAME_BYTES_MAX)].replace(char::is_control, "?");
         ClientReport {
             instance: TopicId(self.instance).to_string(),
             client_id: short(self.client_id),

@@ -5,7 +5,7 @@
 use super::{Sender, Subscription};
 use crate::metadata::ClusterImage;
 use crate::types::TopicId;
-use regex::{Regex, RegexBuilder};
+use regex::bytes::{Regex, RegexBuilder};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,8 +33,8 @@ pub(super) struct Subscriptions {
 struct Compiled {
     metrics: Vec<String>,
     interval: Duration,
-    /// The pattern for each property of a client; `None` if it is not supported.
-    patterns: Vec<(String, Option<Regex>)>,
+    /// The last pattern for each property of a client; `None` if it is not supported.
+    patterns: BTreeMap<String, Option<Regex>>,
 }
 
 impl Subscriptions {
@@ -68,8 +68,11 @@ impl Compiled {
             items.map(str::trim).filter(|item| !item.is_empty())
         };
         let compile = |(property, pattern): (&str, &str)| {
-            let whole =
-                RegexBuilder::new(&format!(r"\A(?:{})\z", pattern.trim())).size_limit(COMPILED_BYTES_MAX).build();
+            // As in Java, classes such as `\w` have only ASCII.
+            let whole = RegexBuilder::new(&format!(r"\A(?:{})\z", pattern.trim()))
+                .unicode(false)
+                .size_limit(COMPILED_BYTES_MAX)
+                .build();
             if whole.is_err() {
                 warn!(
                     name,
@@ -89,7 +92,10 @@ impl Compiled {
 
     fn matches(&self, sender: &Sender<'_>) -> bool {
         self.patterns.iter().all(|(property, pattern)| {
-            pattern.as_ref().zip(property_of(sender, property)).is_some_and(|(pattern, value)| pattern.is_match(&value))
+            pattern
+                .as_ref()
+                .zip(property_of(sender, property))
+                .is_some_and(|(pattern, value)| pattern.is_match(value.as_bytes()))
         })
     }
 }

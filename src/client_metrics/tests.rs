@@ -53,7 +53,11 @@ fn push(
 fn a_client_gets_the_metrics_of_all_matching_subscriptions_at_the_shortest_interval() {
     let image = image(&[
         &[("metrics", "b, a"), ("interval.ms", "9000"), ("match", "client_software_name=java")],
-        &[("metrics", "c,a"), ("interval.ms", "2000"), ("match", "client_id = app-.*,client_source_address=10\\..*")],
+        &[
+            ("metrics", "c,a"),
+            ("interval.ms", "2000"),
+            ("match", "client_id = app-\\w{1}\\w?|\\w{64},client_source_address=10\\..*"),
+        ],
         &[("metrics", "*"), ("match", "client_id=all")],
         &[("metrics", "never"), ("match", "client_id=(?!x).*")],
     ]);

@@ -32,7 +32,8 @@ Examples:
         /// Time between two reports of a client, from 100ms to 5min.
         #[arg(long, value_name = "TIME", default_value = "10s", value_parser = parse_interval)]
         interval: Duration,
-        /// Only clients whose client_id, client_software_name or client_source_address matches this regular expression.
+        /// Only clients whose client_id, client_software_name or client_source_address matches this regular expression. A
+        /// client must match all; for alternatives, use | in one pattern.
         #[arg(long = "match", value_name = "PROPERTY=PATTERN")]
         patterns: Vec<String>,
     },

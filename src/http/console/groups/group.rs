@@ -173,7 +173,12 @@ fn diagnosis(group: &Group, lag: &GroupLag, history: &[i64], reporting: &[Client
             "{orphans} partitions with unread records are not assigned to any member. The members may have changed their subscriptions."
         );
     }
-    if let Some(explanation) = client_metrics::explain_lag(reporting) {
+    // A member that waits for records in a long poll reports the same as one that is stuck.
+    let unread_in = lag.partitions.iter().filter(|lag| lag.records() > Some(0));
+    let behind: BTreeSet<&str> = unread_in.filter_map(|lag| Some(&*owned.get(&lag.partition)?.client_id)).collect();
+    let reporting: Vec<ClientReport> =
+        reporting.iter().filter(|client| behind.contains(&*client.client_id)).cloned().collect();
+    if let Some(explanation) = client_metrics::explain_lag(&reporting) {
         return explanation;
     }
     if let uncommitted @ 1.. = lag.uncommitted_partitions() {

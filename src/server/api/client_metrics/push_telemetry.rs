@@ -38,7 +38,7 @@ fn push(services: &Services, call: &Call<'_>, request: &PushTelemetryRequest) ->
         services.client_metrics.push(sender, &push, &services.image(), bytes_max, call.received_at)
     });
     if let Err(error @ (Error::TooLarge | Error::Malformed(_))) = &pushed {
-        info!(client_id = call.client_id, peer = %call.client.peer, %error,
+        info!(peer = %call.client.peer, %error,
             "refused the metrics of a client; subscribe to fewer metrics, or exclude the client with the setting match");
     }
     pushed.map_err(|error| error_code(&error))
