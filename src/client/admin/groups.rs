@@ -118,7 +118,11 @@ impl Admin {
             };
             match found {
                 Some(Ok(group)) => return Ok(group),
-                Some(Err(error)) if error.is_retriable() => return Err(error),
+                Some(Err(error))
+                    if error.is_retriable() || error.error_code() == Some(ErrorCode::TopicAuthorizationFailed) =>
+                {
+                    return Err(error);
+                }
                 _ => {}
             }
         }

@@ -6,12 +6,12 @@
 //! Source: `EndpointToPartitionsManager`.
 
 use super::StreamsGroup;
-use super::member::{MemberMetadata, endpoint_hash};
+use super::member::{UserEndpoint, endpoint_hash};
 use super::message::EndpointPartitions;
 use super::requester::Requester;
 use super::tasks::Tasks;
 use super::topics::ConfiguredTopology;
-use std::sync::Arc;
+use indexmap::IndexMap;
 
 impl StreamsGroup {
     /// The version of the list once the requester has these tasks; 0 if no member has an endpoint.
@@ -31,13 +31,19 @@ impl StreamsGroup {
         let others = self.members.iter().filter(|(id, _)| !from.is(id));
         let all =
             others.map(|(_, member)| (&member.metadata, &member.current.assigned)).chain([(&from.metadata, tasks)]);
-        let entry = |(metadata, tasks): (&Arc<MemberMetadata>, &Tasks)| {
-            Some(EndpointPartitions {
-                endpoint: metadata.endpoint.clone()?,
-                active: configured.partitions(&tasks.active),
-                standby: configured.partitions(&tasks.standby),
-            })
+        // Clients of Kafka 4.3 keep only the last entry of an endpoint, so the threads of an instance share one (KAFKA-20782).
+        let mut by_endpoint = IndexMap::<&UserEndpoint, Tasks>::new();
+        for (metadata, tasks) in all {
+            let Some(endpoint) = &metadata.endpoint else { continue };
+            let of_instance = by_endpoint.entry(endpoint).or_default();
+            of_instance.active.extend(tasks.active.iter().cloned());
+            of_instance.standby.extend(tasks.standby.iter().cloned());
+        }
+        let entry = |(endpoint, tasks): (&UserEndpoint, Tasks)| EndpointPartitions {
+            endpoint: endpoint.clone(),
+            active: configured.partitions(&tasks.active),
+            standby: configured.partitions(&tasks.standby),
         };
-        all.filter_map(entry).collect()
+        by_endpoint.into_iter().map(entry).collect()
     }
 }

@@ -73,10 +73,10 @@ pub struct StreamsReply {
     pub missing_topics: Vec<InternalTopic>,
 }
 
-/// The input partitions of one member's tasks, by topic.
+/// The input partitions of one instance's tasks, by topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EndpointPartitions {
-    /// The endpoint of the member's instance.
+    /// The endpoint of the instance.
     pub endpoint: UserEndpoint,
     /// Those of its active tasks.
     pub active: BTreeMap<Arc<str>, Vec<PartitionIndex>>,

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// The largest number of tasks in a group.
-pub const TASKS_MAX: usize = 1_000_000;
+pub const TASKS_MAX: usize = 200_000;
 
 /// A subtopology with one partition of its input topics.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -36,6 +36,9 @@ const TASK_OFFSET_INTERVAL_MS: i32 = 60_000;
 /// The lag up to which a warm-up task has caught up.
 const ACCEPTABLE_RECOVERY_LAG: i64 = 10_000;
 
+/// The length of a status, which quotes names and values of the client. Clients read no string above 32,767 bytes.
+const DETAIL_BYTES_MAX: usize = 4000;
+
 pub(in crate::server) async fn handle(
     services: &Services,
     call: &Call<'_>,
@@ -74,6 +77,7 @@ async fn respond(
     if !reply.missing_topics.is_empty()
         && let Err(error) = Box::pin(internal_topics::create(services, call, &group, &reply.missing_topics)).await
     {
+        let error = shortened(error);
         services.groups.report_creation_error(&group, &error);
         let missing = reply.statuses.iter_mut().filter(|status| status.code == StatusCode::MissingInternalTopics);
         missing.for_each(|status| status.detail = format!("{}; {error}", status.detail));
@@ -160,7 +164,9 @@ fn response(version: i16, reply: StreamsReply) -> StreamsGroupHeartbeatResponse 
     let statuses =
         statuses.filter(|status| version >= VERSION_CLIENT_TAGS || status.code != StatusCode::MissingClientTags);
     let statuses = statuses.map(|status| {
-        response::Status::default().with_status_code(status.code as i8).with_status_detail(status.detail.into())
+        response::Status::default()
+            .with_status_code(status.code as i8)
+            .with_status_detail(shortened(status.detail).into())
     });
     let response =
         StreamsGroupHeartbeatResponse::default().with_member_epoch(reply.epoch.0).with_status(Some(statuses.collect()));
@@ -196,4 +202,9 @@ fn endpoint_partitions(entry: &EndpointPartitions) -> response::EndpointToPartit
         .with_user_endpoint(response::Endpoint::default().with_host(text(host)).with_port(*port))
         .with_active_partitions(entry.active.iter().map(topic).collect())
         .with_standby_partitions(entry.standby.iter().map(topic).collect())
+}
+
+fn shortened(mut detail: String) -> String {
+    detail.truncate(detail.floor_char_boundary(DETAIL_BYTES_MAX));
+    detail
 }

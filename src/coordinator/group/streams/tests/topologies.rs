@@ -60,6 +60,6 @@ fn a_long_chain_is_planned_in_any_order_and_too_many_tasks_are_refused() {
     let link = |at: usize| part(&at.to_string(), "", &format!("r{at}"), &format!("r{}", at + 1));
     let parts: Vec<Subtopology> = (0..20_000).rev().map(link).chain([part("first", "a", "", "r0")]).collect();
     assert!(plan(&[("a", 3)], &parts).unwrap().ends_with(" r9999:3"));
-    let expected = "The topology has 2000100 tasks, but a group can have at most 1000000.";
+    let expected = "The topology has 2000100 tasks, but a group can have at most 200000.";
     assert_eq!(plan(&[("a", 100)], &parts).unwrap(), expected);
 }
