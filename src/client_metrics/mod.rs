@@ -20,7 +20,7 @@ pub use figures::{FIGURES, Figures, Unit, metric_names};
 
 use crate::metadata::ClusterImage;
 use crate::record::Compression;
-use crate::types::TopicId;
+use crate::types::{TopicId, shortened};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
@@ -201,7 +201,7 @@ impl ClientReport {
 
 impl Sender<'_> {
     fn report(&self, figures: Figures) -> ClientReport {
-        let short = |name: &str| name[..name.floor_char_boundary(NAME_BYTES_MAX)].replace(char::is_control, "?");
+        let short = |name: &str| shortened(name, NAME_BYTES_MAX).replace(char::is_control, "?");
         ClientReport {
             instance: TopicId(self.instance).to_string(),
             client_id: short(self.client_id),

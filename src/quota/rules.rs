@@ -4,6 +4,7 @@
 
 use super::ClientIdentity;
 use crate::metadata::{EntityName, QuotaEntity, Quotas};
+use crate::types::shortened;
 use std::collections::{BTreeMap, HashMap};
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -71,8 +72,8 @@ impl QuotaTable {
             let entity = QuotaEntity { user: user.clone(), client_id: client_id.clone(), ip: None };
             let limit = self.quotas.get(&entity)?.get(key)?.0;
             let share = Share {
-                user: user.as_ref().map(|_| shortened(identity.user)),
-                client_id: client_id.as_ref().map(|_| shortened(identity.client_id)),
+                user: user.as_ref().map(|_| short_name(identity.user)),
+                client_id: client_id.as_ref().map(|_| short_name(identity.client_id)),
             };
             Some((share, limit))
         })
@@ -84,7 +85,6 @@ impl QuotaTable {
     }
 }
 
-fn shortened(name: &str) -> String {
-    let end = (0..=NAME_BYTES_MAX.min(name.len())).rev().find(|end| name.is_char_boundary(*end));
-    name[..end.unwrap_or(0)].to_owned()
+fn short_name(name: &str) -> String {
+    shortened(name, NAME_BYTES_MAX).to_owned()
 }

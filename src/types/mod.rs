@@ -23,7 +23,7 @@ pub use moment::{IsoTime, moment};
 pub(crate) use name::METADATA_FOLDER;
 pub use name::{
     ClusterId, InvalidTopicName, OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC, TopicId, TopicName,
-    TopicPartition, is_internal,
+    TopicPartition, is_internal, shortened,
 };
 pub use number::{
     BrokerEpoch, BrokerId, Generation, LeaderEpoch, MemberEpoch, Offset, OffsetAndEpoch, PartitionEpoch,

@@ -210,6 +210,12 @@ impl fmt::Display for ClusterId {
     }
 }
 
+/// The longest start of a text that has at most this many bytes.
+pub fn shortened(text: &str, bytes_max: usize) -> &str {
+    let end = (0..=bytes_max.min(text.len())).rev().find(|end| text.is_char_boundary(*end));
+    &text[..end.unwrap_or(0)]
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

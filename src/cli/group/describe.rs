@@ -15,7 +15,7 @@ pub(crate) async fn describe(cluster: &mut Cluster, output: Output, name: &str) 
     let mut about = Table::new(&["group", "state", "assignor", "members"]);
     about.row(cells![name, group.state.clone(), group.assignor.clone(), group.members.len()]);
     if group.kind == GroupKind::Streams && !output.is_for_people() {
-        about.column("not ready", [group.obstacle.as_deref().into()].into_iter());
+        about.column("not ready", [group.obstacle.as_deref().into()]);
     }
     let mut lag = admin.lag(&group).await?;
     let mut partitions = partitions(&group, &lag);

@@ -154,9 +154,5 @@ pub(crate) fn end_frame(out: &mut [u8], start: usize, outside_bytes: usize) {
 
 #[cold]
 fn truncated(string: &str) -> &str {
-    let mut end = string.len().min(i16::MAX as usize);
-    while !string.is_char_boundary(end) {
-        end -= 1;
-    }
-    &string[..end]
+    crate::types::shortened(string, i16::MAX as usize)
 }

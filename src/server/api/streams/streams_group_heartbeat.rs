@@ -20,7 +20,7 @@ use crate::server::api::groups::conversions::{owned, text};
 use crate::server::api::names::wire_name;
 use crate::server::api::response::milliseconds;
 use crate::server::api::{Call, Services};
-use crate::types::{GroupId, MemberEpoch, MemberId, PartitionIndex};
+use crate::types::{GroupId, MemberEpoch, MemberId, PartitionIndex, shortened};
 use crate::wire::ErrorCode;
 use crate::wire::messages::{
     StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse, TopicName, streams_group_heartbeat_request as request,
@@ -77,8 +77,8 @@ async fn respond(
     if !reply.missing_topics.is_empty()
         && let Err(error) = Box::pin(internal_topics::create(services, call, &group, &reply.missing_topics)).await
     {
-        let error = shortened(error);
-        services.groups.report_creation_error(&group, &error);
+        let error = shortened(&error, DETAIL_BYTES_MAX);
+        services.groups.report_creation_error(&group, error);
         let missing = reply.statuses.iter_mut().filter(|status| status.code == StatusCode::MissingInternalTopics);
         missing.for_each(|status| status.detail = format!("{}; {error}", status.detail));
         // Each heartbeat is another attempt.
@@ -166,7 +166,7 @@ fn response(version: i16, reply: StreamsReply) -> StreamsGroupHeartbeatResponse 
     let statuses = statuses.map(|status| {
         response::Status::default()
             .with_status_code(status.code as i8)
-            .with_status_detail(shortened(status.detail).into())
+            .with_status_detail(text(shortened(&status.detail, DETAIL_BYTES_MAX)))
     });
     let response =
         StreamsGroupHeartbeatResponse::default().with_member_epoch(reply.epoch.0).with_status(Some(statuses.collect()));
@@ -202,9 +202,4 @@ fn endpoint_partitions(entry: &EndpointPartitions) -> response::EndpointToPartit
         .with_user_endpoint(response::Endpoint::default().with_host(text(host)).with_port(*port))
         .with_active_partitions(entry.active.iter().map(topic).collect())
         .with_standby_partitions(entry.standby.iter().map(topic).collect())
-}
-
-fn shortened(mut detail: String) -> String {
-    detail.truncate(detail.floor_char_boundary(DETAIL_BYTES_MAX));
-    detail
 }

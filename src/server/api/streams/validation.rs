@@ -6,7 +6,7 @@ use crate::coordinator::{TASKS_MAX, Topology};
 use crate::security::{Operation, Resource};
 use crate::server::api::Call;
 use crate::server::api::errors::ApiError;
-use crate::types::{MemberEpoch, TopicName, is_internal};
+use crate::types::{MemberEpoch, TopicName, is_internal, shortened};
 use crate::wire::ErrorCode;
 use crate::wire::messages::StreamsGroupHeartbeatRequest;
 use std::collections::BTreeSet;
@@ -24,7 +24,7 @@ pub(super) fn check_topics(call: &Call<'_>, topology: &Topology) -> Result<(), A
     let those = |is_bad: fn(&str) -> bool| {
         let bad = topics.iter().filter(|name| is_bad(name)).take(NAMED_TOPICS_MAX);
         // A message must fit into a string of the protocol.
-        let bad: Vec<&str> = bad.map(|name| &name[..name.floor_char_boundary(1000)]).collect();
+        let bad: Vec<&str> = bad.map(|name| shortened(name, 1000)).collect();
         (!bad.is_empty()).then(|| bad.join(","))
     };
     let invalid = |message| Err((ErrorCode::StreamsInvalidTopology, Some(message)));
