@@ -1,6 +1,6 @@
 //! Reloads certificates when their files or settings change, and warns before they expire.
 
-use crate::config::BrokerConfig;
+use crate::config::{BrokerConfig, TlsConfig};
 use crate::runtime::on_blocking_pool;
 use crate::security::{ListenerSecurity, Tls, TlsError};
 use std::sync::Arc;
@@ -26,7 +26,7 @@ pub(super) async fn watch(listener_security: Arc<[Arc<ListenerSecurity>]>, mut c
                 () = tokio::time::sleep(CHECK_INTERVAL) => reload_by(&listener_security, Tls::reload_if_changed).await,
                 Ok(()) = configs.changed() => {
                     let config = configs.borrow_and_update().clone();
-                    if !configure(&listener_security, &config).is_empty() {
+                    if configure(&listener_security, &config) {
                         reload_by(&listener_security, Tls::reload_if_changed).await;
                     }
                 }
@@ -37,40 +37,61 @@ pub(super) async fn watch(listener_security: Arc<[Arc<ListenerSecurity>]>, mut c
 
 /// Gives the listeners the stores that were set at run time, before they accept connections. If one cannot be used, its listener refuses all
 /// clients: the configuration file may trust an authority that has been removed since.
-pub(super) async fn apply_stored_settings(listener_security: &Arc<[Arc<ListenerSecurity>]>, config: &BrokerConfig) {
-    for security in configure(listener_security, config) {
-        let reloaded = on_blocking_pool({
-            let security = security.clone();
-            move || {
-                let tls = security.tls.as_ref()?;
+pub(super) async fn apply_stored_settings(listener_security: &[Arc<ListenerSecurity>], config: &BrokerConfig) {
+    for (security, stores) in stores_of_run_time(listener_security, config) {
+        let secured = security.clone();
+        let applied = on_blocking_pool(move || {
+            let tls = secured.tls.as_ref().expect("only listeners with TLS have stores");
+            if tls.configure(stores.inspect_err(|_| tls.suspend())?) {
                 tls.withdraw();
-                tls.reload().err()
+                tls.reload().map_err(|error| error.to_string())?;
             }
+            Ok::<(), String>(())
         });
-        if let Some(error) = reloaded.await {
-            error!(listener = security.name, %error,
-                "refusing all clients of a listener, because the stores that were set at run time cannot be used; restore them, or delete these settings");
+        if let Err(error) = applied.await {
+            error!(
+                listener = security.name,
+                error,
+                "refusing all clients of a listener, because the stores that were set at run time cannot be used; restore them, or delete these settings"
+            );
         }
     }
 }
 
-/// Gives the listeners their current settings, and returns those that must read other stores.
-fn configure<'a>(
-    listener_security: &'a [Arc<ListenerSecurity>],
-    config: &BrokerConfig,
-) -> Vec<&'a Arc<ListenerSecurity>> {
-    let mut changed = Vec::new();
-    for security in listener_security.iter().take(config.listeners.len()) {
-        let Some(tls) = security.tls.as_ref().filter(|_| !config.connects_with(&security.name)) else { continue };
-        match config.tls_with(&security.name, &config.dynamic().own) {
-            Ok(stores) => changed.extend(tls.configure(stores).then_some(security)),
+/// Gives the listeners their current settings. Returns whether one must read other stores.
+fn configure(listener_security: &[Arc<ListenerSecurity>], config: &BrokerConfig) -> bool {
+    let mut has_changed = false;
+    for (security, stores) in stores_of_run_time(listener_security, config) {
+        match stores {
+            Ok(stores) => has_changed |= security.tls.as_ref().is_some_and(|tls| tls.configure(stores)),
             Err(error) => error!(
                 listener = security.name,
                 error, "ignoring invalid dynamic settings of a listener; change or delete them"
             ),
         }
     }
-    changed
+    has_changed
+}
+
+/// The listeners whose stores can change at run time, each with its configuration.
+fn stores_of_run_time<'a>(
+    listener_security: &'a [Arc<ListenerSecurity>],
+    config: &BrokerConfig,
+) -> Vec<(&'a Arc<ListenerSecurity>, Result<TlsConfig, String>)> {
+    let mut found = Vec::new();
+    for (listener, security) in config.listeners.iter().zip(listener_security) {
+        let Some(of_file) = &listener.tls else { continue };
+        let stores = config.tls_with(&listener.name, &config.dynamic().own);
+        if !config.connects_with(&listener.name) {
+            found.push((security, stores));
+        } else if stores.as_ref() != Ok(of_file) {
+            error!(
+                listener = listener.name,
+                "ignoring the stores that were set at run time, because nodes connect to each other with this listener; put them into the configuration file"
+            );
+        }
+    }
+    found
 }
 
 /// Reloads changed certificates now. Also repeats errors that were already logged.

@@ -58,6 +58,7 @@ struct LastRead {
     stamps: Vec<Stamp>,
     /// Whether the current certificates are not those of the files.
     is_outdated: bool,
+    is_suspended: bool,
     reported_error: Option<String>,
 }
 
@@ -73,7 +74,8 @@ impl Tls {
         let rules = PrincipalRules::parse(&config.principal_rules)
             .map_err(|reason| TlsError::Settings(format!("ssl.principal.mapping.rules: {reason}")))?;
         // Taken before the files are read, so that the next check detects changes in the meantime.
-        let last_read = LastRead { stamps: stamps(&config), config, is_outdated: false, reported_error: None };
+        let last_read =
+            LastRead { stamps: stamps(&config), config, is_outdated: false, is_suspended: false, reported_error: None };
         let current = ArcSwap::from_pointee(Loaded::read(&last_read.config)?);
         Ok(Tls { rules, current, last_read: Mutex::new(last_read) })
     }
@@ -81,11 +83,23 @@ impl Tls {
     /// Makes the next reload use these stores. Returns whether they differ from the current ones.
     pub fn configure(&self, config: TlsConfig) -> bool {
         let mut last = self.last_read.lock();
-        let differs = last.config != config;
+        let differs = last.config != config || last.is_suspended;
         if differs {
-            *last = LastRead { stamps: stamps(&config), config, is_outdated: true, reported_error: None };
+            *last = LastRead {
+                stamps: stamps(&config),
+                config,
+                is_outdated: true,
+                is_suspended: false,
+                reported_error: None,
+            };
         }
         differs
+    }
+
+    /// Lets all handshakes fail, and reloads nothing, until the listener is [configured](Tls::configure) again.
+    pub fn suspend(&self) {
+        self.last_read.lock().is_suspended = true;
+        self.withdraw();
     }
 
     /// Lets all handshakes fail until a reload has new certificates.
@@ -114,7 +128,7 @@ impl Tls {
         let stamps = stamps(&last.config);
         let has_changed = stamps != last.stamps;
         // The stamps do not show changes of owners or modes, of a file or of the directories above it.
-        if !has_changed && !last.is_outdated {
+        if last.is_suspended || !has_changed && !last.is_outdated {
             return Ok(false);
         }
         last.stamps = stamps;
