@@ -22,8 +22,8 @@ pub use group::{GroupId, GroupKind, MemberId, TransactionalId};
 pub use moment::{IsoTime, moment};
 pub(crate) use name::METADATA_FOLDER;
 pub use name::{
-    ClusterId, InvalidTopicName, OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC, TopicId, TopicName,
-    TopicPartition, is_internal, shortened,
+    ClusterId, InvalidTopicName, OFFSETS_TOPIC, QUOTED_BYTES_MAX, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC, TopicId,
+    TopicName, TopicPartition, is_internal, shortened,
 };
 pub use number::{
     BrokerEpoch, BrokerId, Generation, LeaderEpoch, MemberEpoch, Offset, OffsetAndEpoch, PartitionEpoch,

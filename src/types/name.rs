@@ -210,6 +210,9 @@ impl fmt::Display for ClusterId {
     }
 }
 
+/// How much of an unknown name a message quotes, if a response can have that message for each partition.
+pub const QUOTED_BYTES_MAX: usize = 256;
+
 /// The longest start of a text that has at most this many bytes.
 pub fn shortened(text: &str, bytes_max: usize) -> &str {
     let end = (0..=bytes_max.min(text.len())).rev().find(|end| text.is_char_boundary(*end));

@@ -9,6 +9,9 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use uuid::Uuid;
 
+/// The number of filters in whose results a deleted ACL is listed, so that a response does not grow with filters times ACLs.
+const LISTINGS_MAX: usize = 16;
+
 /// Selects ACLs; `None` matches anything (`AclBindingFilter`).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AclFilter {
@@ -78,7 +81,12 @@ pub(super) fn decide_creation(image: &ClusterImage, acls: &[Acl], mut new_id: im
 
 pub(super) fn decide_deletion(image: &ClusterImage, filters: &[AclFilter]) -> Decision<DeletedAcls> {
     let lookup = Lookup::new(image.acls.iter().collect());
-    let matching = |filter: &AclFilter| lookup.candidates(filter).filter(|acl| filter.matches(acl)).cloned().collect();
+    let mut listings = HashMap::<*const Acl, usize>::new();
+    let mut has_room =
+        |acl: &Arc<Acl>| *listings.entry(Arc::as_ptr(acl)).and_modify(|count| *count += 1).or_insert(1) <= LISTINGS_MAX;
+    let matching = |filter: &AclFilter| {
+        lookup.candidates(filter).filter(|acl| filter.matches(acl) && has_room(acl)).cloned().collect()
+    };
     let deleted: DeletedAcls = filters.iter().map(matching).collect();
     let gone: BTreeSet<&Arc<Acl>> = deleted.iter().flatten().collect();
     let ids = gone.into_iter().filter_map(|acl| image.acls.id(acl));

@@ -23,6 +23,19 @@ pub(super) fn limit_repeats<T, K: Eq + Hash>(mut entries: Vec<T>, key: impl Fn(&
     entries
 }
 
+/// How often a request has named each partition, also in different entries for its topic.
+#[derive(Default)]
+pub(super) struct PartitionRepeats(HashMap<WireName, HashMap<i32, usize>>);
+
+impl PartitionRepeats {
+    /// Drops further repetitions, like [`limit_repeats`].
+    pub(super) fn limit(&mut self, topic: &WireName, mut partitions: Vec<i32>) -> Vec<i32> {
+        let counts = self.0.entry(topic.clone()).or_default();
+        partitions.retain(|index| *counts.entry(*index).and_modify(|count| *count += 1).or_insert(1) <= REPEATS_MAX);
+        partitions
+    }
+}
+
 /// Converts the name of a topic for a response.
 pub(super) fn wire_name(name: &str) -> WireName {
     WireName(StrBytes::from_string(name.to_owned()))
@@ -51,4 +64,17 @@ pub(super) fn find_partition(services: &Services, topic: &str, index: i32) -> Re
     let found = image.topic(topic).filter(|found| usize::try_from(index).is_ok_and(|i| i < found.partitions.len()));
     let found = found.ok_or(ErrorCode::UnknownTopicOrPartition)?;
     Ok(TopicPartition { topic: found.name.clone(), partition: PartitionIndex(index) })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_topic_may_have_an_entry_for_each_partition_but_a_partition_only_a_few() {
+        let mut repeats = PartitionRepeats::default();
+        let kept: Vec<i32> = (1..=6).flat_map(|index| repeats.limit(&wire_name("t"), vec![0, index])).collect();
+        assert_eq!(kept, [0, 1, 0, 2, 0, 3, 0, 4, 5, 6]);
+        assert_eq!(repeats.limit(&wire_name("u"), vec![0]), [0]);
+    }
 }

@@ -10,7 +10,7 @@ use super::request_error::RequestError;
 use crate::client::topic_name;
 use crate::kraft::controller::Decision;
 use crate::metadata::{ClusterImage, PartitionRegistration, Topic};
-use crate::types::{PartitionIndex, TopicId};
+use crate::types::{PartitionIndex, QUOTED_BYTES_MAX, TopicId, shortened};
 use crate::wire::replica_logs::{ReplicaLog, TAG};
 use crate::wire::{ErrorCode, NONE};
 use kafka_protocol::messages::ElectLeadersRequest;
@@ -89,7 +89,10 @@ fn elect_in(changes: &mut Changes<'_>, wanted: &TopicPartitions, requested: &Req
 
 fn elect(changes: &mut Changes<'_>, name: &str, index: i32, requested: &Requested) -> Result<(), RequestError> {
     let unknown = |text: String| RequestError::new(ErrorCode::UnknownTopicOrPartition, text);
-    let topic = changes.image().topic(name).ok_or_else(|| unknown(format!("No such topic as {name}")))?;
+    let topic = changes
+        .image()
+        .topic(name)
+        .ok_or_else(|| unknown(format!("No such topic as {}", shortened(name, QUOTED_BYTES_MAX))))?;
     let index = PartitionIndex(index);
     let partition = changes.partition(topic, index);
     let partition = partition.ok_or_else(|| unknown(format!("No such partition as {name}-{index}")))?;

@@ -14,7 +14,7 @@ use crate::kraft::controller::Decision;
 use crate::kraft::controller::topic::check_assignment;
 use crate::metadata::records::LeaderRecoveryState;
 use crate::metadata::{Broker, ClusterImage, PartitionRegistration, Topic};
-use crate::types::{BrokerId, PartitionIndex};
+use crate::types::{BrokerId, PartitionIndex, QUOTED_BYTES_MAX, shortened};
 use crate::wire::{ErrorCode, NONE};
 use kafka_protocol::messages::alter_partition_reassignments_response::{
     ReassignablePartitionResponse, ReassignableTopicResponse,
@@ -54,7 +54,8 @@ pub(super) fn decide(
 fn find<'a>(changes: &Changes<'a>, name: &str, index: i32) -> Result<(&'a Topic, PartitionIndex), RequestError> {
     let unknown = |text: String| RequestError::new(ErrorCode::UnknownTopicOrPartition, text);
     let topic = changes.image().topic(name);
-    let topic = topic.ok_or_else(|| unknown(format!("Unable to find a topic named {name}.")))?;
+    let topic =
+        topic.ok_or_else(|| unknown(format!("Unable to find a topic named {}.", shortened(name, QUOTED_BYTES_MAX))))?;
     match topic.partition(PartitionIndex(index)) {
         Some(_) => Ok((topic, PartitionIndex(index))),
         None => Err(unknown(format!("Unable to find partition {name}:{index}."))),

@@ -37,8 +37,10 @@ pub(in crate::server) fn handle(
     request: DescribeConfigsRequest,
 ) -> DescribeConfigsResponse {
     let resources = limit_repeats(request.resources.iter().collect(), |resource| {
-        let wants_all = resource.configuration_keys.as_ref().is_none_or(Vec::is_empty);
-        wants_all.then(|| (resource.resource_type, resource.resource_name.clone()))
+        // A broker's id can have leading zeros.
+        let name = resource.resource_name.as_str();
+        let name = if resource.resource_type == BROKER { name.trim_start_matches(['0', '+']) } else { name };
+        Some((resource.resource_type, name.to_owned()))
     });
     let results = resources.into_iter().map(|resource| {
         let result = DescribeConfigsResult::default()

@@ -17,7 +17,7 @@ use crate::coordinator::{CommittedOffset, GroupError, Stability, Unavailable};
 use crate::metadata::ClusterImage;
 use crate::security::{Operation, Resource};
 use crate::server::api::errors::group_error;
-use crate::server::api::names::{limit_repeats, wire_name};
+use crate::server::api::names::{PartitionRepeats, limit_repeats, wire_name};
 use crate::server::api::{Call, Services};
 use crate::types::{GroupId, LeaderEpoch, MemberEpoch, MemberId, PartitionIndex, TopicId, TopicName, TopicPartition};
 use crate::wire::ErrorCode;
@@ -27,7 +27,7 @@ use kafka_protocol::messages::offset_fetch_response::{
     OffsetFetchResponseTopics,
 };
 use kafka_protocol::messages::{OffsetFetchResponse, TopicName as WireName};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 
 const VERSION_SEVERAL_GROUPS: i16 = 8;
 const VERSION_TOPIC_IDS: i16 = 10;
@@ -47,18 +47,25 @@ pub(in crate::server) async fn handle(
 ) -> OffsetFetchResponse {
     let stability = if request.require_stable { Stability::Awaited } else { Stability::AsIs };
     if call.version < VERSION_SEVERAL_GROUPS {
-        let topics = request.topics.map(|topics| topics.into_iter().map(|t| (t.name, t.partition_indexes)).collect());
+        let mut repeats = PartitionRepeats::default();
+        let topics = request.topics.map(|topics| {
+            topics.into_iter().map(|t| (t.name.clone(), repeats.limit(&t.name, t.partition_indexes))).collect()
+        });
         let found = find(services, call, request.group_id.as_str(), topics.as_ref(), stability).await;
         return one_group(call.version, topics, found);
     }
     let mut groups = Vec::with_capacity(request.groups.len());
+    let mut repeats = HashMap::<_, PartitionRepeats>::new();
     for mut group in limit_repeats(request.groups, |group| group.topics.is_none().then(|| group.group_id.clone())) {
         let image = services.image();
         let unknown = match call.version {
             ..VERSION_TOPIC_IDS => Vec::new(),
             VERSION_TOPIC_IDS.. => name_topics(&image, group.topics.as_mut()),
         };
-        let topics = group.topics.map(|topics| topics.into_iter().map(|t| (t.name, t.partition_indexes)).collect());
+        let repeats = repeats.entry(group.group_id.clone()).or_default();
+        let topics = group.topics.map(|topics| {
+            topics.into_iter().map(|t| (t.name.clone(), repeats.limit(&t.name, t.partition_indexes))).collect()
+        });
         let answer = OffsetFetchResponseGroup::default();
         let (id, member, epoch) = (group.group_id.as_str(), group.member_id.as_ref(), MemberEpoch(group.member_epoch));
         let member = MemberId::from(member.map_or("", |member| member.as_str()));

@@ -7,6 +7,7 @@
 use crate::partition::ActiveProducer;
 use crate::security::{Operation, Resource};
 use crate::server::api::errors::{TOPIC_AUTHORIZATION_FAILED, lookup_error};
+use crate::server::api::names::PartitionRepeats;
 use crate::server::api::{Call, Services};
 use crate::types::{Offset, PartitionIndex};
 use crate::wire::ErrorCode;
@@ -19,6 +20,7 @@ pub(in crate::server) fn handle(
     call: &Call<'_>,
     request: DescribeProducersRequest,
 ) -> DescribeProducersResponse {
+    let mut repeats = PartitionRepeats::default();
     let topics = request.topics.into_iter().map(|topic| {
         let partition = |index: &i32| {
             let response = PartitionResponse::default().with_partition_index(*index);
@@ -27,7 +29,7 @@ pub(in crate::server) fn handle(
                 Err(code) => response.with_error_code(code.code()).with_error_message(message(code)),
             }
         };
-        let partitions = topic.partition_indexes.iter().map(partition).collect();
+        let partitions = repeats.limit(&topic.name, topic.partition_indexes).iter().map(partition).collect();
         TopicResponse::default().with_name(topic.name).with_partitions(partitions)
     });
     DescribeProducersResponse::default().with_topics(topics.collect())

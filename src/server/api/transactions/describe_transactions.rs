@@ -8,6 +8,7 @@ use crate::coordinator::transaction::Transaction;
 use crate::security::{Operation, Resource};
 use crate::server::api::errors::transaction_error;
 use crate::server::api::groups::conversions::text;
+use crate::server::api::names::limit_repeats;
 use crate::server::api::{Call, Services};
 use crate::types::{TopicName, TopicPartition, TransactionalId};
 use crate::wire::ErrorCode;
@@ -22,7 +23,7 @@ pub(in crate::server) fn handle(
     call: &Call<'_>,
     request: DescribeTransactionsRequest,
 ) -> DescribeTransactionsResponse {
-    let states = request.transactional_ids.into_iter().map(|id| {
+    let states = limit_repeats(request.transactional_ids, |id| Some(id.clone())).into_iter().map(|id| {
         let state = match find(services, call, &id) {
             Ok(transaction) => state(call, &transaction),
             Err(code) => TransactionState::default().with_error_code(code.code()),
