@@ -23,6 +23,7 @@ const NAMES: &[&str] = &[
     "klamm.broker",
     "klamm.cli",
     "klamm.client",
+    "klamm.client_metrics",
     "klamm.config",
     "klamm.controller",
     "klamm.coordinator",

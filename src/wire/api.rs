@@ -226,9 +226,9 @@ macro_rules! each_api {
             ConsumerGroupHeartbeat = 68, ConsumerGroupHeartbeatRequest: 0..=1, broker, async groups::consumer_group_heartbeat::handle;
             ConsumerGroupDescribe = 69, ConsumerGroupDescribeRequest: 0..=1, broker, sync groups::consumer_group_describe::handle;
             ControllerRegistration = 70, ControllerRegistrationRequest: 0..=0, only_controller, async cluster::members::register_controller;
-            AssignReplicasToDirs = 73, AssignReplicasToDirsRequest: 0..=0, only_controller, async cluster::members::assign_replicas_to_dirs;
             GetTelemetrySubscriptions = 71, GetTelemetrySubscriptionsRequest: 0..=0, broker, sync client_metrics::get_telemetry_subscriptions::handle;
             PushTelemetry = 72, PushTelemetryRequest: 0..=0, broker, sync client_metrics::push_telemetry::handle;
+            AssignReplicasToDirs = 73, AssignReplicasToDirsRequest: 0..=0, only_controller, async cluster::members::assign_replicas_to_dirs;
             ListConfigResources = 74, ListConfigResourcesRequest: 0..=1, broker, sync configs::list_config_resources::handle;
             DescribeTopicPartitions = 75, DescribeTopicPartitionsRequest: 0..=0, broker, sync topics::describe_topic_partitions::handle;
             ShareGroupHeartbeat = 76, ShareGroupHeartbeatRequest: 1..=1, broker, async share::share_group_heartbeat::handle;
