@@ -14,7 +14,7 @@ import threading
 import time
 import traceback
 from pathlib import Path
-from typing import Counter, Dict, List, Set
+from typing import Counter, Dict, List, Set, Tuple
 
 import anomalies
 from confluent_kafka import OFFSET_END, Consumer, KafkaException, TopicPartition
@@ -26,6 +26,9 @@ PROTOCOLS = ["classic", "consumer"]
 MEMBER_SECONDS = 8
 ACLS_PER_TOPIC = 40
 HAS_KAFKA = os.environ.get("HAS_KAFKA") == "true"
+# A commit that takes this long may have timed out, and a broker of Apache Kafka may store that request after later ones, for this long.
+SLOW_COMMIT_SECONDS = 0.9
+LATE_COMMIT_SECONDS = 5
 # Leaves the processor to others, in measurements and long runs.
 IS_LIGHT = os.environ.get("IS_LIGHT") == "true"
 # The longest wait of a fetch.
@@ -88,6 +91,7 @@ class Everything(Work):
         """Reads as the only member of a group, at least until it has committed for each partition."""
         committed, reached = self.commits[protocol], [0] * self.partitions
         runs: Dict[int, anomalies.Run] = {}
+        late: List[Tuple[float, TopicPartition]] = []
         logger = member_log(protocol)
         logger.addHandler(Resets(runs))
 
@@ -114,19 +118,26 @@ class Everything(Work):
                 run.records.append((message.offset(), message.value().decode(), time.monotonic()))
                 reached[message.partition()] = max(reached[message.partition()], message.offset() + 1)
                 if time.monotonic() > due:
-                    self.commit(client, committed)
+                    self.commit(client, committed, late)
                     logger.info("acknowledged commits: %r", committed)
                     due = time.monotonic() + 0.2
             client.close()
 
     @staticmethod
-    def commit(client: Consumer, committed: List[int]) -> None:
+    def commit(client: Consumer, committed: List[int], late: List[Tuple[float, TopicPartition]]) -> None:
+        """Raises `committed` to the offsets that the group must have from now on. `late` has those that may still replace them."""
+        began, positions = time.monotonic(), client.position(client.assignment())
         try:
-            for place in client.commit(asynchronous=False):
-                if place.error is None and place.offset >= 0:
-                    committed[place.partition] = place.offset
+            places = client.commit(asynchronous=False)
         except KafkaException:
-            pass
+            places = []
+        ended = time.monotonic()
+        late[:] = [(since, place) for since, place in late if began < since + LATE_COMMIT_SECONDS]
+        if HAS_KAFKA and ended > began + SLOW_COMMIT_SECONDS:
+            late += [(ended, place) for place in positions if place.offset >= 0]
+        for place in places:
+            if place.error is None and place.offset >= 0:
+                committed[place.partition] = min([place.offset] + [other.offset for _, other in late if other.partition == place.partition])
 
     def administer(self) -> None:
         number = 0
