@@ -195,7 +195,12 @@ impl Node {
     /// Writes an entry without effect, and waits until a majority of the other voters has stored it. One that has just stopped, or whose
     /// disk hangs, still counts as responding, and the removal could be neither committed nor undone without it.
     async fn confirm_removal(&self, members: &Membership, id: u64) -> Result<(), VoterError> {
-        self.check_removal(members, id)?;
+        let elected_at = *self.role.elected_at.lock();
+        match self.check_removal(members, id) {
+            // A new leader has not heard from all voters yet, for example when the former one is being removed.
+            Err(VoterError::NoMajority(_)) if self.is_recent(elected_at) => {}
+            checked => checked?,
+        }
         let written = self.raft.client_write(void_proposal()).await.map_err(|_| VoterError::NotLeader)?.log_id.index;
         let deadline = Instant::now() + self.peers.settings.timeout;
         while !self.has_majority_at(members, id, written) {
