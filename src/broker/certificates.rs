@@ -38,7 +38,7 @@ pub(super) async fn watch(listener_security: Arc<[Arc<ListenerSecurity>]>, mut c
 /// Gives the listeners the stores that were set at run time, before they accept connections. If one cannot be used, its listener refuses all
 /// clients: the configuration file may trust an authority that has been removed since.
 pub(super) async fn apply_stored_settings(listener_security: &[Arc<ListenerSecurity>], config: &BrokerConfig) {
-    for (security, stores) in stores_of_run_time(listener_security, config) {
+    for (security, stores) in dynamic_stores(listener_security, config) {
         let secured = security.clone();
         let applied = on_blocking_pool(move || {
             let tls = secured.tls.as_ref().expect("only listeners with TLS have stores");
@@ -61,7 +61,7 @@ pub(super) async fn apply_stored_settings(listener_security: &[Arc<ListenerSecur
 /// Gives the listeners their current settings. Returns whether one must read other stores.
 fn configure(listener_security: &[Arc<ListenerSecurity>], config: &BrokerConfig) -> bool {
     let mut has_changed = false;
-    for (security, stores) in stores_of_run_time(listener_security, config) {
+    for (security, stores) in dynamic_stores(listener_security, config) {
         match stores {
             Ok(stores) => has_changed |= security.tls.as_ref().is_some_and(|tls| tls.configure(stores)),
             Err(error) => error!(
@@ -74,7 +74,7 @@ fn configure(listener_security: &[Arc<ListenerSecurity>], config: &BrokerConfig)
 }
 
 /// The listeners whose stores can change at run time, each with its configuration.
-fn stores_of_run_time<'a>(
+fn dynamic_stores<'a>(
     listener_security: &'a [Arc<ListenerSecurity>],
     config: &BrokerConfig,
 ) -> Vec<(&'a Arc<ListenerSecurity>, Result<TlsConfig, String>)> {

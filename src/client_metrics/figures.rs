@@ -27,7 +27,7 @@ pub struct Figure {
     pub title: &'static str,
     /// What it measures.
     pub unit: Unit,
-    /// The factor from the unit of the metrics.
+    /// The factor that converts a reported value to `unit`.
     scale: f64,
     /// The names of the metrics, without [`PREFIX`].
     metrics: &'static [&'static str],

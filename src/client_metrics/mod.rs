@@ -31,7 +31,7 @@ use subscriptions::Subscriptions;
 use tokio::time::Instant;
 use uuid::Uuid;
 
-/// The number of clients beyond which the one that was silent for longest is dropped. It is Kafka's.
+/// The maximum number of clients, as in Kafka. Beyond it, the least recently seen ones are dropped.
 const CLIENTS_MAX: usize = 16_384;
 /// A client is dropped after three intervals without a request, or after this time if that is longer.
 const EXPIRY_MIN: Duration = Duration::from_secs(60);
@@ -241,7 +241,7 @@ impl State {
         client
     }
 
-    /// Drops a sixteenth of the clients, so that a flood of new ones does not search all of them each time.
+    /// Drops a sixteenth of the clients, so that not every new client causes a scan of all.
     fn drop_oldest(&mut self) {
         let mut by_age: Vec<(Instant, Uuid)> = self.clients.iter().map(|(id, client)| (client.seen_at, *id)).collect();
         let (oldest, ..) = by_age.select_nth_unstable(CLIENTS_MAX / 16);

@@ -15,7 +15,7 @@ use tracing::warn;
 const INTERVAL_MAX: Duration = Duration::from_secs(300);
 const ALL_METRICS: &str = "*";
 const COMPILED_BYTES_MAX: usize = 1 << 20;
-/// The number of combinations of subscriptions whose lists of metrics clients share.
+/// The maximum number of cached lists of metrics.
 const SHARED_LISTS_MAX: usize = 256;
 
 type Configs = BTreeMap<String, String>;

@@ -36,8 +36,9 @@ pub use model::authorizer::AuthorizerConfig;
 pub use model::broker::{BrokerConfig, CleanerLimits, QuotasConfig, TransactionsConfig};
 pub use model::cluster::ClusterConfig;
 pub use model::compression::CompressedBatches;
-pub use model::groups::StreamsGroupSettings;
-pub use model::groups::{ConsumerGroupsConfig, ConsumerTimes, GroupsConfig, MigrationPolicy, ShareGroupsConfig};
+pub use model::groups::{
+    ConsumerGroupsConfig, ConsumerTimes, GroupsConfig, MigrationPolicy, ShareGroupsConfig, StreamsGroupSettings,
+};
 pub use model::listeners::listener::{HostPort, Listener, Protocol};
 pub use model::listeners::outgoing::OutgoingConfig;
 pub use model::listeners::password::Password;

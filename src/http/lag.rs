@@ -9,7 +9,7 @@ use crate::coordinator::{GroupCoordinator, ListedGroup};
 use crate::partition::{Bound, HostedTopics, Partition, Read, ReadError, ReadOutcome, Replica, Slice};
 use crate::record::{BatchInfo, HEADER_BYTES};
 use crate::types::TimestampType;
-use crate::types::{BrokerId, GroupId, Offset, TimestampMs, TopicPartition};
+use crate::types::{BrokerId, GroupId, GroupKind, Offset, TimestampMs, TopicPartition};
 use crate::wire::assigned_partitions;
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
@@ -62,7 +62,8 @@ fn group_offsets(id: &GroupId, groups: &GroupCoordinator) -> Option<(usize, Offs
         && let Ok(Some(group)) = groups.describe(id)
     {
         let assigned = group.members.iter().flat_map(|member| assigned_partitions(&member.assignment));
-        for partition in assigned.chain(groups.partitions_of_tasks(id)) {
+        let of_tasks = if group.kind == GroupKind::Streams { groups.partitions_of_tasks(id) } else { Vec::new() };
+        for partition in assigned.chain(of_tasks) {
             offsets.entry(partition).or_insert(None);
         }
     }

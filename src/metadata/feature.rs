@@ -25,6 +25,13 @@ pub struct Feature {
     pub initial: i16,
 }
 
+impl Feature {
+    /// Whether a start enables the feature in existing metadata that has no level for it. Earlier releases do not start with streams groups.
+    pub fn is_enabled_at_start(&self) -> bool {
+        self.initial != 0 && self.name != STREAMS_VERSION
+    }
+}
+
 /// The levels of a feature that a node supports (KIP-584).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SupportedFeature {

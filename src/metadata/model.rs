@@ -50,6 +50,11 @@ impl Topic {
         self.partitions.get(usize::try_from(index.0).ok()?)
     }
 
+    /// The number of partitions, in the type that the protocol uses.
+    pub fn partition_count(&self) -> i32 {
+        i32::try_from(self.partitions.len()).unwrap_or(i32::MAX)
+    }
+
     /// The number of replicas of the first partition, which Kafka calls the topic's replication factor.
     pub fn replication_factor(&self) -> usize {
         self.partitions.first().map_or(0, |partition| partition.replicas.len())

@@ -18,14 +18,13 @@ use rustls::crypto::aws_lc_rs::sign::any_supported_type;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::{CertifiedKey, SigningKey};
 use std::fs::File;
-use std::io;
-use std::io::{ErrorKind, Read};
+use std::io::{self, ErrorKind, Read};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use x509_parser::asn1_rs::Any;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
-/// The limit for the file of a store. An administrator can name any file at run time.
+/// The maximum size of a store. An administrator can name any file at run time.
 const STORE_BYTES_MAX: u64 = 16 << 20;
 
 /// A private key.
@@ -172,13 +171,7 @@ impl<'a> StoreContent<'a> {
         password: Option<&'a Password>,
         key_password: Option<&'a Password>,
     ) -> Result<StoreContent<'a>, StoreError> {
-        let mut bytes = Vec::new();
-        let read = File::open(path).and_then(|file| file.take(STORE_BYTES_MAX + 1).read_to_end(&mut bytes));
-        let read =
-            read.and_then(
-                |count| if count as u64 > STORE_BYTES_MAX { Err(ErrorKind::FileTooLarge.into()) } else { Ok(()) },
-            );
-        read.map_err(|error| StoreError::Read { path: path.to_owned(), error })?;
+        let bytes = read_limited(path).map_err(|error| StoreError::Read { path: path.to_owned(), error })?;
         Ok(StoreContent { place: path.display().to_string(), bytes, password, key_password })
     }
 
@@ -299,6 +292,12 @@ impl<'a> StoreContent<'a> {
         certificates[..=*index].rotate_right(1);
         Ok(CertifiedKey::new(certificates, Arc::clone(key)))
     }
+}
+
+fn read_limited(path: &Path) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    File::open(path)?.take(STORE_BYTES_MAX + 1).read_to_end(&mut bytes)?;
+    if bytes.len() as u64 > STORE_BYTES_MAX { Err(ErrorKind::FileTooLarge.into()) } else { Ok(bytes) }
 }
 
 #[cfg(test)]

@@ -51,7 +51,7 @@ struct Loaded {
     expires_at: SystemTime,
 }
 
-/// The configuration, the state of its files at the last read, and the result of that.
+/// The configuration, and the state and result of the last read of its files.
 #[derive(Debug)]
 struct LastRead {
     config: TlsConfig,
@@ -96,13 +96,13 @@ impl Tls {
         differs
     }
 
-    /// Lets all handshakes fail, and reloads nothing, until the listener is [configured](Tls::configure) again.
+    /// Makes all handshakes fail, and reloads nothing, until the listener is [configured](Tls::configure) again.
     pub fn suspend(&self) {
         self.last_read.lock().is_suspended = true;
         self.withdraw();
     }
 
-    /// Lets all handshakes fail until a reload has new certificates.
+    /// Makes all handshakes fail until a reload has new certificates.
     pub fn withdraw(&self) {
         let mut server = ServerConfig::clone(&self.server());
         server.cert_resolver = Arc::new(ResolvesServerCertUsingSni::new());

@@ -62,7 +62,7 @@ pub(super) async fn write(
     } else {
         letters.add_without_records(Offset(i64::MAX), cx.clock.now());
     }
-    let count = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
+    let count = topic.partition_count();
     let target = TopicPartition {
         topic: topic.name.clone(),
         partition: PartitionIndex(source.partition.topic_partition().partition.0 % count),

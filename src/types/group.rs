@@ -2,6 +2,7 @@
 //!
 //! Invariants: like in Kafka, any text is a valid group ID, even an empty one. An empty member ID means that none was assigned yet.
 
+use super::name::shortened;
 use std::borrow::Borrow;
 use std::fmt;
 use std::sync::Arc;
@@ -66,11 +67,8 @@ impl MemberId {
     /// A new ID that starts with the client ID, like Kafka's. A long prefix is shortened, so that requests and records can hold the ID.
     pub fn random(prefix: &str) -> MemberId {
         let suffix = format!("-{}", Uuid::new_v4());
-        let mut end = prefix.len().min(i16::MAX as usize - suffix.len());
-        while !prefix.is_char_boundary(end) {
-            end -= 1;
-        }
-        MemberId(format!("{}{suffix}", &prefix[..end]).into())
+        let prefix = shortened(prefix, i16::MAX as usize - suffix.len());
+        MemberId(format!("{prefix}{suffix}").into())
     }
 
     /// Whether an ID was assigned.

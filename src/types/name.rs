@@ -210,10 +210,10 @@ impl fmt::Display for ClusterId {
     }
 }
 
-/// How much of an unknown name a message quotes, if a response can have that message for each partition.
+/// The maximum length of an unknown name in an error message that a response repeats for each partition.
 pub const QUOTED_BYTES_MAX: usize = 256;
 
-/// The longest start of a text that has at most this many bytes.
+/// Truncates a text to at most `bytes_max` bytes, at a character boundary.
 pub fn shortened(text: &str, bytes_max: usize) -> &str {
     let end = (0..=bytes_max.min(text.len())).rev().find(|end| text.is_char_boundary(*end));
     &text[..end.unwrap_or(0)]

@@ -227,7 +227,7 @@ pub(in crate::cli) fn run(arguments: &ClusterCommand<Command>) -> ExitCode {
     with_cluster(&arguments.connection, async |cluster| {
         match &arguments.command {
             Command::List { resource, user } => {
-                arguments.output.print(&list(cluster, resource, user.as_deref(), None).await?)?
+                arguments.output.print(&list(cluster, selection(resource, user.as_deref(), None)).await?)?
             }
             Command::Create { resource, user, operation, host, deny } => {
                 let (kind, name) = resource
@@ -265,21 +265,20 @@ pub(in crate::cli) fn run(arguments: &ClusterCommand<Command>) -> ExitCode {
     })
 }
 
-async fn list(
-    cluster: &mut Cluster,
-    resource: &Resource,
-    user: Option<&str>,
-    host: Option<&str>,
-) -> Result<Table, Failure> {
+/// The request for the rules that the options select.
+fn selection(resource: &Resource, user: Option<&str>, host: Option<&str>) -> DescribeAclsRequest {
     let named = resource.named();
-    let request = DescribeAclsRequest::default()
+    DescribeAclsRequest::default()
         .with_resource_type_filter(named.map_or(ANY, |(kind, _)| kind))
         .with_resource_name_filter(named.map(|(_, name)| text(name)))
         .with_pattern_type_filter(if resource.prefix { PREFIXED } else { ANY })
         .with_principal_filter(user.map(|user| text(&principal(user))))
         .with_host_filter(host.map(text))
         .with_operation(ANY)
-        .with_permission_type(ANY);
+        .with_permission_type(ANY)
+}
+
+async fn list(cluster: &mut Cluster, request: DescribeAclsRequest) -> Result<Table, Failure> {
     let response = cluster.ask(Destination::Controller, |_| request).await?;
     check(response.error_code, response.error_message.as_deref(), "could not list rules")?;
     let mut table = Table::new(&["user", "host", "permission", "operation", "on", "name", "pattern"]);
@@ -306,11 +305,11 @@ async fn delete(
     host: Option<&str>,
     confirmation: Confirmation,
 ) -> Result<(), Failure> {
-    let named = resource.named();
-    if named.is_none() && user.is_none() && host.is_none() {
+    if resource.named().is_none() && user.is_none() && host.is_none() {
         return Err(usage("no rules selected: add --user, --host, --topic, --group, --transactional-id or --cluster"));
     }
-    let rules = list(cluster, resource, user, host).await?;
+    let selected = selection(resource, user, host);
+    let rules = list(cluster, selected.clone()).await?;
     if rules.is_empty() {
         return Err(usage("no rule matches"));
     }
@@ -318,13 +317,13 @@ async fn delete(
         return Ok(());
     }
     let filter = DeleteAclsFilter::default()
-        .with_resource_type_filter(named.map_or(ANY, |(kind, _)| kind))
-        .with_resource_name_filter(named.map(|(_, name)| text(name)))
-        .with_pattern_type_filter(if resource.prefix { PREFIXED } else { ANY })
-        .with_principal_filter(user.map(|user| text(&principal(user))))
-        .with_host_filter(host.map(text))
-        .with_operation(ANY)
-        .with_permission_type(ANY);
+        .with_resource_type_filter(selected.resource_type_filter)
+        .with_resource_name_filter(selected.resource_name_filter)
+        .with_pattern_type_filter(selected.pattern_type_filter)
+        .with_principal_filter(selected.principal_filter)
+        .with_host_filter(selected.host_filter)
+        .with_operation(selected.operation)
+        .with_permission_type(selected.permission_type);
     let request = DeleteAclsRequest::default().with_filters(vec![filter]);
     let mut count = 0;
     for result in cluster.ask(Destination::Controller, |_| request).await?.filter_results {

@@ -9,7 +9,7 @@ use crate::wire::messages::streams_group_describe_response::{DescribedGroup, Tas
 use crate::wire::messages::{self, StreamsGroupDescribeRequest};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-/// Why a group is not ready, as far as Apache Kafka says.
+/// The reason shown for Apache Kafka, which does not report why a group is not ready.
 const UNKNOWN_OBSTACLE: &str =
     "Topics of its topology are missing or have the wrong numbers of partitions; the application's log names them.";
 

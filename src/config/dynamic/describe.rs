@@ -12,6 +12,7 @@ use crate::config::tables::setting::{Family, Setting, Update, Visibility};
 use crate::config::tables::value::Kind;
 use crate::config::tables::{broker_table, group_table, topic_table};
 use crate::config::{BrokerConfig, dynamic};
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 /// The source of a value (`DescribeConfigsResponse.ConfigSource`).
@@ -72,6 +73,13 @@ pub struct ConfigEntry {
     pub kind: Kind,
     /// What the setting does.
     pub documentation: &'static str,
+}
+
+impl ConfigEntry {
+    /// The name, with the prefix of its listener.
+    pub fn full_name(&self) -> Cow<'static, str> {
+        if self.scope.is_empty() { self.name.into() } else { format!("{}{}", self.scope, self.name).into() }
+    }
 }
 
 /// The broker's settings, sorted by name. Settings that exist only at run time are included if they are set.

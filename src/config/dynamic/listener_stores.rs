@@ -1,7 +1,7 @@
 //! The key store and the trust store of a single listener, which can change at run time: `listener.name.NAME.ssl.keystore.location` and
 //! the like.
 //!
-//! Invariant: they affect only the listener, not the connections that the broker opens. So they are no part of the effective settings.
+//! Invariant: they affect only the listener, not the connections that the broker opens. So they are not part of the effective settings.
 
 use crate::config::BrokerConfig;
 use crate::config::error::{Error, Place};

@@ -63,7 +63,7 @@ pub(super) fn of_members(request: &PageRequest, members: &[Member]) -> Vec<Clien
     clients
 }
 
-/// What the members of a group report that explains its lag.
+/// The cause of a group's lag, if the metrics of its members show one.
 pub(super) fn explain_lag(members: &[ClientReport]) -> Option<String> {
     let values = |figure| members.iter().filter_map(move |client| Some((client.figures.get(figure)?, client)));
     let highest = |figure| values(figure).max_by(|one, other| one.0.total_cmp(&other.0));

@@ -9,7 +9,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use uuid::Uuid;
 
-/// The number of filters in whose results a deleted ACL is listed, so that a response does not grow with filters times ACLs.
+/// The maximum number of filter results that list the same ACL. Without it, a response grows with the product of filters and ACLs.
 const LISTINGS_MAX: usize = 16;
 
 /// Selects ACLs; `None` matches anything (`AclBindingFilter`).

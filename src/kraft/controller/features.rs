@@ -11,7 +11,7 @@ use crate::metadata::records::{
 };
 use crate::metadata::{
     ClusterImage, ELR_VERSION, Feature, KRAFT_VERSION, METADATA_VERSION, METADATA_VERSION_4_3, METADATA_VERSION_4_4,
-    METADATA_VERSION_ADDRESS_RANGES, STREAMS_VERSION, SupportedFeature,
+    METADATA_VERSION_ADDRESS_RANGES, SupportedFeature,
 };
 use crate::types::BrokerId;
 use std::collections::{BTreeSet, HashMap};
@@ -192,9 +192,7 @@ pub(super) fn decide_initial_levels(image: &ClusterImage, supported: &[Feature])
     check_finalized(image, supported)?;
     let is_said =
         |feature: &Feature| image.features.get(feature.name).is_some_and(|level| feature.levels.contains(level));
-    // With streams groups, the release that wrote this metadata could no longer open it.
-    let is_automatic = |feature: &Feature| feature.initial != 0 && feature.name != STREAMS_VERSION;
-    let unsaid = supported.iter().filter(|feature| is_automatic(feature) && !is_said(feature));
+    let unsaid = supported.iter().filter(|feature| feature.is_enabled_at_start() && !is_said(feature));
     let records =
         unsaid.map(|feature| FeatureLevelRecord { name: feature.name.into(), feature_level: feature.initial }.into());
     Ok((records.collect(), ()))

@@ -8,7 +8,7 @@ use crate::metadata::records::{
 };
 use crate::metadata::{
     AddressRange, CLUSTER_FEATURES, ClusterImage, ControlRecord, ELR_VERSION, METADATA_VERSION,
-    METADATA_VERSION_ADDRESS_RANGES, METADATA_VERSION_MIN, SHARE_VERSION, STREAMS_VERSION,
+    METADATA_VERSION_ADDRESS_RANGES, METADATA_VERSION_MIN, SHARE_VERSION,
 };
 use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, PartitionEpoch, TimestampMs, TopicId};
 use kafka_protocol::messages::SnapshotHeaderRecord;
@@ -95,9 +95,8 @@ fn stopped_broker(broker_id: BrokerId, broker_epoch: BrokerEpoch, directory_id: 
 
 /// The levels of features. A feature that is not finalized gets the level that the next start would give it.
 fn levels(image: &ClusterImage) -> impl Iterator<Item = MetadataRecord> {
-    let supported = CLUSTER_FEATURES
-        .iter()
-        .filter(|feature| feature.initial > 0 && ![ELR_VERSION, STREAMS_VERSION].contains(&feature.name));
+    let supported =
+        CLUSTER_FEATURES.iter().filter(|feature| feature.is_enabled_at_start() && feature.name != ELR_VERSION);
     let mut levels: BTreeMap<_, _> = supported.map(|feature| (feature.name, feature.initial)).collect();
     levels.extend(image.features.iter().map(|(name, level)| (name.as_str(), *level)));
     // Earlier releases would ignore an ACL for a range of addresses, even one that denies.

@@ -1,4 +1,4 @@
-//! The names in requests: finds their topics and partitions, and limits repetitions.
+//! Finds topics and partitions by the names in requests, and limits repeated names.
 
 use super::{Call, Services};
 use crate::security::{Operation, Resource};
@@ -9,31 +9,37 @@ use kafka_protocol::protocol::StrBytes;
 use std::collections::HashMap;
 use std::hash::Hash;
 
-/// How often a request can ask for everything about the same thing.
+/// The maximum number of entries for the same group, transaction, partition or resource in one response.
 const REPEATS_MAX: usize = 4;
 
-/// Drops further repetitions of an entry with a key. A few bytes can name a large group, so that each one could cost megabytes.
+/// Drops the entries whose key has occurred [`REPEATS_MAX`] times already, and keeps all without a key. A short name can stand for a
+/// description of several megabytes.
 pub(super) fn limit_repeats<T, K: Eq + Hash>(mut entries: Vec<T>, key: impl Fn(&T) -> Option<K>) -> Vec<T> {
-    let mut counts = HashMap::<K, usize>::new();
+    let mut counts = HashMap::new();
     if entries.len() > REPEATS_MAX {
-        entries.retain(|entry| {
-            key(entry).is_none_or(|key| *counts.entry(key).and_modify(|count| *count += 1).or_insert(1) <= REPEATS_MAX)
-        });
+        entries.retain(|entry| key(entry).is_none_or(|key| admit(&mut counts, key)));
     }
     entries
 }
 
-/// How often a request has named each partition, also in different entries for its topic.
+/// Counts the partitions in a request, across all entries for the same topic.
 #[derive(Default)]
 pub(super) struct PartitionRepeats(HashMap<WireName, HashMap<i32, usize>>);
 
 impl PartitionRepeats {
-    /// Drops further repetitions, like [`limit_repeats`].
+    /// Like [`limit_repeats`], for the partitions of one entry.
     pub(super) fn limit(&mut self, topic: &WireName, mut partitions: Vec<i32>) -> Vec<i32> {
         let counts = self.0.entry(topic.clone()).or_default();
-        partitions.retain(|index| *counts.entry(*index).and_modify(|count| *count += 1).or_insert(1) <= REPEATS_MAX);
+        partitions.retain(|index| admit(counts, *index));
         partitions
     }
+}
+
+/// Counts an occurrence of a key, and returns whether it is within the limit.
+fn admit<K: Eq + Hash>(counts: &mut HashMap<K, usize>, key: K) -> bool {
+    let count = counts.entry(key).or_default();
+    *count += 1;
+    *count <= REPEATS_MAX
 }
 
 /// Converts the name of a topic for a response.

@@ -26,8 +26,9 @@ PROTOCOLS = ["classic", "consumer"]
 MEMBER_SECONDS = 8
 ACLS_PER_TOPIC = 40
 HAS_KAFKA = os.environ.get("HAS_KAFKA") == "true"
-# A commit that takes this long may have timed out, and a broker of Apache Kafka may store that request after later ones, for this long.
+# A commit that takes this long may have timed out.
 SLOW_COMMIT_SECONDS = 0.9
+# The time within which a broker of Apache Kafka may store such a commit after later ones.
 LATE_COMMIT_SECONDS = 5
 # Leaves the processor to others, in measurements and long runs.
 IS_LIGHT = os.environ.get("IS_LIGHT") == "true"

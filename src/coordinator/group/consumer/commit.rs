@@ -46,7 +46,7 @@ impl Committer<'_> {
 }
 
 impl ConsumerGroup {
-    /// Checks whether a client may commit offsets. `None`: it is no member, and may commit any.
+    /// Checks whether a client may commit offsets. `None`: it is not a member, and may commit for any partition.
     pub(crate) fn admit_commit<'a>(&'a self, claim: &'a Claim) -> Result<Option<Committer<'a>>, GroupError> {
         let epoch = MemberEpoch(claim.generation.0);
         // An administrator, or a consumer that assigns its partitions itself.

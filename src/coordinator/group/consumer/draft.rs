@@ -69,7 +69,7 @@ impl<'a> Draft<'a> {
         let matched = subscribed.expression.as_ref().and_then(|expression| self.matching_topics(expression));
         let names = subscribed.topics.iter().chain(matched.into_iter().flatten());
         let found = names.filter_map(|name| image.topic(name));
-        found.map(|topic| (topic.id, i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX))).collect()
+        found.map(|topic| (topic.id, topic.partition_count())).collect()
     }
 
     /// The existing topics of all subscriptions, with their numbers of partitions.

@@ -38,7 +38,7 @@ impl Committer<'_> {
 }
 
 impl StreamsGroup {
-    /// Checks whether a client may commit offsets. `None`: it is no member, and may commit any.
+    /// Checks whether a client may commit offsets. `None`: it is not a member, and may commit for any partition.
     pub(crate) fn admit_commit(&self, claim: &Claim) -> Result<Option<Committer<'_>>, GroupError> {
         let epoch = MemberEpoch(claim.generation.0);
         if epoch < MemberEpoch::FIRST && self.members.is_empty() {

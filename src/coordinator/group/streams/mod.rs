@@ -195,12 +195,12 @@ impl StreamsGroup {
         self.schedule(expires_at);
     }
 
-    /// Notes why internal topics could not be created. Returns whether that is news.
+    /// Notes why internal topics could not be created. Returns whether the reason has changed.
     pub(crate) fn set_creation_error(&mut self, error: &str) -> bool {
         self.variant.creation_error.replace(error.to_owned()).is_none_or(|before| before != error)
     }
 
-    /// The group's topology with this metadata, or with newer one that an earlier operation has seen.
+    /// The group's topology, configured for this metadata unless a newer result is cached.
     fn configured(&self, image: &ClusterImage) -> Result<Arc<ConfiguredTopology>, topics::InvalidTopology> {
         match &self.variant.configured {
             Some(known) if known.metadata_offset >= image.position.offset => Ok(known.clone()),

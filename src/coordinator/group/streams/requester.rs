@@ -1,4 +1,4 @@
-//! The member that sends a heartbeat, as the steps of that heartbeat see it.
+//! The sender of a heartbeat, with its state before and its metadata after the request.
 
 use super::member::{MemberMetadata, StreamsMember};
 use super::message::StreamsHeartbeat;

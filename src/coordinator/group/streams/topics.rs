@@ -14,7 +14,7 @@ use super::status::{Status, StatusCode};
 use super::tasks::{TASKS_MAX, TaskId};
 use super::topology::{InternalTopic, Subtopology, Topology};
 use crate::coordinator::group::modern::hash_topics;
-use crate::metadata::{ClusterImage, Topic};
+use crate::metadata::ClusterImage;
 use crate::types::{Offset, PartitionIndex};
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
@@ -85,7 +85,7 @@ pub(super) fn configure(topology: &Topology, image: &ClusterImage) -> Result<Con
         .flat_map(|subtopology| subtopology.inputs().map(|topic| (topic.clone(), subtopology.id.clone())));
     let mut configured = ConfiguredTopology {
         metadata_offset: image.position.offset,
-        topics_hash: hash_topics(&existing.map(|topic| (topic.id, partition_count(topic))).collect()),
+        topics_hash: hash_topics(&existing.map(|topic| (topic.id, topic.partition_count())).collect()),
         readers: readers.collect(),
         subtopologies: BTreeMap::new(),
         missing: Vec::new(),
@@ -158,14 +158,14 @@ fn derive_counts<'a>(topology: &'a Topology, image: &ClusterImage) -> Result<Cou
     let subtopologies = &topology.subtopologies;
     let fixed: Counts<'a> = fixed_topics(topology).map(|topic| (&*topic.name, topic.partitions)).collect();
     let sources = subtopologies.iter().flat_map(|subtopology| &subtopology.sources);
-    let sources = sources.filter_map(|name| Some((partition_count(image.topic(name)?), &**name)));
+    let sources = sources.filter_map(|name| Some((image.topic(name)?.partition_count(), &**name)));
     let mut origins: Vec<(i32, &str)> = sources.chain(fixed.iter().map(|(name, count)| (*count, *name))).collect();
     origins.sort_unstable();
     let least = spread(topology, &fixed, &origins);
     origins.reverse();
     let mut counts = spread(topology, &fixed, &origins);
     for (name, count) in &mut counts {
-        let existing = image.topic(name).map(|topic| partition_count(topic));
+        let existing = image.topic(name).map(|topic| topic.partition_count());
         *count = existing.filter(|existing| (least[name]..=*count).contains(existing)).unwrap_or(*count);
     }
     counts.extend(fixed);
@@ -238,7 +238,7 @@ impl<'a> Planner<'a> {
         for topic in subtopologies.iter().flat_map(Subtopology::internal_topics) {
             let name = &topic.name;
             let partitions = if topic.partitions > 0 { topic.partitions } else { self.planned[&**name] };
-            match self.image.topic(name).map(|topic| partition_count(topic)) {
+            match self.image.topic(name).map(|topic| topic.partition_count()) {
                 None => drop(missing.insert(name, InternalTopic { partitions, ..topic.clone() })),
                 Some(found) if found == partitions => {}
                 Some(found) => {
@@ -284,7 +284,7 @@ impl<'a> Planner<'a> {
 
     /// The partitions that an input topic has, or will have.
     fn count(&self, topic: &str) -> i32 {
-        self.image.topic(topic).map_or_else(|| self.planned[topic], |topic| partition_count(topic))
+        self.image.topic(topic).map_or_else(|| self.planned[topic], |topic| topic.partition_count())
     }
 
     fn task_count(&self, subtopology: &Subtopology) -> i32 {
@@ -303,10 +303,6 @@ impl<'a> Planner<'a> {
             .map(|subtopology| (subtopology.id.clone(), configured(subtopology)))
             .collect()
     }
-}
-
-fn partition_count(topic: &Topic) -> i32 {
-    i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX)
 }
 
 /// The first names, and the number of the others.

@@ -232,7 +232,7 @@ async fn check_on_broker(
     operations: &Operations,
     others: OtherOverrides,
 ) -> Outcome {
-    // A controller has no way to them. The broker that forwards a request has checked it.
+    // A controller cannot reach them. The broker that forwards a request has checked it.
     let Some(services) = &handlers.broker else { return Ok(()) };
     if named.kind == BROKER && !named.name.is_empty() && !listener_stores::concerned(operations).is_empty() {
         may_change(handlers, call, named, 1, others)?;

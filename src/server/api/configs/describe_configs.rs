@@ -55,7 +55,7 @@ pub(in crate::server) fn handle(
             BROKER_LOGGER => levels(context, call, resource)
                 .map(|levels| levels.into_iter().filter(|(name, _)| is_wanted(name)).map(level).collect()),
             _ => entries(context, call, resource).map(|entries| {
-                let entries = entries.into_iter().filter(|entry| is_wanted(&format!("{}{}", entry.scope, entry.name)));
+                let entries = entries.into_iter().filter(|entry| is_wanted(&entry.full_name()));
                 entries.map(|entry| described(entry, &request)).collect()
             }),
         };
@@ -113,7 +113,10 @@ fn entries(
         // The empty name stands for the dynamic configuration of all brokers.
         BROKER if name.is_empty() => Ok(default_broker_entries(&context.settings())),
         BROKER => match this_broker(context, name) {
-            Ok(_) => Ok([broker_entries, listener_entries].map(|entries| entries(&context.settings())).concat()),
+            Ok(_) => {
+                let settings = context.settings();
+                Ok(broker_entries(&settings).into_iter().chain(listener_entries(&settings)).collect())
+            }
             Err(reason) => {
                 let local = context.config.node_id;
                 let text = match reason {
@@ -154,7 +157,7 @@ fn described(entry: ConfigEntry, request: &DescribeConfigsRequest) -> DescribeCo
     });
     let documentation = request.include_documentation.then(|| StrBytes::from_string(entry.documentation.to_string()));
     DescribeConfigsResourceResult::default()
-        .with_name(StrBytes::from_string(format!("{}{}", entry.scope, entry.name)))
+        .with_name(StrBytes::from_string(entry.full_name().into_owned()))
         .with_synonyms(synonyms.collect())
         .with_value(entry.value.map(StrBytes::from_string))
         .with_read_only(entry.read_only)

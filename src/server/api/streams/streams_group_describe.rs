@@ -28,7 +28,7 @@ use kafka_protocol::protocol::StrBytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// The status of a graph of processors that was requested.
+/// The status for a requested graph of processors, which Klamm never stores.
 const DESCRIPTION_NOT_STORED: i8 = 1;
 
 pub(in crate::server) fn handle(

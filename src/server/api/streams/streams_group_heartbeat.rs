@@ -36,7 +36,7 @@ const TASK_OFFSET_INTERVAL_MS: i32 = 60_000;
 /// The lag up to which a warm-up task has caught up.
 const ACCEPTABLE_RECOVERY_LAG: i64 = 10_000;
 
-/// The length of a status, which quotes names and values of the client. Clients read no string above 32,767 bytes.
+/// The maximum length of a status, which may quote the client's input. Clients reject strings above 32,767 bytes.
 const DETAIL_BYTES_MAX: usize = 4000;
 
 pub(in crate::server) async fn handle(
