@@ -47,6 +47,8 @@ pub use model::listeners::tls_config::{ClientAuth, Store, TlsConfig, TlsVersion}
 pub use model::listeners::token_source::TokenSource;
 pub use model::log::{Compaction, LogConfig};
 pub use model::mask::MaskedField;
+pub use model::mirror::{MirrorConfig, Patterns};
+pub use model::mirrored::{MirrorState, Mirrored};
 pub use model::roles::ControllerConfig;
 pub use model::schema_registry::RegistryConfig;
 pub use model::share_settings::{

@@ -40,7 +40,16 @@ impl BrokerConfig {
         let first_users = self.first_users.clone();
         let admin_speaks_tls = admin.tls.is_some();
         let fast_failover = self.fast_failover;
-        Native { admin, compressed_batches, reserve_bytes, flush_delay, fast_failover, first_users, admin_speaks_tls }
+        Native {
+            admin,
+            compressed_batches,
+            reserve_bytes,
+            flush_delay,
+            fast_failover,
+            first_users,
+            admin_speaks_tls,
+            mirrors: self.mirrors.clone(),
+        }
     }
 
     /// The configuration with these settings.
@@ -132,6 +141,7 @@ impl BrokerConfig {
             compressed_batches: native.compressed_batches,
             fast_failover: native.fast_failover,
             first_users: native.first_users,
+            mirrors: native.mirrors,
             warnings: Vec::new(),
             cluster,
             controller,

@@ -11,6 +11,7 @@ use super::compression::CompressedBatches;
 use super::groups::GroupsConfig;
 use super::listeners::listener::Listener;
 use super::log::LogConfig;
+use super::mirror::MirrorConfig;
 use super::roles::ControllerConfig;
 use super::single_bootstrap::SingleBootstrap;
 use crate::config::dynamic::stored::DynamicSettings;
@@ -62,6 +63,8 @@ pub struct BrokerConfig {
     pub fast_failover: bool,
     /// A file with SCRAM users to create at the first start. Not a setting of Kafka's.
     pub first_users: Option<PathBuf>,
+    /// The clusters whose topics this one copies. Not a setting of Kafka's.
+    pub(crate) mirrors: Vec<MirrorConfig>,
     /// The cluster to join. `None`: a standalone broker, or a controller.
     pub cluster: Option<ClusterConfig>,
     /// How the node controls a cluster. `None`: a broker.

@@ -2,6 +2,7 @@
 //!
 //! Names, defaults and meanings are Kafka's (`org.apache.kafka.common.config.TopicConfig`).
 
+use super::mirrored::Mirrored;
 use super::throttles::Throttled;
 use crate::config::sources::settings::Settings;
 use crate::config::tables::setting::InvalidConfig;
@@ -10,6 +11,7 @@ use crate::config::tables::value::Value;
 use crate::types::TargetCompression;
 use crate::types::TimestampType;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// The default of `max.decompressed.message.bytes`, the largest array of Java.
@@ -75,6 +77,8 @@ pub struct LogConfig {
     pub throttled_as_leader: Throttled,
     /// `follower.replication.throttled.replicas`: the partitions that this broker fetches from leaders at a limited rate.
     pub throttled_as_follower: Throttled,
+    /// The mirror that has created the topic.
+    pub mirrored: Option<Arc<Mirrored>>,
 }
 
 /// The largest number of milliseconds, which means "never" in Kafka.
@@ -90,6 +94,22 @@ impl LogConfig {
     /// The configuration of a topic without overrides.
     pub(in crate::config) fn from_settings(settings: &Settings) -> Result<LogConfig, InvalidConfig> {
         LogConfig::from_layers(&Layers { overrides: &BTreeMap::new(), broker: settings })
+    }
+
+    /// Adds the state of a mirrored topic with these overrides.
+    #[must_use]
+    pub fn with_mirror(mut self, overrides: &BTreeMap<String, String>) -> LogConfig {
+        self.mirrored = Mirrored::from_configs(overrides).map(Arc::new);
+        if self.mirrored.as_ref().is_some_and(|mirrored| !mirrored.has_own_retention()) {
+            self.retention = None;
+            self.retention_bytes = None;
+        }
+        self
+    }
+
+    /// Whether only a mirror may append to the log.
+    pub fn is_read_only(&self) -> bool {
+        self.mirrored.as_deref().is_some_and(Mirrored::is_read_only)
     }
 
     pub(in crate::config) fn from_layers(layers: &Layers<'_>) -> Result<LogConfig, InvalidConfig> {
@@ -134,6 +154,7 @@ impl LogConfig {
             flush_age_max: Some(layers.duration("flush.ms")?).filter(|age| *age < NEVER),
             throttled_as_leader: Throttled::Nothing,
             throttled_as_follower: Throttled::Nothing,
+            mirrored: None,
         })
     }
 }

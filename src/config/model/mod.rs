@@ -9,6 +9,8 @@ pub(super) mod groups;
 pub(super) mod listeners;
 pub(super) mod log;
 pub(super) mod mask;
+pub(super) mod mirror;
+pub(super) mod mirrored;
 pub(super) mod own_controller;
 pub(super) mod roles;
 pub(super) mod schema_registry;

@@ -9,10 +9,11 @@
 //! In `[kafka]`, `"num.partitions" = 3` and `num.partitions = 3` are the same: TOML reads the latter as nested tables.
 
 use super::assignment::{Assignment, Layer};
-use super::properties;
 use super::references::{Providers, check_unresolved};
+use super::{mirror_keys, properties};
 use crate::config::error::{Error, Place, Warning};
 use crate::config::model::listeners::listener;
+use crate::config::model::mirror::MirrorConfig;
 use crate::config::tables::broker_table::setting;
 use crate::config::tables::names::{misplaced_name, unknown_kafka_name, unknown_name};
 use crate::config::tables::native_table::{KEYS, LISTENER_KEYS, Native, NativeKey, SECTIONS, whole_number};
@@ -46,6 +47,7 @@ pub(in crate::config) fn parse(name: &str, text: &str) -> Result<File, Vec<Error
         let read = match name {
             "listener" if value.get_ref().as_array().is_some() => Ok(()),
             "kafka" => table().map(|table| source.read_kafka("", table, &mut file.layer.verbatim, &mut wrong)),
+            "mirror" => table().map(|table| source.read_mirrors(table, &mut file.native.mirrors, &mut wrong)),
             known if known != "listener" && SECTIONS.contains(&known) => {
                 table().map(|table| source.read_section(known, table, &mut file, &mut wrong))
             }
@@ -185,6 +187,22 @@ impl TomlFile<'_> {
             }
         }
         Ok(())
+    }
+
+    fn read_mirrors(&self, sections: &DeTable<'_>, into: &mut Vec<MirrorConfig>, wrong: &mut Vec<Error>) {
+        for (name, section) in sections {
+            let Some(table) = section.get_ref().as_table() else {
+                return wrong.push(self.error(name.span(), "", "give the mirror a name: write [mirror.NAME]".into()));
+            };
+            let mut mirror = MirrorConfig::new(name.get_ref());
+            for (key, value) in table {
+                let set = mirror_keys::set(&mut mirror, key.get_ref(), value.get_ref());
+                wrong.extend(set.err().map(|message| self.error(key.span(), key.get_ref(), message)));
+            }
+            let checked = mirror_keys::check(&mirror).err().filter(|_| wrong.is_empty());
+            wrong.extend(checked.map(|message| self.error(name.span(), "", message)));
+            into.push(mirror);
+        }
     }
 
     fn read_kafka(&self, prefix: &str, table: &DeTable<'_>, into: &mut Vec<Assignment>, wrong: &mut Vec<Error>) {

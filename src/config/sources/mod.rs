@@ -9,6 +9,7 @@ pub(super) mod initial_controllers;
 pub(super) mod jaas;
 mod load;
 pub(super) mod login_file;
+mod mirror_keys;
 pub(super) mod properties;
 mod properties_file;
 pub(super) mod references;

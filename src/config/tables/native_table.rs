@@ -10,6 +10,7 @@ use crate::config::model::compression::CompressedBatches;
 use crate::config::model::listeners::listener::HostPort;
 use crate::config::model::listeners::password::Password;
 use crate::config::model::mask::Mask;
+use crate::config::model::mirror::MirrorConfig;
 use std::path::PathBuf;
 use std::time::Duration;
 use toml::de::{DeInteger, DeValue};
@@ -24,6 +25,7 @@ pub(in crate::config) struct Native {
     pub(in crate::config) fast_failover: bool,
     pub(in crate::config) first_users: Option<PathBuf>,
     pub(in crate::config) admin_speaks_tls: bool,
+    pub(in crate::config) mirrors: Vec<MirrorConfig>,
 }
 
 impl Default for Native {
@@ -36,6 +38,7 @@ impl Default for Native {
             fast_failover: true,
             first_users: None,
             admin_speaks_tls: false,
+            mirrors: Vec::new(),
         }
     }
 }
@@ -143,7 +146,7 @@ pub struct NativeKey {
     name: Option<&'static str>,
 }
 
-const fn key(section: &'static str, key: &'static str, form: Form) -> NativeKey {
+pub(in crate::config) const fn key(section: &'static str, key: &'static str, form: Form) -> NativeKey {
     NativeKey { section, key, form, name: None }
 }
 
@@ -210,7 +213,7 @@ pub(in crate::config) fn whole_number(integer: &DeInteger<'_>) -> Result<i64, St
     i64::from_str_radix(integer.as_str(), integer.radix()).map_err(|_| format!("{integer} is too large"))
 }
 
-/// The keys outside `[[listener]]` and `[kafka]`.
+/// The keys outside `[[listener]]`, `[mirror.NAME]` and `[kafka]`.
 pub static KEYS: &[NativeKey] = &[
     key("node", "id", Form::Number).sets("node.id"),
     key("node", "data_dir", Form::String).sets("log.dirs"),
@@ -242,4 +245,4 @@ pub const LISTENER_KEYS: [&str; 4] = ["name", "protocol", "bind", "advertised"];
 
 /// All sections of a file.
 pub(in crate::config) static SECTIONS: &[&str] =
-    &["node", "listener", "topics", "storage", "cluster", "admin", "security", "validation", "kafka"];
+    &["node", "listener", "topics", "storage", "cluster", "admin", "security", "validation", "mirror", "kafka"];

@@ -1,0 +1,117 @@
+//! A mirror in the configuration: its source cluster, and what it copies from there.
+
+use super::listeners::password::Password;
+use regex::RegexSet;
+use std::path::PathBuf;
+use std::time::Duration;
+
+/// A section `[mirror.NAME]`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MirrorConfig {
+    /// The name in commands, and in the metadata of its topics.
+    pub name: String,
+    /// A properties file with the settings of the client for the source.
+    pub client_file: Option<PathBuf>,
+    /// Further settings of that client, which take precedence.
+    pub client: Vec<(String, Password)>,
+    /// The topics to copy.
+    pub topics: Selection,
+    /// The groups whose offsets are copied.
+    pub groups: Selection,
+    /// The topic settings that are not copied.
+    pub excluded_settings: Patterns,
+    /// The age of the oldest records that a new topic gets. `None`: all records.
+    pub since: Option<Duration>,
+    /// The minimum retention in milliseconds; −1 for no limit. `None`: the log start follows the source's.
+    pub retention_ms: Option<i64>,
+    /// The limit for each broker.
+    pub bytes_per_second_max: Option<u64>,
+    /// The pause between two comparisons of topics, settings and offsets.
+    pub interval: Duration,
+    /// Whether ACLs are copied.
+    pub copies_acls: bool,
+    /// Whether client quotas are copied.
+    pub copies_quotas: bool,
+}
+
+/// The names that match one list of patterns, and not another.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Selection {
+    /// The names to copy.
+    pub included: Patterns,
+    /// The exceptions.
+    pub excluded: Patterns,
+}
+
+/// Regular expressions for whole names.
+#[derive(Clone, Debug, Default)]
+pub struct Patterns(RegexSet);
+
+impl MirrorConfig {
+    /// A mirror of all topics and groups, without an address yet.
+    pub fn new(name: &str) -> MirrorConfig {
+        let included = Patterns::new(&["(?s).*"]).expect("the expression is valid");
+        let all = Selection { included, excluded: Patterns::default() };
+        MirrorConfig {
+            name: name.to_owned(),
+            client_file: None,
+            client: Vec::new(),
+            topics: all.clone(),
+            groups: all,
+            excluded_settings: Patterns::default(),
+            since: None,
+            retention_ms: None,
+            bytes_per_second_max: None,
+            interval: Duration::from_secs(2),
+            copies_acls: false,
+            copies_quotas: false,
+        }
+    }
+
+    /// Adds a setting of the client.
+    pub fn set_client(&mut self, name: &str, value: &str) {
+        self.client.push((name.to_owned(), Password(value.to_owned())));
+    }
+
+    /// Whether a topic is copied. Names that start with two underscores belong to brokers and managed services.
+    pub fn selects_topic(&self, name: &str) -> bool {
+        !name.starts_with("__") && self.topics.contains(name)
+    }
+}
+
+impl Selection {
+    /// Whether the name is selected.
+    pub fn contains(&self, name: &str) -> bool {
+        self.included.matches(name) && !self.excluded.matches(name)
+    }
+}
+
+impl Patterns {
+    /// Compiles expressions.
+    ///
+    /// # Errors
+    /// What to write instead.
+    pub fn new(expressions: &[impl AsRef<str>]) -> Result<Patterns, String> {
+        let expressions = || expressions.iter().map(|expression| expression.as_ref().trim());
+        if let Some(invalid) = expressions().find(|expression| regex_syntax::parse(expression).is_err()) {
+            return Err(format!(
+                "'{invalid}' is not a regular expression: write a name, or a pattern such as orders.*"
+            ));
+        }
+        let whole = expressions().map(|expression| format!("^(?:{expression})$"));
+        RegexSet::new(whole).map(Patterns).map_err(|_| "the patterns are too large: write fewer or simpler ones".into())
+    }
+
+    /// Whether one of them matches the name.
+    pub fn matches(&self, name: &str) -> bool {
+        self.0.is_match(name)
+    }
+}
+
+impl PartialEq for Patterns {
+    fn eq(&self, other: &Patterns) -> bool {
+        self.0.patterns() == other.0.patterns()
+    }
+}
+
+impl Eq for Patterns {}
