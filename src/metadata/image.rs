@@ -18,6 +18,7 @@ use super::model::{Broker, Topic};
 use super::quota::{QuotaEntity, Quotas};
 use super::records::{DelegationTokenRecord, MetadataRecord, RegisterControllerRecord};
 use super::scram::{ScramCredential, ScramMechanism};
+use crate::config::Mirrored;
 use crate::types::{
     BrokerId, ClusterId, LeaderEpoch, Offset, OffsetAndEpoch, PartitionIndex, ProducerId, TimestampMs, TopicId,
     TopicName,
@@ -145,6 +146,19 @@ impl ClusterImage {
     /// The names of all topics by id. The map is the same one until a topic is created or deleted.
     pub fn names(&self) -> &Arc<BTreeMap<TopicId, TopicName>> {
         &self.names
+    }
+
+    /// Checks that a node without mirrors can use this metadata.
+    ///
+    /// # Errors
+    /// A topic that belongs to a mirror, and the next step.
+    pub fn check_no_mirrors(&self) -> Result<(), String> {
+        match self.topics().find_map(|topic| Some((&topic.name, topic.configs.get(Mirrored::NAME)?))) {
+            Some((topic, mirror)) => Err(format!(
+                "topic {topic} belongs to the mirror {mirror}; promote its topics, and run `klamm mirror remove {mirror}`"
+            )),
+            None => Ok(()),
+        }
     }
 
     /// All topics, sorted by name.

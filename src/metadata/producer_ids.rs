@@ -1,7 +1,7 @@
-//! The gap in the producer ids that follows a restore or a recovery.
+//! The gaps in the producer ids: after a restore or a recovery, and before the first mirrored topic.
 //!
-//! The lost part of the metadata log may have given out further ids. Partitions would take the batches of two producers with one id for
-//! duplicates.
+//! The lost part of the metadata log may have given out further ids, and so has the source of a mirror. Partitions would take the batches
+//! of two producers with one id for duplicates.
 
 use super::image::ClusterImage;
 use super::records::{MetadataRecord, ProducerIdsRecord};
@@ -9,8 +9,23 @@ use crate::types::{BrokerEpoch, BrokerId, ProducerId};
 
 /// More ids than the lost part of a log can have allocated.
 const GAP: i64 = 100_000_000;
+/// Clusters begin in the first range of this size, and move to a random one with their first mirrored topic.
+const RANGE: i64 = 1 << 40;
+const RANGES: u128 = 1 << 22;
 
 impl ClusterImage {
+    /// The record that moves the ids away from those of other clusters; `None` if that has happened.
+    pub fn leave_common_producer_ids(&self, random: u128) -> Option<MetadataRecord> {
+        let next_producer_id = ProducerId(RANGE * (1 + (random % RANGES) as i64));
+        let record = ProducerIdsRecord { broker_id: BrokerId(-1), broker_epoch: BrokerEpoch(-1), next_producer_id };
+        (self.next_producer_id.0 < RANGE).then(|| record.into())
+    }
+
+    /// Whether an id is from the range that this cluster uses now.
+    pub fn is_own_producer_id(&self, id: ProducerId) -> bool {
+        id.0 / RANGE == self.next_producer_id.0 / RANGE
+    }
+
     /// The record that leaves `count` gaps.
     pub fn skip_producer_ids(&self, broker_id: BrokerId, count: i32) -> MetadataRecord {
         let next_producer_id = ProducerId(self.next_producer_id.0.saturating_add(GAP * i64::from(count)));

@@ -11,7 +11,8 @@ use crate::kraft::controller::{
 };
 use crate::kraft::membership::{BrokerState, NewerLeaders, Requester, Suspects};
 use crate::metadata::{
-    CLUSTER_FEATURES, ClusterImage, ELR_VERSION, Endpoint, Feature, Published, RECORD_SELECTION, SupportedFeature,
+    CLUSTER_FEATURES, ClusterImage, ELR_VERSION, Endpoint, Feature, MIRRORS, Published, RECORD_SELECTION,
+    SupportedFeature,
 };
 use crate::quota::MutationQuota;
 use crate::runtime::Clock;
@@ -79,7 +80,7 @@ pub(in crate::broker) async fn register(
         controller.finalize_initial_features().await?;
     }
     let log_dirs = vec![directory.directory_id().unwrap_or_else(TopicId::random).0];
-    let features = BROKER_FEATURES.iter().chain([&RECORD_SELECTION]).map(SupportedFeature::from).collect();
+    let features = BROKER_FEATURES.iter().chain([&RECORD_SELECTION, &MIRRORS]).map(SupportedFeature::from).collect();
     controller.register_broker(BrokerRegistration { log_dirs, features, ..registration }).await?;
     // With its own controller listener, the broker gave up its leaderships when it stopped.
     controller.elect_missing_leaders().await?;

@@ -92,7 +92,7 @@ fn print(findings: &[Finding], output: Output) -> Result<ExitCode, Failure> {
     };
     let gravest = findings.first().map(|finding| finding.effect);
     let verdict = match gravest {
-        Some(Effect::Blocks) => "the cluster cannot move node by node",
+        Some(Effect::Blocks) => "the cluster cannot move node by node; to copy it instead, see `klamm mirror check`",
         Some(Effect::First) => "the cluster can move node by node after the steps marked `first`",
         Some(Effect::Warning) | None => "the cluster can move node by node",
     };

@@ -4,7 +4,7 @@
 //! its creation. The checks and their messages are those of Kafka's `ConfigurationControlManager`, `ControllerApis` and
 //! `ConfigAdminManager`.
 
-use super::{ConfigRules, Decision, MIN_INSYNC_REPLICAS, TopicError, limits, share_settings};
+use super::{ConfigRules, Decision, MIN_INSYNC_REPLICAS, TopicError, limits, mirrors, share_settings};
 use crate::config::{DynamicConfigError, DynamicLevel, DynamicSettings, broker_list_default, check_client_metrics};
 use crate::metadata::records::{ConfigRecord, MetadataRecord, resource_type};
 use crate::metadata::{ClusterImage, ELR_VERSION};
@@ -107,7 +107,7 @@ fn decide_change(
     };
     let mut configs = match change.others {
         OtherOverrides::Keep => before.clone(),
-        OtherOverrides::Remove => BTreeMap::new(),
+        OtherOverrides::Remove => mirrors::internal_settings(&before),
     };
     for (name, operation) in &change.operations {
         apply(&mut configs, name, operation, list_default)?;
@@ -117,6 +117,9 @@ fn decide_change(
     changed.try_for_each(|(_, value)| limits::check_config_value(value))?;
     check(image, &change.of, &configs, rules)?;
     check_min_insync_replicas(image, &change.of, &before, &configs)?;
+    if let ConfiguredResource::Topic(_) = change.of {
+        mirrors::check_change(&before, &configs)?;
+    }
     if let ConfiguredResource::Group(_) = change.of {
         let dynamic = dynamic_settings(image, rules.local);
         let check_topic =

@@ -20,6 +20,7 @@ mod features;
 mod initial_metadata;
 mod limits;
 mod membership;
+mod mirrors;
 mod partitions;
 mod placement;
 mod quotas;

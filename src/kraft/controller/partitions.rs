@@ -5,7 +5,7 @@
 use super::error::quota_exceeded;
 use super::placement::{led, place};
 use super::topic::check_assignment;
-use super::{Decision, TopicError, limits};
+use super::{Decision, TopicError, limits, mirrors};
 use crate::metadata::records::MetadataRecord;
 use crate::metadata::{ClusterImage, PartitionRegistration, Topic};
 use crate::quota::MutationQuota;
@@ -79,10 +79,11 @@ fn decide_topic(
         check_count(assignments, added)?;
     }
     quota.take(added).map_err(quota_exceeded)?;
-    let added = match &wanted.assignments {
+    let mut added = match &wanted.assignments {
         Some(assignments) => assigned(image, topic, assignments)?,
         None => chosen(image, topic, count)?,
     };
+    mirrors::set_first_epoch(&topic.configs, &mut added);
     let numbered = (present..).zip(added).map(|(index, partition)| {
         let index = PartitionIndex(i32::try_from(index).expect("the count was an i32"));
         partition.to_record(topic.id, index).into()

@@ -5,8 +5,8 @@
 
 use super::error::quota_exceeded;
 use super::placement::{led, place};
-use super::{ConfigCheck, Decision, Defaults, TopicError, limits};
-use crate::config::BrokerConfig;
+use super::{ConfigCheck, Decision, Defaults, TopicError, limits, mirrors};
+use crate::config::{BrokerConfig, Mirrored};
 use crate::metadata::records::RemoveTopicRecord;
 use crate::metadata::{ClusterImage, IGNORES_CASE, PartitionRegistration, Topic, topic_records};
 use crate::quota::MutationQuota;
@@ -110,6 +110,9 @@ pub(super) fn decide_creation(
         }
         reply.push((topic.name.clone(), result.map(Arc::new)));
     }
+    let mirrored =
+        reply.iter().flat_map(|(_, created)| created).find(|topic| topic.configs.contains_key(Mirrored::NAME));
+    records.extend(mirrored.and_then(|topic| image.leave_common_producer_ids(topic.id.0.as_u128())));
     (records, reply)
 }
 
@@ -133,12 +136,14 @@ fn decide_topic(
         check_case(image, &name, taken)?;
     }
     let configs = check_configs(topic, rules.config_check)?;
+    mirrors::check_creation(image, &configs)?;
     let id = new_id();
-    let partitions = if topic.assignments.is_empty() {
+    let mut partitions = if topic.assignments.is_empty() {
         place_by_counts(image, topic, rules.defaults, id)?
     } else {
         place_by_assignment(image, topic)?
     };
+    mirrors::set_first_epoch(&configs, &mut partitions);
     if !taken.insert(name.collision_key()) {
         return Err(TopicError::InvalidTopic(format!("Topic '{name}' collides with another topic of the request")));
     }

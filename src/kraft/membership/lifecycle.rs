@@ -13,7 +13,7 @@ use super::heartbeats::Heartbeats;
 use super::{DiskReport, MembershipConfig, RepeatedErrors, join_errors};
 use crate::client::text;
 use crate::metadata::{Broker, Published};
-use crate::metadata::{CLUSTER_FEATURES, IGNORES_CASE, LINK_PROBES, LOG_REPORTS, RECORD_SELECTION};
+use crate::metadata::{CLUSTER_FEATURES, IGNORES_CASE, LINK_PROBES, LOG_REPORTS, MIRRORS, RECORD_SELECTION};
 use crate::types::{BrokerEpoch, Offset};
 use crate::wire::{ErrorCode, name_of, replica_logs};
 use kafka_protocol::messages::broker_registration_request::{Feature, Listener};
@@ -265,12 +265,14 @@ impl Lifecycle {
         let case = self.membership.ignores_case.then_some(&IGNORES_CASE);
         let probes = self.membership.probes_links.then_some(&LINK_PROBES);
         let features =
-            CLUSTER_FEATURES.iter().chain([&RECORD_SELECTION, &LOG_REPORTS]).chain(case).chain(probes).map(|feature| {
-                Feature::default()
-                    .with_name(text(feature.name))
-                    .with_min_supported_version(*feature.levels.start())
-                    .with_max_supported_version(*feature.levels.end())
-            });
+            CLUSTER_FEATURES.iter().chain([&RECORD_SELECTION, &LOG_REPORTS, &MIRRORS]).chain(case).chain(probes).map(
+                |feature| {
+                    Feature::default()
+                        .with_name(text(feature.name))
+                        .with_min_supported_version(*feature.levels.start())
+                        .with_max_supported_version(*feature.levels.end())
+                },
+            );
         let retained = self.membership.retained.iter().map(|retained| (replica_logs::TAG, retained.encode()));
         BrokerRegistrationRequest::default()
             .with_unknown_tagged_fields(retained.collect())

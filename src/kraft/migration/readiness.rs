@@ -77,7 +77,8 @@ impl Report {
 
     fn of_features(&self) -> Vec<Finding> {
         if !self.features.contains_key(METADATA_VERSION) {
-            let advice = "Upgrade it to Apache Kafka 4.1 or newer, by Kafka's own procedure";
+            let advice = "Upgrade it to Apache Kafka 4.1 or newer, by Kafka's own procedure. Or copy it to a new cluster with \
+                          a mirror, which keeps all offsets (docs/operations/mirroring.md)";
             return vec![finding(
                 Effect::First,
                 "the cluster has no metadata.version, so it does not use KRaft",

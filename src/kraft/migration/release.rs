@@ -84,6 +84,7 @@ pub(super) fn inspect(directory: &StoppedDirectory) -> Result<(Option<ClusterIma
         return Err(Error::Unservable(vec![reason]));
     }
     let image = Quorum::read(&metadata, &config)?;
+    image.check_no_mirrors().map_err(|reason| Error::Unservable(vec![reason]))?;
     if image.controllers.contains_key(&node_id) && !image.brokers.keys().eq([&node_id]) {
         return as_it_is(false);
     }

@@ -22,7 +22,8 @@ impl ProducerIds {
     /// The controller could not assign a block.
     pub(in crate::server) async fn next(&self, membership: &dyn Membership) -> Result<ProducerId, Error> {
         let mut block = self.block.lock().await;
-        if block.is_empty() {
+        // The source of a mirror may use the ids of an older block.
+        if block.is_empty() || !membership.image().is_own_producer_id(ProducerId(block.start)) {
             *block = membership.allocate_producer_ids().await?;
         }
         let id = block.start;

@@ -31,6 +31,7 @@ pub(in crate::server) async fn hand_over(context: &NodeContext, quorum: &Quorum,
     let (deadline, since) = (Instant::now() + CATCH_UP_TIME, context.clock.now().0);
     loop {
         let image = context.image();
+        image.check_no_mirrors()?;
         let successors: Result<BTreeMap<_, _>, String> =
             ids.iter().map(|id| Ok((*id, successor(context, &image, *id, since)?))).collect();
         let error = match successors {

@@ -1,0 +1,100 @@
+//! The rules for mirrored topics.
+//!
+//! Invariants:
+//! * a topic becomes mirrored only at its creation, and a promotion is final. So copied records never follow those of producers;
+//! * its partitions begin with a leader epoch above those of the source. Clients ignore a leader whose epoch is lower than one that they
+//!   have seen;
+//! * while a topic belongs to a mirror, all registered brokers support mirrors.
+
+use super::TopicError;
+use crate::config::{MirrorState, Mirrored};
+use crate::metadata::{Broker, ClusterImage, MIRRORS, PartitionRegistration};
+use std::collections::BTreeMap;
+
+type Configs = BTreeMap<String, String>;
+
+/// The settings that identify a mirrored topic.
+const FIXED: [&str; 3] = [Mirrored::NAME, Mirrored::SOURCE_ID, Mirrored::FIRST_EPOCH];
+
+/// Checks the settings of a new topic.
+pub(super) fn check_creation(image: &ClusterImage, configs: &Configs) -> Result<(), TopicError> {
+    if !has_settings(configs) {
+        return Ok(());
+    }
+    if !FIXED.iter().all(|name| configs.contains_key(*name)) {
+        let text = "Only a mirror can create a topic with mirror.* settings. Add a section [mirror.NAME] to the configuration.";
+        return Err(TopicError::InvalidConfig(text.into()));
+    }
+    match image.brokers.values().find(|broker| !broker.supports(MIRRORS.name, 1)) {
+        Some(Broker { id, .. }) => Err(TopicError::InvalidConfig(format!(
+            "Cannot mirror the topic: broker {id} is Apache Kafka or an older Klamm. Replace or unregister the broker first."
+        ))),
+        None => Ok(()),
+    }
+}
+
+/// Gives the new partitions of a topic their first leader epoch.
+pub(super) fn set_first_epoch(configs: &Configs, partitions: &mut [PartitionRegistration]) {
+    if let Some(mirrored) = Mirrored::from_configs(configs) {
+        partitions.iter_mut().for_each(|partition| partition.leader_epoch = mirrored.first_epoch);
+    }
+}
+
+/// The settings that stay when a request replaces all. DescribeConfigs omits them, so its sender cannot repeat them.
+pub(super) fn internal_settings(configs: &Configs) -> Configs {
+    Mirrored::SETTINGS.iter().filter_map(|name| Some(((*name).to_owned(), configs.get(*name)?.clone()))).collect()
+}
+
+/// Checks a change of a topic's settings.
+pub(super) fn check_change(before: &Configs, after: &Configs) -> Result<(), TopicError> {
+    let state = |configs| Mirrored::from_configs(configs).map(|mirrored| mirrored.state);
+    let refusal = match state(before) {
+        None | Some(MirrorState::Promoted) if !has_settings(after) => return Ok(()),
+        None => "An existing topic cannot become a mirrored one. Delete it, and let the mirror create it.",
+        Some(_) if FIXED.iter().any(|name| before.get(*name) != after.get(*name)) => {
+            "The source of a mirrored topic cannot change. To write to the topic, run `klamm mirror promote`."
+        }
+        Some(MirrorState::Promoted) if state(after) != Some(MirrorState::Promoted) => {
+            "The topic was promoted, which cannot be undone."
+        }
+        Some(_) => return Ok(()),
+    };
+    Err(TopicError::InvalidConfig(refusal.into()))
+}
+
+/// Checks whether a broker may register. One without mirrors would accept records for their topics.
+pub(super) fn check_broker(image: &ClusterImage, broker: &Broker) -> Result<(), String> {
+    if broker.supports(MIRRORS.name, 1) {
+        return Ok(());
+    }
+    image.check_no_mirrors().map_err(|reason| format!("Unable to register a broker without mirrors: {reason}."))
+}
+
+fn has_settings(configs: &Configs) -> bool {
+    Mirrored::SETTINGS.iter().any(|name| configs.contains_key(*name))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn configs(state: &str) -> Configs {
+        let fixed = FIXED.map(|name| (name.to_owned(), "1".to_owned()));
+        fixed.into_iter().chain([(Mirrored::STATE.to_owned(), state.to_owned())]).collect()
+    }
+
+    #[test]
+    fn only_a_promotion_makes_a_topic_writable_and_nothing_reverts_it() {
+        let ordinary = Configs::new();
+        for (before, after, is_allowed) in [
+            (&configs("copying"), &configs("stopped"), true),
+            (&configs("stopped"), &configs("promoted"), true),
+            (&configs("promoted"), &ordinary, true),
+            (&configs("copying"), &ordinary, false),
+            (&configs("promoted"), &configs("stopped"), false),
+            (&ordinary, &configs("copying"), false),
+        ] {
+            assert_eq!(check_change(before, after).is_ok(), is_allowed, "{before:?} to {after:?}");
+        }
+    }
+}
