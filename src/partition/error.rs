@@ -1,5 +1,6 @@
 //! The errors of partitions. `server::api` map them to Kafka's error codes.
 
+use crate::config::{LogConfig, MirrorState};
 use crate::storage;
 use crate::types::Offset;
 use std::io;
@@ -38,6 +39,15 @@ pub enum AppendError {
     /// The disk is full. The log accepts records again when there is space.
     #[error("disk is full: {0}")]
     DiskFull(io::Error),
+    /// Only a mirror may append to the topic.
+    #[error("the topic is a read-only copy of another cluster's; write there, or run `klamm mirror promote {mirror}`")]
+    Mirrored {
+        /// The name of the mirror.
+        mirror: String,
+    },
+    /// The same, but the topic is about to accept records.
+    #[error("the mirrored topic is being promoted")]
+    Promoting,
     /// A batch is too large for a segment.
     #[error("a batch of {bytes} bytes is larger than a segment of {segment_bytes} bytes")]
     LargerThanSegment {
@@ -46,6 +56,19 @@ pub enum AppendError {
         /// `segment.bytes`.
         segment_bytes: u64,
     },
+}
+
+impl AppendError {
+    /// The error for a producer of a mirrored topic.
+    #[cold]
+    pub(super) fn for_mirror(config: &LogConfig) -> AppendError {
+        match config.mirrored.as_deref() {
+            Some(topic) if matches!(topic.state, MirrorState::Copying | MirrorState::Stopped) => {
+                AppendError::Mirrored { mirror: topic.mirror.clone() }
+            }
+            Some(_) | None => AppendError::Promoting,
+        }
+    }
 }
 
 impl From<storage::AppendError> for AppendError {

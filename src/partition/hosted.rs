@@ -162,6 +162,7 @@ impl Partition {
         local: BrokerId,
     ) -> Result<(), storage::Error> {
         let mut leadership = Leadership::new(metadata, local);
+        leadership.leads_mirror = leadership.is_local && self.log.config().is_read_only();
         if self.leadership.load().is_same(&leadership) {
             return Ok(());
         }
@@ -180,7 +181,7 @@ impl Partition {
                 followers.reset_departed(&before.isr, &leadership.isr);
             }
             leadership.is_behind_logs = self.is_behind_own_log(&leadership);
-            if leadership.is_local && !leadership.is_behind_logs {
+            if leadership.is_local && !leadership.is_behind_logs && !leadership.leads_mirror {
                 // A failover elects thousands of leaders at once, one after the other.
                 if leadership.is_alone() || before.epoch == LeaderEpoch::NONE {
                     log.assign_epoch(leadership.epoch)?;
@@ -330,6 +331,9 @@ impl Partition {
             let leadership = self.leadership.load();
             if !leadership.is_local || leadership.is_behind_logs {
                 return Err(AppendError::NotLeader);
+            }
+            if leadership.leads_mirror {
+                return Err(AppendError::for_mirror(log.config()));
             }
             // `min.insync.replicas` may exceed the number of replicas (Kafka's `Partition.effectiveMinIsr`).
             let required = (log.config().insync_replicas_min as usize).min(leadership.replicas.len());
@@ -495,6 +499,7 @@ impl Partition {
             let _log = self.log.lock();
             let mut leadership = (**self.leadership.load()).clone();
             (leadership.is_local, leadership.replicas) = (false, Arc::default());
+            leadership.leads_mirror = false;
             self.leadership.store(Arc::new(leadership));
         }
         self.wake_all();

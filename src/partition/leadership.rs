@@ -27,6 +27,8 @@ pub struct Leadership {
     pub(super) is_eligible: bool,
     /// This broker is the leader, but a replica has records of a later epoch. It serves nothing (`old_metadata`).
     pub(super) is_behind_logs: bool,
+    /// This broker is the leader, and appends only the batches of a mirror's source.
+    pub(super) leads_mirror: bool,
 }
 
 impl Leadership {
@@ -43,6 +45,7 @@ impl Leadership {
             is_local: false,
             is_eligible: false,
             is_behind_logs: false,
+            leads_mirror: false,
         }
     }
 
@@ -63,6 +66,7 @@ impl Leadership {
             is_local: partition.leader == Some(local),
             is_eligible: partition.placement.eligible.contains(&local),
             is_behind_logs: false,
+            leads_mirror: false,
         }
     }
 
@@ -79,9 +83,11 @@ impl Leadership {
             is_local,
             is_eligible,
             is_behind_logs: _,
+            leads_mirror,
         } = self;
         (leader, epoch, partition_epoch, is_local)
             == (&other.leader, &other.epoch, &other.partition_epoch, &other.is_local)
             && (isr, replicas, adding, is_eligible) == (&other.isr, &other.replicas, &other.adding, &other.is_eligible)
+            && *leads_mirror == other.leads_mirror
     }
 }

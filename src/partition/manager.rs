@@ -277,7 +277,7 @@ impl PartitionManager {
             error!(topic = %topic.name, error = %e, "invalid topic configuration; using the broker's defaults");
             broker.log.clone()
         });
-        Arc::new(config)
+        Arc::new(config.with_mirror(&topic.configs))
     }
 
     /// Takes the partitions whose ISR may have to change; waits until there is one.

@@ -35,6 +35,10 @@ impl Partition {
     /// # Errors
     /// [`MarkerError`].
     pub fn append_marker(self: &Arc<Self>, marker: &EndMarker, now: TimestampMs) -> Result<Offset, MarkerError> {
+        if self.leads_mirror() {
+            // The transaction could write nothing here, and must still be able to end.
+            return Ok(self.positions().high_watermark.offset);
+        }
         let bytes = marker.build(now);
         let info = BatchInfo::parse_header(&bytes).expect("a marker is a valid batch");
         let mut batch = [LeaderBatch { role: TransactionRole::Marker(*marker), ..LeaderBatch::new(&bytes[..], info) }];

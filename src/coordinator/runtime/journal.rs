@@ -105,7 +105,9 @@ fn report_failure(partition: &Partition, error: &AppendError) -> Unavailable {
     warn!(%topic, %partition, %error, "could not append coordinator records");
     match error {
         AppendError::NotLeader | AppendError::Offline | AppendError::DiskFull(_) => Unavailable::NotCoordinator,
-        AppendError::NotEnoughReplicas { .. } => Unavailable::NotAvailable,
+        AppendError::NotEnoughReplicas { .. } | AppendError::Mirrored { .. } | AppendError::Promoting => {
+            Unavailable::NotAvailable
+        }
         AppendError::LargerThanSegment { .. } => Unavailable::TooLarge,
     }
 }

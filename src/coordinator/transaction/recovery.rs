@@ -30,6 +30,10 @@ impl TransactionCoordinator {
         let mut unknown: BTreeMap<ProducerId, Vec<(TopicPartition, ActiveProducer)>> = BTreeMap::new();
         // A transaction that is being completed was read into `known` before its partitions got their markers.
         for partition in self.runtime.partitions().online() {
+            if partition.config().is_read_only() {
+                // Its transactions belong to the source of a mirror.
+                continue;
+            }
             let topic_partition = partition.topic_partition();
             let is_unknown = |producer: &ActiveProducer| {
                 known.get(&producer.id).map_or(producer.transaction_start.is_some(), |(_, transaction)| {

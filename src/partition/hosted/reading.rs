@@ -3,7 +3,7 @@
 use super::Partition;
 use crate::partition::ReadError;
 use crate::runtime::ReadMode;
-use crate::storage::{Bound, FoundRecord, LogRead, Minimum, Positions};
+use crate::storage::{Bound, FoundRecord, LogRead, LogReadError, Minimum, Positions};
 use crate::types::{LeaderEpoch, Offset, TimestampMs};
 use std::cmp::Ordering;
 
@@ -121,7 +121,9 @@ impl Partition {
             }
             // Deleted records cannot show whether the logs diverge: the reader must not search below the log start.
             let is_there = read.from >= positions.log_start;
-            let Some((epoch, end)) = self.log.end_offset_for_epoch(last_fetched).filter(|_| is_there) else {
+            let found = self.log.end_offset_for_epoch(last_fetched);
+            let found = found.or_else(|| self.end_of_uncopied_epoch(last_fetched, positions.log_end.offset));
+            let Some((epoch, end)) = found.filter(|_| is_there) else {
                 return Err(ReadError::OutOfRange { log_start: positions.log_start, end: positions.log_end.offset });
             };
             if epoch < last_fetched || end < read.from {
@@ -130,10 +132,19 @@ impl Partition {
         }
         let Read { from, bytes_max, minimum, .. } = *read;
         let found = match read.read_mode {
-            ReadMode::Memory => self.log.read_from_memory(from, bytes_max, read.bound, minimum)?,
-            ReadMode::Disk => Some(self.log.read(from, bytes_max, read.bound, minimum)?),
+            ReadMode::Memory => self.log.read_from_memory(from, bytes_max, read.bound, minimum),
+            ReadMode::Disk => self.log.read(from, bytes_max, read.bound, minimum).map(Some),
         };
-        Ok(found.map_or(ReadOutcome::NotInMemory, ReadOutcome::Records))
+        match found {
+            Ok(found) => Ok(found.map_or(ReadOutcome::NotInMemory, ReadOutcome::Records)),
+            // A consumer that comes from the source waits for the mirror, instead of losing its position.
+            Err(LogReadError::OutOfRange { log_end, .. })
+                if from > log_end && read.bound != Bound::LogEnd && self.config().is_read_only() =>
+            {
+                Err(ReadError::HighWatermarkUnknown)
+            }
+            Err(error) => Err(error.into()),
+        }
     }
 
     /// Finds the first record with this timestamp or a later one, below `up_to`.
@@ -182,7 +193,7 @@ impl Partition {
         Ok(TimestampOffset { offset, timestamp: TimestampMs::NONE, epoch: self.log.epoch_at(offset) })
     }
 
-    /// The end of the readable records, with the current leader epoch.
+    /// The end of the readable records, with the current leader epoch. That of a mirrored partition is the source's.
     ///
     /// # Errors
     /// [`ReadError`].
@@ -197,7 +208,9 @@ impl Partition {
         if self.is_end_unknown(up_to) {
             return Err(ReadError::HighWatermarkUnknown);
         }
-        Ok(TimestampOffset { offset, timestamp: TimestampMs::NONE, epoch: Some(self.leadership.load().epoch) })
+        let is_copied = self.config().is_read_only();
+        let epoch = if is_copied { self.log.epoch_at(offset) } else { Some(self.leadership.load().epoch) };
+        Ok(TimestampOffset { offset, timestamp: TimestampMs::NONE, epoch })
     }
 
     /// The leader epoch of the last record in the local log, on any replica. If all records were deleted, the epoch at the log start.
@@ -217,7 +230,19 @@ impl Partition {
         current_epoch: Option<LeaderEpoch>,
     ) -> Result<Option<EpochEnd>, ReadError> {
         self.check_leader(current_epoch)?;
-        Ok(self.log.end_offset_for_epoch(epoch).map(|(epoch, end)| EpochEnd { epoch, end }))
+        // First, because a promotion adds an epoch to the log before it changes the leadership.
+        let uncopied = self.end_of_uncopied_epoch(epoch, self.log.high_watermark());
+        let found = self.log.end_offset_for_epoch(epoch);
+        if found.is_none() && uncopied.is_some() && self.is_end_unknown(Bound::HighWatermark) {
+            return Err(ReadError::HighWatermarkUnknown);
+        }
+        Ok(found.or(uncopied).map(|(epoch, end)| EpochEnd { epoch, end }))
+    }
+
+    /// The end of an epoch that a mirror's source has begun after the last copied record: `end`, with the last epoch here.
+    fn end_of_uncopied_epoch(&self, epoch: LeaderEpoch, end: Offset) -> Option<(LeaderEpoch, Offset)> {
+        let is_uncopied = epoch != LeaderEpoch::NONE && self.leads_mirror();
+        is_uncopied.then(|| (self.log.latest_epoch().map_or(epoch, |latest| latest.min(epoch)), end))
     }
 }
 

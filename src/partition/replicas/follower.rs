@@ -173,6 +173,10 @@ impl Partition {
             return Continuation::Direct;
         }
         let config = Arc::clone(&self.config());
+        if config.mirrored.is_some() && end >= fetched.high_watermark {
+            // The leader has not compacted these records, so the gaps are those of its source. This replica may be in the ISR.
+            return Continuation::WithGaps;
+        }
         let is_intact = self.full_copy.lock().is_some_and(|copy| copy.is_intact(&config, epoch, now));
         if is_intact || self.was_empty(&positions) || full_copy::is_recent(&config, self.log().newest_timestamp(), now)
         {
@@ -206,18 +210,7 @@ impl Partition {
                 return Ok(());
             }
             let before = log.positions();
-            let appended = log.append_as_follower(fetched.records, now);
-            // Also after an error, or if the response only confirms the high watermark.
-            self.mark_changed();
-            let is_refused = matches!(appended, Err(FollowError::Append(AppendError::DiskFull { .. })));
-            self.refused_in.set(if is_refused { epoch } else { LeaderEpoch::NONE });
-            if self.move_durable_end(&log) == SyncNeed::Due {
-                self.request_sync();
-            }
-            if log.positions().log_end.offset > before.log_end.offset {
-                self.mark_unsynced();
-            }
-            appended?;
+            self.append_copied(&mut log, epoch, fetched.records, now)?;
             if self.matched_in.get() != epoch {
                 self.matched_in.set(epoch);
             }
@@ -230,6 +223,29 @@ impl Partition {
         self.notify_progress(&before, &after);
         self.follow_log_start(fetched.log_start);
         Ok(())
+    }
+
+    /// Appends batches that have their offsets and epochs, and requests their sync.
+    pub(super) fn append_copied(
+        self: &Arc<Self>,
+        log: &mut storage::Appender<'_>,
+        epoch: LeaderEpoch,
+        records: &[u8],
+        now: TimestampMs,
+    ) -> Result<(), FollowError> {
+        let end = log.positions().log_end.offset;
+        let appended = log.append_as_follower(records, now);
+        // Also after an error, or if the response only confirms the high watermark.
+        self.mark_changed();
+        let is_refused = matches!(appended, Err(FollowError::Append(AppendError::DiskFull { .. })));
+        self.refused_in.set(if is_refused { epoch } else { LeaderEpoch::NONE });
+        if self.move_durable_end(log) == SyncNeed::Due {
+            self.request_sync();
+        }
+        if log.positions().log_end.offset > end {
+            self.mark_unsynced();
+        }
+        appended
     }
 
     /// Deletes the committed records below the log start offset of the leader.

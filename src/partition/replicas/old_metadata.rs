@@ -25,7 +25,7 @@ impl Partition {
         };
         let Some(listed) = self.last_record_epoch().filter(|last| *last > leadership.epoch) else { return false };
         // The file with the epochs has no checksum.
-        let written = self.log().last_batch_epoch().unwrap_or(Some(listed));
+        let written = self.log().last_batch().map_or(Some(listed), |last| last.map(|batch| batch.leader_epoch));
         let Some(later) = written.filter(|last| *last > leadership.epoch) else { return false };
         self.report_later_epoch(leadership, local, later);
         true

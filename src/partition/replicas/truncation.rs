@@ -98,7 +98,9 @@ impl PartitionManager {
         let setting = of_topic.or_else(|| config.dynamic().defaults.get(UNCLEAN));
         let may_be_unclean = setting.is_some_and(|value| value.eq_ignore_ascii_case("true"));
         let is_next_leader = one.partition.log().epoch_at(end).is_some_and(|written| written.0 == one.epoch.0 - 1);
-        if is_next_leader && !may_be_unclean {
+        // The epochs of copied records say nothing about the elections here.
+        let is_copied = one.partition.config().is_read_only();
+        if (is_next_leader || is_copied) && !may_be_unclean {
             Truncation::AfterFailover { end, leader_start }
         } else {
             Truncation::To { end, leader_start }
@@ -122,10 +124,13 @@ impl PartitionManager {
 }
 
 impl FollowerTruncation {
-    /// Whether the partition still follows the same leader. Replacing or removing a partition takes its log offline.
+    /// Whether the partition still follows the same leader, or the source of its mirror. Replacing or removing a partition takes its log
+    /// offline.
     fn is_current(&self) -> bool {
         let leadership = self.partition.leadership();
-        !leadership.is_local && leadership.epoch == self.epoch && !self.partition.log().is_offline()
+        (!leadership.is_local || leadership.leads_mirror)
+            && leadership.epoch == self.epoch
+            && !self.partition.log().is_offline()
     }
 
     fn announce(&self) {

@@ -49,7 +49,10 @@ pub(super) fn read_error(e: &ReadError) -> ErrorCode {
 pub(super) fn append_error(e: &AppendError) -> (ErrorCode, Option<String>) {
     match e {
         AppendError::NotLeader => (ErrorCode::NotLeaderOrFollower, None),
-        AppendError::NotEnoughReplicas { .. } => (ErrorCode::NotEnoughReplicas, Some(e.to_string())),
+        AppendError::Mirrored { .. } => (ErrorCode::PolicyViolation, Some(e.to_string())),
+        AppendError::NotEnoughReplicas { .. } | AppendError::Promoting => {
+            (ErrorCode::NotEnoughReplicas, Some(e.to_string()))
+        }
         AppendError::Offline => (ErrorCode::KafkaStorageError, None),
         AppendError::DiskFull(_) => (ErrorCode::KafkaStorageError, Some(e.to_string())),
         AppendError::LargerThanSegment { .. } => (ErrorCode::RecordListTooLarge, Some(e.to_string())),

@@ -9,6 +9,7 @@ use crate::record::{BatchView, EndMarker, HEADER_BYTES, Malformed, TransactionEn
 use crate::storage::log::appender::Appender;
 use crate::storage::log::epochs::EpochStart;
 use crate::storage::log::leader_batch::{LeaderBatch, Outcome, TransactionRole};
+use crate::storage::segment::index;
 use crate::storage::{AppendError, Error};
 use crate::types::{Offset, TimestampMs};
 use std::sync::atomic::Ordering;
@@ -102,7 +103,11 @@ impl Appender<'_> {
         }
         let mut limits = self.state().limits(now);
         if !limits.allow(0, first) {
-            self.roll_for_append(now)?;
+            if index::relative(log_end, first.last_offset()).is_none() {
+                // No index can span this gap, so the new segment begins after it.
+                self.state().positions.log_end.offset = base_offset;
+            }
+            self.roll_for_append(now).inspect_err(|_| self.state().positions.log_end.offset = log_end)?;
             limits = self.state().limits(now);
         }
         let mut headers = std::mem::take(&mut self.state().headers);

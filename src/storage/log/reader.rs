@@ -10,6 +10,7 @@
 //!
 //! Reads take only two locks, both of a segment and both briefly: one for the index of the active segment, one for the cached batch.
 
+use crate::record::BatchInfo;
 use crate::runtime::{FileReader, ReadMode};
 use crate::storage::LogReadError;
 use crate::storage::log::Log;
@@ -18,7 +19,7 @@ use crate::storage::log::read::{FoundRecord, LogRead, Minimum};
 use crate::storage::log::segment_list::index_of;
 use crate::storage::segment::Segment;
 use crate::storage::segment::reader::SegmentReader;
-use crate::types::{LeaderEpoch, Offset, TimestampMs};
+use crate::types::{Offset, TimestampMs};
 use std::sync::Arc;
 
 impl Log {
@@ -164,11 +165,11 @@ impl Log {
         Ok(found.filter(|f| f.offset < positions.bound(bound).offset))
     }
 
-    /// The leader epoch in the header of the last batch; `None` if the log has no records. Blocks on the disk.
+    /// The header of the last batch; `None` if the log has no records. Blocks on the disk.
     ///
     /// # Errors
     /// The log cannot be read.
-    pub fn last_batch_epoch(&self) -> Result<Option<LeaderEpoch>, LogReadError> {
+    pub fn last_batch(&self) -> Result<Option<BatchInfo>, LogReadError> {
         let positions = self.positions();
         let last = Offset(positions.log_end.offset.0 - 1);
         if last < positions.log_start {
@@ -178,7 +179,7 @@ impl Log {
         let reader = FileReader::new(&self.shared.disk, ReadMode::Disk);
         let reader = self.segment_reader(&segments[index_of(&segments, last)], positions.log_end.bytes, &reader)?;
         let Some(reader) = reader else { return Ok(None) };
-        Ok(reader.find(last)?.map(|(_, batch)| batch.leader_epoch))
+        Ok(reader.find(last)?.map(|(_, batch)| batch))
     }
 
     /// The number of bytes appended below `offset`, which must be between log start and log end.
