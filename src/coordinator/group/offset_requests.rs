@@ -3,6 +3,7 @@
 use super::classic::Claim;
 use super::offsets::TopicOffsets;
 use super::schema::CommittedOffset;
+use super::shard::mirrored::CopiedOffsets;
 use super::shard::{Commit, Groups, ShardContext};
 use crate::coordinator::runtime::Done;
 use crate::coordinator::runtime::journal::Writer;
@@ -50,6 +51,14 @@ impl GroupCoordinator {
             if is_refused { Err(GroupError::StaleMemberEpoch) } else { shard.commit(group, claim, commits, &cx(now)) }
         });
         committed.await.map_err(|error| self.unknown_group(error))
+    }
+
+    /// Stores offsets from the source of a mirror, unless the group has moved here.
+    ///
+    /// # Errors
+    /// This broker is not the coordinator, or the offsets could not be replicated.
+    pub async fn copy_offsets(&self, group: &GroupId, commits: Vec<Commit>) -> Result<CopiedOffsets, GroupError> {
+        self.runtime.update_and_replicate(group, |shard, _| Ok(shard.copy_offsets(group, commits))).await
     }
 
     /// Commits offsets in a producer's transaction. They become visible when the transaction is committed. `admit` adds the partition of

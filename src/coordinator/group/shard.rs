@@ -30,6 +30,7 @@ use tokio::time::Instant;
 mod commits;
 mod consumer_groups;
 mod members;
+pub(crate) mod mirrored;
 mod share_groups;
 mod streams_groups;
 #[cfg(test)]

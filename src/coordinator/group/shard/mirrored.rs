@@ -1,0 +1,63 @@
+//! Offsets that a mirror copies from another cluster.
+//!
+//! Invariants:
+//! * a copy never replaces an offset that a client has committed here, and changes nothing while the group has members;
+//! * a copy is recognized by its time of expiry. Kafka's format for such an offset has no leader epoch.
+
+use super::{Commit, Groups};
+use crate::coordinator::group::schema::{CommittedOffset, Record};
+use crate::coordinator::runtime::result::CoordinatorResult;
+use crate::types::{GroupId, GroupKind, Offset, TimestampMs};
+
+const DAY_MS: i64 = 24 * 60 * 60 * 1000;
+/// Long enough for any outage of the source. No client asks for this odd retention.
+const RETENTION_MS: i64 = 365 * DAY_MS + 1279;
+
+/// The result of copying the offsets of a group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CopiedOffsets {
+    /// The group has them.
+    Stored,
+    /// The group runs on this cluster, and keeps its own.
+    Moved,
+}
+
+impl CommittedOffset {
+    /// An offset that a mirror copies.
+    pub fn copied(offset: Offset, metadata: &str, now: TimestampMs) -> CommittedOffset {
+        let expires_at = Some(TimestampMs(now.0 + RETENTION_MS));
+        CommittedOffset { offset, leader_epoch: None, metadata: metadata.into(), committed_at: now, expires_at }
+    }
+
+    fn is_copied(&self) -> bool {
+        self.expires_at.is_some_and(|at| at.0.checked_sub(self.committed_at.0) == Some(RETENTION_MS))
+    }
+}
+
+impl Groups {
+    /// Stores those [copied](CommittedOffset::copied) offsets that have changed, and renews the others daily.
+    pub(crate) fn copy_offsets(&self, id: &GroupId, commits: Vec<Commit>) -> CoordinatorResult<Record, CopiedOffsets> {
+        let entry = self.groups.get(id);
+        let stored = |commit: &Commit| entry?.offsets.get(commit.topic.as_str(), commit.partition);
+        let is_in_use = entry.is_some_and(|entry| !entry.group.is_empty() || entry.group.kind() == GroupKind::Share);
+        let has_committed = commits.iter().filter_map(stored).any(|offset| !offset.is_copied());
+        if is_in_use || has_committed || self.pending.partitions(id).next().is_some() {
+            return CoordinatorResult::new(Vec::new(), CopiedOffsets::Moved);
+        }
+        let is_due = |commit: &Commit| {
+            let new = &commit.committed;
+            stored(commit).is_none_or(|old| {
+                old.offset != new.offset
+                    || old.metadata != new.metadata
+                    || new.committed_at.0 - old.committed_at.0 > DAY_MS
+            })
+        };
+        let records = commits.into_iter().filter(is_due).map(|Commit { topic, partition, committed }| Record::Offset {
+            group: id.clone(),
+            topic,
+            partition,
+            committed: Some(committed),
+        });
+        CoordinatorResult::new(records.collect(), CopiedOffsets::Stored)
+    }
+}
