@@ -88,6 +88,12 @@ impl Router {
         Router { timeout, ..self.clone() }
     }
 
+    /// The same router with another transport.
+    #[must_use]
+    pub fn with_transport(&self, transport: Arc<dyn Transport>) -> Router {
+        Router { transport, ..self.clone() }
+    }
+
     /// The IDs of the brokers that are not fenced.
     pub fn brokers(&self) -> Vec<i32> {
         self.topology.brokers()

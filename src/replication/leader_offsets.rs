@@ -24,7 +24,7 @@ pub(super) async fn ask(
     partitions: &[(&TopicPartition, LeaderEpoch)],
 ) -> Result<Vec<Result<Range<Offset>, ErrorCode>>, Error> {
     let starts = starts(connection, follower, partitions).await?;
-    let ends = list_offsets(connection, follower, partitions, LATEST).await?;
+    let ends = ask_all(connection, follower, partitions, LATEST).await?;
     Ok(starts.into_iter().zip(ends).map(|(start, end)| Ok(start?..end?)).collect())
 }
 
@@ -34,7 +34,7 @@ pub(super) async fn starts(
     follower: BrokerId,
     partitions: &[(&TopicPartition, LeaderEpoch)],
 ) -> Result<Vec<Result<Offset, ErrorCode>>, Error> {
-    list_offsets(connection, follower, partitions, EARLIEST).await
+    ask_all(connection, follower, partitions, EARLIEST).await
 }
 
 /// How a follower whose fetch was out of range gets back into the `offsets` of the leader's log.
@@ -52,14 +52,34 @@ pub(super) fn truncation(from: &FetchState, offsets: Range<Offset>) -> Result<Tr
     }
 }
 
-async fn list_offsets(
+async fn ask_all(
     connection: &mut Connection,
     follower: BrokerId,
     partitions: &[(&TopicPartition, LeaderEpoch)],
     timestamp: i64,
 ) -> Result<Vec<Result<Offset, ErrorCode>>, Error> {
+    let queries: Vec<_> =
+        partitions.iter().map(|&(partition, epoch)| OffsetQuery { partition, epoch, timestamp }).collect();
+    let offsets = list_offsets(connection, follower, &queries).await?;
+    Ok(offsets.into_iter().map(|offset| offset?.ok_or(ErrorCode::OffsetNotAvailable)).collect())
+}
+
+/// An offset to look up at the leader of an epoch.
+pub struct OffsetQuery<'a> {
+    pub partition: &'a TopicPartition,
+    pub epoch: LeaderEpoch,
+    /// A time, or a special value of ListOffsets.
+    pub timestamp: i64,
+}
+
+/// The result of each query, in the same order; `None` if no record is that new. `follower` is −1 for a consumer.
+pub async fn list_offsets(
+    connection: &mut Connection,
+    follower: BrokerId,
+    queries: &[OffsetQuery<'_>],
+) -> Result<Vec<Result<Option<Offset>, ErrorCode>>, Error> {
     let mut topics: BTreeMap<&str, Vec<ListOffsetsPartition>> = BTreeMap::new();
-    for (name, epoch) in partitions {
+    for &OffsetQuery { partition: name, epoch, timestamp } in queries {
         let partition = ListOffsetsPartition::default().with_partition_index(name.partition.0);
         let partition = partition.with_current_leader_epoch(epoch.0).with_timestamp(timestamp);
         topics.entry(name.topic.as_str()).or_default().push(partition);
@@ -74,13 +94,15 @@ async fn list_offsets(
         for partition in &topic.partitions {
             let offset = match partition.error_code.err() {
                 Some(code) => Err(code),
-                None if partition.offset < 0 => Err(ErrorCode::OffsetNotAvailable),
-                None => Ok(Offset(partition.offset)),
+                None => Ok((partition.offset >= 0).then_some(Offset(partition.offset))),
             };
             found.insert((topic.name.as_str(), partition.partition_index), offset);
         }
     }
-    let offsets = partitions.iter().map(|(name, _)| found.get(&(name.topic.as_str(), name.partition.0)).copied());
+    let offsets = queries
+        .iter()
+        .map(|query| query.partition)
+        .map(|name| found.get(&(name.topic.as_str(), name.partition.0)).copied());
     Ok(offsets.map(|offset| offset.unwrap_or(Err(ErrorCode::UnknownTopicOrPartition))).collect())
 }
 

@@ -23,7 +23,9 @@ mod session;
 mod stalls;
 mod suspects;
 
+pub use leader_offsets::{OffsetQuery, list_offsets};
 pub use outdated::await_confirmation;
+pub use session::{FetchSession, Key};
 
 use crate::config::ClusterConfig;
 use crate::kraft::membership::{ClusterMembership, RepeatedErrors};
@@ -33,7 +35,6 @@ use crate::runtime::{Task, on_blocking_pool};
 use crate::types::{BrokerId, LeaderEpoch, Offset};
 use fetcher::Fetcher;
 use parking_lot::Mutex;
-use session::Key;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use tokio::sync::{Notify, watch};

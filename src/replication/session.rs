@@ -7,11 +7,11 @@ use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, Forgot
 use std::collections::{BTreeMap, HashMap, HashSet};
 
 /// The identity of a partition in a session.
-pub(super) type Key = (TopicId, PartitionIndex);
+pub type Key = (TopicId, PartitionIndex);
 
 /// A fetch session with one leader.
 #[derive(Debug, Default)]
-pub(super) struct FetchSession {
+pub struct FetchSession {
     id: i32,
     epoch: i32,
     /// The partitions of the session, as the next request would name them.
@@ -22,7 +22,7 @@ pub(super) struct FetchSession {
 
 impl FetchSession {
     /// Adds or changes a partition; `None` removes it.
-    pub(super) fn set(&mut self, key: Key, partition: Option<FetchPartition>) {
+    pub fn set(&mut self, key: Key, partition: Option<FetchPartition>) {
         let is_news = match partition {
             Some(partition) if self.partitions.get(&key) == Some(&partition) => false,
             Some(partition) => {
@@ -36,12 +36,12 @@ impl FetchSession {
         }
     }
 
-    pub(super) fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         self.partitions.is_empty()
     }
 
     /// Adds the session and its changed partitions to a request; a new session names all partitions.
-    pub(super) fn build_request(&mut self, request: FetchRequest) -> FetchRequest {
+    pub fn build_request(&mut self, request: FetchRequest) -> FetchRequest {
         let changed = std::mem::take(&mut self.changed);
         let named: Vec<Key> = match self.epoch {
             0 => self.partitions.keys().copied().collect(),
@@ -69,12 +69,12 @@ impl FetchSession {
     }
 
     /// The leader epoch with which a partition was fetched last.
-    pub(super) fn requested_epoch(&self, key: &Key) -> Option<LeaderEpoch> {
+    pub fn requested_epoch(&self, key: &Key) -> Option<LeaderEpoch> {
         self.partitions.get(key).map(|requested| LeaderEpoch(requested.current_leader_epoch))
     }
 
     /// Notes a successful response with the id of the session.
-    pub(super) fn complete(&mut self, id: i32) {
+    pub fn complete(&mut self, id: i32) {
         self.epoch = match id {
             // The leader has no session for this follower, so that each request names all partitions.
             0 => 0,
@@ -85,12 +85,12 @@ impl FetchSession {
     }
 
     /// Lets the next request close this session at the leader, and start a new one.
-    pub(super) fn replace(&mut self) {
+    pub fn replace(&mut self) {
         self.epoch = 0;
     }
 
     /// Starts a new session after an error.
-    pub(super) fn reset(&mut self) {
+    pub fn reset(&mut self) {
         self.id = 0;
         self.epoch = 0;
     }

@@ -4,6 +4,7 @@ use super::{Admin, by_topic, follow_moves, is_transient};
 use crate::client::{Destination, Error, Partition, Refused, check, text};
 use crate::types::GroupId;
 use crate::wire::ErrorCode;
+use futures_util::future::join_all;
 use kafka_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use kafka_protocol::messages::offset_delete_request::{OffsetDeleteRequestPartition, OffsetDeleteRequestTopic};
 use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestGroup;
@@ -12,6 +13,9 @@ use kafka_protocol::protocol::StrBytes;
 use std::collections::{BTreeMap, HashMap};
 
 const VERSION_MANY_GROUPS: i16 = 8;
+const GROUPS_PER_REQUEST: usize = 200;
+/// Each needs a connection.
+const REQUESTS_AT_ONCE: usize = 4;
 
 /// The committed offsets of a group, each with its metadata.
 pub type Commits = BTreeMap<Partition, (i64, String)>;
@@ -40,6 +44,24 @@ impl Admin {
         let ids = [GroupId::from(group)];
         let fetch = || self.fetch_commits(Destination::Group(group), &ids);
         Ok(self.router.retry(fetch, is_transient).await?.remove(group).unwrap_or_default())
+    }
+
+    /// The committed offsets of many groups with one coordinator. A group that fails does not hide the others.
+    pub async fn commits_of_each(&self, coordinator: i32, ids: &[GroupId]) -> Vec<(GroupId, Result<Commits, Error>)> {
+        let to = Destination::Broker(coordinator);
+        let mut found = Vec::new();
+        for some in ids.chunks(GROUPS_PER_REQUEST) {
+            let together = self.fetch_commits(to, some).await.unwrap_or_default();
+            let others: Vec<&[GroupId]> = some.chunks(1).filter(|one| !together.contains_key(&one[0])).collect();
+            found.extend(together.into_iter().map(|(id, commits)| (id, Ok(commits))));
+            for few in others.chunks(REQUESTS_AT_ONCE) {
+                let requests: Vec<_> = few.iter().map(|one| self.fetch_commits(to, one)).collect();
+                for (one, result) in few.iter().zip(join_all(requests).await) {
+                    found.push((one[0].clone(), result.map(|mut groups| groups.remove(&one[0]).unwrap_or_default())));
+                }
+            }
+        }
+        found
     }
 
     /// The committed offsets of at least one group, with one request. Brokers before Kafka 3.0 return only those of the first.

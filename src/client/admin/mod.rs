@@ -15,6 +15,7 @@ mod records;
 mod share_groups;
 mod sizes;
 mod streams_groups;
+mod topic_settings;
 mod topics;
 mod transactions;
 
@@ -24,9 +25,10 @@ pub use lag::{GroupLag, ONLY_MARKERS, PartitionLag};
 pub use offsets::{OffsetSpec, Position};
 pub use producers::Suspects;
 pub use records::BatchRead;
-pub(super) use records::fetch_request;
+pub use records::fetch_request;
 pub use share_groups::ShareStatuses;
 pub use sizes::ReportResponse;
+pub use topic_settings::{SettingChanges, TopicSetting};
 pub use transactions::{OPEN_STATES, Transaction};
 
 use super::router::retry;

@@ -4,7 +4,8 @@ use super::{Admin, LeaderIds, Partial, ask_each, by_topic, follow_moves};
 use crate::client::{Destination, Error, Isolation, Partition, check};
 use futures_util::future::BoxFuture;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
-use kafka_protocol::messages::{BrokerId, ListOffsetsRequest};
+use kafka_protocol::messages::offset_for_leader_epoch_request::{OffsetForLeaderPartition, OffsetForLeaderTopic};
+use kafka_protocol::messages::{BrokerId, ListOffsetsRequest, OffsetForLeaderEpochRequest};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Range;
 
@@ -109,6 +110,26 @@ impl Admin {
             Some((partition, start..end.max(start)))
         });
         Partial { found: ranges.collect(), errors: ends.errors }
+    }
+
+    /// The end of a leader epoch in each of these partitions. The result lacks those whose leader fails or lacks the epoch.
+    pub async fn epoch_ends(&self, epochs: &BTreeMap<Partition, i32>) -> Result<HashMap<Partition, i64>, Error> {
+        let leaders = &self.last_leaders(epochs.keys().collect()).await?;
+        let ask = |leader| {
+            let topics = by_topic(
+                epochs.iter().filter(|(partition, _)| leaders.get(*partition) == Some(&leader)),
+                |index, epoch| OffsetForLeaderPartition::default().with_partition(index).with_leader_epoch(*epoch),
+                |name, partitions| OffsetForLeaderTopic::default().with_topic(name).with_partitions(partitions),
+            );
+            let request = OffsetForLeaderEpochRequest::default().with_topics(topics);
+            async move { Ok(self.ask(Destination::Broker(leader), |_| request).await?.topics) }
+        };
+        let mut ends = HashMap::new();
+        for topic in ask_each(brokers_for(epochs, leaders), ask).await.found {
+            let known = topic.partitions.iter().filter(|found| found.error_code == 0 && found.end_offset >= 0);
+            ends.extend(known.map(|found| ((topic.topic.to_string(), found.partition), found.end_offset)));
+        }
+        Ok(ends)
     }
 
     /// Sends one request to each leader. The result lacks partitions without a leader, and those without a record at the timestamp.

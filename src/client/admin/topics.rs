@@ -1,10 +1,8 @@
 //! The leaders of partitions, and the settings of topics.
 
 use super::{Admin, LeaderIds, topics_of};
-use crate::client::{Destination, Error, Partition, text};
+use crate::client::{Error, Partition};
 use crate::wire::ErrorCode;
-use kafka_protocol::messages::DescribeConfigsRequest;
-use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -12,8 +10,6 @@ use tokio::time::{Instant, sleep};
 /// The time that an election, or the first leader of a new partition, may take.
 const ELECTION_TIME: Duration = Duration::from_secs(1);
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
-/// `ConfigResource.Type`.
-const TOPIC: i8 = 2;
 
 impl Admin {
     /// The leaders of all partitions in the topics of these. Fails if a topic does not exist.
@@ -65,13 +61,7 @@ impl Admin {
 
     /// The value of a topic's setting; `None` if the topic does not exist, or the user may not see its settings.
     pub async fn topic_setting(&self, topic: &str, name: &str) -> Option<String> {
-        let resource = DescribeConfigsResource::default()
-            .with_resource_type(TOPIC)
-            .with_resource_name(text(topic))
-            .with_configuration_keys(Some(vec![text(name)]));
-        let request = DescribeConfigsRequest::default().with_resources(vec![resource]);
-        let response = self.ask(Destination::Controller, |_| request).await.ok()?;
-        let mut settings = response.results.into_iter().flat_map(|result| result.configs);
-        settings.find(|setting| setting.name.as_str() == name)?.value.map(|value| value.to_string())
+        let settings = self.topic_settings(&[topic]).await.ok()?.remove(topic)?.ok()?;
+        settings.into_iter().find(|setting| setting.name == name).map(|setting| setting.value)
     }
 }

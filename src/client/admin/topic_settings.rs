@@ -1,0 +1,97 @@
+//! Reads and changes the settings of many topics.
+
+use super::Admin;
+use crate::client::{Destination, Error, check, text};
+use crate::wire::ErrorCode;
+use kafka_protocol::error::ParseResponseErrorCode;
+use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
+use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
+use kafka_protocol::messages::{DescribeConfigsRequest, IncrementalAlterConfigsRequest};
+use std::collections::BTreeMap;
+
+/// `ConfigResource.Type`.
+const TOPIC: i8 = 2;
+/// `DescribeConfigsResponse.ConfigSource`.
+const TOPIC_OVERRIDE: i8 = 1;
+/// `AlterConfigOp.OpType`.
+const SET: i8 = 0;
+const DELETE: i8 = 1;
+const TOPICS_PER_REQUEST: usize = 500;
+
+/// New values by name; `None` removes an override.
+pub type SettingChanges = BTreeMap<String, Option<String>>;
+
+/// A setting of a topic.
+#[derive(Clone, Debug)]
+pub struct TopicSetting {
+    pub name: String,
+    pub value: String,
+    /// Whether the topic sets it. Otherwise the value is the broker's.
+    pub is_override: bool,
+}
+
+impl Admin {
+    /// The settings of each topic, or its error.
+    pub async fn topic_settings(
+        &self,
+        topics: &[&str],
+    ) -> Result<BTreeMap<String, Result<Vec<TopicSetting>, ErrorCode>>, Error> {
+        let resource = DescribeConfigsResource::default().with_resource_type(TOPIC).with_configuration_keys(None);
+        let mut found = BTreeMap::new();
+        for names in topics.chunks(TOPICS_PER_REQUEST) {
+            let resources = names.iter().map(|name| resource.clone().with_resource_name(text(name))).collect();
+            let request = DescribeConfigsRequest::default().with_resources(resources);
+            for result in self.ask(Destination::AnyBroker, |_| request).await?.results {
+                let settings = result.configs.into_iter().filter_map(|setting| {
+                    let is_override = setting.config_source == TOPIC_OVERRIDE;
+                    Some(TopicSetting {
+                        name: setting.name.to_string(),
+                        value: setting.value?.to_string(),
+                        is_override,
+                    })
+                });
+                found.insert(
+                    result.resource_name.to_string(),
+                    result.error_code.err().map_or(Ok(settings.collect()), Err),
+                );
+            }
+        }
+        Ok(found)
+    }
+
+    /// Changes settings. Returns the topics that were refused.
+    pub async fn alter_topics(&self, topics: &[(String, SettingChanges)]) -> Result<Vec<(String, Error)>, Error> {
+        let mut refused = Vec::new();
+        for some in topics.chunks(TOPICS_PER_REQUEST) {
+            let request =
+                IncrementalAlterConfigsRequest::default().with_resources(some.iter().map(alteration).collect());
+            for result in self.ask(Destination::Controller, |_| request).await?.responses {
+                let name = result.resource_name.to_string();
+                let what = format!("could not change topic {name}");
+                refused.extend(
+                    check(result.error_code, result.error_message.as_deref(), what).err().map(|error| (name, error)),
+                );
+            }
+        }
+        Ok(refused)
+    }
+
+    /// Like [`alter_topics`](Admin::alter_topics), but fails if a topic was refused.
+    pub async fn alter_all_topics(&self, topics: &[(String, SettingChanges)]) -> Result<(), Error> {
+        self.alter_topics(topics).await?.into_iter().next().map_or(Ok(()), |(_, error)| Err(error))
+    }
+}
+
+fn alteration((topic, changes): &(String, SettingChanges)) -> AlterConfigsResource {
+    let configs = changes.iter().map(|(name, value)| {
+        let operation = if value.is_some() { SET } else { DELETE };
+        AlterableConfig::default()
+            .with_name(text(name))
+            .with_value(value.as_deref().map(text))
+            .with_config_operation(operation)
+    });
+    AlterConfigsResource::default()
+        .with_resource_type(TOPIC)
+        .with_resource_name(text(topic))
+        .with_configs(configs.collect())
+}
