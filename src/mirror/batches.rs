@@ -1,0 +1,80 @@
+//! Looks at the headers of the batches in a response of the source.
+
+use super::problem::Problem;
+use crate::record::{BatchInfo, BatchView, Malformed};
+use crate::types::{LeaderEpoch, Offset};
+
+/// The position of the magic byte, which is the same in all message formats.
+const MAGIC_POSITION: usize = 16;
+/// The logs do not expect offsets near the end of their type.
+const OFFSET_MAX: Offset = Offset(i64::MAX / 2);
+
+/// The whole batches at the start of a response.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Batches<'a> {
+    pub(super) bytes: &'a [u8],
+    pub(super) first: Option<BatchInfo>,
+    pub(super) last: Option<BatchInfo>,
+    pub(super) highest_epoch: LeaderEpoch,
+}
+
+impl Batches<'_> {
+    /// Finds the batches before the first one that is incomplete or unusable. `from` is the offset of the fetch.
+    ///
+    /// # Errors
+    /// The first one is unusable.
+    pub(super) fn scan(records: &[u8], from: Offset) -> Result<Batches<'_>, Problem> {
+        let mut found = Batches { bytes: &[], first: None, last: None, highest_epoch: LeaderEpoch::NONE };
+        let problem = loop {
+            let rest = &records[found.bytes.len()..];
+            let info = match BatchView::parse(rest) {
+                _ if matches!(rest.get(MAGIC_POSITION), Some(0 | 1)) => break Problem::OldFormat(from),
+                Err(Malformed::HeaderTruncated(_) | Malformed::Truncated { .. }) => return Ok(found),
+                Ok(batch) if (Offset::ZERO..OFFSET_MAX).contains(&batch.info().base_offset) => *batch.info(),
+                Ok(_) | Err(_) => break Problem::Damaged(from),
+            };
+            found.bytes = &records[..found.bytes.len() + info.size_bytes as usize];
+            found.first.get_or_insert(info);
+            found.last = Some(info);
+            found.highest_epoch = found.highest_epoch.max(info.leader_epoch);
+        };
+        if found.first.is_some() { Ok(found) } else { Err(problem) }
+    }
+}
+
+/// Whether two headers are of the same batch. Compaction on either side may have removed records, or marked tombstones for deletion.
+pub(super) fn are_same(one: &BatchInfo, other: &BatchInfo) -> bool {
+    let identity =
+        |of: &BatchInfo| (of.base_offset, of.last_offset_delta, of.leader_epoch, of.producer_id, of.base_sequence);
+    let is_original = |of: &BatchInfo| of.record_count > of.last_offset_delta && !of.attributes.has_delete_horizon();
+    identity(one) == identity(other) && (one.crc == other.crc || !is_original(one) || !is_original(other))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::record::{BatchBuilder, emptied};
+    use crate::types::TimestampMs;
+
+    fn batch(value: &[u8]) -> Vec<u8> {
+        BatchBuilder::new(Offset(5)).append(TimestampMs(1), None, Some(value), &[]).build().to_vec()
+    }
+
+    #[test]
+    fn batches_before_an_old_message_or_a_cut_are_usable() {
+        let whole = batch(b"a");
+        let old = [&[0; MAGIC_POSITION][..], &[1; 10]].concat();
+        for rest in [&old[..], &whole[..30]] {
+            assert_eq!(Batches::scan(&[&whole, rest].concat(), Offset(5)).unwrap().bytes, whole);
+        }
+        assert_eq!(Batches::scan(&old, Offset(6)), Err(Problem::OldFormat(Offset(6))));
+    }
+
+    #[test]
+    fn a_batch_equals_its_compacted_form_but_not_other_records() {
+        let header = |bytes: &[u8]| BatchInfo::parse_header(bytes).unwrap();
+        let original = header(&batch(b"a"));
+        assert!(are_same(&original, &header(&emptied(&original).0)));
+        assert!(!are_same(&original, &header(&batch(b"b"))));
+    }
+}

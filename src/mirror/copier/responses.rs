@@ -1,0 +1,206 @@
+//! Applies the responses of the source to the local logs.
+//!
+//! Invariant: the checkpoint files are written once for all logs of a response that start again or get gaps.
+
+use super::partition_copy::{Append, Interruption, PartitionCopy, Step};
+use super::requests::{Ends, Response};
+use super::{Copier, Exchange};
+use crate::mirror::problem::Problem;
+use crate::partition::{FollowerTruncation, Truncation};
+use crate::replication::Key;
+use crate::runtime::on_blocking_pool;
+use crate::types::{Offset, PartitionIndex, TimestampMs, TopicPartition};
+use crate::wire::ErrorCode;
+use kafka_protocol::error::ParseResponseErrorCode;
+use kafka_protocol::messages::FetchResponse;
+use std::time::Duration;
+use tokio::time::Instant;
+use tracing::warn;
+
+const FIRST_RETRY_PAUSE: Duration = Duration::from_millis(100);
+const RETRY_PAUSE: Duration = Duration::from_secs(2);
+/// The time for a stop to reach the metadata. Afterwards, the partition is compared again.
+const STOP_PAUSE: Duration = Duration::from_secs(30);
+/// A mirror with a `rate` may catch up with this much unused time.
+const BURST: Duration = Duration::from_millis(250);
+
+impl Copier {
+    pub(super) async fn handle_exchange(&mut self, Exchange { broker: id, sent_at, result }: Exchange) {
+        let broker = self.brokers.entry(id).or_default();
+        broker.is_busy = false;
+        let (connection, response) = match result {
+            Ok(exchanged) => exchanged,
+            Err(problem) => return self.fail_broker(id, &problem),
+        };
+        broker.connection = Some(connection);
+        let response = match response {
+            Response::Located(located) => {
+                // The source would omit the offsets of a partition that leaves the session and returns between two fetches.
+                if located.iter().any(|(_, ends)| ends.is_ok()) {
+                    broker.session.replace();
+                }
+                return located.into_iter().for_each(|(key, ends)| self.handle_ends(id, key, ends));
+            }
+            Response::Fetched(response) => response,
+        };
+        if let Ok(milliseconds @ 1..) = u64::try_from(response.throttle_time_ms) {
+            let pause = Duration::from_millis(milliseconds);
+            broker.muted_until = Some(Instant::now() + pause);
+            self.throttled = Some((pause, Instant::now() + pause));
+        }
+        match response.error_code.err() {
+            None => broker.session.complete(response.session_id),
+            Some(ErrorCode::FetchSessionIdNotFound | ErrorCode::InvalidFetchSessionEpoch) => {
+                return broker.session.reset();
+            }
+            Some(code) => return self.fail_broker(id, &code.into()),
+        }
+        // A throttled response is empty, whatever the partitions have.
+        if response.throttle_time_ms <= 0 {
+            broker.confirmed_at = Some(sent_at);
+        }
+        self.handle_fetch(id, &response, sent_at).await;
+    }
+
+    fn fail_broker(&mut self, id: i32, problem: &Problem) {
+        self.brokers.remove(&id);
+        let keys = self.copies.iter().filter(|(_, copy)| copy.broker() == Some(id)).map(|(key, _)| *key);
+        keys.collect::<Vec<_>>().into_iter().for_each(|key| self.interrupt(key, problem.clone().into()));
+    }
+
+    /// The partition for a response of this broker, unless it has changed since the request.
+    fn find_requested(&mut self, broker: i32, key: Key) -> Option<&mut PartitionCopy> {
+        self.mark_due(key, Some(broker));
+        self.copies.get_mut(&key).filter(|copy| copy.is_requested && copy.broker() == Some(broker))
+    }
+
+    fn handle_ends(&mut self, broker: i32, key: Key, ends: Result<Ends, Problem>) {
+        let Some(copy) = self.find_requested(broker, key) else { return };
+        let located = ends.map_err(Interruption::from).and_then(|(source, last)| Ok(copy.locate(source, last)?));
+        located.unwrap_or_else(|interruption| self.interrupt(key, interruption));
+    }
+
+    async fn handle_fetch(&mut self, broker: i32, response: &FetchResponse, sent_at: TimestampMs) {
+        let now = self.link.local.now();
+        let mut bytes = 0;
+        let mut unprepared = Vec::new();
+        for topic in &response.responses {
+            let Some(id) = self.brokers.get(&broker).and_then(|broker| broker.local_topic(topic)) else { continue };
+            for found in &topic.partitions {
+                bytes += found.records.as_ref().map_or(0, |records| records.len());
+                let key = (id, PartitionIndex(found.partition_index));
+                let Some(copy) = self.find_requested(broker, key).filter(|copy| copy.step != Step::Locate) else {
+                    continue;
+                };
+                match copy.receive(found, now) {
+                    Ok(None) => {}
+                    Ok(Some(append)) if append.has_gaps || append.at != copy.end() => unprepared.push((key, append)),
+                    Ok(Some(append)) => self.append(key, &append, sent_at),
+                    Err(interruption) => self.interrupt(key, interruption),
+                }
+            }
+        }
+        self.pace(bytes);
+        if unprepared.is_empty() {
+            return;
+        }
+        let prepared = Box::pin(self.prepare_logs(&unprepared)).await;
+        for (key, append) in &unprepared {
+            match &prepared {
+                Ok(()) => self.append(*key, append, sent_at),
+                Err(problem) => self.interrupt(*key, problem.clone().into()),
+            }
+        }
+    }
+
+    /// Starts logs again at other offsets, and lets them have gaps.
+    async fn prepare_logs(&mut self, appends: &[(Key, Append<'_>)]) -> Result<(), Problem> {
+        let manager = self.link.local.partitions.clone();
+        let mut restarts = Vec::new();
+        for (key, append) in appends {
+            let Some(copy) = self.copies.get_mut(key) else { continue };
+            count_missed(copy);
+            if append.at != copy.end() {
+                let truncation = Truncation::FullyAndStartAt(append.at);
+                restarts.push(FollowerTruncation { partition: copy.partition.clone(), epoch: copy.epoch, truncation });
+            }
+        }
+        let mut errors = Vec::new();
+        if !restarts.is_empty() {
+            let manager = manager.clone();
+            errors = on_blocking_pool(move || manager.truncate_followers(&restarts)).await;
+        }
+        let mut with_gaps = Vec::new();
+        for (key, append) in appends {
+            let replaced = manager.hosted().topic_by_id(key.0).and_then(|topic| topic.partition(key.1).ok().cloned());
+            let Some((copy, replaced)) = self.copies.get_mut(key).zip(replaced) else { continue };
+            with_gaps.extend(append.has_gaps.then(|| replaced.clone()));
+            copy.partition = replaced;
+        }
+        let allowed = on_blocking_pool(move || manager.allow_gaps(&with_gaps)).await;
+        errors.pop().map_or(allowed, |(_, error)| Err(error)).map_err(|error| Problem::Storage(error.to_string()))
+    }
+
+    fn append(&mut self, key: Key, Append { at, batches, .. }: &Append<'_>, sent_at: TimestampMs) {
+        let Some(copy) = self.copies.get_mut(&key) else { return };
+        let now = self.link.local.now();
+        let partition = &copy.partition;
+        match partition.disk().run_append(|| partition.append_mirrored(copy.epoch, *at, batches.bytes, now)) {
+            Ok(true) => {
+                self.copied_bytes += batches.bytes.len() as u64;
+                copy.record_append(batches.last);
+                copy.confirm(sent_at);
+            }
+            Ok(false) => self.interrupt(key, Problem::Storage("this broker is giving up the partition".into()).into()),
+            Err(error) => self.interrupt(key, Problem::Storage(error.to_string()).into()),
+        }
+    }
+
+    /// Pauses a partition, which is then compared again.
+    fn interrupt(&mut self, key: Key, interruption: Interruption) {
+        let Some(copy) = self.copies.get_mut(&key) else { return };
+        let now = self.link.local.now();
+        copy.reset();
+        let pause = match interruption {
+            Interruption::Retry(problem) => {
+                copy.set_problem(problem, now);
+                if copy.lasting_problem(now).is_some() {
+                    RETRY_PAUSE
+                } else {
+                    self.link.needs_refresh.notify_one();
+                    FIRST_RETRY_PAUSE
+                }
+            }
+            Interruption::Stop(cause) => {
+                self.link.stop(key.0, format!("partition {}: {cause}", key.1));
+                STOP_PAUSE
+            }
+        };
+        let broker = copy.broker();
+        self.delayed.insert(key, Instant::now() + pause);
+        self.mark_due(key, broker);
+    }
+
+    /// Delays the next requests by the time that these bytes take at the mirror's `rate`.
+    fn pace(&mut self, bytes: usize) {
+        let Some(rate) = self.link.config.bytes_per_second_max else { return };
+        let now = Instant::now();
+        let earliest = now.checked_sub(BURST).unwrap_or(now);
+        self.paced_until = self.paced_until.max(earliest) + Duration::from_secs_f64(bytes as f64 / rate as f64);
+        if self.paced_until > now && bytes > 0 {
+            self.throttled = Some((self.paced_until - now, self.paced_until));
+        }
+    }
+}
+
+/// Reports that a log skips records. A new one has missed none.
+fn count_missed(copy: &mut PartitionCopy) {
+    let log_end = copy.end();
+    if let Step::Skip(offset) = copy.step
+        && log_end > Offset::ZERO
+    {
+        copy.missed += offset.0 - log_end.0;
+        let TopicPartition { topic, partition } = copy.partition.topic_partition();
+        warn!(%topic, %partition, %log_end, %offset, "the source has deleted records before they were mirrored; continuing after them");
+    }
+}

@@ -1,0 +1,78 @@
+//! Why a topic or partition is not copied, each with the next step.
+
+use crate::client::Error;
+use crate::types::{LeaderEpoch, Offset};
+use crate::wire::ErrorCode;
+
+/// A cause that may end by itself. The mirror keeps trying.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub(super) enum Problem {
+    #[error("{0}. Check the mirror's `brokers` and client settings")]
+    Unreachable(Error),
+    #[error("{1}. Broker {0} of the source advertises this address; it must be running and reachable from here")]
+    BrokerUnreachable(i32, Error),
+    #[error("the source has not responded since the start of this broker")]
+    NoContact,
+    #[error("the source denies access. Allow the mirror's user Read, Describe and DescribeConfigs on the topic")]
+    Forbidden,
+    #[error("the source responds with {}; retrying", crate::wire::name_of(.0.code()))]
+    Refused(ErrorCode),
+    #[error("the source is older than Apache Kafka 2.8. Upgrade it first")]
+    OldBroker,
+    #[error(
+        "offset {0} has a message format from before Kafka 0.11. Raise `message.format.version` at the source, and delete the old \
+         records there or skip them with `since`"
+    )]
+    OldFormat(Offset),
+    #[error("the source sent a damaged batch at offset {0}. Check its log with kafka-dump-log")]
+    Damaged(Offset),
+    #[error(
+        "the source does not list this topic or partition. Check that it exists there, and that the user may describe it"
+    )]
+    Missing,
+    #[error("the source has no leader for the partition; waiting for one")]
+    NoLeader,
+    #[error(
+        "the source has the leader epoch {0}, which is lower than before. If it was restored from a backup, promote or reset the topic"
+    )]
+    OldEpoch(LeaderEpoch),
+    #[error("the mirror's `topics` no longer include it. Promote or delete the topic")]
+    Deselected,
+    #[error("a topic with this name exists here. Delete it, or add it to `exclude_topics`")]
+    LocalTopic,
+    #[error("too few replicas are in sync here. Run `klamm cluster health`")]
+    TooFewReplicas,
+    #[error("could not store the records: {0}")]
+    Storage(String),
+}
+
+/// A cause for which a topic stops until an operator decides.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub(super) enum StopCause {
+    #[error("the topic was deleted at the source")]
+    Deleted,
+    #[error("the source has another topic with this name: it was created again, or this is another cluster")]
+    Recreated,
+    #[error("the source has lost or replaced records below offset {0}, for example in an unclean election")]
+    Diverged(Offset),
+    #[error(
+        "the copy was behind for longer than delete.retention.ms, so it may lack tombstones or markers after offset {0}"
+    )]
+    MissedTombstones(Offset),
+    #[error("the source has deleted the end of a transaction after offset {0} before it was copied")]
+    MissedMarker(Offset),
+    #[error("the leader epoch {0} of the source has reached those of this cluster")]
+    EpochsExhausted(LeaderEpoch),
+}
+
+impl From<ErrorCode> for Problem {
+    fn from(code: ErrorCode) -> Problem {
+        match code {
+            ErrorCode::TopicAuthorizationFailed => Problem::Forbidden,
+            ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId | ErrorCode::InconsistentTopicId => {
+                Problem::Missing
+            }
+            other => Problem::Refused(other),
+        }
+    }
+}
