@@ -21,6 +21,7 @@ mod http;
 pub mod internal;
 mod kraft;
 mod metadata;
+mod mirror;
 mod net;
 mod partition;
 mod quota;

@@ -37,6 +37,7 @@ const NAMES: &[&str] = &[
     "klamm.kraft.quorum",
     "klamm.metadata",
     "klamm.metrics",
+    "klamm.mirror",
     "klamm.net",
     "klamm.partition",
     "klamm.quorum",

@@ -18,6 +18,7 @@ use crate::coordinator::transaction::TransactionCoordinator;
 use crate::kraft::controller::{self, Controller, Membership, NewTopic, Quorum};
 use crate::kraft::membership::{NewerLeaders, Requester, Suspects};
 use crate::metadata::ClusterImage;
+use crate::mirror::{LocalCluster, Mirrors};
 use crate::partition::PartitionManager;
 use crate::quota::{ClientQuotas, ReplicationTraffic, Windows};
 use crate::runtime::{BlockingPermits, Clock, Task};
@@ -128,6 +129,8 @@ pub struct Services {
     pub transactions: Arc<TransactionCoordinator>,
     /// The share partitions that this broker leads, and the way to their stored states.
     pub shares: Arc<SharePartitions>,
+    /// The clusters from which this broker copies topics.
+    pub mirrors: Mirrors,
     /// The clients that push their metrics to this broker.
     pub client_metrics: ClientMetrics,
     /// Permits to recompress batches on blocking threads.
@@ -166,7 +169,16 @@ impl Services {
             router.clone(),
             states,
         ));
+        // A controller would deny the principal of a request that was sent in process.
+        let router = membership.transport().map_or_else(|| router.clone(), |network| router.with_transport(network));
+        let local = LocalCluster {
+            membership: membership.clone(),
+            partitions: partitions.clone(),
+            groups: groups.clone(),
+            router,
+        };
         Services {
+            mirrors: Mirrors::new(&config.mirrors, local),
             groups,
             transactions: Arc::new(transactions),
             shares,
@@ -186,13 +198,18 @@ impl Services {
         Handlers { context: self.context.clone(), broker: Some(self) }
     }
 
-    /// The background work of the coordinators and share partitions.
+    /// The background work of the coordinators, share partitions and mirrors.
     pub fn tasks(&self) -> Vec<Task> {
         let images = || self.membership.published().subscribe();
-        [self.groups.tasks(images()), self.transactions.tasks(images()), self.shares.tasks(images())]
-            .into_iter()
-            .flatten()
-            .collect()
+        [
+            self.groups.tasks(images()),
+            self.transactions.tasks(images()),
+            self.shares.tasks(images()),
+            self.mirrors.tasks(),
+        ]
+        .into_iter()
+        .flatten()
+        .collect()
     }
 }
 

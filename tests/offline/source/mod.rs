@@ -74,6 +74,13 @@ const LAYERS: &[(&str, &[&[&str]])] = &[
         ],
     ),
     (
+        "mirror",
+        &[
+            &["types", "runtime", "config", "record", "metadata", "wire", "client"],
+            &["partition", "kraft::controller", "replication", "coordinator"],
+        ],
+    ),
+    (
         "server::api",
         &[
             COMMON,
@@ -89,6 +96,7 @@ const LAYERS: &[(&str, &[&[&str]])] = &[
                 "kraft::controller",
                 "coordinator",
                 "share_partition",
+                "mirror",
             ],
         ],
     ),
@@ -109,7 +117,7 @@ const LAYERS: &[(&str, &[&[&str]])] = &[
                 "coordinator",
                 "server::api",
             ],
-            &["share_partition"],
+            &["share_partition", "mirror"],
             &["client", "tools::filter", "tools::redrive", "tools::schema", "tools::balance", "server"],
         ],
     ),
@@ -149,7 +157,7 @@ const LAYERS: &[(&str, &[&[&str]])] = &[
                 "client",
                 "tools::balance",
             ],
-            &["tools::redrive", "storage", "kraft::quorum", "kraft::migration", "broker"],
+            &["tools::redrive", "storage", "kraft::quorum", "kraft::migration", "mirror", "broker"],
         ],
     ),
 ];

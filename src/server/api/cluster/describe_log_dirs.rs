@@ -12,10 +12,12 @@
 //! this error only if the file system cannot be queried.
 //!
 //! The response to a request for no topics has the field of [`refused_leads`], for `klamm cluster health`. If another broker sends the
-//! field of [`console_report`](crate::wire::console_report), the response has only the report for its console.
+//! field of [`console_report`](crate::wire::console_report), the response has only the report for its console. The same holds for a
+//! [query](crate::mirror::query) about mirrors.
 //!
 //! Source: `KafkaApis.handleDescribeLogDirsRequest`, `ReplicaManager.describeLogDirs` (KIP-113, KIP-827).
 
+use crate::mirror::query::{MIRROR_TAG, Query};
 use crate::partition::{HostedTopic, Partition};
 use crate::runtime::on_blocking_pool;
 use crate::security::{Operation, Resource};
@@ -43,6 +45,12 @@ pub(in crate::server) async fn handle(
     if let Err(code) = call.authorize(Operation::Describe, Resource::Cluster) {
         return DescribeLogDirsResponse::default().with_error_code(code.code());
     }
+    if let Some(query) = request.unknown_tagged_fields.get(&MIRROR_TAG) {
+        return match describe_mirrors(services, call, query).await {
+            Ok(reply) => DescribeLogDirsResponse::default().with_unknown_tagged_field(MIRROR_TAG, reply.into()),
+            Err(code) => DescribeLogDirsResponse::default().with_error_code(code.code()),
+        };
+    }
     let path = services.data_directory();
     let directory = DescribeLogDirsResult::default().with_log_dir(StrBytes::from_string(path.display().to_string()));
     let directory = match services.partitions.space() {
@@ -67,6 +75,15 @@ async fn report(services: &Services, call: &Call<'_>, request: &DescribeLogDirsR
     call.authorize(Operation::ClusterAction, Resource::Cluster).ok()?;
     let reporter = services.reporter.get()?.upgrade()?;
     on_blocking_pool(move || reporter.report(&query)).await
+}
+
+async fn describe_mirrors(services: &Services, call: &Call<'_>, query: &[u8]) -> Result<Vec<u8>, ErrorCode> {
+    let query = serde_json::from_slice(query).map_err(|_| ErrorCode::InvalidRequest)?;
+    if let Query::Check(_) = query {
+        // It uses the mirror's login at the source.
+        call.authorize(Operation::Alter, Resource::Cluster)?;
+    }
+    Ok(serde_json::to_vec(&services.mirrors.answer(&query).await).expect("a reply is valid JSON"))
 }
 
 fn topics(services: &Services, request: &DescribeLogDirsRequest) -> Vec<DescribeLogDirsTopic> {

@@ -187,8 +187,10 @@ async fn named_topics(
         let may_create_all = absent.is_empty() || call.allows(Operation::Create, Resource::Cluster);
         let (allowed, refused): (Vec<&String>, Vec<&String>) =
             absent.into_iter().partition(|name| may_create_all || may(call, Operation::Create, name));
-        // Coordinators create their own topics, with special settings.
-        let is_creatable = |name: &&String| !is_internal(name) && TopicName::new(name).is_ok();
+        // Coordinators and mirrors create their own topics, with special settings.
+        let is_creatable = |name: &&String| {
+            !is_internal(name) && TopicName::new(name).is_ok() && !services.mirrors.expects_topic(name)
+        };
         let wanted: Vec<String> = allowed.into_iter().filter(is_creatable).cloned().collect();
         forbidden = refused.into_iter().cloned().collect();
         if !wanted.is_empty() {

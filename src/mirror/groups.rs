@@ -1,0 +1,184 @@
+//! Copies the offsets of the groups that this broker coordinates.
+//!
+//! Invariants:
+//! * no copied offset is above the committed records from the source. So a consumer skips nothing, whenever the topic is promoted;
+//! * offsets are read before the ids of their topics are compared, because the source names them without ids;
+//! * the start offsets of a share group only advance;
+//! * offsets also follow after a promotion, so a group can finish the old records at the source.
+
+use super::link::{Duty, Link};
+use super::local::{CoordinatorKind, LocalTopic};
+use super::report::{GroupReport, GroupState};
+use super::source::SourceImage;
+use crate::client::admin::{Admin, Commits, ask_each, partition_key};
+use crate::client::{Cluster, Destination, Error, Partition};
+use crate::coordinator::{Commit, CommittedOffset, CopiedOffsets};
+use crate::types::{GroupId, GroupKind, Offset, PartitionIndex, TopicName};
+use crate::wire::ErrorCode;
+use futures_util::future::join_all;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
+use tokio::time::sleep;
+
+/// Their records are replicated together.
+const GROUPS_AT_ONCE: usize = 64;
+/// The offsets of a group are stored in batches of about this size, well below `max.message.bytes`.
+const BATCH_BYTES: usize = 256 << 10;
+
+/// A group at the source.
+struct SourceGroup {
+    id: GroupId,
+    is_share_group: bool,
+    offsets: Result<Commits, Error>,
+}
+
+/// Never returns.
+pub(super) async fn run(link: Arc<Link>) {
+    loop {
+        sleep(link.config.interval).await;
+        if let Some(source) = link.reachable_source() {
+            let began = link.local.now();
+            let result = copy_all(&link, &source.cluster).await;
+            if result.is_ok() {
+                link.state.lock().groups_copied_at = Some(began);
+            }
+            link.record_result(Duty::Groups, result);
+        }
+    }
+}
+
+/// Copies as many groups as possible, and returns the first error.
+async fn copy_all(link: &Link, source: &Cluster) -> Result<(), Error> {
+    let admin = source.admin();
+    let read = ask_each(source.brokers(), |broker| read_groups(link, &admin, broker)).await;
+    let mut result = read.errors.into_values().next().map_or(Ok(()), Err);
+    let mut groups = read.found;
+    let topics = if groups.is_empty() { BTreeMap::new() } else { matching_topics(link, source).await? };
+    let mut used = BTreeSet::new();
+    for offsets in groups.iter_mut().filter_map(|group| group.offsets.as_mut().ok()) {
+        offsets.retain(|(name, index), _| topics.get(name).is_some_and(|local| *index < local.topic.partition_count()));
+        used.extend(offsets.keys().map(|(name, _)| name.clone()));
+    }
+    groups.retain(|group| !group.offsets.as_ref().is_ok_and(Commits::is_empty));
+    let used: Vec<&LocalTopic> = used.iter().map(|name| &topics[name]).collect();
+    let ends = link.local.copied_ends(&used).await;
+    let mut reports = Vec::new();
+    for some in groups.chunks(GROUPS_AT_ONCE) {
+        let copies: Vec<_> = some.iter().map(|group| copy_group(link, group, &ends)).collect();
+        for (group, state) in some.iter().zip(join_all(copies).await) {
+            reports
+                .push(GroupReport { id: group.id.to_string(), state: *state.as_ref().unwrap_or(&GroupState::Behind) });
+            result = result.and(state.map(drop));
+        }
+    }
+    link.state.lock().groups = reports;
+    result
+}
+
+/// The groups that a broker of the source coordinates there, and this broker here.
+async fn read_groups(link: &Link, source: &Admin, broker: i32) -> Result<Vec<SourceGroup>, Error> {
+    let mut groups = Vec::new();
+    let mut ids = Vec::new();
+    for listed in source.list_groups(broker).await? {
+        if !link.config.groups.contains(listed.id.as_str()) {
+            continue;
+        }
+        link.local.create_coordinators(CoordinatorKind::Group).await?;
+        let is_share_group = listed.kind == Some(GroupKind::Share);
+        match link.local.router.find(Destination::Group(listed.id.as_str())).await {
+            Err(error) => groups.push(SourceGroup { id: listed.id, is_share_group, offsets: Err(error) }),
+            Ok(coordinator) if coordinator != link.local.partitions.config().node_id.0 => {}
+            Ok(_) if is_share_group => {
+                let offsets = start_offsets(source, &listed.id).await;
+                groups.push(SourceGroup { id: listed.id, is_share_group, offsets });
+            }
+            Ok(_) => ids.push(listed.id),
+        }
+    }
+    let committed = source.commits_of_each(broker, &ids).await;
+    groups.extend(committed.into_iter().map(|(id, offsets)| SourceGroup { id, is_share_group: false, offsets }));
+    Ok(groups)
+}
+
+async fn start_offsets(admin: &Admin, id: &GroupId) -> Result<Commits, Error> {
+    let positions = admin.share_positions(id.as_str()).await?.into_iter();
+    Ok(positions
+        .filter_map(|(partition, at)| Some((partition_key(&partition), (at.start?.0, String::new()))))
+        .collect())
+}
+
+/// The topics in which an offset means the same record on both sides.
+async fn matching_topics(link: &Link, source: &Cluster) -> Result<BTreeMap<String, LocalTopic>, Error> {
+    let image = SourceImage::read(source, &link.config).await?;
+    let mut topics = link.topics();
+    topics.retain(|name, local| local.mirrored.stop_cause.is_none() && image.original(name, &local.mirrored).is_some());
+    Ok(topics)
+}
+
+async fn copy_group(link: &Link, group: &SourceGroup, ends: &HashMap<Partition, i64>) -> Result<GroupState, Error> {
+    let mut offsets = group.offsets.clone()?;
+    let mut state = Ok(GroupState::Copied);
+    offsets.retain(|partition, (offset, metadata)| {
+        let Some(end) = ends.get(partition) else {
+            state = Err(Error::no_leader(&partition.0, partition.1));
+            return false;
+        };
+        if *offset > *end {
+            *offset = *end;
+            // Some clients list the records that they have finished there, relative to the offset.
+            metadata.clear();
+            state = state.clone().and(Ok(GroupState::Behind));
+        }
+        true
+    });
+    let stored = if group.is_share_group {
+        advance_start_offsets(link, &group.id, offsets).await?
+    } else {
+        commit(link, &group.id, offsets).await?
+    };
+    match stored {
+        CopiedOffsets::Stored => state,
+        CopiedOffsets::Moved => Ok(GroupState::Moved),
+    }
+}
+
+async fn commit(link: &Link, id: &GroupId, offsets: Commits) -> Result<CopiedOffsets, Error> {
+    let now = link.local.now();
+    let mut batches = BTreeMap::<usize, Vec<Commit>>::new();
+    let mut bytes = 0;
+    for ((topic, index), (offset, metadata)) in offsets {
+        let Ok(name) = TopicName::new(&topic) else { continue };
+        bytes += size_of::<Commit>() + id.as_str().len() + topic.len() + metadata.len();
+        let committed = CommittedOffset::copied(Offset(offset), &metadata, now);
+        batches.entry(bytes / BATCH_BYTES).or_default().push(Commit {
+            topic: name,
+            partition: PartitionIndex(index),
+            committed,
+        });
+    }
+    for commits in batches.into_values() {
+        let stored = link.local.groups.copy_offsets(id, commits).await;
+        if stored.map_err(|error| Error::Usage(format!("group {id}: {error}")))? == CopiedOffsets::Moved {
+            return Ok(CopiedOffsets::Moved);
+        }
+    }
+    Ok(CopiedOffsets::Stored)
+}
+
+async fn advance_start_offsets(link: &Link, id: &GroupId, offsets: Commits) -> Result<CopiedOffsets, Error> {
+    let admin = link.local.admin();
+    let present = match start_offsets(&admin, id).await {
+        Err(error) if error.error_code() == Some(ErrorCode::GroupIdNotFound) => Commits::new(),
+        other => other?,
+    };
+    let is_ahead = offsets.iter().any(|(partition, start)| present.get(partition) > Some(start));
+    if is_ahead || link.local.groups.summary(id).is_ok_and(|(members, _)| members > 0) {
+        return Ok(CopiedOffsets::Moved);
+    }
+    let higher = offsets.into_iter().filter(|(partition, start)| present.get(partition) < Some(start));
+    let higher: BTreeMap<Partition, i64> = higher.map(|(partition, (start, _))| (partition, start)).collect();
+    if !higher.is_empty() {
+        admin.reset_start_offsets(id.as_str(), &higher).await?;
+    }
+    Ok(CopiedOffsets::Stored)
+}

@@ -1,0 +1,116 @@
+//! Mirrors: copies of another cluster's topics and group offsets, with the same bytes at the same offsets.
+//!
+//! Invariants:
+//! * the source sees an ordinary consumer that only reads and describes;
+//! * a mirror deletes only records below the log start of the same topic at the source. In any doubt, the topic stops;
+//! * all durable state is in the logs and in the settings of the topics ([`Mirrored`](crate::config::Mirrored)).
+//!
+//! | task | runs on | file |
+//! |---|---|---|
+//! | read the source's metadata | every broker | `link.rs` |
+//! | copy records | the leader of each partition | `copier/` |
+//! | copy offsets | the coordinator of each group | `groups.rs` |
+//! | create topics; copy settings, ACLs and quotas | the unfenced broker with the lowest id | `planner.rs` |
+//! | abort the source's transactions after a promotion | the leader of each partition | `promoted.rs` |
+//!
+//! `broker` runs the tasks. The command line and the console show the [`status`].
+
+mod access;
+mod batches;
+pub mod check;
+mod copier;
+mod groups;
+mod link;
+mod local;
+mod local_report;
+mod plan;
+mod planner;
+mod problem;
+mod promoted;
+pub mod query;
+pub mod report;
+mod source;
+pub mod status;
+
+pub use local::LocalCluster;
+pub use source::client_settings;
+
+use crate::config::MirrorConfig;
+use crate::runtime::Task;
+use link::Link;
+use query::{Query, Reply};
+use report::{MirrorReport, TopicReport};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+const START_TIME_MAX: Duration = Duration::from_secs(10);
+const START_CHECK_INTERVAL: Duration = Duration::from_millis(20);
+
+/// The mirrors of a broker.
+pub struct Mirrors {
+    local: Arc<LocalCluster>,
+    links: Vec<Arc<Link>>,
+    /// A check reads from every partition of the source, so only one runs at a time.
+    checking: tokio::sync::Mutex<()>,
+}
+
+impl Mirrors {
+    /// Creates the mirrors without running them.
+    pub fn new(configs: &[MirrorConfig], local: LocalCluster) -> Mirrors {
+        if !configs.is_empty() {
+            // Consumers arrive with the member ids that the source has given them.
+            local.groups.let_unknown_members_rejoin();
+        }
+        let local = Arc::new(local);
+        let links = configs.iter().map(|config| Arc::new(Link::new(config.clone(), local.clone()))).collect();
+        Mirrors { local, links, checking: tokio::sync::Mutex::default() }
+    }
+
+    /// The background work.
+    pub fn tasks(&self) -> Vec<Task> {
+        let mut tasks: Vec<Task> = vec![Box::pin(promoted::abort_transactions(self.local.clone()))];
+        for link in &self.links {
+            tasks.push(Box::pin(link.clone().watch_source()));
+            tasks.push(Box::pin(link.clone().store_stops()));
+            tasks.push(Box::pin(copier::run(link.clone())));
+            tasks.push(Box::pin(groups::run(link.clone())));
+            tasks.push(Box::pin(planner::run(link.clone())));
+        }
+        tasks
+    }
+
+    /// Whether a mirror is about to create this topic, so that a client's request for its metadata must not.
+    pub fn expects_topic(&self, name: &str) -> bool {
+        self.links.iter().any(|link| link.expects_topic(name))
+    }
+
+    /// Waits until the first records of each topic are copied, or have failed.
+    pub async fn wait_for_topics(&self) {
+        let is_pending = |topic: &TopicReport| topic.lag().is_none() && topic.cause().is_none();
+        let has_begun = |report: &MirrorReport| report.problems.is_empty() && !report.topics.iter().any(is_pending);
+        let deadline = Instant::now() + START_TIME_MAX;
+        while !self.links.is_empty() && !self.reports().iter().all(has_begun) && Instant::now() < deadline {
+            sleep(START_CHECK_INTERVAL).await;
+        }
+    }
+
+    /// This broker's part of each mirror. Takes no lock of a log.
+    pub fn reports(&self) -> Vec<MirrorReport> {
+        local_report::build(&self.local, &self.links)
+    }
+
+    /// Answers the query of a command or of another broker.
+    pub async fn answer(&self, query: &Query) -> Reply {
+        match query {
+            Query::Reports => Reply::Reports(self.reports()),
+            Query::Check(name) => {
+                let Some(link) = self.links.iter().find(|link| link.config.name == *name) else {
+                    return Reply::UnknownMirror;
+                };
+                let _only_one = self.checking.lock().await;
+                Reply::Check(Box::pin(check::run(&link.config)).await)
+            }
+        }
+    }
+}

@@ -1,0 +1,163 @@
+//! Decides which settings a mirrored topic gets. These are pure functions.
+
+use super::source::{SourceImage, SourceTopic};
+use crate::client::admin::{SettingChanges, TopicSetting};
+use crate::config::{
+    BrokerConfig, Compaction, MirrorConfig, MirrorState, Mirrored, check_topic_configs, topic_entries,
+};
+use crate::types::TimestampMs;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+pub(super) type Configs = BTreeMap<String, String>;
+
+/// How many elections the source can have in a partition before its leader epoch reaches the mirror's.
+const EPOCH_DISTANCE: i32 = 1_000_000;
+/// With a shorter `delete.retention.ms`, no consumer can rely on tombstones, and every failover would stop the topic.
+const TOMBSTONE_TIME_MIN: Duration = Duration::from_secs(5 * 60);
+
+/// The prefixes of the settings that depend on a cluster's brokers and disks.
+const OF_CLUSTER: [&str; 9] = [
+    "min.insync.replicas",
+    "unclean.leader.election.enable",
+    "leader.replication.throttled.",
+    "follower.replication.throttled.",
+    "flush.",
+    "remote.",
+    "local.retention.",
+    "internal.",
+    "mirror.",
+];
+/// The settings whose defaults are copied too, because they decide which records a topic accepts and keeps.
+const WITH_DEFAULTS: [&str; 8] = [
+    "cleanup.policy",
+    "compression.type",
+    "delete.retention.ms",
+    "max.message.bytes",
+    "message.timestamp.type",
+    "min.compaction.lag.ms",
+    "retention.bytes",
+    "retention.ms",
+];
+
+/// The settings for the copy of a topic.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct WantedSettings {
+    pub(super) configs: Configs,
+    /// The names of those that Klamm does not accept.
+    pub(super) skipped: Vec<String>,
+}
+
+/// The settings of a topic without overrides on this broker.
+pub(super) fn defaults(broker: &BrokerConfig) -> Configs {
+    let entries = topic_entries(&Configs::new(), broker).into_iter();
+    entries.filter_map(|entry| Some((entry.name.to_owned(), entry.value?))).collect()
+}
+
+/// Chooses among the settings of the source's topic.
+pub(super) fn wanted_settings(mirror: &MirrorConfig, source: &[TopicSetting], defaults: &Configs) -> WantedSettings {
+    let mut wanted = WantedSettings::default();
+    for TopicSetting { name, value, is_override } in source.iter().filter(|setting| is_copied(mirror, &setting.name)) {
+        if *is_override || (WITH_DEFAULTS.contains(&name.as_str()) && defaults.get(name) != Some(value)) {
+            let mut single = Configs::from([(name.clone(), value.clone())]);
+            match check_topic_configs(&single) {
+                Ok(()) => wanted.configs.append(&mut single),
+                Err(_) => wanted.skipped.push(name.clone()),
+            }
+        }
+    }
+    if let Some(least) = mirror.retention_ms {
+        let at_source = source.iter().find(|setting| setting.name == "retention.ms");
+        let at_source: i64 = at_source.and_then(|setting| setting.value.parse().ok()).unwrap_or(-1);
+        let retention = if least < 0 || at_source < 0 { -1 } else { least.max(at_source) };
+        wanted.configs.insert("retention.ms".into(), retention.to_string());
+        wanted.configs.insert("retention.bytes".into(), "-1".into());
+        wanted.configs.insert(Mirrored::KEEPS_RECORDS.into(), "true".into());
+    }
+    wanted
+}
+
+/// The changes that give an existing topic the `wanted` settings.
+pub(super) fn changes(mirror: &MirrorConfig, current: &Configs, wanted: &Configs) -> SettingChanges {
+    let is_managed = |name: &&String| is_copied(mirror, name) || *name == Mirrored::KEEPS_RECORDS;
+    let removed = current.keys().filter(is_managed).filter(|name| !wanted.contains_key(*name));
+    let set = wanted.iter().filter(|(name, value)| current.get(*name) != Some(value));
+    removed
+        .map(|name| (name.clone(), None))
+        .chain(set.map(|(name, value)| (name.clone(), Some(value.clone()))))
+        .collect()
+}
+
+/// The settings that make a new topic a mirrored one.
+pub(super) fn first_state(
+    mirror: &MirrorConfig,
+    source: &SourceImage,
+    topic: &SourceTopic,
+    now: TimestampMs,
+) -> Configs {
+    let highest_epoch = topic.partitions.values().map(|leader| leader.epoch.0).fold(0, i32::max);
+    let start = mirror.since.map(|since| now.0.saturating_sub(milliseconds(since)).max(0));
+    let always = [
+        (Mirrored::NAME, mirror.name.clone()),
+        (Mirrored::STATE, MirrorState::Copying.name().into()),
+        (Mirrored::SOURCE_ID, source.source_id(topic)),
+        (Mirrored::FIRST_EPOCH, highest_epoch.saturating_add(EPOCH_DISTANCE).to_string()),
+        (Mirrored::SYNCED_AT, now.0.to_string()),
+    ];
+    let all = always.into_iter().chain(start.map(|start| (Mirrored::START, start.to_string())));
+    all.map(|(name, value)| (name.to_owned(), value)).collect()
+}
+
+/// For how long the copy of a compacted topic may be behind without missing a tombstone.
+pub(super) fn unsynced_ms_max(compaction: &Compaction) -> i64 {
+    milliseconds(compaction.tombstone_retention.max(TOMBSTONE_TIME_MIN))
+}
+
+fn is_copied(mirror: &MirrorConfig, setting: &str) -> bool {
+    !OF_CLUSTER.iter().any(|prefix| setting.starts_with(prefix)) && !mirror.excluded_settings.matches(setting)
+}
+
+fn milliseconds(time: Duration) -> i64 {
+    i64::try_from(time.as_millis()).unwrap_or(i64::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn configs(pairs: &[(&str, &str)]) -> Configs {
+        pairs.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
+    }
+
+    fn wanted(mirror: &MirrorConfig, overrides: &[(&str, &str)], inherited: &[(&str, &str)]) -> WantedSettings {
+        let settings = |pairs, is_override| {
+            configs(pairs).into_iter().map(move |(name, value)| TopicSetting { name, value, is_override })
+        };
+        let source: Vec<_> = settings(overrides, true).chain(settings(inherited, false)).collect();
+        wanted_settings(mirror, &source, &defaults(&BrokerConfig::default()))
+    }
+
+    #[test]
+    fn overrides_and_different_defaults_are_copied_but_not_the_settings_of_a_cluster() {
+        let overrides = [("segment.ms", "60000"), ("min.insync.replicas", "2"), ("confluent.tier.enable", "true")];
+        let inherited = [("retention.ms", "-1"), ("cleanup.policy", "delete"), ("segment.bytes", "104857600")];
+        let wanted = wanted(&MirrorConfig::new("prod"), &overrides, &inherited);
+        assert_eq!(wanted.configs, configs(&[("segment.ms", "60000"), ("retention.ms", "-1")]));
+        assert_eq!(wanted.skipped, ["confluent.tier.enable"]);
+    }
+
+    #[test]
+    fn the_retention_of_a_mirror_never_shortens_that_of_the_source() {
+        let mirror = MirrorConfig { retention_ms: Some(500), ..MirrorConfig::new("prod") };
+        for (at_source, here) in [("100", "500"), ("900", "900"), ("-1", "-1")] {
+            assert_eq!(wanted(&mirror, &[], &[("retention.ms", at_source)]).configs["retention.ms"], here);
+        }
+    }
+
+    #[test]
+    fn a_change_keeps_the_settings_that_are_not_copied() {
+        let current = configs(&[("segment.ms", "1"), ("flush.messages", "1"), ("mirror.name", "prod")]);
+        let changes = changes(&MirrorConfig::new("prod"), &current, &configs(&[("retention.ms", "2")]));
+        assert_eq!(changes, [("retention.ms".into(), Some("2".into())), ("segment.ms".into(), None)].into());
+    }
+}

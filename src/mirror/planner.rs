@@ -1,0 +1,327 @@
+//! Compares the topics of both clusters: creates topics and partitions, copies settings, and watches the source after a promotion.
+//!
+//! Invariants:
+//! * it deletes nothing, and never changes a topic that its mirror has not created;
+//! * a round can be repeated, or continued by another broker, at any point.
+
+use super::link::{Duty, Link, Source, TopicFindings};
+use super::local::{CoordinatorKind, LocalTopic};
+use super::plan::{self, Configs};
+use super::problem::{Problem, StopCause};
+use super::source::SourceImage;
+use super::{access, status};
+use crate::client::admin::SettingChanges;
+use crate::client::{Destination, Error, Partition, check, topic_name};
+use crate::config::{LogConfig, Mirrored};
+use crate::kraft::controller::NewTopic;
+use crate::types::TopicId;
+use crate::wire::ErrorCode;
+use kafka_protocol::messages::CreatePartitionsRequest;
+use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+use tokio::time::sleep;
+use tracing::{info, warn};
+
+/// The existing topics whose settings a round compares. The others follow in the next rounds.
+const COMPARED_TOPICS_MAX: usize = 500;
+/// The partitions and settings in one request for new topics, well below the controller's limit.
+const CREATED_RECORDS_MAX: usize = 2000;
+/// A broker of the source may have old metadata for a moment.
+const ROUNDS_BEFORE_STOP: u32 = 3;
+
+type Topics = BTreeMap<String, LocalTopic>;
+
+struct Planner {
+    link: Arc<Link>,
+    findings: BTreeMap<String, TopicFindings>,
+    /// The position of the next topic whose settings are compared.
+    next_compared: usize,
+    /// For how many rounds the source has lacked the original of a topic.
+    absences: HashMap<TopicId, u32>,
+    /// The source's end offsets that the promoted partitions have, as far as this broker can tell.
+    promoted_ends: HashMap<Partition, i64>,
+}
+
+/// Never returns.
+pub(super) async fn run(link: Arc<Link>) {
+    let mut planner = Planner::new(&link);
+    let _ = tokio::time::timeout(link.config.interval, link.wait_for_contact()).await;
+    loop {
+        if link.local.is_planner() {
+            planner.run_round().await;
+        } else {
+            planner = Planner::new(&link);
+            link.state.lock().problems.retain(|duty, _| !matches!(duty, Duty::Topics | Duty::Acls | Duty::Quotas));
+        }
+        link.state.lock().findings.clone_from(&planner.findings);
+        sleep(link.config.interval).await;
+    }
+}
+
+impl Planner {
+    fn new(link: &Arc<Link>) -> Planner {
+        Planner {
+            link: link.clone(),
+            findings: BTreeMap::new(),
+            next_compared: 0,
+            absences: HashMap::new(),
+            promoted_ends: HashMap::new(),
+        }
+    }
+
+    async fn run_round(&mut self) {
+        let link = self.link.clone();
+        let topics = link.topics();
+        if topics.values().any(|local| !local.mirrored.is_read_only()) {
+            // Without it, the source's transactional producers would time out instead of failing. The handler logs an error.
+            let _ = link.local.create_coordinators(CoordinatorKind::Transaction).await;
+        }
+        let Some(source) = link.reachable_source() else { return };
+        self.findings.retain(|name, _| source.image.topics.contains_key(name));
+        let copied = self.copy_topics(&source, &topics).await;
+        let stopped = self.stop_absent_topics(&source, &topics).await;
+        let renewed = self.renew_synced_times(&topics).await;
+        self.count_late_records(&source, &topics).await;
+        link.record_result(Duty::Topics, copied.and(stopped).and(renewed));
+        // Afterwards, the rules of this cluster are the operator's.
+        let is_finished = !topics.is_empty() && topics.values().all(|local| !local.mirrored.is_read_only());
+        let from = source.cluster.router();
+        if link.config.copies_acls && !is_finished {
+            link.record_result(Duty::Acls, access::copy_acls(&from, &link.local.router).await);
+        }
+        if link.config.copies_quotas && !is_finished {
+            link.record_result(Duty::Quotas, access::copy_quotas(&from, &link.local.router).await);
+        }
+    }
+
+    async fn copy_topics(&mut self, source: &Source, topics: &Topics) -> Result<(), Error> {
+        let link = self.link.clone();
+        let names = self.topics_to_compare(&source.image, topics);
+        let described = source.cluster.admin().topic_settings(&names).await?;
+        let defaults = plan::defaults(&link.local.partitions.config());
+        let mut problems = BTreeMap::new();
+        let mut new = Vec::new();
+        let mut changed = Vec::new();
+        for (name, settings) in described {
+            let Some(original) = source.image.topics.get(&name) else { continue };
+            let mut wanted = match settings {
+                Ok(settings) => plan::wanted_settings(&link.config, &settings, &defaults),
+                Err(code) => {
+                    problems.insert(name, Problem::from(code).to_string());
+                    continue;
+                }
+            };
+            self.findings.entry(name.clone()).or_default().skipped_settings = wanted.skipped;
+            let Some(local) = topics.get(&name) else {
+                wanted.configs.extend(plan::first_state(&link.config, &source.image, original, link.local.now()));
+                new.push(self.new_topic(&name, original.partitions.len(), wanted.configs));
+                continue;
+            };
+            if original.partitions.len() > local.topic.partitions.len()
+                && let Err(error) = self.add_partitions(&name, original.partitions.len()).await
+            {
+                problems.insert(name.clone(), error.to_string());
+            }
+            let changes = plan::changes(&link.config, &local.topic.configs, &wanted.configs);
+            changed.extend((!changes.is_empty()).then_some((name, changes)));
+        }
+        problems.extend(self.create(new).await);
+        problems.extend(self.alter(source, changed).await?);
+        names.iter().for_each(|name| self.set_problem(name, problems.remove(*name)));
+        Ok(())
+    }
+
+    /// The new topics, those with new partitions, and the next existing ones.
+    fn topics_to_compare<'a>(&mut self, source: &'a SourceImage, topics: &Topics) -> Vec<&'a str> {
+        let image = self.link.local.membership.image();
+        let mut names = Vec::new();
+        let mut existing = Vec::new();
+        for (name, original) in &source.topics {
+            match topics.get(name) {
+                None if image.topic(name).is_some() => self.set_problem(name, Some(Problem::LocalTopic.to_string())),
+                Some(local) if !is_copied(source, name, local) => self.set_problem(name, None),
+                Some(local) if local.topic.partitions.len() >= original.partitions.len() => {
+                    existing.push(name.as_str())
+                }
+                Some(_) | None => names.push(name.as_str()),
+            }
+        }
+        let first = if self.next_compared < existing.len() { self.next_compared } else { 0 };
+        self.next_compared = first + COMPARED_TOPICS_MAX;
+        names.extend(existing.into_iter().skip(first).take(COMPARED_TOPICS_MAX));
+        names
+    }
+
+    fn new_topic(&self, name: &str, partitions: usize, configs: Configs) -> NewTopic {
+        NewTopic {
+            partitions: Some(i32::try_from(partitions).unwrap_or(i32::MAX)),
+            configs: configs.into_iter().map(|(name, value)| (name, Some(value))).collect(),
+            ..NewTopic::automatic(name, &self.link.local.partitions.config())
+        }
+    }
+
+    /// Returns the problem of each topic that was not created.
+    async fn create(&self, mut topics: Vec<NewTopic>) -> Vec<(String, String)> {
+        let mut problems = Vec::new();
+        while !topics.is_empty() {
+            let mut records = 0;
+            let fits = |topic: &&NewTopic| {
+                records += topic.partitions.unwrap_or(1).unsigned_abs() as usize + topic.configs.len();
+                records <= CREATED_RECORDS_MAX
+            };
+            let count = topics.iter().take_while(fits).count().max(1);
+            let some: Vec<NewTopic> = topics.drain(..count).collect();
+            let results: Vec<_> = match self.link.local.membership.create_topics(some.clone()).await {
+                Ok(created) => {
+                    self.link.local.partitions.wait_applied(created.end).await;
+                    created
+                        .reply
+                        .into_iter()
+                        .map(|(name, made)| (name, made.err().map(|error| error.to_string())))
+                        .collect()
+                }
+                Err(error) => some.into_iter().map(|topic| (topic.name, Some(error.to_string()))).collect(),
+            };
+            for (topic, error) in results {
+                match error {
+                    None => info!(name = self.link.config.name, topic, "mirror created topic"),
+                    Some(error) => problems.push((topic, format!("could not create it here: {error}"))),
+                }
+            }
+        }
+        problems
+    }
+
+    async fn add_partitions(&self, name: &str, count: usize) -> Result<(), Error> {
+        let count = i32::try_from(count).unwrap_or(i32::MAX);
+        let topic =
+            CreatePartitionsTopic::default().with_name(topic_name(name)).with_count(count).with_assignments(None);
+        let request = CreatePartitionsRequest::default().with_topics(vec![topic]).with_timeout_ms(30_000);
+        let results = self.link.local.router.ask(Destination::Controller, |_| request).await?.results;
+        results
+            .iter()
+            .try_for_each(|one| check(one.error_code, one.error_message.as_deref(), "could not add partitions"))
+    }
+
+    /// Returns the problem of each topic whose settings were not changed.
+    async fn alter(
+        &self,
+        source: &Source,
+        mut changed: Vec<(String, SettingChanges)>,
+    ) -> Result<Vec<(String, String)>, Error> {
+        if changed.is_empty() {
+            return Ok(Vec::new());
+        }
+        // Settings are requested by name. Those of a topic that was created again must not compact the old records.
+        let image = SourceImage::read(&source.cluster, &self.link.config).await?;
+        let topics = self.link.topics();
+        changed.retain(|(name, _)| topics.get(name).is_some_and(|local| is_copied(&image, name, local)));
+        let failed = self.link.local.admin().alter_topics(&changed).await?;
+        Ok(failed.into_iter().map(|(name, error)| (name, error.to_string())).collect())
+    }
+
+    /// Stops the topics that were deleted at the source, or created again.
+    async fn stop_absent_topics(&mut self, source: &Source, topics: &Topics) -> Result<(), Error> {
+        let is_absent = |(name, local): &(&String, &LocalTopic)| {
+            let is_wanted = local.mirrored.state.is_copying() && self.link.config.selects_topic(name);
+            is_wanted && source.image.original(name, &local.mirrored).is_none()
+        };
+        let names: Vec<&str> = topics.iter().filter(is_absent).map(|(name, _)| name.as_str()).collect();
+        let before = std::mem::take(&mut self.absences);
+        if names.is_empty() {
+            return Ok(());
+        }
+        // The list of all topics also omits those that the user may not describe.
+        for found in source.cluster.metadata(Some(names)).await?.topics {
+            let Some((name, local)) = found.name.and_then(|name| topics.get_key_value(name.as_str())) else { continue };
+            let cause = match found.error_code {
+                0 if source.image.topics.contains_key(name) => StopCause::Recreated,
+                code if code == ErrorCode::UnknownTopicOrPartition.code() => StopCause::Deleted,
+                _ => continue,
+            };
+            let rounds = before.get(&local.topic.id).map_or(1, |rounds| rounds + 1);
+            self.absences.insert(local.topic.id, rounds);
+            if rounds >= ROUNDS_BEFORE_STOP {
+                self.link.stop(local.topic.id, cause.to_string());
+            }
+        }
+        Ok(())
+    }
+
+    /// Stores when compacted topics were last complete, for their next leaders.
+    async fn renew_synced_times(&self, topics: &Topics) -> Result<(), Error> {
+        let local = &self.link.local;
+        let now = local.now();
+        let mut due = Vec::new();
+        for (name, LocalTopic { topic, mirrored }) in topics.iter().filter(|(_, one)| one.mirrored.state.is_copying()) {
+            let config = LogConfig::resolve(&topic.configs, &local.partitions.config());
+            let Some(compaction) = config.ok().and_then(|config| config.compaction) else { continue };
+            let next = mirrored.synced_at.0.saturating_add(plan::unsynced_ms_max(&compaction) / 4);
+            due.extend((next <= now.0).then_some((name, next)));
+        }
+        if due.is_empty() {
+            return Ok(());
+        }
+        let status = status::gather(&local.router).await?.remove(&self.link.config.name).unwrap_or_default();
+        let changes = due.into_iter().filter_map(|(name, next)| {
+            let report = status.topics.get(name).filter(|report| report.lag().is_some())?;
+            let synced_at = Some(now.0 - report.progress.unsynced_ms).filter(|at| *at >= next)?;
+            Some((name.clone(), SettingChanges::from([(Mirrored::SYNCED_AT.into(), Some(synced_at.to_string()))])))
+        });
+        let changes: Vec<_> = changes.collect();
+        local.admin().alter_all_topics(&changes).await
+    }
+
+    /// Finds the promoted topics to which somebody has written at the source.
+    async fn count_late_records(&mut self, source: &Source, topics: &Topics) {
+        let mut promoted = Vec::new();
+        let mut leaders = HashMap::new();
+        for (name, local) in topics {
+            match source.image.original(name, &local.mirrored).filter(|_| !local.mirrored.is_read_only()) {
+                Some(original) => {
+                    promoted.push(local);
+                    leaders.extend(
+                        original.partitions.iter().map(|(index, leader)| ((name.clone(), *index), leader.broker)),
+                    );
+                }
+                None => self.findings.entry(name.clone()).or_default().late_records = 0,
+            }
+        }
+        self.promoted_ends.retain(|partition, _| leaders.contains_key(partition));
+        let copied_ends = self.link.local.copied_ends(&promoted).await;
+        let mut counts = BTreeMap::<String, i64>::new();
+        for (partition, offsets) in source.cluster.admin().offset_ranges(&leaders).await.found {
+            let is_new = topics.get(&partition.0).is_some_and(|local| partition.1 >= local.topic.partition_count());
+            let Some(copied) = copied_ends.get(&partition).copied().or(is_new.then_some(0)) else { continue };
+            // Once retention has deleted the copied records, their end is only known to be below the log start.
+            let promoted_end = *self.promoted_ends.entry(partition.clone()).or_insert(copied.min(offsets.end));
+            let count = counts.entry(partition.0).or_default();
+            *count = count.saturating_add((offsets.end - promoted_end.max(offsets.start)).max(0));
+        }
+        for (topic, offsets) in counts {
+            let findings = self.findings.entry(topic.clone()).or_default();
+            if std::mem::replace(&mut findings.late_records, offsets) == 0 && offsets > 0 {
+                warn!(
+                    name = self.link.config.name,
+                    topic,
+                    offsets,
+                    "the source of a promoted topic has records that were not copied; move its producers to this cluster"
+                );
+            }
+        }
+    }
+
+    fn set_problem(&mut self, topic: &str, problem: Option<String>) {
+        let findings = self.findings.entry(topic.to_owned()).or_default();
+        if let Some(error) = problem.as_ref().filter(|_| findings.problem != problem) {
+            warn!(name = self.link.config.name, topic, error, "could not mirror topic");
+        }
+        findings.problem = problem;
+    }
+}
+
+/// Whether a topic follows its original.
+fn is_copied(source: &SourceImage, name: &str, local: &LocalTopic) -> bool {
+    local.mirrored.state.is_copying() && source.original(name, &local.mirrored).is_some()
+}

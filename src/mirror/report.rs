@@ -1,0 +1,199 @@
+//! What a broker reports about its part of a mirror.
+//!
+//! Invariant: times are ages in milliseconds, so the clocks of brokers and commands need not agree.
+
+use serde::{Deserialize, Serialize};
+
+/// One broker's part of a mirror.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct MirrorReport {
+    pub name: String,
+    /// Whether the broker has the section of this mirror. Otherwise only topics refer to it.
+    pub is_configured: bool,
+    /// What fails apart from single topics.
+    pub problems: Vec<String>,
+    /// The bytes of records that the broker has appended since its start.
+    pub copied_bytes: u64,
+    /// All topics of the mirror, sorted by name.
+    pub topics: Vec<TopicReport>,
+    /// The groups that the broker coordinates.
+    pub groups: Vec<GroupReport>,
+    /// The age of the last complete copy of their offsets.
+    pub groups_age_ms: Option<i64>,
+}
+
+/// A topic of a mirror.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct TopicReport {
+    pub name: String,
+    pub state: TopicState,
+    /// The number of partitions here or at the source, whichever is higher.
+    pub partitions: usize,
+    /// The number of partitions that the reporting brokers lead, and in which they accept records from producers.
+    pub writable: usize,
+    /// Whether the source responds, and has a topic with this name.
+    pub is_at_source: bool,
+    /// Why it has stopped, or does not exist here, or its settings are not copied.
+    pub problem: Option<String>,
+    pub progress: Progress,
+    /// The partitions with an open transaction, each with its first offset.
+    pub open_transactions: Vec<(i32, i64)>,
+    /// The settings of the source's topic that Klamm does not accept.
+    pub skipped_settings: Vec<String>,
+    /// After a promotion: the number of offsets at the source that were not copied.
+    pub late_records: i64,
+}
+
+/// The stage of a topic. If brokers disagree, the first one in this order is shown.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum TopicState {
+    /// The mirror selects it, but has not created it.
+    #[default]
+    Missing,
+    Stopped,
+    Copying,
+    Promoting,
+    Promoted,
+}
+
+/// The progress of some partitions of a topic.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Progress {
+    /// The number of partitions whose lag is known.
+    pub measured: usize,
+    /// The offsets that they lack.
+    pub lag: i64,
+    /// How far the slowest partition is behind, also one whose lag is unknown.
+    pub lag_ms: i64,
+    /// The time since all were last known to be empty or complete.
+    pub unsynced_ms: i64,
+    /// For how long the source is known to have had no new record; `None` without partitions.
+    pub quiet_ms: Option<i64>,
+    /// The offsets that the source had deleted before their present leader could copy them.
+    pub missed: i64,
+    /// Whether the mirror's `rate` or a quota of the source slows them.
+    pub is_throttled: bool,
+    /// Why one of them is not copied.
+    pub problem: Option<String>,
+}
+
+/// A group with offsets in mirrored topics.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct GroupReport {
+    pub id: String,
+    pub state: GroupState,
+}
+
+/// Whether a group can move.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum GroupState {
+    /// It has the offsets of the source.
+    Copied,
+    /// It has earlier offsets, for example because their records are not copied yet.
+    Behind,
+    /// It runs here, and keeps its own offsets.
+    Moved,
+}
+
+impl TopicReport {
+    /// The offsets that the topic lacks; `None` unless all partitions are measured.
+    pub fn lag(&self) -> Option<i64> {
+        (self.state.is_copying() && self.progress.measured == self.partitions).then_some(self.progress.lag)
+    }
+
+    /// How far it is behind, to a tenth of a second; `None` if no leader copies it.
+    pub fn lag_seconds(&self) -> Option<f64> {
+        let is_known = self.lag().is_some() || self.progress.lag_ms > 0;
+        is_known.then_some((self.progress.lag_ms / 100) as f64 / 10.0)
+    }
+
+    /// Whether its promotion has taken effect in all partitions.
+    pub fn is_writable(&self) -> bool {
+        self.state == TopicState::Promoted && self.writable >= self.partitions && self.open_transactions.is_empty()
+    }
+
+    /// What an operator must look at.
+    pub fn cause(&self) -> Option<String> {
+        let count = self.late_records;
+        let late = || {
+            format!("the source has {count} offsets that were not copied. Find the producers that still write there")
+        };
+        self.problem.clone().or_else(|| self.progress.problem.clone()).or_else(|| (count > 0).then(late))
+    }
+
+    /// The [cause](TopicReport::cause), and facts that need no action.
+    pub fn remarks(&self) -> Vec<String> {
+        let mut remarks = Vec::from_iter(self.cause());
+        if self.progress.missed > 0 {
+            remarks.push(format!("the source deleted {} offsets before they were copied", self.progress.missed));
+        }
+        if self.progress.is_throttled {
+            remarks.push("slowed by the mirror's `rate` or a quota of the source".into());
+        }
+        if !self.skipped_settings.is_empty() {
+            remarks.push(format!("settings not copied: {}", self.skipped_settings.join(", ")));
+        }
+        remarks
+    }
+
+    /// Adds the report of another broker.
+    pub(super) fn merge(&mut self, other: TopicReport) {
+        self.state = self.state.min(other.state);
+        self.partitions = self.partitions.max(other.partitions);
+        self.writable += other.writable;
+        self.is_at_source |= other.is_at_source;
+        self.problem = self.problem.take().or(other.problem);
+        self.progress.merge(other.progress);
+        self.open_transactions.extend(other.open_transactions);
+        self.skipped_settings.extend(other.skipped_settings);
+        self.late_records = self.late_records.max(other.late_records);
+    }
+}
+
+impl Progress {
+    /// Adds other partitions.
+    pub(super) fn merge(&mut self, other: Progress) {
+        self.measured += other.measured;
+        self.lag = self.lag.saturating_add(other.lag);
+        self.lag_ms = self.lag_ms.max(other.lag_ms);
+        self.unsynced_ms = self.unsynced_ms.max(other.unsynced_ms);
+        self.quiet_ms = self.quiet_ms.into_iter().chain(other.quiet_ms).min();
+        self.missed = self.missed.saturating_add(other.missed);
+        self.is_throttled |= other.is_throttled;
+        self.problem = self.problem.take().or(other.problem);
+    }
+}
+
+impl TopicState {
+    /// Its name in commands, the console and metrics.
+    pub fn name(self) -> &'static str {
+        match self {
+            TopicState::Missing => "missing",
+            TopicState::Stopped => "stopped",
+            TopicState::Copying => "copying",
+            TopicState::Promoting => "promoting",
+            TopicState::Promoted => "promoted",
+        }
+    }
+
+    /// Whether records are copied.
+    pub fn is_copying(self) -> bool {
+        matches!(self, TopicState::Copying | TopicState::Promoting)
+    }
+}
+
+impl GroupState {
+    /// Its name in commands and the console.
+    pub fn name(self) -> &'static str {
+        match self {
+            GroupState::Copied => "copied",
+            GroupState::Behind => "behind",
+            GroupState::Moved => "moved",
+        }
+    }
+}

@@ -1,0 +1,75 @@
+//! The status of the mirrors in a cluster, merged from the reports of its brokers.
+//!
+//! Invariant: a partition that no broker has measured makes the lag of its topic unknown, not zero.
+
+use super::query::{self, Query, Reply};
+use super::report::{GroupState, MirrorReport, TopicReport, TopicState};
+use crate::client::admin::{Partial, ask_each};
+use crate::client::{Error, Router};
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+
+/// A mirror in the whole cluster.
+#[derive(Clone, Debug, Default)]
+pub struct MirrorStatus {
+    /// Whether any broker has its section.
+    pub is_configured: bool,
+    /// What fails apart from single topics, with the brokers on which it does.
+    pub problems: BTreeMap<String, Vec<i32>>,
+    pub topics: BTreeMap<String, TopicReport>,
+    pub groups: BTreeMap<String, GroupState>,
+    /// The age of the last complete copy of the offsets of all groups.
+    pub groups_age_ms: Option<i64>,
+}
+
+/// The mirrors by name.
+///
+/// # Errors
+/// No broker has reported.
+pub async fn gather(router: &Router) -> Result<BTreeMap<String, MirrorStatus>, Error> {
+    let ask = |broker| async move {
+        Ok(match query::ask(router, broker, &Query::Reports).await? {
+            Reply::Reports(reports) => vec![(broker, reports)],
+            Reply::Check(_) | Reply::UnknownMirror => Vec::new(),
+        })
+    };
+    let Partial { found, errors } = ask_each(router.brokers(), ask).await;
+    if let Some(error) = errors.values().next().filter(|_| found.is_empty()) {
+        return Err(error.clone());
+    }
+    let names = found.iter().flat_map(|(_, reports)| reports).map(|report| report.name.clone());
+    let mut mirrors: BTreeMap<String, MirrorStatus> =
+        names.map(|name| (name, MirrorStatus { groups_age_ms: Some(0), ..MirrorStatus::default() })).collect();
+    let failed = |problem| MirrorReport { problems: vec![problem], ..MirrorReport::default() };
+    for (name, status) in &mut mirrors {
+        for (broker, reports) in &found {
+            let report = reports.iter().find(|report| report.name == *name).cloned();
+            let missing =
+                || failed(format!("the configuration has no section [mirror.{name}]. Add it on every broker"));
+            status.add(*broker, report.unwrap_or_else(missing));
+        }
+        errors.iter().for_each(|(broker, error)| status.add(*broker, failed(error.to_string())));
+    }
+    Ok(mirrors)
+}
+
+impl MirrorStatus {
+    /// Whether nothing fails, and the lag of each topic is known.
+    pub fn is_healthy(&self) -> bool {
+        let is_known = |topic: &TopicReport| topic.lag().is_some() || topic.state == TopicState::Promoted;
+        self.problems.is_empty() && self.topics.values().all(|topic| topic.cause().is_none() && is_known(topic))
+    }
+
+    fn add(&mut self, broker: i32, report: MirrorReport) {
+        self.is_configured |= report.is_configured;
+        report.problems.into_iter().for_each(|problem| self.problems.entry(problem).or_default().push(broker));
+        self.groups.extend(report.groups.into_iter().map(|group| (group.id, group.state)));
+        self.groups_age_ms = self.groups_age_ms.zip(report.groups_age_ms).map(|(one, other)| one.max(other));
+        for topic in report.topics {
+            match self.topics.entry(topic.name.clone()) {
+                Entry::Occupied(known) => known.into_mut().merge(topic),
+                Entry::Vacant(place) => drop(place.insert(topic)),
+            }
+        }
+    }
+}
