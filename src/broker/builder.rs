@@ -4,7 +4,7 @@ use super::secured::{Identity, Secured};
 use super::temporary::{self, Temporary};
 use super::threads::Threads;
 use super::{Broker, Error, users};
-use crate::config::{self, BrokerConfig, Flags, Password};
+use crate::config::{self, BrokerConfig, Flags, MirrorConfig, Password};
 use crate::kraft::controller::NewTopic;
 use std::io;
 
@@ -81,6 +81,7 @@ pub struct Builder {
     flags: Flags,
     topics: Vec<(String, Option<i32>)>,
     secured: Secured,
+    mirrors: Vec<MirrorConfig>,
 }
 
 impl Builder {
@@ -134,6 +135,12 @@ impl Builder {
         self
     }
 
+    /// Adds a mirror of another cluster.
+    pub(crate) fn mirror(mut self, mirror: MirrorConfig) -> Builder {
+        self.mirrors.push(mirror);
+        self
+    }
+
     /// Starts the broker. When this returns, it accepts clients, and its topics are ready.
     ///
     /// If the caller's runtime has a single thread, as in a `#[tokio::test]`, the broker starts its own threads. It therefore also serves
@@ -163,6 +170,7 @@ impl Builder {
         let authority = self.secure()?;
         let text = if self.is_ephemeral { EPHEMERAL } else { "" };
         let mut config = BrokerConfig::parse("the broker's own settings", text, &self.flags)?;
+        config.mirrors.append(&mut self.mirrors);
         if self.is_ephemeral {
             // Only a standalone broker can be reset.
             config.close_unprotected_controller();
@@ -184,6 +192,9 @@ impl Builder {
             let topics = self.topics.into_iter();
             let topics = topics.map(|(name, partitions)| NewTopic { name, partitions, ..NewTopic::default() });
             let _ = broker.services.first_topics.set(topics.collect());
+        }
+        if let Some(services) = &broker.services.broker {
+            services.mirrors.wait_for_topics().await;
         }
         Ok(broker)
     }

@@ -59,6 +59,11 @@ fn check(file: &Path) -> ExitCode {
     match BrokerConfig::check(file) {
         Err(errors) => refuse(&errors),
         Ok(config) => {
+            for mirror in &config.mirrors {
+                if let Err(error) = crate::mirror::client_settings(mirror) {
+                    return refuse(&[format!("{}: mirror {}: {error}", file.display(), mirror.name)]);
+                }
+            }
             warn(&config.warnings);
             // Scripts may look for the second form.
             let verdict = if io::stdout().is_terminal() { "is valid" } else { "is taken" };

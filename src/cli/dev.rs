@@ -2,15 +2,21 @@
 //!
 //! Invariant: standard output gets only the addresses of the broker and its console, and the path of its CA certificate.
 
+use super::failure::explain_with_hint;
 use super::logging::{log_to_stderr, report_exit};
 use super::serve::{Failure, catch_signals, raise_descriptor_limit, refuse, run_to_end, stop};
 use super::{FAILED, units};
 use crate::broker::{Broker, BuildError};
-use crate::config::Password;
+use crate::client::Cluster;
+use crate::config::{MirrorConfig, Password, Patterns};
+use crate::mirror::client_settings;
+use crate::types::parse_duration;
 use clap::Args;
 use std::io::{self, Read, Write};
+use std::path::PathBuf;
 use std::process::ExitCode;
 use std::str::FromStr;
+use std::time::Duration;
 use tokio::sync::oneshot;
 
 /// Arguments of `klamm dev`.
@@ -18,9 +24,18 @@ use tokio::sync::oneshot;
 #[command(after_help = "The broker prints KLAMM_BROKERS=HOST:PORT and KLAMM_CONSOLE=URL, and with --tls also
 KLAMM_AUTHORITY=FILE. Its data is deleted when it stops.")]
 pub(super) struct Arguments {
-    /// Create these topics: NAME or NAME:PARTITIONS, separated by commas.
+    /// Create these topics: NAME or NAME:PARTITIONS, separated by commas. With --mirror: copy those that match these patterns.
     #[arg(long, value_name = "TOPICS", value_delimiter = ',')]
     topics: Vec<Topic>,
+    /// Copy topics and group offsets from the cluster at this address; the mirror has the name dev.
+    #[arg(long, value_name = "HOST:PORT")]
+    mirror: Option<String>,
+    /// Copy only the records of this last time, such as 1h. Compacted topics are copied whole.
+    #[arg(long, value_name = "TIME", requires = "mirror", value_parser = parse_duration)]
+    since: Option<Duration>,
+    /// Read the client options for that cluster, such as its login, from this properties file.
+    #[arg(long, value_name = "FILE", requires = "mirror")]
+    client_config: Option<PathBuf>,
     /// Listen on HOST:PORT; port 0 picks a free port.
     #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:0")]
     listen: String,
@@ -98,7 +113,15 @@ pub(super) fn run(arguments: &Arguments) -> ExitCode {
         return refuse(&error);
     }
     raise_descriptor_limit();
-    match run_to_end(serve(arguments)) {
+    let mirror = match arguments.mirror.as_ref().map(|source| mirror(source, arguments)).transpose() {
+        Ok(mirror) => mirror,
+        Err(error) => return refuse(&error),
+    };
+    let reached = mirror.as_ref().map_or(ExitCode::SUCCESS, |mirror| super::run_to_end(reach_source(mirror)));
+    if reached != ExitCode::SUCCESS {
+        return reached;
+    }
+    match run_to_end(serve(arguments, mirror)) {
         Ok(()) => ExitCode::SUCCESS,
         Err(Failure::Build(BuildError::Config(error))) => refuse(&error),
         Err(error) => {
@@ -108,7 +131,36 @@ pub(super) fn run(arguments: &Arguments) -> ExitCode {
     }
 }
 
-async fn serve(arguments: &Arguments) -> Result<(), Failure> {
+fn mirror(source: &str, arguments: &Arguments) -> Result<MirrorConfig, String> {
+    let mut mirror = MirrorConfig {
+        client_file: arguments.client_config.clone(),
+        since: arguments.since,
+        ..MirrorConfig::new("dev")
+    };
+    mirror.set_client("bootstrap.servers", source);
+    if arguments.topics.iter().any(|topic| topic.partitions.is_some()) {
+        return Err("with --mirror, topics have the partitions of the source: write --topics without numbers".into());
+    }
+    if !arguments.topics.is_empty() {
+        mirror.topics.included = Patterns::new(&arguments.topics.iter().map(|topic| &topic.name).collect::<Vec<_>>())?;
+    }
+    Ok(mirror)
+}
+
+/// A temporary broker without its source would be of no use.
+async fn reach_source(mirror: &MirrorConfig) -> Result<ExitCode, super::Failure> {
+    let cluster = match Cluster::connect(client_settings(mirror)?).await {
+        Ok(cluster) => cluster,
+        Err(error) => return Ok(explain_with_hint(&error.into(), "check --mirror and --client-config")),
+    };
+    let topics = cluster.metadata(None).await?.topics;
+    if !topics.iter().flat_map(|topic| &topic.name).any(|name| mirror.selects_topic(name)) {
+        eprintln!("klamm: no topic of the source matches yet; --topics takes regular expressions, such as 'orders.*'");
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+async fn serve(arguments: &Arguments, mirror: Option<MirrorConfig>) -> Result<(), Failure> {
     let stop_signal = catch_signals()?;
     let mut builder = Broker::builder().ephemeral().listen(&arguments.listen);
     if let Some(address) = &arguments.advertise {
@@ -124,9 +176,10 @@ async fn serve(arguments: &Arguments) -> Result<(), Failure> {
         let (name, value) = setting.split_once('=').unwrap_or((&setting, ""));
         builder = builder.setting(name, value);
     }
-    for Topic { name, partitions } in &arguments.topics {
-        builder = builder.topic(name, *partitions);
-    }
+    builder = match mirror {
+        Some(mirror) => builder.mirror(mirror),
+        None => arguments.topics.iter().fold(builder, |builder, topic| builder.topic(&topic.name, topic.partitions)),
+    };
     let broker = builder.start().await?;
     let brokers: Vec<String> = broker.bound().iter().map(|bound| bound.advertised.clone()).collect();
     let brokers = brokers.join(",");

@@ -33,6 +33,7 @@ mod input;
 mod lag;
 mod log;
 mod logging;
+mod mirror;
 mod mistakes;
 mod output;
 mod produce;
@@ -122,6 +123,9 @@ enum Command {
     User(ClusterCommand<user::Command>),
     /// Inspect and rebalance a cluster, change its controllers.
     Cluster(cluster::Arguments),
+    /// Check, watch and promote mirrors of other clusters.
+    #[command(alias = "mirrors")]
+    Mirror(ClusterCommand<mirror::Command>),
     /// Inspect transactions, abort hanging ones.
     #[command(aliases = ["txns", "transaction", "transactions"])]
     Txn(ClusterCommand<txn::Command>),
@@ -198,6 +202,7 @@ pub fn run(started: Instant) -> ExitCode {
         Command::Acl(arguments) => acl::run(&arguments),
         Command::User(arguments) => user::run(&arguments),
         Command::Cluster(arguments) => cluster::run(&arguments),
+        Command::Mirror(arguments) => mirror::run(&arguments),
         Command::Txn(arguments) => txn::run(&arguments),
         Command::Bench(arguments) => bench::run(&arguments),
         Command::Profile(arguments) => profile::run(&arguments),

@@ -1,0 +1,112 @@
+//! `klamm mirror resume`, `reset` and `remove`.
+
+use super::status::{find, select};
+use crate::cli::output::{named, report_done};
+use crate::cli::topic::create::deletion_request;
+use crate::cli::{Confirmation, Failure, usage};
+use crate::client::admin::SettingChanges;
+use crate::client::{Cluster, Destination, check};
+use crate::config::{MirrorState, Mirrored};
+use crate::mirror::report::{TopicReport, TopicState};
+use crate::runtime::Clock;
+use std::process::ExitCode;
+
+pub(super) async fn resume(
+    cluster: &Cluster,
+    mirror: &str,
+    topics: &[String],
+    confirmation: Confirmation,
+) -> Result<ExitCode, Failure> {
+    let status = find(cluster, mirror).await?;
+    let mut topics = select(&status, topics, &[TopicState::Stopped, TopicState::Promoting])?;
+    refuse_promoted(&topics)?;
+    topics.retain(|topic| topic.state != TopicState::Copying);
+    if topics.is_empty() {
+        report_done("no topic is stopped or being promoted");
+        return Ok(ExitCode::SUCCESS);
+    }
+    let warning = "Topics that still differ from the source stop again. Compacted ones keep the keys whose tombstones they have missed.";
+    if confirmation.confirm(&preview(&topics, warning), "Resume them?")? {
+        let resumed = |topic: &&TopicReport| {
+            let mut changes = new_state(MirrorState::Copying);
+            if topic.state == TopicState::Stopped {
+                changes.insert(Mirrored::STOP_CAUSE.into(), None);
+                changes.insert(Mirrored::SYNCED_AT.into(), Some(Clock::system().now().0.to_string()));
+            }
+            (topic.name.clone(), changes)
+        };
+        cluster.admin().alter_all_topics(&topics.iter().map(resumed).collect::<Vec<_>>()).await?;
+        report_done(format_args!("resumed {}", named("topic", &names(&topics))));
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+pub(super) async fn reset(
+    cluster: &Cluster,
+    mirror: &str,
+    topics: &[String],
+    confirmation: Confirmation,
+) -> Result<ExitCode, Failure> {
+    let status = find(cluster, mirror).await?;
+    let topics = select(&status, topics, &[TopicState::Stopped])?;
+    refuse_promoted(&topics)?;
+    if topics.is_empty() {
+        return Err(usage("no topic is stopped: name the topics to reset"));
+    }
+    if let Some(topic) = topics.iter().find(|topic| !topic.is_at_source) {
+        return Err(usage(format!(
+            "cannot copy {} again: the source is unreachable or lacks it, so this may be the only copy. To discard it, run \
+             `klamm topic delete`",
+            topic.name
+        )));
+    }
+    let warning = "Their records and group offsets here are deleted, also those that the source no longer has.";
+    if confirmation.confirm(&preview(&topics, warning), "Delete and copy them again?")? {
+        let request = |version| deletion_request(topics.iter().map(|topic| topic.name.as_str()), version);
+        for result in cluster.ask(Destination::Controller, request).await?.responses {
+            check(result.error_code, result.error_message.as_deref(), "could not delete a topic")?;
+        }
+        report_done(format_args!("reset {}", named("topic", &names(&topics))));
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+pub(super) async fn remove(cluster: &Cluster, mirror: &str) -> Result<ExitCode, Failure> {
+    let status = find(cluster, mirror).await?;
+    if status.is_configured {
+        return Err(usage(format!(
+            "remove [mirror.{mirror}] from the configuration of each broker first, and restart it"
+        )));
+    }
+    if let Some(topic) = status.topics.values().find(|topic| !topic.is_writable()) {
+        return Err(usage(format!(
+            "topic {} is not promoted, or lacks a leader: promote or delete it first",
+            topic.name
+        )));
+    }
+    let removals: SettingChanges = Mirrored::SETTINGS.iter().map(|name| ((*name).to_owned(), None)).collect();
+    let changes: Vec<_> = status.topics.into_keys().map(|topic| (topic, removals.clone())).collect();
+    cluster.admin().alter_all_topics(&changes).await?;
+    report_done(format_args!("removed mirror {mirror}"));
+    Ok(ExitCode::SUCCESS)
+}
+
+pub(super) fn new_state(state: MirrorState) -> SettingChanges {
+    SettingChanges::from([(Mirrored::STATE.into(), Some(state.name().into()))])
+}
+
+pub(super) fn names(topics: &[&TopicReport]) -> Vec<String> {
+    topics.iter().map(|topic| topic.name.clone()).collect()
+}
+
+fn refuse_promoted(topics: &[&TopicReport]) -> Result<(), Failure> {
+    match topics.iter().find(|topic| topic.state == TopicState::Promoted) {
+        Some(topic) => Err(usage(format!("topic {} was promoted, and may have records of its own", topic.name))),
+        None => Ok(()),
+    }
+}
+
+fn preview(topics: &[&TopicReport], warning: &str) -> String {
+    let lines = topics.iter().map(|topic| format!("{}: {}\n", topic.name, topic.state.name()));
+    lines.chain([warning.to_owned()]).collect()
+}

@@ -1,0 +1,73 @@
+//! `klamm mirror`: checks, shows and promotes the mirrors of a cluster.
+//!
+//! Invariant: a command changes only the settings of topics, or deletes topics, so it can be repeated after any interruption.
+
+mod changes;
+mod check;
+mod promote;
+mod status;
+
+use super::{ClusterCommand, Confirmation, with_cluster};
+use clap::{Args, Subcommand};
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+/// The subcommands of `klamm mirror`.
+#[derive(Subcommand, Clone, Debug)]
+pub(super) enum Command {
+    /// Show what a mirror would copy, and what it cannot; exit with 1 if something is missing.
+    Check {
+        /// Name of the mirror.
+        mirror: String,
+        /// Read the mirror from this file and connect to its source from here, instead of asking a broker.
+        #[arg(long, value_name = "FILE")]
+        config: Option<PathBuf>,
+    },
+    /// Show the state and lag of each topic and group; exit with 1 if something fails.
+    Status {
+        /// Name of the mirror [default: all]
+        mirror: Option<String>,
+    },
+    /// Wait until the copy is complete, then let producers write to it.
+    Promote(promote::Arguments),
+    /// Compare stopped topics with the source again, or cancel an unfinished promotion.
+    Resume(Selection),
+    /// Delete the copies of topics, so that the mirror copies them again.
+    Reset(Selection),
+    /// Detach the promoted topics of a mirror that is no longer configured.
+    Remove {
+        /// Name of the mirror.
+        mirror: String,
+    },
+}
+
+/// Some topics of a mirror.
+#[derive(Args, Clone, Debug)]
+pub(super) struct Selection {
+    /// Name of the mirror.
+    mirror: String,
+    /// Names of its topics [default: all that are stopped]
+    #[arg(value_name = "TOPIC")]
+    topics: Vec<String>,
+    #[command(flatten)]
+    confirmation: Confirmation,
+}
+
+pub(super) fn run(arguments: &ClusterCommand<Command>) -> ExitCode {
+    let output = arguments.output;
+    if let Command::Check { mirror, config: Some(file) } = &arguments.command {
+        return super::run_to_end(check::from_file(mirror, file, &arguments.connection, output));
+    }
+    with_cluster(&arguments.connection, async |cluster| match &arguments.command {
+        Command::Check { mirror, .. } => check::at_broker(cluster, mirror, output).await,
+        Command::Status { mirror } => status::print(cluster, mirror.as_deref(), output).await,
+        Command::Promote(promotion) => promote::run(cluster, promotion, output).await,
+        Command::Resume(Selection { mirror, topics, confirmation }) => {
+            changes::resume(cluster, mirror, topics, *confirmation).await
+        }
+        Command::Reset(Selection { mirror, topics, confirmation }) => {
+            changes::reset(cluster, mirror, topics, *confirmation).await
+        }
+        Command::Remove { mirror } => changes::remove(cluster, mirror).await,
+    })
+}

@@ -1,0 +1,173 @@
+//! `klamm mirror promote`.
+//!
+//! Invariant: without `--force`, topics are promoted only after the source has confirmed, since the start of the command, that all their
+//! records are committed here, and the offsets of groups were copied after that.
+
+use super::changes::{names, new_state};
+use super::status::{find, select};
+use crate::cli::output::{Output, Table, cells};
+use crate::cli::{Confirmation, FAILED, Failure, printable, units, usage};
+use crate::client::Cluster;
+use crate::config::MirrorState;
+use crate::mirror::report::{TopicReport, TopicState};
+use crate::mirror::status::MirrorStatus;
+use crate::types::parse_duration;
+use clap::Args;
+use std::process::ExitCode;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+/// For how long the source must have had no new record.
+const QUIET_MS_MIN: i64 = 3000;
+const POLL_PAUSE: Duration = Duration::from_millis(200);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Arguments of `klamm mirror promote`.
+#[derive(Args, Clone, Debug)]
+#[command(after_help = "Stop the producers of the source first. Producers that come here while the command waits
+retry until it has finished. A promotion cannot be undone.")]
+pub(in crate::cli) struct Arguments {
+    /// Name of the mirror.
+    mirror: String,
+    /// Names of its topics [default: all]
+    #[arg(value_name = "TOPIC")]
+    topics: Vec<String>,
+    /// Do not wait for the source. Records that are not copied stay behind, and open transactions are aborted.
+    #[arg(long)]
+    force: bool,
+    /// Give up after this time.
+    #[arg(long, value_name = "TIME", default_value = "60s", value_parser = parse_duration)]
+    timeout: Duration,
+    #[command(flatten)]
+    confirmation: Confirmation,
+}
+
+pub(super) async fn run(cluster: &Cluster, arguments: &Arguments, output: Output) -> Result<ExitCode, Failure> {
+    let mut status = find(cluster, &arguments.mirror).await?;
+    let existing = [TopicState::Copying, TopicState::Stopped, TopicState::Promoting, TopicState::Promoted];
+    let selected = select(&status, &arguments.topics, &existing)?;
+    if selected.is_empty() {
+        return Err(usage("the mirror has no topics yet; see `klamm mirror status`"));
+    }
+    let all = names(&selected);
+    let pending: Vec<&TopicReport> = selected.into_iter().filter(|topic| topic.state != TopicState::Promoted).collect();
+    if !confirm(arguments, &status, &pending)? {
+        return Ok(ExitCode::SUCCESS);
+    }
+    let pending = names(&pending);
+    if !arguments.force && !pending.is_empty() {
+        set_state(cluster, &pending, MirrorState::Promoting).await?;
+        if !wait_until_complete(cluster, arguments, &pending).await {
+            eprintln!(
+                "klamm: nothing was promoted. Run the command again, add --force, or cancel it with `klamm mirror resume`"
+            );
+            return Ok(ExitCode::from(FAILED));
+        }
+    }
+    // The confirmation may have taken a while.
+    status = find(cluster, &arguments.mirror).await?;
+    set_state(cluster, &pending, MirrorState::Promoted).await?;
+    output.print(&summary(&status, &all))?;
+    let is_done = wait(cluster, arguments, |status| {
+        let waiting = all.iter().find(|name| !status.topics.get(*name).is_some_and(TopicReport::is_writable))?;
+        Some(format!("{waiting} is promoted, but a partition has no leader or too few replicas yet"))
+    });
+    Ok(if is_done.await { ExitCode::SUCCESS } else { ExitCode::from(FAILED) })
+}
+
+/// Refuses topics that cannot become complete, and asks before a forced promotion. Returns whether to proceed.
+fn confirm(arguments: &Arguments, status: &MirrorStatus, pending: &[&TopicReport]) -> Result<bool, Failure> {
+    let missing =
+        status.topics.values().filter(|topic| arguments.topics.is_empty() && topic.state == TopicState::Missing);
+    let topics: Vec<&TopicReport> = pending.iter().copied().chain(missing).collect();
+    if let Some(topic) = topics.iter().find(|topic| !arguments.force && !topic.state.is_copying()) {
+        let reason = obstacle(topic).unwrap_or_default();
+        return Err(usage(format!("cannot promote {}: {reason}. To promote other topics, name them", topic.name)));
+    }
+    let line = |topic: &&TopicReport| format!("{}: {}\n", topic.name, obstacle(topic).as_deref().unwrap_or("complete"));
+    if arguments.confirmation.dry_run || (arguments.force && !pending.is_empty()) {
+        return arguments
+            .confirmation
+            .confirm(&topics.iter().map(line).collect::<String>(), "Promote them as they are?");
+    }
+    Ok(true)
+}
+
+async fn set_state(cluster: &Cluster, topics: &[String], state: MirrorState) -> Result<(), Failure> {
+    let changes: Vec<_> = topics.iter().map(|topic| (topic.clone(), new_state(state))).collect();
+    Ok(cluster.admin().alter_all_topics(&changes).await?)
+}
+
+async fn wait_until_complete(cluster: &Cluster, arguments: &Arguments, topics: &[String]) -> bool {
+    let began = Instant::now();
+    let mut complete_since = None;
+    let is_after = |age_ms: i64, moment: Instant| u128::from(age_ms.unsigned_abs()) < moment.elapsed().as_millis();
+    wait(cluster, arguments, |status| {
+        let incomplete = topics.iter().find_map(|name| {
+            let Some(topic) = status.topics.get(name) else { return Some(format!("{name} was deleted")) };
+            let is_old = topic.state.is_copying() && !is_after(topic.progress.unsynced_ms, began);
+            let reason = obstacle(topic).or_else(|| is_old.then(|| "the source has not confirmed its end".into()));
+            reason.map(|reason| format!("{name}: {reason}"))
+        });
+        if incomplete.is_some() {
+            complete_since = None;
+            return incomplete;
+        }
+        let since = *complete_since.get_or_insert_with(Instant::now);
+        if status.groups_age_ms.is_some_and(|age_ms| is_after(age_ms, since)) {
+            return None;
+        }
+        Some(status.problems.keys().next().map_or("the offsets of groups are being copied", String::as_str).to_owned())
+    })
+    .await
+}
+
+/// Waits until `reason` returns none, and shows it meanwhile. Returns `false` after the timeout.
+async fn wait(
+    cluster: &Cluster,
+    arguments: &Arguments,
+    mut reason: impl FnMut(&MirrorStatus) -> Option<String>,
+) -> bool {
+    let began = Instant::now();
+    let mut shown_at = began;
+    loop {
+        let status = find(cluster, &arguments.mirror).await;
+        let Some(reason) = status.map_or_else(|error| Some(error.to_string()), |status| reason(&status)) else {
+            return true;
+        };
+        if began.elapsed() >= arguments.timeout {
+            eprintln!("klamm: gave up after {}: {}", units::time(arguments.timeout), printable(reason));
+            return false;
+        }
+        if shown_at.elapsed() >= PROGRESS_INTERVAL {
+            eprintln!("klamm: waiting: {}", printable(reason));
+            shown_at = Instant::now();
+        }
+        sleep(POLL_PAUSE).await;
+    }
+}
+
+/// Why the copy of a topic may be incomplete.
+fn obstacle(topic: &TopicReport) -> Option<String> {
+    match (topic.lag(), topic.open_transactions.first()) {
+        _ if topic.state == TopicState::Promoted => None,
+        (None, _) => Some(topic.cause().unwrap_or_else(|| "its lag is unknown".into())),
+        (Some(lag @ 1..), _) => Some(format!("{lag} offsets are not copied yet")),
+        _ if topic.progress.quiet_ms < Some(QUIET_MS_MIN) => Some("producers may still write to the source".into()),
+        (_, Some((partition, offset))) => {
+            Some(format!("partition {partition} has an open transaction at offset {offset}"))
+        }
+        (_, None) => None,
+    }
+}
+
+/// What each topic lacked just before its promotion.
+fn summary(status: &MirrorStatus, names: &[String]) -> Table {
+    let mut table = Table::new(&["topic", "state", "lag", "aborted transactions"]);
+    for topic in names.iter().filter_map(|name| status.topics.get(name)) {
+        let aborted =
+            topic.open_transactions.iter().map(|(partition, offset)| format!("{}-{partition}@{offset}", topic.name));
+        table.row(cells![&*topic.name, TopicState::Promoted.name(), topic.lag(), aborted.collect::<Vec<_>>()]);
+    }
+    table
+}
