@@ -123,6 +123,23 @@ groups:
         annotations:
           summary: "Retention deletes records of topic {{ $labels.topic }} before share group {{ $labels.group }} has finished them"
           description: Raise retention.ms and retention.bytes of the topic, or add members to the group.
+      - alert: KlammMirrorFails
+        expr: klamm_mirror_problems > 0 or max without (topic) (klamm_mirror_topic_failing) > 0
+        for: 5m
+        annotations:
+          summary: "Mirror {{ $labels.mirror }} fails on {{ $labels.instance }}"
+          description: Run `klamm mirror status` for the topics and the cause.
+      - alert: KlammMirrorLags
+        expr: klamm_mirror_lag_seconds > 60
+        for: 10m
+        annotations:
+          summary: "Mirror {{ $labels.mirror }} is {{ $value | humanizeDuration }} behind in topic {{ $labels.topic }}"
+          description: A loss of the source would lose these records. Check the network, the mirror's rate, and its quota at the source.
+      - alert: KlammSourceStillWritten
+        expr: klamm_mirror_late_records > 0
+        annotations:
+          summary: "The source of mirror {{ $labels.mirror }} has records that the promoted topic {{ $labels.topic }} lacks"
+          description: Find the producers that still write to the old cluster, and move them. Their records are not copied.
       - alert: KlammCertificateExpires
         expr: klamm_certificate_expiry_seconds - time() < 7 * 24 * 3600
         annotations:

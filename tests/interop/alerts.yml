@@ -137,3 +137,21 @@ tests:
           - {labels: '{alertname="KlammControllerLost", instance="a"}', value: 1}
           - {labels: '{alertname="KlammNoActiveController", instance="b"}', value: 1}
           - {labels: '{alertname="KlammDisksUneven", instance="a"}', value: 1}
+
+  - name: mirrors
+    interval: 1m
+    input_series:
+      - {series: 'klamm_mirror_problems{mirror="unreachable"}', values: "1x20"}
+      - {series: 'klamm_mirror_problems{mirror="stopped"}', values: "0x20"}
+      - {series: 'klamm_mirror_topic_failing{mirror="stopped", topic="a"}', values: "1x20"}
+      - {series: 'klamm_mirror_lag_seconds{mirror="slow", topic="a"}', values: "0+30x20"}
+      - {series: 'klamm_mirror_lag_seconds{mirror="fine", topic="a"}', values: "1x20"}
+      - {series: 'klamm_mirror_late_records{mirror="promoted", topic="a"}', values: "0x18 3 3"}
+    promql_expr_test:
+      - expr: count by (alertname, mirror) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="KlammMirrorFails", mirror="unreachable"}', value: 1}
+          - {labels: '{alertname="KlammMirrorFails", mirror="stopped"}', value: 1}
+          - {labels: '{alertname="KlammMirrorLags", mirror="slow"}', value: 1}
+          - {labels: '{alertname="KlammSourceStillWritten", mirror="promoted"}', value: 1}

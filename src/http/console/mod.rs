@@ -17,6 +17,7 @@ mod find;
 mod forward;
 mod groups;
 mod html;
+mod mirrors;
 mod overview;
 mod page;
 mod partition;
@@ -52,6 +53,7 @@ pub(super) fn routes() -> Router<Arc<AdminState>> {
         .route("/transactions", page(transactions::build))
         .route("/transactions/abort", post(transactions::abort))
         .route("/cluster", get(cluster::show))
+        .route("/mirrors", page(mirrors::build))
         .route("/events", page(events::build))
         .route("/settings", page(settings::build))
         .merge(assets::routes())

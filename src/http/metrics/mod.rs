@@ -6,6 +6,7 @@
 mod broker;
 mod clients;
 mod groups;
+mod mirrors;
 mod replicas;
 mod requests;
 mod share_groups;
@@ -108,6 +109,7 @@ impl Collector for Metrics {
         groups::write(page, &self.running, &self.snapshot, names_partitions)?;
         share_groups::write(page, &self.running)?;
         clients::write(page, &self.running)?;
+        mirrors::write(page, &self.running)?;
         match names_partitions {
             true => topics::write_partitions(page, &self.snapshot),
             false => topics::write_sizes(page, &self.snapshot),

@@ -19,19 +19,21 @@ pub(in crate::http::console) enum Section {
     Transactions,
     Clients,
     Brokers,
+    Mirrors,
     Events,
     Security,
     Settings,
 }
 
 /// The address and name of each section, and the permission on the cluster that it needs.
-const SECTIONS: [(Section, &str, &str, Option<Operation>); 9] = [
+const SECTIONS: [(Section, &str, &str, Option<Operation>); 10] = [
     (Section::Overview, "./", "Overview", None),
     (Section::Topics, "topics", "Topics", None),
     (Section::Groups, "groups", "Groups", None),
     (Section::Transactions, "transactions", "Transactions", None),
     (Section::Clients, "clients", "Clients", Some(Operation::Describe)),
     (Section::Brokers, "cluster", "Brokers", Some(Operation::Describe)),
+    (Section::Mirrors, "mirrors", "Mirrors", Some(Operation::Describe)),
     (Section::Events, "events", "Events", Some(Operation::Describe)),
     (Section::Security, "acls", "Security", Some(Operation::Describe)),
     (Section::Settings, "settings", "Settings", Some(Operation::DescribeConfigs)),
@@ -141,10 +143,11 @@ impl Frame<'_> {
                 viewer.allows(&running.context.services.authorizer, operation, Resource::Cluster)
             })
         };
+        let has_mirrors = self.access.is_some_and(|(running, _)| !running.context.services.config.mirrors.is_empty());
         html! {
             nav aria-label="Sections" {
                 @for (section, address, name, needed) in SECTIONS {
-                    @if needed.is_none_or(allows) {
+                    @if needed.is_none_or(allows) && (section != Section::Mirrors || has_mirrors) {
                         a href=(address) aria-current=[(section == current).then_some("page")] { (name) }
                     }
                 }

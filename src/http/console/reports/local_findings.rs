@@ -7,6 +7,7 @@ use crate::http::RunningBroker;
 use crate::http::console::address::group_address;
 use crate::http::console::html::text::{bytes, count, counted, duration, name, partitions};
 use crate::http::snapshot::{self, PartitionState};
+use crate::mirror::report::MirrorReport;
 use crate::runtime::Space;
 use crate::security::ListenerSecurity;
 use crate::server::api::{Handlers, NodeContext};
@@ -37,7 +38,24 @@ pub(super) fn broker_findings(running: &RunningBroker) -> Vec<Finding> {
     findings.extend(check_offline(services, &offline));
     findings.extend(check_disk(running, space, &online));
     findings.extend(check_logins(running));
+    findings.extend(services.broker.iter().flat_map(|broker| broker.mirrors.reports()).flat_map(check_mirror));
     findings
+}
+
+fn check_mirror(MirrorReport { name, problems, topics, .. }: MirrorReport) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    let (late, failing): (Vec<_>, Vec<_>) =
+        topics.iter().filter(|topic| topic.cause().is_some()).partition(|topic| topic.late_records > 0);
+    if let Some(topic) = late.first() {
+        let problem = format!("The source of mirror {name} has records that the promoted topic {} lacks.", topic.name);
+        findings.push(Harm::Risk.finding("mirror_late_records", problem, "Move the producers that still write there."));
+    }
+    if !failing.is_empty() || !problems.is_empty() {
+        let what = failing.first().map_or("everything".into(), |topic| format!("topic {}", topic.name));
+        let problem = format!("Mirror {name} cannot copy {what}.");
+        findings.push(Harm::Risk.finding("mirror_failing", problem, "Look up the cause on the page of mirrors."));
+    }
+    findings.into_iter().map(|finding| finding.at("mirrors")).collect()
 }
 
 /// The findings about the share partitions that this broker leads, once for each group and topic.
