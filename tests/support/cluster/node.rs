@@ -20,6 +20,7 @@ pub struct Node<D = TempDir> {
     environment: Vec<(String, OsString)>,
     /// The node's `server.properties`. Without one, the settings are options of the command.
     file: Option<PathBuf>,
+    toml: Option<PathBuf>,
     directory: D,
     /// The data directory, relative to `directory`.
     data: &'static str,
@@ -51,8 +52,8 @@ impl Node {
 
     /// Uses a directory that the caller owns.
     pub fn at_path(self, directory: &Path) -> Node<PathBuf> {
-        let Node { id, listeners, settings, environment, file, data, .. } = self;
-        Node { id, listeners, settings, environment, file, directory: directory.to_owned(), data }
+        let Node { id, listeners, settings, environment, file, toml, data, .. } = self;
+        Node { id, listeners, settings, environment, file, toml, directory: directory.to_owned(), data }
     }
 }
 
@@ -66,7 +67,7 @@ impl Node<PathBuf> {
 
 impl<D: AsRef<Path>> Node<D> {
     fn plain(id: i32, listeners: String, directory: D, data: &'static str) -> Self {
-        Node { id, listeners, settings: Vec::new(), environment: Vec::new(), file: None, directory, data }
+        Node { id, listeners, settings: Vec::new(), environment: Vec::new(), file: None, toml: None, directory, data }
     }
 
     /// Adds settings, each as `name=value`. The last value of a name applies.
@@ -94,6 +95,13 @@ impl<D: AsRef<Path>> Node<D> {
     pub fn env(mut self, name: &str, value: impl AsRef<OsStr>) -> Self {
         self.environment.push((name.into(), value.as_ref().into()));
         self
+    }
+
+    /// Gives a node without a `server.properties` this text as `klamm.toml`.
+    pub fn with_toml(self, text: &str) -> Self {
+        let toml = self.directory().join("klamm.toml");
+        std::fs::write(&toml, text).expect("the configuration can be written");
+        Node { toml: Some(toml), ..self }
     }
 
     /// Moves the settings so far to `server.properties` in the node's directory.
@@ -159,6 +167,9 @@ impl<D: AsRef<Path>> Node<D> {
             command
                 .args(["--node-id", &self.id.to_string(), "--listen", &self.listeners, "--data-dir"])
                 .arg(self.data());
+        }
+        if let Some(toml) = &self.toml {
+            command.arg("--config").arg(toml);
         }
         for setting in &self.settings {
             match setting.strip_prefix("controller.quorum.voters=") {

@@ -1,0 +1,48 @@
+//! The offsets of groups follow until the group moves.
+
+use super::pair::{Pair, orders, wait_for_output, wait_for_row};
+use crate::support::requests::{commit_request, new_group};
+use serde_json::json;
+
+#[test]
+fn offsets_follow_in_both_directions_until_a_client_commits_here() {
+    let mut pair = Pair::start("seq 9 | klamm produce orders", "");
+    for offset in [7, 4] {
+        pair.there.output(&format!("klamm group seek billing -t orders --to {offset} -y"));
+        wait_for_output(&pair.here, "klamm group export billing", &format!("orders,0,{offset}"));
+        pair.while_target_is_down("true");
+    }
+    assert_eq!(pair.here.output("klamm consume orders --group billing --exit"), "5\n6\n7\n8\n9\n");
+    pair.while_target_is_down("klamm group seek billing -t orders --to 1 -y");
+    wait_for_row(&pair.here, "groups", &json!({"group": "billing", "state": "moved"}));
+    assert!(pair.here.output("klamm group export billing").contains("orders,0,9"));
+    pair.here.output("klamm group delete billing -y");
+    wait_for_output(&pair.here, "klamm group export billing", "orders,0,1");
+}
+
+#[test]
+fn an_offset_never_passes_the_copied_records_also_after_a_promotion() {
+    let pair = Pair::start("seq 3 | klamm produce orders", "");
+    pair.wait_until_equal(0);
+    let mut client = pair.source.client();
+    let mut commit_ahead = || {
+        let group = new_group(&mut client);
+        assert_eq!(client.call(&commit_request(&group, &orders(), 5), 8).topics[0].partitions[0].error_code, 0);
+        wait_for_row(&pair.here, "groups", &json!({"group": group.as_str(), "state": "behind"}));
+        wait_for_output(&pair.here, &format!("klamm group export {}", group.as_str()), "orders,0,3");
+    };
+    commit_ahead();
+    pair.here.output("klamm mirror promote prod --force -y; seq 9 | klamm produce orders");
+    commit_ahead();
+}
+
+#[test]
+fn the_start_offsets_of_a_share_group_follow() {
+    let pair = Pair::start("seq 9 | klamm produce orders", "");
+    for offset in [2, 6] {
+        pair.there.output(&format!("klamm group seek workers --share -t orders --to {offset} -y"));
+        wait_for_output(&pair.here, "klamm group export workers", &format!("orders,0,{offset}"));
+    }
+    pair.here.output("klamm group seek workers -t orders --to 8 -y");
+    wait_for_row(&pair.here, "groups", &json!({"group": "workers", "state": "moved"}));
+}

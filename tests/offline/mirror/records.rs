@@ -1,0 +1,146 @@
+//! The copy has the source's bytes at the source's offsets.
+
+use super::pair::{Pair, log, orders, source, wait_for, wait_for_output, wait_for_row};
+use crate::support::batch::Batch;
+use crate::support::programs::shell::Shell;
+use crate::support::requests::{fetch, produce, produce_at};
+use crate::support::transactions::abort_commit_and_begin;
+use serde_json::json;
+use std::time::{Duration, Instant};
+
+const OFFSET_OUT_OF_RANGE: i16 = 1;
+const POLICY_VIOLATION: i16 = 44;
+const OFFSET_NOT_AVAILABLE: i16 = 78;
+
+#[test]
+fn transactions_are_copied_and_a_restart_writes_no_marker() {
+    let mut pair = Pair::start("echo first | klamm produce orders -X compression.type=zstd", "");
+    let open = abort_commit_and_begin(&mut pair.source.client(), &orders());
+    pair.wait_until_equal(0);
+    pair.while_target_is_down("true");
+    assert_eq!(log(&pair.target, 0, 0), log(&pair.source, 0, 0));
+    assert_eq!(pair.source.client().call(&open.end(true), 3).error_code, 0);
+    wait_for_output(&pair.here, "klamm consume orders --exit", "first\ncommitted\nopen\n");
+    pair.wait_until_equal(0);
+}
+
+#[test]
+fn producers_are_refused_and_a_consumer_that_is_ahead_waits() {
+    let pair = Pair::start("seq 3 | klamm produce orders", "");
+    pair.wait_until_equal(0);
+    let refused = produce(&mut pair.target.client(), 9, &orders(), 0, Batch::of(&["x"]).build());
+    assert_eq!(refused.error_code, POLICY_VIOLATION);
+    assert!(refused.error_message.unwrap().contains("klamm mirror promote prod"));
+    assert_eq!(log(&pair.target, 0, 9), Err(OFFSET_NOT_AVAILABLE));
+}
+
+#[test]
+fn the_copy_continues_after_a_crash_of_the_source() {
+    let mut pair = Pair::start("seq 3 | klamm produce orders", "");
+    pair.wait_until_equal(0);
+    pair.source.kill();
+    wait_for_row(&pair.here, "problems", &json!({"problem": "could not reach"}));
+    wait_for_row(&pair.here, "topics", &json!({"state": "copying", "lag": null}));
+    assert_eq!(pair.here.run("klamm mirror status").code, Some(1));
+    pair.source.restart();
+    pair.there.output("seq 3 | klamm produce orders");
+    pair.wait_until_equal(0);
+    wait_for_output(&pair.here, "klamm mirror status && echo healthy", "healthy");
+}
+
+#[test]
+fn the_log_start_follows_also_inside_a_batch() {
+    let source = source(&[], "seq 2 | klamm produce orders");
+    produce_at(&mut source.client(), &orders(), 0, Batch::of(&["a", "b", "c", "d"]).build(), 2);
+    Shell::new(source.address()).output("klamm topic trim orders --before 3 -y");
+    let pair = Pair::with_source(source, "");
+    for start in [3, 5, 6] {
+        pair.there.output(&format!("klamm topic trim orders --before {start} -y"));
+        wait_for(|| fetch(&mut pair.target.client(), 12, &orders(), 0, 6).log_start_offset, |found| *found == start);
+        pair.wait_until_equal(start);
+    }
+}
+
+#[test]
+fn records_that_the_source_has_deleted_meanwhile_are_reported_and_older_ones_kept_on_request() {
+    for (keys, expected) in [("", "8\n9\n"), ("retention = -1", "1\n2\n3\n8\n9\n")] {
+        let mut pair = Pair::start("seq 3 | klamm produce orders", keys);
+        pair.wait_until_equal(0);
+        pair.while_target_is_down(
+            "seq 4 7 | klamm produce orders; seq 8 9 | klamm produce orders; klamm topic trim orders --before 7 -y",
+        );
+        wait_for_row(&pair.here, "topics", &json!({"lag": 0, "cause": "deleted 4 offsets"}));
+        pair.while_target_is_down("true");
+        assert_eq!(pair.here.output("klamm consume orders --exit"), expected);
+    }
+}
+
+#[test]
+fn offsets_and_gaps_above_31_bits_are_copied_and_survive_a_crash() {
+    let mut source = source(&[], "klamm topic create orders cleanup.policy=compact");
+    source.kill();
+    for offset in [5_000_000_000_i64, 12_000_000_000] {
+        let mut batch = Batch::of(&["x"]).with_key(&offset.to_string()).build().to_vec();
+        batch[..8].copy_from_slice(&offset.to_be_bytes());
+        batch[12..16].fill(0);
+        std::fs::write(source.data().join(format!("orders-0/{offset:020}.log")), batch).unwrap();
+    }
+    std::fs::write(source.data().join("cleaner-offset-checkpoint"), "0\n1\norders 0 12000000000\n").unwrap();
+    source.restart();
+    let mut pair = Pair::with_source(source, "");
+    pair.wait_until_equal(0);
+    pair.while_target_is_down("echo k:y | klamm produce orders -K :");
+    pair.wait_until_equal(0);
+    assert_eq!(pair.here.output("klamm consume orders --exit -f '%o '"), "5000000000 12000000000 12000000001 ");
+}
+
+#[test]
+fn a_batch_above_all_limits_of_the_target_is_copied() {
+    let source = source(&[], "klamm topic create orders max.message.bytes=20MiB");
+    produce_at(&mut source.client(), &orders(), 0, Batch::of(&[&"x".repeat(12 << 20)]).build(), 0);
+    Shell::new(source.address()).output("klamm topic alter orders max.message.bytes=1000 segment.bytes=1MiB");
+    let mut pair = Pair::with_source(source, "");
+    pair.wait_until_equal(0);
+    pair.while_target_is_down("echo next | klamm produce orders");
+    pair.wait_until_equal(0);
+}
+
+#[test]
+fn since_skips_old_records_and_retention_deletes_none_that_the_source_has() {
+    let source = source(&[], "klamm topic create orders retention.ms=1");
+    produce_at(&mut source.client(), &orders(), 0, Batch::at(&["old"], 1000).build(), 0);
+    let pair = Pair::with_source(source, "since = '1h'");
+    wait_for_row(&pair.here, "topics", &json!({"lag": 0}));
+    pair.there.output("echo new | klamm produce orders");
+    pair.wait_until_equal(1);
+    pair.here.output("klamm topic create own retention.ms=1; echo x | klamm produce own");
+    wait_for(|| pair.here.run("klamm consume own --exit").output, String::is_empty);
+    assert_eq!(pair.here.output("klamm consume orders --exit"), "new\n");
+    assert_eq!(log(&pair.target, 0, 0), Err(OFFSET_OUT_OF_RANGE));
+}
+
+#[test]
+fn a_rate_and_a_quota_of_the_source_slow_the_copy() {
+    let quota = "klamm quota set --client-id klamm-mirror-prod consumer_byte_rate=100000";
+    for (command, keys) in [("true", "rate = 100000"), (quota, "")] {
+        let source = source(&["quota.window.num=2"], &format!("klamm topic create orders; {command}"));
+        for offset in 0..40 {
+            produce_at(&mut source.client(), &orders(), 0, Batch::of(&[&"x".repeat(10_000)]).build(), offset);
+        }
+        let began = Instant::now();
+        let pair = Pair::with_source(source, keys);
+        wait_for_row(&pair.here, "topics", &json!({"cause": "slowed"}));
+        pair.wait_until_equal(0);
+        assert!(began.elapsed() > Duration::from_secs(2), "{keys}");
+    }
+}
+
+#[test]
+fn a_temporary_broker_has_the_topics_when_it_prints_its_address() {
+    let source = source(&[], "seq 2 | klamm produce orders-eu; echo x | klamm produce other");
+    let there = Shell::new(source.address());
+    let dev = there.start("exec klamm dev --mirror $KLAMM_BROKERS --topics 'orders.*' --since 1h --exit-with-stdin");
+    let here = Shell::new(dev.next_line().trim().trim_start_matches("KLAMM_BROKERS="));
+    assert_eq!(here.output("klamm consume orders-eu --exit"), "1\n2\n");
+    assert!(!here.output("klamm topic list").contains("other"));
+}

@@ -1,0 +1,80 @@
+//! A topic whose source no longer continues its log stops, and keeps its records.
+
+use super::pair::{Pair, log, orders, source, wait_for, wait_for_output, wait_for_row};
+use crate::support::console::Console;
+use crate::support::requests::set;
+use serde_json::json;
+
+#[test]
+fn a_deleted_topic_stops_and_others_continue() {
+    let pair = Pair::start("seq 3 | klamm produce orders", "");
+    pair.wait_until_equal(0);
+    pair.there.output("klamm topic delete orders -y; echo x | klamm produce other");
+    wait_for_row(&pair.here, "topics", &json!({"topic": "orders", "state": "stopped", "cause": "was deleted"}));
+    wait_for_output(&pair.here, "klamm consume other --exit", "x\n");
+    pair.here.fails("klamm mirror reset prod -y", 2, "may be the only copy");
+    pair.here.fails("klamm mirror promote prod", 2, "--force");
+    let console = Console::of(&pair.target);
+    assert!(console.get("/metrics").1.contains(r#"klamm_mirror_topic_failing{mirror="prod",topic="orders"} 1"#));
+    assert!(console.get("/").1.contains("Mirror prod cannot copy topic orders."));
+    assert!(console.get("/mirrors").1.contains("was deleted"));
+    assert_eq!(console.json("/mirrors")["topics"][0]["state"], "stopped");
+    pair.here.output("klamm mirror promote prod orders --force -y; echo 4 | klamm produce orders");
+    assert_eq!(pair.here.output("klamm consume orders --exit"), "1\n2\n3\n4\n");
+}
+
+#[test]
+fn a_topic_that_was_created_again_is_copied_only_after_a_reset() {
+    let mut pair = Pair::start("seq 3 | klamm produce orders", "");
+    pair.wait_until_equal(0);
+    pair.while_target_is_down(
+        "klamm topic delete orders -y; seq 11 19 | klamm produce orders; klamm topic trim orders --before 5 -y",
+    );
+    wait_for_row(&pair.here, "topics", &json!({"state": "stopped", "cause": "created again"}));
+    assert_eq!(pair.here.output("klamm consume orders --exit"), "1\n2\n3\n");
+    pair.here.output("klamm mirror reset prod -y");
+    pair.wait_until_equal(5);
+}
+
+/// The source returns to an earlier copy of its log, so that only the records can differ, but no epoch.
+#[test]
+fn a_source_that_has_lost_records_stops_the_topic_however_far_it_has_grown_again() {
+    for count in [0, 1, 5] {
+        let mut pair = Pair::start("echo 1 | klamm produce orders", "");
+        let data = pair.source.data();
+        pair.source.stop();
+        pair.there.output(&format!("cp -a {data:?} earlier"));
+        pair.source.restart();
+        pair.there.output("echo lost | klamm produce orders");
+        pair.wait_until_equal(0);
+        pair.target.kill();
+        pair.source.stop();
+        pair.there.output(&format!("rm -r {data:?}/orders-0; cp -a earlier/orders-0 earlier/*-checkpoint {data:?}"));
+        pair.source.restart();
+        pair.there.output(&format!("for value in $(seq {count}); do echo $value | klamm produce orders; done"));
+        pair.target.restart();
+        wait_for_row(&pair.here, "topics", &json!({"state": "stopped", "cause": "lost or replaced"}));
+        pair.here.output("klamm mirror resume prod -y");
+        wait_for_row(&pair.here, "topics", &json!({"state": "stopped"}));
+        assert_eq!(pair.here.output("klamm consume orders --exit"), "1\nlost\n");
+    }
+}
+
+#[test]
+fn a_compacted_topic_that_was_behind_for_too_long_stops_until_it_is_resumed() {
+    let create = "klamm topic create orders cleanup.policy=compact segment.ms=1 min.cleanable.dirty.ratio=0";
+    let pair = Pair::with_source(source(&["log.cleaner.backoff.ms=50"], create), "");
+    pair.there.output("echo a:1 | klamm produce orders -K :");
+    pair.wait_until_equal(0);
+    let change = |name, value| set(&mut pair.target.client(), &orders(), name, Some(value));
+    change("mirror.state", "stopped");
+    pair.there.output("for value in b:2 b:3 c:4; do echo $value | klamm produce orders -K :; done");
+    wait_for(|| pair.there.output("klamm consume orders --exit"), |values| values == "1\n3\n4\n");
+    let before = log(&pair.target, 0, 0);
+    change("mirror.synced.timestamp", "1");
+    change("mirror.state", "copying");
+    wait_for_row(&pair.here, "topics", &json!({"state": "stopped", "cause": "delete.retention.ms"}));
+    assert_eq!(log(&pair.target, 0, 0), before);
+    pair.here.output("klamm mirror resume prod -y");
+    wait_for_output(&pair.here, "klamm consume orders --exit", "1\n3\n4\n");
+}
