@@ -1,13 +1,12 @@
-//! Runs Apache Kafka, downloaded by Maven: a node that is broker and controller, and further brokers in its cluster.
+//! Runs Apache Kafka, downloaded by Maven: a node that is broker and controller, further brokers in its cluster, or brokers with ZooKeeper.
 //!
 //! * `KAFKA_VERSION_MVN` selects the release. The default is the release whose protocol Klamm implements.
 //! * Each process has a data directory of its own, new or supplied by the test. Dropping the value kills the process and deletes the
 //!   directory.
 
 use std::fs::File;
-use std::net::TcpStream;
 use std::path::PathBuf;
-use std::process::{Child, Stdio};
+use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use kafka_protocol::messages::MetadataRequest;
@@ -15,13 +14,14 @@ use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
 use super::java::Tools;
+use super::zookeeper::ZooKeeper;
 use crate::support::cluster::{Role, reserve_port};
 use crate::support::files::memory_directory;
 use crate::support::process::run;
 use crate::support::raw::Client;
 
 /// The release whose protocol Klamm implements.
-const RELEASE: &str = "4.4.0";
+pub const RELEASE: &str = "4.4.0";
 const FORMAT_TIMEOUT: Duration = Duration::from_secs(60);
 const START_TIMEOUT: Duration = Duration::from_secs(120);
 
@@ -29,6 +29,7 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(60);
 /// The data directory, under the same name as in `broker.rs`.
 const DATA: &str = "data";
 const SETTINGS: &str = "server.properties";
+const MAIN_CLASS: &str = "kafka.Kafka";
 const NAMES: &str = "controller.listener.names=CONTROLLER";
 /// Lets a single broker host the internal topics.
 pub const ALONE: &[&str] = &[
@@ -46,6 +47,7 @@ pub struct ApacheKafka {
     address: String,
     controller: String,
     version: String,
+    command: Command,
     process: Child,
     directory: Option<TempDir>,
 }
@@ -91,21 +93,60 @@ impl ApacheKafka {
         broker
     }
 
+    /// Starts a broker of the release of this ZooKeeper. It has these listeners after its PLAINTEXT listener.
+    pub fn join_zookeeper(zookeeper: &ZooKeeper, id: i32, listeners: &[&str], settings: &[&str]) -> ApacheKafka {
+        let directory = memory_directory::make();
+        let port = reserve_port();
+        let text = format!(
+            "broker.id={id}\nzookeeper.connect={}\nzookeeper.connection.timeout.ms={}\nlisteners={}\nlog.dirs={}\n{}\n",
+            zookeeper.address(),
+            START_TIMEOUT.as_millis(),
+            [&[&*format!("PLAINTEXT://127.0.0.1:{port}")], listeners].concat().join(","),
+            directory.path().join(DATA).display(),
+            settings.join("\n")
+        );
+        std::fs::write(directory.path().join(SETTINGS), text).expect("the settings can be written");
+        let mut broker =
+            ApacheKafka::spawn_by(zookeeper.command(MAIN_CLASS), zookeeper.release(), directory, [port; 2]);
+        broker.wait_until_ready();
+        broker
+    }
+
     fn launch(tools: &Tools, directory: TempDir, ports: [u16; 2]) -> ApacheKafka {
         let mut kafka = ApacheKafka::spawn(tools, directory, ports);
         kafka.wait_until_ready();
         kafka
     }
 
-    fn spawn(tools: &Tools, directory: TempDir, [port, controller_port]: [u16; 2]) -> ApacheKafka {
+    fn spawn(tools: &Tools, directory: TempDir, ports: [u16; 2]) -> ApacheKafka {
+        ApacheKafka::spawn_by(tools.command(MAIN_CLASS), tools.version(), directory, ports)
+    }
+
+    fn spawn_by(
+        mut command: Command,
+        version: &str,
+        directory: TempDir,
+        [port, controller_port]: [u16; 2],
+    ) -> ApacheKafka {
         let log = File::create(directory.path().join("log")).expect("the log can be made");
-        let mut command = tools.command("kafka.Kafka");
         command.arg(directory.path().join(SETTINGS)).stdin(Stdio::null());
         command.stderr(log.try_clone().expect("a file can be shared")).stdout(log);
         let process = command.spawn().expect("Apache Kafka can be started");
-        let (address, version) = (format!("127.0.0.1:{port}"), tools.version().to_owned());
+        let (address, version) = (format!("127.0.0.1:{port}"), version.to_owned());
         let controller = format!("127.0.0.1:{controller_port}");
-        ApacheKafka { address, controller, version, process, directory: Some(directory) }
+        ApacheKafka { address, controller, version, command, process, directory: Some(directory) }
+    }
+
+    /// Kills the process (SIGKILL).
+    pub fn kill(&mut self) {
+        self.process.kill().expect("the process can be killed");
+        self.process.wait().expect("the process can be awaited");
+    }
+
+    /// Starts a killed broker again, with the same data and ports.
+    pub fn restart(&mut self) {
+        self.process = self.command.spawn().expect("Apache Kafka can be started");
+        self.wait_until_ready();
     }
 
     /// Stops the node cleanly and returns its directory.
@@ -155,8 +196,8 @@ impl ApacheKafka {
             if ended.is_some() || Instant::now() > deadline {
                 panic!("Apache Kafka did not start ({ended:?})");
             }
-            let listens = TcpStream::connect(&self.address).is_ok();
-            if listens && !Client::connect(&self.address).call(&MetadataRequest::default(), 1).brokers.is_empty() {
+            let client = Client::connect_within(&self.address, START_TIMEOUT);
+            if client.is_some_and(|mut client| !client.call(&MetadataRequest::default(), 1).brokers.is_empty()) {
                 return;
             }
             std::thread::sleep(Duration::from_millis(20));

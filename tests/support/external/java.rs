@@ -3,7 +3,7 @@
 //! A [`Session`] runs many tools in one virtual machine. A tool that needs standard input gets its own virtual machine.
 
 use std::io::{BufRead, BufReader, Write};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, Command, Stdio};
 use std::sync::Mutex;
 use std::sync::mpsc;
@@ -34,22 +34,11 @@ impl Tools {
 
     /// Downloads the tools of another release.
     pub fn gather_version(version: &str) -> Tools {
-        require("javac", "default-jdk-headless");
-        require("mvn", "maven");
         let project = kept::client_files().join("pom.xml");
         let recipe = std::fs::read_to_string(&project).expect("the project file is in the repository");
         assert!(recipe.contains(&format!("<kafka.version>{VERSION}<")), "the project file names release {VERSION}");
         let name = if version == VERSION { "client-tools".to_owned() } else { format!("apache-kafka-{version}") };
-        let archives = kept::folder("java", &name, &recipe, |folder| {
-            let mut command = Command::new("mvn");
-            command
-                .args(["-q", "-B", "-f"])
-                .arg(&project)
-                .args(["dependency:copy-dependencies", "-DincludeScope=runtime"]);
-            command.arg(format!("-Dkafka.version={version}"));
-            command.arg(format!("-DoutputDirectory={}", folder.display()));
-            run(&mut command, b"", GATHER_TIMEOUT).expect_success("mvn dependency:copy-dependencies");
-        });
+        let archives = download(&project, version, &name);
         Tools { class_archive: class_archive::of(version, &archives), archives, version: version.to_owned() }
     }
 
@@ -165,6 +154,20 @@ impl Drop for Session<'_> {
         let _ = self.machine.kill();
         let _ = self.machine.wait();
     }
+}
+
+/// Returns `target/java/<name>`, with the jars of this Maven project for this release of Apache Kafka.
+pub(super) fn download(project: &Path, version: &str, name: &str) -> PathBuf {
+    require("javac", "default-jdk-headless");
+    require("mvn", "maven");
+    let recipe = std::fs::read_to_string(project).expect("the project file is in the repository");
+    kept::folder("java", name, &recipe, |folder| {
+        let mut command = Command::new("mvn");
+        command.args(["-q", "-B", "-f"]).arg(project).args(["dependency:copy-dependencies", "-DincludeScope=runtime"]);
+        command.arg(format!("-Dkafka.version={version}"));
+        command.arg(format!("-DoutputDirectory={}", folder.display()));
+        run(&mut command, b"", GATHER_TIMEOUT).expect_success("mvn dependency:copy-dependencies");
+    })
 }
 
 fn read_answer(from: &mut impl BufRead) -> Option<Finished> {

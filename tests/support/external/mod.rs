@@ -13,6 +13,7 @@ pub mod kept;
 pub mod python;
 mod turn;
 pub mod worker;
+pub mod zookeeper;
 
 use std::env;
 
