@@ -8,8 +8,18 @@ use super::{kept, require};
 use crate::support::process::run;
 
 const BUILD_TIMEOUT: Duration = Duration::from_secs(600);
-const FILES: [&str; 9] =
-    ["go.mod", "go.sum", "main.go", "franz.go", "logins.go", "members.go", "pauses.go", "queues.go", "sarama.go"];
+const FILES: [&str; 10] = [
+    "go.mod",
+    "go.sum",
+    "main.go",
+    "franz.go",
+    "logins.go",
+    "members.go",
+    "pauses.go",
+    "queues.go",
+    "sarama.go",
+    "switch.go",
+];
 
 /// Returns the compiled program.
 pub fn program() -> PathBuf {

@@ -61,6 +61,10 @@ func main() {
 		reportProgress(os.Args[2:])
 		return
 	}
+	if os.Args[1] == "switch" {
+		runRoles()
+		return
+	}
 	address, name := os.Args[1], os.Args[2]
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
