@@ -21,6 +21,9 @@ impl Drop for Worker {
     fn drop(&mut self) {
         let _ = self.process.kill();
         let _ = self.process.wait();
+        if let Some(reading) = self.reading.take().filter(|_| std::thread::panicking()) {
+            println!("--- output of the client\n{}---", reading.join().unwrap_or_default());
+        }
     }
 }
 
