@@ -16,5 +16,6 @@ mod controller;
 mod differential;
 mod files;
 mod golden;
+mod mirror;
 mod swap;
 mod tools;
