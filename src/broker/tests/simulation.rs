@@ -13,6 +13,7 @@ mod disk;
 mod executor;
 mod history;
 mod ledger;
+mod mirror;
 mod network;
 mod node;
 mod plan;
@@ -37,7 +38,12 @@ use world::{NODES, TIMEOUT};
 
 #[test]
 fn no_history_violates_an_invariant() {
-    runner::run_all(seeds(200));
+    runner::run_all(seeds(200), find_violation);
+}
+
+#[test]
+fn no_history_of_a_mirror_loses_or_changes_a_record() {
+    runner::run_all(seeds(30), |plan| runner::violation_in(|| mirror::run(plan)));
 }
 
 #[test]

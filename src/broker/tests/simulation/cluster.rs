@@ -4,7 +4,7 @@ use super::disk::SimulatedDisk;
 use super::network::Link;
 use super::node::{Exit, Node};
 use super::plan::{Flush, Plan};
-use super::process::TOPIC;
+use super::process::{Process, TOPIC};
 use super::world::{NODES, World};
 use crate::kraft::controller::{Mode, NewTopic};
 use crate::quota::MutationQuota;
@@ -25,26 +25,37 @@ pub(super) struct Cluster {
 impl Cluster {
     /// Founds a cluster, and creates a topic with one partition on all nodes.
     pub(super) async fn start(plan: Plan) -> Cluster {
+        let cluster = Cluster::found(plan, Node::new).await;
+        let mut replicas = NODES.map(|id| id.0).to_vec();
+        replicas.rotate_left(cluster.world.pick("leader", &[0, 1, 2]));
+        cluster.create_topic(&cluster.world.active().unwrap().0, replicas).await;
+        cluster
+    }
+
+    /// Founds a cluster without topics.
+    pub(super) async fn found(plan: Plan, new_node: fn(Arc<World>, BrokerId) -> Node) -> Cluster {
         let world = World::new(plan);
         world.record(format_args!("{plan:?}"));
-        let nodes = NODES.map(|id| (id, Node::new(world.clone(), id))).into();
+        let nodes = NODES.map(|id| (id, new_node(world.clone(), id))).into();
         let mut cluster =
             Cluster { world: world.clone(), nodes, have_lost_data: BTreeSet::new(), doubtful_voters: BTreeSet::new() };
         simulation::set_current(Some(world.clone()));
         cluster.repair_all_but(None).await;
         let serving = || world.running().iter().filter(|process| process.serving().is_some()).count();
         cluster.wait_until("all brokers serve", async || serving() == NODES.len() && world.active().is_some()).await;
-        let mut replicas = NODES.map(|id| id.0).to_vec();
-        replicas.rotate_left(world.pick("leader", &[0, 1, 2]));
+        cluster
+    }
+
+    pub(super) async fn create_topic(&self, controller: &Process, replicas: Vec<i32>) {
+        let plan = self.world.plan;
         let topic = NewTopic {
             name: TOPIC.into(),
             assignments: vec![(0, replicas)],
             configs: plan.topic_settings().into_iter().map(|(name, value)| (name.into(), Some(value.into()))).collect(),
             ..NewTopic::default()
         };
-        let controller = world.active().unwrap().0.serving().unwrap().controller.clone();
+        let controller = controller.serving().unwrap().controller.clone();
         controller.create_topics(vec![topic], Mode::Apply, &mut MutationQuota::unlimited()).await.unwrap();
-        cluster
     }
 
     fn node(&mut self, id: BrokerId) -> &mut Node {

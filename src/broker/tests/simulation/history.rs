@@ -13,7 +13,7 @@ use tokio::time::sleep;
 const FAULTS_MAX: u64 = 10;
 
 #[derive(Clone, Copy, Debug)]
-enum Fault {
+pub(super) enum Fault {
     Kill,
     KillAll,
     /// A kill, after which the process starts at once.
@@ -88,7 +88,7 @@ pub(super) async fn run(plan: Plan) -> Vec<String> {
 }
 
 /// Some faults overlap with the reaction to the previous one, and some come after it. Meanwhile, the detector may lie.
-async fn pause(world: &World) {
+pub(super) async fn pause(world: &World) {
     let longest = world.pick("scale", &[TIMEOUT / 40, TIMEOUT / 4, TIMEOUT * 3 / 4]);
     for _ in 0..2 {
         sleep(world.pause("pause", longest)).await;
@@ -99,7 +99,7 @@ async fn pause(world: &World) {
     world.expect_no_violation();
 }
 
-async fn inject(cluster: &mut Cluster, fault: Fault) {
+pub(super) async fn inject(cluster: &mut Cluster, fault: Fault) {
     let world = cluster.world.clone();
     let leaders = [world.active().map(|(process, _)| process.id), world.leader().map(|process| process.id), None];
     let node = world.pick("at a leader", &leaders).unwrap_or(world.pick("node", &NODES));

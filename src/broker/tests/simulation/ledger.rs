@@ -27,7 +27,7 @@ pub(super) struct Ledger {
     /// For each key, the highest offset at which a leader has appended a tombstone, acknowledged or not.
     tombstones: BTreeMap<u8, Offset>,
     /// The highest log start that a client has asked for.
-    requested_start: Option<Offset>,
+    pub(super) requested_start: Option<Offset>,
     /// The log starts of the acknowledged deletions.
     deletions: Vec<(LeaderEpoch, Offset)>,
     /// The nodes that have opened their replica at some time.

@@ -6,7 +6,7 @@
 //!
 //! A node's server gets one end of a socket pair, so that it runs the same code as for a client on the network.
 
-use super::world::{NODES, TIMEOUT, World};
+use super::world::{NODES, SOURCE, TIMEOUT, World};
 use crate::net::connected_pair;
 use crate::types::BrokerId;
 use futures_util::future::BoxFuture;
@@ -64,7 +64,7 @@ pub(super) fn host(id: BrokerId) -> IpAddr {
 }
 
 fn node_at(address: SocketAddr) -> BrokerId {
-    NODES.into_iter().find(|id| host(*id) == address.ip()).expect("nodes connect only to each other")
+    NODES.into_iter().chain([SOURCE]).find(|id| host(*id) == address.ip()).expect("nodes connect only to each other")
 }
 
 /// Like `broker-1` or `controller-1`, the client id ends with the id of the node.

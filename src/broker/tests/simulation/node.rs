@@ -4,9 +4,9 @@ use super::disk::{Mount, SimulatedDisk};
 use super::network::{BROKER_PORT, CONTROLLER_PORT, host};
 use super::process::{Process, Started, TOPIC};
 use super::records::{self, Records};
-use super::world::{BLOCKING_DELAY_MAX, NODES, TIMEOUT, World};
+use super::world::{BLOCKING_DELAY_MAX, NODES, SOURCE, TIMEOUT, World};
 use crate::broker::Broker;
-use crate::config::{BrokerConfig, Flags};
+use crate::config::{BrokerConfig, Flags, MirrorConfig};
 use crate::runtime::Disk;
 use crate::runtime::simulation::InProcess;
 use crate::storage;
@@ -29,7 +29,8 @@ thread_local! {
     /// All histories on a thread use the same directories, because settings take long to load.
     static CONFIGS: (BTreeMap<BrokerId, BrokerConfig>, TempDir) = {
         let directory = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap();
-        (NODES.map(|id| (id, config(id, &directory.path().join(id.to_string())))).into(), directory)
+        let ids = NODES.into_iter().chain([SOURCE]);
+        (ids.map(|id| (id, config(id, &directory.path().join(id.to_string())))).collect(), directory)
     };
 }
 
@@ -65,6 +66,16 @@ impl Node {
         let node = Node { world, config, disk: Arc::default(), run: None, may_seem_incomplete: false };
         remove(&node.config.data_dir);
         remove(&node.backup());
+        node
+    }
+
+    /// The same, with a mirror of the [`SOURCE`].
+    pub(super) fn with_mirror(world: Arc<World>, id: BrokerId) -> Node {
+        let mut mirror = MirrorConfig { interval: TIMEOUT, ..MirrorConfig::new("simulated") };
+        mirror.set_client("bootstrap.servers", &format!("{}:{BROKER_PORT}", host(SOURCE)));
+        mirror.set_client("client.id", &format!("mirror-{id}"));
+        let mut node = Node::new(world, id);
+        node.config.mirrors.push(mirror);
         node
     }
 
@@ -204,7 +215,8 @@ fn copy(from: &Path, to: &Path) {
 }
 
 fn config(id: BrokerId, path: &Path) -> BrokerConfig {
-    let voters = NODES.map(|id| format!("{id}@{}:{CONTROLLER_PORT}", host(id))).join(",");
+    let voter = |id| format!("{id}@{}:{CONTROLLER_PORT}", host(id));
+    let voters = if id == SOURCE { voter(id) } else { NODES.map(voter).join(",") };
     let timeout_ms = TIMEOUT.as_millis();
     let overrides = vec![
         "process.roles=broker,controller".into(),
@@ -221,6 +233,7 @@ fn config(id: BrokerId, path: &Path) -> BrokerConfig {
         format!("log.retention.check.interval.ms={timeout_ms}"),
         format!("log.cleaner.backoff.ms={}", timeout_ms / 3),
         "min.insync.replicas=2".into(),
+        "default.replication.factor=3".into(),
     ];
     let flags = Flags {
         node_id: Some(id.to_string()),
@@ -296,7 +309,7 @@ impl Life {
         tokio::select! {
             biased;
             ended = life => ended,
-            () = self.check_partitions(started) => unreachable!("the partitions outlive the broker"),
+            () = self.check_partitions(started), if self.process.id != SOURCE => unreachable!("the partitions outlive the broker"),
         }
     }
 

@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use std::any::Any;
 use std::collections::BTreeMap;
 use std::ops::Range;
-use std::panic::catch_unwind;
+use std::panic::{UnwindSafe, catch_unwind};
 use std::time::{Duration, Instant};
 
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
@@ -31,11 +31,16 @@ pub(super) fn seeds(count: u64) -> Range<u64> {
 
 /// Runs a history, and returns the first violation of an invariant.
 pub(super) fn find_violation(plan: Plan) -> Option<String> {
-    catch_unwind(|| simulate(history::run(plan))).err().map(|panic| first_line(&*panic))
+    violation_in(|| history::run(plan))
+}
+
+/// The same for any kind of history.
+pub(super) fn violation_in<F: Future>(history: impl FnOnce() -> F + UnwindSafe) -> Option<String> {
+    catch_unwind(|| simulate(history())).err().map(|panic| first_line(&*panic))
 }
 
 /// Continues after a history that fails, and lists all such seeds at the end.
-pub(super) fn run_all(seeds: Range<u64>) {
+pub(super) fn run_all(seeds: Range<u64>, find_violation: fn(Plan) -> Option<String>) {
     let began = Instant::now();
     let progress = Mutex::new(Progress { left: seeds.clone(), done: 0, failures: BTreeMap::new(), printed_at: began });
     let run = || {

@@ -23,6 +23,8 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 pub(super) const NODES: [BrokerId; 3] = [BrokerId(1), BrokerId(2), BrokerId(3)];
+/// The source of a mirror, which is a cluster of its own. The ledger ignores it.
+pub(super) const SOURCE: BrokerId = BrokerId(4);
 /// The timeout of the quorum and of followers.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(1);
 /// The longest wait for work on the disk, such as a sync, a truncation or the application of metadata.
@@ -152,7 +154,7 @@ impl Simulation for World {
         Box::pin(async move {
             loop {
                 self.lies.notified().await;
-                if self.below(("lies", accuser), 4) > 0 {
+                if accuser != SOURCE && self.below(("lies", accuser), 4) > 0 {
                     break;
                 }
             }
@@ -191,7 +193,9 @@ impl Simulation for World {
         // A process that was killed meanwhile is listed until it has stopped its quorum.
         let process = self.processes.lock()[&node].clone();
         process.quorum.get_or_init(|| quorum.clone());
-        tokio::spawn(process.killed.clone().run_until_cancelled_owned(self.check_quorum(quorum.clone())));
+        if node != SOURCE {
+            tokio::spawn(process.killed.clone().run_until_cancelled_owned(self.check_quorum(quorum.clone())));
+        }
     }
 
     fn planted_fault(&self) -> Option<PlantedFault> {
