@@ -180,12 +180,17 @@ pub fn acknowledgements(peer: &Peer, topic: &str, pace: &AppendSpeed) -> Result<
 
 /// Measures the time from a request's due time until a long-polling consumer has its records.
 pub fn long_polls(peer: &Peer, topic: &str, pace: &AppendSpeed) -> Result<Latencies> {
+    long_polls_at(peer, peer, topic, pace)
+}
+
+/// The same for a consumer of a `copy` of the topic.
+pub fn long_polls_at(peer: &Peer, copy: &Peer, topic: &str, pace: &AppendSpeed) -> Result<Latencies> {
     precise_timers()?;
     let mut producing = Producing::new(peer, topic, pace)?;
     let mut samples = Samples::new(&producing.schedule);
     let mut next_offset = producing.next_offset;
     let first_offset = next_offset;
-    let mut consumer = peer.connect()?;
+    let mut consumer = copy.connect()?;
     let limits = FetchLimits { wait_ms: 500, bytes_min: 1, bytes_max: 50 << 20, partition_bytes_max: 1 << 20 };
     let mut fetch = FetchFrame::new(topic, &[(0, next_offset)], limits, Session::NONE);
     consumer.send(&fetch.bytes)?;

@@ -73,7 +73,7 @@ struct Arguments {
     /// Start Klamm with this command instead of the binary of this build
     #[arg(long, value_name = "COMMAND")]
     klamm: Option<String>,
-    /// Use this binary of Klamm for the rows `cluster` and `failover`
+    /// Use this binary of Klamm for the rows `cluster`, `mirror` and `failover`
     #[arg(long, value_name = "FILE", default_value = env!("CARGO_BIN_EXE_klamm"), hide_default_value = true)]
     binary: PathBuf,
     /// Keep the brokers' data in this directory, which needs 20 GB
@@ -105,14 +105,15 @@ fn main() -> Result<()> {
     let is_chosen = |row: &&Row| arguments.rows.is_empty() || arguments.rows.iter().any(|key| row.key.starts_with(key));
     let chosen: Vec<&Row> = rows::all().filter(is_chosen).collect();
     let replicated: Vec<&Row> = cluster::rows().filter(is_chosen).collect();
+    let mirrored: Vec<&Row> = cluster::mirror::ROWS.iter().filter(is_chosen).collect();
     if arguments.list {
-        chosen.iter().chain(&replicated).for_each(|row| println!("{}\t{}", row.key, row.title));
+        chosen.iter().chain(&replicated).chain(&mirrored).for_each(|row| println!("{}\t{}", row.key, row.title));
         failover::list(&arguments.rows).for_each(|(key, title)| println!("{key}\t{title}"));
         return Ok(());
     }
     let binary = std::fs::canonicalize(&arguments.binary)?;
     failover::run(&arguments.rows, arguments.runs, &binary, &arguments.failover)?;
-    if chosen.is_empty() && replicated.is_empty() {
+    if chosen.is_empty() && replicated.is_empty() && mirrored.is_empty() {
         return Ok(());
     }
     check_congestion_control()?;
@@ -146,6 +147,10 @@ fn main() -> Result<()> {
             warm_up(&mut bench, peer, cluster::warm_up)?;
         }
         print_table(&mut bench, &replicated, &peers, &arguments);
+    }
+    if !mirrored.is_empty() {
+        let sources = cluster::mirror::start_sources(&bench)?;
+        print_table(&mut bench, &mirrored, &sources, &arguments);
     }
     Ok(())
 }

@@ -4,6 +4,7 @@
 //! two fetches. That leaves out the round trips of replication, which the [`minimal`] cluster has.
 
 pub mod minimal;
+pub mod mirror;
 mod nodes;
 mod partitions;
 mod sizes;
