@@ -71,6 +71,9 @@ pub enum GroupError {
     /// The metadata of an offset is longer than `offset.metadata.max.bytes`.
     #[error("the metadata of the offset is longer than offset.metadata.max.bytes")]
     MetadataTooLarge,
+    /// The records of a commit would be too large.
+    #[error("the commit has too many offsets for the length of its group id")]
+    CommitTooLarge,
 }
 
 /// A [`GroupError`] with a message, for the APIs whose responses have one.

@@ -133,6 +133,7 @@ pub(super) fn group_error(e: GroupError) -> ErrorCode {
         GroupError::SubscribedToTopic => ErrorCode::GroupSubscribedToTopic,
         GroupError::UnstableOffset => ErrorCode::UnstableOffsetCommit,
         GroupError::MetadataTooLarge => ErrorCode::OffsetMetadataTooLarge,
+        GroupError::CommitTooLarge => ErrorCode::InvalidCommitOffsetSize,
     }
 }
 

@@ -36,7 +36,7 @@ impl PartitionRepeats {
 }
 
 /// Counts an occurrence of a key, and returns whether it is within the limit.
-fn admit<K: Eq + Hash>(counts: &mut HashMap<K, usize>, key: K) -> bool {
+pub(super) fn admit<K: Eq + Hash>(counts: &mut HashMap<K, usize>, key: K) -> bool {
     let count = counts.entry(key).or_default();
     *count += 1;
     *count <= REPEATS_MAX

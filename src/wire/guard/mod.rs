@@ -7,6 +7,7 @@
 //! Invariants. An accepted body
 //! * begins with one request of its API and version, whose length is returned. Bytes after it are skipped;
 //! * has no array that claims more elements than the following bytes can hold;
+//! * has at most [`ELEMENTS_MAX`] elements in all its arrays, apart from single bytes;
 //! * takes at most [`decoded_bytes_max`] bytes once it is decoded, in addition to the copy of its own bytes;
 //! * is read by the crate at the same positions: every known tagged field has exactly the stated size, varints have no excess bits,
 //!   and a nullable struct begins with 1 or −1.
@@ -29,6 +30,8 @@ const DECODED_BYTES_ALLOWANCE: usize = 1 << 20;
 const DECODED_BYTES_PER_BYTE: usize = 8;
 /// The upper limit. It suffices for 700,000 of the largest elements, more than a cluster has partitions.
 const DECODED_BYTES_LIMIT: usize = 64 << 20;
+/// The number of elements in all arrays of a request. A partition's number takes four bytes, but its result up to several hundred.
+const ELEMENTS_MAX: usize = 1_000_000;
 
 /// The memory for the first unknown tagged field of a struct (a leaf of a `BTreeMap<i32, Bytes>`), and for each further one.
 const FIRST_UNKNOWN_TAG_DECODED_BYTES: usize = 416;
@@ -52,7 +55,8 @@ pub fn check(api: ApiKey, version: i16, body: &[u8]) -> Result<usize, Malformed>
         return Err(Malformed::new("unsupported version", 0));
     }
     let format = Format { version, is_flexible: api.api().is_flexible(version) };
-    let mut walk = Walk { reader: Reader::new(body, format), format, budget: decoded_bytes_max(body.len()) };
+    let mut walk =
+        Walk { reader: Reader::new(body, format), format, budget: decoded_bytes_max(body.len()), elements: 0 };
     walk.structure(api.api().request())?;
     Ok(walk.reader.position())
 }
@@ -62,6 +66,8 @@ struct Walk<'a> {
     format: Format,
     /// How much memory the rest of the request may take once it is decoded.
     budget: usize,
+    /// The elements that count towards [`ELEMENTS_MAX`] so far.
+    elements: usize,
 }
 
 #[derive(Clone, Copy)]
@@ -115,6 +121,13 @@ impl Walk<'_> {
             return Err(self.reader.malformed("an array has more elements than the frame can hold"));
         }
         self.spend(count.saturating_mul(element.decoded_bytes()))?;
+        // Single bytes are the types of acknowledged records, which have no results of their own.
+        if !matches!(element, Kind::Fixed(1)) {
+            self.elements += count;
+        }
+        if self.elements > ELEMENTS_MAX {
+            return Err(self.reader.malformed("the arrays of the request have more than a million elements"));
+        }
         for _ in 0..count {
             self.value(element, Nullability::Required)?;
         }

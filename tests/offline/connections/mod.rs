@@ -4,6 +4,7 @@
 
 mod descriptors;
 mod fairness;
+mod large_responses;
 mod limits;
 mod many;
 mod memory;

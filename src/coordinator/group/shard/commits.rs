@@ -7,10 +7,17 @@ use crate::coordinator::group::error::GroupError;
 use crate::coordinator::group::offsets::{Offsets, TopicOffsets, is_expired, tombstone};
 use crate::coordinator::group::schema::{CommittedOffset, Record};
 use crate::coordinator::runtime::result::CoordinatorResult;
-use crate::types::{GroupId, MemberEpoch, MemberId, Offset, PartitionIndex, TimestampMs, TopicName, TopicPartition};
+use crate::types::{
+    GroupId, MemberEpoch, MemberId, Offset, PartitionIndex, QUOTED_BYTES_MAX, TimestampMs, TopicName, TopicPartition,
+    shortened,
+};
 use crate::wire::dead_letter_headers::REDRIVE_GROUP;
 use std::collections::HashSet;
 use std::time::Duration;
+use tracing::warn;
+
+/// The size of the names in the records of one commit. The request has each name once, but every record repeats those of group and topic.
+const NAME_BYTES_MAX: usize = 64 << 20;
 
 impl Groups {
     /// Commits offsets. Returns an outcome for each.
@@ -64,6 +71,12 @@ impl Groups {
         admitted: &Admitted<'_>,
         cx: &ShardContext<'_>,
     ) -> CoordinatorResult<Record, Outcomes> {
+        let name_bytes: usize = commits.iter().map(|commit| id.as_str().len() + commit.topic.as_str().len()).sum();
+        if name_bytes > NAME_BYTES_MAX {
+            let group = shortened(id.as_str(), QUOTED_BYTES_MAX);
+            warn!(group, offsets = commits.len(), bytes = name_bytes, "refused a commit whose records are too large");
+            return CoordinatorResult::new(Vec::new(), vec![Err(GroupError::CommitTooLarge); commits.len()]);
+        }
         let metadata_max = cx.config.offset_metadata_length_max as usize;
         let mut records = Vec::with_capacity(commits.len());
         let mut reply = Vec::with_capacity(commits.len());
@@ -151,11 +164,12 @@ impl Groups {
         let entry = self.find(id)?;
         entry.group.check_offsets_deletable()?;
         let mut records = Vec::new();
+        let mut deleted = HashSet::new();
         let mut delete = |TopicPartition { topic, partition }: &TopicPartition| {
             if entry.group.subscribes_to(topic.as_str()) {
                 return Err(GroupError::SubscribedToTopic);
             }
-            if entry.offsets.get(topic.as_str(), *partition).is_some() {
+            if entry.offsets.get(topic.as_str(), *partition).is_some() && deleted.insert((topic.clone(), *partition)) {
                 records.push(tombstone(id, topic, *partition));
             }
             Ok(())

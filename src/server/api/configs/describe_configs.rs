@@ -3,6 +3,9 @@
 //! Returns the configuration of topics, groups, this broker, all brokers and client metrics subscriptions, with sources and, on request,
 //! synonyms and documentation; also the levels of loggers.
 //!
+//! Invariant: a response has one description of each existing topic that the request names, and at most [`OTHER_BYTES_MAX`] of others. Every
+//! name has the settings of a group, so the metadata does not limit these.
+//!
 //! Source: `ConfigHelper.describeConfigs`.
 
 use super::alter_configs::{BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, TOPIC};
@@ -26,10 +29,15 @@ use kafka_protocol::messages::describe_configs_response::{
 };
 use kafka_protocol::messages::{DescribeConfigsRequest, DescribeConfigsResponse};
 use kafka_protocol::protocol::StrBytes;
-use std::collections::BTreeMap;
+use std::borrow::Cow;
+use std::collections::{BTreeMap, HashSet};
+use tracing::warn;
 
 /// The source of a logger's level (`DescribeConfigsResponse.ConfigSource`).
 const DYNAMIC_BROKER_LOGGER: i8 = 6;
+/// The memory for the descriptions in a response, apart from the first one of each topic. The last description may exceed it.
+const OTHER_BYTES_MAX: usize = 128 << 20;
+const TOO_LARGE: &str = "The response is too large. Describe fewer resources in one request.";
 
 pub(in crate::server) fn handle(
     context: &NodeContext,
@@ -42,31 +50,70 @@ pub(in crate::server) fn handle(
         let name = if resource.resource_type == BROKER { name.trim_start_matches(['0', '+']) } else { name };
         Some((resource.resource_type, name.to_owned()))
     });
-    let results = resources.into_iter().map(|resource| {
-        let result = DescribeConfigsResult::default()
-            // Without an error, Kafka's message is empty, not null.
-            .with_error_message(Some(StrBytes::default()))
-            .with_resource_type(resource.resource_type)
-            .with_resource_name(resource.resource_name.clone());
-        // An empty list selects all settings, like null.
-        let keys = resource.configuration_keys.as_ref().filter(|keys| !keys.is_empty());
-        let is_wanted = |name: &str| keys.is_none_or(|keys| keys.iter().any(|key| key.as_str() == name));
-        let configs = match resource.resource_type {
-            BROKER_LOGGER => levels(context, call, resource)
-                .map(|levels| levels.into_iter().filter(|(name, _)| is_wanted(name)).map(level).collect()),
-            _ => entries(context, call, resource).map(|entries| {
-                let entries = entries.into_iter().filter(|entry| is_wanted(&entry.full_name()));
-                entries.map(|entry| described(entry, &request)).collect()
-            }),
+    let mut topics = HashSet::new();
+    let mut other_bytes = 0;
+    let mut refused = 0;
+    let mut results = Vec::with_capacity(resources.len());
+    for resource in resources {
+        let result = if resource.resource_type == TOPIC && topics.insert(resource.resource_name.as_str()) {
+            describe(context, call, resource, &request)
+        } else if other_bytes < OTHER_BYTES_MAX {
+            let result = describe(context, call, resource, &request);
+            other_bytes += result.configs.iter().map(memory_bytes).sum::<usize>();
+            result
+        } else {
+            refused += 1;
+            failure(ErrorCode::PolicyViolation, StrBytes::from_static_str(TOO_LARGE))
         };
-        match configs {
-            Ok(configs) => result.with_configs(configs),
-            Err((code, message)) => {
-                result.with_error_code(code.code()).with_error_message(Some(StrBytes::from_string(message)))
-            }
+        results
+            .push(result.with_resource_type(resource.resource_type).with_resource_name(resource.resource_name.clone()));
+    }
+    if refused > 0 {
+        warn!(
+            count = refused, client_id = call.client_id, peer = %call.client.peer,
+            "refused to describe the settings of some resources, because the response is too large"
+        );
+    }
+    DescribeConfigsResponse::default().with_results(results)
+}
+
+fn describe(
+    context: &NodeContext,
+    call: &Call<'_>,
+    resource: &DescribeConfigsResource,
+    request: &DescribeConfigsRequest,
+) -> DescribeConfigsResult {
+    // An empty list selects all settings, like null.
+    let keys = resource.configuration_keys.as_ref().filter(|keys| !keys.is_empty());
+    let is_wanted = |name: &str| keys.is_none_or(|keys| keys.iter().any(|key| key.as_str() == name));
+    let configs: Result<Vec<_>, _> = match resource.resource_type {
+        BROKER_LOGGER => levels(context, call, resource)
+            .map(|levels| levels.into_iter().filter(|(name, _)| is_wanted(name)).map(level).collect()),
+        _ => entries(context, call, resource).map(|entries| {
+            let entries = entries.into_iter().filter(|entry| is_wanted(&entry.full_name()));
+            entries.map(|entry| described(entry, request)).collect()
+        }),
+    };
+    match configs {
+        Ok(mut configs) => {
+            configs.shrink_to_fit();
+            // Without an error, Kafka's message is empty, not null.
+            DescribeConfigsResult::default().with_error_message(Some(StrBytes::default())).with_configs(configs)
         }
-    });
-    DescribeConfigsResponse::default().with_results(results.collect())
+        Err((code, message)) => failure(code, StrBytes::from_string(message)),
+    }
+}
+
+fn failure(code: ErrorCode, message: StrBytes) -> DescribeConfigsResult {
+    DescribeConfigsResult::default().with_error_code(code.code()).with_error_message(Some(message))
+}
+
+/// The size of a setting's structs and texts.
+fn memory_bytes(config: &DescribeConfigsResourceResult) -> usize {
+    let length = |text: &Option<StrBytes>| text.as_deref().map_or(0, str::len);
+    let synonyms = config.synonyms.iter().map(|one| size_of_val(one) + one.name.len() + length(&one.value));
+    let texts = config.name.len() + length(&config.value) + length(&config.documentation);
+    size_of_val(config) + texts + synonyms.sum::<usize>()
 }
 
 fn levels(
@@ -149,15 +196,20 @@ fn coded(code: ErrorCode) -> (ErrorCode, String) {
 }
 
 fn described(entry: ConfigEntry, request: &DescribeConfigsRequest) -> DescribeConfigsResourceResult {
-    let synonyms = entry.synonyms.iter().filter(|_| request.include_synonyms).map(|synonym| {
+    let synonyms = if request.include_synonyms { &entry.synonyms[..] } else { &[] };
+    let synonyms = synonyms.iter().map(|synonym| {
         DescribeConfigsSynonym::default()
             .with_name(StrBytes::from_string(format!("{}{}", entry.scope, synonym.name)))
             .with_value(synonym.value.clone().map(StrBytes::from_string))
             .with_source(synonym.source.code())
     });
-    let documentation = request.include_documentation.then(|| StrBytes::from_string(entry.documentation.to_string()));
+    let documentation = request.include_documentation.then(|| StrBytes::from_static_str(entry.documentation));
+    let name = match entry.full_name() {
+        Cow::Borrowed(name) => StrBytes::from_static_str(name),
+        Cow::Owned(name) => StrBytes::from_string(name),
+    };
     DescribeConfigsResourceResult::default()
-        .with_name(StrBytes::from_string(entry.full_name().into_owned()))
+        .with_name(name)
         .with_synonyms(synonyms.collect())
         .with_value(entry.value.map(StrBytes::from_string))
         .with_read_only(entry.read_only)

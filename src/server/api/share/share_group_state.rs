@@ -11,8 +11,9 @@
 use super::{Refusal, code_and_message, standard, state_error};
 use crate::coordinator::share::{ShareCoordinator, ShareKey, ShareState, StateError, state_range};
 use crate::security::{Operation, Resource};
+use crate::server::api::names::admit;
 use crate::server::api::{Call, Services};
-use crate::types::{LeaderEpoch, Offset, PartitionIndex, TopicId};
+use crate::types::{GroupId, LeaderEpoch, Offset, PartitionIndex, TopicId};
 use crate::wire::ErrorCode;
 use crate::wire::messages::{
     DeleteShareGroupStateRequest, DeleteShareGroupStateResponse, InitializeShareGroupStateRequest,
@@ -23,24 +24,27 @@ use crate::wire::messages::{
     read_share_group_state_summary_response as summary, write_share_group_state_response as write,
 };
 use futures_util::future::join_all;
+use std::collections::HashMap;
+
+/// How many partitions of a topic wait for their replicas together.
+const PARTITIONS_AT_ONCE_MAX: usize = 10_000;
 
 /// Builds the response to a request. `$result` computes the result of one partition, from the coordinator, the key and the request's
-/// partition. The partitions of a topic wait for their replicas together.
+/// partition.
 macro_rules! for_each_partition {
     ($services:ident, $call:ident, $request:ident => $response:ty, $topic:ty, $result:expr) => {{
         let mut results = Vec::new();
         let is_complete =
             !$request.group_id.is_empty() && $request.topics.iter().all(|topic| !topic.partitions.is_empty());
+        let group = &GroupId::from($request.group_id.as_str());
+        let mut repeats = HashMap::new();
         // As in Kafka, an incomplete request gets an empty response.
-        for topic in $request.topics.into_iter().filter(|_| is_complete) {
-            let group = &$request.group_id;
-            let partitions = topic.partitions.into_iter().map(|partition| async move {
+        for mut topic in $request.topics.into_iter().filter(|_| is_complete) {
+            topic.partitions.retain(|partition| admit(&mut repeats, (topic.topic_id, partition.partition)));
+            let mut pending = topic.partitions.into_iter().map(|partition| async move {
                 let index = partition.partition;
-                let key = ShareKey {
-                    group: group.as_str().into(),
-                    topic: TopicId(topic.topic_id),
-                    partition: PartitionIndex(index),
-                };
+                let key =
+                    ShareKey { group: group.clone(), topic: TopicId(topic.topic_id), partition: PartitionIndex(index) };
                 let outcome = match check($call, &key) {
                     Ok(()) => $result($services.shares.states().local(), &key, partition).await,
                     Err(refusal) => Err(refusal),
@@ -48,7 +52,10 @@ macro_rules! for_each_partition {
                 let (code, message) = code_and_message(&outcome);
                 outcome.unwrap_or_default().with_partition(index).with_error_code(code).with_error_message(message)
             });
-            let partitions = join_all(partitions).await;
+            let mut partitions = Vec::new();
+            while pending.len() > 0 {
+                partitions.extend(join_all(pending.by_ref().take(PARTITIONS_AT_ONCE_MAX)).await);
+            }
             results.push(<$topic>::default().with_topic_id(topic.topic_id).with_partitions(partitions));
         }
         <$response>::default().with_results(results)

@@ -33,6 +33,8 @@ use tracing::debug;
 const ADMIN_CLIENT: &str = "__admin_client";
 /// How many recompressed bytes a run holds before it appends them; one more batch may exceed this.
 const RECOMPRESSED_BYTES_MAX: usize = 8 << 20;
+/// How many invalid records the responses of a run list. A compressed record takes about two bytes, and its message a hundred times that.
+const RECORD_ERRORS_MAX: usize = 10_000;
 
 /// A request whose batches are checked.
 pub(super) struct CheckedRequest<'a> {
@@ -64,6 +66,8 @@ pub(super) struct Run<'a> {
     appended: usize,
     /// The size of copies held by batches that are not appended yet: recompressed or corrected ones.
     copied_bytes: usize,
+    /// The number of invalid records that were found.
+    record_errors: usize,
     /// The verified partitions of the next request.
     pub(super) verified: &'a mut Option<VerifiedPartitions>,
     /// The positions of partitions in which the current request begins a transaction.
@@ -131,6 +135,7 @@ impl<'a> Run<'a> {
             batches: Vec::with_capacity(frames.len()),
             appended: 0,
             copied_bytes: 0,
+            record_errors: 0,
             verified,
             verified_roles: Vec::new(),
             blocked: None,
@@ -241,7 +246,13 @@ impl<'a> Run<'a> {
     }
 
     #[cold]
-    fn reject(&self, data: &mut produce::Partition<'a>, answer: PartitionResponse) {
+    fn reject(&mut self, data: &mut produce::Partition<'a>, mut answer: PartitionResponse) {
+        if let Some(explanation) = &mut answer.explanation {
+            self.record_errors += explanation.record_errors.len();
+            if self.record_errors > RECORD_ERRORS_MAX {
+                explanation.record_errors = Vec::new();
+            }
+        }
         let (code, peer) = (answer.error_code, self.call.client.peer);
         let reason = answer.explanation.as_ref().and_then(|explanation| explanation.message.as_deref());
         match data.topic {
