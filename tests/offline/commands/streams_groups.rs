@@ -3,7 +3,7 @@
 use crate::support::console::{each, start};
 use crate::support::programs::shell::Shell;
 use crate::support::raw::Client;
-use crate::support::requests::{new_group, topic_name};
+use crate::support::requests::{Topic, new_group, topic_name};
 use crate::support::streams_member::{STREAMS_HEARTBEAT, StreamsMember, internal, reading};
 use crate::support::wait_until;
 use klamm::internal::wire::messages::StreamsGroupDescribeRequest;
@@ -81,4 +81,20 @@ fn a_request_that_repeats_a_group_gets_only_a_few_descriptions() {
     heartbeat(&mut client, &mut StreamsMember::new("a", &group, &[reading("0", &[&topic_name("in")])]));
     let described = client.call(&StreamsGroupDescribeRequest::default().with_group_ids(vec![group; 1000]), 0).groups;
     assert_eq!(described.iter().map(|group| group.members.len()).collect::<Vec<_>>(), [1; 4]);
+}
+
+#[test]
+fn a_topology_cannot_multiply_its_tasks_by_reading_a_topic_many_times() {
+    let (broker, _) = start("");
+    let mut client = broker.client();
+    let topic = Topic::create(&mut client, 10, &[]);
+    let readers = Vec::from_iter((0..102).map(|id| reading(&id.to_string(), &[&topic.name])));
+    let mut refused = StreamsMember::new("a", &new_group(&mut client), &readers);
+    let mut admitted = StreamsMember::new("a", &new_group(&mut client), &readers[1..]);
+    wait_until("only the smaller topology has tasks", || {
+        heartbeat(&mut client, &mut admitted);
+        heartbeat(&mut client, &mut refused);
+        admitted.active_count() == 1010 && broker.log().contains("They repeat 1010 partitions")
+    });
+    assert_eq!(refused.active_count(), 0);
 }

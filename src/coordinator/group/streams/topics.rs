@@ -21,6 +21,9 @@ use std::sync::Arc;
 
 /// The number of topics that a status names.
 const NAMED_TOPICS_MAX: usize = 3;
+/// How many partitions a topology may read again in further subtopologies. Kafka Streams reads each topic in only one. Without a limit, a few
+/// kilobytes would give each of many groups the largest number of tasks, and lists of endpoints with many times as many partitions.
+const REPEATED_INPUTS_MAX: usize = 1000;
 
 /// A topology at one position of the metadata log.
 #[derive(Debug)]
@@ -234,6 +237,7 @@ impl<'a> Planner<'a> {
         if task_total > TASKS_MAX {
             return Err(format!("The topology has {task_total} tasks, but a group can have at most {TASKS_MAX}."));
         }
+        self.check_repeated_inputs()?;
         let mut missing = BTreeMap::new();
         for topic in subtopologies.iter().flat_map(Subtopology::internal_topics) {
             let name = &topic.name;
@@ -249,6 +253,19 @@ impl<'a> Planner<'a> {
             }
         }
         Ok(missing.into_values().collect())
+    }
+
+    fn check_repeated_inputs(&self) -> Result<(), String> {
+        let mut read = HashSet::new();
+        let inputs = self.topology.subtopologies.iter().flat_map(Subtopology::inputs);
+        let repeated: usize = inputs.filter(|topic| !read.insert(*topic)).map(|topic| self.count(topic) as usize).sum();
+        if repeated <= REPEATED_INPUTS_MAX {
+            return Ok(());
+        }
+        Err(format!(
+            "Several subtopologies read the same topics. They repeat {repeated} partitions, but may repeat at most \
+             {REPEATED_INPUTS_MAX}."
+        ))
     }
 
     /// Gives the repartition topics of a join the number of partitions of its other topics.
