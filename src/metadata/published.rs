@@ -2,10 +2,11 @@
 //!
 //! `kraft::quorum` publishes the images of a single broker, `kraft` those of a cluster.
 
-use super::{ClusterImage, Timeline};
+use super::{ClusterImage, Replay, Timeline};
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::watch;
 
 /// The newest image, and notifications of new ones.
@@ -14,13 +15,19 @@ pub struct Published {
     current: Arc<ArcSwap<ClusterImage>>,
     changes: watch::Sender<Arc<ClusterImage>>,
     timeline: Mutex<Timeline>,
+    has_dynamic_quorum: AtomicBool,
 }
 
 impl Published {
     /// Starts with this image.
     pub fn new(image: Arc<ClusterImage>) -> Published {
         let current = Arc::new(ArcSwap::new(image.clone()));
-        Published { current, changes: watch::Sender::new(image), timeline: Mutex::default() }
+        Published {
+            current,
+            changes: watch::Sender::new(image),
+            timeline: Mutex::default(),
+            has_dynamic_quorum: AtomicBool::new(false),
+        }
     }
 
     /// The newest image.
@@ -43,9 +50,15 @@ impl Published {
         self.timeline.lock().clone()
     }
 
-    /// Replaces the events by newer ones.
-    pub fn publish_timeline(&self, timeline: &Timeline) {
-        self.timeline.lock().clone_from(timeline);
+    /// Whether the metadata log lists its voters, which means `kraft.version` 1 (KIP-853).
+    pub fn has_dynamic_quorum(&self) -> bool {
+        self.has_dynamic_quorum.load(Ordering::Relaxed)
+    }
+
+    /// Replaces what is not part of the image: the events, and the kind of quorum.
+    pub fn publish_log_state(&self, replay: &Replay) {
+        self.has_dynamic_quorum.store(!replay.voters().is_empty(), Ordering::Relaxed);
+        self.timeline.lock().clone_from(replay.timeline());
     }
 
     /// Replaces the image by a newer one.

@@ -158,7 +158,7 @@ impl MetadataSource {
             }
         };
         let published = Arc::new(Published::new(Arc::new(replay.image().clone())));
-        published.publish_timeline(replay.timeline());
+        published.publish_log_state(&replay);
         let controllers = ControllerChannel::new(to_controllers.clone());
         let identity = LogReader {
             node_id: membership.node_id,

@@ -377,7 +377,7 @@ impl Observer {
         if self.replay.has_controller(self.identity.node_id) {
             return Err(FetchFailure::Fatal(ObserverError::ControllerId(self.identity.node_id)));
         }
-        self.published.publish_timeline(self.replay.timeline());
+        self.published.publish_log_state(&self.replay);
         if let Some(image) = changed {
             self.published.publish(Arc::new(image));
         }

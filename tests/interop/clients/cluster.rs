@@ -32,7 +32,7 @@ fn kafka_features_describes_and_changes_feature_levels() {
     let expected = [
         "Feature: eligible.leader.replicas.version SupportedMinVersion: 0 SupportedMaxVersion: 1 FinalizedVersionLevel: 0",
         "Feature: group.version SupportedMinVersion: 0 SupportedMaxVersion: 1 FinalizedVersionLevel: 1",
-        "Feature: kraft.version SupportedMinVersion: 0 SupportedMaxVersion: 1 FinalizedVersionLevel: 0",
+        "Feature: kraft.version SupportedMinVersion: 0 SupportedMaxVersion: 1 FinalizedVersionLevel: 1",
         "Feature: metadata.version SupportedMinVersion: 4.1-IV1 SupportedMaxVersion: UNKNOWN 33 \
          FinalizedVersionLevel: UNKNOWN 33",
         "Feature: share.version SupportedMinVersion: 0 SupportedMaxVersion: 2 FinalizedVersionLevel: 2",

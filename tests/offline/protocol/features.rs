@@ -61,7 +61,9 @@ fn kip_584_api_versions_returns_feature_levels_and_an_epoch_that_grows_with_the_
             let response = api_versions(&mut client, version);
             // KAFKA-17492: below version 4, features with minimum level 0 are left out.
             let levels = if version < 4 { 1 } else { 7 };
-            assert_eq!((response.supported_features.len(), response.finalized_features.len()), (levels, 5));
+            assert_eq!((response.supported_features.len(), response.finalized_features.len()), (levels, 6));
+            let kraft = response.finalized_features.iter().find(|feature| feature.name.as_str() == "kraft.version");
+            assert_eq!(kraft.map(|feature| feature.max_version_level), Some(1));
         }
         Topic::create(&mut client, 1, &[]);
         assert!(metadata_version(&mut client, version).3 > epoch, "version {version}");

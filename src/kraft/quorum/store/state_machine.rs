@@ -111,7 +111,7 @@ impl StateMachine {
         if let Some(ending) = self.state.ending {
             self.ending.get_or_init(|| ending);
         }
-        self.published.publish_timeline(self.state.replay.timeline());
+        self.published.publish_log_state(&self.state.replay);
         self.published.publish(Arc::new(self.state.replay.image().clone()));
     }
 }

@@ -45,7 +45,7 @@ pub(in crate::server) fn handle(
     let (name, version) = (&request.client_software_name, &request.client_software_version);
     *call.client.software.lock() = Some(Software { name: name.to_string(), version: version.to_string() });
     let mut finalized = finalized(&image);
-    if context.role == NodeRole::Controller {
+    if context.role == NodeRole::Controller || context.membership.published().has_dynamic_quorum() {
         // This feature is in a control record instead of the metadata.
         finalized.push(finalized_at(KRAFT_VERSION.0, KRAFT_VERSION.1));
     }
