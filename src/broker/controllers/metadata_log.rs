@@ -87,12 +87,15 @@ fn expect_no_other_nodes(config: &BrokerConfig, image: &ClusterImage) -> Result<
 }
 
 fn cluster_settings(config: &BrokerConfig, stored: &ClusterImage) -> ClusterSettings {
-    let Some(settings) = &config.controller else { return direct::cluster_settings(config.node_id, stored) };
+    let min_insync_replicas = config.log.insync_replicas_min as usize;
+    let Some(settings) = &config.controller else {
+        return ClusterSettings { min_insync_replicas, ..direct::cluster_settings(config.node_id, stored) };
+    };
     ClusterSettings {
         session_timeout: settings.session_timeout,
         leader_balance_interval: settings.leader_balance_interval,
         unclean_leader_election: settings.unclean_leader_election,
-        min_insync_replicas: config.log.insync_replicas_min as usize,
+        min_insync_replicas,
         ..ClusterSettings::default()
     }
 }

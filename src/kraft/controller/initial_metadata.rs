@@ -8,7 +8,7 @@ use super::MIN_INSYNC_REPLICAS;
 use crate::metadata::records::{
     ConfigRecord, FeatureLevelRecord, MetadataRecord, UserScramCredentialRecord, resource_type,
 };
-use crate::metadata::{Feature, METADATA_VERSION, ScramCredential};
+use crate::metadata::{ELR_VERSION, Feature, METADATA_VERSION, ScramCredential};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -43,24 +43,30 @@ impl InitialMetadata {
         levels.retain(|record| record.feature_level != 0);
         // The version of the metadata determines how the records after it are read.
         levels.sort_by_key(|record| record.name != METADATA_VERSION);
-        // With eligible leader replicas, elections depend on this setting, so that it must be the same for all nodes.
-        let in_sync = ConfigRecord {
-            resource_type: resource_type::BROKER,
-            resource_name: String::new(),
-            name: MIN_INSYNC_REPLICAS.into(),
-            value: Some(self.min_insync_replicas.unwrap_or(min_insync_replicas).to_string()),
-        };
-        levels.into_iter().map(MetadataRecord::from).chain([in_sync.into()]).chain(self.credentials()).collect()
+        let in_sync = self.min_insync_record(min_insync_replicas);
+        levels.into_iter().map(MetadataRecord::from).chain([in_sync]).chain(self.credentials()).collect()
     }
 
     /// Returns the initial records, including those of disabled features. Without a record, a later start would treat a feature as new.
-    pub(super) fn records_for_all(&self, features: &[Feature]) -> Vec<MetadataRecord> {
+    pub(super) fn records_for_all(&self, features: &[Feature], min_insync_replicas: usize) -> Vec<MetadataRecord> {
+        let has_elr = self.features.get(ELR_VERSION).is_some_and(|level| *level > 0);
         features
             .iter()
-            .filter(|feature| feature.initial != 0)
+            .filter(|feature| feature.initial != 0 || (has_elr && feature.name == ELR_VERSION))
             .map(|feature| self.level(feature).into())
+            .chain(has_elr.then(|| self.min_insync_record(min_insync_replicas)))
             .chain(self.credentials())
             .collect()
+    }
+
+    /// With eligible leader replicas, elections depend on this setting, so that it must be the same for all nodes.
+    fn min_insync_record(&self, configured: usize) -> MetadataRecord {
+        MetadataRecord::from(ConfigRecord {
+            resource_type: resource_type::BROKER,
+            resource_name: String::new(),
+            name: MIN_INSYNC_REPLICAS.into(),
+            value: Some(self.min_insync_replicas.unwrap_or(configured).to_string()),
+        })
     }
 
     fn level(&self, feature: &Feature) -> FeatureLevelRecord {

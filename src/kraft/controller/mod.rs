@@ -352,7 +352,7 @@ impl Controller {
         self.decide(|image| {
             let supported = self.cluster.settings.features;
             if image.features.is_empty() {
-                return Ok((self.initial.records_for_all(supported), ()));
+                return Ok((self.initial.records_for_all(supported, self.cluster.settings.min_insync_replicas), ()));
             }
             features::decide_initial_levels(image, supported)
         })

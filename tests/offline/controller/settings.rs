@@ -3,6 +3,8 @@
 use std::fs;
 
 use kafka_protocol::messages::ApiVersionsRequest;
+use kafka_protocol::messages::UpdateFeaturesRequest;
+use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
 
 use crate::support::broker::Broker;
 use crate::support::cluster::{CONTROLLER, Cluster, Node, concurrently};
@@ -181,5 +183,36 @@ fn a_node_that_is_standalone_by_a_variable_founds_no_cluster_while_a_bootstrap_s
         for node in [&one, &two, &three] {
             wait_until("the node joins", || node.log().contains("listening; clients connect"));
         }
+    }
+}
+
+#[test]
+fn a_single_broker_stores_min_insync_replicas_with_eligible_leader_replicas() {
+    const ELR: &str = "eligible.leader.replicas.version";
+    for level in [0, 1] {
+        let directory = tempfile::tempdir().unwrap();
+        let file = directory.path().join("server.properties");
+        fs::write(&file, format!("log.dirs={}/data\n", directory.path().display())).unwrap();
+        klamm(&["format", "-c", file.to_str().unwrap(), "-f", &format!("{ELR}={level}")]).expect_success("format");
+        let mut broker = Broker::start_in(directory, &["min.insync.replicas=2"]);
+        let stored = |broker: &Broker| {
+            let shown = klamm(&["config", "show", "broker", "", "-b", broker.address()]).expect_success("config show");
+            let line = shown.lines().find(|line| line.contains("min.insync.replicas"));
+            line.and_then(|line| line.chars().find(char::is_ascii_digit))
+        };
+        if level == 0 {
+            assert_eq!(stored(&broker), None);
+            let update = FeatureUpdateKey::default().with_feature(ELR.into()).with_max_version_level(1);
+            let request = UpdateFeaturesRequest::default().with_feature_updates(vec![update]);
+            assert_eq!(broker.client().call(&request, 2).error_code, 0);
+        }
+        broker.kill_and_restart(&[]);
+        assert_eq!(stored(&broker), Some('2'), "formatted with level {level}");
+        let request = ApiVersionsRequest::default()
+            .with_client_software_name("a".into())
+            .with_client_software_version("1".into());
+        assert!(
+            broker.client().call(&request, 4).finalized_features.iter().any(|feature| feature.name.as_str() == ELR)
+        );
     }
 }
