@@ -2,6 +2,7 @@
 
 use super::snapshot::partitions;
 use super::{AdminState, RunningBroker, with_broker};
+use crate::security::Tls;
 use serde::Serialize;
 use std::sync::Arc;
 
@@ -25,6 +26,8 @@ enum Status {
     Outdated,
     /// A node that is only a controller has no leader.
     Electing,
+    /// A listener refuses all clients.
+    Refusing,
     /// It is closing its connections.
     Stopping,
 }
@@ -47,6 +50,8 @@ struct Details {
     partitions: usize,
     /// Partitions whose files are damaged or whose disk failed.
     offline_partitions: Vec<String>,
+    /// Listeners that refuse all clients, because their key store or trust store cannot be used.
+    closed_listeners: Vec<String>,
     /// Free space of the data directory; `None` if its file system does not respond.
     free_bytes: Option<u64>,
     #[serde(skip)]
@@ -70,6 +75,7 @@ pub(super) async fn check(state: Arc<AdminState>) -> Health {
         Some(details) if details.is_fenced => Status::Fenced,
         Some(details) if details.is_outdated => Status::Outdated,
         Some(details) if details.lacks_leader => Status::Electing,
+        Some(details) if !details.closed_listeners.is_empty() => Status::Refusing,
         Some(_) => Status::Running,
     };
     Health { status, version: env!("CARGO_PKG_VERSION"), details }
@@ -78,12 +84,15 @@ pub(super) async fn check(state: Arc<AdminState>) -> Health {
 fn details(running: &Arc<RunningBroker>) -> Details {
     let context = &running.context;
     let (partitions, offline) = partitions(context);
+    let closed =
+        context.listener_security.iter().filter(|listener| listener.tls.as_ref().is_some_and(Tls::is_withdrawn));
     Details {
         node_id: context.services.config.node_id.0,
         roles: context.services.config.roles(),
         cluster_id: context.services.image().cluster_id.to_string(),
         partitions: partitions.len(),
         offline_partitions: offline.iter().map(ToString::to_string).collect(),
+        closed_listeners: closed.map(|listener| listener.name.clone()).collect(),
         free_bytes: context.services.partitions.space().ok().map(|space| space.free_bytes),
         is_fenced: context.is_fenced(),
         is_full: context.services.partitions.is_disk_full() && context.services.image().brokers.len() > 1,
@@ -115,6 +124,7 @@ impl Health {
                 "the broker gets no metadata from the active controller, and the cluster has continued without it"
             }
             Status::Electing => "the controller has no contact with an active controller",
+            Status::Refusing => "a listener refuses all clients, because its key store or trust store cannot be used",
             Status::Stopping => "the broker is stopping",
         }
     }

@@ -49,6 +49,7 @@ pub struct Tls {
 struct Loaded {
     server: Arc<ServerConfig>,
     expires_at: SystemTime,
+    is_withdrawn: bool,
 }
 
 /// The configuration, and the state and result of the last read of its files.
@@ -106,7 +107,16 @@ impl Tls {
     pub fn withdraw(&self) {
         let mut server = ServerConfig::clone(&self.server());
         server.cert_resolver = Arc::new(ResolvesServerCertUsingSni::new());
-        self.current.store(Arc::new(Loaded { server: Arc::new(server), expires_at: self.expires_at() }));
+        self.current.store(Arc::new(Loaded {
+            server: Arc::new(server),
+            expires_at: self.expires_at(),
+            is_withdrawn: true,
+        }));
+    }
+
+    /// Whether all handshakes fail, because the certificates were [withdrawn](Tls::withdraw).
+    pub fn is_withdrawn(&self) -> bool {
+        self.current.load().is_withdrawn
     }
 
     /// The configuration for the next connection.
@@ -192,7 +202,7 @@ impl Loaded {
         let mut server = builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(identity)));
         // kafka-python 2.3 mistakes a ticket for an unexpected response and closes the connection.
         server.send_tls13_tickets = 0;
-        Ok(Loaded { server: Arc::new(server), expires_at })
+        Ok(Loaded { server: Arc::new(server), expires_at, is_withdrawn: false })
     }
 }
 

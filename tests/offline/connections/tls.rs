@@ -10,6 +10,7 @@ use rustls::pki_types::{CertificateDer, ServerName, pem::PemObject};
 use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 
 use super::connect;
+use crate::support::console::Console;
 use crate::support::programs::shell::Shell;
 use crate::support::secured::{NOTHING_MORE, Secured};
 use crate::support::vitals::memory;
@@ -120,9 +121,12 @@ fn a_listener_gets_another_key_store_at_run_time_and_keeps_it_after_a_restart() 
     secured.broker.restart();
     assert!(connect_with_tls(&secured).write_all(API_VERSIONS).is_err(), "the stores of the file do not apply again");
     assert!(secured.broker.log().contains("refusing all clients of a listener"));
+    let (status, health) = Console::of(&secured.broker).get("/healthz");
+    assert!(status == 503 && health.contains(r#""closed_listeners":["SASL_SSL"]"#), "{health}");
     assert!(klamm(&secured, &format!("set broker 1 {LOCATION}=")).succeeded);
     wait_until("the listener accepts clients", || connect_with_tls(&secured).write_all(API_VERSIONS).is_ok());
     assert_eq!(shown(&secured), before);
+    assert_eq!(Console::of(&secured.broker).get("/readyz").0, 200);
 }
 
 #[test]
