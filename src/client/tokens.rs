@@ -9,6 +9,7 @@
 use super::Error;
 use crate::config::{Password, TokenSource};
 use crate::security::http_client;
+use crate::types::shortened;
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use serde_json::Value;
@@ -22,6 +23,8 @@ use tokio::time::Instant;
 const FETCH_TIME_MAX: Duration = Duration::from_secs(10);
 const COMMAND_TIME_MAX: Duration = Duration::from_secs(20);
 const RESPONSE_BYTES_MAX: u64 = 1 << 20;
+/// How much of an identity provider's explanation an error quotes.
+const EXPLANATION_BYTES_MAX: usize = 500;
 /// The lifetime of a token that does not state one.
 const DEFAULT_LIFETIME: Duration = Duration::from_secs(60);
 const LIFETIME_MAX: Duration = Duration::from_secs(24 * 60 * 60);
@@ -183,23 +186,42 @@ fn request(source: &TokenSource) -> Result<(String, Option<Duration>), Failure> 
     };
     let client =
         http_client(source.truststore.as_ref(), FETCH_TIME_MAX).map_err(|error| Failure::Lasting(error.to_string()))?;
-    let login = format!("Basic {}", STANDARD.encode(format!("{}:{secret}", source.client_id)));
+    let credentials = STANDARD.encode(format!("{}:{secret}", source.client_id));
+    let login = format!("Basic {credentials}");
     let scope = Some(("scope", source.scope.as_str())).filter(|(_, scope)| !scope.is_empty());
     let request = client.post(&source.url).header("Authorization", login).header("Accept", "application/json");
-    let response = request.send_form([("grant_type", "client_credentials")].into_iter().chain(scope));
-    let text =
-        response.and_then(|mut response| response.body_mut().with_config().limit(RESPONSE_BYTES_MAX).read_to_string());
-    let text = text.map_err(|error| match error {
-        ureq::Error::StatusCode(status @ (400..=407 | 409..=428)) => Failure::Lasting(format!(
-            "the identity provider responded with status {status}: check the address, client ID, secret and scope"
-        )),
-        error => Failure::Passing(format!("the identity provider: {error}")),
-    })?;
+    let request = request.config().http_status_as_error(false).build();
+    let unavailable = |error: ureq::Error| Failure::Passing(format!("the identity provider: {error}"));
+    let form = [("grant_type", "client_credentials")].into_iter().chain(scope);
+    let mut response = request.send_form(form).map_err(unavailable)?;
+    let text = response.body_mut().with_config().limit(RESPONSE_BYTES_MAX).read_to_string();
+    if let status @ 400.. = response.status().as_u16() {
+        return Err(provider_error(status, &text.unwrap_or_default(), [&credentials, secret]));
+    }
+    let text = text.map_err(unavailable)?;
     let response: Value = serde_json::from_str(&text).unwrap_or_default();
     let token = response["access_token"].as_str();
     let token =
         token.ok_or_else(|| Failure::Lasting("the response of the identity provider has no access_token".into()))?;
     Ok((token.into(), response["expires_in"].as_u64().map(Duration::from_secs)))
+}
+
+/// Quotes the fields that explain an error (RFC 6749, section 5.2, and Okta's), without `secrets`. The rest of a body may repeat the request.
+fn provider_error(status: u16, body: &str, secrets: [&str; 2]) -> Failure {
+    let body: Value = serde_json::from_str(body).unwrap_or_default();
+    let fields = ["error", "error_description", "errorCode", "errorSummary"];
+    let mut explanation = Vec::from_iter(fields.iter().filter_map(|name| body[name].as_str())).join(": ");
+    for secret in secrets.into_iter().filter(|secret| !secret.is_empty()) {
+        explanation = explanation.replace(secret, "[hidden]");
+    }
+    let mut reason = format!("the identity provider responded with status {status}");
+    if !explanation.is_empty() {
+        reason += &format!(" ({})", shortened(&explanation, EXPLANATION_BYTES_MAX).replace(char::is_control, " "));
+    }
+    match status {
+        400..=407 | 409..=428 => Failure::Lasting(format!("{reason}: check the address, client ID, secret and scope")),
+        _ => Failure::Passing(reason),
+    }
 }
 
 /// The time until a JSON Web Token expires.

@@ -33,7 +33,7 @@ fn provider(token: impl Fn() -> String + Send + 'static) -> (String, mpsc::Recei
             reader.by_ref().take(length.unwrap_or(0)).read_to_string(&mut body).unwrap();
             let (status, text) = match head.iter().any(|line| line.ends_with("Basic YXBwOnNlc2FtZQ==")) {
                 true => (200, serde_json::json!({ "access_token": token(), "token_type": "Bearer" }).to_string()),
-                false => (401, String::new()),
+                false => (401, r#"{"error":"invalid_client","error_description":"barley is\nwrong"}"#.into()),
             };
             if sender.send(body).is_err() {
                 return;
@@ -64,7 +64,10 @@ fn a_command_gets_its_token_from_a_file_a_command_or_a_provider() {
     };
     of_librdkafka("sesame").expect_success("with the settings of librdkafka");
     let refused = of_librdkafka("barley").errors;
-    assert!(refused.contains("status 401") && !refused.contains("barley"), "{refused}");
+    assert!(
+        refused.contains("status 401 (invalid_client: [hidden] is wrong)") && !refused.contains("barley"),
+        "{refused}"
+    );
 
     let foreign = Issuer::new().token("dora", "kafka", 60);
     let refused = list_topics(&secured, &[&format!("sasl.oauthbearer.token.command=echo {foreign}")]).errors;
