@@ -9,6 +9,24 @@ use crate::kraft::membership::{ActiveController, ClusterMembership, MembershipCo
 use crate::kraft::quorum::Leader;
 use crate::runtime::{Disk, DiskCondition};
 use std::sync::Arc;
+use std::time::Duration;
+
+/// How long the ports stay closed after a crash. The other nodes need about 60 ms to find them closed twice, and to agree on that.
+const CLOSED_AFTER_CRASH: Duration = Duration::from_millis(150);
+
+/// Delays the listeners if the previous process has crashed, so that the other nodes fail over as from a dead one. Otherwise this process
+/// would accept their probes, and the fence would wait for its registration. Clients would connect too, and wait until it serves them.
+pub(super) async fn wait_after_crash(config: &BrokerConfig) {
+    // The directory is opened only after the listeners. A wrong guess costs nothing but time.
+    let has_file = |name: &str| config.data_dir.join(name).exists();
+    if config.fast_failover
+        && config.allows_other_nodes()
+        && has_file("klamm.boot")
+        && !has_file(".kafka_cleanshutdown")
+    {
+        tokio::time::sleep(CLOSED_AFTER_CRASH).await;
+    }
+}
 
 /// For a node with the role controller.
 pub(super) fn start_for_controller(

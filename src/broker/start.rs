@@ -9,7 +9,7 @@ use super::listeners::{Opened, bind, listener_security, serve_admin};
 use super::membership::{self, StartingBroker};
 use super::roles::{Node, Roles};
 use super::supervisor::Supervisor;
-use super::{Broker, Error, as_formatted, certificates, metadata_updates, users};
+use super::{Broker, Error, as_formatted, certificates, liveness, metadata_updates, users};
 use crate::config::BrokerConfig;
 use crate::http::AdminContext;
 use crate::metadata::ClusterImage;
@@ -27,6 +27,7 @@ impl Broker {
         let supervisor = Supervisor::default();
         let listener_security = listener_security(&config)?;
         let first_users = users::read(&config)?;
+        liveness::wait_after_crash(&config).await;
         let (listeners, for_nodes) = bind(&config, &listener_security).await?;
         let bound = listeners.iter().chain(&for_nodes).map(|opened| opened.bound.clone()).collect();
         let admin = serve_admin(&config, &listener_security, &supervisor.stop).await?;

@@ -1,5 +1,8 @@
 //! Failed nodes are detected long before their sessions expire. The sessions here outlast the tests, so only the fast path can fence.
 
+use std::net::TcpStream;
+use std::time::{Duration, Instant};
+
 use rustix::process::Signal;
 
 use super::replicas::metrics;
@@ -63,6 +66,23 @@ fn a_broker_that_dies_restarts_or_freezes_loses_its_partitions_within_its_sessio
     two.signal(Signal::CONT);
     wait_for_metric(&controller, "klamm_false_failovers_total 1");
     wait_until_in_sync(&one, &topic, 3);
+}
+
+#[test]
+fn the_port_of_a_broker_that_restarts_at_once_stays_closed_for_the_probes() {
+    let cluster = Cluster::separate().on_controllers([LONG_SESSION]);
+    let _controller = cluster.node(CONTROLLER).start();
+    let address = reserve_address();
+    let mut broker = cluster.node(1).listen(&format!("PLAINTEXT://{address}")).start();
+    broker.kill();
+    let killed_at = Instant::now();
+    std::thread::scope(|scope| {
+        scope.spawn(|| {
+            wait_until("the port is open", || TcpStream::connect(&address).is_ok());
+            assert!(killed_at.elapsed() >= Duration::from_millis(150), "{:?}", killed_at.elapsed());
+        });
+        broker.restart();
+    });
 }
 
 #[test]
