@@ -19,6 +19,7 @@ pub mod console_report;
 pub mod dead_letter_headers;
 mod definitions;
 pub mod error;
+pub mod failed_links;
 pub mod fetch;
 pub mod founding;
 mod frame;

@@ -20,6 +20,8 @@ pub struct Survey {
     pub namesakes: Vec<String>,
     /// The partitions whose leaders serve nothing, because the logs have later leader epochs than the metadata.
     pub refused: BTreeSet<(String, i32)>,
+    /// Pairs of brokers of which the first gets no response from the second.
+    pub failed_links: BTreeSet<(i32, i32)>,
 }
 
 /// The response to a request for the active controller.
@@ -64,6 +66,8 @@ pub enum BrokerFault {
 pub enum Cause {
     /// A broker has a fault.
     Broker(i32, BrokerFault),
+    /// Both brokers serve clients, but the first gets no response from the second.
+    FailedLink(i32, i32),
     /// No controller is active.
     NoController,
     /// This voter does not follow the active controller.
@@ -105,7 +109,7 @@ pub struct IllPartition {
 /// Everything that is wrong with a cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Diagnosis {
-    /// A second cluster or older metadata, the faults of brokers by id, then those of controllers.
+    /// A second cluster or older metadata, failed links, the faults of brokers by id, then those of controllers.
     pub causes: Vec<Cause>,
     /// The partitions with problems, by topic and number.
     pub partitions: Vec<IllPartition>,
@@ -140,6 +144,8 @@ impl Survey {
         if partitions.iter().any(|ill| ill.impact == Impact::LeaderRefuses) {
             causes.push(Cause::OlderMetadata);
         }
+        let links = self.failed_links.iter().filter(|(from, to)| self.is_serving(*from) && self.is_serving(*to));
+        causes.extend(links.map(|(from, to)| Cause::FailedLink(*from, *to)));
         causes.extend(faults.into_iter().map(|(id, fault)| Cause::Broker(id, fault)));
         causes.extend(self.quorum_causes());
         Diagnosis { causes, partitions }

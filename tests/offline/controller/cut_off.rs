@@ -1,4 +1,4 @@
-//! A broker that cannot reach the controller, while the others can.
+//! A broker that cannot reach the controller or another broker, while the others can.
 
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
@@ -8,8 +8,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use kafka_protocol::messages::{BrokerId, DescribeClusterRequest};
 
 use crate::support::broker::Broker;
-use crate::support::cluster::{CONTROLLER, Node};
-use crate::support::nodes::{BROKER_SETTINGS, batch, partitions, quick_cluster, replicated, wait_until_in_sync, write};
+use crate::support::cluster::{CONTROLLER, Node, reserve_address};
+use crate::support::nodes::{
+    BROKER_SETTINGS, batch, klamm, partitions, quick_cluster, replicated, wait_until_in_sync, write,
+};
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, fetch, metadata_request, produce_request};
 use crate::support::{readiness, wait_until};
@@ -30,24 +32,30 @@ impl Proxied {
         let address = listener.local_addr().expect("the listener is bound").to_string();
         let advertised = format!("advertised.listeners=CONTROLLER://{address}");
         let controller = quick_cluster().node(CONTROLLER).set([advertised]).start();
-        let is_cut = Arc::new(AtomicBool::new(false));
-        let (target, cut) = (controller.address().to_owned(), is_cut.clone());
-        std::thread::spawn(move || {
-            for broker in listener.incoming().map_while(Result::ok) {
-                let Ok(controller) = TcpStream::connect(&target) else { continue };
-                let back = (controller.try_clone().unwrap(), broker.try_clone().unwrap());
-                for (from, to) in [(broker, controller), back] {
-                    let cut = cut.clone();
-                    std::thread::spawn(move || copy(from, to, &cut));
-                }
-            }
-        });
+        let is_cut = proxy(listener, controller.address().to_owned());
         Proxied { controller, address, is_cut }
     }
 
     fn broker(&self, id: i32) -> Node {
         Node::broker(id, &self.address).set(BROKER_SETTINGS)
     }
+}
+
+/// Forwards connections to `target`. Returns the switch that cuts broker 1 off.
+fn proxy(listener: TcpListener, target: String) -> Arc<AtomicBool> {
+    let is_cut = Arc::new(AtomicBool::new(false));
+    let cut = is_cut.clone();
+    std::thread::spawn(move || {
+        for client in listener.incoming().map_while(Result::ok) {
+            let Ok(server) = TcpStream::connect(&target) else { continue };
+            let back = (server.try_clone().unwrap(), client.try_clone().unwrap());
+            for (from, to) in [(client, server), back] {
+                let cut = cut.clone();
+                std::thread::spawn(move || copy(from, to, &cut));
+            }
+        }
+    });
+    is_cut
 }
 
 /// Copies bytes until a request has the client id of broker 1 during a cut.
@@ -154,4 +162,25 @@ fn a_fenced_broker_lists_itself_in_metadata() {
     wait_until("the broker is fenced", || client.call(&DescribeClusterRequest::default(), 1).brokers.is_empty());
     let listed = client.call(&metadata_request(&[]), 12).brokers;
     assert_eq!(listed.iter().map(|broker| broker.node_id).collect::<Vec<_>>(), [BrokerId(1)]);
+}
+
+#[test]
+fn cluster_health_names_a_failed_link_until_it_is_repaired() {
+    let cluster = quick_cluster();
+    let _controller = cluster.node(CONTROLLER).start();
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let advertised = format!("advertised.listeners=PLAINTEXT://{}", listener.local_addr().unwrap());
+    let address = reserve_address();
+    let is_cut = proxy(listener, address.clone());
+    let one = cluster.node(1).start();
+    let _two = cluster.node(2).listen(&format!("PLAINTEXT://{address}")).set([advertised]).start();
+    let health = || klamm(&["cluster", "health", "-b", one.address()]);
+    is_cut.store(true, Ordering::Relaxed);
+    wait_until("only the failed direction is named", || {
+        let found = health();
+        let is_named = found.output.contains("broker 1 does not reach broker 2");
+        is_named && found.code == Some(1) && !found.output.contains("broker 2 does not reach")
+    });
+    is_cut.store(false, Ordering::Relaxed);
+    wait_until("the cluster is healthy", || health().succeeded);
 }

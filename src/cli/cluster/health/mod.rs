@@ -147,6 +147,7 @@ fn describe(cause: &Cause) -> String {
         Cause::Broker(id, BrokerFault::DiskFull) => format!("broker {id} has a full disk"),
         Cause::Broker(id, BrokerFault::CutOff) => format!("broker {id} does not reach the active controller"),
         Cause::Broker(id, BrokerFault::Behind) => format!("broker {id} has replicas that are not in sync"),
+        Cause::FailedLink(from, to) => format!("broker {from} does not reach broker {to}"),
         Cause::NoController => "no controller is active, so no leader is elected and topics cannot change".into(),
         Cause::Voter(id) => format!("controller {id} is down or behind"),
         Cause::OlderMetadata => {
@@ -182,6 +183,10 @@ fn advice(cause: &Cause) -> String {
         Cause::Broker(id, BrokerFault::Behind) => {
             format!("Wait for broker {id} to catch up. If its lag in `klamm cluster` does not shrink, check its log and the network between the brokers.")
         }
+        Cause::FailedLink(from, to) => format!(
+            "Check the network and the firewalls from broker {from} to broker {to}, and the address that broker {to} advertises to \
+             other brokers."
+        ),
         Cause::SecondCluster(_) => {
             "A node with an empty disk has founded the cluster again, and clients may write to either. Stop that node, and follow \
              \"A cluster was founded twice\" in docs/operations/recovery.md before any other step."

@@ -7,7 +7,7 @@
 use crate::cli::cluster::nodes::{partition_states, setting_request};
 use crate::client::{Connection, Error, Settings, address, check, quorum_request, topic_name};
 use crate::tools::balance::{BrokerFault, PartitionState, QuorumResponse, Survey};
-use crate::wire::{ErrorCode, founding, refused_leads};
+use crate::wire::{ErrorCode, failed_links, founding, refused_leads};
 use futures_util::future::{join, join_all, select_ok};
 use kafka_protocol::messages::describe_log_dirs_request::DescribableLogDirTopic;
 use kafka_protocol::messages::describe_log_dirs_response::DescribeLogDirsResult;
@@ -53,6 +53,8 @@ struct Report {
     offline: Vec<(String, i32)>,
     /// The partitions that it refuses to lead.
     refused: Vec<(String, i32)>,
+    /// The brokers that do not answer its probes.
+    unreachable: Vec<i32>,
 }
 
 /// Asks all nodes, each within the timeout of `settings`.
@@ -129,6 +131,7 @@ async fn ask_nodes(view: &View, settings: &Settings) -> (Survey, Option<String>)
         // The broker's own metadata may be older than the view.
         let leads = |name: &(String, i32)| view.partitions.get(name).is_some_and(|one| one.leader == id);
         survey.refused.extend(report.refused.into_iter().filter(leads));
+        survey.failed_links.extend(report.unreachable.into_iter().map(|to| (id, to)));
         for name in report.offline {
             if let Some(partition) = survey.partitions.get_mut(&name).filter(|partition| partition.leader == id) {
                 partition.leader = -1;
@@ -179,7 +182,7 @@ async fn ask_broker(id: i32, view: &View, settings: &Settings) -> Report {
         MetadataRequest::default().with_topics(Some(topics)).with_allow_auto_topic_creation(version < 4)
     };
     let metadata = converse(&listed.address, settings, async |connection| connection.ask(request).await);
-    let (metadata, Report { fault: disk_fault, refused, .. }) =
+    let (metadata, Report { fault: disk_fault, refused, unreachable, .. }) =
         join(metadata, ask_disk(&listed.address, settings)).await;
     let failed = |fault| Report { fault: Some(fault), ..Report::default() };
     let metadata = match metadata {
@@ -205,7 +208,12 @@ async fn ask_broker(id: i32, view: &View, settings: &Settings) -> Report {
                 let leads = |name: &(String, i32)| view.partitions.get(name).is_some_and(|one| one.leader == id);
                 offline.retain(|name| leads(name) || !working.contains(name));
             }
-            Report { fault: disk_fault.or((!offline.is_empty()).then_some(BrokerFault::LogFailed)), offline, refused }
+            Report {
+                fault: disk_fault.or((!offline.is_empty()).then_some(BrokerFault::LogFailed)),
+                offline,
+                refused,
+                unreachable,
+            }
         }
     }
 }
@@ -245,6 +253,7 @@ async fn ask_disk(address: &str, settings: &Settings) -> Report {
     match converse(address, settings, async |connection| connection.ask(request).await).await {
         Ok(described) => Report {
             fault: fault_of(&described.results),
+            unreachable: failed_links::decode(&described.unknown_tagged_fields),
             refused: refused_leads::decode(&described.unknown_tagged_fields),
             ..Report::default()
         },

@@ -11,9 +11,9 @@
 //! Kafka, a failed log takes its whole directory offline, which is then KAFKA_STORAGE_ERROR without partitions and sizes. Klamm returns
 //! this error only if the file system cannot be queried.
 //!
-//! The response to a request for no topics has the field of [`refused_leads`], for `klamm cluster health`. If another broker sends the
-//! field of [`console_report`](crate::wire::console_report), the response has only the report for its console. The same holds for a
-//! [query](crate::mirror::query) about mirrors.
+//! The response to a request for no topics has the fields of [`refused_leads`] and [`failed_links`], for `klamm cluster health`.
+//! If another broker sends the field of [`console_report`](crate::wire::console_report), the response has only the report for its console.
+//! The same holds for a [query](crate::mirror::query) about mirrors.
 //!
 //! Source: `KafkaApis.handleDescribeLogDirsRequest`, `ReplicaManager.describeLogDirs` (KIP-113, KIP-827).
 
@@ -29,7 +29,7 @@ use crate::wire::messages::{
     DescribeLogDirsRequest, DescribeLogDirsResponse,
     describe_log_dirs_response::{DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic},
 };
-use crate::wire::{ErrorCode, refused_leads};
+use crate::wire::{ErrorCode, failed_links, refused_leads};
 use kafka_protocol::protocol::StrBytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -65,6 +65,7 @@ pub(in crate::server) async fn handle(
         let online = services.partitions.online();
         let refused = online.iter().filter(|partition| partition.refuses_to_lead());
         response.unknown_tagged_fields = refused_leads::encode(refused.map(|partition| partition.topic_partition()));
+        response.unknown_tagged_fields.extend(failed_links::encode(&services.partitions.link_faults().unreachable));
     }
     response
 }
