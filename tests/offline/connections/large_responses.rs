@@ -158,6 +158,16 @@ fn the_error_of_a_partition_quotes_only_the_start_of_a_long_name() {
 }
 
 #[test]
+fn only_10_000_unknown_partitions_get_a_message() {
+    let broker = Broker::start_ours(&[]);
+    let wanted = TopicPartitions::default().with_topic(topic_name("t")).with_partitions((0..6000).collect());
+    let elected = broker.client().call(&ElectLeadersRequest::default().with_topic_partitions(Some(vec![wanted; 2])), 2);
+    let results = || elected.replica_election_results.iter().flat_map(|topic| &topic.partition_result);
+    assert!(results().all(|result| result.error_code == ResponseError::UnknownTopicOrPartition.code()));
+    assert_eq!(results().filter(|result| result.error_message.is_some()).count(), 10_000);
+}
+
+#[test]
 fn a_request_for_more_than_a_million_partitions_closes_its_connection() {
     let broker = Broker::start_ours(&[]);
     let mut client = broker.client();

@@ -6,13 +6,13 @@ use super::ClusterSettings;
 use super::best_replica::best_electable;
 use super::changes::Changes;
 use super::partition_change::{Election, PartitionChange};
-use super::request_error::RequestError;
+use super::request_error::{PartitionErrors, RequestError};
 use crate::client::topic_name;
 use crate::kraft::controller::Decision;
 use crate::metadata::{ClusterImage, PartitionRegistration, Topic};
 use crate::types::{PartitionIndex, QUOTED_BYTES_MAX, TopicId, shortened};
+use crate::wire::ErrorCode;
 use crate::wire::replica_logs::{ReplicaLog, TAG};
-use crate::wire::{ErrorCode, NONE};
 use kafka_protocol::messages::ElectLeadersRequest;
 use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
 use kafka_protocol::messages::elect_leaders_response::{PartitionResult, ReplicaElectionResult};
@@ -49,8 +49,9 @@ pub(super) fn decide(
         requested.logs.entry((log.topic, log.index)).or_default().push(*log);
     }
     let mut changes = Changes::new(image, settings);
+    let mut errors = PartitionErrors::default();
     let results = match &request.topic_partitions {
-        Some(topics) => topics.iter().map(|wanted| elect_in(&mut changes, wanted, &requested)).collect(),
+        Some(topics) => topics.iter().map(|wanted| elect_in(&mut changes, wanted, &requested, &mut errors)).collect(),
         None => image.topics().map(|topic| elect_needed(&mut changes, topic, &requested)).collect(),
     };
     Ok(changes.with_reply(results))
@@ -72,15 +73,20 @@ pub(super) fn refuse_all(request: &ElectLeadersRequest, error: &RequestError) ->
 fn elect_needed(changes: &mut Changes<'_>, topic: &Topic, requested: &Requested) -> ReplicaElectionResult {
     let partitions = (0..).zip(&topic.partitions).map(|(index, _)| index).collect();
     let wanted = TopicPartitions::default().with_topic(topic_name(topic.name.as_str())).with_partitions(partitions);
-    let mut result = elect_in(changes, &wanted, requested);
+    let mut result = elect_in(changes, &wanted, requested, &mut PartitionErrors::default());
     result.partition_result.retain(|result| result.error_code != ErrorCode::ElectionNotNeeded.code());
     result
 }
 
-fn elect_in(changes: &mut Changes<'_>, wanted: &TopicPartitions, requested: &Requested) -> ReplicaElectionResult {
+fn elect_in(
+    changes: &mut Changes<'_>,
+    wanted: &TopicPartitions,
+    requested: &Requested,
+    errors: &mut PartitionErrors,
+) -> ReplicaElectionResult {
     let partitions = wanted.partitions.iter().map(|index| {
         let elected = elect(changes, wanted.topic.as_str(), *index, requested);
-        let (code, text) = elected.map_or_else(|error| (error.code.code(), error.message()), |()| (NONE, None));
+        let (code, text) = errors.code_and_message(elected);
         PartitionResult::default().with_partition_id(*index).with_error_code(code).with_error_message(text)
     });
     let partitions = partitions.collect();

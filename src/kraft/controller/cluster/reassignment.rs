@@ -8,14 +8,14 @@
 use super::ClusterSettings;
 use super::changes::Changes;
 use super::partition_change::{Election, PartitionChange, drops_needed_copy};
-use super::request_error::RequestError;
+use super::request_error::{PartitionErrors, RequestError};
 use crate::client::topic_name;
 use crate::kraft::controller::Decision;
 use crate::kraft::controller::topic::check_assignment;
 use crate::metadata::records::LeaderRecoveryState;
 use crate::metadata::{Broker, ClusterImage, PartitionRegistration, Topic};
 use crate::types::{BrokerId, PartitionIndex, QUOTED_BYTES_MAX, shortened};
-use crate::wire::{ErrorCode, NONE};
+use crate::wire::ErrorCode;
 use kafka_protocol::messages::alter_partition_reassignments_response::{
     ReassignablePartitionResponse, ReassignableTopicResponse,
 };
@@ -31,6 +31,7 @@ pub(super) fn decide(
     request: &AlterPartitionReassignmentsRequest,
 ) -> Decision<Vec<ReassignableTopicResponse>> {
     let mut changes = Changes::new(image, settings);
+    let mut errors = PartitionErrors::default();
     let topics = request.topics.iter().map(|topic| {
         let partitions = topic.partitions.iter().map(|wanted| {
             let target = wanted.replicas.as_ref().map(|target| target.iter().map(|id| BrokerId(id.0)).collect());
@@ -40,7 +41,7 @@ pub(super) fn decide(
                     Some(target) => reassign(&mut changes, topic, index, target, may_change_factor),
                     None => cancel(&mut changes, topic, index),
                 });
-            let (code, text) = altered.map_or_else(|error| (error.code.code(), error.message()), |()| (NONE, None));
+            let (code, text) = errors.code_and_message(altered);
             let answer = ReassignablePartitionResponse::default().with_partition_index(wanted.partition_index);
             answer.with_error_code(code).with_error_message(text)
         });

@@ -1,8 +1,11 @@
 //! The error of a request, with Kafka's error code and message.
 
 use crate::kraft::controller::{Error, ProposeError, TopicError};
-use crate::wire::ErrorCode;
+use crate::wire::{ErrorCode, NONE};
 use kafka_protocol::protocol::StrBytes;
+
+/// How many unknown partitions get a message in one response. A request needs only four bytes to name one.
+const EXPLAINED_UNKNOWN_MAX: usize = 10_000;
 
 /// Why the controller rejects a request, or one of its parts.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -25,6 +28,25 @@ impl RequestError {
     /// The message for responses. As in Kafka, there is none if the code says the same.
     pub(super) fn message(&self) -> Option<StrBytes> {
         (!self.message.is_empty()).then(|| StrBytes::from_string(self.message.clone()))
+    }
+}
+
+/// Converts the outcomes of the partitions in one request.
+#[derive(Default)]
+pub(super) struct PartitionErrors {
+    unknown: usize,
+}
+
+impl PartitionErrors {
+    pub(super) fn code_and_message(&mut self, outcome: Result<(), RequestError>) -> (i16, Option<StrBytes>) {
+        let Err(error) = outcome else { return (NONE, None) };
+        if error.code == ErrorCode::UnknownTopicOrPartition {
+            self.unknown += 1;
+            if self.unknown > EXPLAINED_UNKNOWN_MAX {
+                return (error.code.code(), None);
+            }
+        }
+        (error.code.code(), error.message())
     }
 }
 
