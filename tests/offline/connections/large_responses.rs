@@ -1,5 +1,7 @@
 //! Small requests that ask for huge responses or records, with repeated, distinct or long names.
 
+use std::time::Duration;
+
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::alter_partition_reassignments_request::ReassignableTopic;
 use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
@@ -21,6 +23,7 @@ use klamm::internal::wire::messages::{DescribeShareGroupOffsetsRequest, ReadShar
 
 use crate::support::batch::Batch;
 use crate::support::broker::Broker;
+use crate::support::raw::Client;
 use crate::support::requests::{Topic, commit_request, new_group, produce_request, text, topic_name};
 use crate::support::transactions::abort_commit_and_begin;
 use crate::support::vitals::memory;
@@ -46,7 +49,8 @@ fn expect_peak_below(broker: &Broker, mebibytes: i64) {
 #[test]
 fn the_settings_of_groups_are_described_up_to_a_limit_and_those_of_topics_always() {
     let broker = Broker::start_ours(&[]);
-    let mut client = broker.client();
+    // The response has 70 MB, for which a debug build on a busy machine needs more than the usual timeout.
+    let mut client = Client::connect_within(broker.address(), Duration::from_secs(120)).unwrap();
     let topic = resource(TOPIC, &Topic::create(&mut client, 1, &[]).name);
     let groups = (0..95_000).map(|number| resource(GROUP, &format!("unknown-group-{number}")));
     let request = DescribeConfigsRequest::default().with_resources(groups.chain([topic.clone(), topic]).collect());
