@@ -38,6 +38,9 @@ pub enum AppendError {
     /// The disk is full. The log accepts records again when there is space.
     #[error("disk is full: {0}")]
     DiskFull(io::Error),
+    /// The broker has too many open files. The log accepts records again when some are closed.
+    #[error("the broker is out of file descriptors")]
+    NoDescriptors,
     /// A batch is too large for a segment.
     #[error("a batch of {bytes} bytes is larger than a segment of {segment_bytes} bytes")]
     LargerThanSegment {
@@ -53,6 +56,7 @@ impl From<storage::AppendError> for AppendError {
         match e {
             storage::AppendError::Offline => AppendError::Offline,
             storage::AppendError::DiskFull { source, .. } => AppendError::DiskFull(source),
+            storage::AppendError::NoDescriptors => AppendError::NoDescriptors,
             storage::AppendError::LargerThanSegment { bytes, segment_bytes } => {
                 AppendError::LargerThanSegment { bytes, segment_bytes }
             }

@@ -3,7 +3,7 @@
 //! Invariants:
 //! * a sync runs on a thread that may block, and holds no lock that an append takes;
 //! * records that arrive during a sync wait for the next one, which all waiting acknowledgements share;
-//! * a failed sync is never retried: the log is offline, and waiting requests get an error.
+//! * a failed sync is never retried: the log is offline, and waiting requests get an error. One that could not open its files is.
 //!
 //! Appends request syncs, and `maintenance` performs them. See `docs/internals/decisions/0009-group-commit.md`.
 
@@ -41,7 +41,7 @@ impl Partition {
     /// Syncs the records that were appended since the last sync. Blocks on the disk.
     ///
     /// # Errors
-    /// The log is offline now. The cause was logged.
+    /// The log is offline now, and the cause was logged; or file descriptors are lacking, and the sync is repeated later.
     pub fn sync(self: &Arc<Self>) -> Result<(), storage::Error> {
         if self.log.synced() >= self.log.positions().log_end.offset {
             return Ok(());
@@ -74,6 +74,7 @@ impl Partition {
         match &synced {
             Ok(SyncNeed::Due) => self.request_sync(),
             Ok(SyncNeed::NotDue) => {}
+            Err(error) if error.lacks_descriptors() => self.background.flushes.request_retry(self),
             Err(_) => self.wake_all(),
         }
         synced.map(drop)

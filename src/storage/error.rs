@@ -1,7 +1,7 @@
 //! Errors of logs and data directories.
 //!
 //! Invariants: a failed write or sync takes the log offline, and all later calls return `Offline`. A full disk does not, if it is detected
-//! before any byte was written.
+//! before any byte was written, nor does a lack of file descriptors.
 
 use crate::runtime::is_disk_full;
 use crate::types::{BrokerId, Offset, TopicId, TopicPartition};
@@ -257,6 +257,9 @@ pub enum AppendError {
         /// The error of the operating system.
         source: io::Error,
     },
+    /// A file could not be opened for lack of descriptors. The log is unchanged, and works again when there are some.
+    #[error("out of file descriptors")]
+    NoDescriptors,
     /// A batch is larger than a segment may be (Kafka's `RecordBatchTooLargeException`).
     #[error("a batch of {bytes} bytes is larger than a segment of {segment_bytes} bytes")]
     LargerThanSegment {

@@ -2,8 +2,9 @@
 
 use super::flush::{partition, until};
 use super::*;
-use crate::runtime::Disk;
+use crate::runtime::{Change, Disk, DiskWatcher};
 use crate::types::Offset;
+use std::sync::atomic::{AtomicU32, Ordering};
 
 async fn start(data: &tempfile::TempDir, delay: Option<Duration>) -> (Broker, Clock) {
     let clock = Clock::manual(Clock::system().now());
@@ -120,5 +121,28 @@ async fn a_chore_visits_only_partitions_with_new_records_or_metadata() {
         }
         assert_eq!(visited(), ["busy"]);
     }
+    broker.shutdown().await.unwrap();
+}
+
+/// Refuses to open the directory of partition `one-0` so many times.
+#[derive(Debug)]
+struct NoDescriptors(AtomicU32);
+
+impl DiskWatcher for NoDescriptors {
+    fn before(&self, change: &Change<'_>) -> std::io::Result<()> {
+        let is_refused = matches!(change, Change::SyncFolder(path) if path.ends_with("one-0"))
+            && self.0.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |left| left.checked_sub(1)).is_ok();
+        if is_refused { Err(rustix::io::Errno::MFILE.into()) } else { Ok(()) }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_awaited_sync_is_repeated_until_there_are_file_descriptors() {
+    let data = tempfile::tempdir().unwrap();
+    let watcher = Arc::new(NoDescriptors(3.into()));
+    let broker = Broker::start_with(config(&data), Clock::system(), Disk::watched(watcher.clone())).await.unwrap();
+    create(&broker, "one", &[("flush.messages", "1")]).await;
+    store(&broker, "one").await;
+    assert_eq!(watcher.0.load(Ordering::SeqCst), 0);
     broker.shutdown().await.unwrap();
 }

@@ -104,7 +104,9 @@ fn report_failure(partition: &Partition, error: &AppendError) -> Unavailable {
     let TopicPartition { topic, partition } = partition.topic_partition();
     warn!(%topic, %partition, %error, "could not append coordinator records");
     match error {
-        AppendError::NotLeader | AppendError::Offline | AppendError::DiskFull(_) => Unavailable::NotCoordinator,
+        AppendError::NotLeader | AppendError::Offline | AppendError::DiskFull(_) | AppendError::NoDescriptors => {
+            Unavailable::NotCoordinator
+        }
         AppendError::NotEnoughReplicas { .. } => Unavailable::NotAvailable,
         AppendError::LargerThanSegment { .. } => Unavailable::TooLarge,
     }

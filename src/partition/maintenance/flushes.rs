@@ -33,6 +33,9 @@ const BACKGROUND_WAIT_MAX: Duration = Duration::from_secs(5);
 /// A running thread also performs the syncs that are due within this time.
 const AHEAD: Duration = Duration::from_millis(50);
 
+/// Longer than [`AHEAD`], so that a thread does not retry in a loop.
+const RETRY_PAUSE: Duration = Duration::from_millis(200);
+
 /// How late a background sync must be before a warning is logged.
 const LATE: Duration = Duration::from_secs(10);
 
@@ -98,6 +101,11 @@ impl<P: Flushable> FlushQueue<P> {
             let at = self.queue.lock().background_turn(Instant::now() + delay);
             self.enqueue(partition, Due::At(at));
         }
+    }
+
+    /// Requests a sync after a pause, for a partition whose sync could not begin.
+    pub(in crate::partition) fn request_retry(&self, partition: &Arc<P>) {
+        self.enqueue(partition, Due::At(Instant::now() + RETRY_PAUSE));
     }
 
     fn enqueue(&self, partition: &Arc<P>, due: Due) {

@@ -51,7 +51,7 @@ pub(super) fn append_error(e: &AppendError) -> (ErrorCode, Option<String>) {
         AppendError::NotLeader => (ErrorCode::NotLeaderOrFollower, None),
         AppendError::NotEnoughReplicas { .. } => (ErrorCode::NotEnoughReplicas, Some(e.to_string())),
         AppendError::Offline => (ErrorCode::KafkaStorageError, None),
-        AppendError::DiskFull(_) => (ErrorCode::KafkaStorageError, Some(e.to_string())),
+        AppendError::DiskFull(_) | AppendError::NoDescriptors => (ErrorCode::KafkaStorageError, Some(e.to_string())),
         AppendError::LargerThanSegment { .. } => (ErrorCode::RecordListTooLarge, Some(e.to_string())),
     }
 }

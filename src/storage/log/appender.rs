@@ -172,7 +172,7 @@ impl<'a> Appender<'a> {
         now: TimestampMs,
     ) -> Result<(), AppendError> {
         let segment_bytes = segment_bytes(&self.state.config);
-        let file = self.writable_file().map_err(|error| self.take_offline(&error))?;
+        let file = self.writable_file().map_err(|error| self.append_error(bytes, error))?;
         let writer = self.state.writer.as_mut().expect("it was created with the file");
         if let Err(source) = writer.reserve(&file, bytes, segment_bytes, now) {
             return Err(self.append_error(bytes, self.io_error("allocate", source)));
@@ -425,7 +425,7 @@ impl<'a> Appender<'a> {
     #[cold]
     fn save_epoch(&mut self) -> Result<(), AppendError> {
         let saved = self.log.epochs.write().save_changes();
-        saved.map_err(|error| self.take_offline(&error))?;
+        saved.map_err(|error| self.append_error(0, error))?;
         self.state.has_unsaved_epoch = false;
         Ok(())
     }
@@ -458,10 +458,11 @@ impl<'a> Appender<'a> {
         Error::Io { operation, path: self.state.active.path(&self.log.directory(), segment::LOG), source }
     }
 
-    /// Handles a failure before any byte was written: a full disk may have space again later, anything else takes the log offline.
+    /// Handles a failure before any byte was written: disk space and descriptors may return, anything else takes the log offline.
     fn append_error(&self, bytes: u64, cause: Error) -> AppendError {
         match cause {
             Error::Io { source, .. } if is_disk_full(&source) => AppendError::DiskFull { bytes, source },
+            other if other.lacks_descriptors() => AppendError::NoDescriptors,
             other => self.take_offline(&other),
         }
     }

@@ -227,10 +227,12 @@ impl Appender<'_> {
         if count == 0 {
             return Ok(0);
         }
-        if count == segments.len() && self.roll(now).is_err() {
+        if count == segments.len()
+            && let Err(error) = self.roll(now)
+        {
             log.check_online()?;
             let TopicPartition { topic, partition } = &log.topic_partition;
-            warn!(%topic, %partition, "no disk space for a new segment; keeping the active one");
+            warn!(%topic, %partition, %error, "could not create a new segment; keeping the active one");
             count -= 1;
         }
         self.delete_first(count, reason)

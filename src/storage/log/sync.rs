@@ -36,7 +36,7 @@ impl Log {
     /// continue. Returns the synced position.
     ///
     /// # Errors
-    /// The log is offline, or the disk failed, which takes it offline.
+    /// The log is offline, or the disk failed, which takes it offline. After a lack of file descriptors, the call can be repeated.
     pub fn flush(&self) -> Result<Position, Error> {
         let mut saved = self.durability.lock();
         self.check_online()?;
@@ -46,7 +46,7 @@ impl Log {
         if is_far && self.synced() < log_end.offset {
             return self.move_recovery_point(&mut saved);
         }
-        self.sync_to(log_end, began).inspect_err(|error| self.take_offline(error))?;
+        self.sync_to(log_end, began).inspect_err(|error| self.fail_sync(error))?;
         Ok(log_end)
     }
 
@@ -73,22 +73,29 @@ impl Log {
                 if !self.durability.set_recovery_point_stuck(true) {
                     warn!(%topic, %partition, %error, "disk full; the recovery point cannot advance");
                 }
-                self.sync_to(position, began).inspect_err(|error| self.take_offline(error))?;
+                self.sync_to(position, began).inspect_err(|error| self.fail_sync(error))?;
                 return Ok(position);
             }
             Err(error) => {
-                self.take_offline(&error);
+                self.fail_sync(&error);
                 return Err(error);
             }
         }
         let synced =
             self.sync_to(position, began).and_then(|()| self.sync_closed_segments()).and_then(|()| self.sync_names());
-        synced.inspect_err(|error| self.take_offline(error))?;
+        synced.inspect_err(|error| self.fail_sync(error))?;
         *saved = state.unsaved.saved_with();
         if self.epochs.read().is_saved() {
             self.durability.set_recovery_point(position);
         }
         Ok(position)
+    }
+
+    /// Takes the log offline, unless a file could not even be opened: the kernel has then dropped no data.
+    fn fail_sync(&self, error: &Error) {
+        if !error.lacks_descriptors() {
+            self.take_offline(error);
+        }
     }
 
     fn copy_recovery_state(&self, saved: &SavedIndex) -> RecoveryState {
@@ -214,12 +221,14 @@ impl Log {
             checkpoint::sync_file(&self.shared.disk, &directory.join(partition_directory::METADATA))?;
         }
         if self.durability.take_unsynced_files() {
-            checkpoint::sync_directory(&self.shared.disk, &directory)?;
+            checkpoint::sync_directory(&self.shared.disk, &directory)
+                .inspect_err(|_| self.durability.record_new_file())?;
         }
         if self.durability.take_unsynced_directory()
             && let Some(parent) = directory.parent()
         {
-            checkpoint::sync_directory(&self.shared.disk, parent)?;
+            checkpoint::sync_directory(&self.shared.disk, parent)
+                .inspect_err(|_| self.durability.record_new_directory())?;
         }
         Ok(())
     }

@@ -87,7 +87,7 @@ pub(in crate::storage) fn write_index(
 pub(in crate::storage) struct AbortedTransactions {
     /// In the order of their markers.
     entries: DiskRwLock<Vec<AbortedTransaction>>,
-    /// An index file is incomplete because the disk was full.
+    /// An index file is incomplete because disk space or file descriptors were lacking.
     has_unsaved: AtomicBool,
 }
 
@@ -120,7 +120,7 @@ impl AbortedTransactions {
     /// Adds a transaction whose marker is in the log, also to the index file `index` of the marker's segment.
     ///
     /// # Errors
-    /// The index cannot be written, for another reason than a full disk.
+    /// The index cannot be written, for another reason than a lack of disk space or file descriptors.
     pub(in crate::storage) fn append(
         &self,
         transaction: AbortedTransaction,
@@ -144,7 +144,9 @@ impl AbortedTransactions {
         let written = file.and_then(|file| disk.write_at(&file, &transaction.encode(), length));
         match written.map_err(Error::io("write", index)) {
             // Recovery finds the marker in the log until the recovery point passes it.
-            Err(error) if error.is_disk_full() => self.has_unsaved.store(true, Ordering::Relaxed),
+            Err(error) if error.is_disk_full() || error.lacks_descriptors() => {
+                self.has_unsaved.store(true, Ordering::Relaxed)
+            }
             other => other?,
         }
         Ok(())

@@ -3,6 +3,7 @@
 mod compaction;
 mod concurrency;
 mod damage;
+mod descriptors;
 mod directories;
 mod disk_reserve;
 mod follower;
