@@ -4,10 +4,8 @@
 
 use super::AdminContext;
 use super::lag::Lags;
-use super::snapshot::partitions;
 use super::traffic::{Traffic, Volume};
 use crate::client::admin::GroupLag;
-use crate::partition::Chore;
 use crate::runtime::metrics::Distribution;
 use crate::server::RequestStatistics;
 use crate::storage::StrayFiles;
@@ -95,7 +93,7 @@ pub(super) struct History {
 impl History {
     /// Starts a history with the current counters.
     pub(super) fn begin(context: &AdminContext) -> History {
-        let traffic = Traffic::since_now(&partitions(context).0);
+        let traffic = Traffic::since_now(&context.services.partitions);
         let last = Counters::now(&traffic, context.server.requests());
         let metadata_end = context.quorum_state().log_end.0;
         History {
@@ -116,11 +114,7 @@ impl History {
 
     /// Takes a sample. `groups` are those that this broker coordinates.
     pub(super) fn sample(&mut self, context: &AdminContext, groups: &[GroupLag]) {
-        let visits = context.services.partitions.visits(Chore::Traffic);
-        match visits.are_all {
-            true => self.traffic.update(&visits.partitions),
-            false => self.traffic.add(&visits.partitions),
-        }
+        self.traffic.update(&context.services.partitions);
         let now = Counters::now(&self.traffic, context.server.requests());
         let time = now.at - self.last.at;
         let requests = since(&now.requests, Some(&self.last.requests));

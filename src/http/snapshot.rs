@@ -20,12 +20,6 @@ pub(super) struct PartitionState {
     insync_min: usize,
 }
 
-impl AsRef<Partition> for PartitionState {
-    fn as_ref(&self) -> &Partition {
-        &self.partition
-    }
-}
-
 impl PartitionState {
     fn new(partition: &Arc<Partition>) -> PartitionState {
         PartitionState {

@@ -2,9 +2,10 @@
 //!
 //! Invariant: counters never decrease, even when records or topics are deleted.
 
-use crate::partition::Partition;
+use crate::partition::{Chore, Partition, PartitionManager, Visits};
 use crate::types::{TopicId, TopicName};
 use std::collections::{HashMap, HashSet};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 /// The counters, in the order of [`Volume`]: their names in Kafka's `BrokerTopicMetrics`, and help texts.
@@ -92,11 +93,13 @@ struct Topic {
 pub(super) struct Traffic {
     topics: HashMap<TopicId, Topic>,
     sum: Volume,
+    /// The partitions of the last update. The next one reads them again, because a request marks its partition before it counts.
+    visited: Vec<Weak<Partition>>,
 }
 
 impl Traffic {
     /// Starts to count now: existing records are not included.
-    pub(super) fn since_now<P: AsRef<Partition>>(partitions: &[P]) -> Traffic {
+    pub(super) fn since_now(partitions: &PartitionManager) -> Traffic {
         let mut traffic = Traffic::default();
         traffic.update(partitions);
         traffic.sum = Volume::default();
@@ -104,17 +107,25 @@ impl Traffic {
         traffic
     }
 
-    /// Adds the traffic since the last call. `partitions` must be complete: topics without a partition in it are removed.
-    pub(super) fn update<P: AsRef<Partition>>(&mut self, partitions: &[P]) {
-        self.add(partitions);
-        let seen: HashSet<_> = partitions.iter().map(|partition| partition.as_ref().topic_id()).collect();
-        self.topics.retain(|id, _| seen.contains(id));
+    /// Adds the traffic since the last call, and removes the topics that no longer have a partition here.
+    pub(super) fn update(&mut self, manager: &PartitionManager) {
+        let Visits { partitions, changed } = manager.visits(Chore::Traffic);
+        let earlier = std::mem::replace(&mut self.visited, partitions.iter().map(Arc::downgrade).collect());
+        self.add(earlier.iter().filter_map(Weak::upgrade).chain(partitions));
+        if changed.are_all {
+            let existing: HashSet<_> = changed.topics.iter().map(|topic| topic.id).collect();
+            self.topics.retain(|id, _| existing.contains(id));
+        }
+        let moved = changed.topics.iter().filter(|topic| topic.online_partitions().next().is_none());
+        for id in moved.map(|topic| topic.id).chain(changed.deleted.iter().map(|topic| topic.id)) {
+            self.topics.remove(&id);
+        }
     }
 
     /// Adds the traffic of these partitions since they were last counted.
-    pub(super) fn add<P: AsRef<Partition>>(&mut self, partitions: &[P]) {
-        for partition in partitions.iter().map(AsRef::as_ref) {
-            let (name, now) = (partition.topic_partition(), Volume::read(partition));
+    fn add(&mut self, partitions: impl Iterator<Item = Arc<Partition>>) {
+        for partition in partitions {
+            let (name, now) = (partition.topic_partition(), Volume::read(&partition));
             let new = || Topic { name: name.topic.clone(), sum: Volume::default(), last: HashMap::new() };
             let topic = self.topics.entry(partition.topic_id()).or_insert_with(new);
             let before = topic.last.insert(name.partition.0, now).unwrap_or_default();

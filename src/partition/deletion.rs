@@ -9,6 +9,7 @@
 //!
 //! Source: `DelayedDeleteRecords`, `Partition.lowWatermarkIfLeader` (KIP-107). Kafka does not wait for the disk.
 
+use super::chores::Chore;
 use super::hosted::{Partition, Unacknowledged};
 use super::manager::PartitionManager;
 use super::replicas::follower_state::Follower;
@@ -108,7 +109,7 @@ impl PartitionManager {
     /// The file could not be written.
     pub fn save_log_starts(&self) -> Result<(), storage::Error> {
         let mut moved = Vec::new();
-        for partition in self.online().into_iter().filter(|partition| partition.has_unsaved_log_start()) {
+        for partition in self.pending(Chore::LogStarts, Partition::has_unsaved_log_start) {
             let start = partition.requested_start();
             // In an internal topic, later records replace the deleted ones.
             let needs_sync = partition.log().synced() < start || partition.topic_partition().topic.is_internal();

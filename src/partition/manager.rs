@@ -100,8 +100,8 @@ impl PartitionManager {
         self.hosted.load()
     }
 
-    /// The topics whose metadata or logs were replaced since the last call with this cursor. These are all topics after a deletion, and
-    /// while the disk is full, when replicas stop and resume without new metadata.
+    /// The topics whose metadata or logs were replaced since the last call with this cursor. These are all topics while the disk is
+    /// full, when replicas stop and resume without new metadata.
     pub fn changed_topics(&self, cursor: &mut TopicCursor) -> ChangedTopics {
         cursor.advance(&self.versions, &self.hosted, self.is_disk_full())
     }
@@ -179,7 +179,7 @@ impl PartitionManager {
             before.topics().cloned().partition(|topic| image.topic_by_id(topic.id).is_some());
         if !deleted.is_empty() {
             self.hosted.store(Arc::new(HostedTopics::new(remaining)));
-            self.versions.reset();
+            deleted.iter().for_each(|topic| self.versions.record_deletion(topic));
             deleted.iter().for_each(|topic| Self::remove_topic(directory, topic));
             if let Err(e) = directory.sync_removals() {
                 error!(error = %e, "could not sync deletions; a power failure may restore deleted partitions");

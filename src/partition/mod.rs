@@ -50,5 +50,6 @@ pub use replicas::link_faults::{LinkFaults, Missing, Remedy};
 pub use replicas::truncation::FollowerTruncation;
 pub use topic_cursor::TopicCursor;
 pub use transactions::MarkerError;
+pub use visits::Visits;
 pub use waits::fetch::FetchWait;
 pub use waits::session::SessionWait;

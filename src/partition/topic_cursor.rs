@@ -4,17 +4,37 @@
 
 use super::chores::Key;
 use super::hosted_topics::{HostedTopic, HostedTopics};
-use crate::types::{TimestampMs, TopicId};
+use crate::types::{PartitionIndex, TimestampMs, TopicId};
 use arc_swap::ArcSwap;
+use parking_lot::Mutex;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use tokio::sync::watch;
+
+/// After this many deletions, all cursors are reset, which bounds the list.
+const DELETED_MAX: usize = 4096;
 
 /// Counts the changes of the hosted topics.
 #[derive(Debug, Default)]
 pub(super) struct TopicVersions {
     latest: AtomicU64,
-    resets: AtomicU64,
+    deletions: Mutex<Deletions>,
+}
+
+#[derive(Debug, Default)]
+struct Deletions {
+    resets: u64,
+    /// The topics that were deleted since the last reset.
+    topics: Vec<DeletedTopic>,
+}
+
+/// A topic that no longer exists.
+#[derive(Clone, Copy, Debug)]
+pub struct DeletedTopic {
+    /// Its id.
+    pub id: TopicId,
+    partition_count: usize,
 }
 
 /// What a task has seen of the hosted topics. A new cursor has seen nothing.
@@ -22,6 +42,7 @@ pub(super) struct TopicVersions {
 pub struct TopicCursor {
     version: u64,
     resets: Option<u64>,
+    deletions: usize,
     kept: HashSet<TopicId>,
 }
 
@@ -30,7 +51,9 @@ pub struct TopicCursor {
 pub struct ChangedTopics {
     /// The topics, with their current partitions.
     pub topics: Vec<Arc<HostedTopic>>,
-    /// Whether these are all topics. Only then can others have been deleted.
+    /// The topics that were deleted. Empty if `are_all`.
+    pub deleted: Vec<DeletedTopic>,
+    /// Whether these are all topics, so that any others were deleted.
     pub are_all: bool,
 }
 
@@ -38,6 +61,8 @@ pub struct ChangedTopics {
 #[derive(Debug, Default)]
 pub(super) struct Plan {
     pub(super) topics: TopicCursor,
+    /// `None` before the first visit.
+    pub(super) log_health: Option<watch::Receiver<()>>,
     pub(super) later: HashMap<Key, TimestampMs>,
 }
 
@@ -49,7 +74,32 @@ impl TopicVersions {
 
     /// Makes all cursors return all topics once.
     pub(super) fn reset(&self) {
-        self.resets.fetch_add(1, Ordering::SeqCst);
+        self.deletions.lock().reset();
+    }
+
+    /// Makes all cursors return a topic as deleted. It must have left the hosted topics.
+    pub(super) fn record_deletion(&self, topic: &HostedTopic) {
+        let mut deletions = self.deletions.lock();
+        deletions.topics.push(DeletedTopic { id: topic.id, partition_count: topic.partition_count() });
+        if deletions.topics.len() > DELETED_MAX {
+            deletions.reset();
+        }
+    }
+}
+
+impl Deletions {
+    fn reset(&mut self) {
+        self.resets += 1;
+        self.topics.clear();
+    }
+}
+
+impl ChangedTopics {
+    /// The partitions of the deleted topics.
+    pub fn deleted_partitions(&self) -> impl Iterator<Item = (TopicId, PartitionIndex)> {
+        self.deleted
+            .iter()
+            .flat_map(|topic| (0..).take(topic.partition_count).map(|index| (topic.id, PartitionIndex(index))))
     }
 }
 
@@ -66,14 +116,21 @@ impl TopicCursor {
         hosted: &ArcSwap<HostedTopics>,
         needs_all: bool,
     ) -> ChangedTopics {
-        // Before the topics: a reset follows the change that it announces.
-        let resets = versions.resets.load(Ordering::SeqCst);
-        let are_all = needs_all || self.resets != Some(resets);
+        // Before the topics: a reset or a deletion follows the change that it announces.
+        let deletions = versions.deletions.lock();
+        let are_all = needs_all || self.resets != Some(deletions.resets);
+        let mut deleted = if are_all { Vec::new() } else { deletions.topics[self.deletions..].to_vec() };
+        self.resets = Some(deletions.resets);
+        self.deletions = deletions.topics.len();
+        drop(deletions);
+        let hosted = hosted.load();
+        // Restored metadata can bring a topic back.
+        deleted.retain(|topic| hosted.topic_by_id(topic.id).is_none());
         let is_due =
             |topic: &&Arc<HostedTopic>| are_all || topic.version > self.version || self.kept.contains(&topic.id);
-        let topics: Vec<_> = hosted.load().topics().filter(is_due).cloned().collect();
-        let version = topics.iter().map(|topic| topic.version).fold(self.version, u64::max);
-        *self = TopicCursor { version, resets: Some(resets), kept: HashSet::new() };
-        ChangedTopics { topics, are_all }
+        let topics: Vec<_> = hosted.topics().filter(is_due).cloned().collect();
+        self.version = topics.iter().map(|topic| topic.version).fold(self.version, u64::max);
+        self.kept = HashSet::new();
+        ChangedTopics { topics, deleted, are_all }
     }
 }

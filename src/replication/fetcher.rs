@@ -139,7 +139,7 @@ impl Fetcher {
         };
         let outdated: Vec<Key> = match changed.are_all {
             true => self.partitions.keys().copied().collect(),
-            false => changed.topics.iter().flat_map(keys_of).collect(),
+            false => changed.topics.iter().flat_map(keys_of).chain(changed.deleted_partitions()).collect(),
         };
         for key in outdated {
             self.throttled.remove(&key);

@@ -13,6 +13,10 @@ impl PendingDeletions {
         self.0.lock().push((due, path));
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.lock().is_empty()
+    }
+
     /// The paths that are due.
     pub(super) fn due(&self, now: TimestampMs) -> Vec<PathBuf> {
         self.0.lock().iter().filter(|(due, _)| *due <= now).map(|(_, path)| path.clone()).collect()

@@ -11,7 +11,7 @@ use std::fmt;
 pub(super) fn write(page: &mut Page<'_>, running: &RunningBroker, snapshot: &Snapshot) -> fmt::Result {
     let (sum, mut topics) = {
         let mut history = running.history.lock();
-        history.traffic.update(&snapshot.partitions);
+        history.traffic.update(&running.context.services.partitions);
         let topics: Vec<_> = history.traffic.by_topic().map(|(name, volume)| (name.clone(), volume.counts())).collect();
         (history.traffic.sum().counts(), topics)
     };

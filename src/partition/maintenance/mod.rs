@@ -71,7 +71,7 @@ impl Maintenance {
     pub fn delete_due(&self) -> Option<Duration> {
         let now = self.partitions.clock.steady();
         let mut next = Vec::new();
-        for partition in self.partitions.online() {
+        for partition in self.partitions.pending(Chore::Files, |partition| partition.log().has_removed_files()) {
             match partition.log().delete_due(now) {
                 Ok(at) => next.extend(at),
                 Err(e) => log_failure(&partition, &e, "could not delete a removed file"),
@@ -114,7 +114,7 @@ impl Maintenance {
     /// Syncs the logs that have changed and advances their recovery points, below which recovery after a crash need not read. Blocks on
     /// the disk.
     pub fn move_recovery_points(&self) {
-        let Visits { partitions, are_all } = self.partitions.visits(Chore::Checkpoint);
+        let Visits { partitions, changed } = self.partitions.visits(Chore::Checkpoint);
         for partition in &partitions {
             if let Err(e) = partition.move_recovery_point() {
                 log_failure(partition, &e, "could not sync log");
@@ -123,7 +123,11 @@ impl Maintenance {
                 partition.mark_for(Chore::Checkpoint);
             }
         }
-        if are_all || !partitions.is_empty() || self.has_failed_checkpoint.load(Ordering::Relaxed) {
+        if changed.are_all
+            || !changed.deleted.is_empty()
+            || !partitions.is_empty()
+            || self.has_failed_checkpoint.load(Ordering::Relaxed)
+        {
             self.checkpoint();
         }
     }

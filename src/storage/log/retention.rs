@@ -103,6 +103,11 @@ impl Log {
         Ok(appender.positions().log_start)
     }
 
+    /// Whether files wait for [`delete_due`](Log::delete_due).
+    pub fn has_removed_files(&self) -> bool {
+        !self.deletions.is_empty()
+    }
+
     /// Deletes the renamed files that are due by the [steady clock](crate::runtime::Clock::steady). Returns when the next one will be.
     ///
     /// # Errors

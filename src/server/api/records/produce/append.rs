@@ -44,7 +44,7 @@ pub(super) fn append(batches: &mut [CheckedBatch<'_>], partitions: &mut [produce
             let (code, message) = append_error(&e);
             PartitionResponse::error(code.code()).explained(message)
         });
-        partition.produced().add(group.len() as u64);
+        partition.count_produced(group.len() as u64);
         if let Some(failure) = &failure
             && is_counted(failure.error_code)
         {
