@@ -21,7 +21,9 @@ pub enum Chore {
     Isr,
     /// Adds up the traffic of topics.
     Traffic,
-    /// Moves recovery points and writes checkpoints.
+    /// Moves recovery points.
+    RecoveryPoint,
+    /// Writes checkpoints.
     Checkpoint,
     /// Deletes old segments.
     Retention,

@@ -7,6 +7,7 @@
 //!
 //! Appends request syncs, and `maintenance` performs them. See `docs/internals/decisions/0009-group-commit.md`.
 
+use super::chores::Chore;
 use super::durability::{ALL_SYNCED, SyncNeed};
 use super::hosted::Partition;
 use crate::config::LogConfig;
@@ -52,6 +53,7 @@ impl Partition {
             SyncNeed::NotDue => self.log.flush(),
         };
         if self.log.recovery_point() > recovery_point {
+            self.mark_for(Chore::Checkpoint);
             self.background.recovery_points.notify_one();
         }
         self.finish_sync(flushed)
@@ -66,7 +68,9 @@ impl Partition {
         if self.log.recovery_point() >= self.log.positions().log_end.offset {
             return Ok(());
         }
-        self.finish_sync(self.log.flush_and_move_recovery_point())
+        let flushed = self.log.flush_and_move_recovery_point();
+        self.mark_for(Chore::Checkpoint);
+        self.finish_sync(flushed)
     }
 
     fn finish_sync(self: &Arc<Self>, flushed: Result<Position, storage::Error>) -> Result<(), storage::Error> {

@@ -9,9 +9,9 @@ use crate::storage::Error;
 use crate::storage::valid_offset::is_valid_offset;
 use crate::types::{Offset, PartitionIndex, TopicName, TopicPartition};
 use rustix::io::retry_on_intr;
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::{self, Read};
+use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
 const VERSION: i64 = 0;
@@ -143,17 +143,16 @@ pub(super) fn read_lines(path: &Path) -> Result<Vec<String>, Error> {
 }
 
 /// Writes lines of topic, partition and offset, sorted.
-pub(super) fn write_offsets(disk: &Disk, path: &Path, offsets: &HashMap<TopicPartition, Offset>) -> Result<(), Error> {
-    let mut sorted: Vec<_> = offsets.iter().collect();
-    sorted.sort_unstable();
-    let lines = sorted
-        .into_iter()
-        .map(|(topic_partition, offset)| format!("{} {} {offset}", topic_partition.topic, topic_partition.partition));
-    replace(disk, path, format_lines(lines).as_bytes())
+pub(super) fn write_offsets(disk: &Disk, path: &Path, offsets: &BTreeMap<TopicPartition, Offset>) -> Result<(), Error> {
+    let mut text = format!("{VERSION}\n{}\n", offsets.len()).into_bytes();
+    for (TopicPartition { topic, partition }, offset) in offsets {
+        writeln!(text, "{topic} {partition} {offset}").expect("a vector accepts all bytes");
+    }
+    replace(disk, path, &text)
 }
 
 /// Reads a file that [`write_offsets`] or Kafka wrote.
-pub(super) fn read_offsets(path: &Path) -> Result<HashMap<TopicPartition, Offset>, Error> {
+pub(super) fn read_offsets(path: &Path) -> Result<BTreeMap<TopicPartition, Offset>, Error> {
     let parse = |line: &str| {
         let mut words = line.split(' ');
         let topic = TopicName::new(words.next()?).ok()?;
@@ -192,7 +191,7 @@ mod tests {
         fs::write(&path, "").unwrap();
         assert!(read_offsets(&path).unwrap().is_empty(), "as Kafka leaves it before the first entry");
         let topic_partition = TopicPartition { topic: TopicName::new("orders").unwrap(), partition: PartitionIndex(3) };
-        let offsets = HashMap::from([(topic_partition, Offset(42))]);
+        let offsets = BTreeMap::from([(topic_partition, Offset(42))]);
         write_offsets(&Disk::system(), &path, &offsets).unwrap();
         assert_eq!(fs::read_to_string(&path).unwrap(), "0\n1\norders 3 42\n");
         assert_eq!(read_offsets(&path).unwrap(), offsets);

@@ -49,11 +49,11 @@ pub struct Verifier {
 /// The contents of the checkpoint files.
 #[derive(Debug, Default)]
 struct Offsets {
-    recovery_points: HashMap<TopicPartition, Offset>,
-    log_starts: HashMap<TopicPartition, Offset>,
-    high_watermarks: HashMap<TopicPartition, Offset>,
+    recovery_points: BTreeMap<TopicPartition, Offset>,
+    log_starts: BTreeMap<TopicPartition, Offset>,
+    high_watermarks: BTreeMap<TopicPartition, Offset>,
     /// How far logs were compacted. Below, offsets may be missing.
-    cleaned: HashMap<TopicPartition, Offset>,
+    cleaned: BTreeMap<TopicPartition, Offset>,
 }
 
 impl Verifier {
@@ -73,7 +73,7 @@ impl Verifier {
         let mut read = |name: &str| {
             checkpoint::read_offsets(&path.join(name)).unwrap_or_else(|error| {
                 unreadable.push(Finding::problem(Path::new(name), reason(&error)));
-                HashMap::new()
+                BTreeMap::new()
             })
         };
         let offsets = Offsets {

@@ -10,6 +10,7 @@
 
 use super::Maintenance;
 use super::compaction_state::{Claim, Key, key};
+use crate::partition::chores::Chore;
 use crate::partition::hosted::Partition;
 use crate::storage::{self, CompactionBacklog};
 use crate::types::{Offset, TopicPartition};
@@ -49,6 +50,7 @@ impl Maintenance {
                 partition.move_recovery_point().map(|()| partition.log().prepare_compaction())
             };
             let prepared: Vec<_> = claims.iter().map(|claim| prepare(&claim.partition)).collect();
+            claims.iter().for_each(|claim| claim.partition.mark_for(Chore::Checkpoint));
             if !self.checkpoint() {
                 return;
             }

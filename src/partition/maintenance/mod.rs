@@ -114,22 +114,14 @@ impl Maintenance {
     /// Syncs the logs that have changed and advances their recovery points, below which recovery after a crash need not read. Blocks on
     /// the disk.
     pub fn move_recovery_points(&self) {
-        let Visits { partitions, changed } = self.partitions.visits(Chore::Checkpoint);
+        let is_behind = |partition: &Partition| partition.log().recovery_point() < partition.positions().log_end.offset;
+        let partitions = self.partitions.pending(Chore::RecoveryPoint, is_behind);
         for partition in &partitions {
             if let Err(e) = partition.move_recovery_point() {
                 log_failure(partition, &e, "could not sync log");
             }
-            if partition.log().recovery_point() < partition.positions().log_end.offset {
-                partition.mark_for(Chore::Checkpoint);
-            }
         }
-        if changed.are_all
-            || !changed.deleted.is_empty()
-            || !partitions.is_empty()
-            || self.has_failed_checkpoint.load(Ordering::Relaxed)
-        {
-            self.checkpoint();
-        }
+        self.checkpoint();
     }
 
     /// Waits until a checkpoint is due: a large sync has advanced a recovery point, or a broker of a cluster has opened or removed a log.
@@ -137,10 +129,19 @@ impl Maintenance {
         self.partitions.background.recovery_points.notified().await;
     }
 
-    /// Writes the checkpoint files. Returns whether that succeeded. Blocks on the disk.
+    /// Writes the offsets of the logs that have changed to the checkpoint files. Returns whether that succeeded. Blocks on the disk.
     pub fn checkpoint(&self) -> bool {
         let directory = self.partitions.directory.lock();
-        let written = directory.as_ref().map(|directory| directory.checkpoint(&self.partitions.hosted().logs()));
+        let written = directory.as_ref().map(|directory| {
+            // Under the lock, so that no caller returns while another one still has to write its partitions.
+            let Visits { partitions, changed } = self.partitions.visits(Chore::Checkpoint);
+            let all = || self.partitions.hosted().logs();
+            if changed.are_all || self.has_failed_checkpoint.load(Ordering::Relaxed) {
+                return directory.checkpoint(&all());
+            }
+            let logs: Vec<_> = partitions.iter().map(|partition| &**partition.log()).collect();
+            directory.checkpoint_changed(&logs, all)
+        });
         self.has_failed_checkpoint.store(matches!(written, Some(Err(_))), Ordering::Relaxed);
         if let Some(Err(e)) = &written {
             error!(error = %e, "could not write checkpoint files");

@@ -4,10 +4,11 @@
 //! are then read from the start. Source: Kafka's `LogManager.checkpointLogRecoveryOffsets`.
 
 use crate::runtime::Disk;
+use crate::storage::log::Log;
 use crate::storage::recovery::LogCheckpoints;
 use crate::storage::{Error, checkpoint};
 use crate::types::{Offset, TopicPartition};
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, HashSet};
 use std::path::Path;
 use tracing::warn;
 
@@ -17,7 +18,42 @@ pub(in crate::storage) const HIGH_WATERMARKS: &str = "replication-offset-checkpo
 pub(in crate::storage) const CLEANED: &str = "cleaner-offset-checkpoint";
 const UNCONFIRMED: &str = "klamm.unconfirmed";
 
-type Offsets = HashMap<TopicPartition, Offset>;
+type Offsets = BTreeMap<TopicPartition, Offset>;
+
+/// The offset of one partition in each file; `None` if it has no line there.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Lines {
+    pub(super) recovery_point: Option<Offset>,
+    pub(super) high_watermark: Option<Offset>,
+    pub(super) log_start: Option<Offset>,
+    pub(super) cleaned: Option<Offset>,
+    pub(super) unconfirmed: Option<Offset>,
+}
+
+impl Lines {
+    pub(super) fn for_log(log: &Log) -> Lines {
+        Lines {
+            recovery_point: Some(log.recovery_point()),
+            high_watermark: Some(log.high_watermark()),
+            // Unlike in Kafka, a line stays when the segments below it are gone: a power failure may bring them back, and an election must
+            // tell a requested deletion from a replica's own retention.
+            log_start: Some(log.requested_start()).filter(|start| *start > Offset::ZERO),
+            cleaned: log.cleaned(),
+            unconfirmed: log.unconfirmed_end(),
+        }
+    }
+
+    fn at_most(self, end: Offset) -> Lines {
+        let lower = |line: Option<Offset>| line.map(|offset| offset.min(end));
+        Lines {
+            recovery_point: lower(self.recovery_point),
+            high_watermark: lower(self.high_watermark),
+            log_start: lower(self.log_start),
+            cleaned: lower(self.cleaned),
+            unconfirmed: lower(self.unconfirmed),
+        }
+    }
+}
 
 /// The contents of the checkpoint files.
 #[derive(Clone, Debug, Default)]
@@ -46,6 +82,21 @@ impl CheckpointFiles {
             unconfirmed: read(&directory.join(UNCONFIRMED))?.unwrap_or_default(),
             removed: HashSet::new(),
         })
+    }
+
+    /// Files with only these lines.
+    pub(super) fn from_lines(lines: &[(&TopicPartition, Lines)]) -> CheckpointFiles {
+        let file = |line: fn(&Lines) -> Option<Offset>| -> Offsets {
+            lines.iter().filter_map(|(name, lines)| Some(((*name).clone(), line(lines)?))).collect()
+        };
+        CheckpointFiles {
+            recovery_points: Some(file(|lines| lines.recovery_point)),
+            log_starts: file(|lines| lines.log_start),
+            high_watermarks: file(|lines| lines.high_watermark),
+            cleaned: file(|lines| lines.cleaned),
+            unconfirmed: file(|lines| lines.unconfirmed),
+            removed: HashSet::new(),
+        }
     }
 
     /// Writes the files whose contents have changed.
@@ -87,6 +138,17 @@ impl CheckpointFiles {
         }
     }
 
+    pub(super) fn lines(&self, topic_partition: &TopicPartition) -> Lines {
+        let of = |offsets: &Offsets| offsets.get(topic_partition).copied();
+        Lines {
+            recovery_point: self.recovery_points.as_ref().and_then(of),
+            high_watermark: of(&self.high_watermarks),
+            log_start: of(&self.log_starts),
+            cleaned: of(&self.cleaned),
+            unconfirmed: of(&self.unconfirmed),
+        }
+    }
+
     /// Copies the lines of a partition from `before`, because its log is not open.
     pub(super) fn copy_lines(&mut self, topic_partition: &TopicPartition, before: &CheckpointFiles) {
         let copy = |now: &mut Offsets, before: &Offsets| {
@@ -114,16 +176,8 @@ impl CheckpointFiles {
         if !ends.iter().any(is_above) {
             return Ok(());
         }
-        self.change(disk, directory, |now| {
-            let others = [&mut now.log_starts, &mut now.high_watermarks, &mut now.cleaned, &mut now.unconfirmed];
-            for offsets in others.into_iter().chain(&mut now.recovery_points) {
-                for (topic_partition, end) in ends {
-                    if let Some(offset) = offsets.get_mut(*topic_partition) {
-                        *offset = (*offset).min(*end);
-                    }
-                }
-            }
-        })
+        let lowered: Vec<_> = ends.iter().map(|(name, end)| (*name, self.lines(name).at_most(*end))).collect();
+        self.change(disk, directory, &lowered)
     }
 
     /// Removes the lines of a partition durably, before its log is created.
@@ -137,20 +191,30 @@ impl CheckpointFiles {
         if !self.all().any(|offsets| offsets.contains_key(topic_partition)) {
             return Ok(());
         }
-        self.change(disk, directory, |now| now.remove(topic_partition))
+        self.change(disk, directory, &[(topic_partition, Lines::default())])
     }
 
-    /// Changes some lines durably.
-    pub(in crate::storage) fn change(
+    /// Changes the lines of some partitions durably. A missing file of recovery points stays missing.
+    pub(super) fn change(
         &mut self,
         disk: &Disk,
         directory: &Path,
-        change: impl FnOnce(&mut CheckpointFiles),
+        changed: &[(&TopicPartition, Lines)],
     ) -> Result<(), Error> {
-        let mut now = self.clone();
-        self.removed.iter().for_each(|topic_partition| now.remove(topic_partition));
-        change(&mut now);
-        self.replace(disk, now, directory)
+        let write = |file: &str, offsets: &mut Offsets, line: fn(&Lines) -> Option<Offset>| {
+            let removed = self.removed.iter().map(|name| (name, None));
+            let changed = changed.iter().map(|(name, lines)| (*name, line(lines)));
+            change_file(disk, &directory.join(file), offsets, removed.chain(changed))
+        };
+        if let Some(recovery_points) = &mut self.recovery_points {
+            write(RECOVERY_POINTS, recovery_points, |lines| lines.recovery_point)?;
+        }
+        write(HIGH_WATERMARKS, &mut self.high_watermarks, |lines| lines.high_watermark)?;
+        write(LOG_STARTS, &mut self.log_starts, |lines| lines.log_start)?;
+        write(CLEANED, &mut self.cleaned, |lines| lines.cleaned)?;
+        write(UNCONFIRMED, &mut self.unconfirmed, |lines| lines.unconfirmed)?;
+        self.removed.clear();
+        Ok(())
     }
 
     fn all(&self) -> impl Iterator<Item = &Offsets> {
@@ -165,6 +229,38 @@ impl CheckpointFiles {
         self.high_watermarks.remove(topic_partition);
         self.cleaned.remove(topic_partition);
         self.unconfirmed.remove(topic_partition);
+    }
+}
+
+/// Sets or removes lines, and writes the file if that changes it. After an error, `offsets` is as before.
+fn change_file<'a>(
+    disk: &Disk,
+    path: &Path,
+    offsets: &mut Offsets,
+    lines: impl Iterator<Item = (&'a TopicPartition, Option<Offset>)>,
+) -> Result<(), Error> {
+    let mut replaced = Vec::new();
+    for (name, line) in lines {
+        let before = set_line(offsets, name, line);
+        if before != line {
+            replaced.push((name, before));
+        }
+    }
+    if replaced.is_empty() {
+        return Ok(());
+    }
+    let written = checkpoint::write_offsets(disk, path, offsets);
+    if written.is_err() {
+        replaced.into_iter().rev().for_each(|(name, before)| _ = set_line(offsets, name, before));
+    }
+    written
+}
+
+/// Returns the previous line.
+fn set_line(offsets: &mut Offsets, name: &TopicPartition, line: Option<Offset>) -> Option<Offset> {
+    match line {
+        Some(offset) => offsets.insert(name.clone(), offset),
+        None => offsets.remove(name),
     }
 }
 

@@ -36,7 +36,7 @@ pub use truncation::{Truncated, Truncation};
 use crate::runtime::{Disk, Parallel, in_parallel};
 use crate::storage::deletions::PendingDeletions;
 use crate::storage::directory::boot::{BootRecord, Origin};
-use crate::storage::directory::checkpoint_files::{CheckpointFiles, HIGH_WATERMARKS};
+use crate::storage::directory::checkpoint_files::{CheckpointFiles, HIGH_WATERMARKS, Lines};
 use crate::storage::directory::disk_reserve::DiskReserve;
 use crate::storage::directory::failed_partitions::FailedPartitions;
 use crate::storage::directory::last_stop::LastStop;
@@ -53,7 +53,9 @@ use crate::storage::segment::file_cache::FileCache;
 use crate::storage::segment::own_files::OwnFiles;
 use crate::storage::shared::Shared;
 use crate::storage::{Error, Tuning, checkpoint};
-use crate::types::{BrokerEpoch, BrokerId, ClusterId, LeaderEpoch, Offset, OffsetAndEpoch, TimestampMs, TopicId};
+use crate::types::{
+    BrokerEpoch, BrokerId, ClusterId, LeaderEpoch, Offset, OffsetAndEpoch, TimestampMs, TopicId, TopicPartition,
+};
 use parking_lot::Mutex;
 use std::fs::File;
 use std::io;
@@ -423,7 +425,7 @@ impl DataDirectory {
             log.prepare_compaction();
             are_listed &= self.checkpoints.lock().cleaned.contains_key(log.topic_partition());
         }
-        if are_listed { Ok(()) } else { self.checkpoint(&logs()) }
+        if are_listed { Ok(()) } else { self.checkpoint_changed(with_gaps, logs) }
     }
 
     /// Writes the log starts of `logs` durably, in one file. The records below them must be synced.
@@ -431,8 +433,13 @@ impl DataDirectory {
     /// # Errors
     /// The file cannot be replaced, and keeps its old contents.
     pub fn save_log_starts(&self, logs: &[(&Log, Offset)]) -> Result<(), Error> {
-        let lines = || logs.iter().map(|(log, start)| (log.topic_partition().clone(), *start));
-        let save = || self.checkpoints.lock().change(self.disk(), &self.path, |now| now.log_starts.extend(lines()));
+        let save = || {
+            let mut checkpoints = self.checkpoints.lock();
+            let starts = logs.iter().map(|(log, start)| (log.topic_partition(), Some(*start)));
+            let lines: Vec<_> =
+                starts.map(|(name, log_start)| (name, Lines { log_start, ..checkpoints.lines(name) })).collect();
+            checkpoints.change(self.disk(), &self.path, &lines)
+        };
         match save() {
             // Deleting records is the way out of a full disk.
             Err(error) if error.is_disk_full() => self.release_startup_reserve().and_then(|()| save())?,
@@ -447,33 +454,34 @@ impl DataDirectory {
     /// # Errors
     /// A file cannot be replaced, and keeps its old contents.
     pub fn checkpoint(&self, logs: &[Arc<Log>]) -> Result<(), Error> {
-        let all = |offset: fn(&Log) -> Offset| logs.iter().map(|l| (l.topic_partition().clone(), offset(l))).collect();
         let failed = self.failed.lock();
         let mut checkpoints = self.checkpoints.lock();
-        let mut now = CheckpointFiles {
-            recovery_points: Some(all(Log::recovery_point)),
-            high_watermarks: all(|log| log.positions().high_watermark.offset),
-            cleaned: (logs.iter()).filter_map(|log| Some((log.topic_partition().clone(), log.cleaned()?))).collect(),
-            // Unlike in Kafka, a line stays when the segments below it are gone: a power failure may bring them back, and an election must
-            // tell a requested deletion from a replica's own retention.
-            log_starts: (logs.iter())
-                .filter(|log| log.requested_start() > Offset::ZERO)
-                .map(|log| (log.topic_partition().clone(), log.requested_start()))
-                .collect(),
-            unconfirmed: (logs.iter())
-                .filter_map(|log| Some((log.topic_partition().clone(), log.unconfirmed_end()?)))
-                .collect(),
-            ..CheckpointFiles::default()
-        };
+        let lines: Vec<_> = logs.iter().map(|log| (log.topic_partition(), Lines::for_log(log))).collect();
+        let mut now = CheckpointFiles::from_lines(&lines);
         failed.failed_in_this_process().for_each(|(topic_partition, _)| now.copy_lines(topic_partition, &checkpoints));
-        let written = now.recovery_points.clone().unwrap_or_default();
         checkpoints.replace(&self.shared.disk, now, &self.path)?;
         drop(checkpoints);
-        for log in logs {
-            if let Some(recovery_point) = written.get(log.topic_partition()) {
-                log.remove_passed_snapshots(*recovery_point);
-            }
+        remove_passed_snapshots(logs.iter().map(Arc::as_ref), &lines);
+        Ok(())
+    }
+
+    /// As [`checkpoint`](Self::checkpoint), if only these logs have `changed` since the last one. Needs `all` logs only if the file of
+    /// recovery points is missing.
+    ///
+    /// # Errors
+    /// A file cannot be replaced, and keeps its old contents.
+    pub fn checkpoint_changed(&self, changed: &[&Log], all: impl FnOnce() -> Vec<Arc<Log>>) -> Result<(), Error> {
+        let mut checkpoints = self.checkpoints.lock();
+        if checkpoints.recovery_points.is_none() {
+            drop(checkpoints);
+            return self.checkpoint(&all());
         }
+        // The lines of a log that was removed or replaced are no longer its own.
+        let online: Vec<&Log> = changed.iter().copied().filter(|log| !log.is_offline()).collect();
+        let lines: Vec<_> = online.iter().map(|log| (log.topic_partition(), Lines::for_log(log))).collect();
+        checkpoints.change(self.disk(), &self.path, &lines)?;
+        drop(checkpoints);
+        remove_passed_snapshots(online.into_iter(), &lines);
         Ok(())
     }
 
@@ -525,6 +533,15 @@ impl DataDirectory {
         }
         // The broker epoch replaces this proof. Unlike the proof, it survives a move of the directory and a change of its owner.
         checkpoint::remove(self.disk(), &self.path.join(registration::FILE_NAME))
+    }
+}
+
+/// To be called after the `lines` of these logs were written.
+fn remove_passed_snapshots<'a>(logs: impl Iterator<Item = &'a Log>, lines: &[(&TopicPartition, Lines)]) {
+    for (log, (_, lines)) in logs.zip(lines) {
+        if let Some(recovery_point) = lines.recovery_point {
+            log.remove_passed_snapshots(recovery_point);
+        }
     }
 }
 

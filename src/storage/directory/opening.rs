@@ -68,6 +68,9 @@ impl DataDirectory {
             // The checkpoints may still have lines of an earlier topic with this name.
             self.checkpoints.lock().remove_durably(disk, topic_partition, &self.path)?;
             disk.create_folder(&directory).map_err(Error::io("create", &directory))?;
+        } else {
+            // A removal may have failed to rename the directory.
+            self.checkpoints.lock().removed.remove(topic_partition);
         }
         match partition_directory::known_topic_id(&directory)? {
             None => partition_directory::write_topic_id(disk, &directory, topic_id)?,

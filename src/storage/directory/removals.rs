@@ -82,6 +82,7 @@ impl DataDirectory {
         topic_id: TopicId,
     ) -> Result<Option<PathBuf>, Error> {
         self.failed.lock().remove(topic_partition);
+        self.checkpoints.lock().removed.insert(topic_partition.clone());
         let directory = self.path.join(topic_partition.to_string());
         let is_own = directory.exists()
             && partition_directory::known_topic_id(&directory)?.is_none_or(|found| found == topic_id);

@@ -218,3 +218,24 @@ fn the_time_of_a_sync_is_before_the_files_of_the_recovery_point_are_written() {
     assert_eq!(disk.clock.now(), TimestampMs(NOW.0 + 5000));
     assert_eq!(log.last_sync(), NOW, "records appended since then are not on disk");
 }
+
+#[test]
+fn a_checkpoint_of_changed_logs_keeps_other_lines_and_is_repeated_after_a_failure() {
+    let disk = Disk::new(1 << 20);
+    let directory = disk.open_directory();
+    let logs = [0, 1, 2].map(|index| {
+        let name = TopicPartition { partition: PartitionIndex(index), ..partition() };
+        Arc::new(directory.open_log(&name, TopicId::random(), disk.config.clone(), &disk.clock).unwrap())
+    });
+    let path = disk.root.path().join("replication-offset-checkpoint");
+    logs.iter().for_each(|log| drop(append(log, &[batch(1, 10)])));
+    directory.checkpoint_changed(&[], || logs.to_vec()).unwrap();
+    append(&logs[1], &[batch(2, 10)]);
+    directory.remove_log(&logs[2]).unwrap();
+    let write = || directory.checkpoint_changed(&[&logs[1], &logs[2]], || unreachable!("the files exist"));
+    std::fs::create_dir(path.with_extension("tmp")).unwrap();
+    write().unwrap_err();
+    std::fs::remove_dir(path.with_extension("tmp")).unwrap();
+    write().unwrap();
+    assert_eq!(std::fs::read_to_string(path).unwrap(), "0\n2\norders 0 1\norders 1 3\n");
+}
