@@ -1,6 +1,6 @@
 //! The health of a broker, for load balancers, orchestrators and people.
 
-use super::snapshot::partitions;
+use super::summary::Figure;
 use super::{AdminState, RunningBroker, with_broker};
 use serde::Serialize;
 use std::sync::Arc;
@@ -44,7 +44,7 @@ struct Details {
     /// The roles of the node, as in `process.roles`.
     roles: &'static [&'static str],
     cluster_id: String,
-    partitions: usize,
+    partitions: u64,
     /// Partitions whose files are damaged or whose disk failed.
     offline_partitions: Vec<String>,
     /// Free space of the data directory; `None` if its file system does not respond.
@@ -77,13 +77,13 @@ pub(super) async fn check(state: Arc<AdminState>) -> Health {
 
 fn details(running: &Arc<RunningBroker>) -> Details {
     let context = &running.context;
-    let (partitions, offline) = partitions(context);
+    let replicas = running.summaries.lock().update_replicas(&context.services.partitions);
     Details {
         node_id: context.services.config.node_id.0,
         roles: context.services.config.roles(),
         cluster_id: context.services.image().cluster_id.to_string(),
-        partitions: partitions.len(),
-        offline_partitions: offline.iter().map(ToString::to_string).collect(),
+        partitions: replicas.figures[Figure::Online],
+        offline_partitions: replicas.offline.iter().map(ToString::to_string).collect(),
         free_bytes: context.services.partitions.space().ok().map(|space| space.free_bytes),
         is_fenced: context.is_fenced(),
         is_full: context.services.partitions.is_disk_full() && context.services.image().brokers.len() > 1,

@@ -21,6 +21,7 @@ mod metrics;
 mod process;
 mod reset;
 mod snapshot;
+mod summary;
 mod traffic;
 mod viewer;
 #[cfg(not(feature = "console"))]
@@ -100,6 +101,7 @@ impl AdminContext {
 struct RunningBroker {
     context: AdminContext,
     history: Mutex<History>,
+    summaries: Mutex<summary::Summaries>,
     #[cfg(feature = "console")]
     searches: Arc<Searches>,
     /// The schema registry, or why its settings are invalid.
@@ -193,6 +195,7 @@ impl Admin {
             registry,
             context,
             history,
+            summaries: Mutex::default(),
             #[cfg(feature = "console")]
             searches: Arc::default(),
             redrive: Mutex::default(),

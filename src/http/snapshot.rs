@@ -1,5 +1,6 @@
 //! The state of a broker at one moment, from which metrics and pages of the console are rendered.
 
+use super::summary::{ClusterSummary, ReplicaSummary};
 use super::{AdminContext, RunningBroker};
 use crate::client::admin::GroupLag;
 use crate::kraft::controller::QuorumState;
@@ -83,8 +84,8 @@ pub(super) struct Snapshot {
     pub(super) node_id: BrokerId,
     pub(super) image: Arc<ClusterImage>,
     pub(super) quorum_state: QuorumState,
-    pub(super) partitions: Vec<PartitionState>,
-    pub(super) offline: Vec<TopicPartition>,
+    pub(super) replicas: ReplicaSummary,
+    pub(super) cluster: ClusterSummary,
     pub(super) groups: Vec<GroupLag>,
     /// The space of the data directory's file system; `None` if it does not respond.
     pub(super) space: Option<Space>,
@@ -93,13 +94,15 @@ pub(super) struct Snapshot {
 impl Snapshot {
     pub(super) fn take(running: &RunningBroker) -> Snapshot {
         let context = &running.context;
-        let (partitions, offline) = partitions(context);
+        let replicas = running.summaries.lock().update_replicas(&context.services.partitions);
+        let image = context.services.image();
+        let cluster = running.summaries.lock().update_cluster(&image, context.services.config.node_id);
         Snapshot {
             node_id: context.services.config.node_id,
-            image: context.services.image(),
+            image,
             quorum_state: context.quorum_state(),
-            partitions,
-            offline,
+            replicas,
+            cluster,
             groups: groups(running),
             space: context.services.partitions.space().ok(),
         }
@@ -107,19 +110,13 @@ impl Snapshot {
 
     /// Partitions in the cluster without a leader. If a log failed here, the metadata may still name this broker as its leader.
     pub(super) fn leaderless(&self) -> usize {
-        let in_metadata = self
-            .image
-            .topics()
-            .flat_map(|topic| &topic.partitions)
-            .filter(|partition| partition.leader.is_none())
-            .count();
         let is_led_here = |name: &&TopicPartition| {
             let topic = self.image.topic(name.topic.as_str());
             topic
                 .and_then(|topic| topic.partition(name.partition))
                 .is_some_and(|partition| partition.leader == Some(self.node_id))
         };
-        in_metadata + self.offline.iter().filter(is_led_here).count()
+        self.cluster.leaderless + self.replicas.offline.iter().filter(is_led_here).count()
     }
 
     /// The metadata of a partition of this broker.

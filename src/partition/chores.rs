@@ -21,6 +21,10 @@ pub enum Chore {
     Isr,
     /// Adds up the traffic of topics.
     Traffic,
+    /// Adds up the sizes and states of replicas.
+    Summary,
+    /// Finds the oldest unsynced record.
+    Unsynced,
     /// Moves recovery points.
     RecoveryPoint,
     /// Writes checkpoints.

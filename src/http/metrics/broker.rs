@@ -1,6 +1,7 @@
 //! Metrics of the broker: controller, metadata quorum, disk, load, logins and process.
 
 use super::super::snapshot::Snapshot;
+use super::super::summary::Figure;
 use super::super::{RunningBroker, process};
 use super::Page;
 use crate::kraft::membership::BrokerState;
@@ -23,7 +24,6 @@ pub(super) fn write(page: &mut Page<'_>, running: &RunningBroker, snapshot: &Sna
 
 fn cluster(page: &mut Page<'_>, running: &RunningBroker, snapshot: &Snapshot) -> fmt::Result {
     let (image, node_id) = (&snapshot.image, running.context.services.config.node_id);
-    let partitions = || image.topics().flat_map(|topic| &topic.partitions);
     let name = |name| format!("kafka_controller_kafkacontroller_{name}");
     let is_controller = snapshot.quorum_state.leader == Some(node_id);
     page.gauge(
@@ -32,12 +32,10 @@ fn cluster(page: &mut Page<'_>, running: &RunningBroker, snapshot: &Snapshot) ->
         u32::from(is_controller),
     )?;
     page.gauge(&name("globaltopiccount"), "Topics in the cluster", image.topics().len())?;
-    page.gauge(&name("globalpartitioncount"), "Partitions in the cluster", partitions().count())?;
+    page.gauge(&name("globalpartitioncount"), "Partitions in the cluster", snapshot.cluster.partitions)?;
     page.gauge(&name("offlinepartitionscount"), "Partitions without a leader", snapshot.leaderless())?;
-    let preferred =
-        |partition: &&crate::metadata::PartitionRegistration| partition.leader.as_ref() != partition.replicas.first();
     let (metric, help) = ("preferredreplicaimbalancecount", "Partitions that are not led by their preferred replica");
-    page.gauge(&name(metric), help, partitions().filter(preferred).count())?;
+    page.gauge(&name(metric), help, snapshot.cluster.imbalanced)?;
     let fenced = image.brokers.values().filter(|broker| broker.fenced).count();
     page.gauge(&name("activebrokercount"), "Brokers that are not fenced", image.brokers.len() - fenced)?;
     page.gauge(&name("fencedbrokercount"), "Fenced brokers", fenced)?;
@@ -123,7 +121,7 @@ fn disk(page: &mut Page<'_>, running: &RunningBroker, snapshot: &Snapshot) -> fm
     let (free, total) = snapshot.space.map_or((0, 0), |space| (space.free_bytes, space.total_bytes));
     page.gauge("klamm_disk_free_bytes", "Free bytes on the file system of the data directory", free)?;
     page.gauge("klamm_disk_size_bytes", "Size of the file system of the data directory", total)?;
-    let data: u64 = snapshot.partitions.iter().map(|state| state.partition.size_bytes()).sum();
+    let data = snapshot.replicas.figures[Figure::SizeBytes];
     if running.context.services.broker.is_some() {
         let labels = [("cluster_id", &*snapshot.image.cluster_id.0)];
         page.gauges("klamm_replica_bytes", "The size of all replicas on this broker", [(labels, data)])?;
@@ -135,7 +133,7 @@ fn disk(page: &mut Page<'_>, running: &RunningBroker, snapshot: &Snapshot) -> fm
     // OpenMetrics reserves the suffix `_count`, so this is not declared as a gauge.
     let mut family = page.0.encode_descriptor(name, help, None, MetricType::Unknown)?;
     family.encode_gauge(&running.context.maintenance.uncleanable_count())?;
-    let held_up = snapshot.partitions.iter().filter(|state| state.partition.is_retention_blocked()).count();
+    let held_up = snapshot.replicas.figures[Figure::RetentionBlocked];
     page.gauge(
         "klamm_retention_held_up",
         "Partitions in which a record with a timestamp in the future stops retention by time",

@@ -13,6 +13,7 @@ mod topics;
 
 use super::RunningBroker;
 use super::snapshot::Snapshot;
+use super::summary::Figure;
 use crate::config::PartitionMetrics;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::text::encode;
@@ -23,7 +24,7 @@ use std::fmt;
 use std::sync::Arc;
 
 /// With more partitions than this, there are no series per partition unless configured.
-const NAMED_PARTITIONS_MAX: usize = 2000;
+const NAMED_PARTITIONS_MAX: u64 = 2000;
 
 /// The text format of the metrics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -97,7 +98,7 @@ impl Collector for Metrics {
         let names_partitions = match self.running.context.services.config.admin.partition_metrics {
             PartitionMetrics::Always => true,
             PartitionMetrics::Never => false,
-            PartitionMetrics::Auto => self.snapshot.partitions.len() <= NAMED_PARTITIONS_MAX,
+            PartitionMetrics::Auto => self.snapshot.replicas.figures[Figure::Online] <= NAMED_PARTITIONS_MAX,
         };
         let help = "1 if there are series per partition, 0 if there are only sums per topic";
         page.gauge("klamm_partition_metrics", help, u32::from(names_partitions))?;
@@ -109,7 +110,7 @@ impl Collector for Metrics {
         share_groups::write(page, &self.running)?;
         clients::write(page, &self.running)?;
         match names_partitions {
-            true => topics::write_partitions(page, &self.snapshot),
+            true => topics::write_partitions(page, &self.running, &self.snapshot),
             false => topics::write_sizes(page, &self.snapshot),
         }
     }

@@ -1,7 +1,8 @@
 //! Metrics of replicas: leaders, in-sync replicas and replication traffic.
 
 use super::super::RunningBroker;
-use super::super::snapshot::{PartitionState, Snapshot};
+use super::super::snapshot::Snapshot;
+use super::super::summary::Figure;
 use super::Page;
 use std::fmt;
 
@@ -13,30 +14,30 @@ pub(super) fn write(page: &mut Page<'_>, running: &RunningBroker, snapshot: &Sna
 }
 
 fn replica_states(page: &mut Page<'_>, snapshot: &Snapshot) -> fmt::Result {
-    let (here, offline) = (&snapshot.partitions, snapshot.offline.len());
-    let count = |is: fn(&PartitionState) -> bool| here.iter().filter(|state| is(state)).count();
+    let figures = &snapshot.replicas.figures;
+    let offline = snapshot.replicas.offline.len() as u64;
     let name = |name| format!("kafka_server_replicamanager_{name}");
     page.gauge(
         &name("partitioncount"),
         "Partitions with a replica on this broker, including offline ones",
-        here.len() + offline,
+        figures[Figure::Online] + offline,
     )?;
-    page.gauge(&name("leadercount"), "Partitions that this broker leads", count(|state| state.leadership.is_local))?;
+    page.gauge(&name("leadercount"), "Partitions that this broker leads", figures[Figure::Led])?;
     page.gauge(&name("offlinereplicacount"), "Replicas on this broker that are offline", offline)?;
     page.gauge(
         &name("underreplicatedpartitions"),
         "Partitions led by this broker with replicas that are not in sync",
-        count(PartitionState::is_under_replicated),
+        figures[Figure::UnderReplicated],
     )?;
     page.gauge(
         &name("underminisrpartitioncount"),
         "Partitions led by this broker with fewer in-sync replicas than min.insync.replicas",
-        count(|state| state.leadership.is_local && state.in_sync().is_lt()),
+        figures[Figure::UnderMinIsr],
     )?;
     page.gauge(
         &name("atminisrpartitioncount"),
         "Partitions led by this broker with exactly min.insync.replicas in-sync replicas",
-        count(|state| state.leadership.is_local && state.in_sync().is_eq()),
+        figures[Figure::AtMinIsr],
     )
 }
 
@@ -89,18 +90,9 @@ fn traffic(page: &mut Page<'_>, running: &RunningBroker, snapshot: &Snapshot) ->
     ] {
         page.counter(&format!("kafka_server_{name}"), help, count)?;
     }
-    let is_moving = |state: &&PartitionState| {
-        let placement = snapshot.registration(state).map(|known| &known.placement);
-        state.leadership.is_local
-            && placement.is_some_and(|placement| !placement.adding.is_empty() || !placement.removing.is_empty())
-    };
     let help = "Partitions led by this broker that are being reassigned";
-    page.gauge(
-        "kafka_server_replicamanager_reassigningpartitions",
-        help,
-        snapshot.partitions.iter().filter(is_moving).count(),
-    )?;
-    let lag = snapshot.partitions.iter().map(|state| state.partition.lag()).max().unwrap_or(0);
+    page.gauge("kafka_server_replicamanager_reassigningpartitions", help, snapshot.cluster.reassigning)?;
+    let lag = snapshot.replicas.lag_max;
     let help = "The largest lag of a follower on this broker, in records";
     page.gauges("kafka_server_replicafetchermanager_maxlag", help, [([("clientId", "Replica")], lag)])
 }

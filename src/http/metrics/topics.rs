@@ -1,7 +1,7 @@
 //! Metrics of topics and partitions.
 
 use super::super::RunningBroker;
-use super::super::snapshot::{PartitionState, Snapshot};
+use super::super::snapshot::{PartitionState, Snapshot, partitions};
 use super::super::traffic::{COUNTED, FAILURES_FROM};
 use super::{NoLabels, Page};
 use prometheus_client::encoding::EncodeGaugeValue;
@@ -36,17 +36,14 @@ const SIZE: (&str, &str) = ("kafka_log_log_size", "The size of a log in bytes");
 
 /// Sizes per topic, used when there are too many partitions for one series each.
 pub(super) fn write_sizes(page: &mut Page<'_>, snapshot: &Snapshot) -> fmt::Result {
-    let topics = snapshot.partitions.chunk_by(|a, b| a.name().topic == b.name().topic);
-    let sizes = topics.map(|for_topic| {
-        let size = for_topic.iter().map(|state| state.partition.size_bytes()).sum::<u64>();
-        ([("topic", for_topic[0].name().topic.as_str())], size)
-    });
+    let sizes = snapshot.replicas.sizes.iter().map(|(topic, size)| ([("topic", topic.as_str())], *size));
     page.gauges(SIZE.0, SIZE.1, sizes)
 }
 
 /// Metrics with one series per partition.
-pub(super) fn write_partitions(page: &mut Page<'_>, snapshot: &Snapshot) -> fmt::Result {
-    let all = Partitions::new(&snapshot.partitions, |_| true);
+pub(super) fn write_partitions(page: &mut Page<'_>, running: &RunningBroker, snapshot: &Snapshot) -> fmt::Result {
+    let (online, _) = partitions(&running.context);
+    let all = Partitions::new(&online, |_| true);
     all.write(page, SIZE.0, SIZE.1, |state| state.partition.size_bytes())?;
     let name = |name| format!("kafka_log_log_{name}");
     all.write(page, &name("numlogsegments"), "Segments of a partition", |state| state.partition.segment_count())?;
@@ -61,7 +58,7 @@ pub(super) fn write_partitions(page: &mut Page<'_>, snapshot: &Snapshot) -> fmt:
     all.write(page, &name("underminisr"), help, |state| i64::from(state.in_sync().is_lt()))?;
     let help = "1 if a partition has exactly min.insync.replicas in-sync replicas";
     all.write(page, &name("atminisr"), help, |state| i64::from(state.in_sync().is_eq()))?;
-    let led = Partitions::new(&snapshot.partitions, |state| state.leadership.is_local);
+    let led = Partitions::new(&online, |state| state.leadership.is_local);
     let name = |name| format!("kafka_topic_partition_{name}");
     let help = "The high watermark of a partition: the end of what consumers can read";
     led.write(page, &name("current_offset"), help, |state| state.positions.high_watermark.offset.0)?;

@@ -61,6 +61,9 @@ impl Maintenance {
                     partition.mark_for(Chore::Retention);
                 }
             }
+            if partition.is_retention_blocked() {
+                partition.mark_for(Chore::Summary);
+            }
         }
         if has_removed {
             self.schedule_deletions();
@@ -176,8 +179,8 @@ impl Maintenance {
 
     /// How long the oldest unsynced record has been waiting; `None` if all records are synced.
     pub fn oldest_unsynced(&self) -> Option<Duration> {
-        let online = self.partitions.online();
-        online.iter().filter_map(|partition| partition.unsynced_since()).min().map(|since| self.age(since))
+        let unsynced = self.partitions.pending(Chore::Unsynced, |partition| partition.unsynced_since().is_some());
+        unsynced.iter().filter_map(|partition| partition.unsynced_since()).min().map(|since| self.age(since))
     }
 
     fn age(&self, since: TimestampMs) -> Duration {

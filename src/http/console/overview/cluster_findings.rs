@@ -34,7 +34,8 @@ pub(super) fn check_partitions(request: &PageRequest, snapshot: &Snapshot) -> Ve
     let mut findings = Vec::new();
     let leaderless = snapshot.leaderless();
     // This broker's own finding explains those whose logs it cannot open.
-    let explained = snapshot.offline.iter().filter(|name| !has_other_leader(&snapshot.image, name, snapshot.node_id));
+    let explained =
+        snapshot.replicas.offline.iter().filter(|name| !has_other_leader(&snapshot.image, name, snapshot.node_id));
     if leaderless > explained.count() {
         let problem = format!("There is no leader for {}.", counted(leaderless, "partition"));
         let next_step = "Start the brokers that hold their replicas.";
