@@ -68,7 +68,14 @@ impl Partition {
         if self.log.recovery_point() >= self.log.positions().log_end.offset {
             return Ok(());
         }
-        let flushed = self.log.flush_and_move_recovery_point();
+        self.finish_move(self.log.flush_and_move_recovery_point())
+    }
+
+    /// Handles the result of a sync that was to move the recovery point.
+    pub(super) fn finish_move(
+        self: &Arc<Self>,
+        flushed: Result<Position, storage::Error>,
+    ) -> Result<(), storage::Error> {
         self.mark_for(Chore::Checkpoint);
         self.finish_sync(flushed)
     }

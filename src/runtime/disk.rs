@@ -76,6 +76,8 @@ pub enum Change<'a> {
     SyncFile(&'a File),
     /// Makes the entries of a directory durable.
     SyncFolder(&'a Path),
+    /// Makes all files and directories durable.
+    SyncFileSystem,
     /// Renames a file or directory, replacing the target.
     Rename {
         /// The old path.
@@ -204,6 +206,8 @@ impl Disk {
     fn change<T>(&self, change: Change<'_>, act: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
         let _running = match change {
             Change::SyncFile(_) | Change::SyncFolder(_) => self.monitor.as_ref().map(|monitor| monitor.begin_sync()),
+            // It also waits for the data of other programs, so its duration says nothing about the disk.
+            Change::SyncFileSystem => None,
             _ => self.begin_write(),
         };
         let Some(watcher) = &self.watcher else { return act() };
@@ -358,6 +362,14 @@ impl Disk {
     /// Errors of the system.
     pub fn sync_folder(&self, path: &Path) -> io::Result<()> {
         self.change(Change::SyncFolder(path), || File::open(path)?.sync_all())
+    }
+
+    /// Makes everything on the file system of `directory` durable (`syncfs`).
+    ///
+    /// # Errors
+    /// A write to any file has failed since `directory` was opened. Not all kernels and file systems report that.
+    pub fn sync_file_system(&self, directory: &File) -> io::Result<()> {
+        self.change(Change::SyncFileSystem, || Ok(rustix::fs::syncfs(directory)?))
     }
 
     /// Renames a file or directory. Replaces an existing target.

@@ -3,6 +3,7 @@
 use crate::runtime::Disk;
 use crate::storage::Tuning;
 use crate::storage::directory::disk_reserve::DiskReserve;
+use crate::storage::file_system::FileSystemSync;
 use crate::storage::segment::file_cache::FileCache;
 use crate::storage::segment::own_files::OwnFiles;
 use std::sync::Arc;
@@ -12,6 +13,7 @@ use tokio::sync::watch;
 #[derive(Debug)]
 pub(super) struct Shared {
     pub(super) disk: Disk,
+    pub(super) file_system: FileSystemSync,
     pub(super) tuning: Tuning,
     pub(super) files: FileCache,
     pub(super) own_files: OwnFiles,

@@ -13,7 +13,7 @@ use super::chores::Chore;
 use super::hosted::Partition;
 use super::manager::PartitionManager;
 use super::visits::Visits;
-use crate::storage::{self, evict_directory_from_page_cache};
+use crate::storage::{self, Log, evict_directory_from_page_cache};
 use crate::types::{TimestampMs, TopicPartition};
 use compaction_state::CompactionState;
 use flushes::DueFlushes;
@@ -119,8 +119,13 @@ impl Maintenance {
     pub fn move_recovery_points(&self) {
         let is_behind = |partition: &Partition| partition.log().recovery_point() < partition.positions().log_end.offset;
         let partitions = self.partitions.pending(Chore::RecoveryPoint, is_behind);
-        for partition in &partitions {
-            if let Err(e) = partition.move_recovery_point() {
+        let logs: Vec<_> = partitions.iter().map(|partition| &**partition.log()).collect();
+        for (partition, synced) in partitions.iter().zip(Log::move_recovery_points_together(&logs)) {
+            let moved = match synced {
+                Some(position) => partition.finish_move(Ok(position)),
+                None => partition.move_recovery_point(),
+            };
+            if let Err(e) = moved {
                 log_failure(partition, &e, "could not sync log");
             }
         }

@@ -44,7 +44,7 @@ use crate::storage::directory::partition_directory::FoundPartition;
 use crate::storage::directory::properties::{FormattedBy, MetaProperties};
 use crate::storage::directory::registration::Registration;
 use crate::storage::directory::startup_reserve::StartupReserve;
-use crate::storage::file_system::allocation_for;
+use crate::storage::file_system::{FileSystemSync, allocation_for};
 use crate::storage::log::Log;
 use crate::storage::log::segment_limits::milliseconds;
 use crate::storage::metadata_log::directory::{self, MetadataDirectory};
@@ -57,7 +57,6 @@ use crate::types::{
     BrokerEpoch, BrokerId, ClusterId, LeaderEpoch, Offset, OffsetAndEpoch, TimestampMs, TopicId, TopicPartition,
 };
 use parking_lot::Mutex;
-use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -70,7 +69,7 @@ use tracing::{info, warn};
 const CHECK: &str = "klamm.check";
 /// To close more logs than this, the whole file system is synced first. Measured with 2,000 logs: without that, each takes 6 ms.
 const SYNC_ONE_BY_ONE_MAX: usize = 8;
-/// The number of logs that are then synced in parallel: the disk flushes its cache once for all that wait for it.
+/// The number of logs that are synced in parallel if that is not enough: the disk flushes its cache once for all that wait for it.
 const SYNCS_AT_ONCE: usize = 64;
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -189,6 +188,7 @@ impl DataDirectory {
             startup_reserve: Mutex::new(StartupReserve::find(&disk, path)),
             shared: Arc::new(Shared {
                 disk_reserve: Arc::new(DiskReserve::new(disk.clone(), path, tuning.reserve_bytes)),
+                file_system: FileSystemSync::open(path).map_err(Error::io("open", path))?,
                 files: FileCache::new(tuning.open_segments_max),
                 own_files: OwnFiles::new(tuning.own_files_max),
                 slices: Arc::default(),
@@ -501,9 +501,9 @@ impl DataDirectory {
                 Err(error) => drop(first_failure.get_or_insert(error)),
             }
         }
-        if unsynced.len() > SYNC_ONE_BY_ONE_MAX {
-            // After this, syncing each file is quick. Errors are ignored here, because those syncs report them.
-            let _ = File::open(&self.path).map(|directory| rustix::fs::syncfs(&directory));
+        // Even where this is not enough, it makes the sync of each file quick.
+        if unsynced.len() > SYNC_ONE_BY_ONE_MAX && self.shared.file_system.sync(self.disk()) {
+            unsynced.retain(|log| !log.complete_close());
         }
         let threads = if unsynced.len() > SYNC_ONE_BY_ONE_MAX { SYNCS_AT_ONCE } else { 1 };
         let synced = in_parallel(

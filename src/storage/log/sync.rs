@@ -31,6 +31,13 @@ struct RecoveryState {
     producers: Vec<u8>,
 }
 
+/// A recovery point whose files are written, but not synced.
+struct PendingMove {
+    began: TimestampMs,
+    position: Position,
+    saved: SavedIndex,
+}
+
 impl Log {
     /// Syncs all records below the current log end, and moves the recovery point there if it is far behind. Blocks, while appends
     /// continue. Returns the synced position.
@@ -61,12 +68,58 @@ impl Log {
         self.move_recovery_point(&mut saved)
     }
 
+    /// Moves the recovery points of many logs of one directory with one sync of the file system, instead of four syncs for each. Returns
+    /// for each log the position up to which it was synced, or `None` if it still needs
+    /// [`flush_and_move_recovery_point`](Log::flush_and_move_recovery_point), which also reports its errors.
+    pub fn move_recovery_points_together(logs: &[&Log]) -> Vec<Option<Position>> {
+        let shared = logs.first().map(|log| &log.shared);
+        if let Some(shared) = shared
+            && logs.len() >= shared.tuning.moved_together_min
+            && shared.file_system.is_reliable()
+        {
+            let written: Vec<_> = logs.iter().map(|log| log.begin_move()).collect();
+            // No lock is held, so that syncs for acknowledgements continue.
+            if shared.file_system.sync(&shared.disk) {
+                return logs.iter().zip(written).map(|(log, written)| log.complete_move(written?)).collect();
+            }
+        }
+        vec![None; logs.len()]
+    }
+
+    /// Writes everything that a recovery point at the log end needs, without a sync.
+    fn begin_move(&self) -> Option<PendingMove> {
+        let saved = self.durability.lock();
+        if self.is_offline() || !self.shared.file_system.contains(&self.directory()) {
+            return None;
+        }
+        let began = self.clock.steady();
+        let state = self.copy_recovery_state(&saved);
+        self.write_recovery_state(&state).ok()?;
+        self.epochs.read().is_saved().then(|| PendingMove {
+            began,
+            position: state.position,
+            saved: state.unsaved.saved_with(),
+        })
+    }
+
+    fn complete_move(&self, pending: PendingMove) -> Option<Position> {
+        let mut saved = self.durability.lock();
+        self.check_online().ok()?;
+        // Usually a background sync has done this. It also releases the files of closed segments.
+        self.sync_to(pending.position, pending.began).inspect_err(|error| self.fail_sync(error)).ok()?;
+        if self.recovery_point() < pending.position.offset {
+            *saved = pending.saved;
+            self.durability.set_recovery_point(pending.position);
+        }
+        Some(pending.position)
+    }
+
     fn move_recovery_point(&self, saved: &mut SavedIndex) -> Result<Position, Error> {
         // Before the copy: records that are appended from now on are not older than this.
         let began = self.clock.steady();
         let state = self.copy_recovery_state(saved);
         let position = state.position;
-        match self.write_recovery_state(&state) {
+        match self.write_recovery_state(&state).and_then(|()| self.sync_recovery_state(&state)) {
             Ok(()) => _ = self.durability.set_recovery_point_stuck(false),
             Err(error) if error.is_disk_full() => {
                 let TopicPartition { topic, partition } = &self.topic_partition;
@@ -113,7 +166,6 @@ impl Log {
         }
     }
 
-    /// Writes and syncs the files, but not the name of the new snapshot.
     fn write_recovery_state(&self, state: &RecoveryState) -> Result<(), Error> {
         let (disk, directory) = (&self.shared.disk, self.directory());
         self.aborted.save(disk, &directory, &self.segments)?;
@@ -121,10 +173,18 @@ impl Log {
         let snapshot_path = segment::file_path(&directory, state.position.offset, segment::SNAPSHOT);
         state.unsaved.append(disk, &path(segment::INDEX), &path(segment::TIME_INDEX))?;
         disk.write_file(&snapshot_path, &state.producers).map_err(Error::io("write", &snapshot_path))?;
-        self.durability.record_new_file();
         self.durability.add_snapshot(state.position.offset);
+        Ok(())
+    }
+
+    /// Syncs the files, but not the name of the new snapshot.
+    fn sync_recovery_state(&self, state: &RecoveryState) -> Result<(), Error> {
+        self.durability.record_new_file();
+        let directory = self.directory();
+        let path = |ending| state.active.path(&directory, ending);
+        let snapshot_path = segment::file_path(&directory, state.position.offset, segment::SNAPSHOT);
         for path in [path(segment::INDEX), path(segment::TIME_INDEX), snapshot_path] {
-            checkpoint::sync_file(disk, &path)?;
+            checkpoint::sync_file(&self.shared.disk, &path)?;
         }
         self.sync_transaction_index(state.active.base_offset)
     }
@@ -274,6 +334,19 @@ impl Log {
         }
         self.retire();
         Ok(changed)
+    }
+
+    /// Moves the recovery point to the log end after [`close`](Self::close) and a sync of the file system. Returns `false` if the log still
+    /// needs [`sync_closed_log`](Self::sync_closed_log).
+    pub(in crate::storage) fn complete_close(&self) -> bool {
+        let _lock = self.durability.lock();
+        let is_durable = self.epochs.read().is_saved() && self.shared.file_system.contains(&self.directory());
+        if is_durable {
+            let log_end = self.positions().log_end;
+            self.durability.set_synced(log_end.offset, self.clock.steady());
+            self.durability.set_recovery_point(log_end);
+        }
+        is_durable
     }
 
     /// Syncs a log after [`close`](Self::close).

@@ -30,6 +30,7 @@ impl DiskWatcher for Filling {
             Change::SetLength { .. }
             | Change::SyncFile(_)
             | Change::SyncFolder(_)
+            | Change::SyncFileSystem
             | Change::RemoveFile(_)
             | Change::RemoveFolder(_) => return Ok(()),
         }

@@ -214,7 +214,7 @@ fn a_voter_whose_disk_hangs_does_not_count_for_the_removal_of_another() {
 fn a_node_whose_syncs_hang_gives_way_although_its_writes_succeed() {
     let nodes = start();
     let topic = create(&nodes, &[1, 2]);
-    nodes[0].freeze(|change| matches!(change, Change::SyncFile(_) | Change::SyncFolder(_)));
+    nodes[0].freeze(|change| matches!(change, Change::SyncFile(_) | Change::SyncFolder(_) | Change::SyncFileSystem));
     write(&nodes, &nodes[1], &topic, "second");
     nodes[1].wait_until_without(&topic, 1);
     write(&nodes, &nodes[1], &topic, "third");

@@ -89,7 +89,11 @@ fn describe(change: &Change<'_>) -> Option<(&'static str, PathBuf)> {
         Change::SetLength { file, .. } => path_of(file).ok().map(|path| ("length", path)),
         Change::Rename { to, .. } => Some(("rename", to.to_path_buf())),
         Change::RemoveFile(path) => Some(("remove", path.to_path_buf())),
-        Change::Allocate { .. } | Change::Reserve { .. } | Change::SyncFile(_) | Change::SyncFolder(_) => None,
+        Change::Allocate { .. }
+        | Change::Reserve { .. }
+        | Change::SyncFile(_)
+        | Change::SyncFolder(_)
+        | Change::SyncFileSystem => None,
         Change::RemoveFolder(_) => None,
     }
 }

@@ -14,6 +14,7 @@ mod commits;
 mod failpoints;
 mod failures;
 mod image;
+mod many_logs;
 mod power_cuts;
 mod queues;
 mod recorder;

@@ -158,7 +158,7 @@ impl State {
 
 impl DiskWatcher for Recorder {
     fn before(&self, change: &Change<'_>) -> io::Result<()> {
-        if matches!(change, Change::SyncFile(_) | Change::SyncFolder(_)) {
+        if matches!(change, Change::SyncFile(_) | Change::SyncFolder(_) | Change::SyncFileSystem) {
             SYNC_START.set(self.count());
         }
         Ok(())
@@ -184,6 +184,10 @@ impl DiskWatcher for Recorder {
             Change::Reserve { .. } => return,
             Change::SyncFile(file) => Event::Sync { id: state.file(file), covers: SYNC_START.get() },
             Change::SyncFolder(path) => Event::Sync { id: self.folder(&state, path), covers: SYNC_START.get() },
+            Change::SyncFileSystem => {
+                let ids = ROOT..state.next;
+                return state.events.extend(ids.map(|id| Event::Sync { id, covers: SYNC_START.get() }));
+            }
             Change::Rename { from, to } => {
                 let (from, to) = (self.locate(&state, from), self.locate(&state, to));
                 assert_eq!(from.0, to.0, "files are never moved to another directory");

@@ -43,7 +43,9 @@ impl FailingDisk {
         match change {
             Change::CreateFile(_) | Change::CreateFolder(_) | Change::Allocate { .. } | Change::Reserve { .. } => true,
             Change::Write { .. } | Change::Rename { .. } => true,
-            Change::SetLength { .. } | Change::SyncFile(_) | Change::SyncFolder(_) => self.error == DiskError::Broken,
+            Change::SetLength { .. } | Change::SyncFile(_) | Change::SyncFolder(_) | Change::SyncFileSystem => {
+                self.error == DiskError::Broken
+            }
             Change::RemoveFile(_) | Change::RemoveFolder(_) => self.error == DiskError::Broken,
         }
     }

@@ -107,6 +107,9 @@ impl DiskWatcher for Mount {
             Change::SyncFile(file) if !(has_planted(PlantedFault::IgnoresSyncs) && has_records(file)) => {
                 state.unsynced.remove(&file.metadata()?.ino());
             }
+            Change::SyncFileSystem => {
+                state.unsynced.retain(|_, (file, _)| has_planted(PlantedFault::IgnoresSyncs) && has_records(file));
+            }
             _ => {}
         }
         Ok(())
