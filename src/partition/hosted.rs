@@ -181,8 +181,8 @@ impl Partition {
             }
             leadership.is_behind_logs = self.is_behind_own_log(&leadership);
             if leadership.is_local && !leadership.is_behind_logs {
-                // A failover elects thousands of leaders at once, one after the other.
-                if leadership.is_alone() || before.epoch == LeaderEpoch::NONE {
+                // A failover or a start elects thousands of leaders at once, one after the other.
+                if leadership.epoch == LeaderEpoch(0) {
                     log.assign_epoch(leadership.epoch)?;
                 } else {
                     log.assign_epoch_lazily(leadership.epoch)?;

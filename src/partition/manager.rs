@@ -348,7 +348,8 @@ fn topic_of_directory<'a>(image: &'a ClusterImage, found: &FoundPartition) -> Op
     let name = found.topic_partition.topic.as_str();
     let index = found.topic_partition.partition.0;
     let by_id = found.topic_id.and_then(|id| image.topic_by_id(id)).filter(|topic| {
-        topic.name.as_str().eq_ignore_ascii_case(name)
+        topic.name.as_str() != name
+            && topic.name.as_str().eq_ignore_ascii_case(name)
             && found.path.with_file_name(format!("{}-{index}", topic.name)).exists()
     });
     by_id.or_else(|| image.topic(name))

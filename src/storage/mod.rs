@@ -44,7 +44,7 @@ pub use cleaner::CompactionBacklog;
 pub use directory::backup::{Backup, back_up};
 pub(crate) use directory::disk_reserve::DiskReserve;
 pub use directory::partition_directory::FoundPartition;
-pub use directory::registration::RegistrationFile;
+pub use directory::registration::{Registration, RegistrationFile};
 pub use directory::stray_files::StrayFiles;
 pub use directory::{DataDirectory, Truncated, Truncation};
 pub use error::{AppendError, Error, LogReadError};

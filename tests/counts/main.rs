@@ -17,6 +17,7 @@ mod idle_partitions;
 mod limits;
 mod peaks;
 mod queues;
+mod restarts;
 mod scenarios;
 mod threads;
 mod tracer;

@@ -26,7 +26,7 @@ use crate::metadata::Replay;
 use crate::runtime::Disk;
 use crate::server::Server;
 use crate::server::api::Services;
-use crate::storage::{self, DataDirectory, MetadataOwner, StoredMetadata};
+use crate::storage::{self, DataDirectory, MetadataOwner, Registration, StoredMetadata};
 use crate::types::{BrokerEpoch, ClusterId, Offset, TopicId};
 use crate::wire::ErrorCode;
 use crate::wire::replica_logs::{RetainedRecords, RetainedTopics};
@@ -179,7 +179,8 @@ pub(super) fn identity(
             "meta.properties in {path} has no directory.id; it was written by Apache Kafka 3.6 or older"
         ))
     })?;
-    let is_overwritten = directory.may_be_overwritten();
+    let previous = directory.previous_registration();
+    let is_overwritten = directory.may_be_overwritten(previous.as_ref());
     let is_intact = !is_overwritten && !directory.lacks_directories();
     Ok(MembershipConfig {
         ignores_case: ignores_case(config),
@@ -191,7 +192,7 @@ pub(super) fn identity(
         applied: directory.metadata_position()?,
         may_lack_records: directory.may_lack_records() || !is_intact,
         previous_epoch: directory.previous_broker_epoch().filter(|_| is_intact),
-        retained: retained_records(directory).filter(|_| is_intact),
+        retained: previous.filter(|_| is_intact).map(|previous| retained_records(directory, previous)),
         endpoints: registration.endpoints,
         listener: cluster.to_brokers.listener.clone(),
         rack: registration.rack,
@@ -203,11 +204,10 @@ pub(super) fn identity(
 }
 
 /// The acknowledged records of the previous process that the directory certainly still has.
-fn retained_records(directory: &DataDirectory) -> Option<RetainedRecords> {
-    let previous = directory.previous_registration()?;
+fn retained_records(directory: &DataDirectory, previous: Registration) -> RetainedRecords {
     let topics =
         if directory.may_lack_records() { RetainedTopics::Synced(previous.synced_topics) } else { RetainedTopics::All };
-    Some(RetainedRecords { incarnation: previous.incarnation, topics })
+    RetainedRecords { incarnation: previous.incarnation, topics }
 }
 
 /// The configured addresses of controllers in other processes.

@@ -57,6 +57,7 @@ use crate::types::{
     BrokerEpoch, BrokerId, ClusterId, LeaderEpoch, Offset, OffsetAndEpoch, TimestampMs, TopicId, TopicPartition,
 };
 use parking_lot::Mutex;
+use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -101,6 +102,8 @@ pub struct DataDirectory {
     /// The size of the records that recovery has checked.
     checked_bytes: AtomicU64,
     checkpoints: Mutex<CheckpointFiles>,
+    /// The topic ids that [`partitions`](DataDirectory::partitions) has read, until their logs are opened.
+    found_ids: Mutex<BTreeMap<TopicPartition, TopicId>>,
     shared: Arc<Shared>,
     /// Directories of removed partitions.
     removals: PendingDeletions,
@@ -185,6 +188,7 @@ impl DataDirectory {
             broker_epoch: -1,
             checked_bytes: AtomicU64::new(0),
             checkpoints: Mutex::new(checkpoints),
+            found_ids: Mutex::default(),
             startup_reserve: Mutex::new(StartupReserve::find(&disk, path)),
             shared: Arc::new(Shared {
                 disk_reserve: Arc::new(DiskReserve::new(disk.clone(), path, tuning.reserve_bytes)),
@@ -340,10 +344,10 @@ impl DataDirectory {
         Registration::read(&self.path, |partition| checkpoints.high_watermarks.contains_key(partition))
     }
 
-    /// Whether files may have been copied over those of the previous process. If so, this is logged. To be called before
-    /// [`begin`](DataDirectory::begin).
-    pub fn may_be_overwritten(&self) -> bool {
-        let is_changed = self.path.join(registration::FILE_NAME).exists() && self.previous_registration().is_none();
+    /// Whether files may have been copied over those of the [`previous`](DataDirectory::previous_registration) process. If so, this is
+    /// logged. To be called before [`begin`](DataDirectory::begin).
+    pub fn may_be_overwritten(&self, previous: Option<&Registration>) -> bool {
+        let is_changed = self.path.join(registration::FILE_NAME).exists() && previous.is_none();
         if is_changed && !self.is_copy {
             warn!(
                 path = %self.path.display(),
@@ -381,7 +385,10 @@ impl DataDirectory {
     /// # Errors
     /// A directory cannot be read.
     pub fn partitions(&self) -> Result<Vec<FoundPartition>, Error> {
-        partition_directory::partitions(&self.path)
+        let found = partition_directory::partitions(&self.path)?;
+        *self.found_ids.lock() =
+            found.iter().filter_map(|one| Some((one.topic_partition.clone(), one.topic_id?))).collect();
+        Ok(found)
     }
 
     /// The size of the records that recovery has checked so far.

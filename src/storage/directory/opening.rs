@@ -72,7 +72,9 @@ impl DataDirectory {
             // A removal may have failed to rename the directory.
             self.checkpoints.lock().removed.remove(topic_partition);
         }
-        match partition_directory::known_topic_id(&directory)? {
+        let found_id = self.found_ids.lock().remove(topic_partition).filter(|_| !is_new);
+        let found_id = if found_id.is_some() { found_id } else { partition_directory::known_topic_id(&directory)? };
+        match found_id {
             None => partition_directory::write_topic_id(disk, &directory, topic_id)?,
             Some(found) if found == topic_id => {}
             Some(found) => return Err(Error::OtherTopic { path: directory, found, expected: topic_id }),

@@ -187,6 +187,11 @@ impl LeaderEpochs {
         self.is_saved
     }
 
+    /// Whether the file has entries that [`sync`](Self::sync) takes to be durable.
+    pub(super) fn has_synced_entries(&self) -> bool {
+        self.is_synced && !self.saved.is_empty()
+    }
+
     /// The error to report if the file is not up to date.
     pub(super) fn no_room(&self) -> Error {
         Error::io("write", &self.path)(io::ErrorKind::StorageFull.into())

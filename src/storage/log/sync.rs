@@ -11,8 +11,8 @@
 //! Source: Kafka's `UnifiedLog.flush`. Kafka moves the recovery point with each sync, and recovery reads its segment from the start.
 
 use crate::storage::directory::partition_directory;
-use crate::storage::log::Log;
 use crate::storage::log::segment_list::index_of;
+use crate::storage::log::{Log, epochs};
 use crate::storage::producer::snapshot;
 use crate::storage::segment::index_files::{SavedIndex, Unsaved};
 use crate::storage::segment::{self, Segment};
@@ -279,6 +279,10 @@ impl Log {
         if self.durability.has_unsynced_directory() {
             // Without its topic id, the directory could be taken for that of a later topic with the same name.
             checkpoint::sync_file(&self.shared.disk, &directory.join(partition_directory::METADATA))?;
+            // A process that was killed may have written the file without a sync.
+            if self.epochs.read().has_synced_entries() {
+                checkpoint::sync_file(&self.shared.disk, &directory.join(epochs::FILE_NAME))?;
+            }
         }
         if self.durability.take_unsynced_files() {
             checkpoint::sync_directory(&self.shared.disk, &directory)

@@ -109,7 +109,7 @@ impl CrcReader<'_> {
     pub(in crate::storage) fn crc(&mut self, start: u64, end: u64) -> io::Result<u32> {
         let (mut crc, mut position) = (0, start);
         while position < end {
-            let piece = self.at(position)?;
+            let piece = self.at(position, end - position)?;
             let piece = &piece[..piece.len().min(usize::try_from(end - position).unwrap_or(usize::MAX))];
             crc = crc32c::crc32c_append(crc, piece);
             position += piece.len() as u64;
@@ -117,11 +117,13 @@ impl CrcReader<'_> {
         Ok(crc)
     }
 
-    /// At least one byte from `position` on, which must lie below the end.
-    fn at(&mut self, position: u64) -> io::Result<&[u8]> {
+    /// At least one byte from `position` on, which must lie below the end. Blocks grow from the `wanted` size, so that a small
+    /// log does not fill the page cache with its preallocated zeros.
+    fn at(&mut self, position: u64, wanted: u64) -> io::Result<&[u8]> {
         let block_end = self.block_start + self.block.len() as u64;
         if position < self.block_start || position >= block_end {
-            self.block.resize(READ_BYTES.min(self.end - position) as usize, 0);
+            let bytes = wanted.max(2 * self.block.len() as u64).min(READ_BYTES);
+            self.block.resize(bytes.min(self.end - position) as usize, 0);
             self.block_start = position;
             self.file.read_exact_at(&mut self.block, position)?;
         }

@@ -44,6 +44,26 @@ fn logs_that_were_synced_together_survive_a_power_failure_after_each_change() {
     });
 }
 
+#[test]
+fn a_leader_epoch_that_a_killed_process_has_not_synced_is_durable_below_the_recovery_point() {
+    let root = tempfile::tempdir_in(memory_directory()).unwrap();
+    let recorder = Recorder::new(root.path());
+    let (directory, logs) = open(root.path(), recorder.disk());
+    directory.save_boot_record(|| logs.clone()).unwrap();
+    append(&logs, 0);
+    append(&logs, 1);
+    drop((directory, logs));
+    let (directory, logs) = open(root.path(), recorder.disk());
+    logs.iter().for_each(|log| _ = log.flush_and_move_recovery_point().unwrap());
+    directory.checkpoint(&logs).unwrap();
+    let image = tempfile::tempdir_in(memory_directory()).unwrap();
+    image::make(&recorder.take(), None, Crash::PowerCut, &mut Random::new(seed(), 0), image.path());
+    for index in 0..LOGS {
+        let epochs = std::fs::read(image.path().join(format!("many-{index}/leader-epoch-checkpoint"))).unwrap();
+        assert_eq!(epochs, b"0\n2\n0 0\n1 1\n");
+    }
+}
+
 #[derive(Debug, Default)]
 struct Syncs {
     fails_once: AtomicBool,
