@@ -9,6 +9,7 @@ use klamm::internal::config::{BrokerConfig, Flags};
 use tokio::runtime::{Builder, Runtime};
 
 use crate::scenarios::Target;
+use crate::support::console::Console;
 
 struct Counting;
 
@@ -84,7 +85,7 @@ pub struct Counted {
     count: &'static Totals,
     broker: Option<Broker>,
     runtime: Runtime,
-    _data: tempfile::TempDir,
+    pub data: tempfile::TempDir,
 }
 
 impl Counted {
@@ -94,20 +95,30 @@ impl Counted {
 
     /// `overrides` have the form `KEY=VALUE`, with Kafka's names.
     pub fn start_with(settings: &str, overrides: Vec<String>) -> Counted {
+        Counted::start_with_admin(settings, overrides, "")
+    }
+
+    /// Also serves metrics at `admin_listen`, unless that is empty.
+    pub fn start_with_admin(settings: &str, overrides: Vec<String>, admin_listen: &str) -> Counted {
         let count: &'static Totals = Box::leak(Box::default());
         let runtime = runtime_of(count);
         let data = crate::support::files::memory_directory::make();
         let flags = Flags {
             listen: vec!["127.0.0.1:0".into()],
             data_dir: Some(data.path().display().to_string()),
-            admin_listen: Some(String::new()),
+            admin_listen: Some(admin_listen.into()),
             overrides,
             ..Flags::default()
         };
         let config = BrokerConfig::parse("klamm.toml", settings, &flags).expect("the configuration is valid");
         let broker = runtime.block_on(Broker::start(config)).expect("the broker starts");
         let target = Target { address: broker.bound()[0].address.to_string(), process_id: std::process::id() };
-        Counted { target, count, broker: Some(broker), runtime, _data: data }
+        Counted { target, count, broker: Some(broker), runtime, data }
+    }
+
+    pub fn console(&self) -> Console {
+        let address = self.broker.as_ref().and_then(Broker::admin_address).expect("the broker serves metrics");
+        Console::at(&address.to_string())
     }
 
     /// The number of blocks allocated so far.

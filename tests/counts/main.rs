@@ -15,6 +15,7 @@ mod support;
 mod allocations;
 mod idle_partitions;
 mod limits;
+mod maintenance;
 mod peaks;
 mod queues;
 mod restarts;
