@@ -165,6 +165,7 @@ impl PartitionManager {
                 directory.rename_stray_partition(&found)?;
             }
         }
+        directory.sync_found_partitions();
         Ok(())
     }
 

@@ -29,8 +29,9 @@ pub struct Tuning {
     /// The recovery point moves after this many bytes were synced above it. This bounds what a start after a crash reads of each
     /// partition: a tenth of a second on a slow disk. Moving the recovery point writes a thousandth of these bytes.
     pub recovery_bytes_max: u64,
-    /// The recovery points of at least this many logs move with one sync of the file system, which also waits for other programs' data.
-    pub moved_together_min: usize,
+    /// At least this many logs share one sync of the file system after a crash, and when their recovery points move. It also waits for
+    /// the data of other programs.
+    pub synced_together_min: usize,
     /// Whether segments are preallocated. Without preallocation there is no memory map.
     pub allocation: Allocation,
     /// Disk space that records of users leave free.
@@ -59,7 +60,7 @@ impl Default for Tuning {
             slices_max: descriptors / 32,
             merged_segments_max: (descriptors / 64).max(2),
             recovery_bytes_max: 64 << 20,
-            moved_together_min: 500,
+            synced_together_min: 500,
             allocation: Allocation::Ahead,
             reserve_bytes: 0,
         }

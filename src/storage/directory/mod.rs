@@ -102,12 +102,19 @@ pub struct DataDirectory {
     /// The size of the records that recovery has checked.
     checked_bytes: AtomicU64,
     checkpoints: Mutex<CheckpointFiles>,
-    /// The topic ids that [`partitions`](DataDirectory::partitions) has read, until their logs are opened.
-    found_ids: Mutex<BTreeMap<TopicPartition, TopicId>>,
+    found: Mutex<Found>,
     shared: Arc<Shared>,
     /// Directories of removed partitions.
     removals: PendingDeletions,
     startup_reserve: Mutex<StartupReserve>,
+}
+
+/// The result of [`DataDirectory::partitions`], for the logs that have not been opened since.
+#[derive(Debug, Default)]
+struct Found {
+    topic_ids: BTreeMap<TopicPartition, TopicId>,
+    /// The file system was synced after they were found.
+    is_synced: bool,
 }
 
 impl DataDirectory {
@@ -188,7 +195,7 @@ impl DataDirectory {
             broker_epoch: -1,
             checked_bytes: AtomicU64::new(0),
             checkpoints: Mutex::new(checkpoints),
-            found_ids: Mutex::default(),
+            found: Mutex::default(),
             startup_reserve: Mutex::new(StartupReserve::find(&disk, path)),
             shared: Arc::new(Shared {
                 disk_reserve: Arc::new(DiskReserve::new(disk.clone(), path, tuning.reserve_bytes)),
@@ -386,8 +393,8 @@ impl DataDirectory {
     /// A directory cannot be read.
     pub fn partitions(&self) -> Result<Vec<FoundPartition>, Error> {
         let found = partition_directory::partitions(&self.path)?;
-        *self.found_ids.lock() =
-            found.iter().filter_map(|one| Some((one.topic_partition.clone(), one.topic_id?))).collect();
+        let topic_ids = found.iter().filter_map(|one| Some((one.topic_partition.clone(), one.topic_id?))).collect();
+        *self.found.lock() = Found { topic_ids, is_synced: false };
         Ok(found)
     }
 

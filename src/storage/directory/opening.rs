@@ -13,6 +13,17 @@ use std::sync::Arc;
 use tracing::warn;
 
 impl DataDirectory {
+    /// After a crash with many [`partitions`](DataDirectory::partitions), syncs their directories, topic ids and leader epochs together.
+    /// Otherwise the first sync of each log does that. To be called before they are opened.
+    pub fn sync_found_partitions(&self) {
+        let mut found = self.found.lock();
+        let file_system = &self.shared.file_system;
+        let are_many = found.topic_ids.len() >= self.shared.tuning.synced_together_min;
+        if are_many && self.last_stop != LastStop::Clean && file_system.is_reliable() {
+            found.is_synced = file_system.sync(self.disk());
+        }
+    }
+
     /// Opens the log of a partition: recovers an existing one, or creates it.
     ///
     /// # Errors
@@ -72,7 +83,9 @@ impl DataDirectory {
             // A removal may have failed to rename the directory.
             self.checkpoints.lock().removed.remove(topic_partition);
         }
-        let found_id = self.found_ids.lock().remove(topic_partition).filter(|_| !is_new);
+        let found_id = self.found.lock().topic_ids.remove(topic_partition).filter(|_| !is_new);
+        let is_synced =
+            found_id.is_some() && self.found.lock().is_synced && self.shared.file_system.contains(&directory);
         let found_id = if found_id.is_some() { found_id } else { partition_directory::known_topic_id(&directory)? };
         match found_id {
             None => partition_directory::write_topic_id(disk, &directory, topic_id)?,
@@ -114,7 +127,10 @@ impl DataDirectory {
         if let Some(cleaned) = checkpoints.cleaned {
             log.set_cleaned(cleaned);
         }
-        if is_new || last_stop != LastStop::Clean {
+        if is_synced {
+            // Recovery may have created or removed files.
+            log.durability.record_new_file();
+        } else if is_new || last_stop != LastStop::Clean {
             log.durability.record_new_directory();
         }
         if !is_new && last_stop != LastStop::Clean && checkpoints.recovery_point.is_none() {

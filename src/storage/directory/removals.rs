@@ -146,7 +146,7 @@ impl DataDirectory {
 
     /// Renames a directory to a [unique name](Self::unique_path). Not synced, because that would take 3 ms for each partition of a topic.
     fn rename(&self, directory: &Path, topic_partition: &TopicPartition, suffix: &str) -> Result<PathBuf, Error> {
-        self.found_ids.lock().remove(topic_partition);
+        self.found.lock().topic_ids.remove(topic_partition);
         let renamed = self.unique_path(topic_partition, suffix);
         self.shared.disk.rename(directory, &renamed).map_err(Error::io("rename", directory))?;
         Ok(renamed)

@@ -74,7 +74,7 @@ impl Log {
     pub fn move_recovery_points_together(logs: &[&Log]) -> Vec<Option<Position>> {
         let shared = logs.first().map(|log| &log.shared);
         if let Some(shared) = shared
-            && logs.len() >= shared.tuning.moved_together_min
+            && logs.len() >= shared.tuning.synced_together_min
             && shared.file_system.is_reliable()
         {
             let written: Vec<_> = logs.iter().map(|log| log.begin_move()).collect();

@@ -46,6 +46,16 @@ fn logs_that_were_synced_together_survive_a_power_failure_after_each_change() {
 
 #[test]
 fn a_leader_epoch_that_a_killed_process_has_not_synced_is_durable_below_the_recovery_point() {
+    let alone = kill_sync_and_cut_power(|_| {});
+    let together = kill_sync_and_cut_power(|directory| {
+        directory.partitions().unwrap();
+        directory.sync_found_partitions();
+    });
+    assert_eq!(alone - together, if is_old_kernel() { 0 } else { 3 * LOGS });
+}
+
+/// Returns the number of changes and syncs that move the recovery points after the kill.
+fn kill_sync_and_cut_power(before_logs: fn(&DataDirectory)) -> usize {
     let root = tempfile::tempdir_in(memory_directory()).unwrap();
     let recorder = Recorder::new(root.path());
     let (directory, logs) = open(root.path(), recorder.disk());
@@ -53,8 +63,10 @@ fn a_leader_epoch_that_a_killed_process_has_not_synced_is_durable_below_the_reco
     append(&logs, 0);
     append(&logs, 1);
     drop((directory, logs));
-    let (directory, logs) = open(root.path(), recorder.disk());
+    let (directory, logs) = open_after(root.path(), recorder.disk(), before_logs);
+    let opened_at = recorder.count();
     logs.iter().for_each(|log| _ = log.flush_and_move_recovery_point().unwrap());
+    let count = recorder.count() - opened_at;
     directory.checkpoint(&logs).unwrap();
     let image = tempfile::tempdir_in(memory_directory()).unwrap();
     image::make(&recorder.take(), None, Crash::PowerCut, &mut Random::new(seed(), 0), image.path());
@@ -62,6 +74,7 @@ fn a_leader_epoch_that_a_killed_process_has_not_synced_is_durable_below_the_reco
         let epochs = std::fs::read(image.path().join(format!("many-{index}/leader-epoch-checkpoint"))).unwrap();
         assert_eq!(epochs, b"0\n2\n0 0\n1 1\n");
     }
+    count
 }
 
 #[derive(Debug, Default)]
@@ -85,8 +98,6 @@ impl DiskWatcher for Syncs {
 
 #[test]
 fn logs_are_synced_one_by_one_only_after_a_sync_of_the_file_system_has_failed() {
-    let release = std::fs::read_to_string("/proc/sys/kernel/osrelease").unwrap();
-    let is_old_kernel = release.split('.').map_while(|number| number.parse::<u32>().ok()).lt([5, 17]);
     for fails in [false, true] {
         let root = tempfile::tempdir_in(memory_directory()).unwrap();
         let syncs = Arc::new(Syncs { fails_once: fails.into(), ..Syncs::default() });
@@ -96,16 +107,21 @@ fn logs_are_synced_one_by_one_only_after_a_sync_of_the_file_system_has_failed() 
         logs.iter().for_each(|log| _ = log.flush().unwrap());
         assert!(were_single());
         move_recovery_points(&logs);
-        assert_eq!(were_single(), fails || is_old_kernel);
+        assert_eq!(were_single(), fails || is_old_kernel());
         append(&logs, 1);
         directory.close(&logs).unwrap();
-        assert_eq!(were_single(), fails || is_old_kernel);
+        assert_eq!(were_single(), fails || is_old_kernel());
     }
 }
 
 fn open(path: &Path, disk: Disk) -> (DataDirectory, Vec<Arc<Log>>) {
-    let tuning = Tuning { moved_together_min: LOGS, ..workload::tuning() };
+    open_after(path, disk, |_| {})
+}
+
+fn open_after(path: &Path, disk: Disk, before_logs: fn(&DataDirectory)) -> (DataDirectory, Vec<Arc<Log>>) {
+    let tuning = Tuning { synced_together_min: LOGS, ..workload::tuning() };
     let directory = DataDirectory::open_on(disk, path, BrokerId(1), tuning).unwrap();
+    before_logs(&directory);
     let open_log = |index| {
         let name = TopicPartition { topic: TopicName::new("many").unwrap(), partition: PartitionIndex(index) };
         let id = TopicId(uuid::Uuid::from_u128(77));
@@ -131,4 +147,10 @@ fn move_recovery_points(logs: &[Arc<Log>]) {
         let synced = synced.unwrap_or_else(|| log.flush_and_move_recovery_point().unwrap());
         assert_eq!(log.recovery_point(), synced.offset);
     }
+}
+
+/// Whether `syncfs` may hide errors.
+fn is_old_kernel() -> bool {
+    let release = std::fs::read_to_string("/proc/sys/kernel/osrelease").unwrap();
+    release.split('.').map_while(|number| number.parse::<u32>().ok()).lt([5, 17])
 }
