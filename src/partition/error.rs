@@ -48,6 +48,9 @@ pub enum AppendError {
     /// The same, but the topic is about to accept records.
     #[error("the mirrored topic is being promoted")]
     Promoting,
+    /// The broker has too many open files. The log accepts records again when some are closed.
+    #[error("the broker is out of file descriptors")]
+    NoDescriptors,
     /// A batch is too large for a segment.
     #[error("a batch of {bytes} bytes is larger than a segment of {segment_bytes} bytes")]
     LargerThanSegment {
@@ -76,6 +79,7 @@ impl From<storage::AppendError> for AppendError {
         match e {
             storage::AppendError::Offline => AppendError::Offline,
             storage::AppendError::DiskFull { source, .. } => AppendError::DiskFull(source),
+            storage::AppendError::NoDescriptors => AppendError::NoDescriptors,
             storage::AppendError::LargerThanSegment { bytes, segment_bytes } => {
                 AppendError::LargerThanSegment { bytes, segment_bytes }
             }

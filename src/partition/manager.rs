@@ -100,8 +100,8 @@ impl PartitionManager {
         self.hosted.load()
     }
 
-    /// The topics whose metadata or logs were replaced since the last call with this cursor. These are all topics after a deletion, and
-    /// while the disk is full, when replicas stop and resume without new metadata.
+    /// The topics whose metadata or logs were replaced since the last call with this cursor. These are all topics while the disk is
+    /// full, when replicas stop and resume without new metadata.
     pub fn changed_topics(&self, cursor: &mut TopicCursor) -> ChangedTopics {
         cursor.advance(&self.versions, &self.hosted, self.is_disk_full())
     }
@@ -165,6 +165,7 @@ impl PartitionManager {
                 directory.rename_stray_partition(&found)?;
             }
         }
+        directory.sync_found_partitions();
         Ok(())
     }
 
@@ -179,7 +180,7 @@ impl PartitionManager {
             before.topics().cloned().partition(|topic| image.topic_by_id(topic.id).is_some());
         if !deleted.is_empty() {
             self.hosted.store(Arc::new(HostedTopics::new(remaining)));
-            self.versions.reset();
+            deleted.iter().for_each(|topic| self.versions.record_deletion(topic));
             deleted.iter().for_each(|topic| Self::remove_topic(directory, topic));
             if let Err(e) = directory.sync_removals() {
                 error!(error = %e, "could not sync deletions; a power failure may restore deleted partitions");
@@ -348,7 +349,8 @@ fn topic_of_directory<'a>(image: &'a ClusterImage, found: &FoundPartition) -> Op
     let name = found.topic_partition.topic.as_str();
     let index = found.topic_partition.partition.0;
     let by_id = found.topic_id.and_then(|id| image.topic_by_id(id)).filter(|topic| {
-        topic.name.as_str().eq_ignore_ascii_case(name)
+        topic.name.as_str() != name
+            && topic.name.as_str().eq_ignore_ascii_case(name)
             && found.path.with_file_name(format!("{}-{index}", topic.name)).exists()
     });
     by_id.or_else(|| image.topic(name))

@@ -3,10 +3,11 @@
 //! Invariants:
 //! * a sync runs on a thread that may block, and holds no lock that an append takes;
 //! * records that arrive during a sync wait for the next one, which all waiting acknowledgements share;
-//! * a failed sync is never retried: the log is offline, and waiting requests get an error.
+//! * a failed sync is never retried: the log is offline, and waiting requests get an error. One that could not open its files is.
 //!
 //! Appends request syncs, and `maintenance` performs them. See `docs/internals/decisions/0009-group-commit.md`.
 
+use super::chores::Chore;
 use super::durability::{ALL_SYNCED, SyncNeed};
 use super::hosted::Partition;
 use crate::config::LogConfig;
@@ -41,7 +42,7 @@ impl Partition {
     /// Syncs the records that were appended since the last sync. Blocks on the disk.
     ///
     /// # Errors
-    /// The log is offline now. The cause was logged.
+    /// The log is offline now, and the cause was logged; or file descriptors are lacking, and the sync is repeated later.
     pub fn sync(self: &Arc<Self>) -> Result<(), storage::Error> {
         if self.log.synced() >= self.log.positions().log_end.offset {
             return Ok(());
@@ -52,6 +53,7 @@ impl Partition {
             SyncNeed::NotDue => self.log.flush(),
         };
         if self.log.recovery_point() > recovery_point {
+            self.mark_for(Chore::Checkpoint);
             self.background.recovery_points.notify_one();
         }
         self.finish_sync(flushed)
@@ -66,7 +68,16 @@ impl Partition {
         if self.log.recovery_point() >= self.log.positions().log_end.offset {
             return Ok(());
         }
-        self.finish_sync(self.log.flush_and_move_recovery_point())
+        self.finish_move(self.log.flush_and_move_recovery_point())
+    }
+
+    /// Handles the result of a sync that was to move the recovery point.
+    pub(super) fn finish_move(
+        self: &Arc<Self>,
+        flushed: Result<Position, storage::Error>,
+    ) -> Result<(), storage::Error> {
+        self.mark_for(Chore::Checkpoint);
+        self.finish_sync(flushed)
     }
 
     fn finish_sync(self: &Arc<Self>, flushed: Result<Position, storage::Error>) -> Result<(), storage::Error> {
@@ -74,6 +85,7 @@ impl Partition {
         match &synced {
             Ok(SyncNeed::Due) => self.request_sync(),
             Ok(SyncNeed::NotDue) => {}
+            Err(error) if error.lacks_descriptors() => self.background.flushes.request_retry(self),
             Err(_) => self.wake_all(),
         }
         synced.map(drop)

@@ -13,7 +13,7 @@ use super::chores::Chore;
 use super::hosted::Partition;
 use super::manager::PartitionManager;
 use super::visits::Visits;
-use crate::storage::{self, evict_directory_from_page_cache};
+use crate::storage::{self, Log, evict_directory_from_page_cache};
 use crate::types::{TimestampMs, TopicPartition};
 use compaction_state::CompactionState;
 use flushes::DueFlushes;
@@ -61,6 +61,9 @@ impl Maintenance {
                     partition.mark_for(Chore::Retention);
                 }
             }
+            if partition.is_retention_blocked() {
+                partition.mark_for(Chore::Summary);
+            }
         }
         if has_removed {
             self.schedule_deletions();
@@ -71,7 +74,7 @@ impl Maintenance {
     pub fn delete_due(&self) -> Option<Duration> {
         let now = self.partitions.clock.steady();
         let mut next = Vec::new();
-        for partition in self.partitions.online() {
+        for partition in self.partitions.pending(Chore::Files, |partition| partition.log().has_removed_files()) {
             match partition.log().delete_due(now) {
                 Ok(at) => next.extend(at),
                 Err(e) => log_failure(&partition, &e, "could not delete a removed file"),
@@ -114,18 +117,19 @@ impl Maintenance {
     /// Syncs the logs that have changed and advances their recovery points, below which recovery after a crash need not read. Blocks on
     /// the disk.
     pub fn move_recovery_points(&self) {
-        let Visits { partitions, are_all } = self.partitions.visits(Chore::Checkpoint);
-        for partition in &partitions {
-            if let Err(e) = partition.move_recovery_point() {
+        let is_behind = |partition: &Partition| partition.log().recovery_point() < partition.positions().log_end.offset;
+        let partitions = self.partitions.pending(Chore::RecoveryPoint, is_behind);
+        let logs: Vec<_> = partitions.iter().map(|partition| &**partition.log()).collect();
+        for (partition, synced) in partitions.iter().zip(Log::move_recovery_points_together(&logs)) {
+            let moved = match synced {
+                Some(position) => partition.finish_move(Ok(position)),
+                None => partition.move_recovery_point(),
+            };
+            if let Err(e) = moved {
                 log_failure(partition, &e, "could not sync log");
             }
-            if partition.log().recovery_point() < partition.positions().log_end.offset {
-                partition.mark_for(Chore::Checkpoint);
-            }
         }
-        if are_all || !partitions.is_empty() || self.has_failed_checkpoint.load(Ordering::Relaxed) {
-            self.checkpoint();
-        }
+        self.checkpoint();
     }
 
     /// Waits until a checkpoint is due: a large sync has advanced a recovery point, or a broker of a cluster has opened or removed a log.
@@ -133,10 +137,19 @@ impl Maintenance {
         self.partitions.background.recovery_points.notified().await;
     }
 
-    /// Writes the checkpoint files. Returns whether that succeeded. Blocks on the disk.
+    /// Writes the offsets of the logs that have changed to the checkpoint files. Returns whether that succeeded. Blocks on the disk.
     pub fn checkpoint(&self) -> bool {
         let directory = self.partitions.directory.lock();
-        let written = directory.as_ref().map(|directory| directory.checkpoint(&self.partitions.hosted().logs()));
+        let written = directory.as_ref().map(|directory| {
+            // Under the lock, so that no caller returns while another one still has to write its partitions.
+            let Visits { partitions, changed } = self.partitions.visits(Chore::Checkpoint);
+            let all = || self.partitions.hosted().logs();
+            if changed.are_all || self.has_failed_checkpoint.load(Ordering::Relaxed) {
+                return directory.checkpoint(&all());
+            }
+            let logs: Vec<_> = partitions.iter().map(|partition| &**partition.log()).collect();
+            directory.checkpoint_changed(&logs, all)
+        });
         self.has_failed_checkpoint.store(matches!(written, Some(Err(_))), Ordering::Relaxed);
         if let Some(Err(e)) = &written {
             error!(error = %e, "could not write checkpoint files");
@@ -171,8 +184,8 @@ impl Maintenance {
 
     /// How long the oldest unsynced record has been waiting; `None` if all records are synced.
     pub fn oldest_unsynced(&self) -> Option<Duration> {
-        let online = self.partitions.online();
-        online.iter().filter_map(|partition| partition.unsynced_since()).min().map(|since| self.age(since))
+        let unsynced = self.partitions.pending(Chore::Unsynced, |partition| partition.unsynced_since().is_some());
+        unsynced.iter().filter_map(|partition| partition.unsynced_since()).min().map(|since| self.age(since))
     }
 
     fn age(&self, since: TimestampMs) -> Duration {

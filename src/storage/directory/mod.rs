@@ -36,7 +36,7 @@ pub use truncation::{Truncated, Truncation};
 use crate::runtime::{Disk, Parallel, in_parallel};
 use crate::storage::deletions::PendingDeletions;
 use crate::storage::directory::boot::{BootRecord, Origin};
-use crate::storage::directory::checkpoint_files::{CheckpointFiles, HIGH_WATERMARKS};
+use crate::storage::directory::checkpoint_files::{CheckpointFiles, HIGH_WATERMARKS, Lines};
 use crate::storage::directory::disk_reserve::DiskReserve;
 use crate::storage::directory::failed_partitions::FailedPartitions;
 use crate::storage::directory::last_stop::LastStop;
@@ -44,7 +44,7 @@ use crate::storage::directory::partition_directory::FoundPartition;
 use crate::storage::directory::properties::{FormattedBy, MetaProperties};
 use crate::storage::directory::registration::Registration;
 use crate::storage::directory::startup_reserve::StartupReserve;
-use crate::storage::file_system::allocation_for;
+use crate::storage::file_system::{FileSystemSync, allocation_for};
 use crate::storage::log::Log;
 use crate::storage::log::segment_limits::milliseconds;
 use crate::storage::metadata_log::directory::{self, MetadataDirectory};
@@ -53,9 +53,11 @@ use crate::storage::segment::file_cache::FileCache;
 use crate::storage::segment::own_files::OwnFiles;
 use crate::storage::shared::Shared;
 use crate::storage::{Error, Tuning, checkpoint};
-use crate::types::{BrokerEpoch, BrokerId, ClusterId, LeaderEpoch, Offset, OffsetAndEpoch, TimestampMs, TopicId};
+use crate::types::{
+    BrokerEpoch, BrokerId, ClusterId, LeaderEpoch, Offset, OffsetAndEpoch, TimestampMs, TopicId, TopicPartition,
+};
 use parking_lot::Mutex;
-use std::fs::File;
+use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -68,7 +70,7 @@ use tracing::{info, warn};
 const CHECK: &str = "klamm.check";
 /// To close more logs than this, the whole file system is synced first. Measured with 2,000 logs: without that, each takes 6 ms.
 const SYNC_ONE_BY_ONE_MAX: usize = 8;
-/// The number of logs that are then synced in parallel: the disk flushes its cache once for all that wait for it.
+/// The number of logs that are synced in parallel if that is not enough: the disk flushes its cache once for all that wait for it.
 const SYNCS_AT_ONCE: usize = 64;
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -100,10 +102,19 @@ pub struct DataDirectory {
     /// The size of the records that recovery has checked.
     checked_bytes: AtomicU64,
     checkpoints: Mutex<CheckpointFiles>,
+    found: Mutex<Found>,
     shared: Arc<Shared>,
     /// Directories of removed partitions.
     removals: PendingDeletions,
     startup_reserve: Mutex<StartupReserve>,
+}
+
+/// The result of [`DataDirectory::partitions`], for the logs that have not been opened since.
+#[derive(Debug, Default)]
+struct Found {
+    topic_ids: BTreeMap<TopicPartition, TopicId>,
+    /// The file system was synced after they were found.
+    is_synced: bool,
 }
 
 impl DataDirectory {
@@ -184,9 +195,11 @@ impl DataDirectory {
             broker_epoch: -1,
             checked_bytes: AtomicU64::new(0),
             checkpoints: Mutex::new(checkpoints),
+            found: Mutex::default(),
             startup_reserve: Mutex::new(StartupReserve::find(&disk, path)),
             shared: Arc::new(Shared {
                 disk_reserve: Arc::new(DiskReserve::new(disk.clone(), path, tuning.reserve_bytes)),
+                file_system: FileSystemSync::open(path).map_err(Error::io("open", path))?,
                 files: FileCache::new(tuning.open_segments_max),
                 own_files: OwnFiles::new(tuning.own_files_max),
                 slices: Arc::default(),
@@ -338,10 +351,10 @@ impl DataDirectory {
         Registration::read(&self.path, |partition| checkpoints.high_watermarks.contains_key(partition))
     }
 
-    /// Whether files may have been copied over those of the previous process. If so, this is logged. To be called before
-    /// [`begin`](DataDirectory::begin).
-    pub fn may_be_overwritten(&self) -> bool {
-        let is_changed = self.path.join(registration::FILE_NAME).exists() && self.previous_registration().is_none();
+    /// Whether files may have been copied over those of the [`previous`](DataDirectory::previous_registration) process. If so, this is
+    /// logged. To be called before [`begin`](DataDirectory::begin).
+    pub fn may_be_overwritten(&self, previous: Option<&Registration>) -> bool {
+        let is_changed = self.path.join(registration::FILE_NAME).exists() && previous.is_none();
         if is_changed && !self.is_copy {
             warn!(
                 path = %self.path.display(),
@@ -379,7 +392,10 @@ impl DataDirectory {
     /// # Errors
     /// A directory cannot be read.
     pub fn partitions(&self) -> Result<Vec<FoundPartition>, Error> {
-        partition_directory::partitions(&self.path)
+        let found = partition_directory::partitions(&self.path)?;
+        let topic_ids = found.iter().filter_map(|one| Some((one.topic_partition.clone(), one.topic_id?))).collect();
+        *self.found.lock() = Found { topic_ids, is_synced: false };
+        Ok(found)
     }
 
     /// The size of the records that recovery has checked so far.
@@ -423,7 +439,7 @@ impl DataDirectory {
             log.prepare_compaction();
             are_listed &= self.checkpoints.lock().cleaned.contains_key(log.topic_partition());
         }
-        if are_listed { Ok(()) } else { self.checkpoint(&logs()) }
+        if are_listed { Ok(()) } else { self.checkpoint_changed(with_gaps, logs) }
     }
 
     /// Writes the log starts of `logs` durably, in one file. The records below them must be synced.
@@ -431,8 +447,13 @@ impl DataDirectory {
     /// # Errors
     /// The file cannot be replaced, and keeps its old contents.
     pub fn save_log_starts(&self, logs: &[(&Log, Offset)]) -> Result<(), Error> {
-        let lines = || logs.iter().map(|(log, start)| (log.topic_partition().clone(), *start));
-        let save = || self.checkpoints.lock().change(self.disk(), &self.path, |now| now.log_starts.extend(lines()));
+        let save = || {
+            let mut checkpoints = self.checkpoints.lock();
+            let starts = logs.iter().map(|(log, start)| (log.topic_partition(), Some(*start)));
+            let lines: Vec<_> =
+                starts.map(|(name, log_start)| (name, Lines { log_start, ..checkpoints.lines(name) })).collect();
+            checkpoints.change(self.disk(), &self.path, &lines)
+        };
         match save() {
             // Deleting records is the way out of a full disk.
             Err(error) if error.is_disk_full() => self.release_startup_reserve().and_then(|()| save())?,
@@ -447,33 +468,34 @@ impl DataDirectory {
     /// # Errors
     /// A file cannot be replaced, and keeps its old contents.
     pub fn checkpoint(&self, logs: &[Arc<Log>]) -> Result<(), Error> {
-        let all = |offset: fn(&Log) -> Offset| logs.iter().map(|l| (l.topic_partition().clone(), offset(l))).collect();
         let failed = self.failed.lock();
         let mut checkpoints = self.checkpoints.lock();
-        let mut now = CheckpointFiles {
-            recovery_points: Some(all(Log::recovery_point)),
-            high_watermarks: all(|log| log.positions().high_watermark.offset),
-            cleaned: (logs.iter()).filter_map(|log| Some((log.topic_partition().clone(), log.cleaned()?))).collect(),
-            // Unlike in Kafka, a line stays when the segments below it are gone: a power failure may bring them back, and an election must
-            // tell a requested deletion from a replica's own retention.
-            log_starts: (logs.iter())
-                .filter(|log| log.requested_start() > Offset::ZERO)
-                .map(|log| (log.topic_partition().clone(), log.requested_start()))
-                .collect(),
-            unconfirmed: (logs.iter())
-                .filter_map(|log| Some((log.topic_partition().clone(), log.unconfirmed_end()?)))
-                .collect(),
-            ..CheckpointFiles::default()
-        };
+        let lines: Vec<_> = logs.iter().map(|log| (log.topic_partition(), Lines::for_log(log))).collect();
+        let mut now = CheckpointFiles::from_lines(&lines);
         failed.failed_in_this_process().for_each(|(topic_partition, _)| now.copy_lines(topic_partition, &checkpoints));
-        let written = now.recovery_points.clone().unwrap_or_default();
         checkpoints.replace(&self.shared.disk, now, &self.path)?;
         drop(checkpoints);
-        for log in logs {
-            if let Some(recovery_point) = written.get(log.topic_partition()) {
-                log.remove_passed_snapshots(*recovery_point);
-            }
+        remove_passed_snapshots(logs.iter().map(Arc::as_ref), &lines);
+        Ok(())
+    }
+
+    /// As [`checkpoint`](Self::checkpoint), if only these logs have `changed` since the last one. Needs `all` logs only if the file of
+    /// recovery points is missing.
+    ///
+    /// # Errors
+    /// A file cannot be replaced, and keeps its old contents.
+    pub fn checkpoint_changed(&self, changed: &[&Log], all: impl FnOnce() -> Vec<Arc<Log>>) -> Result<(), Error> {
+        let mut checkpoints = self.checkpoints.lock();
+        if checkpoints.recovery_points.is_none() {
+            drop(checkpoints);
+            return self.checkpoint(&all());
         }
+        // The lines of a log that was removed or replaced are no longer its own.
+        let online: Vec<&Log> = changed.iter().copied().filter(|log| !log.is_offline()).collect();
+        let lines: Vec<_> = online.iter().map(|log| (log.topic_partition(), Lines::for_log(log))).collect();
+        checkpoints.change(self.disk(), &self.path, &lines)?;
+        drop(checkpoints);
+        remove_passed_snapshots(online.into_iter(), &lines);
         Ok(())
     }
 
@@ -493,9 +515,9 @@ impl DataDirectory {
                 Err(error) => drop(first_failure.get_or_insert(error)),
             }
         }
-        if unsynced.len() > SYNC_ONE_BY_ONE_MAX {
-            // After this, syncing each file is quick. Errors are ignored here, because those syncs report them.
-            let _ = File::open(&self.path).map(|directory| rustix::fs::syncfs(&directory));
+        // Even where this is not enough, it makes the sync of each file quick.
+        if unsynced.len() > SYNC_ONE_BY_ONE_MAX && self.shared.file_system.sync(self.disk()) {
+            unsynced.retain(|log| !log.complete_close());
         }
         let threads = if unsynced.len() > SYNC_ONE_BY_ONE_MAX { SYNCS_AT_ONCE } else { 1 };
         let synced = in_parallel(
@@ -525,6 +547,15 @@ impl DataDirectory {
         }
         // The broker epoch replaces this proof. Unlike the proof, it survives a move of the directory and a change of its owner.
         checkpoint::remove(self.disk(), &self.path.join(registration::FILE_NAME))
+    }
+}
+
+/// To be called after the `lines` of these logs were written.
+fn remove_passed_snapshots<'a>(logs: impl Iterator<Item = &'a Log>, lines: &[(&TopicPartition, Lines)]) {
+    for (log, (_, lines)) in logs.zip(lines) {
+        if let Some(recovery_point) = lines.recovery_point {
+            log.remove_passed_snapshots(recovery_point);
+        }
     }
 }
 

@@ -82,6 +82,7 @@ impl DataDirectory {
         topic_id: TopicId,
     ) -> Result<Option<PathBuf>, Error> {
         self.failed.lock().remove(topic_partition);
+        self.checkpoints.lock().removed.insert(topic_partition.clone());
         let directory = self.path.join(topic_partition.to_string());
         let is_own = directory.exists()
             && partition_directory::known_topic_id(&directory)?.is_none_or(|found| found == topic_id);
@@ -145,6 +146,7 @@ impl DataDirectory {
 
     /// Renames a directory to a [unique name](Self::unique_path). Not synced, because that would take 3 ms for each partition of a topic.
     fn rename(&self, directory: &Path, topic_partition: &TopicPartition, suffix: &str) -> Result<PathBuf, Error> {
+        self.found.lock().topic_ids.remove(topic_partition);
         let renamed = self.unique_path(topic_partition, suffix);
         self.shared.disk.rename(directory, &renamed).map_err(Error::io("rename", directory))?;
         Ok(renamed)

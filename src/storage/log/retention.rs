@@ -103,6 +103,11 @@ impl Log {
         Ok(appender.positions().log_start)
     }
 
+    /// Whether files wait for [`delete_due`](Log::delete_due).
+    pub fn has_removed_files(&self) -> bool {
+        !self.deletions.is_empty()
+    }
+
     /// Deletes the renamed files that are due by the [steady clock](crate::runtime::Clock::steady). Returns when the next one will be.
     ///
     /// # Errors
@@ -227,10 +232,12 @@ impl Appender<'_> {
         if count == 0 {
             return Ok(0);
         }
-        if count == segments.len() && self.roll(now).is_err() {
+        if count == segments.len()
+            && let Err(error) = self.roll(now)
+        {
             log.check_online()?;
             let TopicPartition { topic, partition } = &log.topic_partition;
-            warn!(%topic, %partition, "no disk space for a new segment; keeping the active one");
+            warn!(%topic, %partition, %error, "could not create a new segment; keeping the active one");
             count -= 1;
         }
         self.delete_first(count, reason)

@@ -11,8 +11,8 @@
 //! Source: Kafka's `UnifiedLog.flush`. Kafka moves the recovery point with each sync, and recovery reads its segment from the start.
 
 use crate::storage::directory::partition_directory;
-use crate::storage::log::Log;
 use crate::storage::log::segment_list::index_of;
+use crate::storage::log::{Log, epochs};
 use crate::storage::producer::snapshot;
 use crate::storage::segment::index_files::{SavedIndex, Unsaved};
 use crate::storage::segment::{self, Segment};
@@ -31,12 +31,19 @@ struct RecoveryState {
     producers: Vec<u8>,
 }
 
+/// A recovery point whose files are written, but not synced.
+struct PendingMove {
+    began: TimestampMs,
+    position: Position,
+    saved: SavedIndex,
+}
+
 impl Log {
     /// Syncs all records below the current log end, and moves the recovery point there if it is far behind. Blocks, while appends
     /// continue. Returns the synced position.
     ///
     /// # Errors
-    /// The log is offline, or the disk failed, which takes it offline.
+    /// The log is offline, or the disk failed, which takes it offline. After a lack of file descriptors, the call can be repeated.
     pub fn flush(&self) -> Result<Position, Error> {
         let mut saved = self.durability.lock();
         self.check_online()?;
@@ -46,7 +53,7 @@ impl Log {
         if is_far && self.synced() < log_end.offset {
             return self.move_recovery_point(&mut saved);
         }
-        self.sync_to(log_end, began).inspect_err(|error| self.take_offline(error))?;
+        self.sync_to(log_end, began).inspect_err(|error| self.fail_sync(error))?;
         Ok(log_end)
     }
 
@@ -61,34 +68,87 @@ impl Log {
         self.move_recovery_point(&mut saved)
     }
 
+    /// Moves the recovery points of many logs of one directory with one sync of the file system, instead of four syncs for each. Returns
+    /// for each log the position up to which it was synced, or `None` if it still needs
+    /// [`flush_and_move_recovery_point`](Log::flush_and_move_recovery_point), which also reports its errors.
+    pub fn move_recovery_points_together(logs: &[&Log]) -> Vec<Option<Position>> {
+        let shared = logs.first().map(|log| &log.shared);
+        if let Some(shared) = shared
+            && logs.len() >= shared.tuning.synced_together_min
+            && shared.file_system.is_reliable()
+        {
+            let written: Vec<_> = logs.iter().map(|log| log.begin_move()).collect();
+            // No lock is held, so that syncs for acknowledgements continue.
+            if shared.file_system.sync(&shared.disk) {
+                return logs.iter().zip(written).map(|(log, written)| log.complete_move(written?)).collect();
+            }
+        }
+        vec![None; logs.len()]
+    }
+
+    /// Writes everything that a recovery point at the log end needs, without a sync.
+    fn begin_move(&self) -> Option<PendingMove> {
+        let saved = self.durability.lock();
+        if self.is_offline() || !self.shared.file_system.contains(&self.directory()) {
+            return None;
+        }
+        let began = self.clock.steady();
+        let state = self.copy_recovery_state(&saved);
+        self.write_recovery_state(&state).ok()?;
+        self.epochs.read().is_saved().then(|| PendingMove {
+            began,
+            position: state.position,
+            saved: state.unsaved.saved_with(),
+        })
+    }
+
+    fn complete_move(&self, pending: PendingMove) -> Option<Position> {
+        let mut saved = self.durability.lock();
+        self.check_online().ok()?;
+        // Usually a background sync has done this. It also releases the files of closed segments.
+        self.sync_to(pending.position, pending.began).inspect_err(|error| self.fail_sync(error)).ok()?;
+        if self.recovery_point() < pending.position.offset {
+            *saved = pending.saved;
+            self.durability.set_recovery_point(pending.position);
+        }
+        Some(pending.position)
+    }
+
     fn move_recovery_point(&self, saved: &mut SavedIndex) -> Result<Position, Error> {
         // Before the copy: records that are appended from now on are not older than this.
         let began = self.clock.steady();
         let state = self.copy_recovery_state(saved);
         let position = state.position;
-        match self.write_recovery_state(&state) {
+        match self.write_recovery_state(&state).and_then(|()| self.sync_recovery_state(&state)) {
             Ok(()) => _ = self.durability.set_recovery_point_stuck(false),
             Err(error) if error.is_disk_full() => {
                 let TopicPartition { topic, partition } = &self.topic_partition;
                 if !self.durability.set_recovery_point_stuck(true) {
                     warn!(%topic, %partition, %error, "disk full; the recovery point cannot advance");
                 }
-                self.sync_to(position, began).inspect_err(|error| self.take_offline(error))?;
+                self.sync_to(position, began).inspect_err(|error| self.fail_sync(error))?;
                 return Ok(position);
             }
             Err(error) => {
-                self.take_offline(&error);
+                self.fail_sync(&error);
                 return Err(error);
             }
         }
         let synced =
             self.sync_to(position, began).and_then(|()| self.sync_closed_segments()).and_then(|()| self.sync_names());
-        synced.inspect_err(|error| self.take_offline(error))?;
+        synced.inspect_err(|error| self.fail_sync(error))?;
         *saved = state.unsaved.saved_with();
         if self.epochs.read().is_saved() {
             self.durability.set_recovery_point(position);
         }
         Ok(position)
+    }
+
+    /// Takes the log offline, unless a file could not even be opened: the kernel has then dropped no data.
+    fn fail_sync(&self, error: &Error) {
+        if !error.lacks_descriptors() {
+            self.take_offline(error);
+        }
     }
 
     fn copy_recovery_state(&self, saved: &SavedIndex) -> RecoveryState {
@@ -106,7 +166,6 @@ impl Log {
         }
     }
 
-    /// Writes and syncs the files, but not the name of the new snapshot.
     fn write_recovery_state(&self, state: &RecoveryState) -> Result<(), Error> {
         let (disk, directory) = (&self.shared.disk, self.directory());
         self.aborted.save(disk, &directory, &self.segments)?;
@@ -114,10 +173,18 @@ impl Log {
         let snapshot_path = segment::file_path(&directory, state.position.offset, segment::SNAPSHOT);
         state.unsaved.append(disk, &path(segment::INDEX), &path(segment::TIME_INDEX))?;
         disk.write_file(&snapshot_path, &state.producers).map_err(Error::io("write", &snapshot_path))?;
-        self.durability.record_new_file();
         self.durability.add_snapshot(state.position.offset);
+        Ok(())
+    }
+
+    /// Syncs the files, but not the name of the new snapshot.
+    fn sync_recovery_state(&self, state: &RecoveryState) -> Result<(), Error> {
+        self.durability.record_new_file();
+        let directory = self.directory();
+        let path = |ending| state.active.path(&directory, ending);
+        let snapshot_path = segment::file_path(&directory, state.position.offset, segment::SNAPSHOT);
         for path in [path(segment::INDEX), path(segment::TIME_INDEX), snapshot_path] {
-            checkpoint::sync_file(disk, &path)?;
+            checkpoint::sync_file(&self.shared.disk, &path)?;
         }
         self.sync_transaction_index(state.active.base_offset)
     }
@@ -212,14 +279,20 @@ impl Log {
         if self.durability.has_unsynced_directory() {
             // Without its topic id, the directory could be taken for that of a later topic with the same name.
             checkpoint::sync_file(&self.shared.disk, &directory.join(partition_directory::METADATA))?;
+            // A process that was killed may have written the file without a sync.
+            if self.epochs.read().has_synced_entries() {
+                checkpoint::sync_file(&self.shared.disk, &directory.join(epochs::FILE_NAME))?;
+            }
         }
         if self.durability.take_unsynced_files() {
-            checkpoint::sync_directory(&self.shared.disk, &directory)?;
+            checkpoint::sync_directory(&self.shared.disk, &directory)
+                .inspect_err(|_| self.durability.record_new_file())?;
         }
         if self.durability.take_unsynced_directory()
             && let Some(parent) = directory.parent()
         {
-            checkpoint::sync_directory(&self.shared.disk, parent)?;
+            checkpoint::sync_directory(&self.shared.disk, parent)
+                .inspect_err(|_| self.durability.record_new_directory())?;
         }
         Ok(())
     }
@@ -265,6 +338,19 @@ impl Log {
         }
         self.retire();
         Ok(changed)
+    }
+
+    /// Moves the recovery point to the log end after [`close`](Self::close) and a sync of the file system. Returns `false` if the log still
+    /// needs [`sync_closed_log`](Self::sync_closed_log).
+    pub(in crate::storage) fn complete_close(&self) -> bool {
+        let _lock = self.durability.lock();
+        let is_durable = self.epochs.read().is_saved() && self.shared.file_system.contains(&self.directory());
+        if is_durable {
+            let log_end = self.positions().log_end;
+            self.durability.set_synced(log_end.offset, self.clock.steady());
+            self.durability.set_recovery_point(log_end);
+        }
+        is_durable
     }
 
     /// Syncs a log after [`close`](Self::close).
