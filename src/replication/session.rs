@@ -18,6 +18,8 @@ pub struct FetchSession {
     partitions: HashMap<Key, FetchPartition>,
     /// The partitions that were added, changed or removed since the last request.
     changed: HashSet<Key>,
+    /// The number of responses without a session.
+    sessionless: usize,
 }
 
 impl FetchSession {
@@ -58,13 +60,19 @@ impl FetchSession {
         let topics = topics.into_iter().map(|(id, partitions)| {
             FetchTopic::default().with_topic(topic_name("")).with_topic_id(id.0).with_partitions(partitions)
         });
+        // The first partitions may fill each response. Only within a session does the leader take turns.
+        let mut topics: Vec<FetchTopic> = topics.collect();
+        let round = rotate(&mut topics, self.sessionless);
+        for topic in &mut topics {
+            rotate(&mut topic.partitions, round);
+        }
         let forgotten = forgotten.into_iter().map(|(id, partitions)| {
             ForgottenTopic::default().with_topic(topic_name("")).with_topic_id(id.0).with_partitions(partitions)
         });
         request
             .with_session_id(self.id)
             .with_session_epoch(self.epoch)
-            .with_topics(topics.collect())
+            .with_topics(topics)
             .with_forgotten_topics_data(forgotten.collect())
     }
 
@@ -82,6 +90,7 @@ impl FetchSession {
             _ => self.epoch + 1,
         };
         self.id = id;
+        self.sessionless += usize::from(id == 0);
     }
 
     /// Lets the next request close this session at the leader, and start a new one.
@@ -96,6 +105,13 @@ impl FetchSession {
     }
 }
 
+/// Moves the first item to the end this many times. Returns the number of full rounds.
+fn rotate<T>(items: &mut [T], turns: usize) -> usize {
+    let count = items.len().max(1);
+    items.rotate_left(turns % count);
+    turns / count
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -107,6 +123,19 @@ mod tests {
 
     fn from(index: i32, offset: i64) -> Option<FetchPartition> {
         Some(FetchPartition::default().with_partition(index).with_fetch_offset(offset))
+    }
+
+    #[test]
+    fn without_a_session_each_partition_comes_first_in_turn() {
+        let mut session = FetchSession::default();
+        (0..4).for_each(|index| {
+            session.set((TopicId(Uuid::from_u128(index as u128 / 2)), PartitionIndex(index)), from(index, 0))
+        });
+        let firsts = (0..4).map(|_| {
+            session.complete(0);
+            session.build_request(FetchRequest::default()).topics[0].partitions[0].partition
+        });
+        assert_eq!(firsts.collect::<HashSet<_>>().len(), 4);
     }
 
     #[test]
