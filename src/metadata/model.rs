@@ -17,7 +17,7 @@ use uuid::Uuid;
 pub struct Topic {
     /// Its name, unique in the cluster.
     pub name: TopicName,
-    /// Its id, which is never reused.
+    /// Its id. Only a mirror reuses one, and only if no running broker has seen it.
     pub id: TopicId,
     /// When it was created.
     pub created_at: TimestampMs,

@@ -1,8 +1,9 @@
 //! Looks at the headers of the batches in a response of the source.
 
 use super::problem::Problem;
-use crate::record::{BatchInfo, BatchView, Malformed};
-use crate::types::{LeaderEpoch, Offset};
+use crate::record::{BatchBuilder, BatchInfo, BatchView, Malformed, emptied};
+use crate::types::{LeaderEpoch, Offset, TimestampMs};
+use std::borrow::Cow;
 
 /// The position of the magic byte, which is the same in all message formats.
 const MAGIC_POSITION: usize = 16;
@@ -12,19 +13,27 @@ const OFFSET_MAX: Offset = Offset(i64::MAX / 2);
 /// The whole batches at the start of a response.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Batches<'a> {
-    pub(super) bytes: &'a [u8],
+    pub(super) bytes: Cow<'a, [u8]>,
     pub(super) first: Option<BatchInfo>,
     pub(super) last: Option<BatchInfo>,
     pub(super) highest_epoch: LeaderEpoch,
 }
 
 impl Batches<'_> {
+    /// A batch without records, like those that compaction leaves. It moves the end of a log and of its replicas to `end`.
+    pub(super) fn empty_before(end: Offset, leader_epoch: LeaderEpoch, now: TimestampMs) -> Batches<'static> {
+        let single = BatchBuilder::new(end.plus(-1)).append(now, None, None, &[]).build();
+        let header = BatchInfo::parse_header(&single).expect("the builder writes a valid batch");
+        let (bytes, info) = emptied(&BatchInfo { leader_epoch, ..header });
+        Batches { bytes: bytes.into(), first: Some(info), last: Some(info), highest_epoch: leader_epoch }
+    }
+
     /// Finds the batches before the first one that is incomplete or unusable. `from` is the offset of the fetch.
     ///
     /// # Errors
     /// The first one is unusable.
     pub(super) fn scan(records: &[u8], from: Offset) -> Result<Batches<'_>, Problem> {
-        let mut found = Batches { bytes: &[], first: None, last: None, highest_epoch: LeaderEpoch::NONE };
+        let mut found = Batches { bytes: Cow::default(), first: None, last: None, highest_epoch: LeaderEpoch::NONE };
         let problem = loop {
             let rest = &records[found.bytes.len()..];
             let info = match BatchView::parse(rest) {
@@ -33,7 +42,7 @@ impl Batches<'_> {
                 Ok(batch) if (Offset::ZERO..OFFSET_MAX).contains(&batch.info().base_offset) => *batch.info(),
                 Ok(_) | Err(_) => break Problem::Damaged(from),
             };
-            found.bytes = &records[..found.bytes.len() + info.size_bytes as usize];
+            found.bytes = records[..found.bytes.len() + info.size_bytes as usize].into();
             found.first.get_or_insert(info);
             found.last = Some(info);
             found.highest_epoch = found.highest_epoch.max(info.leader_epoch);
@@ -53,8 +62,6 @@ pub(super) fn are_same(one: &BatchInfo, other: &BatchInfo) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::record::{BatchBuilder, emptied};
-    use crate::types::TimestampMs;
 
     fn batch(value: &[u8]) -> Vec<u8> {
         BatchBuilder::new(Offset(5)).append(TimestampMs(1), None, Some(value), &[]).build().to_vec()

@@ -1,22 +1,24 @@
 //! Copies the offsets of the groups that this broker coordinates.
 //!
 //! Invariants:
-//! * no copied offset is above the committed records from the source. So a consumer skips nothing, whenever the topic is promoted;
-//! * offsets are read before the ids of their topics are compared, because the source names them without ids;
-//! * the start offsets of a share group only advance;
-//! * offsets also follow after a promotion, so a group can finish the old records at the source.
+//! * each copied offset lies within the committed records from the source. So a consumer skips nothing, whenever the topic is promoted;
+//! * offsets name neither a topic id nor a history. So they count only if, after they were read, their topic still continues the source;
+//! * the start offsets of a share group only advance.
 
 use super::link::{Duty, Link};
-use super::local::{CoordinatorKind, LocalTopic};
+use super::local::CoordinatorKind;
 use super::report::{GroupReport, GroupState};
 use super::source::SourceImage;
+use super::status;
 use crate::client::admin::{Admin, Commits, ask_each, partition_key};
 use crate::client::{Cluster, Destination, Error, Partition};
+use crate::config::MirrorState;
 use crate::coordinator::{Commit, CommittedOffset, CopiedOffsets};
 use crate::types::{GroupId, GroupKind, Offset, PartitionIndex, TopicName};
 use crate::wire::ErrorCode;
 use futures_util::future::join_all;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::ops::Range;
 use std::sync::Arc;
 use tokio::time::sleep;
 
@@ -24,6 +26,8 @@ use tokio::time::sleep;
 const GROUPS_AT_ONCE: usize = 64;
 /// The offsets of a group are stored in batches of about this size, well below `max.message.bytes`.
 const BATCH_BYTES: usize = 256 << 10;
+
+type Ranges = HashMap<Partition, Range<i64>>;
 
 /// A group at the source.
 struct SourceGroup {
@@ -53,18 +57,22 @@ async fn copy_all(link: &Link, source: &Cluster) -> Result<(), Error> {
     let read = ask_each(source.brokers(), |broker| read_groups(link, &admin, broker)).await;
     let mut result = read.errors.into_values().next().map_or(Ok(()), Err);
     let mut groups = read.found;
-    let topics = if groups.is_empty() { BTreeMap::new() } else { matching_topics(link, source).await? };
+    let mut topics = link.topics();
+    topics.retain(|_, local| local.mirrored.state.is_copying());
     let mut used = BTreeSet::new();
     for offsets in groups.iter_mut().filter_map(|group| group.offsets.as_mut().ok()) {
         offsets.retain(|(name, index), _| topics.get(name).is_some_and(|local| *index < local.topic.partition_count()));
-        used.extend(offsets.keys().map(|(name, _)| name.clone()));
+        used.extend(offsets.keys().cloned());
     }
     groups.retain(|group| !group.offsets.as_ref().is_ok_and(Commits::is_empty));
-    let used: Vec<&LocalTopic> = used.iter().map(|name| &topics[name]).collect();
-    let ends = link.local.copied_ends(&used).await;
+    let ranges = if used.is_empty() { HashMap::new() } else { copied_ranges(link, source, &used).await? };
+    let is_awaited = |partition: &&Partition| topics[&partition.0].mirrored.state == MirrorState::Promoting;
+    if let Some((topic, index)) = used.iter().filter(is_awaited).find(|partition| !ranges.contains_key(partition)) {
+        result = result.and(Err(Error::Usage(format!("{topic}-{index} is not compared with the source yet"))));
+    }
     let mut reports = Vec::new();
     for some in groups.chunks(GROUPS_AT_ONCE) {
-        let copies: Vec<_> = some.iter().map(|group| copy_group(link, group, &ends)).collect();
+        let copies: Vec<_> = some.iter().map(|group| copy_group(link, group, &ranges)).collect();
         for (group, state) in some.iter().zip(join_all(copies).await) {
             reports
                 .push(GroupReport { id: group.id.to_string(), state: *state.as_ref().unwrap_or(&GroupState::Behind) });
@@ -107,27 +115,32 @@ async fn start_offsets(admin: &Admin, id: &GroupId) -> Result<Commits, Error> {
         .collect())
 }
 
-/// The topics in which an offset means the same record on both sides.
-async fn matching_topics(link: &Link, source: &Cluster) -> Result<BTreeMap<String, LocalTopic>, Error> {
+/// The committed offsets here, of those partitions in which an offset means the same record on both sides.
+async fn copied_ranges(link: &Link, source: &Cluster, partitions: &BTreeSet<Partition>) -> Result<Ranges, Error> {
+    let admin = link.local.admin();
+    let mut ranges = admin.offset_ranges(&admin.last_leaders(partitions.iter().collect()).await?).await.found;
+    // Afterwards, so that no range has the records of a producer after a promotion.
+    let status = status::gather(&link.local.router).await?.remove(&link.config.name).unwrap_or_default();
     let image = SourceImage::read(source, &link.config).await?;
     let mut topics = link.topics();
-    topics.retain(|name, local| local.mirrored.stop_cause.is_none() && image.original(name, &local.mirrored).is_some());
-    Ok(topics)
+    topics.retain(|name, local| {
+        let is_compared = status.topics.get(name).is_some_and(|topic| topic.lag().is_some());
+        is_compared && image.original(name, &local.mirrored).is_some()
+    });
+    ranges.retain(|(name, _), _| topics.contains_key(name));
+    Ok(ranges)
 }
 
-async fn copy_group(link: &Link, group: &SourceGroup, ends: &HashMap<Partition, i64>) -> Result<GroupState, Error> {
+async fn copy_group(link: &Link, group: &SourceGroup, ranges: &Ranges) -> Result<GroupState, Error> {
     let mut offsets = group.offsets.clone()?;
-    let mut state = Ok(GroupState::Copied);
+    let is_behind =
+        offsets.iter().any(|(partition, (offset, _))| ranges.get(partition).is_none_or(|range| *offset > range.end));
     offsets.retain(|partition, (offset, metadata)| {
-        let Some(end) = ends.get(partition) else {
-            state = Err(Error::no_leader(&partition.0, partition.1));
-            return false;
-        };
-        if *offset > *end {
-            *offset = *end;
+        let Some(range) = ranges.get(partition) else { return false };
+        if !(range.start..=range.end).contains(offset) {
+            *offset = (*offset).clamp(range.start, range.end);
             // Some clients list the records that they have finished there, relative to the offset.
             metadata.clear();
-            state = state.clone().and(Ok(GroupState::Behind));
         }
         true
     });
@@ -137,7 +150,8 @@ async fn copy_group(link: &Link, group: &SourceGroup, ends: &HashMap<Partition, 
         commit(link, &group.id, offsets).await?
     };
     match stored {
-        CopiedOffsets::Stored => state,
+        CopiedOffsets::Stored if is_behind => Ok(GroupState::Behind),
+        CopiedOffsets::Stored => Ok(GroupState::Copied),
         CopiedOffsets::Moved => Ok(GroupState::Moved),
     }
 }
@@ -156,13 +170,14 @@ async fn commit(link: &Link, id: &GroupId, offsets: Commits) -> Result<CopiedOff
             committed,
         });
     }
+    let mut result = CopiedOffsets::Stored;
     for commits in batches.into_values() {
         let stored = link.local.groups.copy_offsets(id, commits).await;
         if stored.map_err(|error| Error::Usage(format!("group {id}: {error}")))? == CopiedOffsets::Moved {
-            return Ok(CopiedOffsets::Moved);
+            result = CopiedOffsets::Moved;
         }
     }
-    Ok(CopiedOffsets::Stored)
+    Ok(result)
 }
 
 async fn advance_start_offsets(link: &Link, id: &GroupId, offsets: Commits) -> Result<CopiedOffsets, Error> {

@@ -59,10 +59,12 @@ fn configured(link: &Link, local_topics: &[LocalTopic]) -> MirrorReport {
     let mut problems: Vec<String> = state.problems.values().cloned().collect();
     if source.is_none() && !state.problems.contains_key(&Duty::Source) {
         problems.push("the source has not responded yet".into());
+    } else if source.is_some() && topics.is_empty() {
+        problems.push("no topic of the source matches. Check the mirror's `brokers` and `topics`".into());
     }
     MirrorReport {
         name: link.config.name.clone(),
-        is_configured: true,
+        section: Some(link.config.checksum()),
         problems,
         copied_bytes: state.copied_bytes,
         topics: topics.into_values().collect(),

@@ -31,6 +31,7 @@ pub mod query;
 pub mod report;
 mod source;
 pub mod status;
+mod used_ids;
 
 pub use local::LocalCluster;
 pub use source::client_settings;
@@ -43,6 +44,7 @@ use report::{MirrorReport, TopicReport};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
+use used_ids::UsedIds;
 
 const START_TIME_MAX: Duration = Duration::from_secs(10);
 const START_CHECK_INTERVAL: Duration = Duration::from_millis(20);
@@ -51,6 +53,7 @@ const START_CHECK_INTERVAL: Duration = Duration::from_millis(20);
 pub struct Mirrors {
     local: Arc<LocalCluster>,
     links: Vec<Arc<Link>>,
+    used_ids: Arc<UsedIds>,
     /// A check reads from every partition of the source, so only one runs at a time.
     checking: tokio::sync::Mutex<()>,
 }
@@ -64,12 +67,13 @@ impl Mirrors {
         }
         let local = Arc::new(local);
         let links = configs.iter().map(|config| Arc::new(Link::new(config.clone(), local.clone()))).collect();
-        Mirrors { local, links, checking: tokio::sync::Mutex::default() }
+        Mirrors { local, links, used_ids: Arc::default(), checking: tokio::sync::Mutex::default() }
     }
 
     /// The background work.
     pub fn tasks(&self) -> Vec<Task> {
         let mut tasks: Vec<Task> = vec![Box::pin(promoted::abort_transactions(self.local.clone()))];
+        tasks.push(Box::pin(self.used_ids.clone().collect(self.local.clone())));
         for link in &self.links {
             tasks.push(Box::pin(link.clone().watch_source()));
             tasks.push(Box::pin(link.clone().store_stops()));
@@ -88,9 +92,11 @@ impl Mirrors {
     /// Waits until the first records of each topic are copied, or have failed.
     pub async fn wait_for_topics(&self) {
         let is_pending = |topic: &TopicReport| topic.lag().is_none() && topic.cause().is_none();
-        let has_begun = |report: &MirrorReport| report.problems.is_empty() && !report.topics.iter().any(is_pending);
+        let is_starting = |link: &Arc<Link>| {
+            link.source.borrow().is_none() || self.reports().iter().flat_map(|report| &report.topics).any(is_pending)
+        };
         let deadline = Instant::now() + START_TIME_MAX;
-        while !self.links.is_empty() && !self.reports().iter().all(has_begun) && Instant::now() < deadline {
+        while self.links.iter().any(is_starting) && Instant::now() < deadline {
             sleep(START_CHECK_INTERVAL).await;
         }
     }
@@ -104,6 +110,7 @@ impl Mirrors {
     pub async fn answer(&self, query: &Query) -> Reply {
         match query {
             Query::Reports => Reply::Reports(self.reports()),
+            Query::UsedIds(ids) => Reply::UsedIds(self.used_ids.find(&self.local, ids)),
             Query::Check(name) => {
                 let Some(link) = self.links.iter().find(|link| link.config.name == *name) else {
                     return Reply::UnknownMirror;

@@ -77,15 +77,20 @@ pub(super) fn wanted_settings(mirror: &MirrorConfig, source: &[TopicSetting], de
     wanted
 }
 
-/// The changes that give an existing topic the `wanted` settings.
+/// The changes that give an existing topic the `wanted` settings. They never shorten the retention of a topic that keeps its records:
+/// this broker's section may be outdated.
 pub(super) fn changes(mirror: &MirrorConfig, current: &Configs, wanted: &Configs) -> SettingChanges {
-    let is_managed = |name: &&String| is_copied(mirror, name) || *name == Mirrored::KEEPS_RECORDS;
-    let removed = current.keys().filter(is_managed).filter(|name| !wanted.contains_key(*name));
+    let removed = current.keys().filter(|name| is_copied(mirror, name) && !wanted.contains_key(*name));
     let set = wanted.iter().filter(|(name, value)| current.get(*name) != Some(value));
-    removed
-        .map(|name| (name.clone(), None))
-        .chain(set.map(|(name, value)| (name.clone(), Some(value.clone()))))
-        .collect()
+    let mut changes: SettingChanges = set.map(|(name, value)| (name.clone(), Some(value.clone()))).collect();
+    changes.extend(removed.map(|name| (name.clone(), None)));
+    if current.contains_key(Mirrored::KEEPS_RECORDS) {
+        // −1 becomes the largest number.
+        let limit = |value: Option<&String>| value?.trim().parse().ok().map(i64::cast_unsigned);
+        changes
+            .retain(|name, value| !name.starts_with("retention.") || limit(value.as_ref()) > limit(current.get(name)));
+    }
+    changes
 }
 
 /// The settings that make a new topic a mirrored one.
@@ -117,7 +122,7 @@ fn is_copied(mirror: &MirrorConfig, setting: &str) -> bool {
     !OF_CLUSTER.iter().any(|prefix| setting.starts_with(prefix)) && !mirror.excluded_settings.matches(setting)
 }
 
-fn milliseconds(time: Duration) -> i64 {
+pub(super) fn milliseconds(time: Duration) -> i64 {
     i64::try_from(time.as_millis()).unwrap_or(i64::MAX)
 }
 
@@ -151,6 +156,14 @@ mod tests {
         let mirror = MirrorConfig { retention_ms: Some(500), ..MirrorConfig::new("prod") };
         for (at_source, here) in [("100", "500"), ("900", "900"), ("-1", "-1")] {
             assert_eq!(wanted(&mirror, &[], &[("retention.ms", at_source)]).configs["retention.ms"], here);
+        }
+    }
+
+    #[test]
+    fn another_section_can_only_lengthen_the_retention_of_an_archive() {
+        let current = configs(&[("mirror.keep.records", "true"), ("retention.ms", "500"), ("retention.bytes", "-1")]);
+        for (wanted, count) in [(&[][..], 0), (&[("retention.ms", "9")], 0), (&[("retention.ms", "-1")], 1)] {
+            assert_eq!(changes(&MirrorConfig::new("prod"), &current, &configs(wanted)).len(), count, "{wanted:?}");
         }
     }
 

@@ -9,7 +9,7 @@ use super::local::{CoordinatorKind, LocalTopic};
 use super::plan::{self, Configs};
 use super::problem::{Problem, StopCause};
 use super::source::SourceImage;
-use super::{access, status};
+use super::{access, status, used_ids};
 use crate::client::admin::SettingChanges;
 use crate::client::{Destination, Error, Partition, check, topic_name};
 use crate::config::{LogConfig, Mirrored};
@@ -18,9 +18,10 @@ use crate::types::TopicId;
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::CreatePartitionsRequest;
 use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
-use tokio::time::sleep;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
 /// The existing topics whose settings a round compares. The others follow in the next rounds.
@@ -29,6 +30,8 @@ const COMPARED_TOPICS_MAX: usize = 500;
 const CREATED_RECORDS_MAX: usize = 2000;
 /// A broker of the source may have old metadata for a moment.
 const ROUNDS_BEFORE_STOP: u32 = 3;
+/// How long new topics wait for a broker that is down. Afterwards they get new ids.
+const BROKER_WAIT_MAX: Duration = Duration::from_secs(15);
 
 type Topics = BTreeMap<String, LocalTopic>;
 
@@ -37,6 +40,8 @@ struct Planner {
     findings: BTreeMap<String, TopicFindings>,
     /// The position of the next topic whose settings are compared.
     next_compared: usize,
+    /// Since when new topics wait for a broker.
+    waiting_since: Option<Instant>,
     /// For how many rounds the source has lacked the original of a topic.
     absences: HashMap<TopicId, u32>,
     /// The source's end offsets that the promoted partitions have, as far as this broker can tell.
@@ -65,6 +70,7 @@ impl Planner {
             link: link.clone(),
             findings: BTreeMap::new(),
             next_compared: 0,
+            waiting_since: None,
             absences: HashMap::new(),
             promoted_ends: HashMap::new(),
         }
@@ -126,7 +132,9 @@ impl Planner {
             let changes = plan::changes(&link.config, &local.topic.configs, &wanted.configs);
             changed.extend((!changes.is_empty()).then_some((name, changes)));
         }
-        problems.extend(self.create(new).await);
+        if self.choose_ids(&source.image, &mut new).await {
+            problems.extend(self.create(new).await);
+        }
         problems.extend(self.alter(source, changed).await?);
         names.iter().for_each(|name| self.set_problem(name, problems.remove(*name)));
         Ok(())
@@ -139,7 +147,10 @@ impl Planner {
         let mut existing = Vec::new();
         for (name, original) in &source.topics {
             match topics.get(name) {
-                None if image.topic(name).is_some() => self.set_problem(name, Some(Problem::LocalTopic.to_string())),
+                None if image.topic(name).is_some() => {
+                    let owner = image.topic(name).and_then(|topic| topic.configs.get(Mirrored::NAME).cloned());
+                    self.set_problem(name, Some(owner.map_or(Problem::LocalTopic, Problem::OtherMirror).to_string()));
+                }
                 Some(local) if !is_copied(source, name, local) => self.set_problem(name, None),
                 Some(local) if local.topic.partitions.len() >= original.partitions.len() => {
                     existing.push(name.as_str())
@@ -159,6 +170,26 @@ impl Planner {
             configs: configs.into_iter().map(|(name, value)| (name, Some(value))).collect(),
             ..NewTopic::automatic(name, &self.link.local.partitions.config())
         }
+    }
+
+    /// Lets new topics keep the ids of their originals where that is safe. Returns whether to create them now.
+    async fn choose_ids(&mut self, source: &SourceImage, topics: &mut [NewTopic]) -> bool {
+        let waiting_since = self.waiting_since.take().unwrap_or_else(Instant::now);
+        if topics.is_empty() {
+            return false;
+        }
+        let ids: Vec<TopicId> = topics.iter().map(|topic| TopicId(source.topics[&topic.name].id)).collect();
+        let used: HashSet<TopicId> = match used_ids::in_cluster(&self.link.local, ids.clone()).await {
+            Ok(used) => used.into_iter().chain([TopicId::NONE]).collect(),
+            Err(_) => {
+                self.waiting_since = Some(waiting_since);
+                return waiting_since.elapsed() >= BROKER_WAIT_MAX;
+            }
+        };
+        for (topic, _) in topics.iter_mut().zip(ids).filter(|(_, id)| !used.contains(id)) {
+            topic.configs.push((Mirrored::KEEPS_ID.into(), Some("true".into())));
+        }
+        true
     }
 
     /// Returns the problem of each topic that was not created.
@@ -278,7 +309,7 @@ impl Planner {
         let mut promoted = Vec::new();
         let mut leaders = HashMap::new();
         for (name, local) in topics {
-            match source.image.original(name, &local.mirrored).filter(|_| !local.mirrored.is_read_only()) {
+            match source.image.topics.get(name).filter(|_| !local.mirrored.is_read_only()) {
                 Some(original) => {
                     promoted.push(local);
                     leaders.extend(
@@ -292,10 +323,15 @@ impl Planner {
         let copied_ends = self.link.local.copied_ends(&promoted).await;
         let mut counts = BTreeMap::<String, i64>::new();
         for (partition, offsets) in source.cluster.admin().offset_ranges(&leaders).await.found {
-            let is_new = topics.get(&partition.0).is_some_and(|local| partition.1 >= local.topic.partition_count());
-            let Some(copied) = copied_ends.get(&partition).copied().or(is_new.then_some(0)) else { continue };
+            let Some(local) = topics.get(&partition.0) else { continue };
+            // A forgotten producer may also have created the topic again.
+            let is_new = partition.1 >= local.topic.partition_count()
+                || source.image.original(&partition.0, &local.mirrored).is_none();
+            let Some(copied) = is_new.then_some(0).or(copied_ends.get(&partition).copied()) else { continue };
             // Once retention has deleted the copied records, their end is only known to be below the log start.
-            let promoted_end = *self.promoted_ends.entry(partition.clone()).or_insert(copied.min(offsets.end));
+            let lowest = self.promoted_ends.entry(partition.clone()).or_insert(copied);
+            let promoted_end = copied.min(offsets.end).min(*lowest);
+            *lowest = promoted_end;
             let count = counts.entry(partition.0).or_default();
             *count = count.saturating_add((offsets.end - promoted_end.max(offsets.start)).max(0));
         }

@@ -40,6 +40,8 @@ pub(super) enum Problem {
     Deselected,
     #[error("a topic with this name exists here. Delete it, or add it to `exclude_topics`")]
     LocalTopic,
+    #[error("the topic belongs to the mirror {0}. Give the section that name, or add the topic to `exclude_topics`")]
+    OtherMirror(String),
     #[error("too few replicas are in sync here. Run `klamm cluster health`")]
     TooFewReplicas,
     #[error("could not store the records: {0}")]

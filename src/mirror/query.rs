@@ -3,6 +3,7 @@
 use super::check::Check;
 use super::report::MirrorReport;
 use crate::client::{Destination, Error, Router, check};
+use crate::types::TopicId;
 use kafka_protocol::messages::DescribeLogDirsRequest;
 use serde::{Deserialize, Serialize};
 
@@ -16,6 +17,8 @@ pub enum Query {
     Reports,
     /// Checks the source of the mirror with this name.
     Check(String),
+    /// Which of these topic ids the broker has or had.
+    UsedIds(Vec<TopicId>),
 }
 
 /// The field of the response.
@@ -23,6 +26,7 @@ pub enum Query {
 pub enum Reply {
     Reports(Vec<MirrorReport>),
     Check(Check),
+    UsedIds(Vec<TopicId>),
     /// The broker has no section with that name.
     UnknownMirror,
 }

@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 #[serde(default)]
 pub struct MirrorReport {
     pub name: String,
-    /// Whether the broker has the section of this mirror. Otherwise only topics refer to it.
-    pub is_configured: bool,
+    /// The checksum of the broker's section; `None` if only topics refer to the mirror.
+    pub section: Option<u32>,
     /// What fails apart from single topics.
     pub problems: Vec<String>,
     /// The bytes of records that the broker has appended since its start.

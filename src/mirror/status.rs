@@ -12,8 +12,8 @@ use std::collections::btree_map::Entry;
 /// A mirror in the whole cluster.
 #[derive(Clone, Debug, Default)]
 pub struct MirrorStatus {
-    /// Whether any broker has its section.
-    pub is_configured: bool,
+    /// The checksum of its section on the first broker that has one.
+    pub section: Option<u32>,
     /// What fails apart from single topics, with the brokers on which it does.
     pub problems: BTreeMap<String, Vec<i32>>,
     pub topics: BTreeMap<String, TopicReport>,
@@ -30,7 +30,7 @@ pub async fn gather(router: &Router) -> Result<BTreeMap<String, MirrorStatus>, E
     let ask = |broker| async move {
         Ok(match query::ask(router, broker, &Query::Reports).await? {
             Reply::Reports(reports) => vec![(broker, reports)],
-            Reply::Check(_) | Reply::UnknownMirror => Vec::new(),
+            Reply::Check(_) | Reply::UsedIds(_) | Reply::UnknownMirror => Vec::new(),
         })
     };
     let Partial { found, errors } = ask_each(router.brokers(), ask).await;
@@ -54,14 +54,20 @@ pub async fn gather(router: &Router) -> Result<BTreeMap<String, MirrorStatus>, E
 }
 
 impl MirrorStatus {
-    /// Whether nothing fails, and the lag of each topic is known.
+    /// Whether nothing fails, no promotion is unfinished, and the lag of each topic is known.
     pub fn is_healthy(&self) -> bool {
-        let is_known = |topic: &TopicReport| topic.lag().is_some() || topic.state == TopicState::Promoted;
+        let is_known = |topic: &TopicReport| {
+            (topic.state == TopicState::Copying && topic.lag().is_some()) || topic.state == TopicState::Promoted
+        };
         self.problems.is_empty() && self.topics.values().all(|topic| topic.cause().is_none() && is_known(topic))
     }
 
     fn add(&mut self, broker: i32, report: MirrorReport) {
-        self.is_configured |= report.is_configured;
+        self.section = self.section.or(report.section);
+        if report.section.is_some() && report.section != self.section {
+            let problem = "the section differs from that of the first broker. Make it the same on all";
+            self.problems.entry(problem.into()).or_default().push(broker);
+        }
         report.problems.into_iter().for_each(|problem| self.problems.entry(problem).or_default().push(broker));
         self.groups.extend(report.groups.into_iter().map(|group| (group.id, group.state)));
         self.groups_age_ms = self.groups_age_ms.zip(report.groups_age_ms).map(|(one, other)| one.max(other));

@@ -73,7 +73,7 @@ pub(super) async fn reset(
 
 pub(super) async fn remove(cluster: &Cluster, mirror: &str) -> Result<ExitCode, Failure> {
     let status = find(cluster, mirror).await?;
-    if status.is_configured {
+    if status.section.is_some() {
         return Err(usage(format!(
             "remove [mirror.{mirror}] from the configuration of each broker first, and restart it"
         )));

@@ -8,6 +8,7 @@ use super::status::{find, select};
 use crate::cli::output::{Output, Table, cells};
 use crate::cli::{Confirmation, FAILED, Failure, printable, units, usage};
 use crate::client::Cluster;
+use crate::client::admin::SettingChanges;
 use crate::config::MirrorState;
 use crate::mirror::report::{TopicReport, TopicState};
 use crate::mirror::status::MirrorStatus;
@@ -19,6 +20,8 @@ use tokio::time::{Instant, sleep};
 
 /// For how long the source must have had no new record.
 const QUIET_MS_MIN: i64 = 3000;
+const RETENTION_WARNING: &str =
+    "After the promotion, each topic's retention deletes old records again. Stopped topics get an unlimited one.";
 const POLL_PAUSE: Duration = Duration::from_millis(200);
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -56,7 +59,8 @@ pub(super) async fn run(cluster: &Cluster, arguments: &Arguments, output: Output
     }
     let pending = names(&pending);
     if !arguments.force && !pending.is_empty() {
-        set_state(cluster, &pending, MirrorState::Promoting).await?;
+        let changes: Vec<_> = pending.iter().map(|topic| (topic.clone(), new_state(MirrorState::Promoting))).collect();
+        cluster.admin().alter_all_topics(&changes).await?;
         if !wait_until_complete(cluster, arguments, &pending).await {
             eprintln!(
                 "klamm: nothing was promoted. Run the command again, add --force, or cancel it with `klamm mirror resume`"
@@ -66,7 +70,12 @@ pub(super) async fn run(cluster: &Cluster, arguments: &Arguments, output: Output
     }
     // The confirmation may have taken a while.
     status = find(cluster, &arguments.mirror).await?;
-    set_state(cluster, &pending, MirrorState::Promoted).await?;
+    let changes = select(&status, &pending, &[])?.into_iter().map(|topic| promotion(topic, arguments));
+    cluster.admin().alter_all_topics(&changes.collect::<Result<Vec<_>, _>>()?).await?;
+    if let Some(new) = status.topics.keys().find(|name| arguments.topics.is_empty() && all.binary_search(name).is_err())
+    {
+        eprintln!("klamm: topic {} is new or missing, and was not promoted", printable(new));
+    }
     output.print(&summary(&status, &all))?;
     let is_done = wait(cluster, arguments, |status| {
         let waiting = all.iter().find(|name| !status.topics.get(*name).is_some_and(TopicReport::is_writable))?;
@@ -86,16 +95,25 @@ fn confirm(arguments: &Arguments, status: &MirrorStatus, pending: &[&TopicReport
     }
     let line = |topic: &&TopicReport| format!("{}: {}\n", topic.name, obstacle(topic).as_deref().unwrap_or("complete"));
     if arguments.confirmation.dry_run || (arguments.force && !pending.is_empty()) {
-        return arguments
-            .confirmation
-            .confirm(&topics.iter().map(line).collect::<String>(), "Promote them as they are?");
+        return arguments.confirmation.confirm(
+            &topics.iter().map(line).chain([RETENTION_WARNING.into()]).collect::<String>(),
+            "Promote them as they are?",
+        );
     }
     Ok(true)
 }
 
-async fn set_state(cluster: &Cluster, topics: &[String], state: MirrorState) -> Result<(), Failure> {
-    let changes: Vec<_> = topics.iter().map(|topic| (topic.clone(), new_state(state))).collect();
-    Ok(cluster.admin().alter_all_topics(&changes).await?)
+/// The change that promotes a topic.
+fn promotion(topic: &TopicReport, arguments: &Arguments) -> Result<(String, SettingChanges), Failure> {
+    let mut changes = new_state(MirrorState::Promoted);
+    if topic.state == TopicState::Stopped {
+        if !arguments.force {
+            return Err(usage(format!("topic {} has just stopped; see `klamm mirror status`", topic.name)));
+        }
+        // It may have waited for longer than its retention, as the only copy.
+        changes.extend(["retention.ms", "retention.bytes"].map(|name| (name.to_owned(), Some("-1".to_owned()))));
+    }
+    Ok((topic.name.clone(), changes))
 }
 
 async fn wait_until_complete(cluster: &Cluster, arguments: &Arguments, topics: &[String]) -> bool {

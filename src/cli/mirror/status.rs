@@ -64,15 +64,8 @@ pub(super) async fn print(cluster: &Cluster, name: Option<&str>, output: Output)
             .problems
             .iter()
             .for_each(|(problem, brokers)| problems.row(cells![&**mirror, brokers.clone(), &**problem]));
-        if status.topics.is_empty() && status.problems.is_empty() {
-            problems.row(cells![
-                &**mirror,
-                Vec::<i32>::new(),
-                "no topic of the source matches; run `klamm mirror check`"
-            ]);
-        }
     }
-    let is_healthy = problems.is_empty() && mirrors.values().all(MirrorStatus::is_healthy);
+    let is_healthy = mirrors.values().all(MirrorStatus::is_healthy);
     output.print_all(&[("topics", topics), ("groups", groups), ("problems", problems)])?;
     Ok(if is_healthy { ExitCode::SUCCESS } else { ExitCode::from(FAILED) })
 }

@@ -73,6 +73,20 @@ impl MirrorConfig {
         self.client.push((name.to_owned(), Password(value.to_owned())));
     }
 
+    /// A checksum of the keys that must be equal on all brokers.
+    pub fn checksum(&self) -> u32 {
+        let lists = [
+            &self.topics.included,
+            &self.topics.excluded,
+            &self.groups.included,
+            &self.groups.excluded,
+            &self.excluded_settings,
+        ];
+        let keys =
+            (lists.map(|list| list.0.patterns()), self.since, self.retention_ms, self.copies_acls, self.copies_quotas);
+        crc32c::crc32c(format!("{keys:?}").as_bytes())
+    }
+
     /// Whether a topic is copied. Names that start with two underscores belong to brokers and managed services.
     pub fn selects_topic(&self, name: &str) -> bool {
         !name.starts_with("__") && self.topics.contains(name)

@@ -33,7 +33,7 @@ pub struct Mirrored {
     pub synced_at: TimestampMs,
     /// Whether its own retention applies instead of the source's log start.
     pub keeps_records: bool,
-    /// Why it was stopped. A promotion keeps this.
+    /// Why it was stopped.
     pub stop_cause: Option<String>,
 }
 
@@ -60,15 +60,18 @@ impl Mirrored {
     pub(crate) const NAME: &str = "mirror.name";
     pub(crate) const STATE: &str = "mirror.state";
     pub(crate) const SOURCE_ID: &str = "mirror.source.id";
+    /// Asks the controller to give a new topic the id of the source's.
+    pub(crate) const KEEPS_ID: &str = "mirror.keep.id";
     pub(crate) const FIRST_EPOCH: &str = "mirror.first.epoch";
     pub(crate) const START: &str = "mirror.start.timestamp";
     pub(crate) const SYNCED_AT: &str = "mirror.synced.timestamp";
     pub(crate) const KEEPS_RECORDS: &str = "mirror.keep.records";
     pub(crate) const STOP_CAUSE: &str = "mirror.stop.cause";
-    pub(crate) const SETTINGS: [&str; 8] = [
+    pub(crate) const SETTINGS: [&str; 9] = [
         Self::NAME,
         Self::STATE,
         Self::SOURCE_ID,
+        Self::KEEPS_ID,
         Self::FIRST_EPOCH,
         Self::START,
         Self::SYNCED_AT,

@@ -30,8 +30,9 @@ pub(super) fn write(page: &mut Page<'_>, running: &RunningBroker) -> fmt::Result
     of_topics("klamm_mirror_lag_seconds", "How far the slowest partition led here is behind the source", |topic| {
         topic.state.is_copying().then_some(topic.progress.lag_ms as f64 / 1000.0)
     })?;
-    of_topics("klamm_mirror_topic_failing", "1 if the topic has stopped, or cannot be copied", |topic| {
-        (topic.state != TopicState::Promoted).then_some(f64::from(topic.cause().is_some()))
+    of_topics("klamm_mirror_topic_failing", "1 if the topic is not copied, or awaits promotion", |topic| {
+        (topic.state != TopicState::Promoted)
+            .then_some(f64::from(topic.state != TopicState::Copying || topic.cause().is_some()))
     })?;
     of_topics("klamm_mirror_late_records", "Offsets at the source that a promoted topic lacks", |topic| {
         (topic.state == TopicState::Promoted).then_some(topic.late_records as f64)

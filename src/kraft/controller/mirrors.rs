@@ -9,6 +9,7 @@
 use super::TopicError;
 use crate::config::{MirrorState, Mirrored};
 use crate::metadata::{Broker, ClusterImage, MIRRORS, PartitionRegistration};
+use crate::types::TopicId;
 use std::collections::BTreeMap;
 
 type Configs = BTreeMap<String, String>;
@@ -31,6 +32,14 @@ pub(super) fn check_creation(image: &ClusterImage, configs: &Configs) -> Result<
         ))),
         None => Ok(()),
     }
+}
+
+/// The id that a new topic asks for, unless it is in use or reserved.
+pub(super) fn requested_id(image: &ClusterImage, configs: &Configs) -> Option<TopicId> {
+    configs.get(Mirrored::KEEPS_ID).filter(|value| *value == "true")?;
+    let id: TopicId = configs.get(Mirrored::SOURCE_ID)?.parse().ok()?;
+    let is_reserved = id.0.as_u64_pair().0 == 0;
+    (!is_reserved && image.topic_by_id(id).is_none()).then_some(id)
 }
 
 /// Gives the new partitions of a topic their first leader epoch.

@@ -94,12 +94,15 @@ pub(super) fn decide_creation(
     let mut counts = HashMap::<&str, usize>::new();
     topics.iter().for_each(|topic| *counts.entry(&topic.name).or_default() += 1);
     let mut taken = BTreeSet::new();
+    let mut requested_ids = HashSet::new();
+    let mut choose_id =
+        |requested: Option<TopicId>| requested.filter(|id| requested_ids.insert(*id)).unwrap_or_else(&mut new_id);
     let mut records = Vec::new();
     let mut reply = Vec::new();
     for topic in topics {
         let result = match counts.remove(topic.name.as_str()) {
             None => continue,
-            Some(1) => decide_topic(image, topic, rules, &mut taken, &mut new_id).and_then(|created| {
+            Some(1) => decide_topic(image, topic, rules, &mut taken, &mut choose_id).and_then(|created| {
                 quota.take(created.partitions.len()).map_err(quota_exceeded)?;
                 Ok(created)
             }),
@@ -110,9 +113,9 @@ pub(super) fn decide_creation(
         }
         reply.push((topic.name.clone(), result.map(Arc::new)));
     }
-    let mirrored =
-        reply.iter().flat_map(|(_, created)| created).find(|topic| topic.configs.contains_key(Mirrored::NAME));
-    records.extend(mirrored.and_then(|topic| image.leave_common_producer_ids(topic.id.0.as_u128())));
+    if reply.iter().flat_map(|(_, created)| created).any(|topic| topic.configs.contains_key(Mirrored::NAME)) {
+        records.extend(image.leave_common_producer_ids(new_id().0.as_u128()));
+    }
     (records, reply)
 }
 
@@ -129,7 +132,7 @@ fn decide_topic(
     topic: &NewTopic,
     rules: &TopicRules<'_>,
     taken: &mut BTreeSet<String>,
-    new_id: &mut impl FnMut() -> TopicId,
+    choose_id: &mut impl FnMut(Option<TopicId>) -> TopicId,
 ) -> Result<Topic, TopicError> {
     let name = check_name(image, &topic.name)?;
     if rules.defaults.ignores_case || image.brokers.values().any(|broker| broker.supports(IGNORES_CASE.name, 1)) {
@@ -137,7 +140,7 @@ fn decide_topic(
     }
     let configs = check_configs(topic, rules.config_check)?;
     mirrors::check_creation(image, &configs)?;
-    let id = new_id();
+    let id = choose_id(mirrors::requested_id(image, &configs));
     let mut partitions = if topic.assignments.is_empty() {
         place_by_counts(image, topic, rules.defaults, id)?
     } else {

@@ -6,7 +6,7 @@
 
 use crate::config::Mirrored;
 use crate::mirror::batches::{Batches, are_same};
-use crate::mirror::plan::unsynced_ms_max;
+use crate::mirror::plan::{milliseconds, unsynced_ms_max};
 use crate::mirror::problem::{Problem, StopCause};
 use crate::mirror::report::Progress;
 use crate::mirror::source::SourceLeader;
@@ -178,7 +178,7 @@ impl PartitionCopy {
         self.complete_until = self.complete_until.max(last.map(|last| last.max_timestamp));
         self.step = if end < source.first {
             Step::Skip(source.first)
-        } else if source.start < end && !self.is_empty() {
+        } else if source.start < end {
             Step::Compare { last, epoch: self.partition.last_record_epoch().unwrap_or(LeaderEpoch::NONE) }
         } else {
             Step::Copy
@@ -245,7 +245,7 @@ impl PartitionCopy {
     fn continuation<'a>(
         &mut self,
         offsets: Range<Offset>,
-        batches: Batches<'a>,
+        mut batches: Batches<'a>,
         now: TimestampMs,
     ) -> Result<Option<Append<'a>>, StopCause> {
         let end = self.end();
@@ -255,22 +255,25 @@ impl PartitionCopy {
         // DeleteRecords can put the log start inside a batch.
         let start = batches.first.map_or(offsets.start, |first| first.base_offset.min(offsets.start));
         let is_kept = start > end && self.mirrored.keeps_records && !self.is_empty();
-        if batches.first.is_none() && (is_kept || !offsets.is_empty()) {
+        if batches.first.is_none() && !offsets.is_empty() {
             return Ok(None);
         }
         if start < end && !self.is_empty() {
             return Err(StopCause::Diverged(end));
         }
-        if is_kept && self.partition.producers().iter().any(|producer| producer.transaction_start.is_some()) {
+        if is_kept && self.has_open_transaction() {
             return Err(StopCause::MissedMarker(end));
+        }
+        if is_kept && batches.first.is_none() {
+            let epoch = self.partition.last_record_epoch().unwrap_or(LeaderEpoch::NONE);
+            batches = Batches::empty_before(start, epoch, now);
         }
         let at = if is_kept { end } else { start };
         if at != end || self.is_empty() {
             self.synced_at = now;
         }
-        let has_gaps = FetchedRecords { records: batches.bytes, high_watermark: at, log_start: at }.has_gaps(at);
-        let compaction = self.partition.config().compaction;
-        if has_gaps && compaction.is_some_and(|compaction| self.unsynced_ms(now) > unsynced_ms_max(&compaction)) {
+        let has_gaps = FetchedRecords { records: &batches.bytes, high_watermark: at, log_start: at }.has_gaps(at);
+        if has_gaps && self.may_lack_deletions(now) {
             return Err(StopCause::MissedTombstones(end));
         }
         Ok(Some(Append { at, batches, has_gaps }))
@@ -291,7 +294,7 @@ impl PartitionCopy {
         self.confirmed_at = sent_at;
         let end = self.end();
         // Otherwise the next batch may fail as before.
-        if self.step == Step::Skip(source_end) || end >= source_end {
+        if end >= source_end {
             self.problem = None;
         }
         let reached = self.target.take_if(|(offset, _)| end >= *offset).map(|(_, time)| time);
@@ -342,6 +345,18 @@ impl PartitionCopy {
             is_throttled: paused_ms > 0 && lag != Some(0),
             problem: self.lasting_problem(now).map(|problem| format!("partition {index}: {problem}")),
         }
+    }
+
+    /// Whether the source's cleaner may have removed tombstones or markers that belong to records here.
+    fn may_lack_deletions(&self, now: TimestampMs) -> bool {
+        let Some(compaction) = self.partition.config().compaction else { return false };
+        let behind_ms = self.unsynced_ms(now);
+        behind_ms > unsynced_ms_max(&compaction)
+            || (behind_ms > milliseconds(compaction.tombstone_retention) && self.has_open_transaction())
+    }
+
+    fn has_open_transaction(&self) -> bool {
+        self.partition.producers().iter().any(|producer| producer.transaction_start.is_some())
     }
 
     fn unsynced_ms(&self, now: TimestampMs) -> i64 {

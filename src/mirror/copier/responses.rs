@@ -145,7 +145,7 @@ impl Copier {
         let Some(copy) = self.copies.get_mut(&key) else { return };
         let now = self.link.local.now();
         let partition = &copy.partition;
-        match partition.disk().run_append(|| partition.append_mirrored(copy.epoch, *at, batches.bytes, now)) {
+        match partition.disk().run_append(|| partition.append_mirrored(copy.epoch, *at, &batches.bytes, now)) {
             Ok(true) => {
                 self.copied_bytes += batches.bytes.len() as u64;
                 copy.record_append(batches.last);

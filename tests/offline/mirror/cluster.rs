@@ -53,6 +53,7 @@ fn a_standby_is_promoted_without_its_source_and_without_one_node() {
     let mut targets = start_target(source.address());
     let here = Shell::new(&addresses(&targets));
     wait_for_row(&here, "topics", &json!({"lag": 0}));
+    wait_for(|| log(&targets[1], 0, 0), |copy| *copy == log(&source, 0, 0));
     source.kill();
     targets[0].kill();
     wait_for_output(&here, "klamm mirror promote prod --force -y && echo done", "done");

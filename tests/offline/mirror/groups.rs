@@ -21,19 +21,27 @@ fn offsets_follow_in_both_directions_until_a_client_commits_here() {
 }
 
 #[test]
-fn an_offset_never_passes_the_copied_records_also_after_a_promotion() {
-    let pair = Pair::start("seq 3 | klamm produce orders", "");
-    pair.wait_until_equal(0);
+fn an_offset_stays_within_the_copied_records() {
+    let pair = Pair::start("seq 3 | klamm produce orders; klamm topic trim orders --before 2 -y", "");
     let mut client = pair.source.client();
-    let mut commit_ahead = || {
-        let group = new_group(&mut client);
-        assert_eq!(client.call(&commit_request(&group, &orders(), 5), 8).topics[0].partitions[0].error_code, 0);
-        wait_for_row(&pair.here, "groups", &json!({"group": group.as_str(), "state": "behind"}));
-        wait_for_output(&pair.here, &format!("klamm group export {}", group.as_str()), "orders,0,3");
-    };
-    commit_ahead();
-    pair.here.output("klamm mirror promote prod --force -y; seq 9 | klamm produce orders");
-    commit_ahead();
+    let group = new_group(&mut client);
+    for (offset, copied, state) in [(5, 3, "behind"), (1, 2, "copied")] {
+        assert_eq!(client.call(&commit_request(&group, &orders(), offset), 8).topics[0].partitions[0].error_code, 0);
+        wait_for_output(&pair.here, &format!("klamm group export {}", group.as_str()), &format!("orders,0,{copied}"));
+        wait_for_row(&pair.here, "groups", &json!({"group": group.as_str(), "state": state}));
+    }
+}
+
+#[test]
+fn a_group_gets_the_offsets_of_a_new_topic_but_none_of_a_moved_or_promoted_one() {
+    let pair = Pair::start("for t in orders promoted; do seq 3 | klamm produce $t; done", "");
+    pair.wait_until_equal(0);
+    wait_for_row(&pair.here, "topics", &json!({"topic": "promoted", "lag": 0}));
+    pair.here.output("klamm group seek billing -t orders --to 1 -y; klamm mirror promote prod promoted --force -y");
+    pair.there.output("seq 3 | klamm produce new; klamm group seek billing -t orders -t promoted -t new --to 2 -y");
+    wait_for_output(&pair.here, "klamm group export billing", "new,0,2");
+    let offsets = pair.here.output("klamm group export billing");
+    assert!(offsets.contains("orders,0,1") && !offsets.contains("promoted"), "{offsets}");
 }
 
 #[test]

@@ -76,6 +76,16 @@ fn records_that_the_source_has_deleted_meanwhile_are_reported_and_older_ones_kep
 }
 
 #[test]
+fn an_archive_reaches_the_end_of_an_emptied_source() {
+    let mut pair = Pair::start("echo 1 | klamm produce orders", "retention = -1");
+    pair.wait_until_equal(0);
+    pair.while_target_is_down("seq 4 | klamm produce orders; klamm topic trim orders --before end -y");
+    pair.here.output("klamm mirror promote prod; echo new | klamm produce orders");
+    pair.while_target_is_down("true");
+    assert_eq!(pair.here.output("klamm consume orders --exit -f '%o:%s '"), "0:1 5:new ");
+}
+
+#[test]
 fn offsets_and_gaps_above_31_bits_are_copied_and_survive_a_crash() {
     let mut source = source(&[], "klamm topic create orders cleanup.policy=compact");
     source.kill();

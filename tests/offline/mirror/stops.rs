@@ -2,7 +2,7 @@
 
 use super::pair::{Pair, log, orders, source, wait_for, wait_for_output, wait_for_row};
 use crate::support::console::Console;
-use crate::support::requests::set;
+use crate::support::requests::{describe_settings, set};
 use serde_json::json;
 
 #[test]
@@ -21,6 +21,8 @@ fn a_deleted_topic_stops_and_others_continue() {
     assert_eq!(console.json("/mirrors")["topics"][0]["state"], "stopped");
     pair.here.output("klamm mirror promote prod orders --force -y; echo 4 | klamm produce orders");
     assert_eq!(pair.here.output("klamm consume orders --exit"), "1\n2\n3\n4\n");
+    let settings = pair.target.client().call(&describe_settings(&orders().name, &["retention.ms"]), 4);
+    assert_eq!(settings.results[0].configs[0].value.as_deref(), Some("-1"));
 }
 
 #[test]

@@ -1,9 +1,9 @@
 //! Topics, partitions, settings and rules follow the source, and obstacles are named.
 
-use super::pair::{Pair, section, source, wait_for, wait_for_output, wait_for_row};
+use super::pair::{Pair, orders, section, source, wait_for, wait_for_output, wait_for_row};
 use crate::support::cluster::reserve_address;
 use crate::support::programs::shell::Shell;
-use crate::support::requests::text;
+use crate::support::requests::{text, wait_until_led};
 use kafka_protocol::messages::AlterConfigsRequest;
 use kafka_protocol::messages::alter_configs_request::AlterConfigsResource;
 use serde_json::json;
@@ -21,6 +21,20 @@ fn new_topics_partitions_and_settings_follow() {
     wait_for_output(&pair.here, "klamm consume orders -p 2 --exit", "x\n");
     wait_for(|| pair.here.output(describe), |text| !text.contains("123456789"));
     assert!(!pair.here.output("klamm topic list").contains("tmp1"));
+}
+
+#[test]
+fn the_first_copy_has_the_id_of_its_original_and_the_next_one_a_new_id() {
+    let pair = Pair::start("echo 1 | klamm produce orders", "");
+    let have_same_id = || {
+        pair.wait_until_equal(0);
+        let [original, copy] =
+            [&pair.source, &pair.target].map(|broker| wait_until_led(&mut broker.client(), &orders().name));
+        original.topic_id == copy.topic_id
+    };
+    assert!(have_same_id());
+    pair.here.output("klamm mirror reset prod orders -y");
+    assert!(!have_same_id());
 }
 
 #[test]

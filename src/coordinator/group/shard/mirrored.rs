@@ -1,13 +1,13 @@
 //! Offsets that a mirror copies from another cluster.
 //!
 //! Invariants:
-//! * a copy never replaces an offset that a client has committed here, and changes nothing while the group has members;
+//! * a copy never replaces an offset that a client has committed here, and changes none in a topic that members subscribe to;
 //! * a copy is recognized by its time of expiry. Kafka's format for such an offset has no leader epoch.
 
 use super::{Commit, Groups};
 use crate::coordinator::group::schema::{CommittedOffset, Record};
 use crate::coordinator::runtime::result::CoordinatorResult;
-use crate::types::{GroupId, GroupKind, Offset, TimestampMs};
+use crate::types::{GroupId, GroupKind, Offset, TimestampMs, TopicPartition};
 
 const DAY_MS: i64 = 24 * 60 * 60 * 1000;
 /// Long enough for any outage of the source. No client asks for this odd retention.
@@ -18,7 +18,7 @@ const RETENTION_MS: i64 = 365 * DAY_MS + 1279;
 pub enum CopiedOffsets {
     /// The group has them.
     Stored,
-    /// The group runs on this cluster, and keeps its own.
+    /// The group runs on this cluster, and keeps its own for at least one partition.
     Moved,
 }
 
@@ -39,11 +39,14 @@ impl Groups {
     pub(crate) fn copy_offsets(&self, id: &GroupId, commits: Vec<Commit>) -> CoordinatorResult<Record, CopiedOffsets> {
         let entry = self.groups.get(id);
         let stored = |commit: &Commit| entry?.offsets.get(commit.topic.as_str(), commit.partition);
-        let is_in_use = entry.is_some_and(|entry| !entry.group.is_empty() || entry.group.kind() == GroupKind::Share);
-        let has_committed = commits.iter().filter_map(stored).any(|offset| !offset.is_copied());
-        if is_in_use || has_committed || self.pending.partitions(id).next().is_some() {
-            return CoordinatorResult::new(Vec::new(), CopiedOffsets::Moved);
-        }
+        let has_moved = |commit: &Commit| {
+            let is_in_use = entry.map(|entry| &entry.group).is_some_and(|group| {
+                group.kind() == GroupKind::Share || (!group.is_empty() && group.subscribes_to(commit.topic.as_str()))
+            });
+            let partition = TopicPartition { topic: commit.topic.clone(), partition: commit.partition };
+            is_in_use || stored(commit).is_some_and(|offset| !offset.is_copied()) || self.pending.has(id, &partition)
+        };
+        let (moved, commits): (Vec<_>, Vec<_>) = commits.into_iter().partition(has_moved);
         let is_due = |commit: &Commit| {
             let new = &commit.committed;
             stored(commit).is_none_or(|old| {
@@ -58,6 +61,9 @@ impl Groups {
             partition,
             committed: Some(committed),
         });
-        CoordinatorResult::new(records.collect(), CopiedOffsets::Stored)
+        CoordinatorResult::new(
+            records.collect(),
+            if moved.is_empty() { CopiedOffsets::Stored } else { CopiedOffsets::Moved },
+        )
     }
 }
