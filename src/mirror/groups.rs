@@ -1,7 +1,7 @@
 //! Copies the offsets of the groups that this broker coordinates.
 //!
 //! Invariants:
-//! * each copied offset lies within the committed records from the source. So a consumer skips nothing, whenever the topic is promoted;
+//! * each copied offset lies within the committed records from the source. So a consumer skips none of them, whenever the topic is promoted;
 //! * offsets name neither a topic id nor a history. So they count only if, after they were read, their topic still continues the source;
 //! * the start offsets of a share group only advance.
 

@@ -181,9 +181,17 @@ impl Planner {
         let ids: Vec<TopicId> = topics.iter().map(|topic| TopicId(source.topics[&topic.name].id)).collect();
         let used: HashSet<TopicId> = match used_ids::in_cluster(&self.link.local, ids.clone()).await {
             Ok(used) => used.into_iter().chain([TopicId::NONE]).collect(),
-            Err(_) => {
+            Err(error) => {
                 self.waiting_since = Some(waiting_since);
-                return waiting_since.elapsed() >= BROKER_WAIT_MAX;
+                let is_over = waiting_since.elapsed() >= BROKER_WAIT_MAX;
+                if is_over
+                    && !topics
+                        .iter()
+                        .all(|topic| self.findings.get(&topic.name).is_some_and(|known| known.problem.is_some()))
+                {
+                    warn!(name = self.link.config.name, %error, "could not ask all brokers; mirrored topics get new ids");
+                }
+                return is_over;
             }
         };
         for (topic, _) in topics.iter_mut().zip(ids).filter(|(_, id)| !used.contains(id)) {

@@ -50,7 +50,7 @@ pub(super) async fn run(cluster: &Cluster, arguments: &Arguments, output: Output
     let existing = [TopicState::Copying, TopicState::Stopped, TopicState::Promoting, TopicState::Promoted];
     let selected = select(&status, &arguments.topics, &existing)?;
     if selected.is_empty() {
-        return Err(usage("the mirror has no topics yet; see `klamm mirror status`"));
+        return Err(usage("the mirror has not created any topic; see `klamm mirror status`"));
     }
     let all = names(&selected);
     let pending: Vec<&TopicReport> = selected.into_iter().filter(|topic| topic.state != TopicState::Promoted).collect();
@@ -93,7 +93,9 @@ fn confirm(arguments: &Arguments, status: &MirrorStatus, pending: &[&TopicReport
         let reason = obstacle(topic).unwrap_or_default();
         return Err(usage(format!("cannot promote {}: {reason}. To promote other topics, name them", topic.name)));
     }
-    let line = |topic: &&TopicReport| format!("{}: {}\n", topic.name, obstacle(topic).as_deref().unwrap_or("complete"));
+    let line = |topic: &&TopicReport| {
+        format!("{}: {}\n", topic.name, obstacle(topic).as_deref().unwrap_or("complete at the last contact"))
+    };
     if arguments.confirmation.dry_run || (arguments.force && !pending.is_empty()) {
         return arguments.confirmation.confirm(
             &topics.iter().map(line).chain([RETENTION_WARNING.into()]).collect::<String>(),
