@@ -8,7 +8,7 @@
 //!   name ([`set_aside`]) and logged;
 //! * offsets are missing above the recovery point only if records were lost: compaction first moves the recovery point beyond what it
 //!   writes. Up to the end of the last compaction, missing offsets are accepted anyway, because the checkpoint may be older. So
-//!   are those within a segment of a compacted log, which a follower copies from its leader.
+//!   are those within a segment of a compacted log, which a follower copies from its leader, and those that no index can span.
 //!
 //! The clean-shutdown marker shows whether the last process stopped cleanly. If not, the kernel's boot id ([`boot`](super::directory::boot)) shows
 //! whether it was *killed* during this boot, so that everything it wrote is in the page cache, or *lost* with its machine.
@@ -77,6 +77,7 @@ use crate::storage::log::epochs::LeaderEpochs;
 use crate::storage::producer::aborted_transactions::AbortedTransaction;
 use crate::storage::producer::producers::Producers;
 use crate::storage::segment::headers::Headers;
+use crate::storage::segment::index::relative;
 use crate::storage::segment::index_files::IndexFiles;
 use crate::storage::segment::{self, Segment};
 use crate::storage::{Error, checkpoint};
@@ -339,7 +340,8 @@ impl Recovery<'_> {
             let path = after[0].path(self.directory.path, segment::LOG);
             return Err(Error::Corrupt { path, what: format!("the previous segment ends at offset {offset}") });
         }
-        let continues = next == offset || (next <= self.rules.gaps_below && checked.fault.is_none());
+        let is_wide_gap = self.rules.is_compacted && relative(segment.base_offset, next.plus(-1)).is_none();
+        let continues = next == offset || ((next <= self.rules.gaps_below || is_wide_gap) && checked.fault.is_none());
         if tail == Tail::Zeros && continues {
             if end < segment.end() {
                 // The trim of the closed segment was lost with the machine.

@@ -290,6 +290,14 @@ impl<'a> Appender<'a> {
         rolled
     }
 
+    /// Begins a segment after a gap that no index can span. Syncs the old one first: recovery could not tell its lost end from the gap.
+    pub(super) fn roll_across_gap(&mut self, base_offset: Offset, now: TimestampMs) -> Result<(), AppendError> {
+        let file = self.writable_file().map_err(|error| self.append_error(0, error))?;
+        self.log.shared.disk.sync_data(&file).map_err(|source| self.take_offline(&self.io_error("sync", source)))?;
+        let log_end = std::mem::replace(&mut self.state.positions.log_end.offset, base_offset);
+        self.roll_for_append(now).inspect_err(|_| self.state.positions.log_end.offset = log_end)
+    }
+
     /// Closes the active segment and begins a new one at the log end. Nothing is synced here: [`Log::flush`] does that. If a crash
     /// damages the index or snapshot files, the next start repairs or skips them.
     pub(in crate::storage) fn roll(&mut self, now: TimestampMs) -> Result<(), AppendError> {

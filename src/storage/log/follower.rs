@@ -104,10 +104,10 @@ impl Appender<'_> {
         let mut limits = self.state().limits(now);
         if !limits.allow(0, first) {
             if index::relative(log_end, first.last_offset()).is_none() {
-                // No index can span this gap, so the new segment begins after it.
-                self.state().positions.log_end.offset = base_offset;
+                self.roll_across_gap(base_offset, now)?;
+            } else {
+                self.roll_for_append(now)?;
             }
-            self.roll_for_append(now).inspect_err(|_| self.state().positions.log_end.offset = log_end)?;
             limits = self.state().limits(now);
         }
         let mut headers = std::mem::take(&mut self.state().headers);
