@@ -4,8 +4,8 @@
 //! * epochs and start offsets rise;
 //! * an epoch is written to the file before its first record, and synced together with the log ([`LeaderEpochs::sync`]). Until then
 //!   the file may lack it: opening a log drops the epochs without records in any case;
-//! * if the disk is full, the file is written later. Until then the recovery point must not move ([`LeaderEpochs::is_saved`]): recovery
-//!   finds newer epochs in the batches above it, and the log start in another checkpoint.
+//! * without disk space or descriptors, the file is written later. Until then the recovery point must not move
+//!   ([`LeaderEpochs::is_saved`]): recovery finds newer epochs in the batches above it, and the log start in another checkpoint.
 //!
 //! Source: Kafka's `LeaderEpochFileCache` (KIP-101, KIP-279, KIP-320).
 
@@ -162,7 +162,7 @@ impl LeaderEpochs {
         self.entries.truncate(kept);
     }
 
-    /// Replaces the file. If the disk is full, this is done later.
+    /// Replaces the file. Without disk space or file descriptors, this is done later.
     pub(in crate::storage) fn save(&mut self) -> Result<(), Error> {
         let was_saved = std::mem::replace(&mut self.is_saved, false);
         self.is_synced = false;
@@ -172,9 +172,9 @@ impl LeaderEpochs {
                 self.is_saved = true;
                 self.saved.clone_from(&self.entries);
             }
-            Err(error) if error.is_disk_full() => {
+            Err(error) if error.is_disk_full() || error.lacks_descriptors() => {
                 if was_saved {
-                    warn!(%error, "disk full; saving the leader epochs later");
+                    warn!(%error, "could not save the leader epochs; trying again later");
                 }
             }
             Err(error) => return Err(error),

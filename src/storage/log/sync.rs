@@ -89,7 +89,9 @@ impl Log {
     /// Writes everything that a recovery point at the log end needs, without a sync.
     fn begin_move(&self) -> Option<PendingMove> {
         let saved = self.durability.lock();
-        if self.is_offline() || !self.shared.file_system.contains(&self.directory()) {
+        // The snapshot at the recovery point must not be written again.
+        let has_moved = self.recovery_point() >= self.positions().log_end.offset;
+        if has_moved || self.is_offline() || !self.shared.file_system.contains(&self.directory()) {
             return None;
         }
         let began = self.clock.steady();

@@ -53,3 +53,21 @@ fn a_sync_without_descriptors_can_be_repeated() {
     log.flush_and_move_recovery_point().unwrap();
     assert_eq!((log.recovery_point(), log.has_synced_names()), (Offset(2), true));
 }
+
+#[test]
+fn leader_epochs_are_saved_once_there_are_descriptors() {
+    let disk = Disk::new(500);
+    let watcher = Arc::new(NoDescriptors::default());
+    let directory = disk.open_watched(watcher.clone()).unwrap();
+    let log = disk.open_log(&directory).unwrap();
+    *watcher.0.lock() = Some(".tmp");
+    log.lock().assign_epoch(LeaderEpoch(7)).unwrap();
+    append(&log, &[batch(1, 300)]);
+    let has_epoch = || {
+        std::fs::read_to_string(log.directory().join("leader-epoch-checkpoint")).is_ok_and(|text| text.contains("7 0"))
+    };
+    assert!(!has_epoch());
+    *watcher.0.lock() = None;
+    log.flush_and_move_recovery_point().unwrap();
+    assert!(has_epoch());
+}
