@@ -84,6 +84,13 @@ SIZES        _ => panic!("no supported API has this key"),
 }
 """
 
+RESPONSE_SHAPES = """\
+use crate::wire::shape::{BOOL, BYTES, INT8, INT16, INT32, INT64, Kind, STRING, Shape, UUID, array, structure, structures};
+
+/// The API keys in ascending order, each with its fields.
+pub(super) const RESPONSES: &[(i16, Shape)] = &[ROWS];
+"""
+
 Field = Dict[str, Any]
 Range = Tuple[int, int]
 
@@ -269,6 +276,11 @@ def responses_table(responses: List[Message]) -> str:
     return f"use crate::wire::messages;\n\nresponses! {{\n{''.join(lines)}}}\n"
 
 
+def response_shapes(responses: List[Message]) -> str:
+    rows = "".join(f"({one.key}, &[{one.shape(one.fields)}]), // {one.name[:-8]}\n" for one in responses)
+    return RESPONSE_SHAPES.replace("ROWS", rows)
+
+
 def main() -> None:
     release = re.sub(r".*kafka-clients-|\.jar$", "", sys.argv[1])
     messages = read(sys.argv[1])
@@ -276,6 +288,7 @@ def main() -> None:
     responses = [messages[one.name.replace("Request", "Response")] for one in requests]
     write("definitions/requests.rs", "The fields of every supported request.", release, requests_table(requests))
     write("definitions/responses.rs", "The error codes and the throttle time of every supported response.", release, responses_table(responses))
+    write("definitions/response_shapes.rs", "The fields of every supported response.", release, response_shapes(responses))
     missing = [messages[name] for name in MISSING if messages[name] in requests + responses]
     write("messages/mod.rs", ABOUT_MESSAGES, release, MESSAGES + "".join(one.module() for one in missing))
 

@@ -4,6 +4,7 @@
 
 use super::Error;
 use crate::wire::ApiKey;
+use crate::wire::guard::check_response;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use futures_util::future::BoxFuture;
 use kafka_protocol::messages::RequestHeader;
@@ -87,6 +88,7 @@ impl RawResponse {
         self.skip_header(R::Response::header_version(self.version))?;
         // A response that the crate knows only in an earlier version than its request has the same fields in both.
         let version = self.version.min(R::Response::VERSIONS.max);
+        check_response(R::KEY, version, &self.frame).map_err(|error| self.unreadable(&error))?;
         R::Response::decode(&mut self.frame, version).map_err(|error| self.unreadable(&error))
     }
 
@@ -146,4 +148,18 @@ pub(super) fn encode<R: Request>(request: &R, header: Header) -> Result<BytesMut
 
 fn api_name(key: i16) -> String {
     kafka_protocol::messages::ApiKey::try_from(key).map_or_else(|()| key.to_string(), |api| format!("{api:?}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use kafka_protocol::messages::ApiVersionsRequest;
+
+    #[test]
+    fn a_response_that_claims_billions_of_elements_is_an_error() {
+        let frame = [0, 0, 0, 7, 0, 0, 0xff, 0xff, 0xff, 0xff, 0x07][..].into();
+        let response = RawResponse { address: "source".into(), version: 3, correlation_id: 7, frame };
+        let error = response.decode::<ApiVersionsRequest>().unwrap_err().to_string();
+        assert!(error.contains("an array"), "{error}");
+    }
 }

@@ -1,8 +1,9 @@
 //! Apache Kafka's definitions of requests and responses: their versions and fields.
 //!
-//! `requests.rs` and `responses.rs` are generated for the APIs in the table of [`api`](super::api).
+//! The other files here are generated for the APIs in the table of [`api`](super::api).
 
 mod requests;
+mod response_shapes;
 
 /// Implements [`Response`]. The name of a list is followed by the error codes of its elements, in brackets.
 macro_rules! responses {
@@ -65,6 +66,12 @@ pub(super) const fn find(key: i16) -> &'static Definition {
         row += 1;
     }
     panic!("this API has no definition yet: run tests/message_definitions.py")
+}
+
+/// The fields of an API's response; `None` if the API is not supported.
+pub(super) fn response_shape(key: i16) -> Option<Shape> {
+    let all = response_shapes::RESPONSES;
+    all.binary_search_by_key(&key, |(key, _)| *key).ok().map(|row| all[row].1)
 }
 
 /// The throttle time and error codes of a response.

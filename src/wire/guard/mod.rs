@@ -1,4 +1,4 @@
-//! Checks the body of a request before the `kafka-protocol` crate decodes it.
+//! Checks the body of a request before the `kafka-protocol` crate decodes it. Responses get the same walk with wider limits.
 //!
 //! The crate passes the count of an array directly to `Vec::with_capacity`, so that four bytes can request 150 GB, and a failed
 //! allocation aborts the process. The guard walks the body along a compact table of shapes, reads every length as the crate does, and
@@ -20,6 +20,7 @@ mod tests;
 
 use super::api::ApiKey;
 use super::codec::{Format, Reader};
+use super::definitions;
 use super::malformed::Malformed;
 use super::shape::{Field, Kind, Shape};
 
@@ -32,6 +33,9 @@ const DECODED_BYTES_PER_BYTE: usize = 8;
 const DECODED_BYTES_LIMIT: usize = 64 << 20;
 /// The number of elements in all arrays of a request. A partition's number takes four bytes, but its result up to several hundred.
 const ELEMENTS_MAX: usize = 1_000_000;
+
+/// The memory for the structs of a response. It suffices for the metadata of three million partitions.
+const RESPONSE_BYTES_LIMIT: usize = 512 << 20;
 
 /// The memory for the first unknown tagged field of a struct (a leaf of a `BTreeMap<i32, Bytes>`), and for each further one.
 const FIRST_UNKNOWN_TAG_DECODED_BYTES: usize = 416;
@@ -55,10 +59,31 @@ pub fn check(api: ApiKey, version: i16, body: &[u8]) -> Result<usize, Malformed>
         return Err(Malformed::new("unsupported version", 0));
     }
     let format = Format { version, is_flexible: api.api().is_flexible(version) };
-    let mut walk =
-        Walk { reader: Reader::new(body, format), format, budget: decoded_bytes_max(body.len()), elements: 0 };
+    let mut walk = Walk {
+        reader: Reader::new(body, format),
+        format,
+        budget: decoded_bytes_max(body.len()),
+        elements: 0,
+        is_request: true,
+    };
     walk.structure(api.api().request())?;
     Ok(walk.reader.position())
+}
+
+/// Checks whether `body` may be decoded as a response. It may have any number of elements, and the crate checks its nulls. APIs that
+/// Klamm lacks, and versions that Kafka 4 has removed, have no shapes and pass unchecked.
+///
+/// # Errors
+/// As [`check`].
+pub fn check_response(key: i16, version: i16, body: &[u8]) -> Result<(), Malformed> {
+    let Some(shape) = definitions::response_shape(key) else { return Ok(()) };
+    let definition = definitions::find(key);
+    if version < definition.versions.0 {
+        return Ok(());
+    }
+    let format = Format { version, is_flexible: version >= definition.flexible_from };
+    Walk { reader: Reader::new(body, format), format, budget: RESPONSE_BYTES_LIMIT, elements: 0, is_request: false }
+        .structure(shape)
 }
 
 struct Walk<'a> {
@@ -68,6 +93,7 @@ struct Walk<'a> {
     budget: usize,
     /// The elements that count towards [`ELEMENTS_MAX`] so far.
     elements: usize,
+    is_request: bool,
 }
 
 #[derive(Clone, Copy)]
@@ -125,7 +151,7 @@ impl Walk<'_> {
         if !matches!(element, Kind::Fixed(1)) {
             self.elements += count;
         }
-        if self.elements > ELEMENTS_MAX {
+        if self.is_request && self.elements > ELEMENTS_MAX {
             return Err(self.reader.malformed("the arrays of the request have more than a million elements"));
         }
         for _ in 0..count {
@@ -157,8 +183,8 @@ impl Walk<'_> {
 
     fn check_null<T>(&self, value: Option<T>, nullability: Nullability) -> Result<(), Malformed> {
         match (value, nullability) {
-            (None, Nullability::Required) => Err(self.reader.malformed("a required field is null")),
-            (Some(_), _) | (None, Nullability::Nullable) => Ok(()),
+            (None, Nullability::Required) if self.is_request => Err(self.reader.malformed("a required field is null")),
+            (_, Nullability::Nullable | Nullability::Required) => Ok(()),
         }
     }
 
@@ -168,7 +194,8 @@ impl Walk<'_> {
                 self.budget = left;
                 Ok(())
             }
-            None => Err(self.reader.malformed("the request would take too much memory")),
+            None if self.is_request => Err(self.reader.malformed("the request would take too much memory")),
+            None => Err(self.reader.malformed("the response would take too much memory")),
         }
     }
 }
