@@ -14,7 +14,10 @@ use tracing::warn;
 /// The default of `interval.ms`, and the longest interval that a client gets.
 const INTERVAL_MAX: Duration = Duration::from_secs(300);
 const ALL_METRICS: &str = "*";
-const COMPILED_BYTES_MAX: usize = 1 << 20;
+/// The limit for a compiled pattern, and for the cache of its automaton.
+const COMPILED_BYTES_MAX: usize = 64 << 10;
+/// The number of patterns in all subscriptions. Further ones match no client.
+const PATTERNS_MAX: usize = 500;
 /// The maximum number of cached lists of metrics.
 const SHARED_LISTS_MAX: usize = 256;
 
@@ -42,7 +45,15 @@ impl Subscriptions {
     pub(super) fn for_client(&mut self, sender: &Sender<'_>, image: &ClusterImage) -> Subscription {
         if !Arc::ptr_eq(&self.source, &image.client_metrics) {
             self.source = image.client_metrics.clone();
-            self.all = self.source.iter().map(|(name, configs)| Compiled::new(name, configs)).collect();
+            let mut count = 0;
+            self.all = self.source.iter().map(|(name, configs)| Compiled::new(name, configs, &mut count)).collect();
+            if count > PATTERNS_MAX {
+                warn!(
+                    count,
+                    ignored = count - PATTERNS_MAX,
+                    "client metrics subscriptions have too many patterns; delete some"
+                );
+            }
             self.lists.clear();
         }
         if self.lists.len() >= SHARED_LISTS_MAX {
@@ -62,22 +73,28 @@ impl Subscriptions {
 }
 
 impl Compiled {
-    fn new(name: &str, configs: &Configs) -> Compiled {
+    /// Adds the number of its patterns to `count`.
+    fn new(name: &str, configs: &Configs, count: &mut usize) -> Compiled {
         let list = |setting| {
             let items = configs.get(setting).into_iter().flat_map(|text: &String| text.split(','));
             items.map(str::trim).filter(|item| !item.is_empty())
         };
         let compile = |(property, pattern): (&str, &str)| {
+            *count += 1;
+            if *count > PATTERNS_MAX {
+                return (property.trim().to_owned(), None);
+            }
             // As in Java, classes such as `\w` have only ASCII.
             let whole = RegexBuilder::new(&format!(r"\A(?:{})\z", pattern.trim()))
                 .unicode(false)
                 .size_limit(COMPILED_BYTES_MAX)
+                .dfa_size_limit(COMPILED_BYTES_MAX)
                 .build();
             if whole.is_err() {
                 warn!(
                     name,
                     settings = pattern,
-                    "a client metrics subscription matches no client; write its pattern without look-around, back references or \\Q"
+                    "a client metrics subscription matches no client; write a short pattern without look-around, back references or \\Q"
                 );
             }
             (property.trim().to_owned(), whole.ok())
@@ -110,4 +127,20 @@ fn property_of(sender: &Sender<'_>, property: &str) -> Option<String> {
         "client_source_port" => sender.peer.port().to_string(),
         _ => return None,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn patterns_are_limited_in_size_and_number() {
+        let is_compiled = |pattern: &str, mut count| {
+            let configs = [("match".to_owned(), format!("client_id={pattern}"))].into();
+            Compiled::new("billing", &configs, &mut count).patterns["client_id"].is_some()
+        };
+        assert!(is_compiled(r"billing-\w{1}.{100}", PATTERNS_MAX - 1));
+        assert!(!is_compiled("billing", PATTERNS_MAX));
+        assert!(!is_compiled(&".{1000}".repeat(8), 0));
+    }
 }
