@@ -50,7 +50,7 @@ pub struct Patterns(RegexSet);
 impl MirrorConfig {
     /// A mirror of all topics and groups, without an address yet.
     pub fn new(name: &str) -> MirrorConfig {
-        let included = Patterns::new(&["(?s).*"]).expect("the expression is valid");
+        let included = Patterns::new(&[".*"]).expect("the expression is valid");
         let all = Selection { included, excluded: Patterns::default() };
         MirrorConfig {
             name: name.to_owned(),
@@ -112,7 +112,7 @@ impl Patterns {
                 "'{invalid}' is not a regular expression: write a name, or a pattern such as orders.*"
             ));
         }
-        let whole = expressions().map(|expression| format!("^(?:{expression})$"));
+        let whole = expressions().map(|expression| format!("^(?s:{expression})$"));
         RegexSet::new(whole).map(Patterns).map_err(|_| "the patterns are too large: write fewer or simpler ones".into())
     }
 
