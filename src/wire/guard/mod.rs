@@ -7,7 +7,7 @@
 //! Invariants. An accepted body
 //! * begins with one request of its API and version, whose length is returned. Bytes after it are skipped;
 //! * has no array that claims more elements than the following bytes can hold;
-//! * has at most [`ELEMENTS_MAX`] elements in all its arrays, apart from single bytes;
+//! * has at most `ELEMENTS_MAX` elements in all its arrays, apart from single bytes;
 //! * takes at most [`decoded_bytes_max`] bytes once it is decoded, in addition to the copy of its own bytes;
 //! * is read by the crate at the same positions: every known tagged field has exactly the stated size, varints have no excess bits,
 //!   and a nullable struct begins with 1 or −1.
