@@ -3,6 +3,7 @@
 use super::pair::{Pair, log, orders, wait_for, wait_for_output, wait_for_row};
 use crate::support::batch::Batch;
 use crate::support::broker::Broker;
+use crate::support::console::Console;
 use crate::support::requests::{new_producer, produce, produce_at, set};
 use crate::support::transactions::abort_commit_and_begin;
 use serde_json::json;
@@ -31,6 +32,8 @@ fn a_retry_across_the_switch_is_stored_once_and_late_records_are_reported() {
     send(&pair.target, "b", 1);
     pair.there.output("seq 2 | klamm produce orders");
     wait_for_row(&pair.here, "topics", &json!({"state": "promoted", "cause": "has 2 offsets"}));
+    let metrics = Console::of(&pair.target).get("/metrics").1;
+    assert!(metrics.contains(r#"klamm_mirror_late_records{mirror="prod",topic="orders"} 2"#));
     assert_eq!(pair.here.output("klamm consume orders --exit"), "a\nb\n");
     pair.here.fails("klamm mirror reset prod orders -y", 2, "was promoted");
 }

@@ -15,7 +15,10 @@ fn a_deleted_topic_stops_and_others_continue() {
     pair.here.fails("klamm mirror reset prod -y", 2, "may be the only copy");
     pair.here.fails("klamm mirror promote prod", 2, "--force");
     let console = Console::of(&pair.target);
-    assert!(console.get("/metrics").1.contains(r#"klamm_mirror_topic_failing{mirror="prod",topic="orders"} 1"#));
+    let metrics = console.get("/metrics").1;
+    assert!(metrics.contains(r#"klamm_mirror_topic_failing{mirror="prod",topic="orders"} 1"#));
+    assert!(metrics.contains(r#"klamm_mirror_lag_seconds{mirror="prod",topic="other"} "#));
+    assert!(metrics.contains(r#"klamm_mirror_problems{mirror="prod"} "#));
     assert!(console.get("/").1.contains("Mirror prod cannot copy topic orders."));
     assert!(console.get("/mirrors").1.contains("was deleted"));
     assert_eq!(console.json("/mirrors")["topics"][0]["state"], "stopped");
