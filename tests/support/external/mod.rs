@@ -1,12 +1,13 @@
 //! Programs of others: Apache Kafka, Java, Python and what they install. Only `interop` and `system` compile this module.
 //!
-//! Packages of Maven, pip, Go and npm are installed under `target/`. A missing system package fails the test, with the command to install it.
+//! Packages of Maven, pip, Go, npm and conda-forge are installed under `target/`. A missing system package fails the test, with the command to install it.
 #![allow(dead_code)]
 
 pub mod apache_kafka;
 pub mod apicurio;
 mod class_archive;
 pub mod commands;
+pub mod conda;
 pub mod go;
 pub mod java;
 pub mod kept;
