@@ -1,0 +1,42 @@
+{{- /*
+Empty volumes look the same at the first start and after their loss, so the difference is stored outside of them. Helm creates the
+ConfigMap after the Job has succeeded, and `helm uninstall` does not delete the objects of hooks. files/start reads it.
+*/ -}}
+{{- $name := include "klamm.name" . -}}
+{{- $isRecorded := lookup "v1" "ConfigMap" .Release.Namespace (printf "%s-founded" $name) -}}
+{{- if and .Values.foundOnce (not .Values.maintenance) (not $isRecorded) -}}
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ $name }}-founding
+  annotations:
+    helm.sh/hook: post-install,post-upgrade
+    helm.sh/hook-weight: "-2"
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+spec:
+  activeDeadlineSeconds: 3600
+  template:
+    spec:
+      {{- include "klamm.podDefaults" . | nindent 6 }}
+      restartPolicy: Never
+      containers:
+        - name: wait
+          {{- include "klamm.containerDefaults" . | nindent 10 }}
+          env:
+            - { name: KLAMM_ADMIN_LISTEN, value: "{{ $name }}-0.{{ $name }}-nodes.{{ .Release.Namespace }}.svc:9644" }
+            - { name: KLAMM_ADMIN_TLS, value: {{ quote .Values.console.tls }} }
+          command: [sh, -c, until klamm health; do sleep 1; done]
+          resources:
+            requests: { cpu: 10m, memory: 64Mi }
+            limits: { cpu: 250m, memory: 64Mi }
+---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ $name }}-founded
+  annotations:
+    helm.sh/hook: post-install,post-upgrade
+    helm.sh/hook-weight: "-1"
+data:
+  founded: {{ include "klamm.founder" . }}
+{{- end }}
