@@ -77,16 +77,28 @@ const NOT_SETTINGS: &[&str] = &[
     "socket.timeout.ms",
     "ssl.ca.location",
     "streams.version",
+    "tls.key",
     "topic.metadata.refresh.interval.ms",
     "transaction.version",
 ];
 
 /// Extensions of file names.
-const FILE_ENDINGS: &[&str] = &["log", "md", "py", "rs", "toml", "txt", "xml", "yaml"];
+const FILE_ENDINGS: &[&str] = &["crt", "log", "md", "py", "rs", "toml", "txt", "xml", "yaml"];
 
 /// Programs of other projects, whose flags are not checked.
-const OTHER_PROGRAMS: &[&str] =
-    &["valgrind", "cargo", "config/debian/", "docker", "kcat", "kafka-", "kubectl", "maturin", "node", "systemctl"];
+const OTHER_PROGRAMS: &[&str] = &[
+    "valgrind",
+    "cargo",
+    "config/debian/",
+    "docker",
+    "helm",
+    "kcat",
+    "kafka-",
+    "kubectl",
+    "maturin",
+    "node",
+    "systemctl",
+];
 
 /// Options of `cargo bench --bench brokers`, which docs/internals/benchmarks.md lists.
 const BENCHMARK_FLAGS: &[&str] =
