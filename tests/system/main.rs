@@ -7,6 +7,7 @@ mod support;
 
 mod failover;
 mod full_disk;
+mod helm;
 mod installations;
 mod ipv6;
 mod page_cache;
