@@ -69,6 +69,8 @@ pub(super) struct LinkState {
 pub(super) struct TopicFindings {
     pub(super) problem: Option<String>,
     pub(super) skipped_settings: Vec<String>,
+    /// When the last round began that has copied the settings.
+    pub(super) settings_copied_at: Option<TimestampMs>,
     pub(super) late_records: i64,
 }
 

@@ -52,7 +52,10 @@ fn configured(link: &Link, local_topics: &[LocalTopic]) -> MirrorReport {
     }
     for (name, findings) in &state.findings {
         let Some(report) = topics.get_mut(name) else { continue };
-        report.problem = report.problem.take().or_else(|| findings.problem.clone());
+        if report.state != TopicState::Promoted {
+            report.problem = report.problem.take().or_else(|| findings.problem.clone());
+        }
+        report.settings_age_ms = findings.settings_copied_at.map(|at| now.0 - at.0);
         report.skipped_settings.clone_from(&findings.skipped_settings);
         report.late_records = findings.late_records;
     }

@@ -12,7 +12,7 @@ use super::source::SourceImage;
 use super::{access, status, used_ids};
 use crate::client::admin::SettingChanges;
 use crate::client::{Destination, Error, Partition, check, topic_name};
-use crate::config::{LogConfig, Mirrored};
+use crate::config::{LogConfig, MirrorState, Mirrored};
 use crate::kraft::controller::NewTopic;
 use crate::types::TopicId;
 use crate::wire::ErrorCode;
@@ -103,18 +103,20 @@ impl Planner {
 
     async fn copy_topics(&mut self, source: &Source, topics: &Topics) -> Result<(), Error> {
         let link = self.link.clone();
+        let began = link.local.now();
         let names = self.topics_to_compare(&source.image, topics);
         let described = source.cluster.admin().topic_settings(&names).await?;
         let defaults = plan::defaults(&link.local.partitions.config());
         let mut problems = BTreeMap::new();
         let mut new = Vec::new();
         let mut changed = Vec::new();
+        let mut compared = Vec::new();
         for (name, settings) in described {
             let Some(original) = source.image.topics.get(&name) else { continue };
             let mut wanted = match settings {
                 Ok(settings) => plan::wanted_settings(&link.config, &settings, &defaults),
                 Err(code) => {
-                    problems.insert(name, Problem::from(code).to_string());
+                    problems.insert(name, format!("could not read its settings: {}", Problem::from(code)));
                     continue;
                 }
             };
@@ -130,17 +132,21 @@ impl Planner {
                 problems.insert(name.clone(), error.to_string());
             }
             let changes = plan::changes(&link.config, &local.topic.configs, &wanted.configs);
+            compared.push(name.clone());
             changed.extend((!changes.is_empty()).then_some((name, changes)));
         }
         if self.choose_ids(&source.image, &mut new).await {
             problems.extend(self.create(new).await);
         }
         problems.extend(self.alter(source, changed).await?);
+        for name in compared.into_iter().filter(|name| !problems.contains_key(name)) {
+            self.findings.entry(name).or_default().settings_copied_at = Some(began);
+        }
         names.iter().for_each(|name| self.set_problem(name, problems.remove(*name)));
         Ok(())
     }
 
-    /// The new topics, those with new partitions, and the next existing ones.
+    /// The new topics, those with new partitions or a waiting promotion, and the next existing ones.
     fn topics_to_compare<'a>(&mut self, source: &'a SourceImage, topics: &Topics) -> Vec<&'a str> {
         let image = self.link.local.membership.image();
         let mut names = Vec::new();
@@ -152,6 +158,7 @@ impl Planner {
                     self.set_problem(name, Some(owner.map_or(Problem::LocalTopic, Problem::OtherMirror).to_string()));
                 }
                 Some(local) if !is_copied(source, name, local) => self.set_problem(name, None),
+                Some(local) if local.mirrored.state == MirrorState::Promoting => names.push(name.as_str()),
                 Some(local) if local.topic.partitions.len() >= original.partitions.len() => {
                     existing.push(name.as_str())
                 }
@@ -255,9 +262,12 @@ impl Planner {
         // Settings are requested by name. Those of a topic that was created again must not compact the old records.
         let image = SourceImage::read(&source.cluster, &self.link.config).await?;
         let topics = self.link.topics();
-        changed.retain(|(name, _)| topics.get(name).is_some_and(|local| is_copied(&image, name, local)));
+        changed.retain(|(name, _)| topics.get(name).is_some_and(|local| local.mirrored.state.is_copying()));
+        let (changed, absent): (Vec<_>, Vec<_>) =
+            changed.into_iter().partition(|(name, _)| is_copied(&image, name, &topics[name]));
+        let absent = absent.into_iter().map(|(name, _)| (name, Problem::Missing.to_string()));
         let failed = self.link.local.admin().alter_topics(&changed).await?;
-        Ok(failed.into_iter().map(|(name, error)| (name, error.to_string())).collect())
+        Ok(failed.into_iter().map(|(name, error)| (name, error.to_string())).chain(absent).collect())
     }
 
     /// Stops the topics that were deleted at the source, or created again.

@@ -42,6 +42,8 @@ pub struct TopicReport {
     pub open_transactions: Vec<(i32, i64)>,
     /// The settings of the source's topic that Klamm does not accept.
     pub skipped_settings: Vec<String>,
+    /// The age of the last complete copy of the other settings.
+    pub settings_age_ms: Option<i64>,
     /// After a promotion: the number of offsets at the source that were not copied.
     pub late_records: i64,
 }
@@ -151,6 +153,7 @@ impl TopicReport {
         self.progress.merge(other.progress);
         self.open_transactions.extend(other.open_transactions);
         self.skipped_settings.extend(other.skipped_settings);
+        self.settings_age_ms = self.settings_age_ms.into_iter().chain(other.settings_age_ms).min();
         self.late_records = self.late_records.max(other.late_records);
     }
 }

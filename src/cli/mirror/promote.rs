@@ -1,7 +1,7 @@
 //! `klamm mirror promote`.
 //!
 //! Invariant: without `--force`, topics are promoted only after the source has confirmed, since the start of the command, that all their
-//! records are committed here, and the offsets of groups were copied after that.
+//! records and settings are committed here, and the offsets of groups were copied after that.
 
 use super::changes::{names, new_state};
 use super::status::{find, select};
@@ -20,8 +20,9 @@ use tokio::time::{Instant, sleep};
 
 /// For how long the source must have had no new record.
 const QUIET_MS_MIN: i64 = 3000;
-const RETENTION_WARNING: &str =
-    "After the promotion, each topic's retention deletes old records again. Stopped topics get an unlimited one.";
+const RETENTION_WARNING: &str = "After the promotion, each topic's retention deletes old records again. Topics that have stopped, or \
+                                 whose settings could not be copied, get an unlimited one.";
+const RETENTION_LIMITS: [&str; 2] = ["retention.ms", "retention.bytes"];
 const POLL_PAUSE: Duration = Duration::from_millis(200);
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -89,7 +90,8 @@ fn confirm(arguments: &Arguments, status: &MirrorStatus, pending: &[&TopicReport
     let missing =
         status.topics.values().filter(|topic| arguments.topics.is_empty() && topic.state == TopicState::Missing);
     let topics: Vec<&TopicReport> = pending.iter().copied().chain(missing).collect();
-    if let Some(topic) = topics.iter().find(|topic| !arguments.force && !topic.state.is_copying()) {
+    let is_blocked = |topic: &TopicReport| !topic.state.is_copying() || retention_risk(topic).is_some();
+    if let Some(topic) = topics.iter().find(|topic| !arguments.force && is_blocked(topic)) {
         let reason = obstacle(topic).unwrap_or_default();
         return Err(usage(format!("cannot promote {}: {reason}. To promote other topics, name them", topic.name)));
     }
@@ -108,14 +110,27 @@ fn confirm(arguments: &Arguments, status: &MirrorStatus, pending: &[&TopicReport
 /// The change that promotes a topic.
 fn promotion(topic: &TopicReport, arguments: &Arguments) -> Result<(String, SettingChanges), Failure> {
     let mut changes = new_state(MirrorState::Promoted);
-    if topic.state == TopicState::Stopped {
+    if let Some(cause) = retention_risk(topic) {
         if !arguments.force {
-            return Err(usage(format!("topic {} has just stopped; see `klamm mirror status`", topic.name)));
+            return Err(usage(format!("cannot promote {}: {cause}", topic.name)));
         }
-        // It may have waited for longer than its retention, as the only copy.
-        changes.extend(["retention.ms", "retention.bytes"].map(|name| (name.to_owned(), Some("-1".to_owned()))));
+        eprintln!(
+            "klamm: topic {} gets an unlimited retention. Set its limits with `klamm topic alter`",
+            printable(&topic.name)
+        );
+        changes.extend(RETENTION_LIMITS.map(|name| (name.to_owned(), Some("-1".to_owned()))));
     }
     Ok((topic.name.clone(), changes))
+}
+
+/// Why the retention of a topic could delete records that should stay: its settings are not those of the source, or it has stopped and may
+/// have waited for longer than its retention, as the only copy.
+fn retention_risk(topic: &TopicReport) -> Option<String> {
+    let deletes = |name: &&String| RETENTION_LIMITS.contains(&name.as_str()) || *name == "cleanup.policy";
+    let skipped = topic.skipped_settings.iter().find(deletes);
+    let skipped = skipped
+        .map(|name| format!("the source's {name} is not valid here. Change it there, or add it to `exclude_settings`"));
+    topic.problem.clone().or(skipped).filter(|_| topic.state != TopicState::Promoted)
 }
 
 async fn wait_until_complete(cluster: &Cluster, arguments: &Arguments, topics: &[String]) -> bool {
@@ -134,10 +149,15 @@ async fn wait_until_complete(cluster: &Cluster, arguments: &Arguments, topics: &
             return incomplete;
         }
         let since = *complete_since.get_or_insert_with(Instant::now);
-        if status.groups_age_ms.is_some_and(|age_ms| is_after(age_ms, since)) {
-            return None;
-        }
-        Some(status.problems.keys().next().map_or("the offsets of groups are being copied", String::as_str).to_owned())
+        let has_old_settings = |topic: &&TopicReport| {
+            topic.state.is_copying() && !topic.settings_age_ms.is_some_and(|age_ms| is_after(age_ms, began))
+        };
+        let awaited = match topics.iter().filter_map(|name| status.topics.get(name)).find(has_old_settings) {
+            Some(topic) => format!("the settings of {} are not copied yet", topic.name),
+            None if status.groups_age_ms.is_some_and(|age_ms| is_after(age_ms, since)) => return None,
+            None => "the offsets of groups are not copied yet".to_owned(),
+        };
+        Some(status.problems.keys().fold(awaited, |text, problem| format!("{text}; {problem}")))
     })
     .await
 }
@@ -169,6 +189,9 @@ async fn wait(
 
 /// Why the copy of a topic may be incomplete.
 fn obstacle(topic: &TopicReport) -> Option<String> {
+    if let Some(cause) = retention_risk(topic) {
+        return Some(cause);
+    }
     match (topic.lag(), topic.open_transactions.first()) {
         _ if topic.state == TopicState::Promoted => None,
         (None, _) => Some(topic.cause().unwrap_or_else(|| "its lag is unknown".into())),

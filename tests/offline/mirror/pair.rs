@@ -13,6 +13,12 @@ use uuid::Uuid;
 pub const SMALL: [&str; 3] =
     ["offsets.topic.num.partitions=2", "transaction.state.log.num.partitions=2", "group.initial.rebalance.delay.ms=0"];
 
+/// Settings with which ACLs apply to the resources that have any.
+pub const WITH_ACLS: [&str; 2] = [
+    "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+    "allow.everyone.if.no.acl.found=true",
+];
+
 pub struct Pair {
     pub source: Broker,
     pub target: Broker,

@@ -1,10 +1,10 @@
 //! A promotion makes a complete copy writable, and can be repeated after any interruption.
 
-use super::pair::{Pair, log, orders, wait_for, wait_for_output, wait_for_row};
+use super::pair::{Pair, WITH_ACLS, log, orders, source, wait_for, wait_for_output, wait_for_row};
 use crate::support::batch::Batch;
 use crate::support::broker::Broker;
 use crate::support::console::Console;
-use crate::support::requests::{new_producer, produce, produce_at, set};
+use crate::support::requests::{describe_settings, new_producer, produce, produce_at, set};
 use crate::support::transactions::abort_commit_and_begin;
 use serde_json::json;
 
@@ -84,6 +84,29 @@ fn without_its_source_a_promotion_needs_force() {
     pair.here.fails("klamm mirror promote prod --timeout 1s", 1, "nothing was promoted");
     pair.here.fails("klamm mirror promote prod --force", 2, "--yes");
     pair.here.output("klamm mirror promote prod --force -y; echo 4 | klamm produce orders");
+}
+
+#[test]
+fn a_promotion_never_applies_a_retention_that_could_not_be_updated() {
+    for (repair, options, retention) in
+        [("klamm acl delete --topic orders -y", "", "987654321"), ("", "--force -y", "-1")]
+    {
+        let pair = Pair::with_source(source(&WITH_ACLS, "klamm topic create orders retention.ms=1000"), "");
+        wait_for_row(&pair.here, "topics", &json!({"lag": 0}));
+        let acl = "klamm acl create --user '*' --topic orders --operation";
+        pair.there.output(&format!("{acl} all; {acl} describe-configs --deny"));
+        set(&mut pair.source.client(), &orders(), "retention.ms", Some("987654321"));
+        let refused = pair.here.run("klamm mirror promote prod --timeout 2s");
+        assert!(
+            refused.code != Some(0) && refused.errors.contains("could not read its settings"),
+            "{}",
+            refused.errors
+        );
+        pair.there.output(repair);
+        wait_for_output(&pair.here, &format!("klamm mirror promote prod {options}"), "promoted");
+        let settings = pair.target.client().call(&describe_settings(&orders().name, &["retention.ms"]), 4);
+        assert_eq!(settings.results[0].configs[0].value.as_deref(), Some(retention));
+    }
 }
 
 /// The steps are the two changes of the state, and the marker.

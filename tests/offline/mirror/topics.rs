@@ -1,6 +1,6 @@
 //! Topics, partitions, settings and rules follow the source, and obstacles are named.
 
-use super::pair::{Pair, orders, section, source, wait_for, wait_for_output, wait_for_row};
+use super::pair::{Pair, WITH_ACLS, orders, section, source, wait_for, wait_for_output, wait_for_row};
 use crate::support::cluster::reserve_address;
 use crate::support::programs::shell::Shell;
 use crate::support::requests::{text, wait_until_led};
@@ -61,11 +61,10 @@ fn replacing_all_settings_does_not_promote_a_topic() {
 
 #[test]
 fn a_missing_permission_is_named_until_it_is_granted() {
-    let settings = [&format!("authorizer.class.name={AUTHORIZER}"), "allow.everyone.if.no.acl.found=true"];
     let allow = "klamm acl create --user '*' --topic orders --operation";
     let commands =
         format!("for t in orders other; do echo x | klamm produce $t; done; {allow} describe,describe-configs");
-    let pair = Pair::with_source(source(&settings, &commands), "");
+    let pair = Pair::with_source(source(&WITH_ACLS, &commands), "");
     wait_for_row(&pair.here, "topics", &json!({"topic": "orders", "lag": null, "cause": "denies access"}));
     wait_for_row(&pair.here, "topics", &json!({"topic": "other", "lag": 0}));
     let checked = pair.here.run("klamm mirror check prod");
