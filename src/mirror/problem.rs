@@ -3,6 +3,7 @@
 use crate::client::Error;
 use crate::types::{LeaderEpoch, Offset};
 use crate::wire::ErrorCode;
+use std::time::Duration;
 
 /// A cause that may end by itself. The mirror keeps trying.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -17,6 +18,12 @@ pub(super) enum Problem {
     Forbidden,
     #[error("the source responds with {}; retrying", crate::wire::name_of(.0.code()))]
     Refused(ErrorCode),
+    #[error(
+        "a quota of the source withholds all records; the next attempt is in {} s. Raise the mirror's quota there: \
+         `consumer_byte_rate` must exceed a tenth of the largest batch",
+        .0.as_secs()
+    )]
+    Quota(Duration),
     #[error("the source is older than Apache Kafka 2.8. Upgrade it first")]
     OldBroker,
     #[error(

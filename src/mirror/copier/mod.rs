@@ -2,7 +2,7 @@
 //!
 //! Invariants:
 //! * one task appends for all brokers of the source, so a partition whose leader changes there never has two writers;
-//! * each broker of the source has at most one request, and a slow one delays only its own partitions;
+//! * each broker of the source has at most one fetch, and a slow one delays only its own partitions;
 //! * a partition waits for its followers, so that a fast source cannot push them out of the ISR.
 
 mod partition_copy;
@@ -22,7 +22,7 @@ use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use kafka_protocol::messages::FetchRequest;
 use partition_copy::{Origin, PartitionCopy};
-use requests::{Request, Response, Route, Wanted};
+use requests::{ListedEnds, Request, Response, Route, Wanted};
 use source_broker::SourceBroker;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -46,8 +46,8 @@ struct Copier {
     delayed: BTreeMap<Key, Instant>,
     /// When the mirror's `rate` allows the next request.
     paced_until: Instant,
-    /// The length of the last pause for that rate or a quota, and its end.
-    throttled: Option<(Duration, Instant)>,
+    /// The latest end of a pause for that rate or a quota.
+    throttled_until: Option<Instant>,
     copied_bytes: u64,
 }
 
@@ -64,12 +64,16 @@ pub(super) async fn run(link: Arc<Link>) {
     let mut sources = link.source.subscribe();
     let mut copier = Copier::new(link);
     let mut requests = FuturesUnordered::new();
+    let mut listings = FuturesUnordered::new();
     let mut next_tick = Instant::now();
     copier.assign();
     loop {
         if Instant::now() >= next_tick {
             copier.publish_progress();
             copier.follow_log_starts().await;
+            if listings.is_empty() {
+                listings.extend(copier.start_listing());
+            }
             next_tick = Instant::now() + TICK;
         }
         let now = Instant::now();
@@ -79,6 +83,7 @@ pub(super) async fn run(link: Arc<Link>) {
             biased;
             changed = applied.changed() => if changed.is_ok() { copier.assign() } else { return },
             _ = sources.changed() => copier.assign(),
+            Some(listed) = listings.next() => copier.handle_listing(listed),
             Some(exchange) = requests.next() => copier.handle_exchange(exchange).await,
             () = sleep_until(wake_at) => {}
         }
@@ -94,7 +99,7 @@ impl Copier {
             brokers: BTreeMap::new(),
             delayed: BTreeMap::new(),
             paced_until: Instant::now(),
-            throttled: None,
+            throttled_until: None,
             copied_bytes: 0,
         }
     }
@@ -232,17 +237,28 @@ impl Copier {
             .with_max_bytes(bytes_max as i32)
     }
 
+    /// Asks for the source's ends of the partitions whose fetches a throttle delays, so that their lag stays current.
+    fn start_listing(&self) -> Option<BoxFuture<'static, ListedEnds>> {
+        let source = self.source.clone().filter(|_| self.throttled_until.is_some())?;
+        let now = self.link.local.now();
+        let due = self.copies.iter().filter(|(_, copy)| copy.needs_listed_end(now));
+        let wanted: Vec<_> =
+            due.filter_map(|(key, copy)| Some(Wanted::new(*key, copy, copy.origin.clone().ok()?))).collect();
+        if wanted.is_empty() { None } else { Some(Box::pin(requests::list_ends(source, wanted, now))) }
+    }
+
     /// Measures all partitions, and logs new problems once for each topic.
     fn publish_progress(&mut self) {
         let now = self.link.local.now();
-        self.throttled.take_if(|(_, end)| end.elapsed() > 2 * TICK);
-        let paused_ms = self.throttled.map_or(0, |(pause, _)| pause.as_millis() as i64);
+        self.throttled_until.take_if(|end| end.elapsed() > 2 * TICK);
         let mut progress = BTreeMap::<TopicId, Progress>::new();
         let mut logged = BTreeSet::new();
         for ((id, _), copy) in &mut self.copies {
             // A response omits the partitions that have not changed.
             let broker = copy.broker().and_then(|broker| self.brokers.get(&broker)).filter(|_| copy.is_requested);
-            if let Some(sent_at) = broker.and_then(|broker| broker.confirmed_at) {
+            if let Some(problem) = broker.and_then(SourceBroker::quota_problem) {
+                copy.set_problem(problem, now);
+            } else if let Some(sent_at) = broker.and_then(|broker| broker.confirmed_at) {
                 copy.confirm(sent_at);
             }
             let problem = copy.lasting_problem(now).filter(|problem| **problem != Problem::NoContact);
@@ -251,7 +267,7 @@ impl Copier {
                 warn!(name = self.link.config.name, %topic, %partition, %error, "could not mirror partition; retrying");
             }
             copy.is_problem_logged = problem.is_some();
-            progress.entry(*id).or_default().merge(copy.progress(now, paused_ms));
+            progress.entry(*id).or_default().merge(copy.progress(now, self.throttled_until));
         }
         let mut state = self.link.state.lock();
         state.progress = progress;

@@ -19,6 +19,7 @@ use kafka_protocol::messages::fetch_request::FetchPartition;
 use kafka_protocol::messages::fetch_response::PartitionData;
 use std::ops::Range;
 use std::sync::Arc;
+use tokio::time::Instant;
 use uuid::Uuid;
 
 /// Large enough for a link with a long round trip.
@@ -27,6 +28,8 @@ const FETCH_BYTES_MAX: i32 = 2 << 20;
 const PROBLEM_MS_MIN: i64 = 2000;
 /// Without a response for this long, the lag is unknown.
 const SILENCE_MS_MAX: i64 = 5000;
+/// While a throttle delays the fetches, the source's end is listed at this interval.
+const LISTING_INTERVAL_MS: i64 = 1000;
 
 pub(super) struct PartitionCopy {
     pub(super) partition: Arc<Partition>,
@@ -49,6 +52,8 @@ pub(super) struct PartitionCopy {
     source_end: Option<(Offset, TimestampMs)>,
     /// When a request was sent whose response has confirmed it.
     confirmed_at: TimestampMs,
+    /// The high watermark from ListOffsets, and when it was requested. It serves only for the lag.
+    listed_end: Option<(Offset, TimestampMs)>,
     /// An earlier high watermark that is not copied yet, with its time.
     target: Option<(Offset, TimestampMs)>,
     /// When the log was last empty or complete.
@@ -117,6 +122,7 @@ impl PartitionCopy {
             source_epoch: partition.last_record_epoch().unwrap_or(LeaderEpoch::NONE),
             source_end: None,
             confirmed_at: TimestampMs(0),
+            listed_end: None,
             target: None,
             synced_at: mirrored.synced_at,
             complete_until: None,
@@ -305,11 +311,21 @@ impl PartitionCopy {
         self.target.get_or_insert((source_end, sent_at));
     }
 
+    /// Whether the lag needs a newer end of the source than the fetches have returned.
+    pub(super) fn needs_listed_end(&self, now: TimestampMs) -> bool {
+        self.latest_source_end().is_some_and(|(_, time)| now.0 - time.0 >= LISTING_INTERVAL_MS)
+    }
+
+    pub(super) fn record_listed_end(&mut self, end: Offset, sent_at: TimestampMs) {
+        self.listed_end = Some((end, sent_at));
+    }
+
     /// Makes the next request locate it again.
     pub(super) fn reset(&mut self) {
         self.step = Step::Locate;
         self.is_requested = false;
         self.source_end = None;
+        self.listed_end = None;
     }
 
     pub(super) fn set_problem(&mut self, problem: Problem, now: TimestampMs) {
@@ -322,12 +338,13 @@ impl PartitionCopy {
         self.problem.as_ref().filter(|(_, since)| now.0 - since.0 >= PROBLEM_MS_MIN).map(|(problem, _)| problem)
     }
 
-    /// `paused_ms` is the time for which a throttle has delayed the present request.
-    pub(super) fn progress(&self, now: TimestampMs, paused_ms: i64) -> Progress {
-        let is_current = self.problem.is_none() && now.0 - self.confirmed_at.0 < SILENCE_MS_MAX + paused_ms;
-        let source_end = self.source_end.filter(|_| is_current);
+    /// `throttled_until` is the end of a present or recent pause for a rate or a quota.
+    pub(super) fn progress(&self, now: TimestampMs, throttled_until: Option<Instant>) -> Progress {
+        let latest =
+            self.latest_source_end().filter(|(_, time)| self.problem.is_none() && now.0 - time.0 < SILENCE_MS_MAX);
+        let source_end = latest.and(self.source_end);
         let committed = self.partition.positions().high_watermark.offset;
-        let lag = source_end.map(|(end, _)| end.0.saturating_sub(committed.0).max(0));
+        let lag = latest.map(|(end, _)| end.0.saturating_sub(committed.0).max(0));
         // Records without a timestamp, or from a wrong clock, say nothing about the lag.
         let complete_until = self.complete_until.filter(|time| (TimestampMs(1)..=now).contains(time));
         let index = self.partition.topic_partition().partition;
@@ -342,9 +359,14 @@ impl PartitionCopy {
             unsynced_ms: self.unsynced_ms(now),
             quiet_ms: Some(source_end.map_or(0, |(_, since)| (self.confirmed_at.0 - since.0).max(0))),
             missed: self.missed,
-            is_throttled: paused_ms > 0 && lag != Some(0),
+            is_throttled: throttled_until.is_some() && lag != Some(0),
             problem: self.lasting_problem(now).map(|problem| format!("partition {index}: {problem}")),
         }
+    }
+
+    /// The source's high watermark, and when it was last confirmed. A listed one that is lower confirms nothing: the source may have diverged.
+    fn latest_source_end(&self) -> Option<(Offset, TimestampMs)> {
+        self.listed_end.max(Some((self.source_end?.0, self.confirmed_at)))
     }
 
     /// Whether the source's cleaner may have removed tombstones or markers that belong to records here.

@@ -1,16 +1,17 @@
 //! The requests to a broker of the source. They change no state, so that several brokers can be asked at a time.
 
 use super::partition_copy::{Located, Origin, PartitionCopy};
+use crate::client::admin::partition_key;
 use crate::client::{Connection, Error, topic_name};
 use crate::config::Mirrored;
 use crate::mirror::link::Source;
 use crate::mirror::problem::Problem;
-use crate::mirror::source::{self, SourceImage};
+use crate::mirror::source::{self, SourceImage, SourceLeader};
 use crate::partition::Partition;
 use crate::record::BatchInfo;
 use crate::replication::{Key, OffsetQuery, list_offsets};
 use crate::runtime::on_blocking_pool;
-use crate::types::{BrokerId, LeaderEpoch, Offset, TimestampMs};
+use crate::types::{BrokerId, Offset, TimestampMs};
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::{FetchRequest, FetchResponse, MetadataRequest};
@@ -31,7 +32,7 @@ pub(super) struct Wanted {
     pub(super) key: Key,
     partition: Arc<Partition>,
     mirrored: Arc<Mirrored>,
-    source_epoch: LeaderEpoch,
+    leader: SourceLeader,
     start_time: Option<TimestampMs>,
 }
 
@@ -42,6 +43,12 @@ pub(super) enum Response {
 
 /// The offsets of a partition at the source, and the header of its last batch here.
 pub(super) type Ends = (Located, Option<BatchInfo>);
+
+/// The high watermarks of partitions at the source.
+pub(super) struct ListedEnds {
+    pub(super) sent_at: TimestampMs,
+    pub(super) ends: Vec<(Key, Offset)>,
+}
 
 /// The way to a broker of the source.
 pub(super) struct Route {
@@ -57,7 +64,7 @@ impl Wanted {
             key,
             partition: copy.partition.clone(),
             mirrored: copy.mirrored.clone(),
-            source_epoch: origin.leader.epoch,
+            leader: origin.leader,
             start_time: copy.start_time(),
         }
     }
@@ -78,6 +85,15 @@ pub(super) async fn send(route: Route, request: Request) -> Result<(Connection, 
         Request::Fetch(request) => connection.ask(|_| *request).await.map(Box::new).map(Response::Fetched),
     };
     Ok((connection, response.map_err(|error| Problem::BrokerUnreachable(route.broker, error))?))
+}
+
+/// Uses other connections than the fetches, which a quota may have muted. The result lacks the partitions that fail.
+pub(super) async fn list_ends(source: Arc<Source>, wanted: Vec<Wanted>, sent_at: TimestampMs) -> ListedEnds {
+    let name = |one: &Wanted| partition_key(one.partition.topic_partition());
+    let leaders = wanted.iter().map(|one| (name(one), one.leader.broker)).collect();
+    let ranges = source.cluster.admin().offset_ranges(&leaders).await.found;
+    let ends = wanted.iter().filter_map(|one| Some((one.key, Offset(ranges.get(&name(one))?.end))));
+    ListedEnds { sent_at, ends: ends.collect() }
 }
 
 async fn locate(connection: &mut Connection, wanted: Vec<Wanted>) -> Result<Response, Error> {
@@ -113,7 +129,7 @@ async fn ask_offsets(
         .iter()
         .map(|one| OffsetQuery {
             partition: one.partition.topic_partition(),
-            epoch: one.source_epoch,
+            epoch: one.leader.epoch,
             timestamp: timestamp(one),
         })
         .collect();

@@ -3,7 +3,7 @@
 //! Invariant: the checkpoint files are written once for all logs of a response that start again or get gaps.
 
 use super::partition_copy::{Append, Interruption, PartitionCopy, Step};
-use super::requests::{Ends, Response};
+use super::requests::{Ends, ListedEnds, Response};
 use super::{Copier, Exchange};
 use crate::mirror::problem::Problem;
 use crate::partition::{FollowerTruncation, Truncation};
@@ -44,10 +44,11 @@ impl Copier {
             Response::Fetched(response) => response,
         };
         if let Ok(milliseconds @ 1..) = u64::try_from(response.throttle_time_ms) {
-            let pause = Duration::from_millis(milliseconds);
-            broker.muted_until = Some(Instant::now() + pause);
-            self.throttled = Some((pause, Instant::now() + pause));
+            broker.muted_until = Some(Instant::now() + Duration::from_millis(milliseconds));
+            self.throttled_until = self.throttled_until.max(broker.muted_until);
         }
+        let is_withheld = response.throttle_time_ms > 0 && response.responses.is_empty();
+        broker.withheld_since = is_withheld.then(|| broker.withheld_since.unwrap_or_else(Instant::now));
         match response.error_code.err() {
             None => broker.session.complete(response.session_id),
             Some(ErrorCode::FetchSessionIdNotFound | ErrorCode::InvalidFetchSessionEpoch) => {
@@ -60,6 +61,14 @@ impl Copier {
             broker.confirmed_at = Some(sent_at);
         }
         self.handle_fetch(id, &response, sent_at).await;
+    }
+
+    pub(super) fn handle_listing(&mut self, ListedEnds { sent_at, ends }: ListedEnds) {
+        for (key, end) in ends {
+            if let Some(copy) = self.copies.get_mut(&key) {
+                copy.record_listed_end(end, sent_at);
+            }
+        }
     }
 
     fn fail_broker(&mut self, id: i32, problem: &Problem) {
@@ -188,7 +197,7 @@ impl Copier {
         let earliest = now.checked_sub(BURST).unwrap_or(now);
         self.paced_until = self.paced_until.max(earliest) + Duration::from_secs_f64(bytes as f64 / rate as f64);
         if self.paced_until > now && bytes > 0 {
-            self.throttled = Some((self.paced_until - now, self.paced_until));
+            self.throttled_until = self.throttled_until.max(Some(self.paced_until));
         }
     }
 }

@@ -1,13 +1,18 @@
 //! The connection and the fetch session with one broker of the source.
 
 use crate::client::{Connection, topic_name};
+use crate::mirror::problem::Problem;
 use crate::replication::{FetchSession, Key};
 use crate::types::{TimestampMs, TopicId};
 use kafka_protocol::messages::fetch_response::FetchableTopicResponse;
 use kafka_protocol::messages::{FetchRequest, TopicName};
 use std::collections::{BTreeSet, HashMap};
+use std::time::Duration;
 use tokio::time::Instant;
 use uuid::Uuid;
+
+/// About three of Kafka's default quota windows. A batch that fits the quota passes within one.
+const WITHHELD_TIME_MAX: Duration = Duration::from_secs(30);
 
 #[derive(Default)]
 pub(super) struct SourceBroker {
@@ -24,6 +29,8 @@ pub(super) struct SourceBroker {
     pub(super) confirmed_at: Option<TimestampMs>,
     /// The end of the pause that a quota of the source demands.
     pub(super) muted_until: Option<Instant>,
+    /// Since when that quota has emptied every response.
+    pub(super) withheld_since: Option<Instant>,
     /// The name and the source's id of each local topic that the session has had.
     topics: HashMap<TopicId, (TopicName, Uuid)>,
     by_name: HashMap<TopicName, TopicId>,
@@ -48,6 +55,13 @@ impl SourceBroker {
         }
         self.by_source_id.insert(source_id, local);
         self.topics.insert(local, (name, source_id));
+    }
+
+    /// The problem if a quota stalls the copy instead of slowing it.
+    pub(super) fn quota_problem(&self) -> Option<Problem> {
+        let next_fetch = self.muted_until?;
+        let is_stalled = next_fetch.duration_since(self.withheld_since?) >= WITHHELD_TIME_MAX;
+        is_stalled.then(|| Problem::Quota(next_fetch.duration_since(Instant::now())))
     }
 
     /// Whether fetches can name topics by their ids.

@@ -146,6 +146,25 @@ fn a_rate_and_a_quota_of_the_source_slow_the_copy() {
 }
 
 #[test]
+fn the_lag_grows_while_a_rate_delays_the_next_fetch() {
+    let pair = Pair::start("klamm topic create orders", "rate = 2000");
+    produce_at(&mut pair.source.client(), &orders(), 0, Batch::of(&[&"x".repeat(500_000)]).build(), 0);
+    pair.wait_until_equal(0);
+    pair.there.output("seq 3 | klamm produce orders");
+    wait_for_row(&pair.here, "topics", &json!({"lag": 3, "cause": "slowed"}));
+    assert_eq!(pair.here.json("klamm mirror promote prod --force -y")[0]["lag"], 3);
+}
+
+#[test]
+fn a_quota_below_one_batch_is_named() {
+    let commands = "klamm topic create orders; klamm quota set --client-id klamm-mirror-prod consumer_byte_rate=2000";
+    let pair = Pair::start(commands, "");
+    wait_for_row(&pair.here, "topics", &json!({"lag": 0}));
+    produce_at(&mut pair.source.client(), &orders(), 0, Batch::of(&[&"x".repeat(500_000)]).build(), 0);
+    wait_for_row(&pair.here, "topics", &json!({"lag": null, "cause": "consumer_byte_rate"}));
+}
+
+#[test]
 fn a_temporary_broker_has_the_topics_when_it_prints_its_address() {
     let source = source(&[], "seq 2 | klamm produce orders-eu; echo x | klamm produce other");
     let there = Shell::new(source.address());
