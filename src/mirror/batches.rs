@@ -31,14 +31,15 @@ impl Batches<'_> {
     /// Finds the batches before the first one that is incomplete or unusable. `from` is the offset of the fetch.
     ///
     /// # Errors
-    /// The first one is unusable.
+    /// The first one is incomplete or unusable.
     pub(super) fn scan(records: &[u8], from: Offset) -> Result<Batches<'_>, Problem> {
         let mut found = Batches { bytes: Cow::default(), first: None, last: None, highest_epoch: LeaderEpoch::NONE };
         let problem = loop {
             let rest = &records[found.bytes.len()..];
             let info = match BatchView::parse(rest) {
                 _ if matches!(rest.get(MAGIC_POSITION), Some(0 | 1)) => break Problem::OldFormat(from),
-                Err(Malformed::HeaderTruncated(_) | Malformed::Truncated { .. }) => return Ok(found),
+                _ if rest.is_empty() => return Ok(found),
+                Err(Malformed::HeaderTruncated(_) | Malformed::Truncated { .. }) => break Problem::Incomplete(from),
                 Ok(batch) if (Offset::ZERO..OFFSET_MAX).contains(&batch.info().base_offset) => *batch.info(),
                 Ok(_) | Err(_) => break Problem::Damaged(from),
             };
@@ -83,5 +84,14 @@ mod tests {
         let original = header(&batch(b"a"));
         assert!(are_same(&original, &header(&emptied(&original).0)));
         assert!(!are_same(&original, &header(&batch(b"b"))));
+    }
+
+    #[test]
+    fn a_cut_in_the_first_batch_is_a_problem_but_an_empty_response_is_not() {
+        let whole = batch(b"a");
+        for length in 1..whole.len() {
+            assert_eq!(Batches::scan(&whole[..length], Offset(5)), Err(Problem::Incomplete(Offset(5))), "{length}");
+        }
+        assert_eq!(Batches::scan(&[], Offset(5)).unwrap().first, None);
     }
 }

@@ -138,7 +138,9 @@ impl Check {
                 for found in &topic.partitions {
                     let batches =
                         Batches::scan(found.records.as_deref().unwrap_or_default(), Offset(found.log_start_offset));
-                    if let Some(problem) = found.error_code.err().map(Problem::from).or(batches.err()) {
+                    // A batch may be larger than the probe.
+                    let unusable = batches.err().filter(|problem| !matches!(problem, Problem::Incomplete(_)));
+                    if let Some(problem) = found.error_code.err().map(Problem::from).or(unusable) {
                         self.fail(&topic.topic, &problem);
                     }
                 }

@@ -33,6 +33,8 @@ pub(super) enum Problem {
     OldFormat(Offset),
     #[error("the source sent a damaged batch at offset {0}. Check its log with kafka-dump-log")]
     Damaged(Offset),
+    #[error("the source sent only a part of the batch at offset {0}. Check its log with kafka-dump-log, and any proxy")]
+    Incomplete(Offset),
     #[error(
         "the source does not list this topic or partition. Check that it exists there, and that the user may describe it"
     )]

@@ -96,6 +96,7 @@ impl Copier {
         for topic in &response.responses {
             let Some(id) = self.brokers.get(&broker).and_then(|broker| broker.local_topic(topic)) else { continue };
             for found in &topic.partitions {
+                let is_first = bytes == 0;
                 bytes += found.records.as_ref().map_or(0, |records| records.len());
                 let key = (id, PartitionIndex(found.partition_index));
                 let Some(copy) = self.find_requested(broker, key).filter(|copy| copy.step != Step::Locate) else {
@@ -105,6 +106,8 @@ impl Copier {
                     Ok(None) => {}
                     Ok(Some(append)) if append.has_gaps || append.at != copy.end() => unprepared.push((key, append)),
                     Ok(Some(append)) => self.append(key, &append, sent_at),
+                    // Only the first batch of a response may exceed the size limits (KIP-74).
+                    Err(Interruption::Retry(Problem::Incomplete(_))) if !is_first => {}
                     Err(interruption) => self.interrupt(key, interruption),
                 }
             }
