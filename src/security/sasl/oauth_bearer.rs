@@ -15,6 +15,9 @@ use crate::config::TokensConfig;
 use serde_json::Value;
 use std::time::{Duration, SystemTime};
 
+/// Ten years. Brokers and clients add the lifetime of a session to their clocks, Java in nanoseconds.
+const LIFETIME_MAX: Duration = Duration::from_secs(10 * 365 * 24 * 60 * 60);
+
 /// Parses and checks a client's message: `n,[a=ID],` and `auth=Bearer TOKEN`, separated by characters with the code 1.
 pub(super) async fn check(message: &[u8], sasl: &Sasl) -> Result<LoginStep, LoginError> {
     let refused = |user: Option<&str>, reason: String| LoginError {
@@ -38,8 +41,7 @@ pub(super) async fn check(message: &[u8], sasl: &Sasl) -> Result<LoginStep, Logi
     if wanted.is_some_and(|wanted| wanted != user) {
         return Err(refused(Some(user), "the client asked to log in as another user".into()));
     }
-    let valid_for = claims.get("exp").and_then(Value::as_f64).map(|seconds| seconds - now_seconds());
-    let valid_for = valid_for.map(|seconds| Duration::try_from_secs_f64(seconds).unwrap_or_default());
+    let valid_for = claims.get("exp").and_then(Value::as_f64).map(|end| session_lifetime(end, now_seconds()));
     Ok(LoginStep::Done { user: user.to_owned(), response: Vec::new(), valid_for })
 }
 
@@ -115,6 +117,10 @@ fn unsigned(token: &str, config: &TokensConfig) -> Result<Claims, &'static str> 
     }
 }
 
+fn session_lifetime(expires_at: f64, now: f64) -> Duration {
+    Duration::try_from_secs_f64((expires_at - now).min(LIFETIME_MAX.as_secs_f64())).unwrap_or_default()
+}
+
 fn now_seconds() -> f64 {
     SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs_f64()
 }
@@ -182,5 +188,13 @@ mod tests {
         assert!(refusal(json!({ "exp": null }), 1500.0).unwrap().contains("'exp'"));
         assert!(refusal(json!({ "exp": "2000" }), 1500.0).unwrap().contains("not a number"));
         assert!(refusal(json!({ "iat": 2001 }), 1500.0).unwrap().contains("before it is valid"));
+    }
+
+    #[test]
+    fn any_expiry_gives_a_lifetime_that_fits_a_clock() {
+        assert_eq!(session_lifetime(1060.0, 1000.0), Duration::from_secs(60));
+        for (expires_at, lifetime) in [(1e19, LIFETIME_MAX), (f64::MAX, LIFETIME_MAX), (f64::MIN, Duration::ZERO)] {
+            assert_eq!(session_lifetime(expires_at, 1000.0), lifetime, "{expires_at}");
+        }
     }
 }
