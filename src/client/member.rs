@@ -7,8 +7,9 @@
 use super::Partition;
 use super::admin::Committer;
 use super::{Cluster, Connection, Destination, Error, check, text, topic_name};
-use crate::wire::{ErrorCode, assigned_partitions};
-use bytes::{Buf, BufMut, Bytes, BytesMut};
+use crate::types::TopicName;
+use crate::wire::{ErrorCode, assigned_partitions, subscription_topics};
+use bytes::{BufMut, Bytes, BytesMut};
 use kafka_protocol::messages::consumer_protocol_assignment::TopicPartition;
 use kafka_protocol::messages::join_group_request::JoinGroupRequestProtocol;
 use kafka_protocol::messages::join_group_response::JoinGroupResponseMember;
@@ -18,7 +19,7 @@ use kafka_protocol::messages::{
     ConsumerProtocolAssignment, ConsumerProtocolSubscription, GroupId, HeartbeatRequest, JoinGroupRequest,
     LeaveGroupRequest, SyncGroupRequest,
 };
-use kafka_protocol::protocol::{Decodable, Encodable, StrBytes};
+use kafka_protocol::protocol::{Encodable, StrBytes};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -200,7 +201,7 @@ async fn assign(
 ) -> Result<Vec<SyncGroupRequestAssignment>, Error> {
     let mut wanted: BTreeMap<String, BTreeSet<&str>> = BTreeMap::new();
     for member in members {
-        for topic in read_subscription(member.metadata.clone()) {
+        for topic in read_subscription(&member.metadata) {
             wanted.entry(topic).or_default().insert(&member.member_id);
         }
     }
@@ -242,11 +243,9 @@ fn encode_version_0(message: &impl Encodable) -> Bytes {
     bytes.freeze()
 }
 
-fn read_subscription(mut bytes: Bytes) -> Vec<String> {
-    let Ok(_version) = bytes.try_get_i16() else { return Vec::new() };
-    // Later versions only append fields.
-    let read = ConsumerProtocolSubscription::decode(&mut bytes, 0);
-    read.map_or_else(|_| Vec::new(), |read| read.topics.iter().map(ToString::to_string).collect())
+/// The valid topic names in a member's subscription. A member with a malformed one gets no partitions.
+fn read_subscription(metadata: &[u8]) -> Vec<String> {
+    subscription_topics(metadata).into_iter().flatten().filter(|name| TopicName::new(name).is_ok()).collect()
 }
 
 #[cfg(test)]
@@ -258,5 +257,14 @@ mod tests {
         let divided = |partitions, members| ranges(partitions, members).collect::<Vec<_>>();
         assert_eq!(divided(7, 3), [0..3, 3..5, 5..7]);
         assert_eq!(divided(1, 2), [0..1, 1..1]);
+    }
+
+    #[test]
+    fn a_malformed_subscription_has_no_topics() {
+        let valid = encode_version_0(&ConsumerProtocolSubscription::default().with_topics(vec![text("a"), text("")]));
+        assert_eq!(read_subscription(&valid), ["a"]);
+        for malformed in [&[0, 0, 0x7f, 0xff, 0xff, 0xff][..], &valid[..8], &[]] {
+            assert!(read_subscription(malformed).is_empty(), "{malformed:?}");
+        }
     }
 }

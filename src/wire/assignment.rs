@@ -1,13 +1,30 @@
-//! Decodes the assignment of a member of a classic consumer group, which the coordinator only passes on.
+//! Decodes the subscription and the assignment of a member of a classic consumer group.
+//!
+//! Invariant: no allocation follows an announced count. The bytes come from other members, and the guard does not look into them.
 //!
 //! Source: `ConsumerProtocolAssignment`. Its later versions add fields only at the end.
 
 use super::codec::{DecodeError, Dialect, Format, Reader};
 use crate::types::{PartitionIndex, TopicName, TopicPartition};
+use bytes::Buf;
 
 /// The partitions in an assignment. Empty if the group is not one of consumers.
 pub fn assigned_partitions(assignment: &[u8]) -> Vec<TopicPartition> {
     read(assignment).unwrap_or_default()
+}
+
+/// The topics of a consumer's subscription. All versions begin with the version, the number of topics, and their names, each after its
+/// length (`ConsumerProtocolSubscription.json`). `None` if it is malformed.
+pub fn subscription_topics(mut metadata: &[u8]) -> Option<Vec<String>> {
+    metadata.try_get_i16().ok().filter(|version| *version >= 0)?;
+    let mut topics = Vec::new();
+    for _ in 0..metadata.try_get_i32().ok()? {
+        let length = usize::try_from(metadata.try_get_i16().ok()?).ok()?;
+        let (name, rest) = metadata.split_at_checked(length)?;
+        topics.push(String::from_utf8(name.to_vec()).ok()?);
+        metadata = rest;
+    }
+    Some(topics)
 }
 
 fn read(assignment: &[u8]) -> Result<Vec<TopicPartition>, DecodeError> {

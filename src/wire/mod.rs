@@ -38,7 +38,7 @@ mod shape;
 pub mod share_status;
 
 pub use api::ApiKey;
-pub use assignment::assigned_partitions;
+pub use assignment::{assigned_partitions, subscription_topics};
 pub use definitions::Response;
 pub use error::{ErrorCode, NONE, name_of};
 pub use frame::{EncodeError, decode, encode_response};

@@ -3,7 +3,7 @@
 use super::member::Member;
 use super::{CONSUMERS, ClassicGroup, GroupState, JoinRequest};
 use crate::types::MemberId;
-use bytes::Buf;
+use crate::wire::subscription_topics;
 use std::collections::HashSet;
 use std::sync::Arc;
 
@@ -60,18 +60,4 @@ fn select(members: &[&Member]) -> Option<Arc<str>> {
     }
     let most = votes.iter().max()?;
     votes.iter().position(|count| count == most).map(|at| common[at].clone())
-}
-
-/// The topics of a consumer's subscription. All versions begin with the version, the number of topics, and their names, each after its
-/// length (`ConsumerProtocolSubscription.json`).
-fn subscription_topics(mut metadata: &[u8]) -> Option<Vec<String>> {
-    metadata.try_get_i16().ok().filter(|version| *version >= 0)?;
-    let mut topics = Vec::new();
-    for _ in 0..metadata.try_get_i32().ok()? {
-        let length = usize::try_from(metadata.try_get_i16().ok()?).ok()?;
-        let (name, rest) = metadata.split_at_checked(length)?;
-        topics.push(String::from_utf8(name.to_vec()).ok()?);
-        metadata = rest;
-    }
-    Some(topics)
 }
