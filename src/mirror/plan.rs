@@ -29,16 +29,22 @@ const OF_CLUSTER: [&str; 9] = [
     "mirror.",
 ];
 /// The settings whose defaults are copied too, because they decide which records a topic accepts and keeps.
-const WITH_DEFAULTS: [&str; 8] = [
+const WITH_DEFAULTS: [&str; 11] = [
     "cleanup.policy",
     "compression.type",
     "delete.retention.ms",
+    "max.compaction.lag.ms",
     "max.message.bytes",
+    "message.timestamp.after.max.ms",
+    "message.timestamp.before.max.ms",
     "message.timestamp.type",
     "min.compaction.lag.ms",
     "retention.bytes",
     "retention.ms",
 ];
+/// Before Kafka 4, it applies to each of the [`TIMESTAMP_LIMITS`] that is missing or unlimited (KIP-937).
+const OLD_TIMESTAMP_LIMIT: &str = "message.timestamp.difference.max.ms";
+const TIMESTAMP_LIMITS: [&str; 2] = ["message.timestamp.after.max.ms", "message.timestamp.before.max.ms"];
 
 /// The settings for the copy of a topic.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -56,6 +62,7 @@ pub(super) fn defaults(broker: &BrokerConfig) -> Configs {
 
 /// Chooses among the settings of the source's topic.
 pub(super) fn wanted_settings(mirror: &MirrorConfig, source: &[TopicSetting], defaults: &Configs) -> WantedSettings {
+    let source = with_current_names(source);
     let mut wanted = WantedSettings::default();
     for TopicSetting { name, value, is_override } in source.iter().filter(|setting| is_copied(mirror, &setting.name)) {
         if *is_override || (WITH_DEFAULTS.contains(&name.as_str()) && defaults.get(name) != Some(value)) {
@@ -118,6 +125,20 @@ pub(super) fn unsynced_ms_max(compaction: &Compaction) -> i64 {
     milliseconds(compaction.tombstone_retention.max(TOMBSTONE_TIME_MIN))
 }
 
+/// Replaces the [`OLD_TIMESTAMP_LIMIT`] by its successors.
+fn with_current_names(source: &[TopicSetting]) -> Vec<TopicSetting> {
+    let mut settings = source.to_vec();
+    let Some(at) = settings.iter().position(|setting| setting.name == OLD_TIMESTAMP_LIMIT) else { return settings };
+    let old = settings.remove(at);
+    for name in TIMESTAMP_LIMITS {
+        settings.retain(|setting| setting.name != name || setting.value.parse() != Ok(i64::MAX));
+        if !settings.iter().any(|setting| setting.name == name) {
+            settings.push(TopicSetting { name: name.into(), ..old.clone() });
+        }
+    }
+    settings
+}
+
 fn is_copied(mirror: &MirrorConfig, setting: &str) -> bool {
     !OF_CLUSTER.iter().any(|prefix| setting.starts_with(prefix)) && !mirror.excluded_settings.matches(setting)
 }
@@ -172,5 +193,16 @@ mod tests {
         let current = configs(&[("segment.ms", "1"), ("flush.messages", "1"), ("mirror.name", "prod")]);
         let changes = changes(&MirrorConfig::new("prod"), &current, &configs(&[("retention.ms", "2")]));
         assert_eq!(changes, [("retention.ms".into(), Some("2".into())), ("segment.ms".into(), None)].into());
+    }
+
+    #[test]
+    fn the_default_limits_for_timestamps_are_copied_from_every_release() {
+        let [after, before] = TIMESTAMP_LIMITS;
+        let unlimited = "9223372036854775807";
+        let copied = |inherited: &[(&str, &str)]| wanted(&MirrorConfig::new("prod"), &[], inherited).configs;
+        assert_eq!(copied(&[(after, "3600000"), (before, "5")]), configs(&[(before, "5")]));
+        assert_eq!(copied(&[(OLD_TIMESTAMP_LIMIT, unlimited)]), configs(&[(after, unlimited)]));
+        let both = [(OLD_TIMESTAMP_LIMIT, "7"), (after, "5"), (before, unlimited)];
+        assert_eq!(copied(&both), configs(&[(after, "5"), (before, "7")]));
     }
 }
