@@ -8,7 +8,7 @@ use crate::client::admin::fetch_request;
 use crate::client::{Cluster, Destination, Error, Isolation, Partition};
 use crate::config::MirrorConfig;
 use crate::runtime::on_blocking_pool;
-use crate::types::{GroupKind, Offset};
+use crate::types::{GroupKind, Offset, TopicName};
 use kafka_protocol::error::ParseResponseErrorCode;
 use kafka_protocol::messages::DescribeUserScramCredentialsRequest;
 use serde::{Deserialize, Serialize};
@@ -61,6 +61,19 @@ impl Check {
     /// Notes that the target has a topic of its own with this name.
     pub fn add_local_topic(&mut self, name: &str) {
         self.fail(name, &Problem::LocalTopic);
+    }
+
+    /// Finds the topics that cannot be created beside these topics of the target.
+    pub fn add_collisions<'a>(&mut self, local: impl Iterator<Item = &'a str>) {
+        let key = |name: &str| TopicName::new(name).ok().map(|name| name.collision_key());
+        let taken: HashMap<String, &str> = local.filter_map(|name| Some((key(name)?, name))).collect();
+        for (name, topic) in &mut self.topics {
+            if let Some(other) =
+                key(name).and_then(|key| taken.get(&key).copied()).filter(|other| *other != name.as_str())
+            {
+                topic.problem.get_or_insert_with(|| Problem::Collision(other.into()).to_string());
+            }
+        }
     }
 
     async fn read_source(&mut self, config: &MirrorConfig) -> Result<(), Error> {

@@ -49,6 +49,11 @@ pub(super) enum Problem {
     Deselected,
     #[error("a topic with this name exists here. Delete it, or add it to `exclude_topics`")]
     LocalTopic,
+    #[error(
+        "its name collides with the topic {0} here, because '.' and '_' count as equal. Delete that topic, or add this one to \
+         `exclude_topics`"
+    )]
+    Collision(String),
     #[error("the topic belongs to the mirror {0}. Give the section that name, or add the topic to `exclude_topics`")]
     OtherMirror(String),
     #[error("too few replicas are in sync here. Run `klamm cluster health`")]

@@ -48,6 +48,7 @@ pub(super) async fn from_file(
 async fn add_local_topics(check: &mut Check, cluster: &Cluster, name: &str) -> Result<(), Error> {
     let local = cluster.metadata(None).await?.topics;
     let mirrored = gather(&cluster.router()).await?.remove(name).unwrap_or_default().topics;
+    check.add_collisions(local.iter().filter_map(|topic| Some(topic.name.as_ref()?.as_str())));
     for topic in local.into_iter().filter_map(|topic| topic.name) {
         if mirrored.get(topic.as_str()).is_none_or(|known| known.state == TopicState::Missing) {
             check.add_local_topic(&topic);

@@ -50,6 +50,15 @@ fn a_local_topic_is_never_touched() {
 }
 
 #[test]
+fn a_check_finds_a_local_topic_whose_name_collides() {
+    let pair = Pair::start("true", "");
+    pair.here.output("klamm topic create orders_eu");
+    pair.there.output("klamm topic create orders.eu");
+    let checked = pair.here.run("klamm mirror check prod");
+    assert!(checked.code == Some(1) && checked.output.contains("the topic orders_eu here"), "{}", checked.output);
+}
+
+#[test]
 fn replacing_all_settings_does_not_promote_a_topic() {
     let pair = Pair::start("echo 1 | klamm produce orders", "");
     pair.wait_until_equal(0);
