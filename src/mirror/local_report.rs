@@ -109,6 +109,8 @@ fn stored(local: &LocalCluster, LocalTopic { topic, mirrored }: &LocalTopic) -> 
         name: topic.name.to_string(),
         state,
         partitions: topic.partitions.len(),
+        local_partitions: topic.partitions.len(),
+        led: led.len(),
         writable: led.iter().filter(|partition| !partition.leads_mirror()).count(),
         problem,
         open_transactions: open_transactions.collect(),

@@ -31,7 +31,11 @@ pub struct TopicReport {
     pub state: TopicState,
     /// The number of partitions here or at the source, whichever is higher.
     pub partitions: usize,
-    /// The number of partitions that the reporting brokers lead, and in which they accept records from producers.
+    /// The number of partitions here.
+    pub local_partitions: usize,
+    /// The number of partitions that the reporting brokers lead. Open transactions in the others are unknown.
+    pub led: usize,
+    /// The number of those in which they accept records from producers.
     pub writable: usize,
     /// Whether the source responds, and has a topic with this name.
     pub is_at_source: bool,
@@ -147,6 +151,8 @@ impl TopicReport {
     pub(super) fn merge(&mut self, other: TopicReport) {
         self.state = self.state.min(other.state);
         self.partitions = self.partitions.max(other.partitions);
+        self.local_partitions = self.local_partitions.max(other.local_partitions);
+        self.led += other.led;
         self.writable += other.writable;
         self.is_at_source |= other.is_at_source;
         self.problem = self.problem.take().or(other.problem);

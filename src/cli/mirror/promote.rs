@@ -208,9 +208,34 @@ fn obstacle(topic: &TopicReport) -> Option<String> {
 fn summary(status: &MirrorStatus, names: &[String]) -> Table {
     let mut table = Table::new(&["topic", "state", "lag", "aborted transactions"]);
     for topic in names.iter().filter_map(|name| status.topics.get(name)) {
-        let aborted =
-            topic.open_transactions.iter().map(|(partition, offset)| format!("{}-{partition}@{offset}", topic.name));
-        table.row(cells![&*topic.name, TopicState::Promoted.name(), topic.lag(), aborted.collect::<Vec<_>>()]);
+        table.row(cells![&*topic.name, TopicState::Promoted.name(), topic.lag(), aborted_transactions(topic)]);
     }
     table
+}
+
+fn aborted_transactions(topic: &TopicReport) -> Vec<String> {
+    let TopicReport { name, local_partitions, led, open_transactions, .. } = topic;
+    let known = open_transactions.iter().map(|(partition, offset)| format!("{name}-{partition}@{offset}"));
+    let leaderless = local_partitions.saturating_sub(*led);
+    let unknown =
+        (leaderless > 0).then(|| format!("unknown in {leaderless} of {local_partitions} partitions (no leader)"));
+    known.chain(unknown).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn transactions_in_a_partition_without_a_leader_are_unknown() {
+        let topic = |led| TopicReport {
+            name: "orders".into(),
+            local_partitions: 3,
+            led,
+            open_transactions: vec![(0, 4)],
+            ..TopicReport::default()
+        };
+        assert_eq!(aborted_transactions(&topic(3)), ["orders-0@4"]);
+        assert_eq!(aborted_transactions(&topic(2)), ["orders-0@4", "unknown in 1 of 3 partitions (no leader)"]);
+    }
 }
