@@ -8,6 +8,7 @@ use super::link::{Duty, Link, Source, TopicFindings};
 use super::local::{CoordinatorKind, LocalTopic};
 use super::plan::{self, Configs};
 use super::problem::{Problem, StopCause};
+use super::query::FROM_MIRROR_TAG;
 use super::source::SourceImage;
 use super::{access, status, used_ids};
 use crate::client::admin::SettingChanges;
@@ -16,6 +17,7 @@ use crate::config::{LogConfig, MirrorState, Mirrored};
 use crate::kraft::controller::NewTopic;
 use crate::types::TopicId;
 use crate::wire::ErrorCode;
+use bytes::Bytes;
 use kafka_protocol::messages::CreatePartitionsRequest;
 use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -241,8 +243,11 @@ impl Planner {
 
     async fn add_partitions(&self, name: &str, count: usize) -> Result<(), Error> {
         let count = i32::try_from(count).unwrap_or(i32::MAX);
-        let topic =
-            CreatePartitionsTopic::default().with_name(topic_name(name)).with_count(count).with_assignments(None);
+        let topic = CreatePartitionsTopic::default()
+            .with_name(topic_name(name))
+            .with_count(count)
+            .with_assignments(None)
+            .with_unknown_tagged_field(FROM_MIRROR_TAG, Bytes::new());
         let request = CreatePartitionsRequest::default().with_topics(vec![topic]).with_timeout_ms(30_000);
         let results = self.link.local.router.ask(Destination::Controller, |_| request).await?.results;
         results

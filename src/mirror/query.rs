@@ -10,6 +10,10 @@ use serde::{Deserialize, Serialize};
 /// The tag of the field in the request and in the response.
 pub const MIRROR_TAG: i32 = 10_030;
 
+/// The tag of an empty field in CreatePartitions, with which a mirror adds partitions to its own topic. It prevents mistakes, and replaces
+/// no permission.
+pub const FROM_MIRROR_TAG: i32 = 10_031;
+
 /// The field of the request.
 #[derive(Debug, Serialize, Deserialize)]
 pub enum Query {

@@ -190,7 +190,10 @@ impl Admin {
             let request = DeleteRecordsRequest::default().with_topics(topics).with_timeout_ms(timeout_ms);
             for topic in self.ask(Destination::Broker(leader), |_| request).await?.topics {
                 for result in topic.partitions {
-                    check(result.error_code, None, format!("{}-{}", topic.name.as_str(), result.partition_index))?;
+                    // The response has no message.
+                    let hint = (result.error_code == ErrorCode::PolicyViolation.code())
+                        .then_some("the topic's cleanup.policy lacks `delete`, or it follows the source of a mirror");
+                    check(result.error_code, hint, format!("{}-{}", topic.name.as_str(), result.partition_index))?;
                 }
             }
             Ok(Vec::new())

@@ -102,6 +102,11 @@ impl Mirrored {
         self.state != MirrorState::Promoted
     }
 
+    /// Whether only the source moves the log start.
+    pub fn follows_log_start(&self) -> bool {
+        self.state.is_copying() && !self.keeps_records
+    }
+
     /// Whether `retention.ms` and `retention.bytes` apply. Otherwise they could delete what the source has, or has lost.
     pub(super) fn has_own_retention(&self) -> bool {
         !self.is_read_only() || (self.keeps_records && self.state.is_copying())

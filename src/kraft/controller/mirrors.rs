@@ -42,6 +42,16 @@ pub(super) fn requested_id(image: &ClusterImage, configs: &Configs) -> Option<To
     (!is_reserved && image.topic_by_id(id).is_none()).then_some(id)
 }
 
+/// Checks whether a client may add partitions. One that the source lacks would leave the lag unknown, and so block offsets and promotion.
+pub(super) fn check_new_partitions(configs: &Configs) -> Result<(), TopicError> {
+    match Mirrored::from_configs(configs).filter(Mirrored::is_read_only) {
+        Some(Mirrored { mirror, .. }) => Err(TopicError::PolicyViolation(format!(
+            "The topic is a read-only copy of another cluster's. Add the partitions there, or run `klamm mirror promote {mirror}`."
+        ))),
+        None => Ok(()),
+    }
+}
+
 /// Gives the new partitions of a topic their first leader epoch.
 pub(super) fn set_first_epoch(configs: &Configs, partitions: &mut [PartitionRegistration]) {
     if let Some(mirrored) = Mirrored::from_configs(configs) {

@@ -21,6 +21,8 @@ pub struct NewPartitions {
     pub count: i32,
     /// The replicas of each new partition; `None` lets the controller choose.
     pub assignments: Option<Vec<Vec<i32>>>,
+    /// Whether a mirror asks for them, because its source has them.
+    pub is_from_mirror: bool,
 }
 
 /// One result per topic, in the order of the request.
@@ -73,6 +75,9 @@ fn decide_topic(
     }
     if count > super::PARTITIONS_PER_REQUEST_MAX {
         return Err(TopicError::PolicyViolation("Excessively large number of partitions per request.".into()));
+    }
+    if !wanted.is_from_mirror {
+        mirrors::check_new_partitions(&topic.configs)?;
     }
     let added = count - present;
     if let Some(assignments) = &wanted.assignments {

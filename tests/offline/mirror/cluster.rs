@@ -53,11 +53,14 @@ fn a_standby_is_promoted_without_its_source_and_without_one_node() {
     let mut targets = start_target(source.address());
     let here = Shell::new(&addresses(&targets));
     wait_for_row(&here, "topics", &json!({"lag": 0}));
+    here.fails("klamm topic add-partitions orders -p 2", 1, "Add the partitions there");
+    Shell::new(source.address()).output("klamm topic add-partitions orders -p 2");
+    wait_for_row(&here, "topics", &json!({"partitions": 2, "lag": 0}));
     wait_for(|| log(&targets[1], 0, 0), |copy| *copy == log(&source, 0, 0));
     source.kill();
     targets[0].kill();
     wait_for_output(&here, "klamm mirror promote prod --force -y && echo done", "done");
-    assert_eq!(here.output("echo new | klamm produce orders; klamm consume orders --exit"), "committed\nnew\n");
+    assert_eq!(here.output("echo new | klamm produce orders -p 0; klamm consume orders --exit"), "committed\nnew\n");
     targets[0].restart();
     wait_for(
         || targets.each_ref().map(|node| log(node, 0, 0)),

@@ -59,6 +59,23 @@ fn a_check_finds_a_local_topic_whose_name_collides() {
 }
 
 #[test]
+fn clients_cannot_add_partitions_to_a_copy_and_can_trim_only_an_archive() {
+    let grow = "klamm topic add-partitions orders -p 2";
+    let trim = "klamm topic trim orders --before 2 -y";
+    let pair = Pair::start("seq 3 | klamm produce orders", "");
+    pair.wait_until_equal(0);
+    pair.here.fails(grow, 1, "Add the partitions there");
+    pair.here.fails(trim, 1, "follows the source");
+    pair.here.output(&format!("klamm mirror promote prod --force -y; {trim}; {grow}"));
+
+    let archive = Pair::with_source(pair.source, "retention = -1");
+    archive.wait_until_equal(0);
+    archive.here.output(trim);
+    archive.there.output("echo 4 | klamm produce orders");
+    wait_for(|| archive.here.output("klamm consume orders --exit"), |values| values == "3\n4\n");
+}
+
+#[test]
 fn replacing_all_settings_does_not_promote_a_topic() {
     let pair = Pair::start("echo 1 | klamm produce orders", "");
     pair.wait_until_equal(0);

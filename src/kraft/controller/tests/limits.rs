@@ -66,7 +66,12 @@ async fn requests_for_too_many_or_too_large_records_change_nothing() {
     create(&controller, vec![topic("a"), topic("b"), topic("c")], Mode::Apply).await.unwrap();
     let before = controller.image().position;
 
-    let grown = ["a", "b", "c"].map(|name| NewPartitions { topic: name.into(), count: 6_000, assignments: None });
+    let grown = ["a", "b", "c"].map(|name| NewPartitions {
+        topic: name.into(),
+        count: 6_000,
+        assignments: None,
+        is_from_mirror: false,
+    });
     let grown = controller.create_partitions(grown.into(), Mode::Apply, &mut MutationQuota::unlimited()).await;
     assert_eq!(grown.err(), Some(Error::RequestTooLarge));
 

@@ -2,6 +2,7 @@
 //!
 //! Advances the log start offset of partitions; −1 stands for the high watermark. Consumers can no longer read records below it;
 //! retention deletes their segments later. Internal topics, and compacted topics without `delete` in `cleanup.policy`, return an error.
+//! So do mirrored topics whose log start follows the source's.
 //! The response waits until the new offsets are on the disks of all live replicas. After `timeout_ms` it has REQUEST_TIMED_OUT, and the
 //! deletion continues.
 //!
@@ -96,7 +97,8 @@ async fn delete(services: &Services, topic: &str, wanted: &DeleteRecordsPartitio
     if partition.topic_partition().topic.is_internal() {
         return Err(ErrorCode::InvalidTopicException);
     }
-    if !partition.config().deletes {
+    let follows_source = partition.config().mirrored.as_ref().is_some_and(|mirrored| mirrored.follows_log_start());
+    if !partition.config().deletes || follows_source {
         return Err(ErrorCode::PolicyViolation);
     }
     let to = match wanted.offset {

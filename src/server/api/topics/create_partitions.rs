@@ -8,6 +8,7 @@
 //! Source: `ControllerApis.createPartitions`, `ReplicationControlManager.createPartitions`.
 
 use crate::kraft::controller::{Mode, NewPartitions, TopicError};
+use crate::mirror::query::FROM_MIRROR_TAG;
 use crate::security::{Operation, Resource};
 use crate::server::api::errors::{controller_error, topic_error, topic_error_text};
 use crate::server::api::{Call, NodeContext, mutation_quota, throttle_ms};
@@ -82,7 +83,13 @@ fn wanted(topic: CreatePartitionsTopic) -> NewPartitions {
         };
         assignments.into_iter().map(ids).collect()
     };
-    NewPartitions { topic: topic.name.to_string(), count: topic.count, assignments: topic.assignments.map(brokers) }
+    let is_from_mirror = topic.unknown_tagged_fields.contains_key(&FROM_MIRROR_TAG);
+    NewPartitions {
+        topic: topic.name.to_string(),
+        count: topic.count,
+        assignments: topic.assignments.map(brokers),
+        is_from_mirror,
+    }
 }
 
 /// Kafka's message, which an unknown topic does not have.
