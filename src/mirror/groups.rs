@@ -6,24 +6,26 @@
 //! * the start offsets of a share group only advance.
 
 use super::link::{Duty, Link};
-use super::local::CoordinatorKind;
+use super::local::{CoordinatorKind, LocalTopic};
 use super::report::{GroupReport, GroupState};
 use super::source::SourceImage;
 use super::status;
 use crate::client::admin::{Admin, Commits, ask_each, partition_key};
-use crate::client::{Cluster, Destination, Error, Partition};
+use crate::client::{Cluster, Destination, Error, Partition, text};
 use crate::config::MirrorState;
-use crate::coordinator::{Commit, CommittedOffset, CopiedOffsets};
+use crate::coordinator::{Commit, CommittedOffset, CopiedOffsets, ListedGroup};
 use crate::types::{GroupId, GroupKind, Offset, PartitionIndex, TopicName};
 use crate::wire::ErrorCode;
 use futures_util::future::join_all;
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use kafka_protocol::messages::DescribeGroupsRequest;
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::ops::Range;
 use std::sync::Arc;
 use tokio::time::sleep;
 
 /// Their records are replicated together.
 const GROUPS_AT_ONCE: usize = 64;
+const DESCRIBED_GROUPS_MAX: usize = 1000;
 /// The offsets of a group are stored in batches of about this size, well below `max.message.bytes`.
 const BATCH_BYTES: usize = 256 << 10;
 
@@ -59,6 +61,10 @@ async fn copy_all(link: &Link, source: &Cluster) -> Result<(), Error> {
     let mut groups = read.found;
     let mut topics = link.topics();
     topics.retain(|_, local| local.mirrored.state.is_copying());
+    match async { denied_groups(source, unlisted_copies(link, &groups, &topics)?).await }.await {
+        Ok(denied) => groups.extend(denied),
+        Err(error) => result = result.and(Err(error)),
+    }
     let mut used = BTreeSet::new();
     for offsets in groups.iter_mut().filter_map(|group| group.offsets.as_mut().ok()) {
         offsets.retain(|(name, index), _| topics.get(name).is_some_and(|local| *index < local.topic.partition_count()));
@@ -106,6 +112,55 @@ async fn read_groups(link: &Link, source: &Admin, broker: i32) -> Result<Vec<Sou
     let committed = source.commits_of_each(broker, &ids).await;
     groups.extend(committed.into_iter().map(|(id, offsets)| SourceGroup { id, is_share_group: false, offsets }));
     Ok(groups)
+}
+
+/// The idle groups here that have copied offsets in these topics, and that the source no longer lists.
+fn unlisted_copies(
+    link: &Link,
+    listed: &[SourceGroup],
+    topics: &BTreeMap<String, LocalTopic>,
+) -> Result<Vec<GroupId>, Error> {
+    if topics.is_empty() {
+        return Ok(Vec::new());
+    }
+    let listed: HashSet<&GroupId> = listed.iter().map(|group| &group.id).collect();
+    let reported = link.state.lock().groups.clone().into_iter().filter(|group| group.state != GroupState::Moved);
+    let reported: HashSet<String> = reported.map(|group| group.id).collect();
+    let is_copy = |group: &ListedGroup| {
+        let Ok((0, offsets)) = link.local.groups.summary(&group.id) else { return false };
+        if group.kind == GroupKind::Share {
+            // Start offsets do not show where they came from.
+            return reported.contains(group.id.as_str());
+        }
+        let mirrored = offsets.iter().filter(|(topic, _)| topics.contains_key(topic.as_str()));
+        mirrored.flat_map(|(_, partitions)| partitions.values()).any(CommittedOffset::is_copied)
+    };
+    let mut groups = link.local.groups.list().map_err(|error| Error::Usage(error.to_string()))?;
+    groups.retain(|group| {
+        !listed.contains(&group.id) && link.config.groups.contains(group.id.as_str()) && is_copy(group)
+    });
+    Ok(groups.into_iter().map(|group| group.id).collect())
+}
+
+/// Those of the groups that the mirror's user may not describe, each with an error. ListGroups omits them like deleted ones.
+async fn denied_groups(source: &Cluster, ids: Vec<GroupId>) -> Result<Vec<SourceGroup>, Error> {
+    let mut denied = Vec::new();
+    for some in ids.chunks(DESCRIBED_GROUPS_MAX) {
+        let names = some.iter().map(|id| text(id.as_str()).into()).collect();
+        let request = DescribeGroupsRequest::default().with_groups(names);
+        // A broker checks the permission before it checks that it is the coordinator.
+        for group in source.router().ask(Destination::AnyBroker, |_| request).await?.groups {
+            if group.error_code == ErrorCode::GroupAuthorizationFailed.code() {
+                let id = GroupId::from(group.group_id.as_str());
+                let error = Error::Usage(format!(
+                    "the source denies access to group {id}, so its offsets here may be outdated. Allow the mirror's user Describe on \
+                     the group, or delete the group here"
+                ));
+                denied.push(SourceGroup { id, is_share_group: false, offsets: Err(error) });
+            }
+        }
+    }
+    Ok(denied)
 }
 
 async fn start_offsets(admin: &Admin, id: &GroupId) -> Result<Commits, Error> {

@@ -1,6 +1,6 @@
 //! The offsets of groups follow until the group moves.
 
-use super::pair::{Pair, orders, wait_for_output, wait_for_row};
+use super::pair::{Pair, WITH_ACLS, orders, source, wait_for_output, wait_for_row};
 use crate::support::requests::{commit_request, new_group};
 use serde_json::json;
 
@@ -53,4 +53,23 @@ fn the_start_offsets_of_a_share_group_follow() {
     }
     pair.here.output("klamm group seek workers -t orders --to 8 -y");
     wait_for_row(&pair.here, "groups", &json!({"group": "workers", "state": "moved"}));
+}
+
+#[test]
+fn a_lost_permission_for_a_group_is_reported_but_its_deletion_is_not() {
+    let commands =
+        "seq 3 | klamm produce orders; for g in billing old; do klamm group seek $g -t orders --to 1 -y; done";
+    let mut pair = Pair::with_source(source(&WITH_ACLS, commands), "");
+    for group in ["billing", "old"] {
+        wait_for_row(&pair.here, "groups", &json!({"group": group, "state": "copied"}));
+    }
+    pair.while_target_is_down(
+        "klamm group delete old -y
+        klamm acl create --user other --group billing --operation read
+        klamm acl create --user other --cluster --operation describe",
+    );
+    wait_for_row(&pair.here, "groups", &json!({"group": "billing", "state": "behind"}));
+    wait_for_row(&pair.here, "problems", &json!({"problem": "denies access to group billing"}));
+    pair.here.output("klamm group delete billing -y");
+    wait_for_output(&pair.here, "klamm mirror status && echo healthy", "healthy");
 }

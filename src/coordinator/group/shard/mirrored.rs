@@ -29,7 +29,8 @@ impl CommittedOffset {
         CommittedOffset { offset, leader_epoch: None, metadata: metadata.into(), committed_at: now, expires_at }
     }
 
-    fn is_copied(&self) -> bool {
+    /// Whether a mirror has stored it.
+    pub fn is_copied(&self) -> bool {
         self.expires_at.is_some_and(|at| at.0.checked_sub(self.committed_at.0) == Some(RETENTION_MS))
     }
 }
