@@ -36,6 +36,8 @@ use tokio_rustls::client::TlsStream;
 const RESPONSE_BYTES_MAX: u32 = 1 << 30;
 /// The fraction of a login's lifetime after which the client logs in again. The broker closes the connection if a request is late.
 const LOGIN_RENEWAL: f64 = 0.5;
+/// With its header, a larger login may exceed the 16 KiB above which Klamm closes the connection by default.
+const LARGE_LOGIN_BYTES: usize = 16_000;
 
 /// A TCP or TLS stream.
 trait Stream: AsyncRead + AsyncWrite + fmt::Debug + Send + Unpin {
@@ -232,7 +234,15 @@ impl Connection {
 
     async fn present(&mut self, tokens: &Tokens) -> Result<(), Error> {
         let who = "this client with a token";
-        if !self.authenticate(tokens.first_message(self.address()).await?, who).await?.is_empty() {
+        let message = tokens.first_message(self.address()).await?;
+        let bytes = message.len();
+        let response = self.authenticate(message, who).await.map_err(|error| match error {
+            Error::Unreachable { .. } if bytes > LARGE_LOGIN_BYTES => self.unreachable(&format!(
+                "the connection failed during a login of {bytes} bytes: the token may exceed the broker's sasl.server.max.receive.size"
+            )),
+            other => other,
+        })?;
+        if !response.is_empty() {
             // The broker has refused the token, and returns its error after this acknowledgement.
             self.authenticate(vec![1], who).await?;
             return Err(self.unreadable(&"the broker has neither accepted nor refused the token"));

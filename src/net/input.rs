@@ -46,13 +46,15 @@ static SHARED: Mutex<Vec<Vec<u8>>> = Mutex::new(Vec::new());
 pub struct FrameError {
     /// The value of the length field.
     pub length: i32,
-    /// The maximum length (`socket.request.max.bytes`).
+    /// The maximum length.
     pub length_max: usize,
+    /// The setting that has this maximum.
+    pub setting: &'static str,
 }
 
 impl fmt::Display for FrameError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let FrameError { length, length_max } = self;
+        let FrameError { length, length_max, setting } = self;
         match OtherProtocol::detect(&length.to_be_bytes()) {
             Some(OtherProtocol::Tls) => f.write_str(
                 "client speaks TLS, but this listener does not; set security.protocol=PLAINTEXT or SASL_PLAINTEXT in the client",
@@ -60,7 +62,7 @@ impl fmt::Display for FrameError {
             Some(OtherProtocol::Http) => f.write_str(
                 "client speaks HTTP; point browsers, health checks and scrapers at the admin port, not at a Kafka listener",
             ),
-            None => write!(f, "invalid request size {length}; allowed are 1 to {length_max} bytes (socket.request.max.bytes)"),
+            None => write!(f, "invalid request size {length}; allowed are 1 to {length_max} bytes ({setting})"),
         }
     }
 }
@@ -111,7 +113,7 @@ impl Input {
         let length = i32::from_be_bytes(*field);
         match usize::try_from(length) {
             Ok(bytes) if bytes > 0 && bytes <= self.frame_bytes_max => Ok(Some(bytes)),
-            _ => Err(FrameError { length, length_max: self.frame_bytes_max }),
+            _ => Err(FrameError { length, length_max: self.frame_bytes_max, setting: "socket.request.max.bytes" }),
         }
     }
 

@@ -250,7 +250,11 @@ impl UnauthenticatedClient<'_> {
         let length = i32::from_be_bytes(length[..].try_into().expect("four bytes were read"));
         match usize::try_from(length) {
             Ok(bytes) if bytes > 0 && bytes <= self.request_bytes_max => self.read_exactly(bytes).await,
-            _ => Err(AuthenticationError::Frame(FrameError { length, length_max: self.request_bytes_max })),
+            _ => Err(AuthenticationError::Frame(FrameError {
+                length,
+                length_max: self.request_bytes_max,
+                setting: "sasl.server.max.receive.size",
+            })),
         }
     }
 

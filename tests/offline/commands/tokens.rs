@@ -76,6 +76,16 @@ fn a_command_gets_its_token_from_a_file_a_command_or_a_provider() {
 }
 
 #[test]
+fn both_sides_name_the_setting_that_a_large_token_exceeds() {
+    let secured = Secured::start(NOTHING_MORE);
+    let setting = "sasl.server.max.receive.size";
+    let refused =
+        list_topics(&secured, &[&format!("sasl.oauthbearer.token.command=echo {}", "x".repeat(20_000))]).errors;
+    assert!(refused.contains(setting), "{refused}");
+    wait_until("the broker names the setting", || secured.broker.log().contains(setting));
+}
+
+#[test]
 fn a_broker_stays_in_its_cluster_with_tokens_that_expire() {
     let (issuer, folder) = (Issuer::new(), tempfile::tempdir().unwrap());
     std::fs::write(folder.path().join("keys.json"), issuer.keys()).unwrap();
