@@ -12,11 +12,13 @@
 
 mod figures;
 mod otlp;
+mod patterns;
 mod subscriptions;
 #[cfg(test)]
 mod tests;
 
 pub use figures::{FIGURES, Figures, Unit, metric_names};
+pub use patterns::check_patterns;
 
 use crate::metadata::ClusterImage;
 use crate::record::Compression;

@@ -2,10 +2,10 @@
 //!
 //! Source: `ClientMetricsManager.createClientInstance`, `ClientMetricsInstanceMetadata`.
 
-use super::{Sender, Subscription};
+use super::{Sender, Subscription, patterns};
 use crate::metadata::ClusterImage;
 use crate::types::TopicId;
-use regex::bytes::{Regex, RegexBuilder};
+use regex::bytes::Regex;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,8 +14,6 @@ use tracing::warn;
 /// The default of `interval.ms`, and the longest interval that a client gets.
 const INTERVAL_MAX: Duration = Duration::from_secs(300);
 const ALL_METRICS: &str = "*";
-/// The limit for a compiled pattern, and for the cache of its automaton.
-const COMPILED_BYTES_MAX: usize = 64 << 10;
 /// The number of patterns in all subscriptions. Further ones match no client.
 const PATTERNS_MAX: usize = 500;
 /// The maximum number of cached lists of metrics.
@@ -84,12 +82,7 @@ impl Compiled {
             if *count > PATTERNS_MAX {
                 return (property.trim().to_owned(), None);
             }
-            // As in Java, classes such as `\w` have only ASCII.
-            let whole = RegexBuilder::new(&format!(r"\A(?:{})\z", pattern.trim()))
-                .unicode(false)
-                .size_limit(COMPILED_BYTES_MAX)
-                .dfa_size_limit(COMPILED_BYTES_MAX)
-                .build();
+            let whole = patterns::compile(pattern);
             if whole.is_err() {
                 warn!(
                     name,

@@ -4,7 +4,7 @@ use crate::cli::output::report_done;
 use crate::cli::settings::{ResourceType, send_changes, settings_of};
 use crate::cli::{ClusterCommand, Failure, units, usage, with_cluster};
 use crate::client::Cluster;
-use crate::client_metrics::metric_names;
+use crate::client_metrics::{check_patterns, metric_names};
 use crate::types::parse_duration;
 use clap::Subcommand;
 use std::process::ExitCode;
@@ -61,10 +61,12 @@ fn parse_interval(text: &str) -> Result<Duration, &'static str> {
 }
 
 async fn subscribe(cluster: &mut Cluster, name: &str, interval: Duration, patterns: &[String]) -> Result<(), Failure> {
+    let patterns = patterns.join(",");
+    check_patterns(&patterns).map_err(|error| usage(error.to_string()))?;
     let changes = [
         format!("metrics={}", metric_names().collect::<Vec<_>>().join(",")),
         format!("interval.ms={}", interval.as_millis()),
-        format!("match={}", patterns.join(",")),
+        format!("match={patterns}"),
     ];
     send_changes(cluster, ResourceType::ClientMetrics, name, &changes).await?;
     let clients = if patterns.is_empty() { "all clients" } else { "matching clients" };
