@@ -14,7 +14,7 @@ use crate::support::cluster::{CONTROLLER, Cluster};
 use crate::support::nodes::{batch, partitions, quick_cluster, write};
 use crate::support::raw::Client;
 use crate::support::requests::{
-    Topic, create_request_on, fetch_request, metadata_request, new_name, produce, produce_request, text,
+    Topic, create_request_on, fetch, metadata_request, new_name, produce, produce_request, text,
 };
 use crate::support::wait_until;
 
@@ -152,8 +152,7 @@ fn a_produce_request_that_waits_while_its_partition_moves_gets_the_new_leader_ki
     admin.call(&ElectLeadersRequest::default().with_topic_partitions(None).with_timeout_ms(15_000), 2);
     // Metadata names the new leader a moment earlier. Until then, a fetch of broker 3 could still commit the record.
     wait_until("broker 1 has stopped leading", || {
-        let response = Client::connect(one.address()).call(&fetch_request(10, &topic, &[(1, 0)]), 10);
-        response.responses[0].partitions[0].error_code == NOT_LEADER
+        fetch(&mut Client::connect(one.address()), 10, &topic, 1, 0).error_code == NOT_LEADER
     });
     three.signal(Signal::CONT);
     let response = producer.receive::<ProduceRequest>(11);
