@@ -67,27 +67,6 @@ def count_voters(cluster: Cluster) -> int:
 
 
 @case
-def a_released_cluster_is_adopted_and_survives_lost_volumes() -> None:
-    with Cluster(parse((DATA / "released.yaml").read_text())) as cluster:
-        cluster.install()
-        orders = Orders(INSIDE)
-        cluster.apply(plain_manifests())
-        cluster.restart(2)
-        cluster.apply(render({}))
-        cluster.run_hooks()
-        cluster.restart(1)
-
-        cluster.lose_volumes(0)
-        cluster.start(0)
-        orders.check()
-
-        cluster.lose_volumes(0, 1, 2)
-        others = [cluster.create_pod(node) for node in (1, 2)]
-        eventually(lambda: all("waiting for other controllers" in pod.log() for pod in others), WAIT_SECONDS)
-        cluster.expect_refusal(0, FOUNDED_BEFORE)
-
-
-@case
 def all_features_work_together() -> None:
     with Cluster(render(ALL_FEATURES, release="shop")) as cluster:
         trust = issue_certificate(cluster)
@@ -130,6 +109,27 @@ def a_single_node_does_not_start_again_without_its_data() -> None:
         cluster.expect_refusal(0, FOUNDED_BEFORE)
         del cluster.config_maps["klamm-founded"]
         cluster.start(0)
+
+
+@named_case
+def slow_a_released_cluster_is_adopted_and_survives_lost_volumes() -> None:
+    with Cluster(parse((DATA / "released.yaml").read_text())) as cluster:
+        cluster.install()
+        orders = Orders(INSIDE)
+        cluster.apply(plain_manifests())
+        cluster.restart(2)
+        cluster.apply(render({}))
+        cluster.run_hooks()
+        cluster.restart(1)
+
+        cluster.lose_volumes(0)
+        cluster.start(0)
+        orders.check()
+
+        cluster.lose_volumes(0, 1, 2)
+        others = [cluster.create_pod(node) for node in (1, 2)]
+        eventually(lambda: all("waiting for other controllers" in pod.log() for pod in others), WAIT_SECONDS)
+        cluster.expect_refusal(0, FOUNDED_BEFORE)
 
 
 @named_case
