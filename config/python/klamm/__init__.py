@@ -16,7 +16,7 @@ import subprocess
 import sysconfig
 import tempfile
 import weakref
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from pathlib import Path
 from types import TracebackType
 from urllib.parse import urlencode
@@ -44,7 +44,7 @@ class Broker:
 
     def __init__(
         self,
-        topics: Mapping[str, int | None] | None = None,
+        topics: Mapping[str, int | None] | Iterable[str] | None = None,
         settings: Mapping[str, object] | None = None,
         *,
         tls: bool = False,
@@ -52,12 +52,14 @@ class Broker:
     ) -> None:
         """Starts a broker; when this returns, it serves clients.
 
-        `topics` has the partitions of each topic to be created, or None for as many as `num.partitions` says.
+        `topics` names the topics to create. A mapping also has their partitions, or None for `num.partitions`.
         `settings` have their names in server.properties. With `tls` its listener is encrypted; with `users`, names and
         their passwords, clients have to log in, by PLAIN or SCRAM.
         """
         command = [_program(), "dev", "--json", "--exit-with-stdin"]
-        for name, partitions in (topics or {}).items():
+        if not isinstance(topics, Mapping):
+            topics = dict.fromkeys([topics] if isinstance(topics, str) and topics else topics or [])
+        for name, partitions in topics.items():
             command.append(f"--topics={name}" if partitions is None else f"--topics={name}:{partitions}")
         for name, value in (settings or {}).items():
             command.append(f"--override={name}={str(value).lower() if isinstance(value, bool) else value}")

@@ -1,16 +1,33 @@
 """Fixtures for pytest: `klamm`, a broker for each test, and `klamm_session`, one for all that is reset before each.
 
 `klamm_options` has the arguments of their `Broker`; a project overrides it in its conftest.py, a module for itself.
+The report of a failed test includes what its brokers have logged.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Generator, Iterator
 from typing import Any
+from weakref import WeakKeyDictionary
 
 import pytest
 
 from . import Broker
+
+# For the broker of the session, the length of its log when the current test began.
+_log_starts: WeakKeyDictionary[Broker, int] = WeakKeyDictionary()
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
+    """Adds the log of each broker that a failed test has from a fixture."""
+    report = (yield).get_result()
+    if not report.failed:
+        return
+    fixtures = getattr(item, "funcargs", None) or {}
+    for broker in dict.fromkeys(value for value in fixtures.values() if isinstance(value, Broker)):
+        log = broker.log[_log_starts.get(broker, 0) :]
+        report.sections.append((f"Captured log of klamm at {broker.bootstrap}", log or "(empty)"))
 
 
 @pytest.fixture(scope="session")
@@ -35,5 +52,6 @@ def _klamm_of_session(klamm_options: dict[str, Any]) -> Iterator[Broker]:
 @pytest.fixture
 def klamm_session(_klamm_of_session: Broker) -> Broker:
     """The broker of all tests, empty but for the topics of its start."""
+    _log_starts[_klamm_of_session] = len(_klamm_of_session.log)
     _klamm_of_session.reset()
     return _klamm_of_session

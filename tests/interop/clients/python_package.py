@@ -7,7 +7,9 @@ import select
 import signal
 import subprocess
 import sys
+from collections.abc import Iterable
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 from typing import Any
 
 import klamm as package
@@ -98,6 +100,23 @@ def test_clients_speak_tls_and_log_in() -> None:
             )
             producer.send("orders", name.encode()).get(10)
             producer.close()
+
+
+@pytest.mark.parametrize("topics", [["orders"], ("orders",), "orders"])
+def test_topics_need_only_their_names(topics: Iterable[str]) -> None:
+    with package.Broker(topics=topics) as broker:
+        consumer = KafkaConsumer(bootstrap_servers=broker.bootstrap, **QUICK)
+        assert consumer.topics() == {"orders"}
+        consumer.close()
+
+
+def test_a_failed_test_shows_the_log_of_its_broker(tmp_path: Path) -> None:
+    tests = ["def test_a(klamm): assert False", "def test_b(klamm_session): assert False", "def test_c(klamm): pass"]
+    (tmp_path / "test_it.py").write_text("\n".join(tests))
+    ran = subprocess.run([sys.executable, "-m", "pytest", "-rP"], cwd=tmp_path, capture_output=True, timeout=60)
+    shown = ran.stdout.decode()
+    assert shown.count("Captured log of klamm") == 2, shown
+    assert shown.count("console at /") == 1, "the start of the session's broker is not part of a test"
 
 
 def test_an_error_says_what_the_broker_said() -> None:
