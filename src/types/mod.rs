@@ -13,13 +13,14 @@ mod name;
 mod number;
 mod random;
 mod regex_work;
+mod similar;
 #[cfg(test)]
 pub(crate) mod test_caps;
 
 pub use batch::{TargetCompression, TimestampType};
 pub use duration::parse_duration;
 pub use group::{GroupId, GroupKind, MemberId, TransactionalId};
-pub use moment::{IsoTime, moment};
+pub use moment::{IsoTime, moment, next_time_of_day, time_of_day};
 pub(crate) use name::METADATA_FOLDER;
 pub use name::{
     ClusterId, InvalidTopicName, OFFSETS_TOPIC, QUOTED_BYTES_MAX, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC, TopicId,
@@ -31,3 +32,4 @@ pub use number::{
 };
 pub(crate) use random::Random;
 pub(crate) use regex_work::{CLASS_WORK_MAX, class_work};
+pub(crate) use similar::most_similar;

@@ -12,6 +12,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 const EPOCH: DateTime = DateTime::constant(1970, 1, 1, 0, 0, 0, 0);
 const SECONDS_PER_DAY: i32 = 86_400;
+const MILLISECONDS_PER_DAY: i64 = 86_400_000;
 const NANOS_PER_MILLISECOND: i128 = 1_000_000;
 
 /// A date or time in ISO 8601.
@@ -87,6 +88,25 @@ pub fn moment(text: &str, now: TimestampMs) -> Option<TimestampMs> {
     Some(TimestampMs(milliseconds.max(0)))
 }
 
+/// Parses a time such as `10:15` or `9:30:00+02:00` on the date of `day`. Both are in UTC, unless the text has an offset.
+pub fn time_of_day(text: &str, day: TimestampMs) -> Option<TimestampMs> {
+    let (hour, rest) = text.split_once(':').filter(|(hour, _)| matches!(hour.len(), 1 | 2))?;
+    let on_first_day = |rest: &str| {
+        let time = IsoTime::parse(&format!("1970-01-01T{hour:0>2}:{rest}"))?;
+        i64::try_from(time.nanos / NANOS_PER_MILLISECOND).ok()
+    };
+    let utc = on_first_day(rest)?;
+    let ahead = on_first_day(rest.split(['+', '-']).next()?)? - utc;
+    let days = day.0.checked_add(ahead)? / MILLISECONDS_PER_DAY;
+    Some(TimestampMs((days * MILLISECONDS_PER_DAY).checked_add(utc)?.max(0)))
+}
+
+/// Like [`time_of_day`], but the first such time from `start` on.
+pub fn next_time_of_day(text: &str, start: TimestampMs) -> Option<TimestampMs> {
+    let time = time_of_day(text, start)?;
+    Some(if time < start { TimestampMs(time.0.saturating_add(MILLISECONDS_PER_DAY)) } else { time })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -118,6 +138,16 @@ mod tests {
             assert_eq!(at(&format!("2026-12-24T{time}")), None, "{time}");
         }
         assert_eq!(at("1969-12-31T23:59:59.999Z"), Some(0), "-1 would be the end of a partition");
+    }
+
+    #[test]
+    fn a_time_of_day_gets_the_date_of_its_zone() {
+        let at = |text| moment(text, TimestampMs(0));
+        let late = at("2026-12-24T23:50").unwrap();
+        assert_eq!(time_of_day("9:30", late), at("2026-12-24T09:30"));
+        assert_eq!(time_of_day("01:00:05+02:00", late), at("2026-12-24T23:00:05"));
+        assert_eq!(next_time_of_day("00:10", late), at("2026-12-25T00:10"));
+        assert_eq!(["10", ":10", "25:00", "10:00pm"].map(|text| time_of_day(text, late)), [None; 4]);
     }
 
     #[test]
