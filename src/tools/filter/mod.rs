@@ -6,13 +6,18 @@
 //! | `key~REGEX`, … | a part of the field matches the regular expression |
 //! | `$.customer.id` | the JSONPath finds a node in the value |
 //! | `$.total > 100`, `$.customer.name == Ada` | the JSONPath finds a node for which the comparison is true |
+//! | `status=paid and (total > 399 or key=a)` | the expression is true |
 //!
-//! `!=` and `!~` negate the first two.
+//! `!=` and `!~` negate. The first four forms are *verbatim*: everything after the operator is the value, also blanks, `and` and `or`. Scripts
+//! and the stored progress of redrives depend on that, so a text is an expression only if it has none of these forms.
 //!
 //! Invariant: no text causes a panic or deep recursion, and the memory and time that it takes are limited, unless it is trusted.
 
 mod compare;
+mod condition;
 mod error;
+mod expression;
+mod missing;
 mod path;
 mod pattern;
 mod syntax;
@@ -20,43 +25,24 @@ mod syntax;
 mod tests;
 
 pub use error::{SyntaxError, TooExpensive};
+pub use missing::MissingFields;
 pub use path::{Document, JsonPath};
 
 use crate::record::RecordView;
 use compare::{Operator, constant};
+use condition::{Condition, Evaluation, Subject, Term, Test};
+use expression::PatternParser;
 use path::TEXT_BYTES_MAX;
-use pattern::{MATCH_STEPS_MAX, Pattern, WEIGHT_MAX};
-use serde_json::Value;
+use pattern::{Pattern, WEIGHT_MAX};
+
+const EXAMPLES: &str =
+    "Examples: status=paid, total > 399 and name ~ Ann, title=\"War and Peace\", key=TEXT, header.NAME=TEXT";
 
 /// A condition.
 #[derive(Clone, Debug)]
-pub struct Filter(Condition);
-
-#[derive(Clone, Debug)]
-enum Condition {
-    /// `expected` is the result of the test for matching records: `false` negates it.
-    Field {
-        field: Field,
-        test: Test,
-        expected: bool,
-    },
-    Path {
-        path: JsonPath,
-        comparison: Option<(Operator, Value)>,
-    },
-}
-
-#[derive(Clone, Debug)]
-enum Field {
-    Key,
-    Value,
-    Header(String),
-}
-
-#[derive(Clone, Debug)]
-enum Test {
-    Equals(Vec<u8>),
-    Matches(Pattern),
+pub struct Filter {
+    condition: Condition,
+    hint: Option<String>,
 }
 
 impl Filter {
@@ -82,58 +68,33 @@ impl Filter {
         Filter::parse_with(text, Pattern::parse_trusted)
     }
 
-    fn parse_with(text: &str, parse_pattern: fn(&str) -> Result<Pattern, SyntaxError>) -> Result<Filter, String> {
+    fn parse_with(text: &str, parse_pattern: PatternParser) -> Result<Filter, String> {
+        let as_expression = || expression::parse(text, parse_pattern).map(|condition| Filter { condition, hint: None });
+        let verbatim = |term| Filter { hint: verbatim_hint(text, &term), condition: Condition::Term(term) };
         if text.starts_with('$') {
-            return Filter::parse_path(text).map_err(|error| format!("'{text}' is not a valid JSONPath: {error}"));
+            return parse_verbatim_path(text)
+                .map(verbatim)
+                .or_else(|error| as_expression().map_err(|_| format!("'{text}' is not a valid JSONPath: {error}")));
         }
-        let hint = || {
-            format!(
-                "invalid condition '{text}': use key=TEXT, value~REGEX, header.NAME=TEXT, or a JSONPath as in '$.total > 100'"
-            )
-        };
-        let at = text.find(['=', '~']).ok_or_else(hint)?;
-        let (name, expected) = match text[..at].strip_suffix('!') {
-            Some(name) => (name, false),
-            None => (&text[..at], true),
-        };
-        let field = match name.trim() {
-            "key" => Field::Key,
-            "value" | "payload" => Field::Value,
-            other => Field::Header(other.strip_prefix("header.").ok_or_else(hint)?.to_owned()),
-        };
-        let wanted = &text[at + 1..];
-        let test = match text.as_bytes()[at] {
-            b'~' => {
-                let regex = parse_pattern(wanted);
-                Test::Matches(regex.map_err(|error| format!("'{wanted}' is not a valid regular expression: {error}"))?)
-            }
-            _ => Test::Equals(wanted.as_bytes().to_vec()),
-        };
-        Ok(Filter(Condition::Field { field, test, expected }))
+        match parse_verbatim(text, parse_pattern)? {
+            Some(term) => Ok(verbatim(term)),
+            None => as_expression().map_err(|error| format!("invalid condition '{text}': {error}. {EXAMPLES}")),
+        }
     }
 
-    fn parse_path(text: &str) -> Result<Filter, SyntaxError> {
-        let (path, rest) = JsonPath::parse_start(text)?;
-        if rest.is_empty() {
-            return Ok(Filter(Condition::Path { path, comparison: None }));
-        }
-        let invalid = SyntaxError::Expected { wanted: "==, !=, <, <=, > or >=", position: text.len() - rest.len() };
-        let (operator, wanted) = Operator::split(rest).ok_or(invalid)?;
-        if wanted.starts_with(['=', '<', '>']) {
-            return Err(SyntaxError::Expected { wanted: "a value", position: text.len() - wanted.len() });
-        }
-        // Text that is not valid JSON is a string without quotes.
-        let wanted = constant(wanted.trim())?.unwrap_or_else(|| wanted.trim().into());
-        Ok(Filter(Condition::Path { path, comparison: Some((operator, wanted)) }))
+    /// Another spelling, if the condition is verbatim but looks like an expression.
+    pub fn hint(&self) -> Option<&str> {
+        self.hint.as_deref()
+    }
+
+    /// Whether the result is independent of the key and the value.
+    pub fn reads_only_headers(&self) -> bool {
+        self.condition.terms().iter().all(|term| matches!(term.subject, Subject::Header(_)))
     }
 
     /// A measure for the memory of its regular expressions, and for the time to compile them.
     pub fn weight(&self) -> usize {
-        match &self.0 {
-            Condition::Field { test: Test::Equals(_), .. } => 0,
-            Condition::Field { test: Test::Matches(pattern), .. } => pattern.weight,
-            Condition::Path { path, .. } => path.weight,
-        }
+        self.condition.terms().into_iter().map(Term::weight).sum()
     }
 
     /// Whether a record is known to match. One on which the condition takes too much work does not.
@@ -150,32 +111,53 @@ impl Filter {
     }
 
     fn try_matches(&self, record: &RecordView<'_>) -> Result<bool, TooExpensive> {
-        match &self.0 {
-            Condition::Path { path, comparison } => {
-                let Some(document) = Document::parse(record.value.unwrap_or_default())? else { return Ok(false) };
-                let holds = |node: &Value| {
-                    comparison.as_ref().is_none_or(|(operator, wanted)| operator.holds(Some(node), Some(wanted)))
-                };
-                let nodes = path.select(&document)?;
-                Ok(nodes.into_iter().any(holds))
-            }
-            Condition::Field { field, test, expected } => {
-                let mut steps_left = MATCH_STEPS_MAX;
-                let mut holds = |found: Option<&[u8]>| match (found, test) {
-                    (None, _) => Ok(false),
-                    (Some(found), Test::Equals(wanted)) => Ok(found == wanted),
-                    (Some(found), Test::Matches(pattern)) => pattern.is_match(found, &mut steps_left),
-                };
-                let found = match field {
-                    Field::Key => holds(record.key)?,
-                    Field::Value => holds(record.value)?,
-                    Field::Header(name) => {
-                        let mut named = record.headers.filter(|(found, _)| *found == name.as_bytes());
-                        named.try_fold(false, |found, (_, value)| if found { Ok(true) } else { holds(value) })?
-                    }
-                };
-                Ok(found == *expected)
-            }
-        }
+        Evaluation::new(record).holds(&self.condition)
     }
+}
+
+/// `None` unless the text compares the key, the value or a header with `=` or `~`.
+fn parse_verbatim(text: &str, parse_pattern: PatternParser) -> Result<Option<Term>, String> {
+    let Some((left, wanted)) = text.split_once(['=', '~']) else { return Ok(None) };
+    let Some(subject) = Subject::part_of_record(left.strip_suffix('!').unwrap_or(left).trim()) else { return Ok(None) };
+    let test = if text[left.len()..].starts_with('~') {
+        let regex = parse_pattern(wanted);
+        Test::Matches(regex.map_err(|error| format!("'{wanted}' is not a valid regular expression: {error}"))?)
+    } else {
+        Test::Equals { text: wanted.to_owned(), json: None }
+    };
+    Ok(Some(Term { subject, test, is_negated: left.ends_with('!') }))
+}
+
+fn parse_verbatim_path(text: &str) -> Result<Term, SyntaxError> {
+    let (path, rest) = JsonPath::parse_start(text)?;
+    let position = text.len() - rest.len();
+    let subject = Subject::Path { name: text[..position].trim_end().to_owned(), path };
+    if rest.is_empty() {
+        return Ok(Term { subject, test: Test::Exists, is_negated: false });
+    }
+    let invalid = SyntaxError::Expected { wanted: "==, !=, <, <=, > or >=", position };
+    let (operator, wanted) = Operator::split(rest).ok_or(invalid)?;
+    if wanted.starts_with(['=', '<', '>']) {
+        return Err(SyntaxError::Expected { wanted: "a value", position: text.len() - wanted.len() });
+    }
+    // Text that is not valid JSON is a string without quotes.
+    let wanted = constant(wanted.trim())?.unwrap_or_else(|| wanted.trim().into());
+    Ok(Term { subject, test: Test::Compares(operator, wanted), is_negated: false })
+}
+
+fn verbatim_hint(text: &str, term: &Term) -> Option<String> {
+    let (left, wanted) = match (&term.subject, &term.test) {
+        (_, Test::Compares(_, wanted)) => ("", wanted.as_str()?),
+        (Subject::Path { .. }, _) => return None,
+        (Subject::Key | Subject::Value | Subject::Header(_), _) => text.split_once(['=', '~'])?,
+    };
+    let has_odd_sign = !left.is_empty() && (wanted.starts_with([' ', '=']) || left.ends_with(['<', '>']));
+    if !has_odd_sign && !text.contains(char::is_whitespace) {
+        return None;
+    }
+    // Only the structure matters, so the regular expressions are not compiled again.
+    let terms = expression::parse(text, |_| Pattern::parse_trusted("")).ok()?.terms().len();
+    (has_odd_sign || terms > 1).then(|| {
+        format!("'{text}' is one comparison with the text '{wanted}'; if you did not mean that, write '({text})'")
+    })
 }

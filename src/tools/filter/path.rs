@@ -30,8 +30,20 @@ pub struct JsonPath {
 /// A value of a record, parsed as JSON.
 #[derive(Debug)]
 pub struct Document {
-    root: Value,
+    pub(super) root: Value,
     steps_max: usize,
+}
+
+/// The work that a condition may still do on one record.
+pub(super) struct Budget {
+    steps_used: usize,
+    pub(super) match_steps_left: usize,
+}
+
+impl Default for Budget {
+    fn default() -> Budget {
+        Budget { steps_used: 0, match_steps_left: MATCH_STEPS_MAX }
+    }
 }
 
 impl Document {
@@ -80,9 +92,20 @@ impl JsonPath {
     /// # Errors
     /// The path takes too many steps.
     pub fn select<'a>(&self, document: &'a Document) -> Result<Vec<&'a Value>, TooExpensive> {
-        let mut run = Run { root: &document.root, steps_left: document.steps_max, match_steps_left: MATCH_STEPS_MAX };
+        self.select_within(document, &mut Budget::default())
+    }
+
+    /// Like [`select`](JsonPath::select), for paths that share their limits.
+    pub(super) fn select_within<'a>(
+        &self,
+        document: &'a Document,
+        budget: &mut Budget,
+    ) -> Result<Vec<&'a Value>, TooExpensive> {
+        let steps_left = document.steps_max - budget.steps_used;
+        let mut run = Run { root: &document.root, steps_left, match_steps_left: budget.match_steps_left };
         let nodes = run.query(&self.query, &document.root)?;
         nodes.iter().try_for_each(|node| run.charge_for(node))?;
+        *budget = Budget { steps_used: document.steps_max - run.steps_left, match_steps_left: run.match_steps_left };
         Ok(nodes)
     }
 }

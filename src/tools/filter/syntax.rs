@@ -11,7 +11,7 @@ use super::pattern::{Pattern, WEIGHT_MAX};
 use serde_json::Value;
 
 /// Of filters, parentheses and functions.
-const DEPTH_MAX: usize = 16;
+pub(super) const DEPTH_MAX: usize = 16;
 
 #[derive(Clone, Debug)]
 pub(super) struct Query {

@@ -6,6 +6,7 @@ use crate::types::test_caps::{Caps, hostile_json, runs_of};
 use crate::types::{Offset, TimestampMs};
 use proptest::prelude::*;
 use proptest::sample::select;
+use serde_json::Value;
 
 #[test]
 fn conditions_match_fields_and_json_values() {
@@ -35,8 +36,91 @@ fn conditions_match_fields_and_json_values() {
     ] {
         assert_eq!(Filter::parse(condition).unwrap().matches(&record), expected, "{condition}");
     }
-    for wrong in ["", "key", "colour=red", "key~(", "$["] {
+    for wrong in ["", "key", "colour red", "key~(", "$["] {
         assert!(Filter::parse(wrong).is_err(), "{wrong}");
+    }
+}
+
+const ORDER: &str = r#"{"status": "paid", "total": 400, "zip": "01234", "price": "99.50", "gift": true, "state": "OR",
+    "customer": {"first-name": "Ann Lee"}, "items": [{"sku": "a"}, {"sku": "b"}], "title": "War and Peace"}"#;
+
+fn with_order<T>(key: &str, read: impl FnOnce(&RecordView<'_>) -> T) -> T {
+    let mut batch = BatchBuilder::new(Offset(0));
+    let batch =
+        batch.append(TimestampMs(5), Some(key.as_bytes()), Some(ORDER.as_bytes()), &[("tries", Some(b"10"))]).build();
+    let mut records = BatchView::parse(&batch).unwrap().records(1 << 20).unwrap();
+    read(&records.next_record().unwrap().unwrap())
+}
+
+#[test]
+fn expressions_compare_fields_and_combine_comparisons() {
+    for (condition, expected) in [
+        ("status=paid", true),
+        (" status == 'paid' ", true),
+        ("status != paid", false),
+        ("colour != red", false),
+        ("total > 399 AND total<=400.0", true),
+        ("total='400'", false),
+        ("zip=01234 and zip != 1234 and zip > 999", true),
+        ("price < 100 && gift=true", true),
+        ("status > 5", false),
+        ("state = OR and customer.first-name = Ann Lee", true),
+        (r"(customer.first-name ~ ^(Ann|Bo)\s\)?) and total !~ 5", true),
+        ("items[*].sku=b and items[0].sku=a", true),
+        ("title=\"War and Peace\"", true),
+        ("status=paid or total=1 and gift=false", true),
+        ("(status=paid or total=1) and gift=false", false),
+        ("(key=b or key = a)", true),
+        ("header.tries > 9", true),
+        ("$.gift and $.items[?@.sku == 'b']", true),
+    ] {
+        let filter = Filter::parse(condition).unwrap();
+        assert_eq!(with_order("a", |record| filter.matches(record)), expected, "{condition}");
+        assert_eq!(filter.hint(), None, "{condition}");
+    }
+    for wrong in
+        ["a=", "a=1 and", "a=1 b=2", "a=1,b=2", "a => 1", "(a=1", "a=1)", "a='x", "title=War and Peace", "a..b=1"]
+    {
+        assert!(Filter::parse(wrong).unwrap_err().contains("expected"), "{wrong}");
+    }
+}
+
+#[test]
+fn a_verbatim_condition_keeps_its_whole_text_and_gets_a_hint() {
+    for (condition, key) in [("key=a or key=b", "a or key=b"), ("key = a", " a"), ("key==a", "=a"), ("key ~ a", " a")] {
+        let filter = Filter::parse(condition).unwrap();
+        assert_eq!([key, "a"].map(|key| with_order(key, |record| filter.matches(record))), [true, false]);
+        assert!(filter.hint().unwrap().ends_with(&format!("'({condition})'")));
+    }
+    for condition in ["$.total > 1 and status=paid", "header.tries>=3"] {
+        let matches = |text: &str| with_order("a", |record| Filter::parse(text).unwrap().matches(record));
+        assert!(!matches(condition) && matches(&format!("({condition})")), "{condition}");
+        assert!(Filter::parse(condition).unwrap().hint().is_some(), "{condition}");
+    }
+    for condition in ["key=a", "value=War and Peace", "$.title == War and Peace", "$.total > 1"] {
+        assert_eq!(Filter::parse(condition).unwrap().hint(), None, "{condition}");
+    }
+}
+
+#[test]
+fn an_expression_that_starts_with_a_header_can_read_the_value() {
+    let reads_only_headers = |text| Filter::parse(text).unwrap().reads_only_headers();
+    assert_eq!(["header.a > 1 or total > 1", "(header.a=1 or header.b=1)"].map(reads_only_headers), [false, true]);
+}
+
+#[test]
+fn a_field_that_no_record_has_gets_a_hint() {
+    for (condition, advice) in [
+        ("total=1 and stauts=paid", "is status"),
+        ("$.totl > 1", "is total"),
+        ("sku=a", "is items[*].sku"),
+        ("header.trys=1", "is header.tries"),
+        ("warehouse=1", "include customer, "),
+    ] {
+        let mut missing = MissingFields::new(&[Filter::parse(condition).unwrap()]);
+        assert!(missing.hints().is_empty());
+        with_order("a", |record| missing.add_record(record));
+        assert!(matches!(&missing.hints()[..], [hint] if hint.contains(advice)), "{:?}", missing.hints());
     }
 }
 
@@ -58,6 +142,7 @@ const TOKENS: &[&str] = &[
     ")",
     "!",
     "&&",
+    " and a=",
     "||",
     "==",
     "<",
@@ -136,6 +221,8 @@ fn texts_beyond_a_limit_are_refused() {
         (format!("$[?{} > 1]", nested("length(", ")", 100)), "nested deeper"),
         (format!("key~{}", nested("(", ")", 1000)), "nested"),
         (format!("key={}", "a".repeat(5000)), "longer than"),
+        (nested("(", ")", 1000), "nested deeper"),
+        (r"a~\w{20} or ".repeat(10) + "a=1", "too large"),
         (r"key~\w{1000}".into(), "too large"),
         (format!("key~(?i){}", r"\p{Any}".repeat(500)), "too large"),
         ("key~((a{999}){999}){999}".into(), "too large"),
@@ -217,7 +304,7 @@ proptest! {
 
     #[test]
     fn any_condition_stays_within_the_caps(
-        start in select(vec!["$", "$[?", "$..*", "value~"]),
+        start in select(vec!["$", "$[?", "$..*", "value~", "", "(a=", "a~b or "]),
         rest in runs_of(TOKENS, &[1, 1, 1, 1, 14, 900]),
     ) {
         let memory = CAPS.run(|| {

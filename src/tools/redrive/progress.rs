@@ -119,7 +119,7 @@ impl Progress {
 
     /// Whether a run has selected this dead letter by its headers alone. Its origin, which may be gone by now, need not be read then.
     pub fn is_sent_by_headers(&self, offset: i64, letter: &RecordView<'_>) -> bool {
-        let is_on_headers = |run: &&Run| run.conditions.iter().all(|text| text.starts_with("header."));
+        let is_on_headers = |run: &&Run| run.filters.iter().all(Filter::reads_only_headers);
         self.runs.iter().filter(is_on_headers).any(|run| run.selects(offset, letter))
     }
 

@@ -1,0 +1,165 @@
+//! A parsed condition, and how it applies to a record.
+//!
+//! Invariant: all terms of a condition share one parsed value and one limit of work.
+
+use super::compare::{Operator, constant};
+use super::error::TooExpensive;
+use super::path::{Budget, Document, JsonPath};
+use super::pattern::Pattern;
+use crate::record::RecordView;
+use serde_json::Value;
+use std::cell::OnceCell;
+
+#[derive(Clone, Debug)]
+pub(super) enum Condition {
+    Any(Vec<Condition>),
+    All(Vec<Condition>),
+    Term(Term),
+}
+
+/// A single comparison.
+#[derive(Clone, Debug)]
+pub(super) struct Term {
+    pub(super) subject: Subject,
+    pub(super) test: Test,
+    pub(super) is_negated: bool,
+}
+
+#[derive(Clone, Debug)]
+pub(super) enum Subject {
+    Key,
+    Value,
+    Header(String),
+    /// Nodes in a JSON value. `name` is the path as it was written.
+    Path {
+        name: String,
+        path: JsonPath,
+    },
+}
+
+#[derive(Clone, Debug)]
+pub(super) enum Test {
+    Exists,
+    /// Text equals `text`, and any other JSON equals `json`.
+    Equals {
+        text: String,
+        json: Option<Value>,
+    },
+    Matches(Pattern),
+    /// Compares JSON of the same type.
+    Compares(Operator, Value),
+    /// Compares with a number, and also accepts a number in a text.
+    ComparesNumber(Operator, Value),
+}
+
+impl Condition {
+    pub(super) fn terms(&self) -> Vec<&Term> {
+        match self {
+            Condition::Any(parts) | Condition::All(parts) => parts.iter().flat_map(Condition::terms).collect(),
+            Condition::Term(term) => vec![term],
+        }
+    }
+}
+
+impl Term {
+    pub(super) fn weight(&self) -> usize {
+        let of_path = if let Subject::Path { path, .. } = &self.subject { path.weight } else { 0 };
+        of_path + if let Test::Matches(pattern) = &self.test { pattern.weight } else { 0 }
+    }
+}
+
+impl Subject {
+    /// The key, the value or a header; `None` for any other name.
+    pub(super) fn part_of_record(name: &str) -> Option<Subject> {
+        match name {
+            "key" => Some(Subject::Key),
+            "value" | "payload" => Some(Subject::Value),
+            other => other.strip_prefix("header.").map(|name| Subject::Header(name.to_owned())),
+        }
+    }
+}
+
+impl Test {
+    fn holds_for_text(&self, found: &[u8], budget: &mut Budget) -> Result<bool, TooExpensive> {
+        let utf8 = || std::str::from_utf8(found).ok();
+        Ok(match self {
+            Test::Exists => true,
+            Test::Equals { text, .. } => found == text.as_bytes(),
+            Test::Matches(pattern) => pattern.is_match(found, &mut budget.match_steps_left)?,
+            Test::Compares(operator, wanted) => operator.holds(utf8().map(Value::from).as_ref(), Some(wanted)),
+            Test::ComparesNumber(operator, wanted) => operator.holds(utf8().and_then(number).as_ref(), Some(wanted)),
+        })
+    }
+
+    fn holds_for_node(&self, node: &Value, budget: &mut Budget) -> Result<bool, TooExpensive> {
+        match (self, node) {
+            (Test::Exists, _) => Ok(true),
+            (Test::Compares(operator, wanted), _) => Ok(operator.holds(Some(node), Some(wanted))),
+            (_, Value::String(text)) => self.holds_for_text(text.as_bytes(), budget),
+            (Test::Equals { json, .. }, _) => Ok(Operator::Equal.holds(Some(node), json.as_ref())),
+            (Test::Matches(_), Value::Null) => Ok(false),
+            (Test::Matches(_), _) => self.holds_for_text(node.to_string().as_bytes(), budget),
+            (Test::ComparesNumber(operator, wanted), _) => Ok(operator.holds(Some(node), Some(wanted))),
+        }
+    }
+}
+
+/// The number in a text, which may have leading zeros.
+fn number(text: &str) -> Option<Value> {
+    let text = text.trim();
+    let double = text.parse::<f64>().ok()?;
+    let exact = text.parse::<i64>().ok().map(Value::from).or_else(|| constant(text).ok()?);
+    Some(exact.unwrap_or_else(|| double.into()))
+}
+
+/// Applies conditions to one record.
+pub(super) struct Evaluation<'a> {
+    record: RecordView<'a>,
+    document: OnceCell<Result<Option<Document>, TooExpensive>>,
+    budget: Budget,
+}
+
+impl<'a> Evaluation<'a> {
+    pub(super) fn new(record: &RecordView<'a>) -> Evaluation<'a> {
+        Evaluation { record: *record, document: OnceCell::new(), budget: Budget::default() }
+    }
+
+    pub(super) fn holds(&mut self, condition: &Condition) -> Result<bool, TooExpensive> {
+        match condition {
+            Condition::Any(parts) => any(parts, |part| self.holds(part)),
+            Condition::All(parts) => Ok(!any(parts, |part| Ok(!self.holds(part)?))?),
+            Condition::Term(term) => self.term_holds(term),
+        }
+    }
+
+    pub(super) fn term_holds(&mut self, Term { subject, test, is_negated }: &Term) -> Result<bool, TooExpensive> {
+        let Evaluation { record, document, budget } = self;
+        let found = match subject {
+            Subject::Key => any(record.key, |key| test.holds_for_text(key, budget))?,
+            Subject::Value => any(record.value, |value| test.holds_for_text(value, budget))?,
+            Subject::Header(name) => {
+                let named = record.headers.filter(|(found, _)| *found == name.as_bytes());
+                any(named.filter_map(|(_, value)| value), |value| test.holds_for_text(value, budget))?
+            }
+            Subject::Path { path, .. } => {
+                let parsed = document.get_or_init(|| Document::parse(record.value.unwrap_or_default()));
+                let Some(document) = parsed.as_ref().map_err(|error| *error)? else { return Ok(false) };
+                let nodes = path.select_within(document, budget)?;
+                return any(nodes, |node| Ok(test.holds_for_node(node, budget)? != *is_negated));
+            }
+        };
+        Ok(found != *is_negated)
+    }
+
+    /// The value, if a term has needed it and it is JSON.
+    pub(super) fn json(&self) -> Option<&Value> {
+        Some(&self.document.get()?.as_ref().ok()?.as_ref()?.root)
+    }
+}
+
+fn any<T>(
+    items: impl IntoIterator<Item = T>,
+    test: impl FnMut(T) -> Result<bool, TooExpensive>,
+) -> Result<bool, TooExpensive> {
+    items.into_iter().map(test).find(|result| *result != Ok(false)).unwrap_or(Ok(false))
+}

@@ -1,0 +1,104 @@
+//! Finds the fields and headers that conditions name and no record has.
+//!
+//! Invariant: once each of them has appeared, records cost nothing.
+
+use super::Filter;
+use super::condition::{Evaluation, Subject, Term, Test};
+use crate::record::RecordView;
+use crate::types::most_similar;
+use serde_json::Value;
+use std::collections::BTreeSet;
+
+/// The records whose names are candidates for a suggestion.
+const SAMPLES_MAX: u64 = 100;
+const NAMES_MAX: usize = 500;
+const NAME_BYTES_MAX: usize = 100;
+/// The hints, and the names in one hint.
+const LISTED_MAX: usize = 10;
+
+/// The fields of conditions that no record has had so far.
+#[derive(Debug, Default)]
+pub struct MissingFields {
+    /// Each name with the test for its existence.
+    missing: Vec<(String, Term)>,
+    found_names: BTreeSet<String>,
+    records: u64,
+    has_json: bool,
+}
+
+impl MissingFields {
+    /// Starts with all fields of these conditions.
+    pub fn new(filters: &[Filter]) -> MissingFields {
+        let mut missing: Vec<(String, Term)> = Vec::new();
+        for Term { subject, .. } in filters.iter().flat_map(|filter| filter.condition.terms()) {
+            let name = match subject {
+                Subject::Header(name) => format!("header.{name}"),
+                // A path with a filter can select nothing although its fields exist.
+                Subject::Path { name, .. } if !name.contains('?') => name.clone(),
+                Subject::Path { .. } | Subject::Key | Subject::Value => continue,
+            };
+            if missing.iter().all(|(other, _)| *other != name) {
+                missing.push((name, Term { subject: subject.clone(), test: Test::Exists, is_negated: false }));
+            }
+        }
+        MissingFields { missing, ..MissingFields::default() }
+    }
+
+    /// Removes the fields that this record has.
+    pub fn add_record(&mut self, record: &RecordView<'_>) {
+        if self.missing.is_empty() {
+            return;
+        }
+        self.records += 1;
+        let mut evaluation = Evaluation::new(record);
+        self.missing.retain(|(_, term)| evaluation.term_holds(term) == Ok(false));
+        self.has_json |= evaluation.json().is_some();
+        if self.records <= SAMPLES_MAX {
+            self.add_fields("", evaluation.json().unwrap_or(&Value::Null));
+            for (name, _) in record.headers.take(NAMES_MAX) {
+                self.add_name(format!("header.{}", String::from_utf8_lossy(name)));
+            }
+        }
+    }
+
+    /// A hint for each field that is still missing. There are none before the first record.
+    pub fn hints(&self) -> Vec<String> {
+        let missing = self.missing.iter().filter(|_| self.records > 0).take(LISTED_MAX);
+        missing
+            .map(|(name, term)| format!("no record so far has the field {name}{}", self.advice(name, term)))
+            .collect()
+    }
+
+    fn advice(&self, name: &str, term: &Term) -> String {
+        let name = name.trim_start_matches(['$', '.']);
+        let names = || self.found_names.iter().map(String::as_str);
+        let nested = || names().find(|found| found.ends_with(&format!(".{name}")));
+        match most_similar(name, names()).or_else(nested) {
+            Some(similar) => format!("; the most similar one is {similar}"),
+            None if !self.has_json && matches!(term.subject, Subject::Path { .. }) => {
+                "; the values are not JSON, so use value~TEXT".into()
+            }
+            None if self.found_names.is_empty() => String::new(),
+            None => format!("; the fields include {}", names().take(LISTED_MAX).collect::<Vec<_>>().join(", ")),
+        }
+    }
+
+    fn add_fields(&mut self, path: &str, json: &Value) {
+        if let Some(first) = json.get(0) {
+            self.add_fields(&format!("{path}[*]"), first);
+        }
+        for (name, field) in json.as_object().into_iter().flatten() {
+            let name = if path.is_empty() { name.clone() } else { format!("{path}.{name}") };
+            if self.add_name(name.clone()) {
+                self.add_fields(&name, field);
+            }
+        }
+    }
+
+    /// Returns whether the name is within the limits.
+    fn add_name(&mut self, name: String) -> bool {
+        let fits = self.found_names.len() < NAMES_MAX && name.len() <= NAME_BYTES_MAX;
+        self.found_names.extend(fits.then_some(name));
+        fits
+    }
+}
