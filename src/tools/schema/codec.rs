@@ -5,7 +5,7 @@
 //! * the original bytes never replace JSON that was edited.
 
 use super::api::RegisteredSchema;
-use super::{Decoded, Error, Format, Json, MAGIC, SchemaId, Supplement, Tag, Tagged, avro, json, protobuf};
+use super::{ColumnType, Decoded, Error, Format, Json, MAGIC, SchemaId, Supplement, Tag, Tagged, avro, json, protobuf};
 
 #[derive(Debug)]
 pub(super) enum Schema {
@@ -96,6 +96,15 @@ impl Encoder {
     /// Whether the JSON is a single string, as for the Avro schema `"string"` of most keys.
     pub fn takes_a_string(&self) -> bool {
         matches!(&self.schema, Schema::Avro(schema) if schema.is_string())
+    }
+
+    /// The type of a field at the top of the schema. `None` if there is no such field, and for a JSON Schema.
+    pub fn column_type(&self, name: &str) -> Option<ColumnType> {
+        match &self.schema {
+            Schema::Avro(schema) => schema.column_type(name),
+            Schema::Protobuf(schema) => schema.message(self.message.as_deref()).ok()?.column_type(name),
+            Schema::Json => None,
+        }
     }
 
     /// Encodes a JSON document in Confluent's format. A JSON Schema is not validated, which is the default of Confluent's Java serializer.

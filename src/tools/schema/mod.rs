@@ -1,17 +1,19 @@
 //! Records in Confluent's format, converted to and from JSON with the schemas of a registry. `cli` and `http` use it.
 //!
 //! Such a key or value is a zero byte, the id of its schema in four bytes, and data in Avro, Protobuf or JSON. A header can name
-//! the schema instead.
+//! the schema instead. A [`SchemaFile`] converts data without an id.
 //!
 //! Invariants:
 //! * no record causes a panic, and `json` limits the size and depth of its JSON;
 //! * the JSON of a decoded record and its [`Supplement`] give the same bytes in the [`Encoder`] of the same schema;
-//! * only `api` does I/O, and it blocks.
+//! * only `api` and `file` do I/O, and they block.
 
 mod api;
 mod avro;
 mod built_in;
 mod codec;
+mod column;
+mod file;
 mod json;
 mod json_tree;
 mod number;
@@ -28,6 +30,8 @@ mod tests;
 
 pub use crate::config::RegistryConfig;
 pub use codec::Encoder;
+pub use column::ColumnType;
+pub use file::{FileContent, SchemaFile};
 pub use json_tree::Json;
 pub use registry::Registry;
 pub use supplement::Supplement;
@@ -106,7 +110,7 @@ impl fmt::Display for Selector {
 /// Why a record could not be decoded or encoded. No text contains a password.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    /// The registry's settings are invalid.
+    /// The registry's settings or a schema file are invalid.
     #[error("{0}")]
     Config(String),
     /// The registry cannot be reached, refuses the credentials, or fails.
@@ -129,6 +133,9 @@ pub enum Error {
     /// The bytes or the JSON do not match the schema, or exceed a limit.
     #[error("the data does not match schema {0}: {1}")]
     Data(Tag, String),
+    /// The same for the schema in this file.
+    #[error("the data does not match {0}: {1}")]
+    FileData(String, String),
     /// Only the original bytes have all fields, and they are missing or do not match the JSON.
     #[error(
         "the record has fields that its schema lacks, and they would be lost: to accept that, remove value_has_unknown_fields or key_has_unknown_fields"

@@ -6,6 +6,7 @@
 //!
 //! Invariant: [`Guard`] checks each record before `prost-reflect` builds a tree of it.
 
+use super::column::ColumnType;
 use super::json::{DEPTH_MAX, JsonText, too_deep};
 use super::json_tree::Json;
 use super::proto_limits::Limits;
@@ -199,6 +200,25 @@ impl Schema {
 }
 
 impl Message {
+    /// The indexes that precede the message in Confluent's format.
+    pub(super) fn prefix(&self) -> Vec<u8> {
+        let indexes = if self.indexes == [0] { &[] } else { &self.indexes[..] };
+        let mut prefix = Vec::new();
+        for number in [indexes.len()].iter().chain(indexes) {
+            encode_varint(*number as u64 * 2, &mut prefix);
+        }
+        prefix
+    }
+
+    /// `None` if the message has no such field.
+    pub(super) fn column_type(&self, name: &str) -> Option<ColumnType> {
+        let field = self.descriptor.get_field_by_name(name).or_else(|| self.descriptor.get_field_by_json_name(name))?;
+        let is_wrapped =
+            field.kind().as_message().is_some_and(|inner| inner.full_name() == "google.protobuf.StringValue");
+        let is_text = !field.is_list() && (is_wrapped || matches!(field.kind(), Kind::String | Kind::Bytes));
+        Some(ColumnType { is_text, is_nullable: is_text && field.supports_presence() })
+    }
+
     pub(super) fn encode(&self, json: &[u8], out: &mut Vec<u8>) -> Result<(), String> {
         let mut tree = Json::parse(json).map_err(|error| error.to_string())?;
         let has_quoted = proto_numbers::quote_floats(&Kind::Message(self.descriptor.clone()), &mut tree);
@@ -216,13 +236,16 @@ impl Message {
         if let Some(field) = missing_field(&message) {
             return Err(format!("the required field {} is missing", field.full_name()));
         }
-        let indexes = if self.indexes == [0] { &[] } else { &self.indexes[..] };
-        for number in [indexes.len()].iter().chain(indexes) {
-            encode_varint(*number as u64 * 2, out);
-        }
+        out.extend(self.prefix());
         out.extend(proto_zeros::encode(&message, &mut tree).map_err(|error| error.to_string())?);
         Ok(())
     }
+}
+
+/// The files that a schema imports. There are none if it is invalid.
+pub(super) fn imports(text: &str) -> Vec<String> {
+    let file = proto_text::check(text).ok().and_then(|()| File::from_source(ROOT, text).ok());
+    file.map(|file| file.file_descriptor_proto().dependency.clone()).unwrap_or_default()
 }
 
 /// The linker accepts any fields in the entry of a map, and `prost-reflect` panics when it uses one that lacks a usable key or value.

@@ -3,6 +3,7 @@
 //! Invariants: each [`Type::Named`] is an index into [`Schema::named`], and no branch of a union is a union.
 
 use super::logical::{Decimal, TimeUnit};
+use crate::tools::schema::column::ColumnType;
 use crate::tools::schema::json_tree::Json;
 use serde_json::Value;
 use std::collections::HashMap;
@@ -64,6 +65,20 @@ impl Schema {
 
     pub(crate) fn is_string(&self) -> bool {
         matches!(self.root, Type::String)
+    }
+
+    /// `None` unless the schema is a record with this field.
+    pub(crate) fn column_type(&self, name: &str) -> Option<ColumnType> {
+        let Type::Named(index) = self.root else { return None };
+        let Named::Record(fields) = &self.named[index].1 else { return None };
+        let kind = &fields.iter().find(|field| field.name == name)?.kind;
+        let branches = if let Type::Union(branches) = kind { &branches[..] } else { std::slice::from_ref(kind) };
+        let is_text = |kind: &Type| {
+            matches!(kind, Type::String | Type::Bytes(_))
+                || matches!(kind, Type::Named(index) if !matches!(self.named[*index].1, Named::Record(_)))
+        };
+        let is_nullable = branches.iter().any(|kind| matches!(kind, Type::Null));
+        Some(ColumnType { is_text: branches.iter().any(is_text), is_nullable })
     }
 
     /// The name by which Avro's JSON encoding selects this branch of a union.
