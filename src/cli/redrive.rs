@@ -88,6 +88,7 @@ pub(super) fn run(arguments: &Arguments) -> ExitCode {
         let topic = arguments.topic.as_str();
         let mut selection = Selection::new(topic, arguments.conditions.clone(), arguments.to.as_deref())?;
         selection.includes_sent = arguments.again;
+        selection.hints().for_each(|hint| eprintln!("klamm: {}", printable(hint)));
         let all = partitions_of(cluster, topic).await?;
         let previewed = PreviewedTopics::look_up(cluster, vec![topic]).await?;
         check_coordinator(cluster, GROUP).await?;

@@ -70,6 +70,11 @@ pub fn headers_to_send(record: &RecordView<'_>, timestamp_ms: i64) -> Vec<Header
     own.chain(added.map(|(name, value)| (name.as_bytes().to_vec(), Some(value.into_bytes())))).collect()
 }
 
+/// Why the record of a dead letter has failed.
+pub fn failure(letter: &RecordView<'_>) -> Option<String> {
+    text(letter, header::MESSAGE).map(str::to_owned)
+}
+
 fn describes_failure(name: &[u8]) -> bool {
     name.starts_with(header::PREFIX.as_bytes())
 }

@@ -23,6 +23,8 @@ pub enum Outcome {
 /// A record to send.
 pub struct Letter {
     pub origin: Option<Origin>,
+    /// Why the record has become a dead letter.
+    pub failure: Option<String>,
     pub topic: String,
     /// `None` if the producer chooses it.
     pub partition: Option<i32>,

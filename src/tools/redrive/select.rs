@@ -37,8 +37,19 @@ impl Selection {
         Ok(Selection { conditions, filters, to: to.map(str::to_owned), includes_sent: false })
     }
 
+    /// The [hints](Filter::hint) of its conditions.
+    pub fn hints(&self) -> impl Iterator<Item = &str> {
+        self.filters.iter().filter_map(Filter::hint)
+    }
+
     /// The outcome for the content of a dead letter, and its first timestamp.
-    fn outcome(&self, content: &RecordView<'_>, timestamp: i64, origin: Option<&Origin>) -> Outcome {
+    fn outcome(
+        &self,
+        letter: &RecordView<'_>,
+        content: &RecordView<'_>,
+        timestamp: i64,
+        origin: Option<&Origin>,
+    ) -> Outcome {
         let (topic, partition) = match (&self.to, origin) {
             (Some(topic), _) => (topic.clone(), None),
             (None, Some(Origin { partition: (topic, index), .. })) => (topic.clone(), Some(*index)),
@@ -47,7 +58,15 @@ impl Selection {
         let key = content.key.map(<[u8]>::to_vec);
         let value = content.value.map(<[u8]>::to_vec);
         let headers = dead_letter::headers_to_send(content, timestamp);
-        Outcome::Send(Letter { origin: origin.cloned(), topic, partition, key, value, headers })
+        Outcome::Send(Letter {
+            origin: origin.cloned(),
+            failure: dead_letter::failure(letter),
+            topic,
+            partition,
+            key,
+            value,
+            headers,
+        })
     }
 }
 
@@ -72,7 +91,7 @@ impl Scanner<'_> {
                 return Selected::No;
             }
             match Filter::all_match(&selection.filters, &whole) {
-                Ok(true) => Selected::Yes(selection.outcome(content, timestamp, origin.as_ref())),
+                Ok(true) => Selected::Yes(selection.outcome(letter, content, timestamp, origin.as_ref())),
                 Ok(false) => Selected::No,
                 Err(_) => Selected::Yes(Outcome::Skip(Reason::TooExpensive)),
             }

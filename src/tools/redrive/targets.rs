@@ -118,7 +118,8 @@ mod tests {
         {
             let origin = Some(Origin { partition: ("t".into(), 4), offset: 0 });
             let key = key.map(|key| key.to_vec());
-            let letter = Letter { origin, topic: "t".into(), partition, key, value: None, headers: Vec::new() };
+            let letter =
+                Letter { origin, failure: None, topic: "t".into(), partition, key, value: None, headers: Vec::new() };
             assert_eq!(target.partition_for(&letter), Some(expected), "{partition:?}");
         }
     }
