@@ -9,7 +9,7 @@
 use super::logging::{log_to_stderr, report_exit};
 use super::{FAILED, USAGE, printable, units};
 use crate::broker::{self, BoundListener, Broker};
-use crate::config::{BrokerConfig, Environment, Flags};
+use crate::config::{self, BrokerConfig, Environment, Flags};
 use clap::Args;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use sd_notify::NotifyState;
@@ -59,12 +59,24 @@ pub(super) struct Arguments {
     /// Serve console, metrics and health here [env: KLAMM_ADMIN_LISTEN] [default: 127.0.0.1:9644]
     #[arg(long, value_name = "ADDRESS")]
     admin_listen: Option<String>,
+    /// Allow changes in the console [env: KLAMM_ADMIN_WRITE]
+    #[arg(long)]
+    admin_write: bool,
     /// Set a broker setting by its name in server.properties [repeatable]
     #[arg(long = "override", value_name = "NAME=VALUE")]
     overrides: Vec<String>,
 }
 
 impl Arguments {
+    fn load_config(&self) -> Result<BrokerConfig, config::Error> {
+        let mut environment = Environment::from_process();
+        // Users of the library build `Flags` as a literal, so it cannot get another field.
+        if self.admin_write {
+            environment.override_native("KLAMM_ADMIN_WRITE", "true");
+        }
+        BrokerConfig::load_in(&environment, self.config.as_deref(), &self.flags())
+    }
+
     fn flags(&self) -> Flags {
         let voters = self.controllers.iter().map(|list| format!("controller.quorum.voters={list}"));
         Flags {
@@ -83,8 +95,7 @@ pub(super) fn run(arguments: &Arguments, started: Instant) -> ExitCode {
     if let Err(error) = log_to_stderr() {
         return refuse(&error);
     }
-    let environment = Environment::from_process();
-    let config = match BrokerConfig::load_in(&environment, arguments.config.as_deref(), &arguments.flags()) {
+    let config = match arguments.load_config() {
         Ok(config) => config,
         Err(error) => return refuse(&error),
     };
@@ -176,8 +187,7 @@ pub(super) async fn stop(broker: Broker, failed: Option<String>) -> Result<(), F
 
 /// Reloads the configuration. If it is invalid, the broker logs the error and keeps its current configuration.
 async fn reload(broker: &Broker, arguments: &Arguments) {
-    let read = BrokerConfig::load_in(&Environment::from_process(), arguments.config.as_deref(), &arguments.flags());
-    let reloaded = match read {
+    let reloaded = match arguments.load_config() {
         Ok(read) => broker.reload(read).await,
         Err(error) => Err(error),
     };

@@ -3,6 +3,7 @@
 pub(super) mod offline;
 pub(super) mod options;
 pub(super) mod profile_files;
+pub(super) mod suggestions;
 
 use super::failure::{Failure, HINT_WITH_CLUSTER, explain, explain_with_hint};
 use crate::client::Cluster;
@@ -18,7 +19,11 @@ pub(super) fn with_cluster(
     run_to_end(async {
         let settings = connection.settings()?;
         connection.report(&settings);
-        let done = work(&mut Cluster::connect(settings).await?).await;
+        let mut cluster = Cluster::connect(settings).await?;
+        let mut done = work(&mut cluster).await;
+        if let Err(failure) = &mut done {
+            suggestions::add_suggestion(&cluster, failure).await;
+        }
         Ok(done.unwrap_or_else(|failure| explain_with_hint(&failure, HINT_WITH_CLUSTER)))
     })
 }

@@ -20,15 +20,15 @@ const GROWTH: i64 = 8;
 /// The timestamps and the output of a partition's last records.
 type Tail = VecDeque<(i64, Vec<u8>)>;
 
-/// Returns the output of the last `count` matching records, the oldest first.
+/// Returns the output of the last `count` matching records before these offsets, the oldest first.
 pub(crate) async fn read(
     cluster: &mut Cluster,
-    partitions: &[Partition],
+    mut unread_before: BTreeMap<Partition, i64>,
     count: usize,
     renderer: &mut Renderer,
 ) -> Result<Vec<Vec<u8>>, Failure> {
-    let starts = offsets_at(cluster, partitions, Position::Spec(OffsetSpec::Start)).await?;
-    let mut unread_before = offsets_at(cluster, partitions, Position::Spec(OffsetSpec::End)).await?;
+    let partitions: Vec<Partition> = unread_before.keys().cloned().collect();
+    let starts = offsets_at(cluster, &partitions, Position::Spec(OffsetSpec::Start)).await?;
     let mut tails: BTreeMap<Partition, Tail> = BTreeMap::new();
     let mut width = i64::try_from(count).unwrap_or(i64::MAX);
     loop {

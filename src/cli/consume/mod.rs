@@ -2,25 +2,31 @@
 //!
 //! Invariants:
 //! * a group member commits an offset only after the records before it were written to standard output;
-//! * with `--exit`, each partition is read up to the end that it had at the start.
+//! * with `--exit`, each partition is read up to the end that it had at the start. `--until` can only lower that end.
 
+mod bounds;
+mod columns;
 mod last_records;
+mod open_transactions;
 mod renderer;
 mod starts;
 
 use super::connection::offline::{Offline, check_coordinator};
-use super::input::encoding::RegistryOption;
-use super::input::position::Position;
+use super::input::encoding::{RegistryOption, SchemaFileOptions};
+use super::input::position::{Position, offsets_at};
 use super::input::subscription::{Subscription, Syntax};
 use super::output::format::{Format, PrintedRecord};
-use super::{ConnectionOptions, FAILED, Failure, report_wait, usage, with_cluster};
+use super::{ConnectionOptions, FAILED, Failure, printable, report_wait, usage, with_cluster};
 use crate::client::{Chunk, Cluster, Error, Member, MemberState, OffsetSpec, Partition, Reader, Settings, check};
-use crate::tools::filter::Filter;
+use crate::tools::filter::{Filter, MissingFields};
 use crate::wire::ErrorCode;
+use bounds::Bounds;
 use clap::Args;
+use columns::Columns;
+use open_transactions::OpenTransactions;
 use renderer::{Renderer, Schemas};
 use starts::Starts;
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, HashSet};
 use std::io::{self, BufWriter, IsTerminal, Stdout, Write};
 use std::ops::ControlFlow;
 use std::process::ExitCode;
@@ -29,19 +35,25 @@ use tokio::time::{Instant, sleep_until};
 
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(3);
 const COMMIT_INTERVAL: Duration = Duration::from_secs(1);
+/// The interval at which a command without an end looks for reasons why it prints nothing.
+const NOTICE_INTERVAL: Duration = Duration::from_secs(1);
+const END: Position = Position::Spec(OffsetSpec::End);
 const LEFT_OUT: &str = "the records there are left out";
 
 /// Arguments of `klamm consume`.
 #[derive(Args, Clone, Debug)]
 #[command(
-    after_help = "POSITION is start, end, an offset, -10 (the last ten), @2026-12-24T18:30 (UTC) or '@15min ago'. A
-group starts there only in partitions without a committed offset.
+    after_help = "POSITION is start, end, an offset, -10 (the last ten), 10:15, @2026-12-24T18:30 or '@15min ago'.
+Times are in UTC. A group starts there only in partitions without a committed offset.
+
+A pipe gets the values. A terminal gets time, partition:offset, key and value.
 
 FORMAT has the syntax of kcat: %s value, %k key, %h headers, %T timestamp, %t topic, %p partition,
 %o offset, %S value length, %R value length (4 bytes), %K key length, %% percent sign.
 
-CONDITION is key=TEXT, value~REGEX, header.NAME=TEXT, their negations with != and !~, or a JSONPath
-into the value, with or without a comparison. Records must match all conditions.
+CONDITION compares fields of JSON values, as in 'status=paid and (total > 399 or name ~ Ann)'. It can
+also be key=TEXT, value~REGEX, header.NAME=TEXT or a JSONPath. != and !~ negate. Records must match all
+conditions.
 
 With --last, partitions take turns among records with the same timestamp, starting from their ends.
 
@@ -58,9 +70,10 @@ Examples:
   klamm consume orders  # all records, then new ones as they arrive
   klamm consume orders --last 10  # the last ten of the topic
   klamm consume orders -o -10 -e  # the last ten of each partition
+  klamm consume orders --from 10:00 --until 10:15  # a quarter of an hour, today
   klamm consume --regex 'order.*' -e -f '%t: %s\\n'  # all topics that match
   klamm consume orders -o @1h -e -f '%T %k: %s\\n'  # the last hour, with timestamps and keys
-  klamm consume orders -J --where '$.total > 100'  # as JSON, filtered by a field of the value
+  klamm consume orders -J --where 'total > 100'  # as JSON, filtered by a field of the value
   klamm consume orders payments -g audit  # as a member of a group"
 )]
 pub(super) struct Arguments {
@@ -83,6 +96,9 @@ pub(super) struct Arguments {
         allow_hyphen_values = true
     )]
     from: String,
+    /// Exit before this position, or at the current end of the partitions.
+    #[arg(long, alias = "to", value_name = "POSITION", allow_hyphen_values = true)]
+    until: Option<String>,
     /// The default here, but not in Kafka's console consumer.
     #[arg(long, hide = true, conflicts_with_all = ["from", "last"])]
     from_beginning: bool,
@@ -98,9 +114,9 @@ pub(super) struct Arguments {
     /// Read as a member of this group, and commit offsets.
     #[arg(short, long, value_name = "GROUP", short_alias = 'G')]
     group: Option<String>,
-    /// Print each record in this format.
-    #[arg(short, long, value_name = "FORMAT", default_value = "%s\\n")]
-    format: String,
+    /// Print each record in this format [default in a pipe: %s\n]
+    #[arg(short, long, value_name = "FORMAT")]
+    format: Option<String>,
     /// Print one JSON object per line, with binary keys and values in base64.
     #[arg(short = 'J', long, conflicts_with = "format")]
     json: bool,
@@ -114,21 +130,20 @@ pub(super) struct Arguments {
     #[arg(long = "where", value_name = "CONDITION")]
     conditions: Vec<String>,
     /// Print keys and values as they are stored, even if they have a schema.
-    #[arg(long, conflicts_with = "registry")]
+    #[arg(long, conflicts_with_all = ["registry", "schema_file", "key_schema_file"])]
     raw: bool,
     #[command(flatten)]
     registry: RegistryOption,
+    #[command(flatten)]
+    files: SchemaFileOptions,
     #[command(flatten)]
     connection: ConnectionOptions,
 }
 
 pub(super) fn run(arguments: &Arguments) -> ExitCode {
     with_cluster(&arguments.connection, async |cluster| {
-        let mut printer = Printer::new(arguments, cluster.settings())?;
-        if arguments.from == "json" {
-            return Err(usage("-o is the position at which consume starts: for JSON, use -J"));
-        }
-        let from = Position::parse(&arguments.from).map_err(usage)?;
+        let Bounds { from, until } = Bounds::parse(&arguments.from, arguments.until.as_deref())?;
+        let mut printer = Printer::new(arguments, cluster.settings(), until)?;
         let syntax = if arguments.regex { Syntax::Patterns } else { Syntax::Names };
         let source = Subscription::new(cluster, &arguments.topics, syntax, &arguments.partition).await?;
         if source.partitions().is_empty() && (printer.stops_at_end || arguments.last.is_some()) {
@@ -136,19 +151,16 @@ pub(super) fn run(arguments: &Arguments) -> ExitCode {
         } else if source.partitions().is_empty() {
             eprintln!("klamm: no topic matches yet");
         }
-        match (&arguments.group, arguments.last) {
-            (Some(group), _) => read_as_member(cluster, group, source, from, &mut printer).await,
-            (None, None) => read_all(cluster, source, from, &mut printer).await,
-            (None, Some(count)) => {
-                let offline = Offline::among(cluster, source.partitions()).await?;
-                offline.report(LEFT_OUT);
-                let partitions = offline.others(source.partitions());
-                let outputs = last_records::read(cluster, &partitions, count, &mut printer.renderer).await?;
-                outputs.iter().try_for_each(|output| printer.out.write_all(output))?;
-                printer.out.flush()?;
-                Ok(offline.exit_code())
-            }
+        if let Some(columns) = &mut printer.renderer.columns {
+            columns.has_topic = source.has_patterns() || arguments.topics.len() > 1;
         }
+        let code = match (&arguments.group, arguments.last) {
+            (Some(group), _) => read_as_member(cluster, group, source, from, &mut printer).await?,
+            (None, None) => read_all(cluster, source, from, &mut printer).await?,
+            (None, Some(count)) => read_last(cluster, source, count, &mut printer).await?,
+        };
+        printer.report_at_end(cluster).await;
+        Ok(code)
     })
 }
 
@@ -161,16 +173,21 @@ struct Printer {
     /// The next offset of each partition. All matching records before it were printed.
     positions: BTreeMap<Partition, i64>,
     stops_at_end: bool,
-    /// The offsets at which to stop, with `--exit`.
-    ends: Option<HashMap<Partition, i64>>,
+    /// The offsets at which to stop, with `--exit` or `--until`.
+    ends: Option<BTreeMap<Partition, i64>>,
+    until: Position,
+    transactions: OpenTransactions,
+    notice_at: Instant,
 }
 
 impl Printer {
-    fn new(arguments: &Arguments, settings: &Settings) -> Result<Printer, Failure> {
+    fn new(arguments: &Arguments, settings: &Settings, until: Option<Position>) -> Result<Printer, Failure> {
         let is_json = arguments.json || arguments.output.as_deref() == Some("json");
-        let format = Format::parse(if is_json { "json" } else { &arguments.format }).map_err(usage)?;
+        let format = Format::parse(if is_json { "json" } else { arguments.format.as_deref().unwrap_or("%s\n") })
+            .map_err(usage)?;
         let filters = arguments.conditions.iter().map(|text| Filter::parse_trusted(text));
-        let filters = filters.collect::<Result<_, _>>().map_err(usage)?;
+        let filters = filters.collect::<Result<Vec<_>, _>>().map_err(usage)?;
+        filters.iter().filter_map(Filter::hint).for_each(|hint| eprintln!("klamm: {}", printable(hint)));
         let schemas = match arguments.registry.open(settings)? {
             _ if arguments.raw => Schemas::Keep,
             Some(registry) => Schemas::Decode(Box::new(registry)),
@@ -180,18 +197,36 @@ impl Printer {
         let escapes = !arguments.raw && io::stdout().is_terminal();
         let null = if arguments.null { "NULL" } else { "" };
         Ok(Printer {
-            renderer: Renderer { format, filters, null, schemas, escapes, warned: HashSet::new() },
-            stops_at_end: arguments.exit,
+            renderer: Renderer {
+                format,
+                columns: (escapes && !is_json && arguments.format.is_none()).then(Columns::default),
+                missing_fields: MissingFields::new(&filters),
+                filters,
+                files: arguments.files.open()?,
+                mismatches: 0,
+                null,
+                schemas,
+                escapes,
+                warned: HashSet::new(),
+            },
+            stops_at_end: arguments.exit || until.is_some(),
             out: BufWriter::with_capacity(256 << 10, io::stdout()),
             left: arguments.count,
             positions: BTreeMap::new(),
             ends: None,
+            until: until.unwrap_or(END),
+            transactions: OpenTransactions::default(),
+            notice_at: Instant::now() + NOTICE_INTERVAL,
         })
     }
 
     fn write(&mut self, chunk: &Chunk) -> Result<(), Failure> {
         let (topic, partition) = &chunk.partition;
         let end = self.ends.as_ref().and_then(|ends| ends.get(&chunk.partition)).copied().unwrap_or(i64::MAX);
+        // The reader continues while other partitions are unfinished. A group must not commit those offsets.
+        if self.positions.get(&chunk.partition).is_some_and(|at| *at >= end) {
+            return Ok(());
+        }
         let mut written = Ok(());
         let mut next = chunk.next_offset;
         let read = chunk.each(|offset, batch, record| {
@@ -224,7 +259,7 @@ impl Printer {
         self.left == Some(0) || self.ends.as_ref().is_some_and(|ends| ends.iter().all(is_at_end))
     }
 
-    /// Starts to read those partitions that have a leader. With `--exit`, their current ends are the stop positions.
+    /// Starts to read those partitions that have a leader. With `--exit` or `--until`, looks up where to stop.
     async fn begin(
         &mut self,
         cluster: &mut Cluster,
@@ -233,15 +268,35 @@ impl Printer {
     ) -> Result<Reader, Failure> {
         self.positions = starts.find(cluster, partitions, self.if_offline()).await?;
         if self.stops_at_end {
-            let ends = self.positions.keys().map(|partition| (partition.clone(), OffsetSpec::End));
-            let isolation = cluster.settings().isolation;
-            self.ends = Some(cluster.offsets(ends, isolation).await?);
+            let led: Vec<Partition> = self.positions.keys().cloned().collect();
+            self.ends = Some(offsets_at(cluster, &led, self.until).await?);
         }
         let mut reader = Reader::new(cluster, self.positions.clone().into_iter().collect()).await?.on_wait(report_wait);
         if !self.stops_at_end {
             reader.outlast_outages();
         }
         Ok(reader)
+    }
+
+    /// If a check is due, reports missing fields and open transactions.
+    async fn report_while_waiting(&mut self, cluster: &Cluster, partitions: &[Partition]) {
+        if Instant::now() < self.notice_at {
+            return;
+        }
+        self.renderer.report_missing_fields();
+        if let Some(blocked) = open_transactions::find(cluster, partitions, &self.positions).await {
+            self.transactions.report_waits(blocked);
+        }
+        self.notice_at = Instant::now() + NOTICE_INTERVAL;
+    }
+
+    async fn report_at_end(&mut self, cluster: &Cluster) {
+        self.renderer.report_missing_fields();
+        let Some(ends) = self.ends.as_ref().filter(|_| self.left != Some(0)) else { return };
+        let partitions: Vec<Partition> = ends.keys().cloned().collect();
+        if let Some(blocked) = open_transactions::find(cluster, &partitions, ends).await {
+            open_transactions::report("stopped at", &blocked);
+        }
     }
 
     /// What happens with a partition without a leader.
@@ -253,6 +308,22 @@ impl Printer {
         let is_incomplete = self.stops_at_end && self.left != Some(0) && starts.has_pending();
         if is_incomplete { ExitCode::from(FAILED) } else { ExitCode::SUCCESS }
     }
+}
+
+async fn read_last(
+    cluster: &mut Cluster,
+    source: Subscription,
+    count: usize,
+    printer: &mut Printer,
+) -> Result<ExitCode, Failure> {
+    let offline = Offline::among(cluster, source.partitions()).await?;
+    offline.report(LEFT_OUT);
+    let ends = offsets_at(cluster, &offline.others(source.partitions()), printer.until).await?;
+    printer.ends = Some(ends.clone());
+    let outputs = last_records::read(cluster, ends, count, &mut printer.renderer).await?;
+    outputs.iter().try_for_each(|output| printer.out.write_all(output))?;
+    printer.out.flush()?;
+    Ok(offline.exit_code())
 }
 
 async fn read_all(
@@ -272,7 +343,9 @@ async fn read_all(
             chunk = reader.next() => printer.write(&chunk?)?,
             () = sleep_until(source.refresh_at()), if source.has_patterns() => {}
             () = sleep_until(starts.check_at()), if starts.has_pending() => {}
+            () = sleep_until(printer.notice_at) => {}
         }
+        printer.report_while_waiting(cluster, source.partitions()).await;
         if let Some(new) = source.refresh(cluster).await? {
             let exists = |partition: &Partition| source.partitions().binary_search(partition).is_ok();
             reader.retain(exists);
@@ -339,6 +412,7 @@ async fn read_as_member(
                 let returned = starts.returned(cluster).await?;
                 printer.positions.extend(returned.clone());
                 reader.add(returned);
+                printer.report_while_waiting(cluster, &partitions).await;
             }
             if Instant::now() >= commit_at {
                 match commit(cluster, &member, printer, &mut done).await {

@@ -2,14 +2,17 @@
 //!
 //! Invariants:
 //! * conditions apply to decoded keys and values;
-//! * without a registry, only a terminal gets anything but the original bytes;
+//! * without a registry or a schema file, only a terminal gets anything but the original bytes;
 //! * a record that does not match its schema is printed as it is, with a warning. An unavailable registry is an error.
 
+use super::columns::Columns;
 use crate::cli::output::format::{DecodedFields, Format, PrintedRecord};
 use crate::cli::{Failure, printable, usage};
 use crate::record::RecordView;
-use crate::tools::filter::Filter;
-use crate::tools::schema::{self, Decoded, Part, Registry, Supplement, Tag, Tagged, schema_id};
+use crate::tools::filter::{Filter, MissingFields};
+use crate::tools::schema::{
+    self, Decoded, FileContent, Part, Registry, SchemaFile, Supplement, Tag, Tagged, schema_id,
+};
 use std::collections::HashSet;
 use std::io::Write;
 
@@ -28,7 +31,14 @@ pub(crate) enum Schemas {
 
 pub(crate) struct Renderer {
     pub(crate) format: Format,
+    /// Replaces the format.
+    pub(super) columns: Option<Columns>,
     pub(crate) filters: Vec<Filter>,
+    pub(super) missing_fields: MissingFields,
+    /// The schemas of keys and of values. They take precedence over a registry.
+    pub(super) files: [Option<SchemaFile>; 2],
+    /// The keys and values that did not match them.
+    pub(super) mismatches: usize,
     pub(crate) null: &'static str,
     pub(crate) schemas: Schemas,
     /// Whether control characters in records are escaped.
@@ -42,18 +52,16 @@ impl Renderer {
     pub(crate) fn write(&mut self, out: &mut impl Write, shown: &PrintedRecord<'_>) -> Result<bool, Failure> {
         let original = shown.record;
         let mut decoded = DecodedFields {
-            key: self.decode(shown, Part::Key, original.key)?,
-            value: self.decode(shown, Part::Value, original.value)?,
+            key: self.decode(shown, Part::Key, original.key.filter(|_| self.files[0].is_none()))?,
+            value: self.decode(shown, Part::Value, original.value.filter(|_| self.files[1].is_none()))?,
+            from_files: self.decode_with_files(shown),
             supplements: Default::default(),
         };
-        let key = json_or(decoded.key.as_ref(), original.key);
-        let value = json_or(decoded.value.as_ref(), original.value);
+        let [key, searched_key] = texts(decoded.key.as_ref(), decoded.from_files[0].as_ref(), original.key);
+        let [value, searched_value] = texts(decoded.value.as_ref(), decoded.from_files[1].as_ref(), original.value);
         let record = RecordView { key, value, ..*original };
-        let searched = RecordView {
-            key: bare_json(decoded.key.as_ref()).or(key),
-            value: bare_json(decoded.value.as_ref()).or(value),
-            ..record
-        };
+        let searched = RecordView { key: searched_key, value: searched_value, ..record };
+        self.missing_fields.add_record(&searched);
         let is_match = Filter::all_match(&self.filters, &searched).map_err(|error| {
             usage(format!("{}-{} at offset {}: {error}", shown.topic, shown.partition, shown.offset))
         })?;
@@ -82,12 +90,36 @@ impl Renderer {
             ..record
         };
         let shown = PrintedRecord { record: &record, ..*shown };
-        if self.escapes {
+        if let Some(columns) = &mut self.columns {
+            columns.write(out, &shown, self.null)?;
+        } else if self.escapes {
             self.format.write_escaped(out, &shown, &decoded, self.null)?;
         } else {
             self.format.write_decoded(out, &shown, &decoded, self.null)?;
         }
         Ok(true)
+    }
+
+    /// Names the fields of conditions that no record has had, once.
+    pub(super) fn report_missing_fields(&mut self) {
+        for hint in self.missing_fields.hints() {
+            eprintln!("klamm: {}", printable(hint));
+            self.missing_fields = MissingFields::default();
+        }
+    }
+
+    fn decode_with_files(&mut self, shown: &PrintedRecord<'_>) -> [Option<FileContent>; 2] {
+        let fields = [shown.record.key, shown.record.value];
+        std::array::from_fn(|at| {
+            let decoded = self.files[at].as_ref()?.decode(fields[at]?);
+            if let Err(error) = &decoded
+                && self.mismatches < WARNINGS_MAX
+            {
+                self.mismatches += 1;
+                report_undecoded(shown, error);
+            }
+            decoded.ok()
+        })
     }
 
     fn decode(
@@ -104,8 +136,7 @@ impl Renderer {
             Err(error @ schema::Error::Unavailable { .. }) => Err(error.into()),
             Err(error) => {
                 if self.warned.len() < WARNINGS_MAX && self.warned.insert(tagged.tag) {
-                    let PrintedRecord { topic, partition, offset, .. } = shown;
-                    eprintln!("klamm: {topic}-{partition} at offset {offset} is not decoded: {}", printable(error));
+                    report_undecoded(shown, &error);
                 }
                 Ok(None)
             }
@@ -136,10 +167,20 @@ impl Renderer {
     }
 }
 
-fn bare_json(decoded: Option<&Decoded>) -> Option<&[u8]> {
-    decoded?.bare_json.as_deref().map(str::as_bytes)
+fn report_undecoded(PrintedRecord { topic, partition, offset, .. }: &PrintedRecord<'_>, error: &schema::Error) {
+    eprintln!("klamm: {topic}-{partition} at offset {offset} is not decoded: {}", printable(error));
 }
 
-fn json_or<'a>(decoded: Option<&'a Decoded>, original: Option<&'a [u8]>) -> Option<&'a [u8]> {
-    decoded.map(|decoded| decoded.json.as_bytes()).or(original)
+/// A key or value as it is printed, and as conditions see it.
+fn texts<'a>(
+    decoded: Option<&'a Decoded>,
+    from_file: Option<&'a FileContent>,
+    original: Option<&'a [u8]>,
+) -> [Option<&'a [u8]>; 2] {
+    match (decoded, from_file) {
+        (Some(Decoded { json, bare_json, .. }), _) | (_, Some(FileContent { json, bare_json, .. })) => {
+            [json, bare_json.as_ref().unwrap_or(json)].map(|text| Some(text.as_bytes()))
+        }
+        (None, None) => [original; 2],
+    }
 }

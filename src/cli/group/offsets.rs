@@ -1,6 +1,7 @@
 //! The commands of `klamm group` that read and change committed offsets.
 
 use super::offsets_file;
+use crate::cli::connection::suggestions::similar_group;
 use crate::cli::input::position::{Position, offsets_at};
 use crate::cli::input::previewed::PreviewedTopics;
 use crate::cli::output::group_lag::check_exists;
@@ -69,7 +70,8 @@ pub(crate) async fn seek(
         topics => partitions_of(cluster, topics).await?,
     };
     if partitions.is_empty() {
-        return Err(usage(format!("group {group} has no committed offsets: select partitions with --topic")));
+        let similar = similar_group(cluster, group).await.map(|similar| format!("; {similar}")).unwrap_or_default();
+        return Err(usage(format!("group {group} has no committed offsets: select partitions with --topic{similar}")));
     }
     let position = match to.strip_prefix("stored").filter(|distance| !distance.is_empty()) {
         None => Position::parse(to).map_err(usage)?,

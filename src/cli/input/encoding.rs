@@ -5,9 +5,10 @@
 use super::json_input::Decoding;
 use crate::cli::{Failure, usage};
 use crate::client::Settings;
-use crate::tools::schema::{Encoder, Part, Registry, RegistryConfig, SchemaId, Selector};
+use crate::tools::schema::{self, ColumnType, Part, Registry, RegistryConfig, SchemaFile, SchemaId, Selector};
 use clap::Args;
 use std::borrow::Cow;
+use std::path::PathBuf;
 use std::sync::OnceLock;
 
 const SCHEMAS: &str = "Schemas";
@@ -33,23 +34,68 @@ impl RegistryOption {
     }
 }
 
+/// The options for schemas in files, and for the messages of Protobuf schemas.
+#[derive(Args, Clone, Debug)]
+pub(crate) struct SchemaFileOptions {
+    /// Use this .avsc or .proto file for values, without a registry.
+    #[arg(long, value_name = "FILE", group = "of_values", help_heading = SCHEMAS)]
+    schema_file: Option<PathBuf>,
+    /// Use this .avsc or .proto file for keys, without a registry.
+    #[arg(long, value_name = "FILE", group = "of_keys", help_heading = SCHEMAS)]
+    key_schema_file: Option<PathBuf>,
+    /// Use this message of a Protobuf schema for values [default: the first]
+    #[arg(long, value_name = "NAME", requires = "of_values", help_heading = SCHEMAS)]
+    message: Option<String>,
+    /// Use this message of a Protobuf schema for keys [default: the first]
+    #[arg(long, value_name = "NAME", requires = "of_keys", help_heading = SCHEMAS)]
+    key_message: Option<String>,
+}
+
+impl SchemaFileOptions {
+    /// Reads the schemas of keys and of values.
+    pub(crate) fn open(&self) -> Result<[Option<SchemaFile>; 2], Failure> {
+        let key = self.key_schema_file.as_ref().map(|path| SchemaFile::open(path, self.key_message.as_deref()));
+        let value = self.schema_file.as_ref().map(|path| SchemaFile::open(path, self.message.as_deref()));
+        Ok([key.transpose()?, value.transpose()?])
+    }
+}
+
 /// The options of `klamm produce` for schemas.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct EncodingOptions {
     #[command(flatten)]
     registry: RegistryOption,
     /// Encode values with this schema [default: TOPIC-value]
-    #[arg(short, long, alias = "value-schema", value_name = "SCHEMA", help_heading = SCHEMAS)]
+    #[arg(short, long, alias = "value-schema", value_name = "SCHEMA", group = "of_values", help_heading = SCHEMAS)]
     schema: Option<Option<String>>,
     /// Encode keys with this schema [default: TOPIC-key]
-    #[arg(long, value_name = "SCHEMA", help_heading = SCHEMAS)]
+    #[arg(long, value_name = "SCHEMA", group = "of_keys", help_heading = SCHEMAS)]
     key_schema: Option<Option<String>>,
-    /// Encode values as this message of a Protobuf schema [default: the first]
-    #[arg(long, value_name = "NAME", requires = "schema", help_heading = SCHEMAS)]
-    message: Option<String>,
-    /// Encode keys as this message of a Protobuf schema [default: the first]
-    #[arg(long, value_name = "NAME", requires = "key_schema", help_heading = SCHEMAS)]
-    key_message: Option<String>,
+    #[command(flatten)]
+    files: SchemaFileOptions,
+}
+
+enum Encoder {
+    Registered(schema::Encoder),
+    File(SchemaFile),
+}
+
+impl Encoder {
+    fn takes_a_string(&self) -> bool {
+        match self {
+            Encoder::Registered(encoder) => encoder.takes_a_string(),
+            Encoder::File(file) => file.takes_a_string(),
+        }
+    }
+
+    fn encode(&self, json: &[u8], decoding: Option<&Decoding>) -> Result<Vec<u8>, schema::Error> {
+        match (self, decoding.map(|decoding| &decoding.supplement)) {
+            (Encoder::Registered(encoder), None) => encoder.encode(json),
+            (Encoder::Registered(encoder), Some(supplement)) => encoder.encode_again(json, supplement),
+            (Encoder::File(_), Some(supplement)) if supplement.has_unknown_fields => Err(schema::Error::UnknownFields),
+            (Encoder::File(file), _) => file.encode(json),
+        }
+    }
 }
 
 /// The encoders of keys and of values.
@@ -60,23 +106,25 @@ pub(crate) struct Encoders {
 }
 
 impl EncodingOptions {
-    /// Reads the schemas from the registry.
+    /// Reads the schemas from their files or the registry.
     pub(crate) fn encoders(&self, settings: &Settings, topic: &str) -> Result<Encoders, Failure> {
+        let [key_file, value_file] = self.files.open()?.map(|file| file.map(Encoder::File));
         if self.schema.is_none() && self.key_schema.is_none() {
             return match self.registry.registry {
                 Some(_) => Err(usage("--registry needs --schema or --key-schema")),
-                None => Ok(Encoders::default()),
+                None => Ok(Encoders { by_part: [key_file, value_file], ..Encoders::default() }),
             };
         }
         let registry = self.registry.open(settings)?;
-        let registry = registry.ok_or_else(|| usage("a schema needs a registry: add --registry URL"))?;
+        let registry =
+            registry.ok_or_else(|| usage("a schema needs a registry: add --registry URL, or use --schema-file"))?;
         let encoder = |schema: &Option<Option<String>>, message: &Option<String>, part| {
             let subject = schema.as_ref()?.clone().unwrap_or_else(|| format!("{topic}-{part}"));
             let selector = subject.parse().map_or(Selector::Subject(subject), |id| Selector::Id(SchemaId(id)));
-            Some(registry.encoder(&selector, message.as_deref()))
+            Some(registry.encoder(&selector, message.as_deref()).map(Encoder::Registered))
         };
-        let key = encoder(&self.key_schema, &self.key_message, "key").transpose()?;
-        let value = encoder(&self.schema, &self.message, "value").transpose()?;
+        let key = encoder(&self.key_schema, &self.files.key_message, "key").transpose()?.or(key_file);
+        let value = encoder(&self.schema, &self.files.message, "value").transpose()?.or(value_file);
         Ok(Encoders { by_part: [key, value], ..Encoders::default() })
     }
 }
@@ -85,6 +133,14 @@ impl Encoders {
     /// Whether values must be JSON.
     pub(crate) fn expects_json(&self) -> bool {
         self.by_part[1].as_ref().is_some_and(|encoder| !encoder.takes_a_string())
+    }
+
+    /// The type of a field of the values, if their schema has one.
+    pub(crate) fn column_type(&self, name: &str) -> Option<ColumnType> {
+        match self.by_part[1].as_ref()? {
+            Encoder::Registered(encoder) => encoder.column_type(name),
+            Encoder::File(file) => file.column_type(name),
+        }
     }
 
     /// Checks that a decoded key or value has a schema, and warns once if it is another one.
@@ -97,7 +153,8 @@ impl Encoders {
                     OPTIONS[at]
                 )));
             };
-            if let Some(id) = decoding.id.filter(|id| *id != encoder.id())
+            if let Encoder::Registered(encoder) = encoder
+                && let Some(id) = decoding.id.filter(|id| *id != encoder.id())
                 && self.conversion_warnings[at].set(()).is_ok()
             {
                 eprintln!(
@@ -141,10 +198,10 @@ impl Encoders {
 
 /// For a schema of a single string, the quotes are optional.
 fn encode(encoder: &Encoder, json: &[u8], decoding: Option<&Decoding>) -> Result<Vec<u8>, Failure> {
-    let encoded =
-        decoding.map_or_else(|| encoder.encode(json), |decoding| encoder.encode_again(json, &decoding.supplement));
-    let encoded = encoded.or_else(|error| match std::str::from_utf8(json) {
-        Ok(text) if encoder.takes_a_string() => encoder.encode(serde_json::Value::from(text).to_string().as_bytes()),
+    let encoded = encoder.encode(json, decoding).or_else(|error| match std::str::from_utf8(json) {
+        Ok(text) if encoder.takes_a_string() => {
+            encoder.encode(serde_json::Value::from(text).to_string().as_bytes(), None)
+        }
         _ => Err(error),
     });
     encoded.map_err(|error| {

@@ -2,7 +2,7 @@
 
 use crate::cli::terminal;
 use crate::record::{Headers, RecordView};
-use crate::tools::schema::{Decoded, Supplement};
+use crate::tools::schema::{Decoded, FileContent, Supplement};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use serde_json::{Map, Value, json};
@@ -24,6 +24,8 @@ pub(crate) struct PrintedRecord<'a> {
 pub(crate) struct DecodedFields {
     pub(crate) key: Option<Decoded>,
     pub(crate) value: Option<Decoded>,
+    /// The key and the value, if their schemas are in files.
+    pub(crate) from_files: [Option<FileContent>; 2],
     /// Those of the key and the value. Only JSON has them.
     pub(crate) supplements: [Supplement; 2],
 }
@@ -125,7 +127,9 @@ impl Format {
         decoded: &DecodedFields,
         null: &str,
     ) -> io::Result<()> {
-        if !matches!(self, Format::Json) || decoded.key.is_none() && decoded.value.is_none() {
+        let is_decoded =
+            decoded.key.is_some() || decoded.value.is_some() || decoded.from_files.iter().any(Option::is_some);
+        if !matches!(self, Format::Json) || !is_decoded {
             return self.write(out, shown, null);
         }
         let mut fields: BTreeMap<String, String> =
@@ -137,6 +141,12 @@ impl Format {
             let (field, schema) = tag.to_json_field(prefix);
             fields.insert(field, schema.to_string());
             fields.insert(format!("{prefix}_schema_type"), format!("\"{format}\""));
+        }
+        for ((name, prefix), content) in [("key", "key"), ("payload", "value")].into_iter().zip(&decoded.from_files) {
+            let Some(FileContent { format, json, has_unknown_fields, .. }) = content else { continue };
+            fields.insert(name.into(), json.clone());
+            fields.insert(format!("{prefix}_schema_type"), format!("\"{format}\""));
+            fields.extend(has_unknown_fields.then(|| (format!("{prefix}_has_unknown_fields"), "true".into())));
         }
         for (prefix, supplement) in ["key", "value"].into_iter().zip(&decoded.supplements) {
             fields.extend(supplement.to_json_fields(prefix).into_iter().map(|(name, value)| (name, value.to_string())));

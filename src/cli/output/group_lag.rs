@@ -14,24 +14,13 @@ const QUOTA_WAIT: Duration = Duration::from_millis(500);
 /// Checks that a group exists.
 ///
 /// # Errors
-/// It does not exist. The message suggests a group with a similar name.
+/// It does not exist.
 pub(crate) async fn check_exists(admin: &Admin, group: &str) -> Result<(), Failure> {
     let groups = admin.all_groups().await?;
     if groups.contains_key(group) {
         return Ok(());
     }
-    let message = nearest(group, groups.keys()).map(|name| format!("the most similar group is {name}"));
-    Ok(check(ErrorCode::GroupIdNotFound.code(), message.as_deref(), format!("group {group}"))?)
-}
-
-/// The most similar name, if at most a third of the characters differ.
-fn nearest<'a>(name: &str, known: impl Iterator<Item = &'a String>) -> Option<&'a str> {
-    /// A comparison takes quadratic time, and a group ID can have 32,767 bytes.
-    const BYTES_MAX: usize = 255;
-    let known = known.filter(|known| name.len().max(known.len()) <= BYTES_MAX);
-    let distances = known.map(|known| (strsim::damerau_levenshtein(name, known), known.as_str()));
-    let (distance, nearest) = distances.min()?;
-    (distance <= name.chars().count().div_ceil(3)).then_some(nearest)
+    Ok(check(ErrorCode::GroupIdNotFound.code(), None, format!("group {group}"))?)
 }
 
 /// Says on standard error why a streams group cannot run.
@@ -87,26 +76,4 @@ pub(crate) async fn add_times_if_allowed(admin: &Admin, groups: Vec<&mut GroupLa
         }
     }
     Ok(())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn very_long_names_are_not_compared() {
-        let known = ["x".repeat(300)];
-        assert_eq!(nearest(&"x".repeat(301), known.iter()), None);
-    }
-
-    #[test]
-    fn a_similar_name_is_suggested() {
-        let known = ["billing".to_owned(), "audit".to_owned()];
-        let nearest = |name| nearest(name, known.iter());
-        assert_eq!(
-            (nearest("biling"), nearest("Billing"), nearest("adit")),
-            (Some("billing"), Some("billing"), Some("audit"))
-        );
-        assert_eq!((nearest("payments"), nearest("")), (None, None));
-    }
 }

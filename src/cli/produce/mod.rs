@@ -6,13 +6,16 @@
 //! * while the broker is restarting, further input stays in the pipe.
 
 mod delivery_time;
+mod table;
 
+use super::connection::suggestions::similar_topic;
 use super::input::encoding::{Encoders, EncodingOptions};
 use super::input::json_input::{Decoding, JsonRecord};
 use super::input::position;
 use super::units::plural;
 use super::{ConnectionOptions, Failure, report_retries, usage, with_cluster};
-use crate::client::{Error, Message, Producer, compression};
+use crate::client::{Cluster, Error, Message, Producer, compression};
+use crate::wire::ErrorCode;
 use clap::Args;
 use delivery_time::DeliveryOptions;
 use std::fs::File;
@@ -20,6 +23,7 @@ use std::io::{self, IsTerminal, Read};
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
+use table::{TableError, TableOptions};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
@@ -46,12 +50,14 @@ While no broker accepts the records, the command retries for up to five minutes,
 can a retry write it twice.
 
 With --schema, each value is JSON, which the command encodes in Confluent's format as Avro, Protobuf
-or JSON Schema. SCHEMA is an ID, or a subject whose latest version is used.
+or JSON Schema. SCHEMA is an ID, or a subject whose latest version is used. With --schema-file, it
+writes plain Avro or Protobuf, without an ID.
 
 Examples:
   echo hello | klamm produce orders  # each line is a record
   klamm produce orders -K: < pairs.txt  # key:value in each line
   klamm produce orders -k receipt receipt.pdf  # a whole file as one record
+  klamm produce orders --csv --key-column id orders.csv  # each row as a JSON object
   tail -f log | klamm produce logs -z zstd  # new lines as they are written
   klamm consume a -J -e | klamm produce b -J  # records with keys, headers and timestamps"
 )]
@@ -93,6 +99,8 @@ pub(super) struct Arguments {
     delivery: DeliveryOptions,
     #[command(flatten)]
     schemas: EncodingOptions,
+    #[command(flatten)]
+    table: TableOptions,
 }
 
 pub(super) fn run(arguments: &Arguments) -> ExitCode {
@@ -110,7 +118,7 @@ pub(super) fn run(arguments: &Arguments) -> ExitCode {
         let headers: Vec<(&str, &str)> = headers.collect::<Result<_, _>>()?;
         let headers: Vec<_> = headers.iter().map(|(name, value)| (*name, Some(value.as_bytes()))).collect();
         let encoders = arguments.schemas.encoders(cluster.settings(), &arguments.topic)?;
-        let producer = Producer::new(cluster, &arguments.topic).await?.on_wait(report_retries);
+        let producer = start_producer(cluster, &arguments.topic).await?.on_wait(report_retries);
         let mut producer = producer.limit_batch_bytes(cluster.admin().message_bytes_max(&arguments.topic).await);
         arguments.delivery.check_retention(cluster, &arguments.topic).await;
         let input = Input { arguments, headers, encoders };
@@ -126,6 +134,19 @@ pub(super) fn run(arguments: &Arguments) -> ExitCode {
     })
 }
 
+/// Reports it if the producer has created its topic.
+async fn start_producer(cluster: &Cluster, topic: &str) -> Result<Producer, Failure> {
+    let before = cluster.current_topic(topic).await;
+    let is_new = before.is_err_and(|error| error.error_code() == Some(ErrorCode::UnknownTopicOrPartition));
+    let similar = if is_new { similar_topic(cluster, topic).await } else { None };
+    let producer = Producer::new(cluster, topic).await?;
+    if is_new {
+        let suggestion = similar.map(|similar| format!("; {similar}")).unwrap_or_default();
+        eprintln!("klamm: created topic {topic}{suggestion}");
+    }
+    Ok(producer)
+}
+
 /// Turns the input into records.
 struct Input<'a> {
     arguments: &'a Arguments,
@@ -138,13 +159,13 @@ impl Input<'_> {
     async fn produce_all(&self, producer: &mut Producer) -> Result<(), Failure> {
         let Arguments { files, lines, json, .. } = self.arguments;
         if files.is_empty() {
-            self.produce_split(producer, Box::new(io::stdin())).await?;
+            self.produce_stream(producer, Box::new(io::stdin())).await?;
         }
         for path in files {
             let named = |error: io::Error| io::Error::new(error.kind(), format!("{}: {error}", path.display()));
             let mut file = File::open(path).map_err(named)?;
-            if *lines || *json {
-                self.produce_split(producer, Box::new(file)).await?;
+            if *lines || *json || self.arguments.table.csv {
+                self.produce_stream(producer, Box::new(file)).await?;
             } else {
                 let mut value = Vec::new();
                 file.read_to_end(&mut value).map_err(named)?;
@@ -153,6 +174,33 @@ impl Input<'_> {
             }
         }
         Ok(producer.flush().await?)
+    }
+
+    async fn produce_stream(&self, producer: &mut Producer, source: Box<dyn Read + Send>) -> Result<(), Failure> {
+        if self.arguments.table.csv {
+            self.produce_table(producer, source).await
+        } else {
+            self.produce_split(producer, source).await
+        }
+    }
+
+    /// Writes each row of CSV as a record.
+    async fn produce_table(&self, producer: &mut Producer, source: Box<dyn Read + Send>) -> Result<(), Failure> {
+        let mut rows = self.arguments.table.read(source);
+        let Some(first) = receive(&mut rows, producer).await? else { return Ok(()) };
+        let header = self.arguments.table.header(&first?, &self.encoders)?;
+        while let Some(row) = receive(&mut rows, producer).await?.transpose()? {
+            let value = header.value(&row)?;
+            let message = Message {
+                key: header.key(&row).or(self.arguments.key.as_deref()).map(str::as_bytes),
+                value: Some(value.as_bytes()),
+                headers: &self.headers,
+                timestamp: position::now(),
+                partition: self.arguments.partition,
+            };
+            self.write(producer, message, &[None, None]).await.map_err(|failure| self.locate(failure, row.number))?;
+        }
+        Ok(())
     }
 
     /// Splits a source at the delimiter, and writes each part as a record.
@@ -184,15 +232,7 @@ impl Input<'_> {
         let mut rest: Vec<u8> = Vec::new();
         let mut is_first = true;
         let mut number = 0;
-        loop {
-            let block = match timeout(LINGER, read.recv()).await {
-                Err(_) => {
-                    producer.flush().await?;
-                    read.recv().await
-                }
-                Ok(block) => block,
-            };
-            let Some(block) = block else { break };
+        while let Some(block) = receive(&mut read, producer).await? {
             // The rest was searched before: it can only end with the start of a delimiter.
             let searched = rest.len().saturating_sub(delimiter.len() - 1);
             let block = block?;
@@ -219,7 +259,13 @@ impl Input<'_> {
 
     /// Adds the number of the line to an error in the input.
     fn locate(&self, failure: Failure, number: u64) -> Failure {
-        let unit = if self.arguments.delimiter.is_some() { "record" } else { "line" };
+        let unit = if self.arguments.table.csv {
+            "row"
+        } else if self.arguments.delimiter.is_some() {
+            "record"
+        } else {
+            "line"
+        };
         match failure {
             Failure::Client(Error::Usage(reason)) => usage(format!("{unit} {number}: {reason}")),
             other => other,
@@ -284,6 +330,21 @@ impl Input<'_> {
         };
         self.write(producer, message, &record.decodings).await
     }
+}
+
+impl From<TableError> for Failure {
+    fn from(error: TableError) -> Failure {
+        if let TableError::Read(error) = error { error.into() } else { usage(error.to_string()) }
+    }
+}
+
+/// The next piece of input. Buffered records are sent if it takes longer than [`LINGER`].
+async fn receive<T>(input: &mut mpsc::Receiver<T>, producer: &mut Producer) -> Result<Option<T>, Failure> {
+    if let Ok(piece) = timeout(LINGER, input.recv()).await {
+        return Ok(piece);
+    }
+    producer.flush().await?;
+    Ok(input.recv().await)
 }
 
 /// Removes a UTF-8 byte order mark, which some editors write.

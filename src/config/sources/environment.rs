@@ -81,6 +81,13 @@ impl Environment {
         Environment { unreadable, ..texts.into_iter().collect() }
     }
 
+    /// Sets a `KLAMM_*` variable.
+    pub(crate) fn override_native(&mut self, name: &str, value: &str) {
+        self.native.retain(|(other, _)| other != name);
+        self.native.push((name.to_owned(), value.to_owned()));
+        self.native.sort();
+    }
+
     /// The `KAFKA_*` variables as settings, and warnings about unknown ones.
     pub(in crate::config) fn layer(&self) -> (Layer, Vec<Warning>) {
         let unreadable = self.unreadable.iter().map(|variable| Warning {

@@ -41,3 +41,36 @@ fn an_acl_that_cannot_match_is_created_with_a_warning() {
     assert!(!create("--topic team- --prefix").contains("warning"));
     assert!(broker.log().contains("RFC2253"), "the start warns of the super user: {}", broker.log());
 }
+
+#[test]
+fn a_mistyped_topic_or_group_gets_a_suggestion() {
+    let broker = Broker::start_ours(&[]);
+    let shell = Shell::new(broker.address());
+    assert_eq!(shell.output("klamm produce orders 2>&1; klamm produce orders 2>&1"), "klamm: created topic orders\n");
+    shell.output("klamm group seek billing -t orders --to end -y");
+    for command in ["consume", "topic describe", "topic rm -y", "redrive", "group seek billing --to end -t"] {
+        shell.fails(&format!("klamm {command} ordres"), 1, "the most similar topic is orders");
+    }
+    for (command, code) in [("group describe", 1), ("lag", 1), ("group rm -y", 1), ("group seek --to end", 2)] {
+        shell.fails(&format!("klamm {command} biling"), code, "the most similar group is billing");
+    }
+    assert_eq!(
+        shell.output("klamm produce order 2>&1"),
+        "klamm: created topic order; the most similar topic is orders\n"
+    );
+}
+
+#[test]
+fn a_condition_that_is_probably_a_mistake_gets_a_hint() {
+    let broker = Broker::start_ours(&[]);
+    let shell = Shell::new(broker.address());
+    shell.output(r#"echo '{"status": "paid"}' | klamm produce t -k a"#);
+    assert_eq!(shell.output("klamm consume t -e -f %k --where 'status=paid and key = a' 2>&1"), "a");
+    let hint = "klamm: no record so far has the field staus; the most similar one is status";
+    for end in ["-e", "--last 1", ""] {
+        assert_eq!(shell.start(&format!("klamm consume t {end} --where staus=paid 2>&1")).next_line(), hint);
+    }
+    for command in ["consume t -e", "redrive t"] {
+        shell.fails(&format!("klamm {command} --where 'key=a or key=b'"), 0, "write '(key=a or key=b)'");
+    }
+}

@@ -2,6 +2,7 @@
 
 mod debug;
 mod everyday;
+mod files;
 mod hints;
 mod lag;
 mod outages;

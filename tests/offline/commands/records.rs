@@ -1,8 +1,12 @@
 //! `klamm consume` by pattern, and the last records of a topic.
 
 use crate::support::broker::Broker;
+use crate::support::console::topic_with;
 use crate::support::programs::shell::Shell;
 use crate::support::programs::tasks::{QUICK_GROUPS, read_by_pattern, read_the_last_records};
+use crate::support::programs::terminal::Terminal;
+use crate::support::transactions::abort_commit_and_begin;
+use crate::support::wait_until;
 
 #[test]
 fn the_last_records_of_a_topic_come_from_all_partitions() {
@@ -58,4 +62,66 @@ fn a_terminal_gets_keys_and_values_as_text() {
         let shown = shell.on_terminal(&format!("klamm consume t -e {options}"));
         assert!(!shown.is_empty() && !shown.contains("\u{1b}]0") && !shown.contains("\u{1b}[2J"), "{shown:?}");
     }
+}
+
+#[test]
+fn reading_ends_before_a_time_or_an_offset() {
+    let broker = Broker::start_ours(&[QUICK_GROUPS]);
+    let shell = Shell::new(broker.address());
+    // Each value is its minute after 16:00 UTC on 2020-09-13.
+    let line = |minute: i64| format!("{{\"value\": {minute}, \"ts\": {}}}\n", 1_600_012_800_000 + minute * 60_000);
+    shell.write("lines", (0..6).map(line).collect::<String>());
+    shell.output("klamm topic create t -p 2 retention.ms=-1; klamm produce t -p 0 -J < lines");
+    for (options, expected) in [
+        ("--from '2020-09-13 16:01' --until 16:04", "123"),
+        ("--from @2020-09-12T23:00 --to 18:02+02:00", "01"),
+        ("--until 0:00", "012345"),
+        ("--until 4 --last 2", "23"),
+        ("--until 2 -g g", "01"),
+        ("--until 1 -g g", ""),
+        ("--until 99 -g g", "2345"),
+    ] {
+        assert_eq!(shell.output(&format!("klamm consume t -f %s {options}")), expected, "{options}");
+    }
+    shell.fails("klamm consume t --from 1h --until 2h", 2, "--until is before --from");
+}
+
+#[test]
+fn a_group_commits_nothing_beyond_the_end_while_another_partition_is_read() {
+    let broker = Broker::start_ours(&[QUICK_GROUPS]);
+    let shell = Shell::new(broker.address());
+    // Each partition takes three fetches, and the first one is finished after one.
+    let large = format!("{}\n", "x".repeat(900_000)).repeat(12);
+    shell.write("0", "x\n".repeat(12) + &large);
+    shell.write("1", large);
+    shell.output("klamm topic create t -p 2; for p in 0 1; do klamm produce t -p $p < $p; done");
+    assert_eq!(shell.output("klamm consume t -g g --until 12 -f ''; klamm group export g"), "t,0,12\nt,1,12\n");
+}
+
+#[test]
+fn a_terminal_gets_columns_and_a_pipe_only_values() {
+    let broker = Broker::start_ours(&[]);
+    let shell = Shell::new(broker.address());
+    shell.write("lines", "{\"key\": \"k\", \"value\": \"Zoë\", \"ts\": 5}\n{\"value\": \"\\u0001\\n\", \"ts\": 6}");
+    shell.output("klamm topic create t -p 1 retention.ms=-1; klamm produce t -J < lines");
+    let expected = "1970-01-01T00:00:00.005Z 0:0 k Zoë\n1970-01-01T00:00:00.006Z 0:1 - \\x01\\n\n";
+    assert_eq!(shell.on_terminal("klamm consume t -e"), expected);
+    assert!(shell.on_terminal("klamm consume -r t -n 1").contains("Z t 0:0 k"));
+    for rest in ["| cat", "--raw", "-f '%s\\n'"] {
+        assert_eq!(shell.on_terminal(&format!("klamm consume t -n 1 {rest}")), "Zoë\n");
+    }
+}
+
+#[test]
+fn a_terminal_shows_the_open_transaction_at_which_reading_stops() {
+    let broker = Broker::start_ours(&[]);
+    let shell = Shell::new(broker.address());
+    abort_commit_and_begin(&mut broker.client(), &topic_with(&broker, "t", Vec::new()));
+    assert!(shell.on_terminal("klamm consume t -e").contains("stopped at an open transaction in t-0 at offset 4"));
+    for options in ["--until 3", "-e -X isolation.level=read_uncommitted", "-e 2>&1 | cat"] {
+        assert!(!shell.on_terminal(&format!("klamm consume t {options}")).contains("transaction"), "{options}");
+    }
+    let terminal = Terminal::open();
+    let _consumer = shell.start(&format!("klamm consume t 2>{}", terminal.path()));
+    wait_until("the wait is reported", || terminal.shows("waiting behind an open transaction in t-0 at offset 4"));
 }

@@ -81,10 +81,21 @@ Ambiguous units are rejected: `M` in a time (minutes or months), and `b` in a ra
 
 | `--where` | matches a record if |
 |---|---|
+| `status=paid`, `total > 399` | this field of the JSON value compares so. The operators are `=`, `!=`, `<`, `<=`, `>` and `>=` |
+| `customer.name ~ Ann`, `items[*].sku !~ ^A` | a part of the field matches the regular expression, or none does |
+| `status=paid and (total > 399 or key=a)` | the combination is true; `and` binds more tightly than `or` |
 | `key=TEXT`, `value=TEXT`, `header.NAME=TEXT` | the field equals the text; `!=` negates it |
 | `key~REGEX`, … | a part of the field matches the regular expression; `!~` negates it |
 | `$.customer.id` | the JSONPath (RFC 9535) finds a node in the value |
 | `$.total > 100`, `$.customer.name == Ada` | the comparison is true for such a node |
+
+* `id=7` matches the number and the text, `id=\"7\"` only the text. `total > 399` also compares numbers that are stored as text.
+* A value with `and`, `or` or an operator needs quotes: `title=\"War and Peace\"`. There are no escape sequences.
+* A record without the field does not match, not even with `!=`. If no record has it, `consume` and the console suggest another name.
+* A field with a blank or a point in its name, or with the name `key`, `value`, `payload` or `header`, needs a JSONPath: `$['Order ID']`.
+
+**If a condition starts with the key, the value, a header or a JSONPath, put it in parentheses to combine comparisons:** `(key=a or key=b)`.
+Otherwise the whole rest is one text. `key=a or key=b` looks for the key `a or key=b`, and `key = a` for one that starts with a blank. Both get a hint.
 
 Conditions apply to decoded records without the names of Avro's branches: `$.email` also finds the field in `{\"Updated\": {\"email\": …}}`.
 
@@ -99,6 +110,31 @@ offset is refused, and so is an offset of 24 hours or more. As a position, a tim
 
 A number after `@` is milliseconds since 1970. One that looks like a time of this century in seconds, microseconds or nanoseconds, or like
 `20261224`, is refused. In an age, `m` and `min` are minutes, and `M` is months.
+
+### Read a range
+
+```sh
+klamm consume orders --from 10:00 --until 10:15                 # today, in UTC
+klamm consume orders --from 10:00+02:00 --until 10:15+02:00
+klamm consume orders --from '2026-12-24 23:50' --until 00:10    # the next 00:10 after the start
+klamm consume orders -p 0 --from 100 --until 200                # offsets 100 to 199
+```
+
+Each partition ends before its first record with that time or a later one, even if older records follow. `--until` does not wait for
+new records. A group commits only what it has read up to there.
+
+## CSV
+
+```sh
+klamm produce orders --csv --key-column id --numbers total orders.csv    # {\"id\":\"007\",\"total\":12.50}
+```
+
+The first row names the fields, and each further row becomes a JSON object. Cells stay text, except in the columns of `--numbers`, where
+an empty cell is null. With an Avro or Protobuf schema, cells get the types of its fields, and lists and nested records are JSON in a cell.
+
+The input is UTF-8, with or without a byte order mark. Empty rows are skipped, and text keeps its blanks.
+At another encoding, a row that does not fit the header, or
+a number with a decimal comma, the command writes the rows before it, names the cause, and exits with 2.
 
 ## Schemas: Avro, Protobuf, JSON Schema
 
@@ -141,6 +177,17 @@ schema.registry.ssl.ca.location=/etc/klamm/authority.pem
 * Protobuf schemas with `edition` are not supported, nor is a GUID before the data. Their records stay undecoded.
 * The commands do not register schemas, validate against a JSON Schema, or send a client certificate to the registry.
 
+### Schema files
+
+```sh
+echo '{\"id\": 7}' | klamm produce orders --schema-file order.avsc
+klamm consume payments --schema-file shop/payment.proto --message Refund --where 'total > 100'
+```
+
+`produce` writes plain Avro or Protobuf without a schema ID, which Confluent's deserializers cannot read. `consume` reads both forms, and
+ignores the ID. An Avro file must be the schema that the records were written with, and define all its types. Protobuf imports are looked
+up in the file's directory and those above it.
+
 ### Edit decoded records and write them back
 
 `consume -J | produce -J --schema` writes the same bytes if the schema is the same. `consume -J` checks each record by encoding its JSON, and
@@ -166,6 +213,16 @@ show what they will delete, and ask for confirmation. `--yes` skips the question
 A terminal gets more than a pipe: values with units (`67 GiB`, `7d`, `10 MB/s`), the sizes of topics, lag in seconds, and one line that
 confirms each change. Pipes and JSON get exact numbers, and further columns only by options such as `--sizes` and `--seconds`.
 On a terminal, control characters in records are shown as `\\u{1b}`, except for tabs and line breaks; `consume --raw` prints them unchanged.
+
+Without `-f`, `-J` or `--raw`, `consume` prints only values to a pipe. A terminal gets time, partition:offset, key and value, and the topic if
+there can be several. Binary data is escaped, and `-` is null. A terminal also gets a message when an open transaction holds records back.
+
+```text
+2026-12-24T10:00:03.120Z  0:41  order-7  {\"status\": \"paid\"}
+2026-12-24T10:00:04.007Z  2:17  -        \\x08\\x96\\x01
+```
+
+The error for an unknown topic or group names the most similar one. So does the message with which `produce` reports a topic that it has created.
 
 | exit code | meaning |
 |---|---|

@@ -1,10 +1,12 @@
 //! A pseudo-terminal that records what programs write to it.
 
+use parking_lot::Mutex;
 use std::ffi::CStr;
 use std::fs::File;
 use std::io::{Read, Write};
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::OpenOptionsExt;
+use std::sync::Arc;
 use std::thread::JoinHandle;
 
 pub struct Terminal {
@@ -12,7 +14,8 @@ pub struct Terminal {
     /// Reading ends when no process has the device open.
     device: File,
     keyboard: File,
-    reading: JoinHandle<Vec<u8>>,
+    reading: JoinHandle<()>,
+    screen: Arc<Mutex<Vec<u8>>>,
 }
 
 impl Terminal {
@@ -29,13 +32,16 @@ impl Terminal {
         let path = CStr::from_bytes_until_nul(&name).expect("the name ends").to_string_lossy().into_owned();
         let device = options.open(&path).expect("the terminal can be opened");
         let keyboard = master.try_clone().expect("the descriptor can be duplicated");
+        let screen = Arc::new(Mutex::new(Vec::new()));
+        let written = screen.clone();
         let reading = std::thread::spawn(move || {
-            let mut shown = Vec::new();
+            let mut block = [0; 4096];
             // The end of a terminal is an error, EIO.
-            let _ = master.read_to_end(&mut shown);
-            shown
+            while let Ok(length @ 1..) = master.read(&mut block) {
+                written.lock().extend_from_slice(&block[..length]);
+            }
         });
-        Terminal { path, device, keyboard, reading }
+        Terminal { path, device, keyboard, reading, screen }
     }
 
     /// The device, for a program to open.
@@ -48,9 +54,15 @@ impl Terminal {
         writeln!(self.keyboard, "{line}").expect("the terminal takes input");
     }
 
+    /// Whether a program has written this text so far.
+    pub fn shows(&self, text: &str) -> bool {
+        String::from_utf8_lossy(&self.screen.lock()).contains(text)
+    }
+
     /// Waits until all programs have closed the terminal, and returns what they wrote.
     pub fn shown(self) -> String {
         drop(self.device);
-        String::from_utf8_lossy(&self.reading.join().expect("the reading thread does not panic")).into_owned()
+        self.reading.join().expect("the reading thread does not panic");
+        String::from_utf8_lossy(&self.screen.lock()).into_owned()
     }
 }
