@@ -1,5 +1,6 @@
 //! The errors of the console and of its access rules.
 
+use crate::types::most_similar;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use serde::Serialize;
@@ -30,6 +31,13 @@ impl HttpError {
 
     pub(super) fn not_found(what: &str) -> HttpError {
         HttpError::new(StatusCode::NOT_FOUND, format!("There is no {what}."))
+    }
+
+    /// Suggests the most similar of the names that the viewer may see.
+    pub(super) fn unknown_name<'a>(kind: &str, name: &str, visible: impl Iterator<Item = &'a str>) -> HttpError {
+        let mut error = HttpError::not_found(&format!("{kind} {name}"));
+        error.message.extend(most_similar(name, visible).map(|similar| format!(" Did you mean {similar}?")));
+        error
     }
 
     /// The value of a field is invalid.

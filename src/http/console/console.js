@@ -6,6 +6,7 @@
 // * it starts before the page is complete, because the page of a running search does not end.
 
 const REFRESH_MS = 5000;
+const DAY_MS = 86_400_000;
 const TYPING_PAUSE_MS = 120;
 /** JSON of more characters is not coloured. */
 const COLOURED_MAX = 100_000;
@@ -65,14 +66,32 @@ function localizeFields() {
   }
 }
 
+/**
+ * The time in a field, or an invalid date. A time of day is today's, or the first one from `start` on.
+ * @param {string} text @param {Date | null} start
+ */
+function parseTime(text, start) {
+  const typed = /^(?=.)(\d{4}-\d\d-\d\d)?(?:(?:^|[T ])(\d\d?)(:\d\d[\d:.]*))?$/.exec(text);
+  if (!typed) return new Date(/^\d{4}-.+:.+(Z|[+-]\d\d:\d\d)$/.test(text) ? text.replace(" ", "T") : Number.NaN);
+  const time = `T${(typed[2] ?? "").padStart(2, "0")}${typed[3] ?? ":00"}${choices["switch-zone"] ? "Z" : ""}`;
+  const day = typed[1] ?? format(start ?? new Date()).slice(0, 10);
+  const date = new Date(day + time);
+  if (typed[1] || !start || !(date < start)) return date;
+  return new Date(new Date(Date.parse(day) + DAY_MS).toISOString().slice(0, 10) + time);
+}
+
 document.addEventListener("formdata", (event) => {
-  const input = closest(event, "form")?.querySelector(".time input");
-  if (!(input instanceof HTMLInputElement && event instanceof FormDataEvent)) return;
-  const typed = /^(\d{4}-\d\d-\d\d)(?:[T ](\d\d:\d\d[\d:.]*))?$/.exec(input.value.trim());
-  const date = new Date(`${typed?.[1]}T${typed?.[2] ?? "00:00"}${choices["switch-zone"] ? "Z" : ""}`);
-  // When clocks are set back, an hour has two meanings. An unchanged field keeps its own.
-  if (input.dataset.utc && input.value === input.dataset.local) event.formData.set(input.name, input.dataset.utc);
-  else if (typed && !Number.isNaN(date.getTime())) event.formData.set(input.name, date.toISOString());
+  /** @type {Date | null} */
+  let start = null;
+  for (const input of closest(event, "form")?.querySelectorAll(".time input") ?? []) {
+    if (!(input instanceof HTMLInputElement && event instanceof FormDataEvent)) return;
+    // When clocks are set back, an hour has two meanings. An unchanged field keeps its own.
+    const kept = input.value === input.dataset.local ? input.dataset.utc : undefined;
+    const date = parseTime(kept ?? input.value.trim(), start);
+    if (Number.isNaN(date.getTime())) continue;
+    event.formData.set(input.name, kept ?? date.toISOString());
+    start = date;
+  }
 });
 
 // Values under the pointer

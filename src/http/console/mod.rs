@@ -25,6 +25,7 @@ mod records;
 mod reports;
 mod request;
 mod security;
+mod setting_form;
 mod settings;
 mod submission;
 mod topics;

@@ -7,7 +7,7 @@ use crate::http::viewer::Viewer;
 use crate::http::{AdminState, RunningBroker};
 use crate::security::{Operation, Resource};
 use crate::server::api::Handlers;
-use crate::types::{BrokerId, TimestampMs, moment};
+use crate::types::{BrokerId, TimestampMs, moment, time_of_day};
 use axum::extract::FromRequestParts;
 use axum::http::HeaderMap;
 use axum::http::header::ACCEPT;
@@ -176,5 +176,6 @@ impl PageRequest {
 /// Parses a time that was typed into the field `at`. The script has converted a local time to UTC.
 pub(super) fn parse_time(text: &str, now: TimestampMs) -> Result<TimestampMs, HttpError> {
     moment(text.trim(), now)
+        .or_else(|| time_of_day(text.trim(), now))
         .ok_or_else(|| HttpError::invalid("at", "Enter a time such as 2026-12-24 18:30, or an age such as 15min."))
 }

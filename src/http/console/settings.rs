@@ -34,6 +34,7 @@ pub(super) enum SettingSource {
     /// The topic or other resource itself.
     #[serde(rename = "topic")]
     Own,
+    Group,
     Broker,
     Cluster,
     Startup,
@@ -43,7 +44,8 @@ pub(super) enum SettingSource {
 impl Setting {
     pub(super) fn new(entry: ConfigEntry) -> Setting {
         let source = match entry.source {
-            ConfigSource::DynamicTopic | ConfigSource::ClientMetrics | ConfigSource::Group => SettingSource::Own,
+            ConfigSource::DynamicTopic | ConfigSource::ClientMetrics => SettingSource::Own,
+            ConfigSource::Group => SettingSource::Group,
             ConfigSource::DynamicBroker => SettingSource::Broker,
             ConfigSource::DynamicDefaultBroker => SettingSource::Cluster,
             ConfigSource::StaticBroker => SettingSource::Startup,
@@ -96,6 +98,7 @@ impl Setting {
                 td {
                     @match self.source {
                         SettingSource::Own => (badge(Tone::Good, "this topic")),
+                        SettingSource::Group => (badge(Tone::Good, "this group")),
                         SettingSource::Broker => (badge(Tone::Neutral, "this broker")),
                         SettingSource::Cluster => (badge(Tone::Neutral, "all brokers")),
                         SettingSource::Startup => (badge(Tone::Neutral, "broker's configuration")),

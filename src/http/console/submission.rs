@@ -3,6 +3,7 @@
 //! Invariant: only forms that this process rendered for this user are accepted. A page of another site cannot know their token.
 
 use super::address::{Address, Fields};
+use super::html::layout::READ_ONLY;
 use super::page::{Page, show};
 use super::request::{Format, PageRequest};
 use crate::http::AdminState;
@@ -32,9 +33,7 @@ impl FromRequest<Arc<AdminState>> for Submission {
             .map_err(|error| HttpError::new(error.status(), "Could not read the form. It may be larger than 2 MiB."))?;
         let fields = Fields::parse(&body);
         if !request.services().config.admin.may_write {
-            return Err(HttpError::forbidden(
-                "The console is read-only. To allow changes, set write = true under [admin] in the configuration.",
-            ));
+            return Err(HttpError::forbidden(READ_ONLY));
         }
         if !bool::from(state.access.token(&request.viewer).as_bytes().ct_eq(fields.get("token").as_bytes())) {
             return Err(HttpError::forbidden(

@@ -107,6 +107,15 @@ def times_are_local_and_a_bar_jumps_to_its_time() -> None:
 
 
 @case
+def a_search_ends_at_a_local_time_of_day() -> None:
+    PAGE.show("/topics/%s/messages" % topic_with(600))
+    PAGE.submit("search", at="2026-01-15 17:35:58", until="17:36")
+    assert PAGE.texts(".place") == ["0:358", "0:359"] and PAGE.value("[name=until]") == "2026-01-15 17:36:00"
+    PAGE.submit("search", until="0:10")
+    assert PAGE.value("[name=until]") == "2026-01-16 00:10:00"
+
+
+@case
 def what_is_found_is_copied_to_another_topic() -> None:
     topic, other = topic_with(500), created_topic()
     PAGE.show("/topics/%s/messages?key=key-1" % topic)
@@ -176,13 +185,13 @@ def a_topic_is_created_changed_and_deleted() -> None:
 def dead_letters_are_sent_back_after_a_preview() -> None:
     topic, letters = created_topic(), created_topic(errors_deadletterqueue_group_enable="true")
     origin = {"__dlq.errors.topic": topic, "__dlq.errors.partition": "0", "__dlq.errors.offset": "0"}
-    delivered(producer(), letters, [b"stays", MARKUP.encode()], headers=origin)
+    delivered(producer(), letters, [b"stays", MARKUP.encode()], headers={**origin, "__dlq.errors.message": "rejected"})
     PAGE.show("/topics/" + letters)
     PAGE.click("Redrive")
     PAGE.submit("select", where="value~script", to="missing")
     assert PAGE.error("to") == "There is no topic missing."
     PAGE.submit("select", to="")
-    assert PAGE.texts("td") == [MARKUP, "to %s-0" % topic]
+    assert PAGE.texts("td") == [MARKUP, "rejected", "to %s-0" % topic]
     PAGE.submit("redrive")
     assert PAGE.texts(".well, .empty") == ["Sent 1 dead letter.", "There is nothing to send."]
     assert [(sent.value(), sent.headers()[:1]) for sent in read_all(topic, 1)] == [(MARKUP.encode(), [("__dlq.redrive.count", b"1")])]

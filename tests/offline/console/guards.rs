@@ -3,8 +3,9 @@
 use crate::console::cluster::{new_cluster, start_with_console};
 use crate::console::{record, start, topic_with};
 use crate::support::batch::Batch;
+use crate::support::broker::{Broker, command};
 use crate::support::cluster::CONTROLLER;
-use crate::support::console::{each, query};
+use crate::support::console::{Console, each, query};
 use crate::support::raw::Client;
 use crate::support::requests::produce;
 use crate::support::transactions::abort_commit_and_begin;
@@ -77,4 +78,19 @@ fn a_download_has_the_exact_bytes_of_headers() {
     topic_with(&broker, "t", vec![binary]);
     let (_, line) = console.get("/topics/t/download?format=jsonl");
     assert!(line.contains(r#""headers_base64":["aA==","/w=="]"#), "{line}");
+}
+
+#[test]
+fn a_read_only_console_names_the_flag_and_the_variable_that_allow_changes() {
+    for (flag, variable, is_read_only) in
+        [(None, "false", true), (None, "true", false), (Some("--admin-write"), "false", false)]
+    {
+        let directory = tempfile::tempdir().unwrap();
+        let mut command = command(&directory.path().join("data"), &[]);
+        command.args(flag).env("KLAMM_ADMIN_LISTEN", "127.0.0.1:0").env("KLAMM_ADMIN_WRITE", variable);
+        let (broker, _) = Broker::start_by(directory, command);
+        let page = Console::of(&broker).get("/topics").1;
+        assert_eq!(page.contains("--admin-write or KLAMM_ADMIN_WRITE=true"), is_read_only);
+        assert_eq!(page.contains("method=\"post\""), !is_read_only);
+    }
 }

@@ -66,9 +66,19 @@ fn a_share_group_shows_what_waits_and_its_dead_letters_are_sent_back() {
     assert!(console.get("/group?id=q").1.contains("The next waiting record is due at"));
     crate::console::json::assert_documented(&[console.json("/group?id=q")]);
 
+    let reason = "Offset rejected by client.";
+    assert!(console.get("/topics/dlq.t/messages").1.contains(&format!("{reason}</span>")));
+    assert!(console.get("/").1.contains("Topic dlq.t has 1 dead letter."));
+    assert!(console.get("/group?id=q").1.contains("group/settings?id=q"));
+    assert!(console.get("/group?id=Q").1.contains("Did you mean q?"));
+
     // The dead letter has no content, so the record comes from its origin.
     let preview = redrive(&console, "");
-    assert_eq!(preview["letters"], json!([{"partition": 0, "offset": 0, "outcome": "to t-0", "value": "bad"}]));
+    assert_eq!(
+        preview["letters"],
+        json!([{"partition": 0, "offset": 0, "outcome": "to t-0", "value": "bad", "reason": reason}])
+    );
+    assert!(!console.get("/").1.contains("Topic dlq.t has"));
     crate::console::json::assert_documented(&[preview["letters"].clone()]);
     let (failed, sent) = (console.json("/topics/t/0/1"), console.json("/topics/t/0/3"));
     assert_eq!(["key", "payload"].map(|field| &sent[field]), ["key", "payload"].map(|field| &failed[field]));
@@ -77,6 +87,24 @@ fn a_share_group_shows_what_waits_and_its_dead_letters_are_sent_back() {
         sent["headers"],
         json!(["h", "1", "__dlq.redrive.count", "1", "__dlq.redrive.timestamp", failed["ts"].to_string()])
     );
+}
+
+#[test]
+fn the_settings_of_a_share_group_are_edited_and_reset() {
+    let (_broker, console) = start("");
+    let path = "/group/settings?id=a%26b";
+    let name = "share.record.lock.duration.ms";
+    let current = || {
+        let page = console.json(path);
+        let setting = page["settings"].as_array().unwrap().iter().find(|setting| setting["name"] == name).unwrap();
+        json!([setting["value"], setting["source"]])
+    };
+    console.change(path, &format!("name={name}&value=45s"));
+    assert_eq!(console.post(path, &format!("name={name}&value=1")).0, 409);
+    assert_eq!(current(), json!(["45000", "group"]));
+    assert!(console.get(path).1.contains(&format!("Reset {name}")));
+    console.change(path, &format!("name={name}&reset=1"));
+    assert_eq!(current(), json!(["30000", "default"]));
 }
 
 fn letters(broker: &crate::support::broker::Broker, values: &[&str]) {

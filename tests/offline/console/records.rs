@@ -242,3 +242,33 @@ fn a_value_that_is_not_decoded_names_its_schema_and_the_reason() {
         assert!(page.contains("Confluent format, schema 42") && page.contains(reason), "{page}");
     }
 }
+
+#[test]
+fn a_search_and_its_download_end_before_a_time_or_an_offset() {
+    let (broker, console) = start("[topics]\nretention = \"36500d\"");
+    // From 16:00 UTC on 2020-09-13.
+    let at = |minute: i64| Record { timestamp: 1_600_012_800_000 + minute * 60_000, ..record("k", "v", &[]) };
+    topic_with(&broker, "t", (0..6).map(at).collect());
+    let range = "from=time&at=2020-09-13T16:01&until=16:04";
+    let first = console.json(&format!("/topics/t/messages?{range}&limit=2"));
+    let second = console.json(&format!("/{}", first["next"].as_str().unwrap()));
+    assert_eq!([&first, &second].map(|page| each(&page["records"], "offset")), [json!([1, 2]), json!([3])]);
+    assert!(second["next"].is_null());
+    assert_eq!(console.get(&format!("/topics/t/download?format=jsonl&{range}")).1.lines().count(), 3);
+    assert_eq!(each(&console.json("/topics/t/messages?until=2")["records"], "offset"), json!([1, 0]));
+    for wrong in ["until=soon", "from=now&until=3", "from=time&at=1h&until=2h"] {
+        assert_eq!(console.get(&format!("/topics/t/messages?{wrong}")).0, 400, "{wrong}");
+    }
+}
+
+#[test]
+fn mistyped_names_get_hints_that_reveal_nothing_masked() {
+    let (broker, console) = start("mask = \"$.card\"");
+    topic_with(&broker, "orders", vec![record("k", r#"{"status": "paid", "card": {"secret": 1}}"#, &[])]);
+    let page = |condition| console.get(&format!("/topics/orders/messages?{}", query(&[("where", condition)]))).1;
+    assert!(page("status = paid").contains("1 shown") && !page("status=open").contains("Hint"));
+    assert!(page("staus=paid").contains("the most similar one is status"));
+    assert!(page("key = k").contains("(key = k)"));
+    assert!(!page("card.secrit=1").contains("secret"));
+    assert!(console.get("/topics/ordres").1.contains("Did you mean orders?"));
+}

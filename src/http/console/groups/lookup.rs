@@ -71,7 +71,14 @@ pub(super) fn find(request: &PageRequest) -> Result<FoundGroup, HttpError> {
     }
     let id = request.param("id");
     request.authorize(Operation::Describe, Resource::Group(id))?;
-    let unknown = || HttpError::not_found(&format!("group {id}"));
+    let unknown = || {
+        let all = names(request);
+        HttpError::unknown_name(
+            "group",
+            id,
+            all.iter().map(GroupId::as_str).filter(|id| request.may_describe(Resource::Group(id))),
+        )
+    };
     let coordinator = coordinator(request, id)?.ok_or_else(unknown)?;
     let group = match request.wait(request.admin.describe_group(id)) {
         Ok(group) if group.is_dead() => return Err(unknown()),

@@ -6,6 +6,7 @@ mod list;
 mod lookup;
 mod offsets;
 mod row;
+mod settings;
 mod share_group;
 mod tasks;
 
@@ -24,5 +25,6 @@ pub(super) fn routes() -> Router<Arc<AdminState>> {
         .route("/groups", page(list::build))
         .route("/group", page(group::build))
         .route("/group/reset", get(changes::preview).post(changes::reset))
+        .route("/group/settings", page(settings::build).post(settings::change))
         .route("/group/delete", post(changes::delete))
 }

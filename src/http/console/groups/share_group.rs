@@ -1,10 +1,11 @@
 //! Share groups: their rows in lists of groups, and the page of one, with what is in flight, what waits, and why.
 
 use super::row::{GroupRow, state};
+use super::settings::head;
 use crate::client::admin::{Group, GroupLag, ShareStatuses};
 use crate::config::DEAD_LETTER_TOPIC;
 use crate::http::console::brokers;
-use crate::http::console::html::layout::{Head, Precision, Section, Tone, badge, live, moment, tile};
+use crate::http::console::html::layout::{Head, Precision, Tone, badge, live, moment, tile};
 use crate::http::console::html::table::{Column, first, paged, table};
 use crate::http::console::html::text::{count, counted, name};
 use crate::http::console::page::Page;
@@ -152,8 +153,8 @@ fn diagnosis(group: &GroupRow, partitions: &[PartitionRow]) -> String {
 }
 
 impl Page for SharePage {
-    fn head(&self, _: &PageRequest) -> Head {
-        Head::new(Section::Groups, name(&self.group.id))
+    fn head(&self, request: &PageRequest) -> Head {
+        head(request, &self.group.id, "Overview")
     }
 
     fn render(&self, request: &PageRequest) -> Markup {

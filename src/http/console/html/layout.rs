@@ -9,6 +9,10 @@ use crate::security::{Operation, Resource};
 use crate::types::TimestampMs;
 use maud::{DOCTYPE, Markup, html};
 
+/// Why the console offers no changes.
+pub(in crate::http::console) const READ_ONLY: &str = "The console is read-only. To allow changes, start the broker with --admin-write \
+    or KLAMM_ADMIN_WRITE=true, or set write = true under [admin].";
+
 /// The sections in the navigation bar.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::http::console) enum Section {
@@ -73,6 +77,7 @@ impl Frame<'_> {
         let node = self.access.map(|(running, _)| {
             (running.context.services.config.node_id, running.context.services.image().cluster_id.to_string())
         });
+        let is_read_only = self.access.is_some_and(|(running, _)| !running.context.services.config.admin.may_write);
         html! {
             (DOCTYPE)
             html lang="en" {
@@ -103,7 +108,7 @@ impl Frame<'_> {
                         }
                         @if let Some((node, cluster)) = &node {
                             p.node {
-                                span { "Node " (node) @if let Some(user) = self.user() { " · " bdi { (user) } } }
+                                span { "Node " (node) @if is_read_only { " · " abbr title=(READ_ONLY) { "read-only" } } @if let Some(user) = self.user() { " · " bdi { (user) } } }
                                 span title="Cluster ID" { (cluster) }
                             }
                         }
@@ -123,6 +128,7 @@ impl Frame<'_> {
                         span.zone { "Times are in UTC" }
                         button.plain #switch-zone type="button" hidden { "Use UTC" }
                         button.plain #pause type="button" hidden { "Pause refreshing" }
+                        @if is_read_only { span { (READ_ONLY) } }
                         span #stale role="status" {}
                         @if is_live(content) {
                             noscript { a href=(self.address.with("refresh", "10")) { "Refresh every 10 seconds" } }

@@ -4,16 +4,19 @@
 //! check belongs in `reports/local_findings.rs`.
 
 use super::cluster_findings::{check_nodes, check_partitions};
-use crate::client::admin::GroupLag;
+use crate::client::admin::{GroupLag, partition_key};
 use crate::http::console::address::group_address;
 use crate::http::console::groups;
 use crate::http::console::html::text::{count, counted, duration, name};
+use crate::http::console::partition::AnyPartition;
 use crate::http::console::reports::{Finding, Harm, Reports};
 use crate::http::console::request::PageRequest;
+use crate::http::console::topics::takes_dead_letters;
 use crate::http::console::transactions;
 use crate::http::snapshot::Snapshot;
 use crate::security::Resource;
-use crate::types::{GroupId, TimestampMs};
+use crate::tools::redrive;
+use crate::types::{GroupId, PartitionIndex, TimestampMs, TopicPartition};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -23,7 +26,7 @@ const LAGS: Duration = Duration::from_secs(30);
 const ABANDONED: Duration = Duration::from_secs(3600);
 /// If its coordinator does not report the trend of its lag, a group is reported when it is this far behind.
 const LAGS_WITHOUT_TREND: Duration = Duration::from_secs(300);
-/// Groups that are reported by name.
+/// Groups or topics that are reported by name.
 const NAMED_MAX: usize = 5;
 
 /// All findings, in the order of their harm. `snapshot` has only the groups that the viewer may see.
@@ -37,6 +40,7 @@ pub(super) fn find(request: &PageRequest, snapshot: &Snapshot, reports: &Reports
     // Each of these leaves out what the viewer may not see.
     findings.extend(check_transactions(request));
     findings.extend(check_share_groups(request, reports));
+    findings.extend(check_dead_letters(request, snapshot));
     findings.extend(check_groups(request, snapshot, reports));
     findings.sort_by_key(|finding| finding.harm);
     findings
@@ -77,6 +81,38 @@ fn check_share_groups(request: &PageRequest, reports: &Reports) -> Vec<Finding> 
     });
     let distinct: BTreeMap<&String, &Finding> = visible.map(|found| (&found.finding.problem, &found.finding)).collect();
     distinct.into_values().cloned().collect()
+}
+
+/// Reports the topics with dead letters that no redrive has sent, the most first.
+fn check_dead_letters(request: &PageRequest, snapshot: &Snapshot) -> Vec<Finding> {
+    let topics = snapshot.image.topics().filter(|topic| takes_dead_letters(topic));
+    let visible = topics.filter(|topic| request.may_describe(Resource::Topic(topic.name.as_str())));
+    let names = visible.flat_map(|topic| {
+        let name = |index| TopicPartition { topic: topic.name.clone(), partition: PartitionIndex(index) };
+        (0..).take(topic.partitions.len()).map(name)
+    });
+    let mut partitions = AnyPartition::available(request, names.collect());
+    partitions.retain(|partition| !partition.offsets().is_empty());
+    if partitions.is_empty() {
+        return Vec::new();
+    }
+    let commits = groups::committed(request, redrive::GROUP).unwrap_or_default();
+    let mut counts: BTreeMap<&str, i64> = BTreeMap::new();
+    for partition in &partitions {
+        let offsets = partition.offsets();
+        let sent = commits.get(&partition_key(&partition.name)).map_or(0, |(offset, _)| *offset);
+        *counts.entry(partition.name.topic.as_str()).or_default() += (offsets.end.0 - sent.max(offsets.start.0)).max(0);
+    }
+    let mut counts = Vec::from_iter(counts.into_iter().filter(|(_, letters)| *letters > 0));
+    counts.sort_by_key(|(_, letters)| std::cmp::Reverse(*letters));
+    let findings = counts.into_iter().take(NAMED_MAX).map(|(topic, letters)| {
+        // A redrive with conditions sends dead letters beyond its committed offset.
+        let bound = if commits.keys().any(|(other, _)| other == topic) { "up to " } else { "" };
+        let problem = format!("Topic {topic} has {bound}{}.", counted(letters, "dead letter"));
+        let next_step = "The list shows why each record failed. Fix the cause, then send them back with a redrive.";
+        Harm::Notice.finding("dead_letters", problem, next_step).at(format!("topics/{topic}/messages"))
+    });
+    findings.collect()
 }
 
 fn check_groups(request: &PageRequest, snapshot: &Snapshot, reports: &Reports) -> Vec<Finding> {
@@ -125,7 +161,7 @@ mod tests {
     use super::*;
     use crate::client::admin::PartitionLag;
     use crate::coordinator::GroupKind;
-    use crate::types::{Offset, PartitionIndex, TopicName, TopicPartition};
+    use crate::types::{Offset, TopicName};
 
     const NOW: TimestampMs = TimestampMs(1_800_000_000_000);
 

@@ -38,7 +38,7 @@ type Text = Option<Spellings>;
 #[derive(Debug)]
 pub(super) struct Conditions {
     /// The conditions of `klamm consume --where`.
-    filters: Vec<Filter>,
+    pub(super) filters: Vec<Filter>,
     /// A text in the key, the value or a header.
     text: Text,
     key: Text,

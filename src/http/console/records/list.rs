@@ -12,7 +12,7 @@ use super::timeline::Timeline;
 use crate::http::console::address::Address;
 use crate::http::console::html::form::{Form, hidden};
 use crate::http::console::html::layout::{Precision, moment};
-use crate::http::console::html::text::{bytes, count, counted, line};
+use crate::http::console::html::text::{bytes, count, counted, iso_time, line};
 use crate::http::console::page::{status, whole};
 use crate::http::console::request::{Format, PageRequest};
 use crate::http::console::topics;
@@ -55,7 +55,9 @@ pub(super) fn respond(request: &PageRequest, topic: &str) -> Result<Response, Ht
         }
     };
     let timeline = Timeline::new(&search.partitions, request.param("span"), request.now());
-    let address = request.address.clone();
+    // An age or a time of day would mean another end on the next page.
+    let until = search.until.time.and_then(iso_time);
+    let address = until.map_or_else(|| request.address.clone(), |until| request.address.with("until", &until));
     let name = topic.to_owned();
     let missing = missing_partitions(request, topic, &address.query, &search);
     if request.format == Format::Json {
@@ -94,7 +96,9 @@ fn search_form(request: &PageRequest, topic: &str, partitions: usize) -> Markup 
     let query = &request.address.query;
     let field = |name, label| form.field(name, label).value(query.get(name));
     // The positions where a previous page ended mean nothing to a user.
-    let at = Some(query.get("at")).filter(|at| !at.contains(':') || at.contains([' ', '-'])).unwrap_or_default();
+    let at = Some(query.get("at"))
+        .filter(|at| query.get("from") == "time" || !at.contains(':') || at.contains([' ', '-']))
+        .unwrap_or_default();
     let shows_records = !Presenter::new(request, topic).hides_records;
     let conditions: Vec<&str> = query.all("where").filter(|condition| !condition.trim().is_empty()).collect();
     form.get(
@@ -104,7 +108,7 @@ fn search_form(request: &PageRequest, topic: &str, partitions: usize) -> Markup 
                 (field("text", "Text").hint("anywhere in a record").text())
                 @for (number, condition) in conditions.iter().chain([&""]).enumerate() {
                     @let (label, hint, class) = match number {
-                    0 => ("Where", "such as $.total > 100", "widest code"),
+                    0 => ("Where", "such as status=paid and total > 100", "widest code"),
                     _ => ("and", "such as key=abc", "code"),
                 };
                 (form.field("where", label).repeated(condition).hint(hint).class(class).text())
@@ -113,6 +117,7 @@ fn search_form(request: &PageRequest, topic: &str, partitions: usize) -> Markup 
             }
             (field("from", "Show").select(BEGINNINGS))
             (field("at", "Offset or time").value(at).hint("2026-12-24 18:30").class("time").text())
+            (field("until", "Until").hint("18:45").class("time").text())
             (field("partition", "Partition").hint(&format!("all {partitions}")).class("narrow").text())
             (field("limit", "Records").hint(&RECORDS_DEFAULT.to_string()).class("narrow").text())
             @if shows_records { (field("columns", "Columns").hint("id, customer.name").class("code").text()) }
@@ -207,11 +212,12 @@ fn render_event(event: &SearchEvent, (topic, has_content): (&str, bool), address
             SearchEvent::Idle => "\n",
             SearchEvent::Unreadable(unreadable) => tr { td.error { (unreadable) } },
             SearchEvent::Progress(progress) => tr.progress { td { (searched(progress)) } },
-            SearchEvent::Ended { progress, next_start, was_stopped } => tr.end { td {
+            SearchEvent::Ended { progress, next_start, was_stopped, hints } => tr.end { td {
                 span role="status" {
                     @if *was_stopped { "Stopped: " }
                     @if found == 0 { "No records found. " } @else { (count(found)) " shown. " }
                     (searched(progress)) ". "
+                    @for hint in hints { "Hint: " (line(hint.as_bytes(), 1000)) ". " }
                 }
                 @if let Some(next) = next_start.as_ref().and_then(|next_start| continue_at(address, next_start)) {
                     a href=(next) { "Show more records" }
@@ -224,7 +230,7 @@ fn render_event(event: &SearchEvent, (topic, has_content): (&str, bool), address
 fn row(record: &Record, topic: &str, has_content: bool) -> Markup {
     html! {
         tr.record {
-            td.value { details { summary { (record.outcome_badge()) (record.value_line()) } (record.render_content()) } }
+            td.value { details { summary { (record.outcome_badge()) (record.failure_badge()) (record.value_line()) } (record.render_content()) } }
             @for cell in &record.cells { td.cell { (cell.as_ref().map_or(String::new(), |cell| line(cell.text().as_bytes(), 100))) } }
             @if has_content { td.key { (record.key_line()) } }
             td.time { (moment(record.time, Precision::Millisecond)) }
@@ -249,13 +255,14 @@ fn json_events(topic: String, address: Address) -> impl FnMut(&SearchEvent) -> s
                 String::new()
             }
             SearchEvent::Progress(_) | SearchEvent::Idle => "\n".into(),
-            SearchEvent::Ended { progress, next_start, .. } => {
+            SearchEvent::Ended { progress, next_start, hints, .. } => {
                 let next =
                     next_start.as_ref().and_then(|start| continue_at(&address, start)).map(|next| next.to_string());
                 format!(
-                    "],\"searched\":{},\"unreadable\":{},\"next\":{}}}\n",
+                    "],\"searched\":{},\"unreadable\":{},\"hints\":{},\"next\":{}}}\n",
                     progress.records,
                     json!(unreadable),
+                    json!(hints),
                     json!(next)
                 )
             }

@@ -5,7 +5,7 @@ use super::conditions::Conditions;
 use super::presenter::Presenter;
 use super::read::find_partition;
 use super::record::Detail;
-use super::search::{Search, StartAt};
+use super::search::{Search, StartAt, Until};
 use crate::http::console::address::{Address, Fields};
 use crate::http::console::html::text::count;
 use crate::http::console::partition::AnyPartition;
@@ -13,7 +13,7 @@ use crate::http::console::request::{PageRequest, parse_time};
 use crate::http::console::topics::find;
 use crate::http::error::HttpError;
 use crate::security::Operation;
-use crate::types::TimestampMs;
+use crate::types::{TimestampMs, next_time_of_day};
 use axum::http::StatusCode;
 use std::collections::BTreeMap;
 
@@ -47,7 +47,8 @@ pub(super) fn page_search(request: &PageRequest, topic: &str, query: &Fields) ->
             .ok_or_else(|| HttpError::invalid("limit", format!("Enter a number from 1 to {}.", count(RECORDS_MAX))))?,
     };
     let columns = columns::parse(query.get("columns"))?;
-    Ok(Search { partitions, start_at, conditions, presenter, columns, limit, detail: Detail::Preview })
+    let until = until(query.get("until").trim(), &start_at, &partitions, request.now())?;
+    Ok(Search { partitions, start_at, until, conditions, presenter, columns, limit, detail: Detail::Preview })
 }
 
 /// The search for all matching records that a `read_committed` consumer gets, in the order in which they were written.
@@ -98,6 +99,33 @@ fn start_at(query: &Fields, now: TimestampMs) -> Result<StartAt, HttpError> {
         "oldest" => StartAt::Oldest(positions(at)?),
         _ => StartAt::Newest(positions(at)?),
     })
+}
+
+fn until(text: &str, start_at: &StartAt, partitions: &[AnyPartition], now: TimestampMs) -> Result<Until, HttpError> {
+    if text.is_empty() {
+        return Ok(Until::default());
+    }
+    if *start_at == StartAt::Now {
+        return Err(HttpError::invalid("until", "A live search has no end. Leave this field empty."));
+    }
+    let too_early = || HttpError::invalid("until", "Enter an end that is after the start.");
+    if let Ok(offset) = text.parse::<i64>() {
+        if offset < 0 || matches!(start_at, StartAt::Offset(start) if offset < *start) {
+            return Err(too_early());
+        }
+        return Ok(Until {
+            offsets: partitions.iter().map(|partition| (partition.index(), offset)).collect(),
+            time: None,
+        });
+    }
+    let start = if let StartAt::Time(start) = start_at { Some(*start) } else { None };
+    let time = start.and_then(|start| next_time_of_day(text, start)).map_or_else(|| parse_time(text, now), Ok);
+    let time = time.map_err(|error| error.in_field("until"))?;
+    if Some(time) < start {
+        return Err(too_early());
+    }
+    let offsets = partitions.iter().map(|partition| Ok((partition.index(), partition.offset_at(time)?.0)));
+    Ok(Until { offsets: offsets.collect::<Result<_, HttpError>>()?, time: Some(time) })
 }
 
 /// The address that continues a search at `start_at`; `None` if it cannot be continued.

@@ -9,6 +9,7 @@ use crate::record::{BatchInfo, RecordView};
 use crate::tools::filter::{JsonPath, TooExpensive};
 use crate::tools::schema::Part;
 use crate::types::TimestampMs;
+use crate::wire::dead_letter_headers;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use maud::{Markup, html};
@@ -204,6 +205,16 @@ impl Record {
         }
     }
 
+    /// A label with the reason, if the record is a dead letter.
+    pub(super) fn failure_badge(&self) -> Markup {
+        html! { @if let Some(reason) = self.failure() { (badge(Tone::Warning, &line(reason, 60))) " " } }
+    }
+
+    fn failure(&self) -> Option<&[u8]> {
+        let mut headers = self.content.as_ref()?.headers.iter();
+        headers.rfind(|(name, _)| name == dead_letter_headers::MESSAGE.as_bytes())?.1.as_deref()
+    }
+
     /// The beginning of the key on one line.
     pub(super) fn key_line(&self) -> Markup {
         one_line(self.content.as_ref().and_then(|content| content.key.as_deref()), self.key_encoding.as_ref(), "–")
@@ -212,6 +223,9 @@ impl Record {
     /// The beginning of the value on one line.
     pub(super) fn value_line(&self) -> Markup {
         match &self.content {
+            Some(RecordContent { key: None, value: None, .. }) if self.failure().is_some() => {
+                one_line(None, None, "no content")
+            }
             Some(content) => one_line(content.value.as_deref(), self.value_encoding.as_ref(), "tombstone"),
             None => html! { span.note { (bytes(self.value_bytes as u64)) } },
         }

@@ -58,6 +58,8 @@ struct Preview {
     is_complete: bool,
     #[serde(skip)]
     has_pending: bool,
+    #[serde(skip)]
+    hints: Vec<String>,
 }
 
 #[derive(Serialize)]
@@ -67,6 +69,9 @@ struct Listed {
     /// The target partition, or why there is none.
     outcome: String,
     value: Option<String>,
+    /// Why the record has failed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    reason: Option<String>,
 }
 
 fn check(request: &PageRequest, topic: &str) -> Result<(), HttpError> {
@@ -97,6 +102,7 @@ fn preview(request: &PageRequest, topic: &str) -> Result<Preview, HttpError> {
     let has_ended = request.wait(redrive.preview(Some(deadline), |entry| preview.add(request, entry)));
     preview.is_complete &= has_ended.map_err(|error| http_error(request, error))?;
     preview.until = redrive.ends();
+    preview.hints = conditions(query).filter_map(|text| Some(Filter::parse(text).ok()?.hint()?.to_owned())).collect();
     Ok(preview)
 }
 
@@ -168,11 +174,13 @@ fn check_masks(request: &PageRequest, topic: &str, query: &Fields) -> Result<(),
 impl Preview {
     fn add(&mut self, request: &PageRequest, Entry { partition, offset, outcome }: Entry) {
         let mut value = None;
+        let mut reason = None;
         let outcome = match outcome {
             Outcome::Send(letter) => {
                 let is_visible = |topic: &str| Presenter::new(request, topic).check_unchanged("see them").is_ok();
                 if is_visible(&self.topic) && letter.origin.is_none_or(|origin| is_visible(&origin.partition.0)) {
                     value = letter.value.map(|value| line(&value, 120));
+                    reason = letter.failure.map(|failure| line(failure.as_bytes(), 120));
                 }
                 *self.targets.entry(letter.topic.clone()).or_default() += 1;
                 format!("to {}-{}", letter.topic, letter.partition.unwrap_or(0))
@@ -195,7 +203,13 @@ impl Preview {
                 "waits for an open transaction, and so do the later ones of its partition".into()
             }
         };
-        self.letters.extend((self.letters.len() < LISTED_MAX).then_some(Listed { partition, offset, outcome, value }));
+        self.letters.extend((self.letters.len() < LISTED_MAX).then_some(Listed {
+            partition,
+            offset,
+            outcome,
+            value,
+            reason,
+        }));
     }
 }
 
@@ -205,7 +219,8 @@ impl Page for Preview {
     }
 
     fn render(&self, request: &PageRequest) -> Markup {
-        const COLUMNS: [Column; 3] = [Column::text("Dead letter"), Column::text("Value"), Column::text("Destination")];
+        const COLUMNS: [Column; 4] =
+            [Column::text("Dead letter"), Column::text("Value"), Column::text("Reason"), Column::text("Destination")];
         let select = Form::new(request, "select");
         let confirm = Form::new(request, "redrive");
         let query = &request.address.query;
@@ -225,10 +240,12 @@ impl Page for Preview {
             }))
             @if !select.is_rejected() {
                 h2 { "Preview" }
+                @for hint in &self.hints { p.problem { "Hint: " (hint) "." } }
                 @if self.letters.is_empty() { p.empty { "There is nothing to send." } } @else {
                     (table("The first dead letters", &COLUMNS, html! { @for row in &self.letters { tr {
                         th scope="row" { a href=(format!("topics/{}/{}/{}", self.topic, row.partition, row.offset)) { (row.partition) ":" (row.offset) } }
                         td.name { code { (row.value.as_deref().unwrap_or("–")) } }
+                        td.name { (row.reason.as_deref().unwrap_or("–")) }
                         td.name { (row.outcome) }
                     } } }))
                 }

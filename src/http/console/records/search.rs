@@ -11,7 +11,7 @@ use super::read::{READ_BYTES, Unreadable, read, verified};
 use super::record::{Detail, Record};
 use crate::http::console::partition::AnyPartition;
 use crate::record::{BatchInfo, BatchView, DECOMPRESSED_BYTES_MAX, Malformed, RecordView};
-use crate::tools::filter::{JsonPath, TooExpensive};
+use crate::tools::filter::{Filter, JsonPath, MissingFields, TooExpensive};
 use crate::types::TimestampType;
 use crate::types::{Offset, TimestampMs};
 use std::collections::{BTreeMap, VecDeque};
@@ -50,10 +50,20 @@ pub(super) enum StartAt {
     Now,
 }
 
+/// The end of the records that a search covers.
+#[derive(Default)]
+pub(super) struct Until {
+    /// The first offset that is left out, by partition.
+    pub(super) offsets: BTreeMap<i32, i64>,
+    /// The time that these offsets stand for, if any.
+    pub(super) time: Option<TimestampMs>,
+}
+
 /// A search and its limits.
 pub(super) struct Search {
     pub(super) partitions: Vec<AnyPartition>,
     pub(super) start_at: StartAt,
+    pub(super) until: Until,
     pub(super) conditions: Conditions,
     pub(super) presenter: Presenter,
     /// The fields of values that get columns of their own.
@@ -85,6 +95,8 @@ pub(super) enum SearchEvent {
         progress: SearchProgress,
         next_start: Option<StartAt>,
         was_stopped: bool,
+        /// Why the conditions may not mean what the user wants.
+        hints: Vec<String>,
     },
 }
 
@@ -101,9 +113,20 @@ impl Search {
         SearchRun::new(self, stop).run(emit)
     }
 
+    fn end_in(&self, partition: &AnyPartition) -> i64 {
+        partition.offsets().end.0.min(self.until.offsets.get(&partition.index()).copied().unwrap_or(i64::MAX))
+    }
+
     /// The record as it is kept, if it meets the conditions.
-    fn keep(&self, partition: i32, batch: &BatchInfo, stored: &RecordView<'_>) -> Result<Option<Record>, TooExpensive> {
+    fn keep(
+        &self,
+        partition: i32,
+        batch: &BatchInfo,
+        stored: &RecordView<'_>,
+        missing: &mut MissingFields,
+    ) -> Result<Option<Record>, TooExpensive> {
         self.presenter.present(stored, |shown| {
+            missing.add_record(&shown.searched);
             let kept = || {
                 let mut record = Record::new(partition, batch, shown, self.detail);
                 if self.detail == Detail::Whole {
@@ -201,6 +224,7 @@ struct SearchRun<'a> {
     reported: SearchProgress,
     progress: SearchProgress,
     found: usize,
+    missing_fields: MissingFields,
 }
 
 impl<'a> SearchRun<'a> {
@@ -216,6 +240,11 @@ impl<'a> SearchRun<'a> {
             reported: SearchProgress::default(),
             progress: SearchProgress::default(),
             found: 0,
+            missing_fields: MissingFields::new(if search.detail == Detail::Preview {
+                &search.conditions.filters
+            } else {
+                &[]
+            }),
         }
     }
 
@@ -238,7 +267,9 @@ impl<'a> SearchRun<'a> {
     fn end(&self, next_start: Option<StartAt>, emit: EventSink<'_>) -> Result<(), Disconnected> {
         let progress = self.progress;
         let was_stopped = self.stop.is_cancelled();
-        emit(SearchEvent::Ended { progress, next_start, was_stopped })
+        let spellings = self.search.conditions.filters.iter().filter_map(Filter::hint).map(str::to_owned);
+        let hints = spellings.chain(self.missing_fields.hints()).collect();
+        emit(SearchEvent::Ended { progress, next_start, was_stopped, hints })
     }
 
     fn report_progress(&mut self, emit: EventSink<'_>) -> Result<(), Disconnected> {
@@ -264,7 +295,7 @@ impl<'a> SearchRun<'a> {
     /// Searches from the start, ordered by time across partitions. Within a partition, records stay ordered by offset.
     fn forwards(&mut self, emit: EventSink<'_>) -> Result<(), Disconnected> {
         let merged = |partition: &'a AnyPartition| {
-            let end = partition.offsets().end.0;
+            let end = self.search.end_in(partition);
             MergedPartition::new(PartitionRange::new(partition, self.start_in(partition), end))
         };
         let mut parts: Vec<MergedPartition<'a>> = self.search.partitions.iter().map(merged).collect();
@@ -295,7 +326,7 @@ impl<'a> SearchRun<'a> {
     /// Searches from the end in windows. The matches of each window are emitted newest first.
     fn backwards(&mut self, before: &BTreeMap<i32, i64>, emit: EventSink<'_>) -> Result<(), Disconnected> {
         let part = |partition: &'a AnyPartition| {
-            let end = partition.offsets().end.0;
+            let end = self.search.end_in(partition);
             let end = before.get(&partition.index()).copied().unwrap_or(end).min(end);
             PartitionRange::new(partition, end, end)
         };
@@ -427,7 +458,7 @@ impl<'a> SearchRun<'a> {
                         return Ok(());
                     }
                     self.progress.records += 1;
-                    let kept = self.search.keep(index, info, &record).map_err(|error| {
+                    let kept = self.search.keep(index, info, &record, &mut self.missing_fields).map_err(|error| {
                         part.next = part.end;
                         Unreadable::new(part.partition, Offset(offset), &error)
                     })?;

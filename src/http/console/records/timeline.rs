@@ -129,7 +129,7 @@ impl Timeline {
                         @for (bar, count) in self.counts.iter().enumerate().filter(|(_, count)| **count > 0) {
                             @let (at, height) = (self.time(bar), (100.0 * *count as f64 / top).max(2.0));
                             @let label = format!("{about}{}", counted(*count, "record"));
-                            a href=(address.with("from", "time").with("at", &iso_time(at).unwrap_or_default()))
+                            a href=(address.with("until", "").with("from", "time").with("at", &iso_time(at).unwrap_or_default()))
                                 aria-label=(format!("{label} from {} UTC", time(at))) data-at=(at.0) data-label=(label)
                                 aria-current=[current.filter(|current| (at..self.time(bar + 1)).contains(current)).map(|_| "true")] {
                                 rect.slot x=(bar) y="0" width="1" height="100" {}

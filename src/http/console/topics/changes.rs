@@ -2,12 +2,13 @@
 
 use super::{find, list, settings};
 use crate::client::admin::LeaderIds;
-use crate::client::{text, topic_name};
+use crate::client::topic_name;
 use crate::config::{TOPIC_SETTINGS, check_topic_configs, unknown_name, without_unit};
 use crate::http::console::address::{Address, encoded};
 use crate::http::console::brokers::{self, CHANGE_TIMEOUT};
 use crate::http::console::forward::{TIMEOUT_MS, check, send};
 use crate::http::console::request::PageRequest;
+use crate::http::console::setting_form::{self, ResourceType};
 use crate::http::console::submission::Submission;
 use crate::http::error::HttpError;
 use crate::kraft::controller::NewTopic;
@@ -19,16 +20,9 @@ use crate::wire::ErrorCode;
 use axum::extract::Path;
 use axum::response::Response;
 use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
-use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
-use kafka_protocol::messages::{CreatePartitionsRequest, DeleteTopicsRequest, IncrementalAlterConfigsRequest};
+use kafka_protocol::messages::{CreatePartitionsRequest, DeleteTopicsRequest};
 use std::collections::BTreeMap;
 use tracing::info;
-
-/// `ConfigResource.Type.TOPIC`.
-const TOPIC_RESOURCE: i8 = 2;
-/// `AlterConfigOp.OpType`.
-const SET: i8 = 0;
-const DELETE: i8 = 1;
 
 pub(super) async fn create(submission: Submission) -> Response {
     let created = try_create(&submission).await;
@@ -107,24 +101,7 @@ pub(super) async fn change(Path(topic): Path<String>, submission: Submission) ->
 async fn set(submission: &Submission, topic: &str) -> Result<String, HttpError> {
     find(&submission.request, topic, Operation::AlterConfigs)?;
     let name = submission.text("name");
-    let typed = submission.text("value");
-    let value = (!typed.is_empty() && !submission.fields.has("reset")).then(|| setting_value(name, typed));
-    let value = value.transpose().map_err(|error| HttpError::conflict(error).in_field("value"))?;
-    let config = AlterableConfig::default()
-        .with_name(text(name))
-        .with_config_operation(if value.is_some() { SET } else { DELETE })
-        .with_value(value.as_deref().map(text));
-    let resource = AlterConfigsResource::default()
-        .with_resource_type(TOPIC_RESOURCE)
-        .with_resource_name(text(topic))
-        .with_configs(vec![config]);
-    for result in send(&submission.request, 1, IncrementalAlterConfigsRequest::default().with_resources(vec![resource]))
-        .await?
-        .responses
-    {
-        check(&submission.request, result.error_code, result.error_message.as_deref())
-            .map_err(|error| error.in_field("value"))?;
-    }
+    setting_form::save(submission, ResourceType::Topic, topic, setting_value).await?;
     Ok(format!("topics/{topic}/settings?saved={name}#{name}", name = encoded(name)))
 }
 

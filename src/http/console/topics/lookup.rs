@@ -15,15 +15,26 @@ pub(in crate::http::console) fn find(
     operation: Operation,
 ) -> Result<Arc<Topic>, HttpError> {
     request.authorize(operation, Resource::Topic(name))?;
-    request.services().image().topic(name).cloned().ok_or_else(|| HttpError::not_found(&format!("topic {name}")))
+    let image = request.services().image();
+    image.topic(name).cloned().ok_or_else(|| {
+        let names = image.topics().map(|topic| topic.name.as_str());
+        HttpError::unknown_name("topic", name, names.filter(|name| request.may_describe(Resource::Topic(name))))
+    })
+}
+
+/// Whether share groups may write dead letters to a topic.
+pub(in crate::http::console) fn takes_dead_letters(topic: &Topic) -> bool {
+    topic
+        .configs
+        .get("errors.deadletterqueue.group.enable")
+        .is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
 }
 
 /// The head of a topic's pages, with the tabs that the viewer may open.
 pub(in crate::http::console) fn head(request: &PageRequest, name: &str, current: &'static str) -> Head {
     let topic = Resource::Topic(name);
     let image = request.services().image();
-    let setting = image.topic(name).and_then(|topic| topic.configs.get("errors.deadletterqueue.group.enable"));
-    let takes_dead_letters = setting.is_some_and(|value| value.trim().eq_ignore_ascii_case("true"));
+    let takes_dead_letters = image.topic(name).is_some_and(|topic| takes_dead_letters(topic));
     let tabs = [
         ("", "Overview", request.may_describe(topic)),
         ("/messages", "Records", request.allows(Operation::Read, topic)),

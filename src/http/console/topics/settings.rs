@@ -1,13 +1,14 @@
 //! The effective settings of a topic, edited in place, and the forms that add partitions and delete.
 
 use super::{find, head};
-use crate::config::{Check, Disposition, Kind, TOPIC_SETTINGS, topic_entries};
+use crate::config::{Disposition, TOPIC_SETTINGS, topic_entries};
 use crate::http::console::html::form::{Form, hidden};
 use crate::http::console::html::layout::Head;
 use crate::http::console::html::table::table;
 use crate::http::console::html::text::counted;
 use crate::http::console::page::Page;
 use crate::http::console::request::PageRequest;
+use crate::http::console::setting_form;
 use crate::http::console::settings::{COLUMNS, Setting, SettingSource};
 use crate::http::error::HttpError;
 use crate::security::{Operation, Resource};
@@ -68,7 +69,7 @@ impl Page for TopicSettings {
         html! {
             @if may_change { p.note { "Times and sizes may have units, such as 7d or 10GiB. Changes take effect at once." } }
             (table("Settings", &COLUMNS, html! { @for setting in effective {
-                (setting.row(if may_change { self.setting_form(request, setting) } else { setting.render_value() }))
+                (setting.row(if may_change { setting_form::render(request, &self.action(), setting, definition(setting)) } else { setting.render_value() }))
             } }))
             details.panel {
                 summary { (counted(others.len(), "setting")) " of Apache Kafka without effect" }
@@ -82,30 +83,6 @@ impl Page for TopicSettings {
 impl TopicSettings {
     fn action(&self) -> String {
         format!("topics/{}/change", self.topic)
-    }
-
-    fn setting_form(&self, request: &PageRequest, setting: &Setting) -> Markup {
-        let form = Form::new(request, setting.name);
-        let field = form
-            .field("value", setting.name)
-            .value(setting.value.as_deref().unwrap_or_default())
-            .class("unlabelled code");
-        let options = definition(setting).and_then(|known| match (known.kind, known.check) {
-            (Kind::Boolean, _) => Some(&["true", "false"][..]),
-            (Kind::String, Check::OneOf(options)) => Some(options),
-            _ => None,
-        });
-        form.post(&self.action(), html! {
-            (hidden("what", "set"))
-            (hidden("name", setting.name))
-            @match options { Some(options) => (field.select(options.iter().zip(options))), None => (field.text()) }
-            button.secondary aria-label=(format!("Save {}", setting.name)) { "Save" }
-            @if setting.source == SettingSource::Own {
-                button.plain name="reset" value="1" aria-label=(format!("Reset {}", setting.name)) title="Use the broker's value" { "Reset" }
-            }
-            @if !form.is_rejected() && let Some(readable) = setting.readable() { span.note { (readable) } }
-            @if request.param("saved") == setting.name { span.saved role="status" { "Saved" } }
-        })
     }
 
     fn change_forms(&self, request: &PageRequest) -> Markup {
