@@ -31,6 +31,7 @@ const NOT_SETTINGS: &[&str] = &[
     "application.server",
     "bootstrap.checkpoint",
     "bootstrap.servers",
+    "customer.name",
     "client.properties",
     "client.rack",
     "cluster.id",
@@ -327,6 +328,15 @@ fn names_that_do_not_exist_are_found() {
     assert_eq!(found, ["--nonsense", "--lissten", "--override"]);
     assert_eq!(settings(&document), ["num.partitons", "a.b"]);
     assert_eq!(variables(text).collect::<Vec<_>>(), ["KLAMM_NONSENSE"]);
+}
+
+#[test]
+fn the_examples_of_queues_use_other_topics_than_the_first_steps() {
+    let created =
+        |page: &'static str| page.split("klamm topic create ").skip(1).filter_map(|rest| rest.split(' ').next());
+    for topic in created(include_str!("../../docs/guide/getting-started.md")) {
+        assert!(created(include_str!("../../docs/guide/queues.md")).all(|other| other != topic), "{topic}");
+    }
 }
 
 #[test]
