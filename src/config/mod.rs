@@ -55,6 +55,7 @@ pub use model::share_settings::{
     DEAD_LETTER_TOPIC, DeadLetterFailure, DeadLetterSettings, RecordSelection, ShareGroupSettings,
 };
 pub(crate) use model::single_bootstrap::SingleBootstrap;
+pub use model::tier::{Threshold, TierConfig, Tiering};
 pub use model::topic::{check_topic_configs, topic_list_default};
 pub use model::voters::parse_voters;
 pub use sources::environment::Environment;

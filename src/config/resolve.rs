@@ -49,6 +49,7 @@ impl BrokerConfig {
             first_users,
             admin_speaks_tls,
             mirrors: self.mirrors.clone(),
+            tier: self.tier.clone(),
         }
     }
 
@@ -74,6 +75,7 @@ impl BrokerConfig {
                 (cluster, controller) = (Some(own.cluster), Some(own.controller));
             }
         }
+        check_bucket(&settings, &native)?;
         let log = LogConfig::from_settings(&settings).map_err(|error| Error::Together(error.to_string()))?;
         let mut config = BrokerConfig {
             node_id: voters::node_id(&settings),
@@ -142,6 +144,7 @@ impl BrokerConfig {
             fast_failover: native.fast_failover,
             first_users: native.first_users,
             mirrors: native.mirrors,
+            tier: native.tier,
             warnings: Vec::new(),
             cluster,
             controller,
@@ -164,6 +167,17 @@ impl BrokerConfig {
     pub(super) fn ignores(&self, setting: &Setting) -> bool {
         let is_for_bootstrap = self.single_bootstrap.as_ref().is_some_and(|bootstrap| bootstrap.needs(setting.name));
         setting.is_ignored(self.cluster.is_some() || self.controller.is_some() || is_for_bootstrap)
+    }
+}
+
+fn check_bucket(settings: &Settings, native: &Native) -> Result<(), Error> {
+    let name = "remote.log.storage.system.enable";
+    match native.tier.url {
+        None if settings.boolean(name) => {
+            Err(settings.invalid(name, format!("{name} needs a bucket: set url in [tier], or KLAMM_TIER_URL")))
+        }
+        None if native.tier.backup => Err(Error::Together("backup in [tier] needs a bucket: set url there".into())),
+        None | Some(_) => Ok(()),
     }
 }
 

@@ -76,7 +76,9 @@ fn topic_settings_inherit_from_broker_settings_of_the_same_type() {
     for topic in TOPIC_SETTINGS.iter().filter(|topic| topic.visibility != Visibility::Internal) {
         let Some(broker_name) = topic.broker_name else {
             let is_log_setting = topic.disposition == Disposition::Served
-                && topic.name != super::tables::topic_table::TAKES_DEAD_LETTERS;
+                && topic.name != super::tables::topic_table::TAKES_DEAD_LETTERS
+// As in Kafka, only a topic itself turns tiering on or off.
+&& !["remote.storage.enable", "remote.log.copy.disable", "remote.log.delete.on.disable"].contains(&topic.name);
             assert!(!is_log_setting && topic.default.is_some(), "{}", topic.name);
             continue;
         };
@@ -431,9 +433,12 @@ fn kip_390_compression_levels_come_from_the_topic_or_the_broker() {
 }
 
 #[test]
-fn unsupported_topic_configs_are_not_reported_as_unknown() {
-    let message = |name: &str, value: &str| check_topic_configs(&configs(&[(name, value)])).unwrap_err();
-    assert!(message("remote.storage.enable", "true").contains("does not support remote storage"));
+fn a_tiered_topic_is_checked_together_with_the_defaults_of_the_broker() {
+    let tiered = configs(&[("remote.storage.enable", "true"), ("local.retention.ms", "5000")]);
+    let check = |default| from_overrides(&[default]).unwrap().check_tiering(&tiered);
+    assert_eq!(check("log.retention.ms=5000"), Ok(()));
+    assert!(check("log.retention.ms=4999").unwrap_err().starts_with("local.retention.ms (5000)"));
+    assert!(check("log.cleanup.policy=compact").unwrap_err().starts_with("A compacted topic"));
 }
 
 #[test]

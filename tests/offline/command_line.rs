@@ -115,7 +115,7 @@ fn config_import_writes_a_file_that_config_check_accepts() {
         "the file exists already"
     );
 
-    std::fs::write(&properties, "remote.log.storage.system.enable=true\nnum.partitions=0\n").unwrap();
+    std::fs::write(&properties, "remote.log.storage.manager.class.name=a.B\nnum.partitions=0\n").unwrap();
     let rejected = klamm(&["config", "import", &properties, "--output", &path("other.toml")]);
     assert_eq!(rejected.status.code(), Some(2));
     assert_eq!(errors(&rejected).lines().count(), 2, "{}", errors(&rejected));

@@ -15,6 +15,7 @@ mod java_pattern;
 pub(super) mod listener_stores;
 mod reload;
 pub(super) mod stored;
+mod tiering;
 mod topic_defaults;
 
 use super::error::{Error, Place};

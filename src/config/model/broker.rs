@@ -14,6 +14,7 @@ use super::log::LogConfig;
 use super::mirror::MirrorConfig;
 use super::roles::ControllerConfig;
 use super::single_bootstrap::SingleBootstrap;
+use super::tier::TierConfig;
 use crate::config::dynamic::stored::DynamicSettings;
 use crate::config::error::Warning;
 use crate::config::sources::settings::Settings;
@@ -65,6 +66,8 @@ pub struct BrokerConfig {
     pub first_users: Option<PathBuf>,
     /// The clusters whose topics this one copies. Not a setting of Kafka's.
     pub(crate) mirrors: Vec<MirrorConfig>,
+    /// The bucket. Not a setting of Kafka's.
+    pub(crate) tier: TierConfig,
     /// The cluster to join. `None`: a standalone broker, or a controller.
     pub cluster: Option<ClusterConfig>,
     /// How the node controls a cluster. `None`: a broker.

@@ -4,6 +4,7 @@
 
 use super::mirrored::Mirrored;
 use super::throttles::Throttled;
+use super::tier::{Threshold, Tiering};
 use crate::config::sources::settings::Settings;
 use crate::config::tables::setting::InvalidConfig;
 use crate::config::tables::topic_table;
@@ -79,6 +80,12 @@ pub struct LogConfig {
     pub throttled_as_follower: Throttled,
     /// The mirror that has created the topic.
     pub mirrored: Option<Arc<Mirrored>>,
+    /// `remote.storage.enable`, `remote.log.copy.disable` and `remote.log.delete.on.disable`.
+    pub tiering: Tiering,
+    /// `local.retention.ms` and `local.retention.bytes`: when a segment that the bucket has leaves the disk.
+    pub local_retention: Threshold,
+    /// `remote.copy.lag.ms` and `remote.copy.lag.bytes`: when a closed segment is uploaded before that.
+    pub upload_lag: Threshold,
 }
 
 /// The largest number of milliseconds, which means "never" in Kafka.
@@ -118,7 +125,9 @@ impl LogConfig {
         let has = |policy: &str| policies.iter().any(|p| p == policy);
         let deletes = has("delete");
         let limit = |name| Ok(u64::try_from(layers.number(name)?).ok().filter(|_| deletes));
-        let compaction = if has("compact") { Some(layers.compaction()?) } else { None };
+        let tiering = Tiering::from_configs(layers.overrides);
+        // The default policy can change later. A tombstone must not vanish while the bucket has the record that it deletes.
+        let compaction = if has("compact") && !tiering.is_enabled() { Some(layers.compaction()?) } else { None };
         let segment_age_max = layers.duration("segment.ms")?;
         let lag_max = compaction.and_then(|compaction| compaction.lag_max);
         Ok(LogConfig {
@@ -155,6 +164,9 @@ impl LogConfig {
             throttled_as_leader: Throttled::Nothing,
             throttled_as_follower: Throttled::Nothing,
             mirrored: None,
+            tiering,
+            local_retention: layers.threshold("local.retention.ms", "local.retention.bytes")?,
+            upload_lag: layers.threshold("remote.copy.lag.ms", "remote.copy.lag.bytes")?,
         })
     }
 }
@@ -166,7 +178,7 @@ pub(in crate::config) struct Layers<'a> {
 }
 
 impl Layers<'_> {
-    fn value(&self, name: &'static str) -> Result<Value, InvalidConfig> {
+    pub(in crate::config) fn value(&self, name: &'static str) -> Result<Value, InvalidConfig> {
         let setting = topic_table::find(name).expect("the name is in the table");
         let broker_name = setting.broker_name.expect("a topic's setting names the broker's");
         let inherited = || self.broker.effective_string(broker_name).expect("each has a default");
@@ -174,7 +186,7 @@ impl Layers<'_> {
         setting.parse(&text)
     }
 
-    fn number(&self, name: &'static str) -> Result<i64, InvalidConfig> {
+    pub(in crate::config) fn number(&self, name: &'static str) -> Result<i64, InvalidConfig> {
         match self.value(name)? {
             Value::Number(number) => Ok(number),
             other => panic!("{name} is not a number but {other:?}"),
@@ -183,6 +195,11 @@ impl Layers<'_> {
 
     fn count(&self, name: &'static str) -> Result<u32, InvalidConfig> {
         Ok(u32::try_from(self.number(name)?).expect("bounded by the table"))
+    }
+
+    fn threshold(&self, age: &'static str, bytes: &'static str) -> Result<Threshold, InvalidConfig> {
+        let limit = |name| Ok(u64::try_from(self.number(name)?).ok());
+        Ok(Threshold { age: limit(age)?.map(Duration::from_millis), bytes: limit(bytes)? })
     }
 
     fn compaction(&self) -> Result<Compaction, InvalidConfig> {

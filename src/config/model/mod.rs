@@ -18,5 +18,6 @@ pub(super) mod share_settings;
 pub(super) mod single_bootstrap;
 mod streams_settings;
 pub(super) mod throttles;
+pub(super) mod tier;
 pub(super) mod topic;
 pub(super) mod voters;

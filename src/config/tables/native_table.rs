@@ -11,6 +11,7 @@ use crate::config::model::listeners::listener::HostPort;
 use crate::config::model::listeners::password::Password;
 use crate::config::model::mask::Mask;
 use crate::config::model::mirror::MirrorConfig;
+use crate::config::model::tier::TierConfig;
 use std::path::PathBuf;
 use std::time::Duration;
 use toml::de::{DeInteger, DeValue};
@@ -26,6 +27,7 @@ pub(in crate::config) struct Native {
     pub(in crate::config) first_users: Option<PathBuf>,
     pub(in crate::config) admin_speaks_tls: bool,
     pub(in crate::config) mirrors: Vec<MirrorConfig>,
+    pub(in crate::config) tier: TierConfig,
 }
 
 impl Default for Native {
@@ -39,6 +41,7 @@ impl Default for Native {
             first_users: None,
             admin_speaks_tls: false,
             mirrors: Vec::new(),
+            tier: TierConfig::default(),
         }
     }
 }
@@ -104,6 +107,7 @@ impl Native {
                     text.parse().map_err(|_| "write a duration, or 0 to disable background flushes")?;
                 self.flush_delay = (milliseconds > 0).then(|| Duration::from_millis(milliseconds));
             }
+            ("tier", key) => self.tier.set(key, text)?,
             ("cluster", "fast_failover") => self.fast_failover = text == "true",
             ("security", "first_users") => {
                 self.first_users = Some(text).filter(|path| !path.is_empty()).map(PathBuf::from);
@@ -163,7 +167,8 @@ impl NativeKey {
 
     /// Whether the value is a secret.
     pub(in crate::config) fn is_sensitive(&self) -> bool {
-        self.key == "password"
+        // A URL with a login is refused, and the message must not repeat it.
+        matches!(self.key, "password" | "url")
     }
 
     /// The key's value in the format of Kafka's settings. `None`: not set.
@@ -225,6 +230,11 @@ pub static KEYS: &[NativeKey] = &[
     key("topics", "segment", Form::Size).sets("log.segment.bytes"),
     key("storage", "reserve", Form::Size),
     key("storage", "flush_delay", Form::Duration),
+    key("tier", "url", Form::String),
+    key("tier", "backup", Form::Truth),
+    key("tier", "interval", Form::Duration),
+    key("tier", "cache", Form::Size),
+    key("tier", "delete_delay", Form::Duration),
     key("cluster", "fast_failover", Form::Truth),
     key("admin", "listen", Form::String),
     key("admin", "password", Form::String),
@@ -245,4 +255,4 @@ pub const LISTENER_KEYS: [&str; 4] = ["name", "protocol", "bind", "advertised"];
 
 /// All sections of a file.
 pub(in crate::config) static SECTIONS: &[&str] =
-    &["node", "listener", "topics", "storage", "cluster", "admin", "security", "validation", "mirror", "kafka"];
+    &["node", "listener", "topics", "storage", "tier", "cluster", "admin", "security", "validation", "mirror", "kafka"];

@@ -147,7 +147,7 @@ fn unsupported_settings_of_safety_and_security_are_rejected_with_a_hint() {
         ("authorizer.class.name=com.example.Authorizer", "cannot load the Java class"),
         ("ssl.provider=BC", "cannot load Java classes"),
         ("sasl.kerberos.service.name=kafka", "does not support Kerberos (GSSAPI)"),
-        ("remote.log.storage.system.enable=true", "does not support remote storage"),
+        ("remote.log.storage.manager.class.name=a.B", "needs no plug-in"),
         ("alter.log.dirs.replication.quota.window.num=5", "There is only one data directory"),
         ("listener.name.internal.max.connections=5", "for a single listener"),
         ("log.dirs=/a,/b", "several directories"),
@@ -290,7 +290,7 @@ fn import_keeps_settings_that_apply_in_a_cluster() {
 
 #[test]
 fn import_reports_all_errors() {
-    let text = "listener.name.a.ssl.client.auth=3\nremote.log.storage.system.enable=true\n  num.partitions=0\ndelegation.token.secret.key=sesame";
+    let text = "listener.name.a.ssl.client.auth=3\nremote.log.storage.manager.class.name=a.B\n  num.partitions=0\ndelegation.token.secret.key=sesame";
     let message = import_properties("s", text).unwrap_err().iter().map(Error::to_string).collect::<Vec<_>>().join("\n");
     for part in [
         "s:1:1: listener.name.a.ssl.client.auth: Invalid",
