@@ -5,6 +5,7 @@
 use super::header::{BatchInfo, CRC_COVERS, HEADER_BYTES};
 use super::malformed::Malformed;
 use super::records::Records;
+use crate::types::{Offset, TimestampMs};
 
 /// A whole batch in memory.
 #[derive(Clone, Copy, Debug)]
@@ -57,5 +58,26 @@ impl<'a> BatchView<'a> {
     /// The codec is unknown, the number of records is negative, or the codec rejects the first bytes.
     pub fn records(&self, decompressed_bytes_max: usize) -> Result<Records<'a>, Malformed> {
         Records::open(self.payload(), &self.info, decompressed_bytes_max)
+    }
+
+    /// The offset and timestamp of the first record from an offset on that has a timestamp of at least `at`.
+    ///
+    /// # Errors
+    /// The records cannot be read.
+    pub fn first_record_since(
+        &self,
+        at: TimestampMs,
+        from: Offset,
+    ) -> Result<Option<(Offset, TimestampMs)>, Malformed> {
+        let mut records = self.records(super::DECOMPRESSED_BYTES_MAX)?;
+        while let Some(record) = records.next_record() {
+            let record = record?;
+            let offset = self.info().base_offset.plus(record.offset_delta.into());
+            let timestamp = record.timestamp(self.info());
+            if timestamp >= at && offset >= from {
+                return Ok(Some((offset, timestamp)));
+            }
+        }
+        Ok(None)
     }
 }

@@ -126,7 +126,7 @@ impl BatchInfo {
     }
 
     /// Encodes the header.
-    pub(super) fn to_header(self) -> [u8; HEADER_BYTES] {
+    pub(crate) fn to_header(self) -> [u8; HEADER_BYTES] {
         let mut header = [0; HEADER_BYTES];
         let mut put = |at: usize, bytes: &[u8]| header[at..at + bytes.len()].copy_from_slice(bytes);
         put(BASE_OFFSET.start, &self.base_offset.0.to_be_bytes());

@@ -186,6 +186,9 @@ impl Log {
     /// The closed segments that may be cleaned; `None` if none of them is dirty.
     fn cleanable(&self, compaction: &Compaction, durable: Offset, now: TimestampMs) -> Result<Option<Range>, Error> {
         self.check_online()?;
+        if self.has_offloaded() {
+            return Ok(None);
+        }
         let (segments, positions, directory) = (self.segments.load_full(), self.positions(), self.directory());
         let cleaned = self.cleaned().filter(|to| *to >= positions.log_start && *to <= positions.log_end.offset);
         let first_dirty = cleaned.unwrap_or(positions.log_start);

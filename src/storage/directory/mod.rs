@@ -27,6 +27,7 @@ pub(super) mod partition_directory;
 pub(super) mod properties;
 pub(super) mod registration;
 mod removals;
+pub(super) mod seed;
 pub(super) mod startup_reserve;
 pub(super) mod stray_files;
 mod truncation;

@@ -36,6 +36,13 @@ pub struct FoundPartition {
     pub path: PathBuf,
 }
 
+impl FoundPartition {
+    /// Whether its log may have offloaded records.
+    pub fn is_tiered(&self) -> bool {
+        self.path.join(crate::storage::log::tiered::FILE_NAME).exists()
+    }
+}
+
 /// The partitions in a data directory.
 pub(in crate::storage) fn partitions(directory: &Path) -> Result<Vec<FoundPartition>, Error> {
     let mut found = Vec::new();

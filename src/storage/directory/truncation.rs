@@ -105,19 +105,20 @@ impl DataDirectory {
             Truncation::FullyAndStartAt(start) => return self.delete_whole_log(log, start),
             Truncation::SetAsideAndStartAt(start) => return self.set_outdated_log_aside(log, start),
         };
+        let keeps_offloaded = log.has_offloaded() && end >= log.local_start();
         let end = {
             let _removals = log.segments.lock_removals();
             Cut::find(log, end)?.end
         };
         // Compaction may have removed older records in favour of those that are truncated now. The leader still has them.
         let lacks_records = log.cleaned().is_some_and(|cleaned| end < cleaned.max(log.high_watermark()));
-        let log_start = log.log_start();
+        let log_start = log.local_start();
         let is_uncommitted =
             matches!(truncation, Truncation::AfterFailover { .. }) && end >= log.high_watermark() && !lacks_records;
         let suffix = if is_uncommitted { UNCOMMITTED } else { TRUNCATED };
         // Cut in place: if a new directory could not be created, the log would later start at 0, although its replica may be electable.
         let keeps_start = end > Offset::ZERO && end == log_start && end == leader_start;
-        if (end > log_start || keeps_start) && !lacks_records {
+        if (end > log_start || keeps_offloaded || (keeps_start && !log.has_offloaded())) && !lacks_records {
             Ok(Step::Cut(end, suffix))
         } else if lacks_records || log_start < log.possibly_committed_end() {
             self.set_whole_log_aside(log, leader_start, suffix)
@@ -133,14 +134,14 @@ impl DataDirectory {
     fn set_whole_log_aside(&self, log: &Log, start: Offset, suffix: &str) -> Result<Step, Error> {
         complete_files(log)?;
         let aside = self.rename_log(log, suffix)?;
-        Ok(Step::Create { start, set_aside: report_set_aside(log, log.log_start(), &aside, suffix) })
+        Ok(Step::Create { start, set_aside: report_set_aside(log, log.local_start(), &aside, suffix) })
     }
 
     fn set_outdated_log_aside(&self, log: &Log, start: Offset) -> Result<Step, Error> {
         complete_files(log)?;
         let aside = self.rename_log(log, TRUNCATED)?;
         let TopicPartition { topic, partition } = log.topic_partition();
-        let (offset, log_end) = (log.log_start(), log.positions().log_end.offset);
+        let (offset, log_end) = (log.local_start(), log.positions().log_end.offset);
         warn!(
             %topic, %partition, %offset, %log_end, path = %aside.display(),
             "set aside an outdated replica of a compacted log before copying it again, because only the leader is in sync. Remove the \
@@ -151,20 +152,27 @@ impl DataDirectory {
 
     /// Creates the log that replaces `old`, whose directory was renamed.
     fn create_again(&self, old: &Log, start: Offset, clock: &Clock) -> Result<Log, Error> {
-        let (disk, old_directory) = (self.disk(), old.directory());
+        let disk = self.disk();
         let log = self.reopen(old, Some(start), clock)?;
         // The checkpoint has no line for this start yet. Without one, it looks like retention after a crash.
         log.set_saved_log_start(Offset::ZERO);
-        // Only the operator deletes what recovery has set aside.
+        self.keep_lost_files(old, &log)?;
+        // The name of the empty segment is the only record of the log start, and the next checkpoint has it as the recovery point.
+        checkpoint::sync_directory(disk, &log.directory())?;
+        checkpoint::sync_directory(disk, &self.path)?;
+        Ok(log)
+    }
+
+    /// Only the operator deletes what recovery has set aside.
+    pub(super) fn keep_lost_files(&self, old: &Log, log: &Log) -> Result<(), Error> {
+        let disk = self.disk();
+        let old_directory = old.directory();
         let names = partition_directory::names(&old_directory)?.unwrap_or_default();
         for name in names.iter().filter(|name| name.ends_with(LOST)) {
             let path = old_directory.join(name);
             disk.rename(&path, &log.directory().join(name)).map_err(Error::io("rename", &path))?;
         }
-        // The name of the empty segment is the only record of the log start, and the next checkpoint has it as the recovery point.
-        checkpoint::sync_directory(disk, &log.directory())?;
-        checkpoint::sync_directory(disk, &self.path)?;
-        Ok(log)
+        Ok(())
     }
 
     fn cut_log(&self, log: &Log, end: Offset, suffix: &str, clock: &Clock) -> Result<Truncated, Error> {

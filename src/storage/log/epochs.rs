@@ -62,6 +62,10 @@ impl LeaderEpochs {
         Ok(epochs)
     }
 
+    pub(super) fn entries(&self) -> &[EpochStart] {
+        &self.entries
+    }
+
     /// The latest epoch.
     pub(in crate::storage) fn latest(&self) -> Option<EpochStart> {
         self.entries.last().copied()

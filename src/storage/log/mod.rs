@@ -27,6 +27,7 @@ mod retention;
 pub(super) mod segment_limits;
 pub(super) mod segment_list;
 mod sync;
+pub(super) mod tiered;
 
 use crate::config::LogConfig;
 use crate::runtime::{Clock, DiskMutex, DiskRwLock};
@@ -80,6 +81,8 @@ pub struct Log {
     /// The base offset of the last segment that was reported for a timestamp in the future, which stops retention by time.
     pub(super) future_segment: AtomicI64,
     pub(super) requested_start: AtomicI64,
+    /// The offset in the file of [`tiered`].
+    tiered_start: AtomicI64,
     saved_log_start: AtomicI64,
     /// The log start when the log was opened.
     opened_start: Offset,
@@ -126,6 +129,7 @@ pub(super) struct Recovered {
     pub(super) epochs: LeaderEpochs,
     pub(super) positions: Positions,
     pub(super) requested_start: Offset,
+    pub(super) tiered_start: Offset,
     pub(super) recovery_point: Position,
     /// The part of the active segment's index that is on disk.
     pub(super) saved_index: SavedIndex,
@@ -180,7 +184,8 @@ impl Log {
             future_segment: AtomicI64::new(-1),
             requested_start: AtomicI64::new(recovered.requested_start.0),
             saved_log_start: AtomicI64::new(recovered.requested_start.0),
-            opened_start: positions.log_start,
+            tiered_start: AtomicI64::new(recovered.tiered_start.0),
+            opened_start: positions.log_start.min(recovered.tiered_start),
             unconfirmed_end: AtomicI64::new(0),
             copied_end: AtomicI64::new(0),
             tombstones_kept_from: AtomicI64::new(i64::MAX),
@@ -202,9 +207,9 @@ impl Log {
         self.published.load()
     }
 
-    /// The log start offset, cheaper than all [`positions`](Log::positions).
+    /// The log start offset, including the records that only a bucket has.
     pub fn log_start(&self) -> Offset {
-        self.published.log_start()
+        self.start_for(self.published.log_start())
     }
 
     /// The highest log start that a client or a leader has requested. The log starts later if its own retention has removed more.

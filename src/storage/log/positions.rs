@@ -25,7 +25,7 @@ pub struct Position {
 /// The beginning and the end of a log at one moment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Positions {
-    /// The first offset that can be read.
+    /// The first offset that can be read from the disk. A tiered log [starts earlier](crate::storage::Log::log_start).
     pub log_start: Offset,
     /// The last stable offset: `read_committed` consumers read up to here.
     pub last_stable: Position,

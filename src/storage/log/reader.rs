@@ -170,10 +170,15 @@ impl Log {
     /// # Errors
     /// The log cannot be read.
     pub fn last_batch(&self) -> Result<Option<BatchInfo>, LogReadError> {
+        self.batch_before(self.positions().log_end.offset)
+    }
+
+    /// The header of the batch with the offset before `end`, or of the next one in its segment.
+    pub(crate) fn batch_before(&self, end: Offset) -> Result<Option<BatchInfo>, LogReadError> {
         let positions = self.positions();
-        let last = Offset(positions.log_end.offset.0 - 1);
+        let last = end.plus(-1);
         if last < positions.log_start {
-            return Ok(None);
+            return Ok(self.offloaded_batch().filter(|batch| batch.next_offset() == end));
         }
         let segments = self.segments.load();
         let reader = FileReader::new(&self.shared.disk, ReadMode::Disk);

@@ -42,11 +42,17 @@ impl Log {
         self.delete_segments(now, self.log_start())
     }
 
-    fn delete_segments(&self, now: TimestampMs, expired_end_max: Offset) -> Result<usize, Error> {
+    /// The same, where only segments below `expired_end_max` expire by their age.
+    pub(crate) fn delete_segments(&self, now: TimestampMs, expired_end_max: Offset) -> Result<usize, Error> {
         // Not while the cleaner replaces segments.
         let _removals = self.segments.lock_removals();
         let mut appender = self.lock();
         self.check_online()?;
+        if self.has_offloaded() {
+            // Retention begins with the records in the bucket.
+            return Ok(0);
+        }
+        self.unmark_tiered()?;
         let log_end = appender.positions().log_end.offset;
         let mut count = appender.delete_while(now, "retention time", |log, segment, next_base| {
             Ok(log.is_expired(segment, now)? && next_base.unwrap_or(log_end) <= expired_end_max)
@@ -98,9 +104,9 @@ impl Log {
         if self.is_offline() {
             return Err(LogReadError::Offline);
         }
-        appender.raise_log_start(to, last_stable)?;
         self.requested_start.fetch_max(to.0, Ordering::Release);
-        Ok(appender.positions().log_start)
+        appender.raise_log_start(to, last_stable)?;
+        Ok(self.log_start())
     }
 
     /// Whether files wait for [`delete_due`](Log::delete_due).
@@ -133,7 +139,7 @@ impl Log {
         let _removals = self.segments.lock_removals();
         self.check_online()?;
         let (segments, positions) = (self.segments.load_full(), self.positions());
-        if segments.len() == 1 && segments[0].end() == 0 {
+        if self.has_offloaded() || (segments.len() == 1 && segments[0].end() == 0) {
             return Ok(None);
         }
         // Whether the active segment can go depends on the disk.
@@ -184,8 +190,12 @@ impl Log {
 
     /// Renames the files of a segment, to be deleted later.
     pub(in crate::storage) fn delete_files_later(&self, segment: &Segment) -> Result<(), Error> {
+        self.delete_files_at(segment, self.deletion_time())
+    }
+
+    fn delete_files_at(&self, segment: &Segment, due: TimestampMs) -> Result<(), Error> {
         self.shared.files.remove(segment.key);
-        let (directory, due) = (self.directory(), self.deletion_time());
+        let directory = self.directory();
         for ending in segment::ENDINGS {
             let path = segment.path(&directory, ending);
             if let Some(renamed) = rename_deleted(&self.shared.disk, &path)? {
@@ -240,10 +250,16 @@ impl Appender<'_> {
             warn!(%topic, %partition, %error, "could not create a new segment; keeping the active one");
             count -= 1;
         }
-        self.delete_first(count, reason)
+        self.remove_first(count, reason, log.deletion_time())
     }
 
-    fn delete_first(&mut self, count: usize, reason: &'static str) -> Result<usize, Error> {
+    /// Removes the oldest segments. Their files are deleted when they are `due`.
+    pub(super) fn remove_first(
+        &mut self,
+        count: usize,
+        reason: &'static str,
+        due: TimestampMs,
+    ) -> Result<usize, Error> {
         let log = self.log();
         let segments = log.segments.load_full();
         let (deleted, kept) = segments.split_at(count);
@@ -256,7 +272,7 @@ impl Appender<'_> {
             let TopicPartition { topic, partition } = &log.topic_partition;
             let (offset, bytes) = (segment.base_offset, segment.end());
             info!(%topic, %partition, %offset, bytes, reason, "deleted a segment");
-            log.delete_files_later(segment).inspect_err(|error| log.take_offline(error))?;
+            log.delete_files_at(segment, due).inspect_err(|error| log.take_offline(error))?;
         }
         Ok(count)
     }
@@ -274,6 +290,6 @@ impl Appender<'_> {
         }
         self.state().positions = positions;
         log.published.store(&positions);
-        log.epochs.write().truncate_from_start(to).inspect_err(|error| log.take_offline(error))
+        log.epochs.write().truncate_from_start(log.start_for(to)).inspect_err(|error| log.take_offline(error))
     }
 }

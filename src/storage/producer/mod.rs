@@ -2,5 +2,6 @@
 
 pub(super) mod aborted_transactions;
 pub(super) mod producers;
+pub(super) mod replay;
 pub(super) mod snapshot;
 pub(super) mod unstable_transactions;

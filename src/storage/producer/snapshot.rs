@@ -34,9 +34,13 @@ pub(in crate::storage) fn write(disk: &Disk, path: &Path, producers: &Producers)
 /// # Errors
 /// The file has a newer version, a wrong CRC or a wrong size. The caller then tries an older snapshot.
 pub(in crate::storage) fn read(path: &Path) -> Result<Producers, Error> {
-    let bytes = checkpoint::read_file(path).map_err(Error::io("read", path))?;
+    decode(&checkpoint::read_file(path).map_err(Error::io("read", path))?, path)
+}
+
+/// Reads the contents of a snapshot. `path` is its name in errors.
+pub(super) fn decode(bytes: &[u8], path: &Path) -> Result<Producers, Error> {
     let corrupt = |what: &str| Error::Corrupt { path: path.to_owned(), what: what.into() };
-    let mut fields = Fields(&bytes);
+    let mut fields = Fields(bytes);
     let version = fields.take().map(i16::from_be_bytes).ok_or_else(|| corrupt("no version"))?;
     if version != VERSION {
         return Err(Error::NewerFormat { path: path.to_owned(), found: version.into(), known: VERSION.into() });

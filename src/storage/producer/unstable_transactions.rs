@@ -37,6 +37,11 @@ impl UnstableTransactions {
         Some(first)
     }
 
+    /// The first offset of the earliest transaction.
+    pub(in crate::storage) fn first(&self) -> Option<Offset> {
+        self.starts.keys().next().copied()
+    }
+
     /// The first offset of the earliest transaction without a marker.
     pub(in crate::storage) fn first_open(&self) -> Option<Offset> {
         self.open.values().min().copied()

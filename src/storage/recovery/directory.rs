@@ -2,6 +2,7 @@
 
 use crate::runtime::Disk;
 use crate::storage::cleaner::swap;
+use crate::storage::log::tiered;
 use crate::storage::segment::index_files::IndexFiles;
 use crate::storage::{Error, checkpoint, segment};
 use crate::types::Offset;
@@ -39,6 +40,7 @@ pub(super) struct Files {
     pub(super) snapshots: BTreeSet<Offset>,
     /// The base offsets of the segments with an index of aborted transactions.
     pub(super) transaction_indexes: Vec<Offset>,
+    pub(super) tiered_start: Offset,
 }
 
 impl Files {
@@ -61,6 +63,8 @@ impl Files {
                 checkpoint::remove(disk, &directory.join(name))?;
             }
         }
-        Ok(Files { bases, snapshots, transaction_indexes })
+        let is_tiered = names.iter().any(|name| name == tiered::FILE_NAME);
+        let tiered_start = if is_tiered { tiered::read_start(directory)? } else { tiered::NOT_TIERED };
+        Ok(Files { bases, snapshots, transaction_indexes, tiered_start })
     }
 }

@@ -32,7 +32,7 @@ impl Recovery<'_> {
         let log_end = active.progress.next_offset;
         epochs.truncate_from_end(log_end);
         let log_start = requested_start.max(segments[0].base_offset);
-        epochs.truncate_from_start(log_start)?;
+        epochs.truncate_from_start(log_start.min(requested_start.max(files.tiered_start)))?;
         let (recovery_point, (place, position)) = match self.last_stop {
             LastStop::Clean => (log_end, (segments.len() - 1, active.end)),
             LastStop::Killed | LastStop::Lost => {
@@ -72,6 +72,7 @@ impl Recovery<'_> {
             &active.progress,
         )));
         Ok(Recovered {
+            tiered_start: files.tiered_start,
             requested_start,
             recovery_point: Position { offset: recovery_point, bytes: segments[place].base_bytes + position },
             segments,
@@ -116,6 +117,7 @@ impl Recovery<'_> {
         checkpoint::sync_directory(self.directory.disk, self.directory.path)?;
         let progress = IndexProgress::new(log_start);
         Ok(Recovered {
+            tiered_start: files.tiered_start,
             requested_start: log_start,
             segments: vec![Arc::new(Segment::active(log_start, 0, 0, Index::default(), &progress))],
             progress,

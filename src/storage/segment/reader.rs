@@ -2,7 +2,7 @@
 //!
 //! Invariant: only whole batches below the end given by the caller are read or returned.
 
-use crate::record::{BatchInfo, BatchView, DECOMPRESSED_BYTES_MAX};
+use crate::record::{BatchInfo, BatchView};
 use crate::runtime::{FileReader, FileSlice, Presence, ReadMode};
 use crate::storage::log::Log;
 use crate::storage::log::read::{FoundRecord, Minimum, Slice};
@@ -202,15 +202,7 @@ impl SegmentReader<'_> {
             Error::Corrupt { path: self.path(), what }
         };
         let view = BatchView::parse(&bytes).map_err(|e| corrupt(&e))?;
-        let mut records = view.records(DECOMPRESSED_BYTES_MAX).map_err(|e| corrupt(&e))?;
-        while let Some(record) = records.next_record() {
-            let record = record.map_err(|e| corrupt(&e))?;
-            let offset = batch.base_offset.plus(record.offset_delta.into());
-            let timestamp = record.timestamp(batch);
-            if timestamp >= at && offset >= log_start {
-                return Ok(Some(FoundRecord { offset, timestamp, leader_epoch: batch.leader_epoch }));
-            }
-        }
-        Ok(None)
+        let found = view.first_record_since(at, log_start).map_err(|e| corrupt(&e))?;
+        Ok(found.map(|(offset, timestamp)| FoundRecord { offset, timestamp, leader_epoch: batch.leader_epoch }))
     }
 }
