@@ -26,6 +26,7 @@ mod net;
 mod partition;
 mod quota;
 mod record;
+mod remote;
 mod replication;
 mod runtime;
 mod security;

@@ -1,0 +1,238 @@
+//! Requests to an object store.
+//!
+//! Invariant: they run on threads of their own, so that neither their checksums nor a hanging share delay the broker's work.
+
+mod backend;
+mod buffers;
+#[cfg(feature = "object-stores")]
+mod cloud;
+mod files;
+
+pub(super) use backend::CLUSTER_KEY;
+pub use backend::{Condition, Version};
+
+use super::error::Error;
+use crate::config::TierConfig;
+use crate::runtime::metrics::Counter;
+use crate::types::{TopicId, shortened};
+use backend::{Backend, Listing, PROBES, Request};
+use bytes::Bytes;
+use futures_util::{StreamExt, TryStreamExt, stream};
+use std::io::{self, ErrorKind};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::runtime::Runtime;
+use tokio::sync::Semaphore;
+
+const REQUESTS_MAX: usize = 32;
+const DELETIONS_AT_ONCE: usize = 8;
+/// Longer than the timeouts and retries of `object_store`, which have better messages.
+const TIMEOUT: Duration = Duration::from_secs(360);
+/// How long a command repeats a request to a store that has worked before.
+const PATIENCE: Duration = Duration::from_secs(120);
+/// Some stores allow one write of a key in a second.
+const RETRY_PAUSE: Duration = Duration::from_millis(1100);
+/// A listing needs a request for each thousand objects.
+const LISTING_TIMEOUT: Duration = Duration::from_secs(900);
+const CAUSE_BYTES_MAX: usize = 400;
+const NICENESS: i32 = 10;
+
+/// A bucket, or a prefix in one.
+#[derive(Debug)]
+pub struct Store {
+    backend: Box<dyn Backend>,
+    /// `None` in a simulation.
+    runtime: Option<Runtime>,
+    permits: Arc<Semaphore>,
+    patience: Duration,
+    pub buffers: buffers::Buffers,
+    pub uploaded_bytes: Counter,
+    pub downloaded_bytes: Counter,
+    pub requests: Counter,
+    pub failures: Counter,
+}
+
+impl Store {
+    /// Checks the URL and the variables. Sends no request.
+    pub fn open(url: &str) -> Result<Arc<Store>, Error> {
+        Store::open_with(url, Duration::ZERO)
+    }
+
+    /// The same for a command, which would lose all its work with one failed request.
+    pub fn open_for_command(url: &str) -> Result<Arc<Store>, Error> {
+        Store::open_with(url, if url.starts_with("file:") { Duration::ZERO } else { PATIENCE })
+    }
+
+    fn open_with(url: &str, patience: Duration) -> Result<Arc<Store>, Error> {
+        TierConfig::check_url(url).map_err(Error::Settings)?;
+        let buffers = buffers::Buffers::default();
+        let backend: Box<dyn Backend> = match url.strip_prefix("file://") {
+            Some(path) => Box::new(files::Files(path.into(), buffers.clone())),
+            #[cfg(feature = "object-stores")]
+            None => Box::new(cloud::Cloud::open(url, buffers.clone()).map_err(Error::Settings)?),
+            #[cfg(not(feature = "object-stores"))]
+            None => return Err(Error::Settings("without the Cargo feature object-stores, only file:// works".into())),
+        };
+        Ok(Arc::new(Store {
+            backend,
+            buffers,
+            patience,
+            runtime: start_threads()
+                .map_err(|error| Error::Settings(format!("could not start its threads: {error}")))?,
+            permits: Arc::new(Semaphore::new(REQUESTS_MAX)),
+            uploaded_bytes: Counter::default(),
+            downloaded_bytes: Counter::default(),
+            requests: Counter::default(),
+            failures: Counter::default(),
+        }))
+    }
+
+    /// An object; `None` if it does not exist.
+    pub async fn get(&self, key: &str) -> Result<Option<(Bytes, Version)>, Error> {
+        let found = self.find("read", key, || self.backend.get(key)).await?;
+        Ok(found.inspect(|(bytes, _)| self.downloaded_bytes.add(bytes.len() as u64)))
+    }
+
+    /// An object that must exist and have this CRC.
+    pub async fn get_checked(&self, key: &str, crc: u32) -> Result<Bytes, Error> {
+        let checked = || -> Request<_> {
+            let request = self.backend.get(key);
+            Box::pin(async move { request.await.map(|(bytes, _)| (crc32c::crc32c(&bytes) == crc, bytes)) })
+        };
+        let found = self.find("read", key, checked).await?;
+        let (is_intact, bytes) = found.ok_or_else(|| Error::Missing(key.to_owned()))?;
+        self.downloaded_bytes.add(bytes.len() as u64);
+        if is_intact { Ok(bytes) } else { Err(Error::damaged(key, "its checksum is wrong")) }
+    }
+
+    /// The size of an object; `None` if it does not exist.
+    pub async fn size(&self, key: &str) -> Result<Option<u64>, Error> {
+        self.find("inspect", key, || self.backend.size(key)).await
+    }
+
+    /// Writes an object. After any error, the write may have happened, or may still happen.
+    pub async fn put(&self, key: &str, bytes: Bytes, condition: Condition) -> Result<Version, Error> {
+        let length = bytes.len() as u64;
+        match self.send(|| self.backend.put(key, bytes.clone(), condition.clone()), TIMEOUT).await {
+            Err(error) if error.kind() == ErrorKind::AlreadyExists => Err(Error::Conflict(key.to_owned())),
+            other => {
+                other.inspect(|_| self.uploaded_bytes.add(length)).map_err(|error| self.fail("write", key, &error))
+            }
+        }
+    }
+
+    /// The contents of a folder, sorted by name.
+    pub async fn list(&self, folder: &str) -> Result<Listing, Error> {
+        let listed = self.send(|| self.backend.list(folder), LISTING_TIMEOUT).await;
+        let mut listing = listed.map_err(|error| self.fail("list", folder, &error))?;
+        listing.objects.sort_unstable();
+        listing.folders.sort_unstable();
+        Ok(listing)
+    }
+
+    /// The names of the objects in a folder that sort after `name`.
+    pub async fn list_after(&self, folder: &str, name: &str) -> Result<Vec<String>, Error> {
+        let listed = self.send(|| self.backend.list_after(folder, name.to_owned()), LISTING_TIMEOUT).await;
+        listed.map_err(|error| self.fail("list", folder, &error))
+    }
+
+    /// Deletes the objects that exist.
+    pub async fn delete(&self, keys: Vec<String>) -> Result<(), Error> {
+        let delete =
+            |key: String| async move { self.find("delete", &key, || self.backend.delete(&key)).await.map(drop) };
+        stream::iter(keys).map(delete).buffered(DELETIONS_AT_ONCE).try_collect().await
+    }
+
+    /// Checks that the store honours both conditions.
+    pub async fn check_conditions(&self) -> Result<(), Error> {
+        let key = format!("{PROBES}/{}.json", TopicId::random());
+        let probe = async {
+            let first = self.put(&key, "1".into(), Condition::Absent).await?;
+            self.put_probe(&key, "2", Condition::Unchanged(first.clone())).await.map_err(|error| match error {
+                Error::Conflict(_) => {
+                    self.fail("replace", &key, &io::Error::other("the store rejects its own ETag in If-Match"))
+                }
+                other => other,
+            })?;
+            for condition in [Condition::Absent, Condition::Unchanged(first)] {
+                match self.put_probe(&key, "3", condition).await {
+                    Ok(_) => return Err(Error::Unconditional),
+                    Err(Error::Conflict(_)) => {}
+                    Err(error) => return Err(error),
+                }
+            }
+            Ok(())
+        };
+        let checked = probe.await;
+        checked.and(self.delete(vec![key.clone()]).await)
+    }
+
+    async fn put_probe(&self, key: &str, text: &'static str, condition: Condition) -> Result<Version, Error> {
+        match self.put(key, text.into(), condition.clone()).await {
+            Err(Error::Request { .. }) => tokio::time::sleep(RETRY_PAUSE).await,
+            other => return other,
+        }
+        self.put(key, text.into(), condition).await
+    }
+
+    async fn find<T: Send + 'static>(
+        &self,
+        action: &'static str,
+        key: &str,
+        request: impl Fn() -> Request<T>,
+    ) -> Result<Option<T>, Error> {
+        match self.send(request, TIMEOUT).await {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+            other => other.map(Some).map_err(|error| self.fail(action, key, &error)),
+        }
+    }
+
+    async fn send<T: Send + 'static>(&self, request: impl Fn() -> Request<T>, limit: Duration) -> io::Result<T> {
+        let since = tokio::time::Instant::now();
+        loop {
+            match self.send_once(request(), limit).await {
+                Err(error)
+                    if error.kind() == ErrorKind::Other
+                        && self.downloaded_bytes.get() > 0
+                        && since.elapsed() < self.patience => {}
+                other => return other,
+            }
+            tokio::time::sleep(RETRY_PAUSE).await;
+        }
+    }
+
+    async fn send_once<T: Send + 'static>(&self, request: Request<T>, limit: Duration) -> io::Result<T> {
+        self.requests.add(1);
+        let sent = async {
+            let Some(runtime) = &self.runtime else { return request.await };
+            let permit = self.permits.clone().acquire_owned().await.expect("the semaphore is never closed");
+            // A request that hangs keeps its permit, which bounds their memory.
+            let task = runtime.spawn(async move { (request.await, permit).0 });
+            task.await.unwrap_or_else(|error| Err(io::Error::other(error.to_string())))
+        };
+        tokio::time::timeout(limit, sent).await.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into()))
+    }
+
+    fn fail(&self, action: &'static str, key: &str, error: &io::Error) -> Error {
+        self.failures.add(1);
+        let cause = shortened(&error.to_string(), CAUSE_BYTES_MAX).replace(char::is_control, " ");
+        Error::Request { action, key: key.to_owned(), cause }
+    }
+}
+
+impl Drop for Store {
+    fn drop(&mut self) {
+        self.runtime.take().into_iter().for_each(Runtime::shutdown_background);
+    }
+}
+
+fn start_threads() -> io::Result<Option<Runtime>> {
+    #[cfg(test)]
+    if crate::runtime::simulation::current().is_some() {
+        return Ok(None);
+    }
+    let mut builder = tokio::runtime::Builder::new_multi_thread();
+    builder.worker_threads(2).max_blocking_threads(4).thread_name("bucket").enable_all();
+    // If this fails, the threads merely compete with the workers.
+    builder.on_thread_start(|| _ = rustix::process::setpriority_process(None, NICENESS)).build().map(Some)
+}
