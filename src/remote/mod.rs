@@ -7,10 +7,17 @@
 //!
 //! `docs/internals/bucket-format.md` describes the objects.
 
+mod cluster_record;
+mod document;
 mod error;
+mod folder;
+mod manifest;
 mod store;
 mod throttle;
 
+pub use cluster_record::{Backup, ClusterRecord};
 pub use error::Error;
+pub use folder::{Folder, offsets_of};
+pub use manifest::{Manifest, PART_BYTES, Part, Run, Sweep};
 pub use store::{Condition, Store, Version};
 pub use throttle::Throttle;
