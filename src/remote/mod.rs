@@ -7,17 +7,23 @@
 //!
 //! `docs/internals/bucket-format.md` describes the objects.
 
+mod cache;
+mod cached_part;
 mod cluster_record;
 mod document;
 mod error;
 mod folder;
 mod manifest;
+mod reader;
 mod store;
 mod throttle;
 
+pub use cache::Cache;
+pub use cached_part::batches;
 pub use cluster_record::{Backup, ClusterRecord};
 pub use error::Error;
 pub use folder::{Folder, offsets_of};
 pub use manifest::{Manifest, PART_BYTES, Part, Run, Sweep};
+pub use reader::{Pending, RemoteLog};
 pub use store::{Condition, Store, Version};
 pub use throttle::Throttle;
