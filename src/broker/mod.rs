@@ -255,9 +255,11 @@ fn controller(config: &Arc<BrokerConfig>, quorum: Quorum, clock: &Clock) -> Cont
     };
     let (for_lists, for_groups, for_broker) = (config.clone(), config.clone(), config.clone());
     let for_dead_letters = config.clone();
+    let for_tiering = config.clone();
     let rules = ConfigRules {
         local: config.node_id,
         topic: Arc::new(config::check_topic_configs),
+        tiering: Arc::new(move |configs, dynamic| for_tiering.with_stored(dynamic).0.check_tiering(configs)),
         group: Arc::new(move |configs| config::check_group_configs(configs, &for_groups)),
         dead_letter_topic: Arc::new(move |name, configs, dynamic| {
             let current = for_dead_letters.with_dynamic(dynamic).map_err(|error| error.to_string())?;

@@ -119,8 +119,9 @@ impl Node<'_> {
                 supervisor.fail_with(takeover::run(opened.controller.clone(), disk, config.data_dir.clone()));
             }
             None => {
-                direct::register(&opened.controller, &opened.directory, registration(config, self.listeners), users)
-                    .await?
+                let mut registration = registration(config, self.listeners);
+                registration.features.extend(config.tier.url.as_ref().map(|_| (&crate::metadata::BUCKET).into()));
+                direct::register(&opened.controller, &opened.directory, registration, users).await?
             }
         }
         let quorum = opened.controller.quorum().clone();

@@ -83,6 +83,8 @@ pub const RECORD_SELECTION: Feature = Feature { name: "klamm.share.selection.ver
 pub const LOG_REPORTS: Feature = Feature { name: "klamm.log.reports.version", levels: 0..=1, initial: 0 };
 /// A feature that Klamm's brokers name when they register, and that is never finalized: they support mirrored topics.
 pub const MIRRORS: Feature = Feature { name: "klamm.mirror.version", levels: 0..=1, initial: 0 };
+/// A feature that a broker names when it registers if it has a bucket. It is never finalized.
+pub const BUCKET: Feature = Feature { name: "klamm.bucket.version", levels: 0..=1, initial: 0 };
 /// A feature that a controller names when it registers if it responds to pings. It is never finalized.
 pub const PINGS: Feature = Feature { name: "klamm.pings.version", levels: 0..=1, initial: 0 };
 /// A feature that a broker names when it registers in a cluster if it probes its links to other brokers. It is never finalized.

@@ -18,7 +18,7 @@ use super::model::{Broker, Topic};
 use super::quota::{QuotaEntity, Quotas};
 use super::records::{DelegationTokenRecord, MetadataRecord, RegisterControllerRecord};
 use super::scram::{ScramCredential, ScramMechanism};
-use crate::config::Mirrored;
+use crate::config::{Mirrored, Tiering};
 use crate::types::{
     BrokerId, ClusterId, LeaderEpoch, Offset, OffsetAndEpoch, PartitionIndex, ProducerId, TimestampMs, TopicId,
     TopicName,
@@ -156,6 +156,34 @@ impl ClusterImage {
         match self.topics().find_map(|topic| Some((&topic.name, topic.configs.get(Mirrored::NAME)?))) {
             Some((topic, mirror)) => Err(format!(
                 "topic {topic} belongs to the mirror {mirror}; promote its topics, and run `klamm mirror remove {mirror}`"
+            )),
+            None => Ok(()),
+        }
+    }
+
+    /// Checks that a node without the bucket can use this metadata.
+    ///
+    /// # Errors
+    /// A tiered topic.
+    pub fn check_no_tiering(&self) -> Result<(), String> {
+        match self.topics().find(|topic| Tiering::from_configs(&topic.configs).is_enabled()) {
+            Some(topic) => Err(format!(
+                "topic {} has remote.storage.enable=true, so its old records are only in a bucket",
+                topic.name
+            )),
+            None => Ok(()),
+        }
+    }
+
+    /// Checks that all registered brokers have a bucket.
+    ///
+    /// # Errors
+    /// One that has none, and the next step.
+    pub fn check_all_have_buckets(&self) -> Result<(), String> {
+        match self.brokers.values().find(|broker| !broker.has_bucket()) {
+            Some(Broker { id, .. }) => Err(format!(
+                "broker {id} has no url in [tier], or is Apache Kafka or an older Klamm. Set the url on all brokers, and replace or \
+                 unregister the others"
             )),
             None => Ok(()),
         }

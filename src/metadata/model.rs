@@ -3,7 +3,7 @@
 //! Invariants: `isr` is a subset of `replicas`. `leader` is in `isr`, or there is none. The number of a partition is its index in
 //! [`Topic::partitions`].
 
-use super::feature::{LINK_PROBES, LOG_REPORTS, SupportedFeature};
+use super::feature::{BUCKET, LINK_PROBES, LOG_REPORTS, SupportedFeature};
 use crate::types::{
     BrokerEpoch, BrokerId, LeaderEpoch, PartitionEpoch, PartitionIndex, TimestampMs, TopicId, TopicName,
 };
@@ -36,6 +36,11 @@ impl Broker {
     /// Whether the broker reports the logs of partitions without a leader to the active controller.
     pub fn reports_logs(&self) -> bool {
         self.supports(LOG_REPORTS.name, 1)
+    }
+
+    /// Whether the broker has `url` in `[tier]`.
+    pub fn has_bucket(&self) -> bool {
+        self.supports(BUCKET.name, 1)
     }
 
     /// Whether the broker probes its links to other brokers, however busy it is.

@@ -8,7 +8,7 @@
 
 use super::ClusterImage;
 use super::records::{ConfigRecord, LeaderRecoveryState, MetadataRecord, NewLeader, NoOpRecord, PartitionChangeRecord};
-use crate::types::{BrokerId, TimestampMs};
+use crate::types::{BrokerId, TimestampMs, TopicId};
 use std::collections::{HashSet, VecDeque};
 use std::ops::AddAssign;
 use std::sync::Arc;
@@ -23,7 +23,10 @@ const MERGE_WITHIN_MS: i64 = 10_000;
 
 /// The latest events, the oldest first. A clone shares them.
 #[derive(Clone, Debug, Default)]
-pub struct Timeline(Arc<VecDeque<Arc<Event>>>);
+pub struct Timeline {
+    events: Arc<VecDeque<Arc<Event>>>,
+    deleted_topics: Arc<VecDeque<TopicId>>,
+}
 
 /// Something that happened in the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -86,13 +89,23 @@ pub struct PartitionCounts {
 impl Timeline {
     /// The events, the newest first.
     pub fn events(&self) -> impl Iterator<Item = &Event> {
-        self.0.iter().rev().map(|event| &**event)
+        self.events.iter().rev().map(|event| &**event)
+    }
+
+    /// Whether the topic is among the last ones that were deleted.
+    pub(crate) fn has_deleted(&self, topic: TopicId) -> bool {
+        self.deleted_topics.contains(&topic)
     }
 
     /// Adds the events of a batch with this timestamp.
     pub(super) fn add(&mut self, timestamp: TimestampMs, batch: BatchEvents) {
         let time = (timestamp.0 > 0).then_some(timestamp);
-        let BatchEvents { mut changes, settings, mut partitions, note, .. } = batch;
+        let BatchEvents { mut changes, settings, mut partitions, note, deleted_topics, .. } = batch;
+        if !deleted_topics.is_empty() {
+            let all = Arc::make_mut(&mut self.deleted_topics);
+            all.extend(deleted_topics);
+            all.drain(..all.len().saturating_sub(EVENTS_MAX));
+        }
         let note = note.unwrap_or(NoOpRecord::EMPTY);
         if settings != ChangedSettings::default() {
             changes.push(Change::Settings(settings));
@@ -101,7 +114,7 @@ impl Timeline {
             changes.push(Change::Partitions);
         }
         if time.is_some() && self.events().next().is_some_and(|last| last.time.is_none()) {
-            let untimed = Arc::make_mut(&mut self.0).iter_mut().rev().take_while(|event| event.time.is_none());
+            let untimed = Arc::make_mut(&mut self.events).iter_mut().rev().take_while(|event| event.time.is_none());
             untimed.for_each(|event| Arc::make_mut(event).time = time);
         }
         for change in changes {
@@ -110,7 +123,7 @@ impl Timeline {
     }
 
     fn push(&mut self, event: Event) {
-        let events = Arc::make_mut(&mut self.0);
+        let events = Arc::make_mut(&mut self.events);
         if let Some(last) = events.back_mut().filter(|last| event.continues(last)) {
             Arc::make_mut(last).partitions += event.partitions;
             return;
@@ -151,6 +164,7 @@ pub(super) struct BatchEvents {
     note: Option<NoOpRecord>,
     /// The settings with which a topic is created are no change.
     new_topics: HashSet<String>,
+    deleted_topics: Vec<TopicId>,
 }
 
 impl BatchEvents {
@@ -177,6 +191,7 @@ impl BatchEvents {
                 None => {}
             },
             MetadataRecord::Topic(topic) => drop(self.new_topics.insert(topic.name.to_string())),
+            MetadataRecord::RemoveTopic(topic) => self.deleted_topics.push(topic.topic_id),
             MetadataRecord::Config(setting) => self.add_setting(setting),
             MetadataRecord::PartitionChange(change) => self.add_partition(image, change),
             MetadataRecord::NoOp(note) if *note != NoOpRecord::EMPTY => self.note = Some(note.clone()),

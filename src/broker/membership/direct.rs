@@ -80,7 +80,12 @@ pub(in crate::broker) async fn register(
         controller.finalize_initial_features().await?;
     }
     let log_dirs = vec![directory.directory_id().unwrap_or_else(TopicId::random).0];
-    let features = BROKER_FEATURES.iter().chain([&RECORD_SELECTION, &MIRRORS]).map(SupportedFeature::from).collect();
+    let features = BROKER_FEATURES
+        .iter()
+        .chain([&RECORD_SELECTION, &MIRRORS])
+        .map(SupportedFeature::from)
+        .chain(registration.features.clone())
+        .collect();
     controller.register_broker(BrokerRegistration { log_dirs, features, ..registration }).await?;
     // With its own controller listener, the broker gave up its leaderships when it stopped.
     controller.elect_missing_leaders().await?;

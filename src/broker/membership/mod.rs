@@ -184,6 +184,7 @@ pub(super) fn identity(
     let is_intact = !is_overwritten && !directory.lacks_directories();
     Ok(MembershipConfig {
         ignores_case: ignores_case(config),
+        has_bucket: config.tier.url.is_some(),
         probes_links: config.fast_failover,
         node_id: config.node_id,
         cluster_id: cluster_id.clone(),

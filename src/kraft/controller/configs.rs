@@ -4,7 +4,7 @@
 //! its creation. The checks and their messages are those of Kafka's `ConfigurationControlManager`, `ControllerApis` and
 //! `ConfigAdminManager`.
 
-use super::{ConfigRules, Decision, MIN_INSYNC_REPLICAS, TopicError, limits, mirrors, share_settings};
+use super::{ConfigRules, Decision, MIN_INSYNC_REPLICAS, TopicError, limits, mirrors, share_settings, tiering};
 use crate::config::{DynamicConfigError, DynamicLevel, DynamicSettings, broker_list_default, check_client_metrics};
 use crate::metadata::records::{ConfigRecord, MetadataRecord, resource_type};
 use crate::metadata::{ClusterImage, ELR_VERSION};
@@ -117,8 +117,11 @@ fn decide_change(
     changed.try_for_each(|(_, value)| limits::check_config_value(value))?;
     check(image, &change.of, &configs, rules)?;
     check_min_insync_replicas(image, &change.of, &before, &configs)?;
-    if let ConfiguredResource::Topic(_) = change.of {
+    if let ConfiguredResource::Topic(name) = &change.of {
         mirrors::check_change(&before, &configs)?;
+        tiering::check_name(name, &configs)
+            .and_then(|()| tiering::check(image, &before, &configs, rules))
+            .map_err(TopicError::InvalidConfig)?;
     }
     if let ConfiguredResource::Group(_) = change.of {
         let dynamic = dynamic_settings(image, rules.local);

@@ -27,6 +27,7 @@ mod quotas;
 mod scram;
 mod share_settings;
 mod takeover;
+mod tiering;
 mod topic;
 
 #[cfg(test)]
@@ -70,12 +71,14 @@ use uuid::Uuid;
 const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
 
 /// Checks the settings of a topic or a group. The error is a message for the client.
-pub type ConfigCheck = dyn Fn(&BTreeMap<String, String>) -> Result<(), String> + Send + Sync;
+pub type ConfigCheck<'a> = dyn Fn(&BTreeMap<String, String>) -> Result<(), String> + Send + Sync + 'a;
 
 /// Checks a dead-letter topic by its name and its settings, if it exists, with these dynamic broker settings. The error is a message for
 /// the client.
 pub type DeadLetterCheck =
     dyn Fn(&str, Option<&BTreeMap<String, String>>, &DynamicSettings) -> Result<(), String> + Send + Sync;
+/// Checks the settings of a tiered topic on a broker with these dynamic settings.
+pub type TieringCheck = dyn Fn(&BTreeMap<String, String>, &DynamicSettings) -> Result<(), String> + Send + Sync;
 
 /// The default of a topic setting of type LIST, with these dynamic broker settings; `None` for settings of other types.
 pub type ListDefault = dyn Fn(&str, &DynamicSettings) -> Option<String> + Send + Sync;
@@ -90,9 +93,11 @@ pub struct ConfigRules {
     /// The broker whose own settings are checked together with a change of the defaults.
     pub local: BrokerId,
     /// Checks the settings of a topic.
-    pub topic: Arc<ConfigCheck>,
+    pub topic: Arc<ConfigCheck<'static>>,
+    /// Checks those of a tiered topic, together with the defaults.
+    pub tiering: Arc<TieringCheck>,
     /// Checks the settings of a group.
-    pub group: Arc<ConfigCheck>,
+    pub group: Arc<ConfigCheck<'static>>,
     /// Checks whether share groups may write dead letters to a topic.
     pub dead_letter_topic: Arc<DeadLetterCheck>,
     /// The default of a topic setting of type LIST.
@@ -225,8 +230,12 @@ impl Controller {
         quota: &mut MutationQuota<'_>,
     ) -> Result<Decided<Created>, Error> {
         let now = self.clock.now();
-        let rules = topic::TopicRules { defaults: self.defaults, config_check: &*self.config_rules.topic, now };
         let decide = |image: &ClusterImage| {
+            let check = |configs: &BTreeMap<String, String>| {
+                (self.config_rules.topic)(configs)?;
+                tiering::check(image, &BTreeMap::new(), configs, &self.config_rules)
+            };
+            let rules = topic::TopicRules { defaults: self.defaults, config_check: &check, now };
             quota.begin();
             let decision = topic::decide_creation(image, &topics, &rules, quota, TopicId::random);
             Ok(in_mode(mode, limits::check_new_topics(image, self.config_rules.local, decision)?))

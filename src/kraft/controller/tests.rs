@@ -368,6 +368,7 @@ fn config_rules() -> ConfigRules {
     let list_default = |name: &str, _: &DynamicSettings| (name == "list").then(|| "a,b".to_owned());
     let broker = |_, _: &DynamicSettings, _: &DynamicSettings| Ok(());
     ConfigRules {
+        tiering: Arc::new(|_, _| Ok(())),
         local: BrokerId(1),
         topic: Arc::new(no_foo),
         group: Arc::new(no_foo),

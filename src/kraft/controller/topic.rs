@@ -70,7 +70,7 @@ pub struct DeletedTopic {
 /// What the creation of topics depends on, besides the image and the request.
 pub(super) struct TopicRules<'a> {
     pub(super) defaults: Defaults,
-    pub(super) config_check: &'a ConfigCheck,
+    pub(super) config_check: &'a ConfigCheck<'a>,
     pub(super) now: TimestampMs,
 }
 
@@ -139,6 +139,7 @@ fn decide_topic(
         check_case(image, &name, taken)?;
     }
     let configs = check_configs(topic, rules.config_check)?;
+    super::tiering::check_name(name.as_str(), &configs).map_err(TopicError::InvalidConfig)?;
     mirrors::check_creation(image, &configs)?;
     let id = choose_id(mirrors::requested_id(image, &configs));
     let mut partitions = if topic.assignments.is_empty() {

@@ -50,7 +50,7 @@ pub(super) fn registration_error(code: i16, membership: &MembershipConfig) -> St
              the details"
         ),
         Some(ErrorCode::UnsupportedVersion) => {
-            "this version lacks a feature of the cluster. The controllers' log names it".into()
+            "it lacks a feature of the cluster, or the url in [tier]. The controllers' log says which".into()
         }
         Some(ErrorCode::ClusterAuthorizationFailed) => {
             "this broker's user needs ClusterAction on the cluster, or must be in the controllers' super.users".into()

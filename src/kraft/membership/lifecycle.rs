@@ -12,8 +12,8 @@ use super::controllers::{ControllerChannel, ControllerUnavailable};
 use super::heartbeats::Heartbeats;
 use super::{DiskReport, MembershipConfig, RepeatedErrors, join_errors};
 use crate::client::text;
+use crate::metadata::{BUCKET, CLUSTER_FEATURES, IGNORES_CASE, LINK_PROBES, LOG_REPORTS, MIRRORS, RECORD_SELECTION};
 use crate::metadata::{Broker, Published};
-use crate::metadata::{CLUSTER_FEATURES, IGNORES_CASE, LINK_PROBES, LOG_REPORTS, MIRRORS, RECORD_SELECTION};
 use crate::types::{BrokerEpoch, Offset};
 use crate::wire::{ErrorCode, name_of, replica_logs};
 use kafka_protocol::messages::broker_registration_request::{Feature, Listener};
@@ -95,8 +95,8 @@ impl Lifecycle {
         }
     }
 
-    /// Runs until the broker may stop, or must stop; then returns the reason.
-    pub(super) async fn run(mut self) -> Option<String> {
+    /// Runs until the broker may stop, or must stop; then returns the reason. The channels stay open until the caller has published it.
+    pub(super) async fn run(&mut self) -> Option<String> {
         let mut epoch = match self.register().await {
             Ok(epoch) => epoch,
             Err(reason) => return Some(reason),
@@ -263,16 +263,20 @@ impl Lifecycle {
                 .with_security_protocol(endpoint.protocol.code())
         });
         let case = self.membership.ignores_case.then_some(&IGNORES_CASE);
+        let bucket = self.membership.has_bucket.then_some(&BUCKET);
         let probes = self.membership.probes_links.then_some(&LINK_PROBES);
-        let features =
-            CLUSTER_FEATURES.iter().chain([&RECORD_SELECTION, &LOG_REPORTS, &MIRRORS]).chain(case).chain(probes).map(
-                |feature| {
-                    Feature::default()
-                        .with_name(text(feature.name))
-                        .with_min_supported_version(*feature.levels.start())
-                        .with_max_supported_version(*feature.levels.end())
-                },
-            );
+        let features = CLUSTER_FEATURES
+            .iter()
+            .chain([&RECORD_SELECTION, &LOG_REPORTS, &MIRRORS])
+            .chain(case)
+            .chain(probes)
+            .chain(bucket)
+            .map(|feature| {
+                Feature::default()
+                    .with_name(text(feature.name))
+                    .with_min_supported_version(*feature.levels.start())
+                    .with_max_supported_version(*feature.levels.end())
+            });
         let retained = self.membership.retained.iter().map(|retained| (replica_logs::TAG, retained.encode()));
         BrokerRegistrationRequest::default()
             .with_unknown_tagged_fields(retained.collect())

@@ -92,6 +92,8 @@ pub struct MembershipConfig {
     pub listener: String,
     /// Whether the file system of its data directory ignores upper and lower case.
     pub ignores_case: bool,
+    /// Whether the broker has `url` in `[tier]`.
+    pub has_bucket: bool,
     /// Whether it probes its links to other brokers.
     pub probes_links: bool,
     /// Its rack.
@@ -201,7 +203,7 @@ impl ClusterMembership {
         let seen_epoch = epoch.subscribe();
         let (contact, seen_contact) = watch::channel(None);
         let disk = watch::Sender::new(DiskReport::default());
-        let lifecycle = Lifecycle {
+        let mut lifecycle = Lifecycle {
             membership: membership.clone(),
             controllers: controllers.clone(),
             applied: applied.clone(),
@@ -344,7 +346,8 @@ impl ClusterMembership {
         tokio::select! {
             biased;
             why = self.failed() => Err(why),
-            _ = state.wait_for(|state| is_wanted(*state)) => Ok(()),
+            // A failure also ends this wait, because it closes the channel.
+            _ = state.wait_for(|state| is_wanted(*state)) => self.0.failure.borrow().clone().map_or(Ok(()), Err),
         }
     }
 

@@ -2,7 +2,8 @@
 
 use super::{Error, Plan};
 use crate::config::{
-    BrokerConfig, DynamicLevel, DynamicSettings, check_client_metrics, check_group_config_anywhere, check_topic_configs,
+    BrokerConfig, DynamicLevel, DynamicSettings, Tiering, check_client_metrics, check_group_config_anywhere,
+    check_topic_configs,
 };
 use crate::metadata::records::{ConfigRecord, MetadataRecord, resource_type};
 use crate::metadata::{CLUSTER_FEATURES, ClusterImage, ELR_VERSION, PartitionRegistration, Placement, Replay, Topic};
@@ -131,7 +132,11 @@ fn lead_anew(
 /// The unsupported settings of a topic, with the reasons.
 fn unserved(configs: &Configs) -> Vec<(String, String)> {
     let refusal = |(name, value): (&String, &String)| {
-        let refusal = check_topic_configs(&BTreeMap::from([(name.clone(), value.clone())])).err()?;
+        let setting = BTreeMap::from([(name.clone(), value.clone())]);
+        let tiered = Tiering::from_configs(&setting)
+            .is_enabled()
+            .then(|| "Klamm cannot read the remote storage of Apache Kafka".to_owned());
+        let refusal = check_topic_configs(&setting).err().or(tiered)?;
         Some((name.clone(), format!("{name}={value} is left out: {refusal}")))
     };
     configs.iter().filter_map(refusal).collect()

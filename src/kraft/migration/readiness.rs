@@ -128,7 +128,9 @@ impl Report {
         let mut topics: BTreeMap<&str, Vec<String>> = BTreeMap::new();
         for (topic, overrides) in &self.topics {
             for (name, value) in overrides {
-                if check_topic_configs(&[(name.clone(), value.clone())].into()).is_err() {
+                let setting = [(name.clone(), value.clone())].into();
+                if check_topic_configs(&setting).is_err() || crate::config::Tiering::from_configs(&setting).is_enabled()
+                {
                     topics.entry(name).or_default().push(topic.clone());
                 }
             }

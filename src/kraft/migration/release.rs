@@ -60,6 +60,15 @@ pub(super) fn inspect(directory: &StoppedDirectory) -> Result<(Option<ClusterIma
     let (node_id, cluster_id) = (directory.node_id(), directory.cluster_id().clone());
     let metadata = directory.metadata_log_directory();
     let found = directory.partitions()?;
+    if let Some(tiered) =
+        found.iter().find(|found| found.is_tiered()).filter(|_| !matches!(Quorum::find(&metadata), Ok(Found::Log(_))))
+    {
+        let reason = format!(
+            "the old records of {} are only in a bucket, which Apache Kafka cannot read",
+            tiered.topic_partition
+        );
+        return Err(Error::Unservable(vec![reason]));
+    }
     let as_it_is = |is_broker_only| {
         let topics = found.iter().map(|found| &found.topic_partition.topic).collect::<HashSet<_>>().len();
         Ok((
@@ -84,7 +93,10 @@ pub(super) fn inspect(directory: &StoppedDirectory) -> Result<(Option<ClusterIma
         return Err(Error::Unservable(vec![reason]));
     }
     let image = Quorum::read(&metadata, &config)?;
-    image.check_no_mirrors().map_err(|reason| Error::Unservable(vec![reason]))?;
+    image
+        .check_no_mirrors()
+        .and_then(|()| image.check_no_tiering())
+        .map_err(|reason| Error::Unservable(vec![reason]))?;
     if image.controllers.contains_key(&node_id) && !image.brokers.keys().eq([&node_id]) {
         return as_it_is(false);
     }

@@ -12,7 +12,7 @@ use super::changes::{BrokerEvent, Changes};
 use super::request_error::RequestError;
 use crate::kraft::controller::Decision;
 use crate::kraft::controller::limits::{REGISTERED_ITEMS_MAX, REGISTRATION_BYTES_MAX};
-use crate::kraft::controller::{mirrors, share_settings};
+use crate::kraft::controller::{mirrors, share_settings, tiering};
 use crate::metadata::records::{
     MetadataRecord, RegisterBrokerRecord, RegisterControllerRecord, UnregisterBrokerRecord, UnregisterControllerRecord,
 };
@@ -64,6 +64,7 @@ pub(super) fn decide_broker(
     let (epoch, broker) = (record.broker_epoch, Broker::from(&record));
     share_settings::check_broker(image, &broker)
         .and_then(|()| mirrors::check_broker(image, &broker))
+        .and_then(|()| tiering::check_broker(image, &broker))
         .map_err(|text| RequestError::new(ErrorCode::UnsupportedVersion, text))?;
     if known == Some(&broker) {
         return Ok((Vec::new(), epoch));

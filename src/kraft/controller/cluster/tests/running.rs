@@ -22,6 +22,7 @@ async fn open(path: &Path, clock: Clock, settings: ClusterSettings) -> Controlle
     let (node_id, cluster_id) = (BrokerId(100), ClusterId("cluster".into()));
     let config = QuorumConfig { node_id, cluster_id, directory_id: Uuid::from_u128(100), disk: Disk::system() };
     let rules = ConfigRules {
+        tiering: Arc::new(|_, _| Ok(())),
         local: node_id,
         topic: Arc::new(|_| Ok(())),
         group: Arc::new(|_| Ok(())),

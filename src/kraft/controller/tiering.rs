@@ -1,0 +1,51 @@
+//! The rules for tiered topics.
+//!
+//! Invariants:
+//! * while a topic is tiered, all registered brokers have a bucket;
+//! * tiering ends only with `remote.log.delete.on.disable`, because that deletes records (KIP-950).
+
+use super::ConfigRules;
+use crate::config::{DynamicSettings, Tiering};
+use crate::metadata::{Broker, ClusterImage};
+use std::collections::BTreeMap;
+
+type Configs = BTreeMap<String, String>;
+
+/// Checks the settings of a topic. A new one had none `before`.
+pub(super) fn check(
+    image: &ClusterImage,
+    before: &Configs,
+    after: &Configs,
+    rules: &ConfigRules,
+) -> Result<(), String> {
+    let was_enabled = Tiering::from_configs(before).is_enabled();
+    let is_copy = crate::config::Mirrored::from_configs(after).is_some_and(|mirrored| mirrored.is_read_only());
+    match Tiering::from_configs(after) {
+Tiering::Off | Tiering::Ended if was_enabled && is_copy => Err("Turning tiering off would leave the copy without records that its source has. Run `klamm mirror reset`.".into()),
+        Tiering::Off if was_enabled => Err("Turning tiering off deletes the records that only the bucket has. To confirm that, also set \
+                                            remote.log.delete.on.disable=true. To keep them, set remote.log.copy.disable=true instead."
+            .into()),
+        Tiering::Off | Tiering::Ended => Ok(()),
+        Tiering::On | Tiering::Paused => {
+            if !was_enabled {
+                image.check_all_have_buckets().map_err(|reason| format!("Cannot enable tiered storage: {reason}."))?;
+            }
+            let dynamic = DynamicSettings { defaults: image.default_broker_configs.clone(), own: Configs::new() };
+            (rules.tiering)(after, &dynamic)
+        }
+    }
+}
+
+/// A coordinator must not wait for the bucket.
+pub(super) fn check_name(topic: &str, configs: &Configs) -> Result<(), String> {
+    let is_refused = crate::types::is_internal(topic) && Tiering::from_configs(configs).is_enabled();
+    if is_refused { Err("An internal topic cannot have remote.storage.enable=true.".into()) } else { Ok(()) }
+}
+
+/// Checks whether a broker may register. One without the bucket would take its local start for the log start.
+pub(super) fn check_broker(image: &ClusterImage, broker: &Broker) -> Result<(), String> {
+    if broker.has_bucket() {
+        return Ok(());
+    }
+    image.check_no_tiering().map_err(|reason| format!("Unable to register a broker without url in [tier]: {reason}."))
+}
