@@ -35,6 +35,8 @@ pub enum Chore {
     Files,
     /// Saves requested log starts.
     LogStarts,
+    /// Uploads records to the bucket, and offloads them.
+    Tier,
     /// Expires idle producers.
     Producers,
 }

@@ -45,7 +45,7 @@ impl Partition {
         let log = self.log();
         let Some((_, epoch_end)) = log.end_offset_for_epoch(last_epoch) else { return Ok(()) };
         let start = start.min(epoch_end);
-        if start <= log.positions().log_start || log.epoch_at(Offset(epoch_end.0 - 1)) != Some(last_epoch) {
+        if start <= log.log_start() || log.epoch_at(Offset(epoch_end.0 - 1)) != Some(last_epoch) {
             return Ok(());
         }
         // Only committed records are deleted.

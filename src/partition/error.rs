@@ -113,12 +113,24 @@ pub enum ReadError {
     /// The log is offline.
     #[error("log is offline")]
     Offline,
+    /// The records are only in the bucket. Their download wakes the fetches that wait for the partition.
+    #[error("the records have not arrived from the bucket; see `klamm tier status`")]
+    Downloading,
+    /// A follower must continue after the records in the bucket.
+    #[error("the offset has moved to tiered storage")]
+    Tiered,
     /// A batch on the way to the offset is damaged.
     #[error(transparent)]
     Corrupt(storage::Error),
     /// The log could not be read.
     #[error(transparent)]
     Failed(storage::Error),
+}
+
+impl From<crate::remote::Pending> for ReadError {
+    fn from(_: crate::remote::Pending) -> Self {
+        ReadError::Downloading
+    }
 }
 
 impl From<storage::LogReadError> for ReadError {

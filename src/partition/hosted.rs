@@ -7,6 +7,7 @@
 //!
 //! Source: `kafka.cluster.Partition`.
 
+mod offloaded;
 mod reading;
 
 use super::availability::{AtomicEpoch, Availability};
@@ -22,14 +23,15 @@ use super::waits::Waits;
 use super::{AppendError, ReadError};
 use crate::config::LogConfig;
 use crate::metadata;
+use crate::remote::RemoteLog;
 use crate::runtime::metrics::{Counter, PerThread};
 use crate::runtime::timeout_at;
 use crate::storage::{self, LeaderBatch, Log, Positions};
 use crate::types::{BrokerId, LeaderEpoch, Offset, TimestampMs, TopicId, TopicPartition};
 use arc_swap::{ArcSwap, Guard};
 use parking_lot::Mutex;
-use std::sync::Arc;
 use std::sync::atomic::AtomicI64;
+use std::sync::{Arc, OnceLock};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
@@ -89,7 +91,21 @@ pub struct Partition {
     pub(super) matched_in: AtomicEpoch,
     /// The last leader epoch in which this replica was in the ISR, or an eligible leader replica.
     pub(super) electable_in: AtomicEpoch,
+    /// The epoch of a leader that has sent this follower to the bucket.
+    pub(super) needs_seed_in: AtomicEpoch,
+    remote: OnceLock<Arc<RemoteLog>>,
+    downloaded: Notify,
+    pub(super) aged_end: Mutex<AgedEnd>,
+    /// Held by the cleaner, or by an upload that needs the whole log unchanged.
+    pub(super) compacting: tokio::sync::Mutex<()>,
     pub(super) background: Background,
+}
+
+/// A high watermark of a mirrored partition that is old enough for its settings, and the next one with its time.
+#[derive(Debug, Default)]
+pub(super) struct AgedEnd {
+    pub(super) aged: i64,
+    pub(super) next: Option<(Offset, Instant)>,
 }
 
 /// Requests of partitions for work in the background.
@@ -142,6 +158,11 @@ impl Partition {
             refused_in: AtomicEpoch::default(),
             matched_in: AtomicEpoch::default(),
             electable_in: AtomicEpoch::default(),
+            needs_seed_in: AtomicEpoch::default(),
+            remote: OnceLock::new(),
+            downloaded: Notify::new(),
+            aged_end: Mutex::default(),
+            compacting: tokio::sync::Mutex::default(),
             background,
         };
         // Sync before the first read: after a crash, records may exist only in the page cache.
@@ -171,7 +192,7 @@ impl Partition {
             let before = self.leadership.load_full();
             let is_new_leader = leadership.is_local && (!before.is_local || before.epoch != leadership.epoch);
             if leadership.is_local {
-                let (offsets, now) = (log.positions().log_start..log.positions().log_end.offset, Instant::now());
+                let (offsets, now) = (self.log_start()..log.positions().log_end.offset, Instant::now());
                 let mut followers = self.followers.lock();
                 if is_new_leader {
                     followers.start_epoch(&leadership, offsets, now);
@@ -257,9 +278,10 @@ impl Partition {
         self.log.config()
     }
 
-    /// The positions of its log, as one consistent value.
+    /// The positions of its log, as one consistent value. The log start includes the records that only the bucket has.
     pub fn positions(&self) -> Positions {
-        self.log.positions()
+        let positions = self.log.positions();
+        Positions { log_start: self.log.start_for(positions.log_start), ..positions }
     }
 
     /// The log start offset.
@@ -456,7 +478,7 @@ impl Partition {
     /// [`ReadError`]: out of range if `to` is negative or above the high watermark.
     pub fn delete_records(&self, to: Option<Offset>) -> Result<Offset, ReadError> {
         self.check_leader(None)?;
-        let positions = self.log.positions();
+        let positions = self.positions();
         let to = to.unwrap_or(positions.high_watermark.offset);
         if to < Offset::ZERO || to > positions.high_watermark.offset {
             return Err(ReadError::OutOfRange { log_start: positions.log_start, end: positions.high_watermark.offset });
@@ -473,9 +495,13 @@ impl Partition {
     ///
     /// # Errors
     /// A segment could not be removed.
-    pub(super) fn delete_old_segments(&self, now: TimestampMs) -> Result<usize, storage::Error> {
+    pub(super) fn delete_old_segments(
+        &self,
+        now: TimestampMs,
+        expired_end_max: Offset,
+    ) -> Result<usize, storage::Error> {
         let deleted = if self.check_leader(None).is_ok() && !self.refuses_records() {
-            self.log.delete_old_segments(now)
+            self.log.delete_segments(now, expired_end_max)
         } else {
             self.log.delete_old_segments_as_follower(now)
         };

@@ -99,6 +99,11 @@ impl HostedTopic {
         }
     }
 
+    /// `remote.storage.enable`.
+    pub fn is_tiered(&self) -> bool {
+        crate::config::Tiering::from_configs(&self.metadata.configs).is_enabled()
+    }
+
     /// The number of partitions of the topic, on all brokers.
     pub fn partition_count(&self) -> usize {
         self.partitions.len()

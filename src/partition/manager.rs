@@ -25,8 +25,10 @@ use crate::storage::{self, DataDirectory, FoundPartition, RegistrationFile};
 use crate::types::{BrokerEpoch, BrokerId, Offset, PartitionIndex, TimestampMs};
 use arc_swap::{ArcSwap, Guard};
 use parking_lot::Mutex;
+use std::collections::HashMap;
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use tokio::sync::watch;
 use tracing::{error, warn};
 
@@ -52,6 +54,10 @@ pub struct PartitionManager {
     pub(super) background: Background,
     /// The offsets that followers have set aside.
     pub(super) set_aside: Counter,
+    /// Retention and compaction delete nothing: the broker was restored from a bucket, and has not claimed it.
+    pub(crate) holds_retention: AtomicBool,
+    /// By mirror and topic.
+    pub(super) confirmed_settings: Mutex<HashMap<String, super::replicas::mirror::ConfirmedSettings>>,
 }
 
 impl PartitionManager {
@@ -82,6 +88,8 @@ impl PartitionManager {
             applied: watch::Sender::new(Offset::ZERO),
             background,
             set_aside: Counter::default(),
+            holds_retention: AtomicBool::new(false),
+            confirmed_settings: Mutex::default(),
         }
     }
 

@@ -84,7 +84,7 @@ fn another_replicas_deletion_is_repeated_only_as_far_as_the_logs_are_equal() {
 fn only_the_leader_raises_the_requested_start_of_a_follower() {
     let (_root, partition) = follower();
     partition.log().lock().set_config(LogConfig { retention_bytes: Some(0), ..BrokerConfig::default().log });
-    partition.delete_old_segments(NOW).unwrap();
+    partition.delete_old_segments(NOW, Offset(i64::MAX)).unwrap();
     assert_eq!((partition.log_start(), partition.requested_start()), (Offset(2), Offset(0)));
     assert!(!partition.has_unsaved_log_start());
     partition.follow_log_start(Offset(1));
@@ -97,7 +97,7 @@ fn a_follower_deletes_by_age_only_what_its_leader_has_deleted() {
     let (_root, partition) = follower();
     for leader_start in [0, 1, 2].map(Offset) {
         partition.follow_log_start(leader_start);
-        partition.delete_old_segments(NEXT_YEAR).unwrap();
+        partition.delete_old_segments(NEXT_YEAR, Offset(i64::MAX)).unwrap();
         assert_eq!(partition.log_start(), leader_start);
     }
     assert_eq!(partition.size_bytes(), 0, "the active segment is deleted too");
@@ -109,7 +109,7 @@ fn a_leader_deletes_by_age_unless_it_was_replaced() {
     partition.apply_metadata(&state(5, &[1, 2]), LOCAL).unwrap();
     for (newer_epoch, log_start) in [(Some(LeaderEpoch(6)), 0), (None, 2)] {
         partition.set_newer_epoch(newer_epoch);
-        partition.delete_old_segments(NEXT_YEAR).unwrap();
+        partition.delete_old_segments(NEXT_YEAR, Offset(i64::MAX)).unwrap();
         assert_eq!(partition.log_start(), Offset(log_start));
     }
 }
@@ -118,7 +118,7 @@ fn a_leader_deletes_by_age_unless_it_was_replaced() {
 fn an_eligible_replica_whose_records_have_all_expired_keeps_its_end() {
     let (_root, partition) = follower();
     partition.apply_metadata(&state(5, &[1, 2]), LOCAL).unwrap();
-    partition.delete_old_segments(NEXT_YEAR).unwrap();
+    partition.delete_old_segments(NEXT_YEAR, Offset(i64::MAX)).unwrap();
     let outside_isr = |epoch, eligible| PartitionRegistration {
         isr: state(epoch, &[2]).isr,
         placement: Arc::new(Placement { eligible, ..Placement::default() }),

@@ -13,8 +13,8 @@ use kafka_protocol::messages::{self, ListOffsetsRequest};
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
 
-/// `EARLIEST_LOCAL_TIMESTAMP`: asks for the start of the leader's local log.
-const EARLIEST: i64 = -4;
+/// Not the local start: a follower that began there would lose the records in the bucket when it leads.
+const EARLIEST: i64 = -2;
 const LATEST: i64 = -1;
 
 /// The offsets in the leader's log of each partition, in the same order.

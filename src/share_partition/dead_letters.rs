@@ -118,6 +118,9 @@ struct Letters<'a> {
     is_too_large: bool,
 }
 
+/// How long an attempt waits for a record that only the bucket has.
+const DOWNLOAD_WAIT_MAX: std::time::Duration = std::time::Duration::from_secs(60);
+
 /// What a dead letter has of its record.
 #[derive(Clone, Copy)]
 enum Content<'a> {
@@ -136,7 +139,17 @@ impl Letters<'_> {
         let now = cx.clock.now();
         while let Some(from) = self.next_offset() {
             // The record was delivered, but the high watermark of a new leader may still be below it.
-            let read = match batches::read(self.source.partition, (from, Bound::LogEnd), 0, &cx.cold_reads).await {
+            let partition = self.source.partition;
+            let bound = if from < partition.local_start() { Bound::HighWatermark } else { Bound::LogEnd };
+            let is_cached = || {
+                std::future::ready(if partition.awaits_download(from, bound) {
+                    Err(ReadError::Downloading)
+                } else {
+                    Ok(())
+                })
+            };
+            partition.with_downloads(tokio::time::Instant::now() + DOWNLOAD_WAIT_MAX, is_cached).await?;
+            let read = match batches::read(partition, (from, bound), 0, &cx.cold_reads).await {
                 Err(ShareError::Read(ReadError::OutOfRange { log_start, .. })) => {
                     self.add_without_records(log_start.max(from.plus(1)), now);
                     continue;

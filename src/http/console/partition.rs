@@ -17,11 +17,15 @@ use parking_lot::Mutex;
 use std::fmt::Display;
 use std::ops::Range;
 use std::sync::Arc;
+use tokio::runtime::Handle;
+
+const DOWNLOAD_WAIT_MAX: std::time::Duration = std::time::Duration::from_secs(10);
 
 /// A partition on any broker.
 pub(super) struct AnyPartition {
     pub(super) name: TopicPartition,
     location: Location,
+    runtime: Handle,
 }
 
 enum Location {
@@ -52,7 +56,11 @@ impl AnyPartition {
         let offsets = brokers::remote_offsets(request, elsewhere);
         let located = found.into_iter().filter_map(|(local, name)| {
             let remote = || Some(Location::Remote(Box::new(request.clone()), Mutex::new(offsets.get(&name)?.clone())));
-            Some(AnyPartition { location: local.map(Location::Local).or_else(remote)?, name })
+            Some(AnyPartition {
+                location: local.map(Location::Local).or_else(remote)?,
+                name,
+                runtime: request.running.runtime.clone(),
+            })
         });
         located.collect()
     }
@@ -153,10 +161,11 @@ impl AnyPartition {
                 return fetched.map_err(|error| ReadFailure::Unavailable(error.cause()));
             }
         };
-        let found = match partition.read(&Read { replica: Replica::Any, bound, ..Read::own(from, bytes_max) }) {
+        let read = Read { replica: Replica::Any, bound, ..Read::own(from, bytes_max) };
+        let found = match self.with_downloads(partition, || partition.read(&read)) {
             Ok(ReadOutcome::Records(found)) => found,
             Err(ReadError::Corrupt(error)) => return Err(ReadFailure::Damaged(error.to_string())),
-            Err(error @ (ReadError::Failed(_) | ReadError::Offline)) => {
+            Err(error @ (ReadError::Failed(_) | ReadError::Offline | ReadError::Downloading)) => {
                 return Err(ReadFailure::Unavailable(error.to_string()));
             }
             // The records were deleted or the leader changed in the meantime.
@@ -167,6 +176,21 @@ impl AnyPartition {
             slice.read_into(&mut bytes).map_err(|error| ReadFailure::Unavailable(error.to_string()))?;
         }
         Ok(Batches { bytes, aborted: found.aborted })
+    }
+
+    /// Repeats a read while the bucket delivers its records.
+    fn with_downloads<T>(
+        &self,
+        partition: &Partition,
+        read: impl Fn() -> Result<T, ReadError>,
+    ) -> Result<T, ReadError> {
+        match read() {
+            Err(ReadError::Downloading) => self.runtime.block_on(
+                partition
+                    .with_downloads(tokio::time::Instant::now() + DOWNLOAD_WAIT_MAX, || std::future::ready(read())),
+            ),
+            other => other,
+        }
     }
 
     /// The header of the batch that contains an offset, or of the next batch.
@@ -186,9 +210,10 @@ impl AnyPartition {
     pub(super) fn offset_at(&self, at: TimestampMs) -> Result<Offset, HttpError> {
         let end = self.offsets().end;
         let found = match &self.location {
-            Location::Local(partition) => {
-                partition.local_offset_for_timestamp(at).map_err(HttpError::conflict)?.map(|found| found.offset)
-            }
+            Location::Local(partition) => self
+                .with_downloads(partition, || partition.local_offset_for_timestamp(at))
+                .map_err(HttpError::conflict)?
+                .map(|found| found.offset),
             Location::Remote(request, _) => {
                 let key = partition_key(&self.name);
                 let offsets =

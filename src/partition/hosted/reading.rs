@@ -3,7 +3,7 @@
 use super::Partition;
 use crate::partition::ReadError;
 use crate::runtime::ReadMode;
-use crate::storage::{Bound, FoundRecord, LogRead, LogReadError, Minimum, Positions};
+use crate::storage::{Bound, FoundRecord, LogRead, LogReadError, Minimum, Positions, Slice};
 use crate::types::{LeaderEpoch, Offset, TimestampMs};
 use std::cmp::Ordering;
 
@@ -112,7 +112,7 @@ impl Partition {
     pub fn read(&self, read: &Read) -> Result<ReadOutcome, ReadError> {
         self.check_replica(read.replica, read.current_epoch)?;
         if let Some(last_fetched) = read.last_fetched_epoch {
-            let positions = self.log.positions();
+            let positions = self.positions();
             let is_emptied = positions.log_start == positions.log_end.offset && positions.log_start > Offset::ZERO;
             if is_emptied && read.from.0 == i64::MAX && self.leadership.load().leader.is_none() {
                 // The reader compares the replicas for an election, and would take this one for a new one.
@@ -136,15 +136,99 @@ impl Partition {
             ReadMode::Disk => self.log.read(from, bytes_max, read.bound, minimum).map(Some),
         };
         match found {
-            Ok(found) => Ok(found.map_or(ReadOutcome::NotInMemory, ReadOutcome::Records)),
+            Ok(None) => Ok(ReadOutcome::NotInMemory),
+            Ok(Some(mut found)) => {
+                found.positions = self.with_offloaded(found.positions);
+                Ok(ReadOutcome::Records(found))
+            }
+            Err(LogReadError::OutOfRange { log_start, .. }) if (self.log_start()..log_start).contains(&from) => {
+                self.read_offloaded(read)
+            }
             // A consumer that comes from the source waits for the mirror, instead of losing its position.
             Err(LogReadError::OutOfRange { log_end, .. })
                 if from > log_end && read.bound != Bound::LogEnd && self.config().is_read_only() =>
             {
                 Err(ReadError::HighWatermarkUnknown)
             }
+            Err(LogReadError::OutOfRange { log_end, .. }) => {
+                Err(ReadError::OutOfRange { log_start: self.log_start(), end: log_end })
+            }
             Err(error) => Err(error.into()),
         }
+    }
+
+    /// The positions that a reader gets for those of the local log.
+    #[inline]
+    fn with_offloaded(&self, local: Positions) -> Positions {
+        let mut positions = Positions { log_start: self.log.start_for(local.log_start), ..local };
+        if positions.log_start < local.log_start {
+            positions.last_stable.offset = local.last_stable.offset.min(self.stable_end());
+        }
+        positions
+    }
+
+    /// The last stable offset, also if a transaction is open in the records that only the bucket has.
+    pub fn stable_end(&self) -> Offset {
+        self.log.stable_end()
+    }
+
+    /// Reads below the local start.
+    #[cold]
+    fn read_offloaded(&self, read: &Read) -> Result<ReadOutcome, ReadError> {
+        let Read { from, bytes_max, minimum, .. } = *read;
+        let mut end = match read.bound {
+            Bound::LogEnd => return Err(ReadError::Tiered),
+            Bound::HighWatermark => self.log.local_start(),
+            Bound::LastStable => self.log.local_start().min(self.log.stable_end()),
+        };
+        let remote = self.remote()?;
+        end = end.min(remote.prepare(from..end, bytes_max)?);
+        let mut aborted = Vec::new();
+        if read.bound == Bound::LastStable {
+            // The disk comes first, because markers only move from there to the bucket.
+            aborted = self.log.aborted_between(from, end);
+            aborted.extend(remote.aborted(from..end, self.log.local_start())?);
+            aborted.sort_unstable_by_key(|(_, first)| *first);
+            aborted.dedup();
+        }
+        if read.read_mode == ReadMode::Memory {
+            return Ok(ReadOutcome::NotInMemory);
+        }
+        let slice = remote.read(from..end, bytes_max, minimum)?.map(Slice::File);
+        // A fetch need not wait for new records while there are old ones.
+        Ok(ReadOutcome::Records(LogRead {
+            slice,
+            available_bytes: u32::MAX.into(),
+            positions: self.with_offloaded(self.log.positions()),
+            aborted,
+        }))
+    }
+
+    /// The result for a consumer that waits for a download.
+    #[cold]
+    pub fn no_records(&self) -> ReadOutcome {
+        ReadOutcome::Records(LogRead {
+            slice: None,
+            available_bytes: 0,
+            positions: self.with_offloaded(self.log.positions()),
+            aborted: Vec::new(),
+        })
+    }
+
+    /// Whether a read at this offset must wait for the bucket. If so, the download has begun.
+    pub fn awaits_download(&self, from: Offset, bound: Bound) -> bool {
+        let read = || self.read(&Read { bound, read_mode: ReadMode::Memory, ..Read::own(from, 0) });
+        from < self.log.local_start() && matches!(read(), Err(ReadError::Downloading))
+    }
+
+    /// An offset of this log with its leader epoch.
+    pub fn with_epoch(&self, offset: Offset) -> TimestampOffset {
+        TimestampOffset { offset, timestamp: TimestampMs::NONE, epoch: self.log.epoch_at(offset) }
+    }
+
+    /// The first offset on the disk.
+    pub fn local_start(&self) -> Offset {
+        self.log.local_start()
     }
 
     /// Finds the first record with this timestamp or a later one, below `up_to`.
@@ -159,7 +243,7 @@ impl Partition {
         current_epoch: Option<LeaderEpoch>,
     ) -> Result<Option<TimestampOffset>, ReadError> {
         self.check_replica(replica, current_epoch)?;
-        Ok(self.log.offset_for_timestamp(at, up_to)?.map(TimestampOffset::from))
+        Ok(self.first_record_since(at, up_to)?.map(TimestampOffset::from))
     }
 
     /// Like [`Self::offset_for_timestamp`] up to the high watermark, but also on a follower.
@@ -167,7 +251,7 @@ impl Partition {
     /// # Errors
     /// [`ReadError`].
     pub fn local_offset_for_timestamp(&self, at: TimestampMs) -> Result<Option<TimestampOffset>, ReadError> {
-        Ok(self.log.offset_for_timestamp(at, Bound::HighWatermark)?.map(TimestampOffset::from))
+        Ok(self.first_record_since(at, Bound::HighWatermark)?.map(TimestampOffset::from))
     }
 
     /// Finds the record with the largest timestamp.
@@ -180,7 +264,7 @@ impl Partition {
         current_epoch: Option<LeaderEpoch>,
     ) -> Result<Option<TimestampOffset>, ReadError> {
         self.check_replica(replica, current_epoch)?;
-        Ok(self.log.offset_of_max_timestamp(Bound::HighWatermark)?.map(TimestampOffset::from))
+        Ok(self.newest_record()?.map(TimestampOffset::from))
     }
 
     /// The log start offset with its leader epoch.
@@ -189,8 +273,7 @@ impl Partition {
     /// [`ReadError`].
     pub fn earliest(&self, replica: Replica, current_epoch: Option<LeaderEpoch>) -> Result<TimestampOffset, ReadError> {
         self.check_replica(replica, current_epoch)?;
-        let offset = self.log.positions().log_start;
-        Ok(TimestampOffset { offset, timestamp: TimestampMs::NONE, epoch: self.log.epoch_at(offset) })
+        Ok(self.with_epoch(self.log_start()))
     }
 
     /// The end of the readable records, with the current leader epoch. That of a mirrored partition is the source's.
@@ -204,7 +287,8 @@ impl Partition {
         current_epoch: Option<LeaderEpoch>,
     ) -> Result<TimestampOffset, ReadError> {
         self.check_replica(replica, current_epoch)?;
-        let offset = self.log.positions().bound(up_to).offset;
+        let offset =
+            if up_to == Bound::LastStable { self.log.stable_end() } else { self.log.positions().bound(up_to).offset };
         if self.is_end_unknown(up_to) {
             return Err(ReadError::HighWatermarkUnknown);
         }
@@ -215,7 +299,7 @@ impl Partition {
 
     /// The leader epoch of the last record in the local log, on any replica. If all records were deleted, the epoch at the log start.
     pub fn last_record_epoch(&self) -> Option<LeaderEpoch> {
-        let positions = self.log.positions();
+        let positions = self.positions();
         let last = Offset(positions.log_end.offset.0 - 1);
         if last < Offset::ZERO { None } else { self.log.last_known_epoch_at(last.max(positions.log_start)) }
     }

@@ -10,6 +10,7 @@
 
 use super::Maintenance;
 use super::compaction_state::{Claim, Key, key};
+use crate::partition::Cleanable;
 use crate::partition::chores::Chore;
 use crate::partition::hosted::Partition;
 use crate::storage::{self, CompactionBacklog};
@@ -113,10 +114,13 @@ impl Maintenance {
     /// Cleans a log once, below the recovery point `durable`. Returns `false` if that is not possible now.
     fn clean(&self, partition: &Partition, durable: Offset) -> Result<bool, storage::Error> {
         let Some(cleaner) = self.partitions.config().storage.cleaner else { return Ok(false) };
+        let Ok(_compacting) = partition.compacting.try_lock() else { return Ok(false) };
         let log = partition.log();
         log.keep_tombstones_from(partition.full_copy_end());
+        let Cleanable { end, as_of } = self.partitions.cleanable(partition).unwrap_or(Cleanable::NOTHING);
         let since = Instant::now();
-        let Some(cleaned) = log.clean(durable, &cleaner.limits, self.partitions.clock.settled())? else {
+        let Some(cleaned) = log.clean(durable.min(end), &cleaner.limits, self.partitions.clock.settled().min(as_of))?
+        else {
             return Ok(false);
         };
         let TopicPartition { topic, partition } = partition.topic_partition();

@@ -13,6 +13,7 @@ use super::chores::Chore;
 use super::hosted::Partition;
 use super::manager::PartitionManager;
 use super::visits::Visits;
+use crate::partition::Cleanable;
 use crate::storage::{self, Log, evict_directory_from_page_cache};
 use crate::types::{TimestampMs, TopicPartition};
 use compaction_state::CompactionState;
@@ -51,7 +52,13 @@ impl Maintenance {
         let mut has_removed = false;
         for partition in self.partitions.visits(Chore::Retention).partitions {
             let now = self.partitions.clock.settled_for(partition.config().retention.unwrap_or(Duration::MAX));
-            let removed = partition.delete_old_segments(now);
+            let cleanable = self.partitions.cleanable(&partition);
+            if cleanable.is_none() && partition.config().retention_bytes.is_some() {
+                partition.mark_for(Chore::Retention);
+                continue;
+            }
+            let Cleanable { end, as_of } = cleanable.unwrap_or(Cleanable::NOTHING);
+            let removed = partition.delete_old_segments(now.min(as_of), end);
             has_removed |= !matches!(removed, Ok(0));
             match removed.and_then(|_| partition.log().next_removal()) {
                 Ok(None) => {}

@@ -173,6 +173,10 @@ impl Partition {
             return Continuation::Direct;
         }
         let config = Arc::clone(&self.config());
+        if self.log().has_offloaded() && config.compaction.is_none() {
+            // Compaction ended before the bucket got these records, so no tombstone for them can have vanished.
+            return Continuation::WithGaps;
+        }
         if config.mirrored.is_some() && end >= fetched.high_watermark {
             // The leader has not compacted these records, so the gaps are those of its source. This replica may be in the ISR.
             return Continuation::WithGaps;
@@ -213,6 +217,9 @@ impl Partition {
             self.append_copied(&mut log, epoch, fetched.records, now)?;
             if self.matched_in.get() != epoch {
                 self.matched_in.set(epoch);
+            }
+            if self.needs_seed_in.get() == epoch {
+                self.needs_seed_in.set(LeaderEpoch::NONE);
             }
             // A high watermark that cannot be found in the log matters only once this broker leads. It then logs an error of its own.
             let _ = log.set_high_watermark(fetched.high_watermark);

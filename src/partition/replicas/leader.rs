@@ -41,8 +41,13 @@ impl Partition {
             return Err(ReadError::NotLeader);
         }
         self.check_follower_epoch(read, fetcher.id);
-        let mut found = self.read(read)?;
+        let mut found = self
+            .read(read)
+            .map_err(|error| if matches!(error, ReadError::Tiered) { self.send_to_bucket() } else { error })?;
         if let ReadOutcome::Records(records) = &mut found {
+            if self.is_tiered_for_follower(read.from) && !self.leadership().maximal_isr.contains(&fetcher.id) {
+                return Err(self.send_to_bucket());
+            }
             let log_end = records.positions.log_end.offset;
             // Old versions of Fetch have no log start offset.
             if !self.handle_fetch(fetcher, log_start.max(Offset::ZERO)..read.from, log_end, read.current_epoch) {

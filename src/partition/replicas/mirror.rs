@@ -6,10 +6,61 @@
 
 use crate::partition::ReadError;
 use crate::partition::hosted::Partition;
+use crate::partition::manager::PartitionManager;
 use crate::record::BatchInfo;
 use crate::storage::FollowError;
 use crate::types::{LeaderEpoch, Offset, TimestampMs};
+use std::collections::HashMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use tokio::time::Instant;
+
+/// For each topic of a mirror: when its settings were last equal to the source's. Only the timestamp counts a machine's sleep.
+pub(in crate::partition) type ConfirmedSettings = HashMap<String, (Instant, TimestampMs)>;
+
+/// What retention and compaction may remove from a log.
+#[derive(Clone, Copy)]
+pub(crate) struct Cleanable {
+    /// The records before this offset,
+    pub(crate) end: Offset,
+    /// and only by the age that they had at this time.
+    pub(crate) as_of: TimestampMs,
+}
+
+impl Cleanable {
+    pub(crate) const ALL: Cleanable = Cleanable { end: Offset(i64::MAX), as_of: TimestampMs(i64::MAX) };
+    pub(crate) const NOTHING: Cleanable = Cleanable { end: Offset::ZERO, ..Cleanable::ALL };
+}
+
+impl PartitionManager {
+    /// Replaces the confirmations of a mirror. Its other topics keep all records.
+    pub(crate) fn confirm_settings(&self, mirror: &str, topics: ConfirmedSettings) {
+        self.confirmed_settings.lock().insert(mirror.to_owned(), topics);
+    }
+
+    /// `None` if retention by size must wait too. A copy gets records sooner than settings, and time passes without
+    /// either, so it cleans only what was due before a confirmation.
+    pub(crate) fn cleanable(&self, partition: &Partition) -> Option<Cleanable> {
+        if self.holds_retention.load(Ordering::Relaxed) {
+            return None;
+        }
+        let config = partition.config();
+        let Some(mirrored) = config.mirrored.as_ref().filter(|mirrored| mirrored.is_read_only()) else {
+            return Some(Cleanable::ALL);
+        };
+        if !mirrored.state.is_copying() {
+            return None;
+        }
+        let (confirmed_at, as_of) =
+            *self.confirmed_settings.lock().get(&mirrored.mirror)?.get(partition.topic_partition().topic.as_str())?;
+        let mut end = partition.aged_end.lock();
+        if let Some((offset, _)) = end.next.take_if(|(_, at)| *at < confirmed_at) {
+            end.aged = offset.0;
+        }
+        end.next.get_or_insert((partition.log().high_watermark(), Instant::now()));
+        Some(Cleanable { end: Offset(end.aged), as_of })
+    }
+}
 
 impl Partition {
     /// Whether this broker leads the partition, and only a mirror may append to it.

@@ -9,6 +9,6 @@ pub(super) mod isr_queue;
 mod leader;
 pub(super) mod link_faults;
 mod matching;
-mod mirror;
+pub(super) mod mirror;
 mod old_metadata;
 pub(super) mod truncation;

@@ -9,7 +9,7 @@ use crate::partition::hosted::Partition;
 use crate::partition::hosted_topics::{HostedPartition, HostedTopic, HostedTopics};
 use crate::partition::manager::PartitionManager;
 use crate::partition::opening::offline;
-use crate::storage::{self, Log, Truncated, Truncation};
+use crate::storage::{self, DataDirectory, Log, Seed, Truncated, Truncation};
 use crate::types::{LeaderEpoch, TopicId, TopicPartition};
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -32,6 +32,31 @@ impl PartitionManager {
     /// Truncates the logs of followers, and replaces their partitions by ones with the new logs. Skips those that were replaced before, or
     /// have another leader epoch. Returns the partitions whose logs could not be changed and are still online. Blocks on the disk.
     pub fn truncate_followers(&self, truncations: &[FollowerTruncation]) -> Vec<(Arc<Partition>, storage::Error)> {
+        self.replace_logs(truncations, |directory, logs| directory.truncate_logs(logs, &self.clock))
+    }
+
+    /// Lets a follower continue after the records in the bucket, unless it has fetched records meanwhile. Blocks on the disk.
+    pub(crate) fn seed_follower(
+        &self,
+        partition: Arc<Partition>,
+        epoch: LeaderEpoch,
+        seed: &Seed,
+    ) -> Result<(), storage::Error> {
+        let one = FollowerTruncation { partition, epoch, truncation: Truncation::FullyAndStartAt(seed.offsets.end) };
+        let failed = self.replace_logs(std::slice::from_ref(&one), |directory, logs| {
+            let is_due = !logs.is_empty() && one.partition.log().retire_if_shorter(seed.offsets.end);
+            is_due.then(|| directory.replace_by_seed(logs[0].0, seed, &self.clock)).into_iter().collect()
+        });
+        // The fetchers look up their partitions again.
+        self.applied.send_modify(|_| {});
+        failed.into_iter().try_for_each(|(_, error)| Err(error))
+    }
+
+    fn replace_logs(
+        &self,
+        truncations: &[FollowerTruncation],
+        change: impl FnOnce(&DataDirectory, &[(&Log, Truncation)]) -> Vec<Result<Truncated, storage::Error>>,
+    ) -> Vec<(Arc<Partition>, storage::Error)> {
         let directory = self.directory.lock();
         let Some(directory) = &*directory else { return Vec::new() };
         let before = self.hosted.load_full();
@@ -47,7 +72,7 @@ impl PartitionManager {
             current.iter().map(|one| (&**one.partition.log(), self.classify(one, &before))).collect();
         let mut changed: HashMap<TopicId, Vec<HostedPartition>> = HashMap::new();
         let (mut unchanged, mut has_failed) = (Vec::new(), false);
-        for (one, result) in current.iter().zip(directory.truncate_logs(&logs, &self.clock)) {
+        for (one, result) in current.iter().zip(change(directory, &logs)) {
             let partition = &one.partition;
             let result = match result {
                 Err(error) if !partition.log().is_offline() => {
@@ -137,6 +162,9 @@ impl FollowerTruncation {
         let TopicPartition { topic, partition } = self.partition.topic_partition();
         let (log_start, log_end) = (self.partition.log_start(), self.partition.positions().log_end.offset);
         match self.truncation {
+            Truncation::FullyAndStartAt(start) if self.partition.needs_seed() => {
+                info!(%topic, %partition, offset = %start, "starting the replica after the records in the bucket");
+            }
             Truncation::To { end, .. } | Truncation::AfterFailover { end, .. } => {
                 info!(%topic, %partition, offset = %end, %log_end, "truncating records that the leader does not have");
             }

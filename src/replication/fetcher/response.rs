@@ -106,6 +106,11 @@ impl Fetcher {
         let found = fetched.found;
         match found.error_code.err() {
             Some(ErrorCode::OffsetOutOfRange) => work.out_of_range.push(fetched),
+            Some(ErrorCode::OffsetMovedToTieredStorage) if self.replication.member.membership().has_bucket => {
+                partition.request_seed(fetched.from.epoch);
+                // `tier` replaces the partition, or reports why it cannot.
+                self.delayed.insert(key(partition), Instant::now() + self.replication.cluster.replicas.backoff);
+            }
             Some(code) => self.stall(partition, Cause::Refused(code)),
             None if found.diverging_epoch.end_offset >= 0 => {
                 let epoch = found.diverging_epoch.epoch;

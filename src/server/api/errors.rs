@@ -38,6 +38,8 @@ pub(super) fn read_error(e: &ReadError) -> ErrorCode {
         ReadError::FencedEpoch => ErrorCode::FencedLeaderEpoch,
         ReadError::UnknownEpoch => ErrorCode::UnknownLeaderEpoch,
         ReadError::OutOfRange { .. } => ErrorCode::OffsetOutOfRange,
+        ReadError::Downloading => ErrorCode::RequestTimedOut,
+        ReadError::Tiered => ErrorCode::OffsetMovedToTieredStorage,
         ReadError::HighWatermarkUnknown => ErrorCode::OffsetNotAvailable,
         // As in Kafka. With a retriable error, a client would retry forever.
         ReadError::Corrupt(_) => ErrorCode::CorruptMessage,

@@ -112,6 +112,7 @@ impl SharePartition {
                     from_log = match batches::read(&self.partition, start, bytes, &self.cx.cold_reads).await {
                         // Retention has just deleted the offset.
                         Err(ShareError::Read(ReadError::OutOfRange { log_start, .. })) if from < log_start => continue,
+                        Err(ShareError::Read(ReadError::Downloading)) => break,
                         read => read?,
                     };
                     &from_log

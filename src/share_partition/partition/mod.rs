@@ -185,7 +185,11 @@ impl SharePartition {
         }
         if !state.waiters.is_empty() {
             window.wake_due(self.cx.clock.now());
-            if window.wanted(Offset::ZERO, self.bound(&state.settings).1).is_some() {
+            let (bound, end) = self.bound(&state.settings);
+            if window
+                .wanted(Offset::ZERO, end)
+                .is_some_and(|wanted| !self.partition.awaits_download(wanted.start, bound))
+            {
                 state.waiters.pop_front().into_iter().for_each(|waiter| waiter.notify_one());
             }
         }

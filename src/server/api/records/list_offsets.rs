@@ -8,12 +8,12 @@
 //! | −2 | 1 | earliest |
 //! | −3 | 7 | of the record with the largest timestamp |
 //! | −4 | 8 | earliest on the local disk |
-//! | −5 | 9 | latest in tiered storage, which is not supported: −1 |
-//! | −6 | 11 | earliest that is still to be tiered: −1 |
+//! | −5 | 9 | last in the bucket; −1 without any |
+//! | −6 | 11 | earliest that is still to be uploaded; −1 without tiering |
 //!
 //! Versions:
 //! * 4: leader epochs
-//! * 10: timeout for tiered storage, which is ignored
+//! * 10: timeout for searches in the bucket
 //!
 //! Source: `KafkaApis.handleListOffsetRequest`, `UnifiedLog.fetchOffsetByTimestamp`.
 
@@ -29,6 +29,8 @@ use kafka_protocol::messages::list_offsets_response::{ListOffsetsPartitionRespon
 use kafka_protocol::messages::{ListOffsetsRequest, ListOffsetsResponse};
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
 
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
@@ -42,6 +44,17 @@ const VERSION_OFFSET_NOT_AVAILABLE: i16 = 5;
 const CONSUMER: i32 = -1;
 /// The replica id of a client that may also ask a follower.
 const DEBUGGING_CONSUMER: i32 = -2;
+const TIMEOUT_MAX: Duration = Duration::from_millis(i32::MAX as u64);
+
+/// What applies to all partitions of a request.
+#[derive(Clone, Copy)]
+struct Query {
+    version: i16,
+    bound: Bound,
+    replica: Replica,
+    /// The end of the wait for the bucket.
+    deadline: Instant,
+}
 
 /// The position whose offset a client requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,7 +62,9 @@ enum Point {
     Latest,
     Earliest,
     MaxTimestamp,
-    Tiered,
+    EarliestLocal,
+    LatestTiered,
+    PendingUpload,
     Time(TimestampMs),
 }
 
@@ -59,9 +74,9 @@ impl Point {
             LATEST => Some(Point::Latest),
             EARLIEST => Some(Point::Earliest),
             MAX_TIMESTAMP if version >= 7 => Some(Point::MaxTimestamp),
-            EARLIEST_LOCAL if version >= 8 => Some(Point::Earliest),
-            LATEST_TIERED if version >= 9 => Some(Point::Tiered),
-            EARLIEST_PENDING_UPLOAD if version >= 11 => Some(Point::Tiered),
+            EARLIEST_LOCAL if version >= 8 => Some(Point::EarliestLocal),
+            LATEST_TIERED if version >= 9 => Some(Point::LatestTiered),
+            EARLIEST_PENDING_UPLOAD if version >= 11 => Some(Point::PendingUpload),
             0.. => Some(Point::Time(TimestampMs(timestamp))),
             _ => None,
         }
@@ -82,6 +97,8 @@ pub(in crate::server) async fn handle(
         Bound::HighWatermark
     };
     let replica = if request.replica_id.0 == DEBUGGING_CONSUMER { Replica::Any } else { Replica::Leader };
+    let query = Query { version: call.version, bound, replica, deadline: Instant::now() };
+    let mut downloading = Vec::new();
     let duplicates = duplicate_partitions(&request);
     let mut rejected = HashSet::new();
     let mut topics = Vec::with_capacity(request.topics.len());
@@ -100,13 +117,33 @@ pub(in crate::server) async fn handle(
             } else if let Err(code) = allowed {
                 Err(code)
             } else {
-                find(services, name, wanted, call.version, bound, replica).await
+                find(services, name, wanted, query).await
             };
+            if found == Err(ErrorCode::RequestTimedOut) {
+                downloading.push((topics.len(), partitions.len(), name, wanted));
+            }
             partitions.push(answer(wanted.partition_index, call.version, found));
         }
         topics.push(ListOffsetsTopicResponse::default().with_name(topic.name.clone()).with_partitions(partitions));
     }
+    if !downloading.is_empty() {
+        // Their downloads have all begun, and end in any order.
+        let query = Query { deadline: query.deadline + timeout(services, &request), ..query };
+        let searches: Vec<_> =
+            downloading.iter().map(|(.., name, wanted)| find(services, name, wanted, query)).collect();
+        let results = futures_util::future::join_all(searches).await;
+        for ((topic, at, _, wanted), found) in downloading.iter().zip(results) {
+            topics[*topic].partitions[*at] = answer(wanted.partition_index, call.version, found);
+        }
+    }
     ListOffsetsResponse::default().with_topics(topics)
+}
+
+fn timeout(services: &Services, request: &ListOffsetsRequest) -> Duration {
+    match u64::try_from(request.timeout_ms) {
+        Ok(milliseconds @ 1..) => Duration::from_millis(milliseconds),
+        _ => services.partitions.config().tier_limits().search_timeout.min(TIMEOUT_MAX),
+    }
 }
 
 /// The partitions that the request names more than once.
@@ -138,9 +175,7 @@ async fn find(
     services: &Services,
     topic: &str,
     wanted: &ListOffsetsPartition,
-    version: i16,
-    bound: Bound,
-    replica: Replica,
+    Query { version, bound, replica, deadline }: Query,
 ) -> Result<Option<TimestampOffset>, ErrorCode> {
     let point = Point::from_timestamp(wanted.timestamp, version).ok_or(ErrorCode::UnsupportedVersion)?;
     let partition = services.partitions.find(topic, PartitionIndex(wanted.partition_index)).map_err(lookup_error)?;
@@ -149,8 +184,17 @@ async fn find(
     let found = match point {
         Point::Latest => partition.latest(bound, replica, epoch).map(Some),
         Point::Earliest => partition.earliest(replica, epoch).map(Some),
-        Point::Tiered => partition.earliest(replica, epoch).map(|_| None),
-        Point::MaxTimestamp | Point::Time(_) => search(partition, point, bound, replica, epoch).await,
+        Point::EarliestLocal => {
+            partition.earliest(replica, epoch).map(|_| Some(partition.with_epoch(partition.local_start())))
+        }
+        Point::LatestTiered | Point::PendingUpload => partition.earliest(replica, epoch).and_then(|earliest| {
+            let offset =
+                partition.tiered_end()?.map(|end| if point == Point::LatestTiered { end.plus(-1) } else { end });
+            Ok(offset.filter(|offset| *offset >= earliest.offset).map(|offset| partition.with_epoch(offset)))
+        }),
+        Point::MaxTimestamp | Point::Time(_) => {
+            partition.with_downloads(deadline, || search(partition.clone(), point, bound, replica, epoch)).await
+        }
     };
     found.map_err(|e| match read_error(&e) {
         ErrorCode::OffsetNotAvailable if version < VERSION_OFFSET_NOT_AVAILABLE => ErrorCode::LeaderNotAvailable,
@@ -182,10 +226,10 @@ mod tests {
         assert_eq!(Point::from_timestamp(MAX_TIMESTAMP, 6), None);
         assert_eq!(Point::from_timestamp(MAX_TIMESTAMP, 7), Some(Point::MaxTimestamp));
         assert_eq!(Point::from_timestamp(EARLIEST_LOCAL, 7), None);
-        assert_eq!(Point::from_timestamp(EARLIEST_LOCAL, 8), Some(Point::Earliest));
+        assert_eq!(Point::from_timestamp(EARLIEST_LOCAL, 8), Some(Point::EarliestLocal));
         assert_eq!(Point::from_timestamp(LATEST_TIERED, 8), None);
         assert_eq!(Point::from_timestamp(EARLIEST_PENDING_UPLOAD, 10), None);
-        assert_eq!(Point::from_timestamp(EARLIEST_PENDING_UPLOAD, 11), Some(Point::Tiered));
+        assert_eq!(Point::from_timestamp(EARLIEST_PENDING_UPLOAD, 11), Some(Point::PendingUpload));
         assert_eq!(Point::from_timestamp(-7, 11), None);
         assert_eq!(Point::from_timestamp(0, 1), Some(Point::Time(TimestampMs(0))));
     }

@@ -319,7 +319,10 @@ impl<'a> Reader<'a> {
             (read.bytes_max, read.minimum) = (0, Minimum::Nothing);
         }
         let read = match self.limits.follower {
-            None => partition.read(&read).map_err(|e| self.consumer_error(e, &partition, &read)),
+            None => partition.read(&read).or_else(|e| match e {
+                ReadError::Downloading => Ok(partition.no_records()),
+                e => Err(self.consumer_error(e, &partition, &read)),
+            }),
             Some(follower) if self.is_outdated(follower) => Err(ReadError::NotLeader),
             Some(follower) => partition.read_for_follower(&read, follower, Offset(wanted.log_start_offset)),
         };

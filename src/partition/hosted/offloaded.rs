@@ -1,0 +1,140 @@
+//! Reads the records of a partition that only the bucket has.
+//!
+//! Invariant: an offset between the log start and the local start is never out of range, whatever the state of the store.
+
+use super::Partition;
+use crate::config::Tiering;
+use crate::partition::ReadError;
+use crate::remote::{Cache, Folder, RemoteLog, Store};
+use crate::runtime::timeout_at;
+use crate::storage::{Bound, FoundRecord, Log};
+use crate::types::{LeaderEpoch, Offset, TimestampMs};
+use std::sync::Arc;
+use tokio::time::Instant;
+
+impl Partition {
+    /// Its log, for uploads and for offloading.
+    pub(crate) fn stored_log(&self) -> &Arc<Log> {
+        &self.log
+    }
+
+    /// Its records in the bucket. The first call lets readers use them.
+    pub(crate) fn attach_bucket(self: &Arc<Self>, store: &Arc<Store>, cache: &Arc<Cache>) -> Arc<RemoteLog> {
+        let attach = || {
+            let folder =
+                Folder { store: store.clone(), topic_id: self.topic_id, partition: self.topic_partition.partition };
+            let partition = Arc::downgrade(self);
+            let wake_readers = move || {
+                if let Some(partition) = partition.upgrade().filter(|partition| partition.log.has_offloaded()) {
+                    partition.waits.wake_all();
+                    partition.downloaded.notify_waiters();
+                }
+            };
+            Arc::new(RemoteLog::new(folder, cache.clone(), wake_readers))
+        };
+        self.remote.get_or_init(attach).clone()
+    }
+
+    /// Repeats a read for as long as it needs a download, at most until the deadline.
+    ///
+    /// # Errors
+    /// Those of the last attempt.
+    pub async fn with_downloads<T, F: Future<Output = Result<T, ReadError>>>(
+        &self,
+        deadline: Instant,
+        mut attempt: impl FnMut() -> F,
+    ) -> Result<T, ReadError> {
+        loop {
+            let downloaded = self.downloaded.notified();
+            let result = attempt().await;
+            if !matches!(result, Err(ReadError::Downloading)) || timeout_at(deadline, downloaded).await.is_err() {
+                return result;
+            }
+        }
+    }
+
+    /// The end of the records in the bucket; `None` if the topic is not tiered.
+    ///
+    /// # Errors
+    /// The manifest has not been read yet.
+    pub fn tiered_end(&self) -> Result<Option<Offset>, ReadError> {
+        if !self.config().tiering.is_enabled() {
+            return Ok(None);
+        }
+        let manifest = self.remote.get().and_then(|remote| remote.manifest());
+        Ok(Some(manifest.ok_or(ReadError::HighWatermarkUnknown)?.1.max(self.log_start())))
+    }
+
+    /// Whether a follower at this offset is empty, and should continue after the records in the bucket (KIP-1023).
+    pub(in crate::partition) fn is_tiered_for_follower(&self, from: Offset) -> bool {
+        let Some(remote) = self.remote.get() else { return false };
+        let can_skip = || {
+            let is_current = |manifest: &crate::remote::Manifest| {
+                manifest.is_tiered && manifest.leader_epoch == self.leadership().epoch
+            };
+            let has_more = remote.manifest().is_some_and(|(manifest, end)| is_current(&manifest) && end > from);
+            has_more && self.config().tiering == Tiering::On && !remote.is_failing()
+        };
+        from == self.log_start() && can_skip()
+    }
+
+    /// Asks `tier` to let this follower continue after the records in the bucket.
+    pub fn request_seed(&self, epoch: LeaderEpoch) {
+        self.needs_seed_in.set(epoch);
+        self.mark_changed();
+    }
+
+    /// The error for a follower that must continue after the bucket. `tier` then checks the parts that it skips.
+    pub(in crate::partition) fn send_to_bucket(&self) -> ReadError {
+        self.request_seed(self.leadership().epoch);
+        ReadError::Tiered
+    }
+
+    /// Whether the current leader, which may be this replica, has answered a fetch with OFFSET_MOVED_TO_TIERED_STORAGE.
+    pub(crate) fn needs_seed(&self) -> bool {
+        self.needs_seed_in.get() == self.leadership().epoch
+    }
+
+    /// Keeps the cleaner from this log, after its current round.
+    pub(crate) async fn pause_compaction(&self) -> tokio::sync::MutexGuard<'_, ()> {
+        self.compacting.lock().await
+    }
+
+    /// Removes the segments below an offset from the disk. Blocks on it.
+    pub(crate) fn offload(&self, confirmed_end: Offset) -> Result<(), crate::storage::LogReadError> {
+        let offloaded = self.log.offload(confirmed_end);
+        self.mark_changed();
+        self.background.deletions.notify_one();
+        offloaded
+    }
+
+    /// The first record below `bound` with a timestamp of at least `at`.
+    pub(super) fn first_record_since(&self, at: TimestampMs, bound: Bound) -> Result<Option<FoundRecord>, ReadError> {
+        // The disk comes first, because records only move from there to the bucket.
+        let local = self.log.offset_for_timestamp(at, bound);
+        if !self.log.has_offloaded() {
+            return Ok(local?);
+        }
+        let offloaded = self.remote()?.first_record_since(at, self.log_start()..self.log.local_start())?;
+        match offloaded {
+            Some(found) => {
+                Ok(Some(found).filter(|found| bound != Bound::LastStable || found.offset < self.log.stable_end()))
+            }
+            None => Ok(local.or_else(|_| self.log.offset_for_timestamp(at, bound))?),
+        }
+    }
+
+    /// The first record with the largest timestamp.
+    pub(super) fn newest_record(&self) -> Result<Option<FoundRecord>, ReadError> {
+        let local = self.log.offset_of_max_timestamp(Bound::HighWatermark)?;
+        if !self.log.has_offloaded() {
+            return Ok(local);
+        }
+        let least = local.map_or(TimestampMs(0), |found| found.timestamp.max(TimestampMs(0)));
+        Ok(self.remote()?.newest_record(least, self.log_start()..self.log.local_start())?.or(local))
+    }
+
+    pub(super) fn remote(&self) -> Result<&Arc<RemoteLog>, ReadError> {
+        self.remote.get().ok_or(ReadError::Downloading)
+    }
+}
