@@ -49,9 +49,12 @@ impl LocalCluster {
 
     /// Whether this broker creates the topics. For a moment, two brokers may; the controller then refuses one of them.
     pub(super) fn is_planner(&self) -> bool {
+        self.planner() == Some(self.partitions.config().node_id)
+    }
+
+    pub(super) fn planner(&self) -> Option<crate::types::BrokerId> {
         let image = self.membership.image();
-        let lowest = image.brokers.values().filter(|broker| !broker.fenced).map(|broker| broker.id).min();
-        lowest == Some(self.partitions.config().node_id)
+        image.brokers.values().filter(|broker| !broker.fenced).map(|broker| broker.id).min()
     }
 
     /// The topics of all mirrors.

@@ -90,7 +90,7 @@ fn stored(local: &LocalCluster, LocalTopic { topic, mirrored }: &LocalTopic) -> 
     let led: Vec<_> = led.collect();
     let open_transactions = led.iter().filter_map(|partition| {
         let positions = partition.positions();
-        let first = positions.last_stable.offset;
+        let first = partition.stable_end();
         let is_copied = partition.epoch_at(first) < Some(mirrored.first_epoch);
         (first < positions.high_watermark.offset && is_copied)
             .then_some((partition.topic_partition().partition.0, first.0))

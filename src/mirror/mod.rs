@@ -8,6 +8,7 @@
 //! | task | runs on | file |
 //! |---|---|---|
 //! | read the source's metadata | every broker | `link.rs` |
+//! | allow retention and compaction while the settings are current | every broker | `confirmations.rs` |
 //! | copy records | the leader of each partition | `copier/` |
 //! | copy offsets | the coordinator of each group | `groups.rs` |
 //! | create topics; copy settings, ACLs and quotas | the unfenced broker with the lowest id | `planner.rs` |
@@ -18,6 +19,7 @@
 mod access;
 mod batches;
 pub mod check;
+mod confirmations;
 mod copier;
 mod groups;
 mod link;
@@ -78,6 +80,7 @@ impl Mirrors {
             tasks.push(Box::pin(link.clone().watch_source()));
             tasks.push(Box::pin(link.clone().store_stops()));
             tasks.push(Box::pin(copier::run(link.clone())));
+            tasks.push(Box::pin(confirmations::run(link.clone())));
             tasks.push(Box::pin(groups::run(link.clone())));
             tasks.push(Box::pin(planner::run(link.clone())));
         }

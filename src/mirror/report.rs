@@ -118,6 +118,12 @@ impl TopicReport {
         is_known.then_some((self.progress.lag_ms / 100) as f64 / 10.0)
     }
 
+    /// A skipped setting that decides which records are deleted.
+    pub(crate) fn skipped_limit(&self) -> Option<&str> {
+        let limits = ["retention.ms", "retention.bytes", "cleanup.policy"];
+        self.skipped_settings.iter().map(String::as_str).find(|name| limits.contains(name))
+    }
+
     /// Whether its promotion has taken effect in all partitions.
     pub fn is_writable(&self) -> bool {
         self.state == TopicState::Promoted && self.writable >= self.partitions && self.open_transactions.is_empty()

@@ -21,8 +21,14 @@ use tokio::time::{Instant, sleep};
 /// For how long the source must have had no new record.
 const QUIET_MS_MIN: i64 = 3000;
 const RETENTION_WARNING: &str = "After the promotion, each topic's retention deletes old records again. Topics that have stopped, or \
-                                 whose settings could not be copied, get an unlimited one.";
-const RETENTION_LIMITS: [&str; 2] = ["retention.ms", "retention.bytes"];
+                                 whose settings could not be copied, are neither limited nor compacted.";
+/// Settings with which nothing is deleted. Applications check the cleanup policy, so that stays.
+const KEEP_ALL: [(&str, i64); 4] = [
+    ("retention.ms", -1),
+    ("retention.bytes", -1),
+    ("min.compaction.lag.ms", i64::MAX),
+    ("max.compaction.lag.ms", i64::MAX),
+];
 const POLL_PAUSE: Duration = Duration::from_millis(200);
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -110,15 +116,19 @@ fn confirm(arguments: &Arguments, status: &MirrorStatus, pending: &[&TopicReport
 /// The change that promotes a topic.
 fn promotion(topic: &TopicReport, arguments: &Arguments) -> Result<(String, SettingChanges), Failure> {
     let mut changes = new_state(MirrorState::Promoted);
-    if let Some(cause) = retention_risk(topic) {
+    // A restart loses the record of a failed copy.
+    let is_unconfirmed = topic.state.is_copying() && topic.settings_age_ms.is_none();
+    let unconfirmed =
+        is_unconfirmed.then(|| "its settings were not compared with the source's since the broker started".to_owned());
+    if let Some(cause) = retention_risk(topic).or(unconfirmed) {
         if !arguments.force {
             return Err(usage(format!("cannot promote {}: {cause}", topic.name)));
         }
         eprintln!(
-            "klamm: topic {} gets an unlimited retention. Set its limits with `klamm topic alter`",
+            "klamm: topic {} gets an unlimited retention and min.compaction.lag.ms. Set its limits with `klamm topic alter`",
             printable(&topic.name)
         );
-        changes.extend(RETENTION_LIMITS.map(|name| (name.to_owned(), Some("-1".to_owned()))));
+        changes.extend(KEEP_ALL.map(|(name, value)| (name.to_owned(), Some(value.to_string()))));
     }
     Ok((topic.name.clone(), changes))
 }
@@ -126,9 +136,8 @@ fn promotion(topic: &TopicReport, arguments: &Arguments) -> Result<(String, Sett
 /// Why the retention of a topic could delete records that should stay: its settings are not those of the source, or it has stopped and may
 /// have waited for longer than its retention, as the only copy.
 fn retention_risk(topic: &TopicReport) -> Option<String> {
-    let deletes = |name: &&String| RETENTION_LIMITS.contains(&name.as_str()) || *name == "cleanup.policy";
-    let skipped = topic.skipped_settings.iter().find(deletes);
-    let skipped = skipped
+    let skipped = topic
+        .skipped_limit()
         .map(|name| format!("the source's {name} is not valid here. Change it there, or add it to `exclude_settings`"));
     topic.problem.clone().or(skipped).filter(|_| topic.state != TopicState::Promoted)
 }

@@ -112,10 +112,15 @@ impl Copier {
         let mut before = std::mem::take(&mut self.copies);
         for topic in hosted.topics() {
             let mirrored = topic.online_partitions().next().and_then(|partition| partition.config().mirrored.clone());
-            let Some(mirrored) = mirrored.filter(|one| one.mirror == self.link.config.name && one.state.is_copying())
+            let Some(mut mirrored) =
+                mirrored.filter(|one| one.mirror == self.link.config.name && one.state.is_copying())
             else {
                 continue;
             };
+            if self.link.config.retention_ms.is_some() && !mirrored.keeps_records {
+                // The planner is about to set it.
+                Arc::make_mut(&mut mirrored).keeps_records = true;
+            }
             let source = self.source.clone();
             let original = match &source {
                 _ if !self.link.config.selects_topic(topic.name.as_str()) => Err(Problem::Deselected),

@@ -22,6 +22,8 @@ use std::sync::Arc;
 use tokio::time::Instant;
 use uuid::Uuid;
 
+const TIERED_UNSYNCED_MS_MAX: i64 = 300_000;
+
 /// Large enough for a link with a long round trip.
 const FETCH_BYTES_MAX: i32 = 2 << 20;
 /// A shorter problem, such as an election, is neither logged nor shown.
@@ -278,8 +280,12 @@ impl PartitionCopy {
         if at != end || self.is_empty() {
             self.synced_at = now;
         }
-        let has_gaps = FetchedRecords { records: &batches.bytes, high_watermark: at, log_start: at }.has_gaps(at);
-        if has_gaps && self.may_lack_deletions(now) {
+        let fetched = FetchedRecords { records: &batches.bytes, high_watermark: at, log_start: at };
+        let has_gaps = fetched.has_gaps(at);
+        // The gap before the source's log start is no sign of compaction.
+        let is_compacted =
+            || self.partition.config().compaction.is_some() || (!offsets.is_empty() && fetched.has_gaps(start));
+        if has_gaps && is_compacted() && self.may_lack_deletions(now) {
             return Err(StopCause::MissedTombstones(end));
         }
         Ok(Some(Append { at, batches, has_gaps }))
@@ -371,7 +377,10 @@ impl PartitionCopy {
 
     /// Whether the source's cleaner may have removed tombstones or markers that belong to records here.
     fn may_lack_deletions(&self, now: TimestampMs) -> bool {
-        let Some(compaction) = self.partition.config().compaction else { return false };
+        let Some(compaction) = self.partition.config().compaction else {
+            // A tiered copy refuses the setting if its source becomes compacted.
+            return self.partition.config().tiering.is_enabled() && self.unsynced_ms(now) > TIERED_UNSYNCED_MS_MAX;
+        };
         let behind_ms = self.unsynced_ms(now);
         behind_ms > unsynced_ms_max(&compaction)
             || (behind_ms > milliseconds(compaction.tombstone_retention) && self.has_open_transaction())
