@@ -20,6 +20,9 @@ use tokio::time::{Instant, sleep};
 const FIRST_PARTITION_BYTES: i32 = 32 << 10;
 const PARTITION_BYTES_MAX: i32 = 1 << 20;
 const RESPONSE_BYTES_MAX: i32 = 32 << 20;
+const DOWNLOAD_WAIT_MS: i32 = 500;
+/// A timestamp is not worth a longer wait for tiered storage.
+const TIMESTAMP_WAIT_MAX: Duration = Duration::from_secs(2);
 const THROTTLE_PAUSE_MIN: Duration = Duration::from_millis(50);
 
 /// A read from one partition.
@@ -70,8 +73,11 @@ impl Admin {
     /// At least one batch from an offset on. There are none at the end of the partition, or if the offset was deleted.
     pub async fn fetch_batches(&self, leader: i32, read: BatchRead<'_>) -> Result<Batches, Error> {
         let request = fetch_request([(read.partition, read.offset)].into_iter(), read.bytes_max, read.isolation);
-        let response = self.fetch_within_quota(leader, request).await?;
+        let response = self.fetch_with_patience(leader, request.clone(), self.router.timeout()).await?;
         let what = format!("could not read {}-{}", read.partition.0, read.partition.1);
+        if withholds_records(&request, &response) {
+            check(ErrorCode::RequestTimedOut.code(), Some("the records have not arrived from tiered storage"), &what)?;
+        }
         check(response.error_code, None, &what)?;
         let found = response.responses.into_iter().flat_map(|topic| topic.partitions).next();
         let Some(found) = found.filter(|found| found.error_code != ErrorCode::OffsetOutOfRange.code()) else {
@@ -81,6 +87,23 @@ impl Admin {
         let bytes = found.records.unwrap_or_default();
         let aborted = found.aborted_transactions.unwrap_or_default();
         Ok(Batches { bytes: bytes.slice_ref(without_partial_batch(&bytes)), aborted })
+    }
+
+    /// Repeats a request for a time while the broker downloads its records from tiered storage.
+    async fn fetch_with_patience(
+        &self,
+        leader: i32,
+        mut request: FetchRequest,
+        patience: Duration,
+    ) -> Result<FetchResponse, Error> {
+        let since = Instant::now();
+        loop {
+            let response = self.fetch_within_quota(leader, request.clone()).await?;
+            if !withholds_records(&request, &response) || since.elapsed() >= patience {
+                return Ok(response);
+            }
+            request = request.with_min_bytes(1).with_max_wait_ms(DOWNLOAD_WAIT_MS);
+        }
     }
 
     /// Repeats a request while the client exceeds its quota. Such a response has no topics and no error, as if the records were gone.
@@ -151,7 +174,7 @@ impl Admin {
         let offsets = ranges.iter().map(|(partition, range)| (partition, range.start));
         let request = fetch_request(offsets, partition_bytes, Isolation::ReadUncommitted);
         let mut has_read = false;
-        for topic in self.fetch_within_quota(leader, request).await?.responses {
+        for topic in self.fetch_with_patience(leader, request, TIMESTAMP_WAIT_MAX).await?.responses {
             for data in topic.partitions {
                 let partition = (topic.topic.to_string(), data.partition_index);
                 check(data.error_code, None, format!("could not read {}-{}", partition.0, partition.1))?;
@@ -200,6 +223,26 @@ impl Admin {
         };
         ask_each(brokers_for(before, leaders), delete).await
     }
+}
+
+/// Whether a response has neither records nor errors, although a partition has records at the requested offset.
+fn withholds_records(request: &FetchRequest, response: &FetchResponse) -> bool {
+    let mut ends = HashMap::new();
+    for topic in &response.responses {
+        for found in &topic.partitions {
+            if found.error_code != 0 || found.records.as_ref().is_some_and(|records| !records.is_empty()) {
+                return false;
+            }
+            let end = if request.isolation_level == 0 { found.high_watermark } else { found.last_stable_offset };
+            ends.insert((&topic.topic, found.partition_index), end);
+        }
+    }
+    request.topics.iter().any(|topic| {
+        topic
+            .partitions
+            .iter()
+            .any(|wanted| ends.get(&(&topic.topic, wanted.partition)).is_some_and(|end| wanted.fetch_offset < *end))
+    })
 }
 
 /// A request that does not wait for records.
