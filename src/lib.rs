@@ -33,6 +33,7 @@ mod security;
 mod server;
 mod share_partition;
 mod storage;
+mod tier;
 mod tools;
 mod types;
 mod wire;

@@ -1,0 +1,67 @@
+//! `klamm.bucket`: the proof that a data directory is the one that has last written to a bucket.
+//!
+//! Invariants:
+//! * the file has its own inode number, which a copy of the files lacks, and a token that changes with each renewal, which a snapshot of
+//!   the disk lacks;
+//! * a new token is on disk before it is in the bucket;
+//! * the file is one sector that is overwritten in place, so that a full disk can still offload segments.
+
+use crate::runtime::Disk;
+use crate::types::TopicId;
+use serde::{Deserialize, Serialize};
+use std::fs::{self, File};
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+
+const FILE_NAME: &str = "klamm.bucket";
+const FILE_BYTES: usize = 512;
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Lease {
+    pub(super) bucket_id: TopicId,
+    pub(super) stage: Stage,
+    /// The token that the bucket had last, and the one that replaces it. `None` in a copy.
+    pub(super) tokens: Option<[TopicId; 2]>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Stage {
+    /// The bucket may not exist yet.
+    Founding,
+    Member,
+    Restoring,
+    Restored,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Stored {
+    inode: u64,
+    lease: Lease,
+}
+
+impl Lease {
+    /// `None` if the file is missing or damaged.
+    pub(super) fn read(directory: &Path) -> io::Result<Option<Lease>> {
+        let path = directory.join(FILE_NAME);
+        let bytes = match fs::read(&path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
+            other => other?,
+        };
+        let Ok(Stored { inode, lease }) = serde_json::from_slice(&bytes) else { return Ok(None) };
+        let is_original = path.metadata()?.ino() == inode;
+        Ok(Some(Lease { tokens: lease.tokens.filter(|_| is_original), ..lease }))
+    }
+
+    pub(super) fn write(&self, disk: &Disk, directory: &Path) -> io::Result<()> {
+        let path = directory.join(FILE_NAME);
+        let is_new = !path.try_exists()?;
+        let file = if is_new { disk.create(&path)? } else { File::options().write(true).open(&path)? };
+        let mut bytes = serde_json::to_vec(&Stored { inode: file.metadata()?.ino(), lease: self.clone() })?;
+        bytes.resize(FILE_BYTES.max(file.metadata()?.len() as usize), b' ');
+        disk.write_at(&file, &bytes, 0)?;
+        disk.sync_data(&file)?;
+        if is_new { disk.sync_folder(directory) } else { Ok(()) }
+    }
+}

@@ -1,0 +1,35 @@
+//! The metadata of a cluster without its nodes, as a backup has it and a restore needs it.
+
+use crate::metadata::{ClusterImage, ELR_VERSION, PartitionRegistration, Placement, Topic};
+use crate::types::{BrokerId, LeaderEpoch, PartitionEpoch, PartitionIndex, TimestampMs};
+use std::sync::Arc;
+use uuid::Uuid;
+
+/// The image of a single broker that has not registered yet, and leads each partition in the epoch that `epoch_of` returns.
+pub(super) fn on_one_node(
+    image: &ClusterImage,
+    (node_id, directory_id): (BrokerId, Uuid),
+    epoch_of: impl Fn(&Topic, PartitionIndex) -> LeaderEpoch,
+) -> ClusterImage {
+    let mut single = image.clone();
+    single.brokers.clear();
+    single.broker_configs.clear();
+    single.controllers = Arc::default();
+    single.delegation_tokens = Arc::default();
+    single.features.remove(ELR_VERSION);
+    let mut led = PartitionRegistration {
+        replicas: [node_id].into(),
+        isr: [node_id].into(),
+        leader: Some(node_id),
+        leader_epoch: LeaderEpoch(0),
+        partition_epoch: PartitionEpoch(0),
+        placement: Arc::new(Placement { directories: vec![directory_id], ..Placement::default() }),
+    };
+    for topic in image.topics() {
+        for index in (0..topic.partition_count()).map(PartitionIndex) {
+            led.leader_epoch = epoch_of(topic, index);
+            single.apply(TimestampMs(0), &[led.to_record(topic.id, index).into()]).expect("the partition exists");
+        }
+    }
+    single
+}
