@@ -14,8 +14,11 @@
 //! | restore, verify | the command line | `restore/`, `verify.rs` |
 
 mod context;
+mod custodian;
+mod deletions;
 mod failure;
 mod lease;
+mod ownership;
 mod portable;
 pub mod query;
 pub mod report;

@@ -1,0 +1,374 @@
+//! Decides whether this broker may write to its bucket, and renews that in each interval.
+//!
+//! A broker becomes a member in `cluster.json` in one of four ways:
+//! * the bucket is empty, and no broker of its cluster has ever used one;
+//! * its data directory has the token that the bucket has for it;
+//! * a member confirms that this very process is registered in its cluster;
+//! * the operator claims the bucket, which removes all other members and begins a new generation.
+
+use super::context::{Access, Context};
+use super::custodian::Custodian;
+use super::deletions::Deletions;
+use super::failure::Failure;
+use super::lease::{Lease, Stage};
+use super::query::{self, Query, Reply};
+use crate::remote::{self, ClusterRecord, Condition, Folder};
+use crate::runtime::on_blocking_pool;
+use crate::types::{BrokerId, TopicId};
+use futures_util::future::join_all;
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+use tokio::time::{Instant, timeout};
+use tracing::{info, warn};
+
+const RETRY_PAUSE_MIN: Duration = Duration::from_millis(50);
+const RETRY_PAUSE_MAX: Duration = Duration::from_secs(5);
+/// A transient failure is a problem after this time.
+const PATIENCE: Duration = Duration::from_secs(10);
+const VOUCH_TIMEOUT: Duration = Duration::from_secs(3);
+
+pub(super) struct Ownership {
+    cx: Arc<Context>,
+    lease: Mutex<Option<Lease>>,
+    deletions: Deletions,
+    /// Held during a renewal or a claim.
+    custodian: tokio::sync::Mutex<Custodian>,
+}
+
+impl Ownership {
+    pub(super) fn new(cx: Arc<Context>, lease: Option<Lease>) -> Ownership {
+        Ownership {
+            deletions: Deletions::read(&cx),
+            cx,
+            lease: Mutex::new(lease),
+            custodian: tokio::sync::Mutex::default(),
+        }
+    }
+
+    pub(super) async fn run(self: Arc<Self>) {
+        let cx = &*self.cx;
+        if cx.config.is_read_only {
+            cx.access.send_replace(Access::Read);
+            *cx.problem.lock() = None;
+            return std::future::pending().await;
+        }
+        futures_util::future::join(self.deletions.save_changes(cx), self.renew_regularly()).await;
+    }
+
+    async fn renew_regularly(&self) {
+        let cx = &*self.cx;
+        let mut flushes = cx.flushes.subscribe();
+        let mut done_round = None;
+        let mut failing_since: Option<Instant> = None;
+        loop {
+            let round = Some(cx.round());
+            let mut custodian = self.custodian.lock().await;
+            let has_deletions = !self.deletions.pending(cx).is_empty();
+            if round != done_round || has_deletions || (cx.is_custodian() && custodian.has_work(cx).await) {
+                let renewed = self.renew(&mut custodian).await;
+                done_round = round.filter(|_| renewed.is_ok());
+                failing_since = renewed.is_err().then(|| failing_since.unwrap_or_else(Instant::now));
+                match renewed {
+                    Ok(()) => *cx.problem.lock() = None,
+                    Err(failure)
+                        if failure.is_transient() && failing_since.is_some_and(|since| since.elapsed() < PATIENCE) => {}
+                    Err(failure) => self.report(&failure),
+                }
+            }
+            drop(custodian);
+            let retry_pause =
+                |since: Instant| since.elapsed().clamp(RETRY_PAUSE_MIN, RETRY_PAUSE_MAX.min(cx.config.interval));
+            let _ = timeout(failing_since.map_or(cx.tick(), retry_pause), flushes.changed()).await;
+        }
+    }
+
+    fn report(&self, failure: &Failure) {
+        // Keys differ between attempts.
+        let cause = |problem: &str| problem.split_once("bucket: ").map_or(problem, |(_, cause)| cause).to_owned();
+        let error = failure.to_string();
+        if self.cx.problem.lock().replace(error.clone()).is_none_or(|before| cause(&before) != cause(&error)) {
+            warn!(%error, "cannot write to the bucket");
+        }
+    }
+
+    async fn renew(&self, custodian: &mut Custodian) -> Result<(), Failure> {
+        let cx = &*self.cx;
+        let (mut record, condition) = self.admit().await.inspect_err(|failure| {
+            if !matches!(failure, Failure::Bucket(remote::Error::Request { .. }) | Failure::Waiting) {
+                self.set_access(Access::Read);
+            }
+        })?;
+        let found = record.clone();
+        let deleted = self.deletions.pending(cx);
+        deleted.iter().for_each(|id| _ = record.deleted.entry(*id).or_insert(cx.now()));
+        if cx.access().generation() != Some(record.generation) || !cx.is_custodian() {
+            *custodian = Custodian::default();
+            *cx.metadata_checked_at.lock() = None;
+            return self.write(&mut record, condition).await.map(|()| self.deletions.remove(&deleted));
+        }
+        let prepared = custodian.prepare(cx, &mut record).await;
+        self.write_past_renewals(&found, &mut record, condition).await?;
+        self.deletions.remove(&deleted);
+        prepared?;
+        *cx.metadata_checked_at.lock() =
+            record.backup.as_ref().filter(|_| cx.config.backup).map(|backup| backup.checked_at);
+        custodian.delete_due(cx, &record).await
+    }
+
+    /// Writes the record even if other members have renewed their tokens since it was `found`. They would overtake each slow backup.
+    async fn write_past_renewals(
+        &self,
+        found: &ClusterRecord,
+        record: &mut ClusterRecord,
+        condition: Condition,
+    ) -> Result<(), Failure> {
+        let written = self.write(record, condition).await;
+        if !matches!(written, Err(Failure::Bucket(remote::Error::Conflict(_)))) {
+            return written;
+        }
+        let (current, condition) = self.admit().await?;
+        record.members.clone_from(&current.members);
+        let rest = ClusterRecord { members: found.members.clone(), written_at: found.written_at, ..current };
+        if rest == *found { self.write(record, condition).await } else { written }
+    }
+
+    /// The record that this broker may write.
+    async fn admit(&self) -> Result<(ClusterRecord, Condition), Failure> {
+        let cx = &*self.cx;
+        self.notice_restored_cluster().await?;
+        cx.local.membership.image().check_all_have_buckets().map_err(Failure::MixedCluster)?;
+        let lease = self.lease.lock().clone();
+        let Some((record, version)) = ClusterRecord::read(&cx.store).await? else {
+            let replies = self.ask_others().await?;
+            let is_used = |reply: &Option<Reply>| matches!(reply, Some(Reply::Vouch { has_lease: true, .. }));
+            if self.has_lease() || replies.iter().any(is_used) || !cx.store.list("topics").await?.folders.is_empty() {
+                let has_appeared = ClusterRecord::read(&cx.store).await?.is_some();
+                return Err(if has_appeared { Failure::Waiting } else { Failure::NoRecord });
+            }
+            let may_found = cx.is_custodian() && replies.iter().all(Option::is_some);
+            return if may_found { Ok((self.new_record(1), Condition::Absent)) } else { Err(Failure::Waiting) };
+        };
+        let tokens = lease.as_ref().and_then(|lease| lease.tokens);
+        if tokens.zip(record.members.get(&cx.node_id)).is_some_and(|(tokens, token)| tokens.contains(token)) {
+            // Before it has registered, it could be a second process for a running broker.
+            let is_known = cx.is_serving() || cx.access().generation().is_some();
+            return if is_known { Ok((record, Condition::Unchanged(version))) } else { Err(Failure::Waiting) };
+        }
+        self.set_access(Access::Read);
+        let wanted = Some((record.bucket_id, record.generation));
+        let replies = self.ask_others().await?;
+        if replies.iter().any(|reply| matches!(reply, Some(Reply::Vouch { access, .. }) if *access == wanted)) {
+            return Ok((record, Condition::Unchanged(version)));
+        }
+        if lease.as_ref().is_some_and(|lease| lease.bucket_id == TopicId::NONE) {
+            return Err(Failure::Unconfirmed);
+        }
+        self.check_related(&record)?;
+        Err(Failure::ReadOnly(match lease {
+            Some(Lease { stage: Stage::Restored, .. }) => "it was restored from there; retention is suspended too",
+            Some(Lease { tokens: Some(_), .. }) => {
+                "another cluster has claimed it, or the disk or the bucket is from an earlier time"
+            }
+            Some(_) => "its data directory is a copy or was moved",
+            None if replies.is_empty() => {
+                "its data directory has never used it. After the loss of a disk, stop the broker and run `klamm restore`"
+            }
+            None => return Err(Failure::Unconfirmed),
+        }))
+    }
+
+    /// Suspends the retention of a new broker that has joined a restored one. The store may be unreachable.
+    async fn notice_restored_cluster(&self) -> Result<(), Failure> {
+        let is_new = self.lease.lock().is_none();
+        let is_restored = |reply: &Option<Reply>| matches!(reply, Some(Reply::Vouch { is_restored: true, .. }));
+        if is_new && self.ask_others().await.is_ok_and(|replies| replies.iter().any(is_restored)) {
+            self.cx.local.partitions.holds_retention.store(true, Ordering::Relaxed);
+            self.save(Lease { bucket_id: TopicId::NONE, stage: Stage::Restored, tokens: None }).await?;
+        }
+        Ok(())
+    }
+
+    fn has_lease(&self) -> bool {
+        self.lease.lock().as_ref().is_some_and(|lease| lease.stage != Stage::Founding)
+    }
+
+    /// The replies of the other running brokers.
+    async fn ask_others(&self) -> Result<Vec<Option<Reply>>, Failure> {
+        let cx = &*self.cx;
+        let image = cx.is_serving().then(|| cx.local.membership.image()).ok_or(Failure::Waiting)?;
+        let incarnation = TopicId(image.brokers.get(&cx.node_id).ok_or(Failure::Waiting)?.incarnation);
+        let query = Query::Vouch { broker: cx.node_id, incarnation };
+        let others = image.brokers.values().filter(|broker| !broker.fenced && broker.id != cx.node_id);
+        let others: Vec<_> = others.map(|broker| broker.id.0).collect();
+        let ask = |broker| async move {
+            timeout(VOUCH_TIMEOUT, query::ask(&cx.local.router, broker, query)).await.ok()?.ok()
+        };
+        Ok(join_all(others.into_iter().map(ask)).await)
+    }
+
+    pub(super) fn vouch(&self, broker: BrokerId, incarnation: TopicId) -> Reply {
+        let image = self.cx.local.membership.image();
+        let is_registered = image.brokers.get(&broker).is_some_and(|known| known.incarnation == incarnation.0);
+        let access = match self.cx.access() {
+            Access::Write { bucket_id, generation } => Some((bucket_id, generation)).filter(|_| is_registered),
+            Access::Unknown | Access::Read => None,
+        };
+        Reply::Vouch { access, has_lease: self.has_lease(), is_restored: self.cx.holds_retention() }
+    }
+
+    fn check_related(&self, record: &ClusterRecord) -> Result<(), Failure> {
+        let has_used_it = self.lease.lock().as_ref().is_some_and(|lease| lease.bucket_id == record.bucket_id);
+        let is_related = has_used_it || record.cluster_id == self.cx.local.membership.image().cluster_id;
+        if is_related { Ok(()) } else { Err(Failure::OtherCluster(record.cluster_id.clone())) }
+    }
+
+    fn new_record(&self, generation: u32) -> ClusterRecord {
+        ClusterRecord {
+            bucket_id: TopicId::random(),
+            cluster_id: self.cx.local.membership.image().cluster_id.clone(),
+            generation,
+            members: BTreeMap::new(),
+            written_at: self.cx.now(),
+            interval_ms: 0,
+            backup: None,
+            before_claims: Vec::new(),
+            deleted: BTreeMap::new(),
+        }
+    }
+
+    /// Writes the record with a new token of this broker.
+    async fn write(&self, record: &mut ClusterRecord, condition: Condition) -> Result<(), Failure> {
+        let cx = &*self.cx;
+        if cx.listed_topics.lock().is_none() {
+            cx.store.check_conditions().await?;
+            let topics = Folder::topics(&cx.store).await?;
+            *cx.listed_topics.lock() = Some(topics.into_iter().collect());
+        }
+        let before = self.lease.lock().clone();
+        let held = record.members.get(&cx.node_id).copied();
+        let tokens = match before.as_ref().and_then(|lease| lease.tokens) {
+            Some([_, last]) if held == Some(last) => [last, TopicId::random()],
+            // The last write may still arrive, with its token.
+            Some(tokens) if held == Some(tokens[0]) || condition == Condition::Absent => tokens,
+            Some(_) | None => [TopicId::random(); 2],
+        };
+        let stage = before.map_or(Stage::Founding, |lease| lease.stage);
+        let lease = Lease { bucket_id: record.bucket_id, stage, tokens: Some(tokens) };
+        self.save(lease.clone()).await?;
+        record.members.insert(cx.node_id, tokens[1]);
+        record.written_at = cx.now();
+        record.interval_ms = cx.config.interval.as_millis() as i64;
+        record.write(&cx.store, condition).await?;
+        if stage != Stage::Member {
+            self.save(Lease { stage: Stage::Member, ..lease }).await?;
+        }
+        cx.local.partitions.holds_retention.store(false, Ordering::Relaxed);
+        if self.set_access(Access::Write { bucket_id: record.bucket_id, generation: record.generation }) {
+            info!(location = cx.config.url, generation = record.generation, "writing to the bucket");
+        }
+        Ok(())
+    }
+
+    async fn save(&self, lease: Lease) -> Result<(), Failure> {
+        let partitions = self.cx.local.partitions.clone();
+        let saved =
+            on_blocking_pool(move || lease.write(partitions.disk(), &partitions.config().data_dir).map(|()| lease))
+                .await;
+        *self.lease.lock() = Some(saved.map_err(Failure::Lease)?);
+        Ok(())
+    }
+
+    /// Returns whether it has changed.
+    fn set_access(&self, access: Access) -> bool {
+        self.cx.access.send_if_modified(|current| std::mem::replace(current, access) != access)
+    }
+
+    /// The record that a claim replaces.
+    async fn read_for_claim(&self) -> Result<(Option<ClusterRecord>, Condition), Failure> {
+        let cx = &*self.cx;
+        if cx.config.is_read_only {
+            return Err(Failure::NeverWrites);
+        }
+        cx.local.membership.image().check_all_have_buckets().map_err(Failure::MixedCluster)?;
+        if !cx.is_serving() {
+            return Err(Failure::Waiting);
+        }
+        let Some((record, version)) = ClusterRecord::read(&cx.store).await? else {
+            return Ok((None, Condition::Absent));
+        };
+        self.check_related(&record)?;
+        Ok((Some(record), Condition::Unchanged(version)))
+    }
+
+    /// The reasons against a claim that do not concern a partition of this cluster.
+    pub(super) async fn preview_claim(&self) -> Result<Vec<String>, Failure> {
+        let cx = &*self.cx;
+        let Some(record) = self.read_for_claim().await?.0 else {
+            return Ok(vec!["The bucket has no cluster.json, so the URL may be wrong.".into()]);
+        };
+        let mut warnings = Vec::new();
+        if cx.access().generation() != Some(record.generation) && record.is_within_pause(record.written_at, cx.now()) {
+            let seconds = super::context::elapsed(record.written_at, cx.now()).as_secs();
+            warnings.push(format!(
+                "Another broker wrote to the bucket {seconds} s ago. If it still runs, its backups and uploads end."
+            ));
+        }
+        let image = cx.local.membership.image();
+        for id in Folder::topics(&cx.store).await? {
+            if let Some(topic) = image.topic_by_id(id) {
+                let folders = Folder::of_topic(&cx.store, id).await?;
+                if folders.iter().any(|folder| topic.partition(folder.partition).is_none()) {
+                    warnings.push(format!(
+                        "This cluster lacks partitions of {}. Their objects stay, but later restores leave them out.",
+                        topic.name
+                    ));
+                }
+            } else if !record.deleted.contains_key(&id) {
+                let manifest = Folder::any_manifest(&cx.store, id)
+                    .await?
+                    .filter(|manifest| manifest.generation == record.generation);
+                warnings.extend(manifest.map(|manifest| {
+                    format!(
+                        "This cluster lacks topic {}. Its objects stay, but later restores leave it out.",
+                        manifest.topic
+                    )
+                }));
+            }
+        }
+        Ok(warnings)
+    }
+
+    pub(super) async fn claim(&self) -> Result<(), Failure> {
+        let cx = &*self.cx;
+        let mut custodian = self.custodian.lock().await;
+        let deadline = Instant::now() + PATIENCE;
+        loop {
+            let (found, condition) = self.read_for_claim().await?;
+            // The time keeps generations apart even if `cluster.json` was lost or put back.
+            let seconds = u32::try_from(cx.now().0 / 1000).unwrap_or(0);
+            let mut record = self.new_record(seconds.max(2));
+            if let Some(found) = found {
+                record.generation = seconds.max(found.generation.saturating_add(1));
+                record = ClusterRecord {
+                    bucket_id: found.bucket_id,
+                    before_claims: found.before_claims.into_iter().chain(found.backup.clone()).collect(),
+                    backup: found.backup,
+                    deleted: found.deleted,
+                    ..record
+                };
+            }
+            match self.write(&mut record, condition).await {
+                Err(failure) if failure.is_transient() && Instant::now() < deadline => {
+                    tokio::time::sleep(RETRY_PAUSE_MIN).await
+                }
+                other => break other?,
+            }
+        }
+        *custodian = Custodian::default();
+        *cx.problem.lock() = None;
+        Ok(())
+    }
+}
