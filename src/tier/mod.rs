@@ -21,4 +21,6 @@ mod lease;
 mod ownership;
 mod portable;
 pub mod query;
+mod replica;
 pub mod report;
+mod scheduler;

@@ -1,0 +1,230 @@
+//! Compares a manifest with the local log, and makes it that of a new leader.
+//!
+//! Invariants:
+//! * a leader writes the manifest before anything else, so that the next write of its predecessor fails;
+//! * a manifest with records that the leader lacks is set aside whole. A later leader that has them takes it back;
+//! * if the bucket lacks offloaded records, nothing is changed.
+
+use super::parts::{Appending, whole_batches};
+use super::session::Session;
+use crate::record::BatchInfo;
+use crate::remote::{Condition, Folder, Manifest};
+use crate::storage::ProducerReplay;
+use crate::tier::failure::Failure;
+use crate::types::{Offset, TopicPartition};
+use std::sync::Arc;
+use tracing::warn;
+
+impl Session {
+    pub(super) async fn claim(&mut self) -> Result<(), Failure> {
+        self.claimed = None;
+        let (found, condition) = self.read_or_create().await?;
+        let (mut next, agreed_end) = self.best_match(&found).await?;
+        self.remote.set_manifest(Arc::new(next.clone()), agreed_end);
+        self.check_writer(&found)?;
+        let local_start = self.log().local_start();
+        if next.is_tiered
+            && self.partition.config().tiering.is_enabled()
+            && next.log_start < local_start
+            && local_start <= agreed_end
+        {
+            // The file that marks the log as tiered may be lost.
+            let start = next.log_start;
+            self.on_disk(move |partition| Ok(partition.stored_log().attach_offloaded(start)?)).await?;
+        }
+        self.follow_sweeps(&next, agreed_end).await?;
+        self.check_no_gap(&next, agreed_end)?;
+        let log_start = self.log().log_start();
+        let starts_again = agreed_end < log_start || next.start > log_start;
+        let is_foreign = Some(found.generation) != self.role.access.generation();
+        if found.start < found.end && (agreed_end < next.end || next != found || (starts_again && is_foreign)) {
+            next.set_aside_end = found.set_aside_end.max(Some(found.end));
+            let path = self.folder().set_aside(&found).await?;
+            let TopicPartition { topic, partition } = self.partition.topic_partition();
+            warn!(
+                %topic, %partition, offset = %agreed_end, %path,
+                "set aside records in the bucket that the leader does not have. They stay until the log start passes them"
+            );
+        }
+        if is_foreign && found.sequence > 0 {
+            self.folder().save_displaced(&found).await?;
+            // No sweep runs during the delay, so that the displaced cluster can be restored.
+            next.sweep.at = self.cx.now();
+        }
+        if is_foreign || agreed_end < next.end {
+            self.keep_unlisted(&found).await?;
+        }
+        if starts_again {
+            next.restart_at(log_start);
+        } else if agreed_end < next.end {
+            self.cut(&mut next, agreed_end).await?;
+        }
+        if next != found || is_foreign {
+            next.complete_at = None;
+        }
+        next.sequence = found.sequence;
+        self.write(next, condition).await
+    }
+
+    /// Protects the parts beyond a manifest of another cluster, or beyond a new one. If it was lost or is outdated, they are the only copy,
+    /// and new records would come to cover their offsets.
+    async fn keep_unlisted(&self, manifest: &Manifest) -> Result<(), Failure> {
+        let names: Vec<_> =
+            self.folder().list().await?.into_keys().filter(|name| Folder::is_part_beyond(name, manifest.end)).collect();
+        if let Some(path) = self.folder().keep(&names).await? {
+            let TopicPartition { topic, partition } = self.partition.topic_partition();
+            warn!(%topic, %partition, %path, count = names.len(), "keeping parts in the bucket that the manifest lacks, until the log start passes them");
+        }
+        Ok(())
+    }
+
+    pub(super) fn check_writer(&self, manifest: &Manifest) -> Result<(), Failure> {
+        let is_later =
+            (Some(manifest.generation), manifest.leader_epoch) > (self.role.access.generation(), self.role.epoch);
+        if is_later { Err(Failure::Fenced) } else { Ok(()) }
+    }
+
+    /// Checks that a manifest has all offloaded records.
+    pub(super) fn check_no_gap(&self, manifest: &Manifest, agreed_end: Offset) -> Result<(), Failure> {
+        let offloaded = self.log().log_start()..self.log().local_start();
+        if offloaded.is_empty() {
+            Ok(())
+        } else if manifest.start > offloaded.start {
+            Err(Failure::Gap(offloaded.start, manifest.start.min(offloaded.end).plus(-1)))
+        } else if agreed_end < offloaded.end {
+            Err(Failure::Gap(agreed_end.max(offloaded.start), offloaded.end.plus(-1)))
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Lets the log start pass offloaded records that an earlier leader, or the owner of the bucket, has deleted there.
+    pub(super) async fn follow_sweeps(&self, manifest: &Manifest, agreed_end: Offset) -> Result<(), Failure> {
+        let is_predecessor = Some(manifest.generation) == self.role.access.generation() && agreed_end == manifest.end;
+        let gone = if is_predecessor { manifest.start } else { manifest.start.min(manifest.sweep.done) };
+        self.trim(gone.min(self.log().local_start())).await
+    }
+
+    async fn read_or_create(&self) -> Result<(Manifest, Condition), Failure> {
+        let found = self.folder().manifest().await?;
+        let condition = found.as_ref().map_or(Condition::Absent, |(_, version)| Condition::Unchanged(version.clone()));
+        let found = found.map(|(manifest, _)| manifest);
+        let writer = (self.role.access.generation(), self.role.epoch);
+        let own =
+            self.remote.manifest().map(|(own, _)| own).filter(|own| (Some(own.generation), own.leader_epoch) == writer);
+        let is_older = |own: &Arc<Manifest>| {
+            found.as_ref().is_none_or(|found| found.sequence < own.sequence && self.check_writer(found).is_ok())
+        };
+        if let Some(own) = own.filter(is_older) {
+            // Somebody has deleted it, or put an older one back. The next sweep checks its objects.
+            let mut manifest = Manifest::clone(&own);
+            manifest.sweep =
+                crate::remote::Sweep { next: own.sweep.done, at: crate::types::TimestampMs(0), ..own.sweep };
+            return Ok((manifest, condition));
+        }
+        if let Some(found) = found {
+            return Ok((found, condition));
+        }
+        if self.log().has_offloaded() {
+            return Err(self.folder().missing_manifest().into());
+        }
+        Ok((self.empty_manifest(), condition))
+    }
+
+    pub(super) fn empty_manifest(&self) -> Manifest {
+        Manifest::new(
+            self.partition.topic_partition(),
+            self.partition.topic_id(),
+            self.log().log_start(),
+            self.cx.now(),
+        )
+    }
+
+    /// The current manifest, or a better one that was set aside; and the offset up to which it agrees with the log.
+    pub(super) async fn best_match(&self, current: &Manifest) -> Result<(Manifest, Offset), Failure> {
+        let agreed_end = self.agreed_end(current).await?;
+        let fits = |manifest: &Manifest, end| end == manifest.end && self.check_no_gap(manifest, end).is_ok();
+        let mut best = None;
+        if self.log().has_offloaded() && !fits(current, agreed_end) {
+            for (_, other) in self.folder().read_set_aside(&self.folder().list().await?).await? {
+                let end = self.agreed_end(&other).await?;
+                let rank = (end == other.end, end, other.sequence);
+                let is_better = self.check_no_gap(&other, end).is_ok()
+                    && (rank.0 || self.check_no_gap(current, agreed_end).is_err());
+                if is_better && best.as_ref().is_none_or(|(best, _)| rank > *best) {
+                    best = Some((rank, other));
+                }
+            }
+        }
+        let Some(((_, end, _), mut other)) = best else { return Ok((current.clone(), agreed_end)) };
+        let swept = current.sweep.done.min(other.end);
+        other.log_start = other.log_start.max(swept);
+        self.drop_swept(&mut other, swept).await?;
+        Ok((other, end))
+    }
+
+    pub(super) async fn agreed_end(&self, manifest: &Manifest) -> Result<Offset, Failure> {
+        let common_end = manifest.common_end(&self.log().epoch_starts(), self.partition.positions().log_end.offset);
+        let local_start = self.log().local_start();
+        // Within a generation, the epochs are proof enough. Compaction changes CRCs.
+        let is_own = Some(manifest.generation) == self.role.access.generation();
+        if manifest.start == manifest.end || (is_own && (common_end < manifest.end || self.log().was_compacted())) {
+            return Ok(common_end);
+        }
+        let last = self.on_disk(move |partition| Ok(partition.stored_log().batch_before(common_end)?)).await?;
+        if last.is_some() && last == manifest.last_batch() {
+            return Ok(common_end);
+        }
+        let offloaded = self.on_disk(|partition| Ok(partition.stored_log().offloaded_batch())).await?;
+        // Replicas compact at different times, so their offloaded batches can differ.
+        let comparable =
+            offloaded.filter(|batch| batch.next_offset() <= common_end && !is_own && !self.log().was_compacted());
+        match comparable {
+            Some(batch) if !self.may_have_batch(manifest, batch).await? => Ok(common_end.min(self.log().log_start())),
+            Some(_) | None => Ok(common_end.min(local_start)),
+        }
+    }
+
+    /// Whether a manifest has this batch, or has deleted its offsets.
+    async fn may_have_batch(&self, manifest: &Manifest, batch: BatchInfo) -> Result<bool, Failure> {
+        let Some(part) = self.folder().parts(manifest, batch.last_offset()..batch.next_offset()).await?.pop() else {
+            return Ok(true);
+        };
+        let key = (part.name.clone(), batch.crc);
+        if let Some(known) = self.compared_parts.lock().get(&key) {
+            return Ok(*known);
+        }
+        let _memory = self.reserve_memory(part.bytes).await;
+        let has_batch =
+            crate::remote::batches(&self.folder().download(&part).await?).flatten().any(|found| *found.info() == batch);
+        self.compared_parts.lock().insert(key, has_batch);
+        Ok(has_batch)
+    }
+
+    /// Drops the records from an offset on. The part with that offset, or before it, is written again.
+    async fn cut(&self, manifest: &mut Manifest, end: Offset) -> Result<(), Failure> {
+        if end <= self.log().log_start() {
+            manifest.restart_at(end);
+            return Ok(());
+        }
+        let whole_runs = manifest.runs.partition_point(|run| run.end < end);
+        let start = manifest.runs[..whole_runs].last().map_or(manifest.start, |run| run.end);
+        let mut parts = self.folder().parts(manifest, start..end).await?;
+        let last = parts.pop().expect("the manifest has records below the offset");
+        let _memory = self.reserve_memory(last.bytes).await;
+        let bytes = self.folder().download(&last).await?;
+        let bytes = bytes.slice(..whole_batches(&bytes, end));
+        manifest.runs.truncate(whole_runs);
+        manifest.tail = parts;
+        manifest.end = last.start;
+        manifest.epochs.retain(|(_, first)| *first < last.start);
+        manifest.set_last_batch(None);
+        let mut appending = Appending { manifest: manifest.clone(), producers: ProducerReplay::from_open(&last.open) };
+        if !bytes.is_empty() {
+            let name = appending.add(&bytes, last.uploaded.1)?.name;
+            self.folder().upload(&name, bytes).await?;
+        }
+        *manifest = appending.finish();
+        Ok(())
+    }
+}

@@ -1,0 +1,106 @@
+//! The work of a replica that does not write the manifest: a follower, or a leader that may only read the bucket.
+
+use super::session::{Occasion, Session};
+use crate::config::Threshold;
+use crate::remote::Manifest;
+use crate::tier::context::Access;
+use crate::tier::failure::Failure;
+use crate::types::Offset;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// How often a follower looks whether its leader has uploaded the segments that are due.
+const READ_PAUSE: Duration = Duration::from_secs(2);
+
+impl Session {
+    pub(super) async fn follow(&mut self, occasion: Occasion) -> Result<(), Failure> {
+        if self.partition.needs_seed() && !self.partition.leadership().is_local {
+            return self.seed().await;
+        }
+        let has_failed = self.failing.is_some() && self.log().has_offloaded();
+        let needs_manifest = std::mem::take(&mut self.needs_reload) || self.lacks_manifest() || has_failed;
+        if self.role.is_leader && self.role.access == Access::Read && (needs_manifest || occasion == Occasion::Interval)
+        {
+            return self.observe().await;
+        }
+        if needs_manifest {
+            let (manifest, agreed_end) = self.load(&self.folder().expect_manifest().await?).await?;
+            self.check_no_gap(&manifest, agreed_end)?;
+        }
+        if self.role.access.generation().is_some() { self.offload_as_follower(occasion).await } else { Ok(()) }
+    }
+
+    /// Gives the readers a manifest.
+    async fn load(&self, current: &Manifest) -> Result<(Arc<Manifest>, Offset), Failure> {
+        let (manifest, agreed_end) = self.best_match(current).await?;
+        let manifest = Arc::new(manifest);
+        self.remote.set_manifest(manifest.clone(), agreed_end);
+        Ok((manifest, agreed_end))
+    }
+
+    /// Follows the owner of the bucket, and finds out what a claim would change.
+    async fn observe(&self) -> Result<(), Failure> {
+        let current = match self.folder().manifest().await? {
+            Some((manifest, _)) => manifest,
+            None if self.log().has_offloaded() => return Err(self.folder().missing_manifest().into()),
+            None if self.folder().has_parts_beyond(Offset::ZERO).await? => {
+                return Err(self.folder().missing_manifest().into());
+            }
+            None => self.empty_manifest(),
+        };
+        let (manifest, agreed_end) = self.load(&current).await?;
+        self.follow_sweeps(&manifest, agreed_end).await?;
+        self.check_no_gap(&manifest, agreed_end)?;
+        let retention =
+            Threshold { age: self.partition.config().retention, bytes: self.partition.config().retention_bytes };
+        let start = if self.log().has_offloaded() {
+            self.retained_start(&manifest, self.cx.now()).await?
+        } else {
+            self.due_end(retention).await?
+        };
+        let expiring = start.min(current.end).0.saturating_sub(current.log_start.0).max(0);
+        self.record_comparison(&current, self.agreed_end(&current).await?, expiring).await
+    }
+
+    async fn offload_as_follower(&mut self, occasion: Occasion) -> Result<(), Failure> {
+        let due_end = self.offload_end(self.local_due_end(occasion).await?);
+        if due_end <= self.log().local_start() {
+            return Ok(());
+        }
+        if occasion == Occasion::Change && self.read_at.is_some_and(|at| at.elapsed() < READ_PAUSE) {
+            self.is_changed = true;
+            return Ok(());
+        }
+        self.read_at = Some(Instant::now());
+        let Some(manifest) = self.leaders_manifest().await?.filter(|manifest| manifest.is_tiered) else {
+            return Ok(());
+        };
+        let agreed_end = self.agreed_end(&manifest).await?;
+        let end = self.offload_end(due_end.min(agreed_end));
+        if manifest.start > self.log().log_start() || end <= self.log().local_start() {
+            return Ok(());
+        }
+        let manifest = Arc::new(manifest);
+        self.remote.set_manifest(manifest.clone(), agreed_end);
+        self.offload(&manifest, end).await
+    }
+
+    /// The manifest, if the current leader has compared it with its log.
+    async fn leaders_manifest(&self) -> Result<Option<Manifest>, Failure> {
+        let writer = (self.role.access.generation(), self.role.epoch);
+        let found = self.folder().manifest().await?.map(|(manifest, _)| manifest);
+        Ok(found.filter(|manifest| (Some(manifest.generation), manifest.leader_epoch) == writer))
+    }
+
+    /// Replaces the log of a follower by one that continues after the bucket.
+    async fn seed(&self) -> Result<(), Failure> {
+        let log_end = self.partition.positions().log_end.offset;
+        let manifest =
+            self.leaders_manifest().await?.filter(|manifest| manifest.end > log_end).ok_or(Failure::Unclaimed)?;
+        self.confirm(&manifest, self.log().local_start().max(manifest.log_start)..log_end).await?;
+        let partitions = self.cx.local.partitions.clone();
+        let epoch = self.role.epoch;
+        self.on_disk(move |partition| Ok(partitions.seed_follower(partition.clone(), epoch, &manifest.seed())?)).await
+    }
+}

@@ -1,0 +1,222 @@
+//! When a replica works on the bucket, the order of a leader's steps, and what becomes of a failure.
+
+use super::session::{Occasion, Session};
+use crate::config::Tiering;
+use crate::remote::{Condition, Manifest};
+use crate::tier::context::Compared;
+use crate::tier::failure::Failure;
+use crate::types::{Offset, TopicPartition};
+use futures_util::future::BoxFuture;
+use std::time::Duration;
+use tokio::time::Instant;
+use tracing::warn;
+
+const CHECK_ROUNDS: u64 = 10;
+const RETRY_PAUSE_MAX: Duration = Duration::from_secs(10);
+/// A transient failure is a problem after this time.
+const PATIENCE: Duration = Duration::from_secs(10);
+/// A failing store fails for all partitions, which share one log line in this time.
+const LOG_PAUSE: Duration = Duration::from_secs(30);
+
+impl Session {
+    /// A backup alone waits for its interval.
+    pub(in crate::tier) fn mark_changed(&mut self) {
+        self.is_changed |= self.partition.config().tiering != Tiering::Off || self.partition.needs_seed();
+    }
+
+    pub(in crate::tier) fn has_more(&self) -> bool {
+        self.has_more
+    }
+
+    pub(in crate::tier) fn may_upload(&self) -> bool {
+        self.current_role().is_leader && !self.lacks_manifest()
+    }
+
+    /// Whether readers wait for the first manifest.
+    pub(super) fn lacks_manifest(&self) -> bool {
+        self.log().has_offloaded() && self.remote.manifest().is_none()
+    }
+
+    /// Collects the failures of readers, and returns whether a job is due.
+    pub(in crate::tier) fn check_due(&mut self) -> bool {
+        self.needs_reload |= self.remote.take_reload_request();
+        if self.partition.config().tiering == Tiering::On && self.log().lacks_space() {
+            // A refused append changes nothing, so it causes no job.
+            self.cx.cache.evict_unused();
+            self.is_changed |= self.log().size_bytes() > 0;
+        }
+        self.publish_problem();
+        let has_work =
+            self.is_changed || self.has_more || self.needs_reload || self.done_round != Some(self.cx.round());
+        self.role != self.current_role() || self.failing.map_or(has_work, |(_, retry_at)| Instant::now() >= retry_at)
+    }
+
+    pub(in crate::tier) fn run(mut self) -> BoxFuture<'static, Session> {
+        Box::pin(async move {
+            let role = self.current_role();
+            if std::mem::replace(&mut self.role, role) != role {
+                self.claimed = None;
+                self.is_dormant = false;
+                self.complete_at = None;
+                self.done_round = None;
+                self.update_status(|status| status.due_since = None);
+            }
+            let round = Some(self.cx.round());
+            let occasion = if round == self.done_round { Occasion::Change } else { Occasion::Interval };
+            self.is_changed = false;
+            self.has_more = false;
+            let is_tiered = self.partition.config().tiering.is_enabled();
+            self.uncompacted_from =
+                is_tiered.then(|| self.uncompacted_from.unwrap_or_else(|| self.log().active_start()));
+            let may_write = role.is_leader && role.access.generation().is_some();
+            let result = if may_write { self.lead(occasion).await } else { self.follow(occasion).await };
+            if result.is_ok() && !self.has_more {
+                self.done_round = round;
+            }
+            self.record(result);
+            self
+        })
+    }
+
+    async fn lead(&mut self, occasion: Occasion) -> Result<(), Failure> {
+        let tiering = self.partition.config().tiering;
+        if tiering == Tiering::Ended && self.partition.leadership().replicas.len() == 1 && self.log().has_offloaded() {
+            self.trim(self.log().local_start()).await?;
+        }
+        if !tiering.is_enabled() && !self.backs_up() && !self.log().has_offloaded() && self.clean_up().await? {
+            return Ok(());
+        }
+        self.is_dormant = false;
+        self.check_manifest().await?;
+        if std::mem::take(&mut self.needs_reload)
+            || self.claimed.as_ref().is_none_or(|(manifest, _)| manifest.start > self.log().log_start())
+        {
+            self.claim().await?;
+        }
+        if (tiering == Tiering::Ended) != self.manifest().has_ended && tiering != Tiering::Off {
+            // Only once: a later leader may have fewer records on its disk.
+            if tiering == Tiering::Ended {
+                self.trim(self.log().local_start()).await?;
+            }
+            let mut next = Manifest::clone(&self.manifest());
+            next.has_ended = tiering == Tiering::Ended;
+            self.commit(next).await?;
+        }
+        // A damaged object, or a full bucket, must not stop the other steps.
+        let mut result = self.confirm_for_new_replica().await;
+        result = result.and(self.upload_due(occasion).await);
+        if self.claimed.is_some() {
+            result = result.and(self.offload_as_leader(occasion).await);
+        }
+        if self.claimed.is_some() && occasion == Occasion::Interval {
+            result = result.and(self.apply_retention().await);
+        }
+        if self.claimed.is_some() && occasion == Occasion::Interval {
+            result = result.and(self.sweep_if_due().await);
+        }
+        if self.claimed.is_some() {
+            self.record_comparison(&self.manifest(), self.manifest().end, 0).await?;
+        }
+        result
+    }
+
+    /// Notices a manifest that somebody has deleted or replaced, even if nothing is uploaded.
+    async fn check_manifest(&mut self) -> Result<(), Failure> {
+        let now = (*self.cx.flushes.borrow(), self.cx.round());
+        if now.0 != self.checked.0 || now.1.abs_diff(self.checked.1) >= CHECK_ROUNDS {
+            if let Some((own, _)) = self.claimed.take() {
+                let found = self.folder().manifest().await?.filter(|(found, _)| *found == *own);
+                self.claimed = found.map(|(_, version)| (own, version));
+            }
+            self.checked = now;
+        }
+        Ok(())
+    }
+
+    /// Removes the records of a topic whose tiering has ended. The last backup of a topic stays.
+    /// Returns `false` while followers may have offloaded records that are not deleted.
+    async fn clean_up(&mut self) -> Result<bool, Failure> {
+        if self.is_dormant {
+            return Ok(true);
+        }
+        let has_followers = self.partition.leadership().replicas.len() > 1;
+        let log_start = self.log().log_start();
+        let is_needed = |manifest: &Manifest| has_followers && manifest.is_tiered && log_start < manifest.end;
+        if self.claimed.as_ref().is_some_and(|(manifest, _)| is_needed(manifest)) {
+            return Ok(false);
+        }
+        let found = match self.claimed.take() {
+            Some((manifest, version)) => Some((Manifest::clone(&manifest), version)),
+            None => self.folder().manifest().await?,
+        };
+        let has_work = |manifest: &Manifest| {
+            manifest.is_tiered || (manifest.start == manifest.end && manifest.sweep.done < manifest.end)
+        };
+        let is_own = |manifest: &Manifest| Some(manifest.generation) == self.role.access.generation();
+        let Some((mut manifest, version)) = found.filter(|(manifest, _)| has_work(manifest) && is_own(manifest)) else {
+            self.is_dormant = true;
+            return Ok(true);
+        };
+        if is_needed(&manifest) {
+            return Ok(false);
+        }
+        self.check_writer(&manifest)?;
+        if manifest.is_tiered {
+            manifest.restart_at(manifest.end.max(self.log().high_watermark()));
+            return self.write(manifest, Condition::Unchanged(version)).await.map(|()| true);
+        }
+        self.claimed = Some((manifest.into(), version));
+        self.sweep_if_due().await.map(|()| true)
+    }
+
+    /// Publishes the figures of a leader whose log agrees with a manifest up to an offset.
+    pub(super) async fn record_comparison(
+        &self,
+        manifest: &Manifest,
+        end: Offset,
+        expiring: i64,
+    ) -> Result<(), Failure> {
+        let committed = self.partition.positions().high_watermark;
+        let pending_bytes = if committed.offset <= end { 0 } else { self.committed_bytes_from(end).await? };
+        let compared = Compared {
+            at: self.cx.now(),
+            epoch: self.role.epoch,
+            access: self.role.access,
+            bucket_bytes: manifest.bytes(),
+            log_start: manifest.log_start,
+            end,
+            end_bytes: committed.bytes.saturating_sub(pending_bytes),
+            complete_at: self.complete_at.or(manifest.complete_at),
+            diverging: manifest.end.0 - end.0,
+            expiring,
+        };
+        self.update_status(|status| status.compared = Some(compared));
+        Ok(())
+    }
+
+    fn record(&mut self, result: Result<(), Failure>) {
+        self.remote.record_result(&result);
+        let now = Instant::now();
+        let since = self.failing.map_or(now, |(since, _)| since);
+        let is_damage = matches!(&result, Err(Failure::Bucket(error)) if error.is_damage());
+        // A sweep that finds damage reads all indexes, so it is not repeated quickly for long.
+        let pause_max = if is_damage { self.cx.config.interval } else { RETRY_PAUSE_MAX.min(self.cx.config.interval) };
+        self.failing =
+            result.is_err().then(|| (since, if self.has_more { now } else { now + (now - since).min(pause_max) }));
+        let shown = result.err().filter(|failure| !failure.is_transient() || now - since > PATIENCE);
+        self.problem = shown.map(|failure| failure.to_string());
+        self.publish_problem();
+    }
+
+    fn publish_problem(&self) {
+        let problem = self.problem.clone().or_else(|| self.remote.read_failure(self.log().log_start()));
+        self.update_status(|status| status.problem.clone_from(&problem));
+        let Some(error) = problem else { return };
+        let mut logged_at = self.cx.logged_at.lock();
+        if logged_at.is_none_or(|at| at.elapsed() > LOG_PAUSE) {
+            *logged_at = Some(Instant::now());
+            let TopicPartition { topic, partition } = self.partition.topic_partition();
+            warn!(%topic, %partition, %error, "could not use the bucket; `klamm tier status` lists all affected topics");
+        }
+    }
+}

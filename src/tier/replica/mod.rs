@@ -1,0 +1,13 @@
+//! The work of one replica on the bucket. `job.rs` has the order of its steps.
+
+mod claim;
+mod follower;
+mod job;
+mod offload;
+mod parts;
+mod retention;
+mod session;
+mod sweep;
+mod upload;
+
+pub(super) use session::Session;

@@ -1,0 +1,155 @@
+//! What a replica keeps between its jobs, and how a leader replaces the manifest.
+//!
+//! Invariant: after a failed write, the manifest is read again, and objects that were uploaded for that write are not used for another.
+
+use crate::partition::{Partition, ReadError};
+use crate::remote::{Condition, Folder, Manifest, RemoteLog, Version};
+use crate::runtime::on_blocking_pool;
+use crate::storage::Log;
+use crate::tier::context::{Access, Context, Status, key_of};
+use crate::tier::failure::Failure;
+use crate::types::{LeaderEpoch, TimestampMs};
+use std::sync::Arc;
+use tokio::time::Instant;
+
+pub(in crate::tier) struct Session {
+    pub(super) cx: Arc<Context>,
+    pub(in crate::tier) partition: Arc<Partition>,
+    pub(super) remote: Arc<RemoteLog>,
+    /// That of the last job.
+    pub(super) role: Role,
+    /// The manifest that this leader has last written.
+    pub(super) claimed: Option<(Arc<Manifest>, Version)>,
+    /// The topic does not use the bucket, and nothing there waits for its deletion.
+    pub(super) is_dormant: bool,
+    /// All records that were committed before this time are in the bucket.
+    pub(super) complete_at: Option<TimestampMs>,
+    /// The start of the active segment when tiering began. The cleaner has not reached it.
+    pub(super) uncompacted_from: Option<crate::types::Offset>,
+    /// When a follower has last read the manifest, or a leader has checked its parts for a new replica.
+    pub(super) read_at: Option<Instant>,
+    /// Whether a part has the batch with a CRC.
+    pub(super) compared_parts: parking_lot::Mutex<std::collections::HashMap<(String, u32), bool>>,
+    /// The number of flushes and the round at which a leader has last found its manifest in the bucket.
+    pub(super) checked: (i64, i64),
+    pub(super) done_round: Option<i64>,
+    pub(super) is_changed: bool,
+    /// The last job has left records for the next one, so that other partitions get their turn.
+    pub(super) has_more: bool,
+    pub(super) needs_reload: bool,
+    /// When the failures began, and when to try again.
+    pub(super) failing: Option<(Instant, Instant)>,
+    pub(super) problem: Option<String>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Role {
+    pub(super) epoch: LeaderEpoch,
+    pub(super) is_leader: bool,
+    pub(super) access: Access,
+}
+
+/// Why a job runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Occasion {
+    Change,
+    Interval,
+}
+
+impl Session {
+    pub(in crate::tier) fn new(cx: Arc<Context>, partition: Arc<Partition>) -> Session {
+        cx.statuses.lock().insert(key_of(&partition), Status::default());
+        Session {
+            remote: partition.attach_bucket(&cx.store, &cx.cache),
+            cx,
+            partition,
+            role: Role { epoch: LeaderEpoch::NONE, is_leader: false, access: Access::Unknown },
+            claimed: None,
+            is_dormant: false,
+            complete_at: None,
+            read_at: None,
+            uncompacted_from: None,
+            compared_parts: parking_lot::Mutex::default(),
+            checked: (0, 0),
+            done_round: None,
+            is_changed: false,
+            has_more: false,
+            needs_reload: false,
+            failing: None,
+            problem: None,
+        }
+    }
+
+    pub(super) fn current_role(&self) -> Role {
+        let leadership = self.partition.leadership();
+        let is_leader = leadership.is_local && !self.partition.refuses_to_lead() && !self.partition.is_replaced();
+        Role { epoch: leadership.epoch, is_leader, access: self.cx.access() }
+    }
+
+    pub(super) fn log(&self) -> &Log {
+        self.partition.stored_log()
+    }
+
+    pub(super) fn folder(&self) -> &Folder {
+        &self.remote.folder
+    }
+
+    pub(super) fn backs_up(&self) -> bool {
+        self.cx.backs_up(&self.partition.topic_partition().topic)
+    }
+
+    pub(super) fn update_status<T>(&self, update: impl FnOnce(&mut Status) -> T) -> T {
+        update(self.cx.statuses.lock().entry(key_of(&self.partition)).or_default())
+    }
+
+    /// Runs work that blocks on the disk.
+    pub(super) async fn on_disk<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Arc<Partition>) -> Result<T, Failure> + Send + 'static,
+    ) -> Result<T, Failure> {
+        let _permit = self.cx.disk_permits.acquire().await;
+        let partition = self.partition.clone();
+        // With a box, tokio's code for tasks is compiled once for each type of result.
+        let work: Box<dyn FnOnce() -> Result<T, Failure> + Send> = Box::new(move || work(&partition));
+        on_blocking_pool(work).await
+    }
+
+    /// The manifest of a leader that has claimed it.
+    pub(super) fn manifest(&self) -> Arc<Manifest> {
+        self.claimed.as_ref().expect("a job ends when it loses the manifest").0.clone()
+    }
+
+    /// Whether replicas may offload the records of a manifest, or may have done so.
+    pub(super) fn is_tiered(&self, manifest: &Manifest) -> bool {
+        if self.log().has_offloaded() {
+            true
+        } else if self.partition.config().tiering.is_enabled() {
+            // The backup of a log that was compacted may have records whose tombstones are gone. It is uploaded again first.
+            manifest.is_tiered || !self.log().was_compacted()
+        } else {
+            // Until its records are removed, unless they are a backup now.
+            manifest.is_tiered && !self.backs_up() && manifest.start < manifest.end
+        }
+    }
+
+    /// Replaces the claimed manifest.
+    pub(super) async fn commit(&mut self, next: Manifest) -> Result<(), Failure> {
+        let (_, version) = self.claimed.take().expect("a job ends when it loses the manifest");
+        self.write(next, Condition::Unchanged(version)).await
+    }
+
+    pub(super) async fn write(&mut self, mut next: Manifest, condition: Condition) -> Result<(), Failure> {
+        let generation = self.role.access.generation().filter(|_| self.role == self.current_role());
+        next.generation = generation.ok_or(ReadError::NotLeader)?;
+        next.leader_epoch = self.role.epoch;
+        next.sequence += 1;
+        next.has_ended &= !self.partition.config().tiering.is_enabled();
+        next.is_tiered = self.is_tiered(&next);
+        next.set_log_start(self.log().log_start());
+        let version = self.folder().write_manifest(&next, condition).await?;
+        let next = Arc::new(next);
+        self.remote.set_manifest(next.clone(), next.end);
+        self.claimed = Some((next, version));
+        Ok(())
+    }
+}
