@@ -30,6 +30,7 @@ pub use group::coordinator::GroupCoordinator;
 pub use group::error::{DetailedGroupError, GroupError};
 pub use group::modern::HeartbeatAction;
 pub use group::offset_requests::{Committers, Stability};
+pub use group::offsets::restored::RestoredOffsets;
 pub use group::schema::CommittedOffset;
 pub use group::shard::mirrored::CopiedOffsets;
 pub use group::shard::{Commit, ListedGroup};

@@ -23,4 +23,6 @@ mod portable;
 pub mod query;
 mod replica;
 pub mod report;
+pub mod restore;
 mod scheduler;
+pub mod verify;

@@ -5,6 +5,7 @@
 //! Source: `OffsetMetadataManager`.
 
 pub(super) mod pending;
+pub(in crate::coordinator) mod restored;
 pub(super) mod unreplicated;
 
 use super::schema::{CommittedOffset, Record};

@@ -1,0 +1,59 @@
+//! Finds the committed offsets in a restored partition of `__consumer_offsets` that lie beyond the restored records.
+
+use crate::coordinator::group::schema::{CommittedOffset, Record};
+use crate::coordinator::runtime::shard::LogRecord;
+use crate::record::{BatchBuilder, BatchView, DECOMPRESSED_BYTES_MAX, EndMarker, Malformed, TransactionEnd};
+use crate::types::{GroupId, Offset, ProducerId, TimestampMs, TopicPartition};
+use std::collections::HashMap;
+
+/// Each with the position of its batch.
+type Offsets = HashMap<(GroupId, TopicPartition), (Offset, Option<CommittedOffset>)>;
+
+#[derive(Default)]
+pub struct RestoredOffsets {
+    committed: Offsets,
+    pending: HashMap<ProducerId, Offsets>,
+}
+
+impl RestoredOffsets {
+    /// Applies the next batch.
+    pub fn apply(&mut self, batch: &BatchView<'_>) -> Result<(), Malformed> {
+        let info = batch.info();
+        if info.attributes.is_control() {
+            let is_commit = EndMarker::read(batch)?.is_some_and(|marker| marker.end == TransactionEnd::Commit);
+            let mut ended = self.pending.remove(&info.producer_id).filter(|_| is_commit).unwrap_or_default();
+            ended.retain(|key, (position, _)| self.committed.get(key).is_none_or(|(other, _)| other < position));
+            self.committed.extend(ended);
+            return Ok(());
+        }
+        let is_pending = info.attributes.is_transactional();
+        let offsets = if is_pending { self.pending.entry(info.producer_id).or_default() } else { &mut self.committed };
+        let mut records = batch.records(DECOMPRESSED_BYTES_MAX)?;
+        while let Some(record) = records.next_record() {
+            let record = record?;
+            if let Ok(Some(Record::Offset { group, topic, partition, committed })) =
+                Record::read(record.key.unwrap_or_default(), record.value)
+            {
+                offsets.insert((group, TopicPartition { topic, partition }), (info.base_offset, committed));
+            }
+        }
+        Ok(())
+    }
+
+    /// A batch for each offset beyond the end of its partition, which commits that end.
+    pub fn corrections(self, end_of: impl Fn(&TopicPartition) -> Option<Offset>, now: TimestampMs) -> Vec<Vec<u8>> {
+        let corrections = self.committed.into_iter().filter_map(|((group, name), (_, committed))| {
+            let offset = end_of(&name).unwrap_or(Offset::ZERO);
+            let committed = Some(CommittedOffset {
+                offset,
+                leader_epoch: None,
+                ..committed.filter(|committed| committed.offset > offset)?
+            });
+            let record = Record::Offset { group, topic: name.topic, partition: name.partition, committed };
+            let mut batch = BatchBuilder::new(Offset::ZERO);
+            batch.append(now, Some(&record.key()), record.value().as_deref(), &[]);
+            Some(batch.build().to_vec())
+        });
+        corrections.collect()
+    }
+}
