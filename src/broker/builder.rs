@@ -4,9 +4,13 @@ use super::secured::{Identity, Secured};
 use super::temporary::{self, Temporary};
 use super::threads::Threads;
 use super::{Broker, Error, users};
-use crate::config::{self, BrokerConfig, Flags, MirrorConfig, Password};
+use crate::config::{self, BrokerConfig, Flags, MirrorConfig, Password, TierConfig};
 use crate::kraft::controller::NewTopic;
+use crate::remote::Store;
+use crate::runtime::on_blocking_pool;
+use crate::tier::restore::{self, Restore};
 use std::io;
+use tracing::warn;
 
 /// Settings of an ephemeral broker. They avoid delays and large internal topics.
 const EPHEMERAL: &str = r#"
@@ -82,6 +86,7 @@ pub struct Builder {
     topics: Vec<(String, Option<i32>)>,
     secured: Secured,
     mirrors: Vec<MirrorConfig>,
+    backup_url: Option<String>,
 }
 
 impl Builder {
@@ -141,6 +146,12 @@ impl Builder {
         self
     }
 
+    /// Begins with the backup in a bucket, and never writes there.
+    pub(crate) fn restore(mut self, url: &str) -> Builder {
+        self.backup_url = Some(url.to_owned());
+        self
+    }
+
     /// Starts the broker. When this returns, it accepts clients, and its topics are ready.
     ///
     /// If the caller's runtime has a single thread, as in a `#[tokio::test]`, the broker starts its own threads. It therefore also serves
@@ -160,7 +171,8 @@ impl Builder {
     async fn start_on_this_runtime(mut self) -> Result<Broker, BuildError> {
         let mut data = None;
         if self.is_ephemeral {
-            let directory: Temporary = temporary::make().map_err(BuildError::NoPlace)?;
+            let made = if self.backup_url.is_some() { temporary::make_on_disk() } else { temporary::make() };
+            let directory: Temporary = made.map_err(BuildError::NoPlace)?;
             self.flags.data_dir = Some(directory.path().display().to_string());
             data = Some(directory);
             if self.flags.listen.is_empty() {
@@ -174,6 +186,10 @@ impl Builder {
         if self.is_ephemeral {
             // Only a standalone broker can be reset.
             config.close_unprotected_controller();
+        }
+        if let Some(url) = self.backup_url.take() {
+            config.tier = TierConfig { url: Some(url.clone()), is_read_only: true, ..TierConfig::default() };
+            restore(url, &config).await.map_err(|error| BuildError::NoPlace(io::Error::other(error)))?;
         }
         let mut broker = Broker::start(config).await?;
         broker.temporary = data;
@@ -230,4 +246,25 @@ impl Builder {
         self.flags.overrides.splice(0..0, own);
         Ok(authority)
     }
+}
+
+/// Fills the data directory from a bucket. Its cluster may be running, so a topic that is just being created is no error.
+async fn restore(url: String, config: &BrokerConfig) -> Result<(), restore::Error> {
+    let path = config.data_dir.clone();
+    let node_id = config.node_id;
+    let runtime = tokio::runtime::Handle::current();
+    let run = move || {
+        runtime.block_on(
+            Restore {
+                store: &Store::open_for_command(&url)?,
+                path: &path,
+                node_id,
+                is_partial: true,
+                state: restore::State::Current,
+            }
+            .run(),
+        )
+    };
+    on_blocking_pool(run).await?.losses.iter().for_each(|error| warn!(%error, "the copy of the bucket is incomplete"));
+    Ok(())
 }

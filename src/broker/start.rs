@@ -18,11 +18,14 @@ use crate::runtime::{Clock, Disk, on_blocking_pool};
 use crate::security::Sasl;
 use crate::server::Server;
 use crate::server::api::Handlers;
+use crate::storage;
+use crate::tier::{self, LocalBroker, Tier};
 use std::sync::Arc;
 use tracing::warn;
 
 impl Broker {
     pub(super) async fn start_on(config: BrokerConfig, clock: Clock, disk: Disk) -> Result<Broker, Error> {
+        let store = tier::open_store(&config).map_err(|failure| bucket_error(&config, failure))?;
         let config = Arc::new(membership::keep_standalone(as_formatted(config)?)?);
         let supervisor = Supervisor::default();
         let listener_security = listener_security(&config)?;
@@ -36,6 +39,17 @@ impl Broker {
         let Roles { partitions, access, lifecycle, controller, own_controller } = node.start(disk, for_nodes).await?;
         open_partitions(&partitions, access.membership.image()).await?;
         let services = Handlers::new(config.clone(), clock, partitions.clone(), access);
+        if let Some(broker) = &services.broker {
+            let local = LocalBroker {
+                membership: broker.membership.clone(),
+                partitions: partitions.clone(),
+                router: broker.router.clone(),
+                clock: broker.clock.clone(),
+            };
+            if let Some(tier) = Tier::new(store, local).map_err(|failure| bucket_error(&config, failure))? {
+                broker.tier.get_or_init(|| tier);
+            }
+        }
         let broker = Broker {
             config,
             cluster_id: services.image().cluster_id.clone(),
@@ -154,4 +168,10 @@ async fn open_partitions(partitions: &Arc<PartitionManager>, image: Arc<ClusterI
         Ok(())
     })
     .await
+}
+
+/// A variant of its own would break programs that match on the public error.
+fn bucket_error(config: &BrokerConfig, failure: tier::Failure) -> Error {
+    storage::Error::Io { operation: "start in", path: config.data_dir.clone(), source: std::io::Error::other(failure) }
+        .into()
 }

@@ -25,14 +25,20 @@ const ABANDONED_AFTER: Duration = Duration::from_secs(60);
 pub(super) fn make() -> io::Result<Temporary> {
     let has_room =
         |at: &str| rustix::fs::statvfs(at).is_ok_and(|found| found.f_bavail * found.f_frsize > MEMORY_BYTES_MIN);
-    let make = |at: &Path| {
-        remove_abandoned(at, ABANDONED_AFTER);
-        Builder::new().prefix(PREFIX).tempdir_in(at)
-    };
-    match has_room(MEMORY).then(|| make(Path::new(MEMORY))) {
+    match has_room(MEMORY).then(|| make_in(Path::new(MEMORY))) {
         Some(Ok(directory)) => Ok(directory),
-        _ => make(&std::env::temp_dir()),
+        _ => make_on_disk(),
     }
+}
+
+/// The same for data that may not fit into memory.
+pub(super) fn make_on_disk() -> io::Result<Temporary> {
+    make_in(&std::env::temp_dir())
+}
+
+fn make_in(parent: &Path) -> io::Result<Temporary> {
+    remove_abandoned(parent, ABANDONED_AFTER);
+    Builder::new().prefix(PREFIX).tempdir_in(parent)
 }
 
 /// Removes the directories of killed brokers.

@@ -26,3 +26,93 @@ pub mod report;
 pub mod restore;
 mod scheduler;
 pub mod verify;
+
+pub use context::LocalBroker;
+pub use failure::Failure;
+
+use crate::config::BrokerConfig;
+use crate::remote::{Folder, Store};
+use crate::runtime::Task;
+use crate::types::TopicId;
+use context::Context;
+use lease::{Lease, Stage};
+use ownership::Ownership;
+use query::{Query, Reply};
+use report::Report;
+use std::collections::HashSet;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+/// The bucket of a broker.
+pub struct Tier {
+    cx: Arc<Context>,
+    ownership: Arc<Ownership>,
+}
+
+/// Opens the store of a broker that is starting, if it has one. Sends no request.
+///
+/// # Errors
+/// The settings of the store are invalid, or the data directory is an unfinished restore.
+pub fn open_store(config: &BrokerConfig) -> Result<Option<Arc<Store>>, Failure> {
+    // A directory that cannot be read is reported when it is opened.
+    if Lease::read(&config.data_dir).is_ok_and(|lease| lease.is_some_and(|lease| lease.stage == Stage::Restoring)) {
+        return Err(Failure::UnfinishedRestore);
+    }
+    let url = config.tier.url.as_deref().filter(|_| config.roles().contains(&"broker"));
+    Ok(url.map(Store::open).transpose()?)
+}
+
+impl Tier {
+    /// `None` without a store. To be called before retention runs.
+    ///
+    /// # Errors
+    /// The data directory needs a bucket.
+    pub fn new(store: Option<Arc<Store>>, local: LocalBroker) -> Result<Option<Tier>, Failure> {
+        let lease = Lease::read(&local.partitions.config().data_dir).map_err(Failure::Lease)?;
+        let is_restored = lease.as_ref().is_some_and(|lease| lease.stage == Stage::Restored);
+        let Some(store) = store else {
+            if let Some(partition) = local.partitions.online().iter().find(|one| one.stored_log().has_offloaded()) {
+                return Err(Failure::NoBucket(partition.topic_partition().clone()));
+            }
+            return if is_restored { Err(Failure::RestoredWithoutBucket) } else { Ok(None) };
+        };
+        local.partitions.holds_retention.store(is_restored, Ordering::Relaxed);
+        let cx = Arc::new(Context::new(store, local));
+        Ok(Some(Tier { ownership: Arc::new(Ownership::new(cx.clone(), lease)), cx }))
+    }
+
+    pub fn tasks(&self) -> Vec<Task> {
+        vec![Box::pin(self.ownership.clone().run()), Box::pin(scheduler::run(self.cx.clone()))]
+    }
+
+    pub fn store(&self) -> &Store {
+        &self.cx.store
+    }
+
+    /// The topics that have objects; `None` if the store does not say so quickly.
+    pub async fn topics(&self) -> Option<HashSet<TopicId>> {
+        let listed = tokio::time::timeout(Duration::from_secs(5), Folder::topics(&self.cx.store)).await;
+        Some(listed.ok()?.ok()?.into_iter().collect())
+    }
+
+    /// This broker's part of the work. Takes no lock of a log.
+    pub fn report(&self) -> Report {
+        self.cx.report()
+    }
+
+    /// Answers the query of a command or of another broker.
+    pub async fn answer(&self, query: Query) -> Reply {
+        let reply = match query {
+            Query::Report => Ok(Reply::Report(self.report())),
+            Query::Flush => {
+                self.cx.flushes.send_modify(|count| *count += 1);
+                Ok(Reply::Done)
+            }
+            Query::Vouch { broker, incarnation } => Ok(self.ownership.vouch(broker, incarnation)),
+            Query::PreviewClaim => self.ownership.preview_claim().await.map(Reply::Warnings),
+            Query::Claim => self.ownership.claim().await.map(|()| Reply::Done),
+        };
+        reply.unwrap_or_else(|failure| Reply::Failed(failure.to_string()))
+    }
+}

@@ -24,6 +24,7 @@ use crate::quota::{ClientQuotas, ReplicationTraffic, Windows};
 use crate::runtime::{BlockingPermits, Clock, Task};
 use crate::security::Authorizer;
 use crate::share_partition::SharePartitions;
+use crate::tier::Tier;
 use crate::types::{BrokerId, Offset, TRANSACTIONS_TOPIC};
 use crate::wire::ErrorCode;
 use crate::wire::api::NodeRole;
@@ -131,6 +132,8 @@ pub struct Services {
     pub shares: Arc<SharePartitions>,
     /// The clusters from which this broker copies topics.
     pub mirrors: Mirrors,
+    /// The bucket. The start sets it before the broker serves.
+    pub tier: OnceLock<Tier>,
     /// The clients that push their metrics to this broker.
     pub client_metrics: ClientMetrics,
     /// Permits to recompress batches on blocking threads.
@@ -179,6 +182,7 @@ impl Services {
         };
         Services {
             mirrors: Mirrors::new(&config.mirrors, local),
+            tier: OnceLock::new(),
             groups,
             transactions: Arc::new(transactions),
             shares,
@@ -198,7 +202,7 @@ impl Services {
         Handlers { context: self.context.clone(), broker: Some(self) }
     }
 
-    /// The background work of the coordinators, share partitions and mirrors.
+    /// The background work of the coordinators, share partitions, mirrors and the bucket.
     pub fn tasks(&self) -> Vec<Task> {
         let images = || self.membership.published().subscribe();
         [
@@ -206,6 +210,7 @@ impl Services {
             self.transactions.tasks(images()),
             self.shares.tasks(images()),
             self.mirrors.tasks(),
+            self.tier.get().map(Tier::tasks).unwrap_or_default(),
         ]
         .into_iter()
         .flatten()

@@ -13,16 +13,17 @@
 //!
 //! The response to a request for no topics has the fields of [`refused_leads`] and [`failed_links`], for `klamm cluster health`.
 //! If another broker sends the field of [`console_report`](crate::wire::console_report), the response has only the report for its console.
-//! The same holds for a [query](crate::mirror::query) about mirrors.
+//! The same holds for a [query](crate::mirror::query) about mirrors, or [about the bucket](crate::tier::query).
 //!
 //! Source: `KafkaApis.handleDescribeLogDirsRequest`, `ReplicaManager.describeLogDirs` (KIP-113, KIP-827).
 
-use crate::mirror::query::{MIRROR_TAG, Query};
+use crate::mirror::query::{MIRROR_TAG, Query, Reply};
 use crate::partition::{HostedTopic, Partition};
 use crate::runtime::on_blocking_pool;
 use crate::security::{Operation, Resource};
 use crate::server::api::names::wire_name;
 use crate::server::api::{Call, Services};
+use crate::tier::query::{self as tier, TIER_TAG};
 use crate::types::PartitionIndex;
 use crate::wire::console_report::REPORT_TAG;
 use crate::wire::messages::{
@@ -41,6 +42,10 @@ pub(in crate::server) async fn handle(
 ) -> DescribeLogDirsResponse {
     if let Some(report) = report(services, call, &request).await {
         return DescribeLogDirsResponse::default().with_unknown_tagged_field(REPORT_TAG, report.into());
+    }
+    if let Some(query) = request.unknown_tagged_fields.get(&TIER_TAG) {
+        let response = Box::pin(describe_bucket(services, call, query)).await;
+        return response.unwrap_or_else(|code| DescribeLogDirsResponse::default().with_error_code(code.code()));
     }
     if let Err(code) = call.authorize(Operation::Describe, Resource::Cluster) {
         return DescribeLogDirsResponse::default().with_error_code(code.code());
@@ -84,7 +89,30 @@ async fn describe_mirrors(services: &Services, call: &Call<'_>, query: &[u8]) ->
         // It uses the mirror's login at the source.
         call.authorize(Operation::Alter, Resource::Cluster)?;
     }
-    Ok(serde_json::to_vec(&services.mirrors.answer(&query).await).expect("a reply is valid JSON"))
+    let mut reply = services.mirrors.answer(&query).await;
+    if let (Query::UsedIds(ids), Reply::UsedIds(used), Some(bucket)) = (&query, &mut reply, services.tier.get()) {
+        // A new copy must not continue the objects of a deleted one.
+        let listed = bucket.topics().await.ok_or(ErrorCode::RequestTimedOut)?;
+        used.extend(ids.iter().filter(|id| listed.contains(id)));
+    }
+    Ok(serde_json::to_vec(&reply).expect("a reply is valid JSON"))
+}
+
+async fn describe_bucket(
+    services: &Services,
+    call: &Call<'_>,
+    query: &[u8],
+) -> Result<DescribeLogDirsResponse, ErrorCode> {
+    let Some(bucket) = services.tier.get() else { return Ok(DescribeLogDirsResponse::default()) };
+    let query = serde_json::from_slice(query).map_err(|_| ErrorCode::InvalidRequest)?;
+    let operation = match query {
+        tier::Query::Report if !call.allows(Operation::ClusterAction, Resource::Cluster) => Operation::Describe,
+        tier::Query::Report | tier::Query::Vouch { .. } => Operation::ClusterAction,
+        tier::Query::Flush | tier::Query::PreviewClaim | tier::Query::Claim => Operation::Alter,
+    };
+    call.authorize(operation, Resource::Cluster)?;
+    let reply = serde_json::to_vec(&bucket.answer(query).await).expect("a reply is valid JSON");
+    Ok(DescribeLogDirsResponse::default().with_unknown_tagged_field(TIER_TAG, reply.into()))
 }
 
 fn topics(services: &Services, request: &DescribeLogDirsRequest) -> Vec<DescribeLogDirsTopic> {
