@@ -36,6 +36,9 @@ pub(super) struct Arguments {
     /// Read the client options for that cluster, such as its login, from this properties file.
     #[arg(long, value_name = "FILE", requires = "mirror")]
     client_config: Option<PathBuf>,
+    /// Begin with the backup in this bucket, which is only read.
+    #[arg(long, value_name = "URL", conflicts_with = "mirror")]
+    from: Option<String>,
     /// Listen on HOST:PORT; port 0 picks a free port.
     #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:0")]
     listen: String,
@@ -165,6 +168,9 @@ async fn serve(arguments: &Arguments, mirror: Option<MirrorConfig>) -> Result<()
     let mut builder = Broker::builder().ephemeral().listen(&arguments.listen);
     if let Some(address) = &arguments.advertise {
         builder = builder.advertise(address);
+    }
+    if let Some(url) = &arguments.from {
+        builder = builder.restore(url);
     }
     if arguments.tls {
         builder = builder.tls();

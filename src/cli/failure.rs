@@ -2,6 +2,8 @@
 
 use super::{FAILED, UNREACHABLE, USAGE, printable};
 use crate::client::Error;
+use crate::remote;
+use crate::tier::restore;
 use crate::tools::schema;
 use std::io::{self, ErrorKind};
 use std::process::ExitCode;
@@ -19,6 +21,10 @@ pub(super) enum Failure {
     System(#[from] io::Error),
     #[error(transparent)]
     Schema(#[from] schema::Error),
+    #[error(transparent)]
+    Bucket(#[from] remote::Error),
+    #[error(transparent)]
+    Restore(#[from] restore::Error),
 }
 
 /// An invalid argument or input.
@@ -51,11 +57,16 @@ pub(super) fn explain_with_hint(failure: &Failure, hint: &str) -> ExitCode {
         // The reader closed the pipe early, as `head` does.
         Failure::System(error) if error.kind() == ErrorKind::BrokenPipe => return ExitCode::SUCCESS,
         Failure::Client(Error::Unreachable { .. }) => UNREACHABLE,
-        Failure::Client(Error::Usage(_)) | Failure::Schema(schema::Error::Config(_)) => USAGE,
+        Failure::Client(Error::Usage(_))
+        | Failure::Schema(schema::Error::Config(_))
+        | Failure::Bucket(remote::Error::Settings(_))
+        | Failure::Restore(restore::Error::NotEmpty(_)) => USAGE,
         Failure::Client(
             Error::Refused(_) | Error::Unsupported { .. } | Error::Unreadable { .. } | Error::Damaged(_),
         )
         | Failure::System(_)
+        | Failure::Bucket(_)
+        | Failure::Restore(_)
         | Failure::Schema(_) => FAILED,
     };
     eprintln!("klamm: {}", printable(failure));

@@ -43,6 +43,7 @@ mod release;
 mod serve;
 mod settings;
 mod terminal;
+mod tier;
 mod topic;
 mod txn;
 mod units;
@@ -126,6 +127,8 @@ enum Command {
     /// Check, watch and promote mirrors of other clusters.
     #[command(alias = "mirrors")]
     Mirror(ClusterCommand<mirror::Command>),
+    /// Show, flush, claim and verify the bucket for tiered topics and backups.
+    Tier(ClusterCommand<tier::Command>),
     /// Inspect transactions, abort hanging ones.
     #[command(aliases = ["txns", "transaction", "transactions"])]
     Txn(ClusterCommand<txn::Command>),
@@ -151,6 +154,8 @@ enum Command {
     Release(release::Arguments),
     /// Copy a data directory, even while a broker is using it.
     Backup(backup::Arguments),
+    /// Build a data directory from the backup in a bucket.
+    Restore(tier::restore::Arguments),
     /// Inspect and verify log segments without a broker.
     Log(log::Arguments),
     /// Print a completion script for a shell.
@@ -214,6 +219,8 @@ pub fn run(started: Instant) -> ExitCode {
         Command::Adopt(arguments) => adopt::run(&arguments),
         Command::Release(arguments) => release::run(&arguments),
         Command::Backup(arguments) => backup::run(&arguments),
+        Command::Restore(arguments) => tier::restore::run(&arguments),
+        Command::Tier(arguments) => tier::run(&arguments),
         Command::Log(arguments) => log::run(&arguments),
         Command::Completion(arguments) => documents::complete(arguments),
         Command::Man(arguments) => documents::manual(&arguments),

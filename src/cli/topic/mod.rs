@@ -238,7 +238,9 @@ async fn describe(cluster: &mut Cluster, output: Output, name: &str, all: bool) 
         partitions.column("bytes", found.iter().map(|partition| size(partition.partition_index)));
     }
     let settings = settings::table(settings_of(cluster, ResourceType::Topic, name).await?, all);
-    output.print_all(&[("partitions", partitions), ("settings", settings)])?;
+    let mut tables = vec![("partitions", partitions), ("settings", settings)];
+    tables.extend(super::tier::status::of_topic(cluster, name).await.map(|table| ("bucket", table)));
+    output.print_all(&tables)?;
     Ok(code)
 }
 

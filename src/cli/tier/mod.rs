@@ -1,0 +1,69 @@
+//! `klamm tier`: shows, flushes, claims and verifies the bucket of a cluster.
+
+mod claim;
+pub(super) mod restore;
+pub(super) mod status;
+
+use super::output::{Output, Table, cells};
+use super::{ClusterCommand, Confirmation, FAILED, Failure, printable, run_to_end, with_cluster};
+use crate::remote::Store;
+use crate::tier::verify::{Depth, verify};
+use crate::types::parse_duration;
+use clap::Subcommand;
+use std::process::ExitCode;
+use std::time::Duration;
+
+/// The subcommands of `klamm tier`.
+#[derive(Subcommand, Clone, Debug)]
+pub(super) enum Command {
+    /// Show what lies where, the age of the backup and the cost; exit with 1 if something fails.
+    Status,
+    /// Back up now, and wait until the bucket has everything that was committed before.
+    Flush {
+        /// Give up after this time.
+        #[arg(long, value_name = "TIME", default_value = "5m", value_parser = parse_duration)]
+        wait: Duration,
+    },
+    /// Let this cluster write to its bucket, after it was restored, copied or moved.
+    Claim {
+        /// Claim it even if another cluster may be running, or records are set aside or deleted.
+        #[arg(long)]
+        force: bool,
+        #[command(flatten)]
+        confirmation: Confirmation,
+    },
+    /// Check a bucket against its manifests, without a broker; exit with 1 if it is damaged.
+    Verify {
+        /// URL of the bucket, such as s3://bucket/prefix.
+        url: String,
+        /// Also download all records, and check their checksums.
+        #[arg(long)]
+        deep: bool,
+    },
+}
+
+pub(super) fn run(ClusterCommand { command, connection, output }: &ClusterCommand<Command>) -> ExitCode {
+    match command {
+        Command::Status => with_cluster(connection, async |cluster| status::print(cluster, *output).await),
+        Command::Flush { wait } => with_cluster(connection, async |cluster| status::flush(cluster, *wait).await),
+        &Command::Claim { force, confirmation } => {
+            with_cluster(connection, async |cluster| claim::Claim { force, confirmation }.run(cluster).await)
+        }
+        Command::Verify { url, deep } => {
+            run_to_end(print_verified(url, if *deep { Depth::Checksums } else { Depth::Sizes }, *output))
+        }
+    }
+}
+
+async fn print_verified(url: &str, depth: Depth, output: Output) -> Result<ExitCode, Failure> {
+    let verified = verify(&Store::open_for_command(url)?, depth).await?;
+    let mut topics = Table::new(&["topic", "id", "partitions", "parts", "bytes", "unused bytes"]);
+    for topic in verified.topics {
+        topics.row(cells![topic.name, topic.id, topic.partitions, topic.parts, topic.bytes, topic.unused_bytes]);
+    }
+    let mut problems = Table::new(&["problem"]);
+    verified.problems.iter().for_each(|problem| problems.row(cells![&**problem]));
+    output.print_all(&[("topics", topics), ("problems", problems)])?;
+    verified.notes.iter().for_each(|note| eprintln!("klamm: {}", printable(note)));
+    Ok(if verified.problems.is_empty() { ExitCode::SUCCESS } else { ExitCode::from(FAILED) })
+}

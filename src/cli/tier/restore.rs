@@ -1,0 +1,79 @@
+//! `klamm restore`: builds a data directory from a bucket.
+
+use crate::cli::output::{Output, Table, cells};
+use crate::cli::{Failure, printable, run_to_end};
+use crate::remote::Store;
+use crate::tier::restore::{Restore, Restored, State};
+use crate::types::{BrokerId, IsoTime, TimestampMs};
+use clap::Args;
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+#[derive(Args, Clone, Debug)]
+pub(in crate::cli) struct Arguments {
+    /// URL of the bucket, such as s3://bucket/prefix. It is only read.
+    url: String,
+    /// Data directory for the broker, which must be empty or not exist.
+    directory: PathBuf,
+    /// Node ID of the broker.
+    #[arg(long, value_name = "ID", default_value_t = 1, value_parser = clap::value_parser!(i32).range(0..))]
+    node_id: i32,
+    /// Leave out what is missing or damaged, and list it.
+    #[arg(long)]
+    partial: bool,
+    /// Where a partition has lost records, restore it as it was before the last such loss.
+    #[arg(long)]
+    set_aside: bool,
+    /// Restore the cluster as it was before the last claim, or with =N before the last N claims.
+    #[arg(long, value_name = "N", num_args = 0..=1, require_equals = true, default_missing_value = "1", conflicts_with = "set_aside")]
+    before_claim: Option<usize>,
+    #[command(flatten)]
+    output: Output,
+}
+
+pub(in crate::cli) fn run(arguments: &Arguments) -> ExitCode {
+    crate::cli::serve::raise_descriptor_limit();
+    run_to_end(restore(arguments))
+}
+
+async fn restore(
+    Arguments { url, directory, node_id, partial, set_aside, before_claim, output }: &Arguments,
+) -> Result<ExitCode, Failure> {
+    let restore = Restore {
+        store: &Store::open_for_command(url)?,
+        path: directory,
+        node_id: BrokerId(*node_id),
+        is_partial: *partial,
+        state: if let Some(count) = before_claim {
+            State::BeforeClaim(*count)
+        } else if *set_aside {
+            State::SetAside
+        } else {
+            State::Current
+        },
+    };
+    let Restored { topics, losses, notes } = restore.run().await?;
+    let time = |at: Option<TimestampMs>| {
+        IsoTime::format(i128::from(at.filter(|at| at.0 >= 0)?.0) * 1_000_000, 3).map(|time| time + "Z")
+    };
+    let mut table = Table::new(&["topic", "partitions", "offsets", "local bytes", "newest record", "complete until"]);
+    for topic in topics {
+        table.row(cells![
+            topic.name.as_str(),
+            topic.partitions,
+            topic.offsets,
+            topic.local_bytes,
+            time(topic.newest),
+            time(topic.complete_at)
+        ]);
+    }
+    let mut lost = Table::new(&["left out"]);
+    losses.into_iter().for_each(|loss| lost.row(cells![loss]));
+    output.print_all(&[("topics", table), ("losses", lost)])?;
+    notes.iter().for_each(|note| eprintln!("klamm: {}", printable(note)));
+    eprintln!(
+        "klamm: restored node {node_id}. Start it with this url and backup = true in [tier]. It only reads the bucket until `klamm tier \
+         claim`. Further nodes join it with empty directories"
+    );
+    Ok(ExitCode::SUCCESS)
+}
