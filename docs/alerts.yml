@@ -140,6 +140,24 @@ groups:
         annotations:
           summary: "The source of mirror {{ $labels.mirror }} has records that the promoted topic {{ $labels.topic }} lacks"
           description: Find the producers that still write to the old cluster, and move them. Their records are not copied.
+      - alert: KlammBucketFails
+        expr: klamm_tier_problems > 0
+        for: 5m
+        annotations:
+          summary: "{{ $labels.instance }} cannot use its bucket"
+          description: Backups may have stopped, and tiered topics fill the disk. `klamm tier status` shows the cause.
+      - alert: KlammBackupOld
+        expr: klamm_tier_backup_age_seconds > 600
+        for: 5m
+        annotations:
+          summary: "The backup of {{ $labels.instance }} is more than ten minutes old"
+          description: A loss of the disks would lose the newer records. Run `klamm tier status`. Raise the limit if your interval is longer.
+      - alert: KlammUploadsLag
+        expr: klamm_tier_upload_lag_seconds > 600
+        for: 5m
+        annotations:
+          summary: "Uploads of topic {{ $labels.topic }} have been behind for {{ $value | humanizeDuration }}"
+          description: Its segments cannot leave the disk. Check the store, the network and remote.log.manager.copy.max.bytes.per.second.
       - alert: KlammCertificateExpires
         expr: klamm_certificate_expiry_seconds - time() < 7 * 24 * 3600
         annotations:

@@ -155,3 +155,19 @@ tests:
           - {labels: '{alertname="KlammMirrorFails", mirror="stopped"}', value: 1}
           - {labels: '{alertname="KlammMirrorLags", mirror="slow"}', value: 1}
           - {labels: '{alertname="KlammSourceStillWritten", mirror="promoted"}', value: 1}
+
+  - name: buckets
+    interval: 1m
+    input_series:
+      - {series: 'klamm_tier_problems{instance="failing"}', values: "1x30"}
+      - {series: 'klamm_tier_problems{instance="fine"}', values: "0x30"}
+      - {series: 'klamm_tier_backup_age_seconds{instance="old"}', values: "0+60x30"}
+      - {series: 'klamm_tier_backup_age_seconds{instance="fine"}', values: "59x30"}
+      - {series: 'klamm_tier_upload_lag_seconds{instance="slow", topic="a"}', values: "0+60x30"}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="KlammBucketFails", instance="failing"}', value: 1}
+          - {labels: '{alertname="KlammBackupOld", instance="old"}', value: 1}
+          - {labels: '{alertname="KlammUploadsLag", instance="slow"}', value: 1}

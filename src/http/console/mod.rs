@@ -9,6 +9,7 @@
 mod address;
 mod assets;
 mod brokers;
+mod bucket;
 mod client_metrics;
 mod clients;
 mod cluster;
@@ -54,6 +55,7 @@ pub(super) fn routes() -> Router<Arc<AdminState>> {
         .route("/transactions", page(transactions::build))
         .route("/transactions/abort", post(transactions::abort))
         .route("/cluster", get(cluster::show))
+        .route("/bucket", page(bucket::build))
         .route("/mirrors", page(mirrors::build))
         .route("/events", page(events::build))
         .route("/settings", page(settings::build))

@@ -10,6 +10,7 @@ mod mirrors;
 mod replicas;
 mod requests;
 mod share_groups;
+mod tier;
 mod topics;
 
 use super::RunningBroker;
@@ -111,6 +112,7 @@ impl Collector for Metrics {
         share_groups::write(page, &self.running)?;
         clients::write(page, &self.running)?;
         mirrors::write(page, &self.running)?;
+        tier::write(page, &self.running)?;
         match names_partitions {
             true => topics::write_partitions(page, &self.running, &self.snapshot),
             false => topics::write_sizes(page, &self.snapshot),

@@ -24,13 +24,14 @@ pub(in crate::http::console) enum Section {
     Clients,
     Brokers,
     Mirrors,
+    Bucket,
     Events,
     Security,
     Settings,
 }
 
 /// The address and name of each section, and the permission on the cluster that it needs.
-const SECTIONS: [(Section, &str, &str, Option<Operation>); 10] = [
+const SECTIONS: [(Section, &str, &str, Option<Operation>); 11] = [
     (Section::Overview, "./", "Overview", None),
     (Section::Topics, "topics", "Topics", None),
     (Section::Groups, "groups", "Groups", None),
@@ -38,6 +39,7 @@ const SECTIONS: [(Section, &str, &str, Option<Operation>); 10] = [
     (Section::Clients, "clients", "Clients", Some(Operation::Describe)),
     (Section::Brokers, "cluster", "Brokers", Some(Operation::Describe)),
     (Section::Mirrors, "mirrors", "Mirrors", Some(Operation::Describe)),
+    (Section::Bucket, "bucket", "Bucket", Some(Operation::Describe)),
     (Section::Events, "events", "Events", Some(Operation::Describe)),
     (Section::Security, "acls", "Security", Some(Operation::Describe)),
     (Section::Settings, "settings", "Settings", Some(Operation::DescribeConfigs)),
@@ -150,10 +152,13 @@ impl Frame<'_> {
             })
         };
         let has_mirrors = self.access.is_some_and(|(running, _)| !running.context.services.config.mirrors.is_empty());
+        let has_bucket = self.access.is_some_and(|(running, _)| running.context.services.config.tier.url.is_some());
+        let is_configured =
+            |section| (section != Section::Mirrors || has_mirrors) && (section != Section::Bucket || has_bucket);
         html! {
             nav aria-label="Sections" {
                 @for (section, address, name, needed) in SECTIONS {
-                    @if needed.is_none_or(allows) && (section != Section::Mirrors || has_mirrors) {
+                    @if needed.is_none_or(allows) && is_configured(section) {
                         a href=(address) aria-current=[(section == current).then_some("page")] { (name) }
                     }
                 }

@@ -39,7 +39,16 @@ pub(super) fn broker_findings(running: &RunningBroker) -> Vec<Finding> {
     findings.extend(check_disk(running, space, &online));
     findings.extend(check_logins(running));
     findings.extend(services.broker.iter().flat_map(|broker| broker.mirrors.reports()).flat_map(check_mirror));
+    findings.extend(services.broker.as_ref().and_then(|broker| check_bucket(&broker.tier.get()?.report())));
     findings
+}
+
+fn check_bucket(report: &crate::tier::report::Report) -> Option<Finding> {
+    let is_failing = !report.problems.is_empty() || report.topics.values().any(|topic| topic.problem.is_some());
+    let problem = "Uploads to the bucket, or reads from it, fail.";
+    is_failing.then(|| {
+        Harm::Risk.finding("bucket_failing", problem, "Look up the cause on the page of the bucket.").at("bucket")
+    })
 }
 
 fn check_mirror(MirrorReport { name, problems, topics, .. }: MirrorReport) -> Vec<Finding> {
