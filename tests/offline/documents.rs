@@ -45,6 +45,10 @@ const NOT_SETTINGS: &[&str] = &[
     "group.version",
     "java.properties",
     "klamm.boot",
+    "klamm.deleted",
+    "klamm.bucket",
+    "cluster.json",
+    "manifest.json",
     "klamm.check",
     "klamm.format.version",
     "klamm.ignores.case.version",
@@ -102,8 +106,19 @@ const OTHER_PROGRAMS: &[&str] = &[
 ];
 
 /// Options of `cargo bench --bench brokers`, which docs/internals/benchmarks.md lists.
-const BENCHMARK_FLAGS: &[&str] =
-    &["--binary", "--directory", "--jvm", "--klamm", "--long-runs", "--peer", "--row", "--runs", "--side", "--tools"];
+const BENCHMARK_FLAGS: &[&str] = &[
+    "--binary",
+    "--directory",
+    "--jvm",
+    "--klamm",
+    "--long-runs",
+    "--minio",
+    "--peer",
+    "--row",
+    "--runs",
+    "--side",
+    "--tools",
+];
 
 /// A page, with its path from the root of the repository.
 struct Document {
@@ -250,7 +265,7 @@ fn flags(code: &str) -> Vec<String> {
     }
     let mut flags = Vec::new();
     for word in words.by_ref().filter(|word| word.starts_with("--")) {
-        flags.push(word.split(['=', ',']).next().unwrap().to_owned());
+        flags.push(word.split(['=', ',', '[']).next().unwrap().to_owned());
     }
     flags
 }
