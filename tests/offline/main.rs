@@ -25,4 +25,5 @@ mod release;
 mod released;
 mod source;
 mod three_nodes;
+mod tier;
 mod transaction_coordinator;

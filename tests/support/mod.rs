@@ -26,6 +26,7 @@ pub mod registry;
 pub mod requests;
 pub mod secured;
 pub mod streams_member;
+pub mod tiered;
 pub mod transactions;
 pub mod vitals;
 
