@@ -5,6 +5,7 @@ use crate::support::batch::Batch;
 use crate::support::programs::shell::Shell;
 use crate::support::requests::{fetch, produce, produce_at};
 use crate::support::transactions::abort_commit_and_begin;
+use rustix::process::Signal;
 use serde_json::json;
 use std::time::{Duration, Instant};
 
@@ -73,6 +74,38 @@ fn records_that_the_source_has_deleted_meanwhile_are_reported_and_older_ones_kep
         pair.while_target_is_down("true");
         assert_eq!(pair.here.output("klamm consume orders --exit"), expected);
     }
+}
+
+#[test]
+fn an_archive_keeps_its_records_while_its_section_says_so() {
+    let pair = Pair::start("seq 3 | klamm produce orders", "retention = -1");
+    pair.wait_until_equal(0);
+    pair.there.output("klamm topic trim orders --before end -y");
+    for count in 4..7 {
+        pair.here.output("klamm topic alter orders mirror.keep.records=");
+        pair.there.output(&format!("echo {count} | klamm produce orders"));
+        wait_for(|| pair.here.output("klamm consume orders --exit"), |values| values.lines().count() == count);
+    }
+}
+
+#[test]
+fn a_frozen_copy_deletes_nothing_by_a_retention_that_was_raised_meanwhile() {
+    let source = source(&["log.retention.check.interval.ms=50"], "klamm topic create orders witness retention.ms=10s");
+    let pair = Pair::with_source(source, "retention = '1s'");
+    pair.there.output("echo 1 | klamm produce orders; echo 1 | klamm produce witness");
+    // Each comparison of the settings confirms the records that were there before it.
+    for ms in ["123456781", "123456782", "123456783"] {
+        pair.there.output(&format!("klamm topic alter orders segment.ms={ms}"));
+        wait_for_output(&pair.here, "klamm topic describe orders", ms);
+    }
+    pair.target.signal(Signal::STOP);
+    pair.there.output("klamm topic alter orders retention.ms=-1");
+    let wait_until_expired =
+        |shell: &Shell| wait_for(|| shell.output("klamm consume witness --exit"), String::is_empty);
+    wait_until_expired(&pair.there);
+    pair.target.signal(Signal::CONT);
+    wait_until_expired(&pair.here);
+    assert_eq!(pair.here.output("klamm consume orders --exit"), "1\n");
 }
 
 #[test]

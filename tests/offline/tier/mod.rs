@@ -1,9 +1,15 @@
 //! Tiering, backup and restore, with a directory as the bucket. `interop` has the tests with an S3 server.
 
 mod bucket;
+mod cluster;
+mod copies;
+mod damage;
 mod deletion;
+mod format;
+mod mistakes;
 mod operating;
 mod reads;
+mod restore;
 mod transactions;
 
 use std::ops::Range;

@@ -1,0 +1,176 @@
+//! Objects that are missing, damaged or replaced: the broker deletes nothing, and resets no consumer.
+
+use std::fs;
+use std::time::{Duration, Instant};
+
+use super::bucket::{Bucket, flip_bit, put};
+use super::{
+    assert_log, claim, create, create_offloaded, offset, wait_for_problem, wait_until_healthy, write_and_offload,
+};
+use crate::support::broker::Broker;
+use crate::support::console::Console;
+use crate::support::files::directory::{EARLIEST, contents};
+use crate::support::requests::{Topic, batches, fetch_request, set, the_partition};
+use crate::support::tiered::{
+    EARLIEST_LOCAL, SMALL_SEGMENTS, TIERED, assert_reads, flush, wait_until_offloaded, write,
+};
+use crate::support::wait_until;
+
+/// Checks that a fetch waits for its whole time, and then has neither records nor an error.
+#[track_caller]
+fn assert_reader_waits(broker: &Broker, topic: &Topic, offset: i64) {
+    let since = Instant::now();
+    let request = fetch_request(13, topic, &[(0, offset)]).with_min_bytes(1).with_max_wait_ms(200);
+    let fetched = the_partition(broker.client().call(&request, 13), 13, topic);
+    assert_eq!((fetched.error_code, batches(&fetched).len()), (0, 0));
+    assert!(since.elapsed() >= Duration::from_millis(190), "{:?}", since.elapsed());
+}
+
+#[test]
+fn an_older_foreign_damaged_or_missing_manifest_deletes_nothing() {
+    let bucket = Bucket::new();
+    let mut broker = bucket.node().start();
+    let intact = create_offloaded(&broker, "intact", 6);
+    let topics = ["older", "foreign", "damaged", "missing"].map(|name| create_offloaded(&broker, name, 2));
+    let paths = topics.each_ref().map(|topic| bucket.manifest_path(topic));
+    let older = fs::read(&paths[0]).unwrap();
+    topics.iter().for_each(|topic| write_and_offload(&broker, topic, 2..5));
+    broker.stop();
+    let newest = paths.each_ref().map(|path| fs::read(path).unwrap());
+    put(&paths[0], &older);
+    put(&paths[1], &fs::read(bucket.manifest_path(&intact)).unwrap());
+    flip_bit(&paths[2]);
+    fs::remove_file(&paths[3]).unwrap();
+    let folders = || topics.each_ref().map(|topic| contents(&bucket.folder(topic)));
+    let before = folders();
+
+    broker.restart();
+    topics.iter().for_each(|topic| write(&mut broker.client(), topic, 0, 5..8));
+    for problem in ["offsets 2 to 4 are neither on the disk nor in the manifest", "checksum", "the bucket lacks"] {
+        wait_for_problem(&broker, problem);
+    }
+    bucket.wait_for_sweeps(&intact);
+    for topic in &topics {
+        assert_reader_waits(&broker, topic, 3);
+        assert_eq!([EARLIEST, EARLIEST_LOCAL].map(|point| offset(&broker, topic, point)), [0, 5]);
+    }
+    assert!(folders() == before);
+
+    paths.iter().zip(&newest).for_each(|(path, bytes)| put(path, bytes));
+    for topic in &topics {
+        wait_until_offloaded(&mut broker.client(), topic, 0, 8);
+        assert_log(&broker, topic, 0..8);
+    }
+    wait_until_healthy(&broker);
+}
+
+#[test]
+fn a_running_leader_replaces_an_older_or_missing_manifest() {
+    let bucket = Bucket::new();
+    let mut broker = bucket.node().env("KLAMM_TIER_DELETE_DELAY", "1d").start();
+    let topic = create_offloaded(&broker, "events", 2);
+    let path = bucket.manifest_path(&topic);
+    let older = fs::read(&path).unwrap();
+    write_and_offload(&broker, &topic, 2..4);
+    put(&path, &older);
+    write_and_offload(&broker, &topic, 4..6);
+    fs::remove_file(&path).unwrap();
+    write_and_offload(&broker, &topic, 6..8);
+    broker.kill();
+    broker.restart();
+    assert_log(&broker, &topic, 0..8);
+    bucket.assert_intact();
+}
+
+#[test]
+fn a_missing_or_truncated_part_is_uploaded_again_before_its_segment_leaves_the_disk() {
+    let bucket = Bucket::new();
+    // A sweep would repair them too.
+    let broker = bucket.node().env("KLAMM_TIER_DELETE_DELAY", "1d").start();
+    let topic = create(&broker, "events", &[TIERED[0], SMALL_SEGMENTS]);
+    write(&mut broker.client(), &topic, 0, 0..5);
+    bucket.wait_for_upload(&topic, 4);
+    fs::remove_file(bucket.part(&topic, 1)).unwrap();
+    put(&bucket.part(&topic, 2), b"short");
+    assert_eq!(bucket.verify(&[]).code, Some(1));
+
+    set(&mut broker.client(), &topic, "local.retention.bytes", Some("0"));
+    wait_until_offloaded(&mut broker.client(), &topic, 0, 5);
+    assert_log(&broker, &topic, 0..5);
+    bucket.assert_intact();
+}
+
+#[test]
+fn a_sweep_repairs_the_backup_of_a_topic_that_is_not_tiered() {
+    let bucket = Bucket::new();
+    let broker = bucket.backup_node().start();
+    let topic = create(&broker, "plain", &[SMALL_SEGMENTS]);
+    write(&mut broker.client(), &topic, 0, 0..3);
+    flush(&broker);
+    let part = bucket.part(&topic, 1);
+    fs::remove_file(&part).unwrap();
+    wait_until("the part is back", || part.exists());
+    bucket.assert_intact();
+}
+
+#[test]
+fn readers_of_a_damaged_part_wait_until_it_is_put_back() {
+    let bucket = Bucket::new();
+    let broker = bucket.node().start();
+    let topic = create_offloaded(&broker, "events", 4);
+    let part = bucket.part(&topic, 1);
+    let name = part.file_name().unwrap().to_str().unwrap();
+    let intact = flip_bit(&part);
+    let verified = bucket.verify(&["--deep"]);
+    assert!(verified.code == Some(1) && verified.output.contains(name), "{}", verified.output);
+
+    assert_reads(&mut broker.client(), &topic, 0, 0..1);
+    assert_reader_waits(&broker, &topic, 1);
+    wait_for_problem(&broker, name);
+    assert_reads(&mut broker.client(), &topic, 0, 2..4);
+    put(&part, &intact);
+    assert_log(&broker, &topic, 0..4);
+    wait_until_healthy(&broker);
+}
+
+#[test]
+fn an_empty_mount_point_is_not_taken_for_a_new_bucket() {
+    let bucket = Bucket::new();
+    let mut broker = bucket.backup_node().with_console().start();
+    let topic = create_offloaded(&broker, "events", 3);
+    broker.stop();
+    let unmounted = bucket.path().with_file_name("unmounted");
+    fs::rename(bucket.path(), &unmounted).unwrap();
+    fs::create_dir(bucket.path()).unwrap();
+
+    broker.restart();
+    write(&mut broker.client(), &topic, 0, 3..6);
+    wait_for_problem(&broker, "Check the URL and the mount");
+    assert_reader_waits(&broker, &topic, 0);
+    assert_reads(&mut broker.client(), &topic, 0, 3..6);
+    assert_eq!([EARLIEST, EARLIEST_LOCAL].map(|point| offset(&broker, &topic, point)), [0, 3]);
+    let metrics = Console::of(&broker).get("/metrics").1;
+    let is_zero = |name: &str| metrics.contains(&format!("klamm_tier_{name}{{url=\"{}\"}} 0", bucket.url()));
+    assert!(is_zero("writable") && !is_zero("problems"), "{metrics}");
+    assert_eq!(fs::read_dir(bucket.path()).unwrap().count(), 0);
+
+    fs::rename(unmounted, bucket.path()).unwrap();
+    wait_until_offloaded(&mut broker.client(), &topic, 0, 6);
+    assert_log(&broker, &topic, 0..6);
+    wait_until_healthy(&broker);
+}
+
+#[test]
+fn a_claim_replaces_a_lost_cluster_record() {
+    let bucket = Bucket::new();
+    let mut broker = bucket.backup_node().start();
+    let topic = create_offloaded(&broker, "events", 3);
+    broker.stop();
+    fs::remove_file(bucket.path().join("cluster.json")).unwrap();
+    broker.restart();
+    wait_for_problem(&broker, "no cluster.json");
+    claim(&broker);
+    write_and_offload(&broker, &topic, 3..5);
+    flush(&broker);
+    assert_log(&bucket.start_restored(), &topic, 0..5);
+}
