@@ -18,4 +18,5 @@ mod files;
 mod golden;
 mod mirror;
 mod swap;
+mod tier;
 mod tools;
