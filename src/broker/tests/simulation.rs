@@ -7,6 +7,7 @@
 //! tokio wakes the receivers of a watch channel in an order that cannot be seeded. Delays separate the tasks that are known to race, so a
 //! history that does not repeat shows another such race within one millisecond.
 
+mod bucket;
 mod clients;
 mod cluster;
 mod disk;
@@ -21,6 +22,7 @@ mod process;
 mod records;
 mod recovery;
 mod runner;
+mod tier;
 mod world;
 
 use crate::runtime::simulation::PlantedFault;
@@ -44,6 +46,11 @@ fn no_history_violates_an_invariant() {
 #[test]
 fn no_history_of_a_mirror_loses_or_changes_a_record() {
     runner::run_all(seeds(30), |plan| runner::violation_in(|| mirror::run(plan)));
+}
+
+#[test]
+fn no_history_with_a_bucket_loses_an_offloaded_record() {
+    runner::run_all(seeds(4), |plan| runner::violation_in(|| tier::run(plan)));
 }
 
 #[test]

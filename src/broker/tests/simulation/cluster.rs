@@ -25,7 +25,12 @@ pub(super) struct Cluster {
 impl Cluster {
     /// Founds a cluster, and creates a topic with one partition on all nodes.
     pub(super) async fn start(plan: Plan) -> Cluster {
-        let cluster = Cluster::found(plan, Node::new).await;
+        Cluster::start_with(plan, Node::new).await
+    }
+
+    /// The same, with other nodes.
+    pub(super) async fn start_with(plan: Plan, new_node: fn(Arc<World>, BrokerId) -> Node) -> Cluster {
+        let cluster = Cluster::found(plan, new_node).await;
         let mut replicas = NODES.map(|id| id.0).to_vec();
         replicas.rotate_left(cluster.world.pick("leader", &[0, 1, 2]));
         cluster.create_topic(&cluster.world.active().unwrap().0, replicas).await;

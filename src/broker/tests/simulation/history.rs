@@ -61,20 +61,7 @@ pub(super) async fn run(plan: Plan) -> Vec<String> {
     let mut cluster = Cluster::start(plan).await;
     let world = cluster.world.clone();
     let clients = tokio::spawn(clients::run(world.clone()));
-    for left in (0..=world.below("faults", FAULTS_MAX)).rev() {
-        pause(&world).await;
-        if let Operator::Restores(id) = plan.operator
-            && (!cluster.has_backup(id) || world.below("backup", 4) == 0)
-        {
-            cluster.back_up(id);
-        }
-        inject(&mut cluster, world.pick("fault", FAULTS)).await;
-        if left > 0 && world.below("repair", 2) == 0 {
-            pause(&world).await;
-            let spared = world.pick("spared", &[None, Some(world.pick("spared node", &NODES))]);
-            cluster.repair_all_but(spared).await;
-        }
-    }
+    inject_faults(&mut cluster).await;
     pause(&world).await;
     let abandoned = cluster.can_be_abandoned();
     if !abandoned.is_empty() && world.below("abandon", 3) > 0 {
@@ -85,6 +72,24 @@ pub(super) async fn run(plan: Plan) -> Vec<String> {
     }
     clients.abort();
     cluster.finish().await
+}
+
+pub(super) async fn inject_faults(cluster: &mut Cluster) {
+    let world = cluster.world.clone();
+    for left in (0..=world.below("faults", FAULTS_MAX)).rev() {
+        pause(&world).await;
+        if let Operator::Restores(id) = world.plan.operator
+            && (!cluster.has_backup(id) || world.below("backup", 4) == 0)
+        {
+            cluster.back_up(id);
+        }
+        inject(cluster, world.pick("fault", FAULTS)).await;
+        if left > 0 && world.below("repair", 2) == 0 {
+            pause(&world).await;
+            let spared = world.pick("spared", &[None, Some(world.pick("spared node", &NODES))]);
+            cluster.repair_all_but(spared).await;
+        }
+    }
 }
 
 /// Some faults overlap with the reaction to the previous one, and some come after it. Meanwhile, the detector may lie.

@@ -124,13 +124,21 @@ impl Ledger {
             format!("node {id} has undone a deletion: {start} is below {deleted:?}")
         });
         let stored = records::in_replica(partition);
-        let first = start.min(self.requested_start.unwrap_or(Offset::ZERO));
+        let first = records::start_of(partition).min(self.requested_start.unwrap_or(Offset::ZERO));
         let mut expected = self.records.range(first..).filter(|(_, (epoch, _))| *epoch <= current);
         if let Some((offset, (_, record))) = expected.find(|(offset, (_, record))| !self.has(&stored, **offset, record))
         {
             let kind = if record.value.is_some() { "record" } else { "tombstone" };
             self.violations.push(format!("node {id} lacks the acknowledged {kind} at offset {offset}: {stored:?}"));
         }
+    }
+
+    /// A read from the leader of this epoch has neither skipped nor changed an acknowledged record.
+    pub(super) fn check_read(&mut self, from: Offset, read: &Records, current: LeaderEpoch) {
+        let end = read.last_key_value().map_or(from, |(last, _)| last.plus(1));
+        let mut expected = self.records.range(from..end).filter(|(_, (epoch, _))| *epoch <= current);
+        let has_all = expected.all(|(offset, (_, record))| read.get(offset) == Some(record));
+        self.expect(has_all, || format!("a read at offset {from} lacks an acknowledged record: {read:?}"));
     }
 
     /// Whether a log has this record, or what compaction may leave of it.

@@ -1,5 +1,6 @@
 //! A simulated machine: its settings, its disk, and the processes that run on it one after the other.
 
+use super::bucket;
 use super::disk::{Mount, SimulatedDisk};
 use super::network::{BROKER_PORT, CONTROLLER_PORT, host};
 use super::process::{Process, Started, TOPIC};
@@ -76,6 +77,16 @@ impl Node {
         mirror.set_client("client.id", &format!("mirror-{id}"));
         let mut node = Node::new(world, id);
         node.config.mirrors.push(mirror);
+        node
+    }
+
+    /// The same, with a backup to the [`bucket`].
+    pub(super) fn with_bucket(world: Arc<World>, id: BrokerId) -> Node {
+        let mut node = Node::new(world, id);
+        node.config.tier.url = Some(bucket::url());
+        node.config.tier.backup = true;
+        node.config.tier.interval = TIMEOUT / 2;
+        node.config.tier.delete_delay = TIMEOUT;
         node
     }
 

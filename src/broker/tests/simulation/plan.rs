@@ -9,6 +9,7 @@ pub(super) struct Plan {
     pub(super) seed: u64,
     pub(super) flush: Flush,
     pub(super) is_compacted: bool,
+    pub(super) is_tiered: bool,
     /// Whether clients send DeleteRecords.
     pub(super) has_trims: bool,
     pub(super) operator: Operator,
@@ -42,6 +43,7 @@ impl Plan {
             seed,
             flush: if below("flush", 2) == 0 { Flush::EachRecord } else { Flush::Never },
             is_compacted: below("compaction", 3) == 0,
+            is_tiered: false,
             has_trims: below("trims", 2) == 0,
             operator: operators[below("operator", 3) as usize],
             planted: None,
@@ -58,8 +60,13 @@ impl Plan {
         if self.flush == Flush::EachRecord {
             settings.push(("flush.messages", "1"));
         }
-        if self.is_compacted || self.has_trims {
+        if self.is_compacted || self.has_trims || self.is_tiered {
             settings.extend([("segment.ms", "400"), ("file.delete.delay.ms", "100")]);
+        }
+        if self.is_tiered {
+            // With 0, even the active segment leaves the disk.
+            let local_bytes = if self.seed.is_multiple_of(2) { "0" } else { "200" };
+            settings.extend([("remote.storage.enable", "true"), ("local.retention.bytes", local_bytes)]);
         }
         if self.is_compacted {
             settings.extend([
