@@ -35,6 +35,7 @@ mod share_session;
 #[allow(dead_code, reason = "the benchmark needs no internal topics")]
 #[path = "../../tests/support/streams_member.rs"]
 mod streams_member;
+mod tier;
 mod tools;
 mod transactions;
 mod wire;
@@ -73,7 +74,7 @@ struct Arguments {
     /// Start Klamm with this command instead of the binary of this build
     #[arg(long, value_name = "COMMAND")]
     klamm: Option<String>,
-    /// Use this binary of Klamm for the rows `cluster`, `mirror` and `failover`
+    /// Use this binary of Klamm for the rows `cluster`, `mirror`, `tier` and `failover`
     #[arg(long, value_name = "FILE", default_value = env!("CARGO_BIN_EXE_klamm"), hide_default_value = true)]
     binary: PathBuf,
     /// Keep the brokers' data in this directory, which needs 20 GB
@@ -82,6 +83,9 @@ struct Arguments {
     /// Use the Apache Kafka jars in this directory. Without it, rows with Java clients are skipped, and the rows `cluster` lack Apache Kafka
     #[arg(long, value_name = "CLASS_PATH")]
     tools: Option<PathBuf>,
+    /// Use this server of MinIO. Without it, the row `tier` is skipped
+    #[arg(long, value_name = "FILE")]
+    minio: Option<PathBuf>,
     #[command(flatten)]
     failover: failover::Options,
     /// Be a node of the minimal cluster
@@ -106,14 +110,16 @@ fn main() -> Result<()> {
     let chosen: Vec<&Row> = rows::all().filter(is_chosen).collect();
     let replicated: Vec<&Row> = cluster::rows().filter(is_chosen).collect();
     let mirrored: Vec<&Row> = cluster::mirror::ROWS.iter().filter(is_chosen).collect();
+    let tiered: Vec<&Row> = tier::ROWS.iter().filter(is_chosen).collect();
     if arguments.list {
-        chosen.iter().chain(&replicated).chain(&mirrored).for_each(|row| println!("{}\t{}", row.key, row.title));
+        let all = chosen.iter().chain(&replicated).chain(&mirrored).chain(&tiered);
+        all.for_each(|row| println!("{}\t{}", row.key, row.title));
         failover::list(&arguments.rows).for_each(|(key, title)| println!("{key}\t{title}"));
         return Ok(());
     }
     let binary = std::fs::canonicalize(&arguments.binary)?;
     failover::run(&arguments.rows, arguments.runs, &binary, &arguments.failover)?;
-    if chosen.is_empty() && replicated.is_empty() && mirrored.is_empty() {
+    if chosen.is_empty() && replicated.is_empty() && mirrored.is_empty() && tiered.is_empty() {
         return Ok(());
     }
     check_congestion_control()?;
@@ -151,6 +157,13 @@ fn main() -> Result<()> {
     if !mirrored.is_empty() {
         let sources = cluster::mirror::start_sources(&bench)?;
         print_table(&mut bench, &mirrored, &sources, &arguments);
+    }
+    if !tiered.is_empty() && arguments.minio.is_none() {
+        eprintln!("tier\tskipped: needs --minio");
+    } else if !tiered.is_empty() {
+        bench.minio.clone_from(&arguments.minio);
+        let template = tier::start_template(&bench)?;
+        print_table(&mut bench, &tiered, &[template], &arguments);
     }
     Ok(())
 }

@@ -35,6 +35,8 @@ pub struct Bench {
     tools: Option<PathBuf>,
     controllers: Vec<Recipe>,
     topics: u32,
+    /// The server of MinIO.
+    pub minio: Option<PathBuf>,
 }
 
 /// All rows in the order of the table.
@@ -84,7 +86,7 @@ pub const fn row(
 
 impl Bench {
     pub fn new(root: &Path, binary: PathBuf, tools: Option<PathBuf>, controllers: Vec<Recipe>) -> Bench {
-        Bench { root: root.into(), binary, tools, controllers, topics: 0 }
+        Bench { root: root.into(), binary, tools, controllers, topics: 0, minio: None }
     }
 
     /// How to start the controller with this name.

@@ -99,7 +99,7 @@ async fn metrics_report_traffic_and_lag() {
         include_str!("../../../docs/grafana.json"),
     ] {
         let asked = asked.lines().filter(|line| !line.starts_with('#')).flat_map(|line| names.find_iter(line));
-        // These only exist on listeners with TLS or SASL, with share groups, or with mirrors. Their own tests check them.
+        // These only exist on listeners with TLS or SASL, with share groups, mirrors or a bucket. Their own tests check them.
         let optional = [
             "klamm_certificate_expiry_seconds",
             "kafka_server_socket_server_metrics_failed_authentication_total",
@@ -109,6 +109,9 @@ async fn metrics_report_traffic_and_lag() {
             "klamm_mirror_topic_failing",
             "klamm_mirror_lag_seconds",
             "klamm_mirror_late_records",
+            "klamm_tier_backup_age_seconds",
+            "klamm_tier_problems",
+            "klamm_tier_upload_lag_seconds",
         ];
         for name in asked.map(|found| found.as_str()).filter(|name| !optional.contains(name)) {
             let is_told =
