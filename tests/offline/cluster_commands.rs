@@ -98,6 +98,8 @@ fn produce_delivers_its_input_once_despite_a_restart_of_the_broker() {
     writeln!(input, "1").unwrap();
     let mut message = String::new();
     errors.read_line(&mut message).unwrap();
+    assert_eq!(std::mem::take(&mut message), "klamm: created topic log\n");
+    errors.read_line(&mut message).unwrap();
     assert!(message.contains("could not reach a broker") && message.contains("Retrying"), "{message}");
     (2..1000).for_each(|i| writeln!(input, "{i}").unwrap());
     broker.start_again_in_place();
@@ -232,7 +234,9 @@ fn examples(arguments: &[&str]) -> Vec<String> {
 fn the_examples_in_the_help_run() {
     let broker = Broker::start_ours(&[&WITH_ACLS[..], &["num.partitions=2"]].concat());
     let folder = tempfile::tempdir().unwrap();
-    for (name, text) in [("pairs.txt", "a:1\n"), ("receipt.pdf", "%PDF"), ("log", "line\n")] {
+    for (name, text) in
+        [("pairs.txt", "a:1\n"), ("receipt.pdf", "%PDF"), ("log", "line\n"), ("orders.csv", "id,total\n1,2\n")]
+    {
         std::fs::write(folder.path().join(name), text).unwrap();
     }
     std::os::unix::fs::symlink(broker.data(), folder.path().join("klamm-data")).unwrap();
