@@ -103,6 +103,8 @@ pub(super) async fn start_round(
     wait: Duration,
     is_done: impl Fn(&Report, u64) -> bool,
 ) -> Result<Result<Report, Report>, Failure> {
+    // Only the rounds after a flush check the manifests.
+    request_flush(cluster).await?;
     let since = Instant::now();
     let mut next_flush = Duration::ZERO;
     loop {
@@ -110,9 +112,7 @@ pub(super) async fn start_round(
         tokio::time::sleep(POLL_PAUSE).await;
         if since.elapsed() >= next_flush {
             next_flush = 4 * since.elapsed();
-            for (_, reply) in ask_all(&cluster.router(), Query::Flush).await {
-                reply.map(drop).or_else(|error| if error.code().is_some() { Err(error) } else { Ok(()) })?;
-            }
+            request_flush(cluster).await?;
         }
         let waited = since.elapsed();
         let report = current(cluster).await?;
@@ -140,4 +140,11 @@ async fn current(cluster: &Cluster) -> Result<Report, Failure> {
     // Brokers may have left or returned.
     cluster.metadata(Some(Vec::new())).await?;
     Ok(gather(&cluster.router()).await?)
+}
+
+async fn request_flush(cluster: &Cluster) -> Result<(), Failure> {
+    for (_, reply) in ask_all(&cluster.router(), Query::Flush).await {
+        reply.map(drop).or_else(|error| if error.code().is_some() { Err(error) } else { Ok(()) })?;
+    }
+    Ok(())
 }

@@ -114,6 +114,8 @@ impl Session {
         if self.claimed.is_some() && occasion == Occasion::Interval {
             result = result.and(self.sweep_if_due().await);
         }
+        // A flush may have begun meanwhile.
+        self.check_manifest().await?;
         if self.claimed.is_some() {
             self.record_comparison(&self.manifest(), self.manifest().end, 0).await?;
         }
