@@ -86,18 +86,32 @@ pub(super) fn wanted_settings(mirror: &MirrorConfig, source: &[TopicSetting], de
 
 /// The changes that give an existing topic the `wanted` settings. They never shorten the retention of a topic that keeps its records:
 /// this broker's section may be outdated.
-pub(super) fn changes(mirror: &MirrorConfig, current: &Configs, wanted: &Configs) -> SettingChanges {
+pub(super) fn changes(
+    mirror: &MirrorConfig,
+    current: &Configs,
+    wanted: &Configs,
+    defaults: &Configs,
+) -> SettingChanges {
     let removed = current.keys().filter(|name| is_copied(mirror, name) && !wanted.contains_key(*name));
     let set = wanted.iter().filter(|(name, value)| current.get(*name) != Some(value));
     let mut changes: SettingChanges = set.map(|(name, value)| (name.clone(), Some(value.clone()))).collect();
     changes.extend(removed.map(|name| (name.clone(), None)));
     if current.contains_key(Mirrored::KEEPS_RECORDS) {
         // −1 becomes the largest number.
-        let limit = |value: Option<&String>| value?.trim().parse().ok().map(i64::cast_unsigned);
-        changes
-            .retain(|name, value| !name.starts_with("retention.") || limit(value.as_ref()) > limit(current.get(name)));
+        let limit = |name: &str, value: Option<&String>| {
+            value.or(defaults.get(name))?.trim().parse().ok().map(i64::cast_unsigned)
+        };
+        changes.retain(|name, value| {
+            !name.starts_with("retention.") || limit(name, value.as_ref()) > limit(name, current.get(name))
+        });
     }
     changes
+}
+
+/// Whether the "source" is the copy itself, because its address has moved here. Different clusters can have the same id.
+pub(super) fn is_same_copy(current: &Configs, source: &[TopicSetting]) -> bool {
+    let is_equal = |name| source.iter().any(|one| one.name == name && current.get(name) == Some(&one.value));
+    [Mirrored::NAME, Mirrored::FIRST_EPOCH, Mirrored::SYNCED_AT].into_iter().all(is_equal)
 }
 
 /// The settings that make a new topic a mirrored one.
@@ -184,14 +198,23 @@ mod tests {
     fn another_section_can_only_lengthen_the_retention_of_an_archive() {
         let current = configs(&[("mirror.keep.records", "true"), ("retention.ms", "500"), ("retention.bytes", "-1")]);
         for (wanted, count) in [(&[][..], 0), (&[("retention.ms", "9")], 0), (&[("retention.ms", "-1")], 1)] {
-            assert_eq!(changes(&MirrorConfig::new("prod"), &current, &configs(wanted)).len(), count, "{wanted:?}");
+            assert_eq!(
+                changes(&MirrorConfig::new("prod"), &current, &configs(wanted), &configs(&[("retention.ms", "7")]))
+                    .len(),
+                count,
+                "{wanted:?}"
+            );
         }
+        let to_default =
+            changes(&MirrorConfig::new("prod"), &current, &Configs::new(), &configs(&[("retention.ms", "700")]));
+        assert_eq!(to_default, [("retention.ms".into(), None)].into());
     }
 
     #[test]
     fn a_change_keeps_the_settings_that_are_not_copied() {
         let current = configs(&[("segment.ms", "1"), ("flush.messages", "1"), ("mirror.name", "prod")]);
-        let changes = changes(&MirrorConfig::new("prod"), &current, &configs(&[("retention.ms", "2")]));
+        let changes =
+            changes(&MirrorConfig::new("prod"), &current, &configs(&[("retention.ms", "2")]), &Configs::new());
         assert_eq!(changes, [("retention.ms".into(), Some("2".into())), ("segment.ms".into(), None)].into());
     }
 

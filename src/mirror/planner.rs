@@ -85,6 +85,10 @@ impl Planner {
             // Without it, the source's transactional producers would time out instead of failing. The handler logs an error.
             let _ = link.local.create_coordinators(CoordinatorKind::Transaction).await;
         }
+        for (name, _) in topics.iter().filter(|(_, local)| !local.mirrored.state.is_copying()) {
+            // Resuming a stopped topic must not make its old settings current.
+            self.findings.entry(name.clone()).and_modify(|findings| findings.settings_copied_at = None);
+        }
         let Some(source) = link.reachable_source() else { return };
         self.findings.retain(|name, _| source.image.topics.contains_key(name));
         let copied = self.copy_topics(&source, &topics).await;
@@ -116,6 +120,15 @@ impl Planner {
         for (name, settings) in described {
             let Some(original) = source.image.topics.get(&name) else { continue };
             let mut wanted = match settings {
+                Ok(settings)
+                    if topics.get(&name).is_some_and(|local| plan::is_same_copy(&local.topic.configs, &settings)) =>
+                {
+                    problems.insert(
+                        name,
+                        "the source is this cluster itself. Give `brokers` an address of the real source".into(),
+                    );
+                    continue;
+                }
                 Ok(settings) => plan::wanted_settings(&link.config, &settings, &defaults),
                 Err(code) => {
                     problems.insert(name, format!("could not read its settings: {}", Problem::from(code)));
@@ -133,7 +146,7 @@ impl Planner {
             {
                 problems.insert(name.clone(), error.to_string());
             }
-            let changes = plan::changes(&link.config, &local.topic.configs, &wanted.configs);
+            let changes = plan::changes(&link.config, &local.topic.configs, &wanted.configs, &defaults);
             compared.push(name.clone());
             changed.extend((!changes.is_empty()).then_some((name, changes)));
         }

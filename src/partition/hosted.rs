@@ -104,7 +104,8 @@ pub struct Partition {
 /// A high watermark of a mirrored partition that is old enough for its settings, and the next one with its time.
 #[derive(Debug, Default)]
 pub(super) struct AgedEnd {
-    pub(super) aged: i64,
+    pub(super) settings: Option<Arc<LogConfig>>,
+    pub(super) aged: Option<Offset>,
     pub(super) next: Option<(Offset, Instant)>,
 }
 

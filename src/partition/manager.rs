@@ -32,6 +32,9 @@ use std::sync::atomic::AtomicBool;
 use tokio::sync::watch;
 use tracing::{error, warn};
 
+/// For each topic of a mirror: when its settings were last equal to the source's. Only the timestamp counts a machine's sleep.
+pub(super) type ConfirmedSettings = HashMap<String, (tokio::time::Instant, crate::types::TimestampMs)>;
+
 /// The partitions of this broker, and its data directory.
 #[derive(Debug)]
 pub struct PartitionManager {
@@ -57,7 +60,7 @@ pub struct PartitionManager {
     /// Retention and compaction delete nothing: the broker was restored from a bucket, and has not claimed it.
     pub(crate) holds_retention: AtomicBool,
     /// By mirror and topic.
-    pub(super) confirmed_settings: Mutex<HashMap<String, super::replicas::mirror::ConfirmedSettings>>,
+    pub(super) confirmed_settings: Mutex<HashMap<String, ConfirmedSettings>>,
 }
 
 impl PartitionManager {

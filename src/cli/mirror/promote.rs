@@ -118,14 +118,15 @@ fn promotion(topic: &TopicReport, arguments: &Arguments) -> Result<(String, Sett
     let mut changes = new_state(MirrorState::Promoted);
     // A restart loses the record of a failed copy.
     let is_unconfirmed = topic.state.is_copying() && topic.settings_age_ms.is_none();
-    let unconfirmed =
-        is_unconfirmed.then(|| "its settings were not compared with the source's since the broker started".to_owned());
+    let unconfirmed = is_unconfirmed.then(|| {
+        "its settings were not compared with the source's since the broker started or it was resumed".to_owned()
+    });
     if let Some(cause) = retention_risk(topic).or(unconfirmed) {
         if !arguments.force {
             return Err(usage(format!("cannot promote {}: {cause}", topic.name)));
         }
         eprintln!(
-            "klamm: topic {} gets an unlimited retention and min.compaction.lag.ms. Set its limits with `klamm topic alter`",
+            "klamm: topic {} gets an unlimited retention and unlimited compaction lags. Set its limits with `klamm topic alter`",
             printable(&topic.name)
         );
         changes.extend(KEEP_ALL.map(|(name, value)| (name.to_owned(), Some(value.to_string()))));

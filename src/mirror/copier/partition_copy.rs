@@ -22,7 +22,7 @@ use std::sync::Arc;
 use tokio::time::Instant;
 use uuid::Uuid;
 
-const TIERED_UNSYNCED_MS_MAX: i64 = 300_000;
+const UNCOMPACTED_UNSYNCED_MS_MAX: i64 = 300_000;
 
 /// Large enough for a link with a long round trip.
 const FETCH_BYTES_MAX: i32 = 2 << 20;
@@ -378,8 +378,9 @@ impl PartitionCopy {
     /// Whether the source's cleaner may have removed tombstones or markers that belong to records here.
     fn may_lack_deletions(&self, now: TimestampMs) -> bool {
         let Some(compaction) = self.partition.config().compaction else {
-            // A tiered copy refuses the setting if its source becomes compacted.
-            return self.partition.config().tiering.is_enabled() && self.unsynced_ms(now) > TIERED_UNSYNCED_MS_MAX;
+            // A tiered copy refuses the setting if its source becomes compacted. Others exclude it, and still need all markers.
+            let is_at_risk = self.partition.config().tiering.is_enabled() || self.has_open_transaction();
+            return is_at_risk && self.unsynced_ms(now) > UNCOMPACTED_UNSYNCED_MS_MAX;
         };
         let behind_ms = self.unsynced_ms(now);
         behind_ms > unsynced_ms_max(&compaction)

@@ -4,19 +4,16 @@
 //! * until the promotion, the log has only the leader epochs of the source. Those of the partition are higher;
 //! * a response of the source is appended only in the leader epoch, and at the log end, for which it was requested.
 
+use crate::config::LogConfig;
 use crate::partition::ReadError;
-use crate::partition::hosted::Partition;
-use crate::partition::manager::PartitionManager;
+use crate::partition::hosted::{AgedEnd, Partition};
+use crate::partition::manager::{ConfirmedSettings, PartitionManager};
 use crate::record::BatchInfo;
 use crate::storage::FollowError;
 use crate::types::{LeaderEpoch, Offset, TimestampMs};
-use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use tokio::time::Instant;
-
-/// For each topic of a mirror: when its settings were last equal to the source's. Only the timestamp counts a machine's sleep.
-pub(in crate::partition) type ConfirmedSettings = HashMap<String, (Instant, TimestampMs)>;
 
 /// What retention and compaction may remove from a log.
 #[derive(Clone, Copy)]
@@ -54,11 +51,16 @@ impl PartitionManager {
         let (confirmed_at, as_of) =
             *self.confirmed_settings.lock().get(&mirrored.mirror)?.get(partition.topic_partition().topic.as_str())?;
         let mut end = partition.aged_end.lock();
+        let rules = |config: &LogConfig| (config.retention, config.retention_bytes, config.compaction);
+        if end.settings.as_deref().map(rules) != Some(rules(&config)) {
+            // Somebody may have changed them here.
+            *end = AgedEnd { settings: Some(Arc::clone(&config)), ..AgedEnd::default() };
+        }
         if let Some((offset, _)) = end.next.take_if(|(_, at)| *at < confirmed_at) {
-            end.aged = offset.0;
+            end.aged = Some(offset);
         }
         end.next.get_or_insert((partition.log().high_watermark(), Instant::now()));
-        Some(Cleanable { end: Offset(end.aged), as_of })
+        Some(Cleanable { end: end.aged?, as_of })
     }
 }
 

@@ -147,3 +147,16 @@ fn a_directory_is_released_only_after_its_mirror_was_removed() {
     pair.target.stop();
     pair.here.output(&release);
 }
+
+#[test]
+fn a_mirror_whose_address_leads_to_itself_is_not_promoted() {
+    let mut pair = Pair::start("seq 3 | klamm produce orders", "");
+    pair.wait_until_equal(0);
+    let mut files = std::fs::read_dir(pair.target.directory()).unwrap().map(|entry| entry.unwrap().path());
+    let file = files.find(|path| path.extension().is_some_and(|extension| extension == "toml")).unwrap();
+    let text = std::fs::read_to_string(&file).unwrap();
+    std::fs::write(file, text.replace(pair.source.address(), pair.target.address())).unwrap();
+    pair.while_target_is_down("echo 4 | klamm produce orders");
+    wait_for_row(&pair.here, "topics", &json!({"cause": "this cluster itself"}));
+    pair.here.fails("klamm mirror promote prod", 2, "cannot promote orders");
+}
