@@ -90,7 +90,7 @@ fn an_archive_keeps_its_records_while_its_section_says_so() {
 
 #[test]
 fn a_frozen_copy_deletes_nothing_by_a_retention_that_was_raised_meanwhile() {
-    let source = source(&["log.retention.check.interval.ms=50"], "klamm topic create orders witness retention.ms=10s");
+    let source = source(&["log.retention.check.interval.ms=50"], "klamm topic create orders witness retention.ms=20s");
     let pair = Pair::with_source(source, "retention = '1s'");
     pair.there.output("echo 1 | klamm produce orders; echo 1 | klamm produce witness");
     // Each comparison of the settings confirms the records that were there before it.
@@ -101,7 +101,7 @@ fn a_frozen_copy_deletes_nothing_by_a_retention_that_was_raised_meanwhile() {
     pair.target.signal(Signal::STOP);
     pair.there.output("klamm topic alter orders retention.ms=-1");
     let wait_until_expired =
-        |shell: &Shell| wait_for(|| shell.output("klamm consume witness --exit"), String::is_empty);
+        |shell: &Shell| wait_for(|| shell.run("klamm consume witness --exit 2>&1").output, String::is_empty);
     wait_until_expired(&pair.there);
     pair.target.signal(Signal::CONT);
     wait_until_expired(&pair.here);
