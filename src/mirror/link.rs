@@ -158,6 +158,13 @@ impl Link {
             None => Cluster::connect(settings).await?,
         };
         let image = SourceImage::read(&cluster, &self.config).await?;
+        if image.is_same_cluster(&self.local.membership.image()) {
+            // The client has learned the wrong brokers.
+            self.source.send_replace(None);
+            return Err(Error::Usage(
+                "the source is this cluster itself. Give `brokers` an address of the real source".into(),
+            ));
+        }
         if known.is_none_or(|known| known.image != image) {
             self.source.send_replace(Some(Arc::new(Source { cluster, image })));
         }

@@ -108,12 +108,6 @@ pub(super) fn changes(
     changes
 }
 
-/// Whether the "source" is the copy itself, because its address has moved here. Different clusters can have the same id.
-pub(super) fn is_same_copy(current: &Configs, source: &[TopicSetting]) -> bool {
-    let is_equal = |name| source.iter().any(|one| one.name == name && current.get(name) == Some(&one.value));
-    [Mirrored::NAME, Mirrored::FIRST_EPOCH, Mirrored::SYNCED_AT].into_iter().all(is_equal)
-}
-
 /// The settings that make a new topic a mirrored one.
 pub(super) fn first_state(
     mirror: &MirrorConfig,

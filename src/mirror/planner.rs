@@ -120,15 +120,6 @@ impl Planner {
         for (name, settings) in described {
             let Some(original) = source.image.topics.get(&name) else { continue };
             let mut wanted = match settings {
-                Ok(settings)
-                    if topics.get(&name).is_some_and(|local| plan::is_same_copy(&local.topic.configs, &settings)) =>
-                {
-                    problems.insert(
-                        name,
-                        "the source is this cluster itself. Give `brokers` an address of the real source".into(),
-                    );
-                    continue;
-                }
                 Ok(settings) => plan::wanted_settings(&link.config, &settings, &defaults),
                 Err(code) => {
                     problems.insert(name, format!("could not read its settings: {}", Problem::from(code)));

@@ -3,11 +3,12 @@
 use super::problem::Problem;
 use crate::client::{Cluster, Connection, Error, Settings};
 use crate::config::{MirrorConfig, Mirrored};
+use crate::metadata::ClusterImage;
 use crate::types::{LeaderEpoch, TopicId};
 use crate::wire::ErrorCode;
 use kafka_protocol::error::ParseResponseErrorCode;
 use kafka_protocol::messages::{ApiKey, MetadataResponse};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use uuid::Uuid;
 
@@ -20,6 +21,8 @@ const FETCH_VERSION_MIN: i16 = 12;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct SourceImage {
     pub(super) cluster_id: String,
+    /// The advertised hosts and ports.
+    addresses: BTreeSet<(String, i32)>,
     pub(super) topics: BTreeMap<String, SourceTopic>,
 }
 
@@ -77,6 +80,13 @@ impl SourceImage {
         Ok(SourceImage::from(response))
     }
 
+    /// Whether the source's address has moved to this cluster. Different clusters can have the same id.
+    pub(super) fn is_same_cluster(&self, local: &ClusterImage) -> bool {
+        let mut endpoints = local.brokers.values().flat_map(|broker| broker.endpoints.iter());
+        *self.cluster_id == *local.cluster_id.0
+            && endpoints.any(|own| self.addresses.contains(&(own.host.clone(), own.port.into())))
+    }
+
     /// The value of [`Mirrored::SOURCE_ID`] for a copy of this topic.
     pub(super) fn source_id(&self, topic: &SourceTopic) -> String {
         if topic.id.is_nil() { self.cluster_id.clone() } else { TopicId(topic.id).to_string() }
@@ -104,6 +114,7 @@ impl From<MetadataResponse> for SourceImage {
             });
             topics.insert(name.to_string(), SourceTopic { id: topic.topic_id, partitions: partitions.collect() });
         }
-        SourceImage { cluster_id: response.cluster_id.unwrap_or_default().to_string(), topics }
+        let addresses = response.brokers.iter().map(|broker| (broker.host.to_string(), broker.port)).collect();
+        SourceImage { cluster_id: response.cluster_id.unwrap_or_default().to_string(), addresses, topics }
     }
 }

@@ -157,6 +157,6 @@ fn a_mirror_whose_address_leads_to_itself_is_not_promoted() {
     let text = std::fs::read_to_string(&file).unwrap();
     std::fs::write(file, text.replace(pair.source.address(), pair.target.address())).unwrap();
     pair.while_target_is_down("echo 4 | klamm produce orders");
-    wait_for_row(&pair.here, "topics", &json!({"cause": "this cluster itself"}));
-    pair.here.fails("klamm mirror promote prod", 2, "cannot promote orders");
+    wait_for_output(&pair.here, "klamm mirror status prod", "this cluster itself");
+    pair.here.fails("klamm mirror promote prod --timeout 5s", 1, "nothing was promoted");
 }
