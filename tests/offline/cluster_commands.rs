@@ -265,7 +265,8 @@ fn the_examples_in_the_help_run() {
                 let mut child = shell.process_group(0).spawn().unwrap();
                 let follows = example.contains("tail -f")
                     || example.contains("--watch")
-                    || example.contains("klamm consume") && !example.contains("-e") && !example.contains("--last");
+                    || example.contains("klamm consume")
+                        && !["-e", "--last", "--until"].iter().any(|end| example.contains(end));
                 if follows {
                     let mut line = String::new();
                     let is_silent = example.starts_with("tail -f");
