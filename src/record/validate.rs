@@ -49,7 +49,7 @@ pub struct Rules<'a> {
 /// How thoroughly compressed batches are checked. All records of uncompressed ones are checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Strictness {
-    /// Only the header, unless its largest timestamp is out of range.
+    /// Only the header, unless a timestamp may be out of range.
     Header,
     /// All records, decompressed up to `DECOMPRESSED_BYTES_MAX`.
     Full,
@@ -282,7 +282,7 @@ fn check_records(batch: &BatchView<'_>, rules: &Rules<'_>) -> Result<Option<Time
         (_, Strictness::Header)
             if rules.compacted.is_none()
                 && rules.record_bytes_max.is_none()
-                && checker.bounds.hold(info.max_timestamp) =>
+                && checker.bounds.hold_up_to(info.max_timestamp) =>
         {
             return Ok(None);
         }
@@ -450,6 +450,11 @@ impl TimestampBounds {
         };
         let age = self.now.wrapping_sub(timestamp.0);
         timestamp == TimestampMs::NONE || (age <= before && age >= -after)
+    }
+
+    /// Whether all earlier timestamps are allowed too. A header does not have the earliest one of its batch.
+    fn hold_up_to(&self, largest: TimestampMs) -> bool {
+        self.limits.is_none_or(|(before, _)| before >= self.now) && self.hold(largest)
     }
 
     fn describe(&self, timestamp: &str) -> String {

@@ -243,6 +243,14 @@ fn kip_467_records_with_timestamps_out_of_range_are_listed() {
 }
 
 #[test]
+fn an_old_timestamp_is_found_although_the_header_hides_it() {
+    let rules = Rules { timestamp_before_max: Duration::from_secs(3600), strictness: Strictness::Header, ..RULES };
+    let mut builder = BatchBuilder::new(Offset::ZERO).compression(Compression::Gzip);
+    let bytes = builder.append(NOW, None, None, &[]).append(TimestampMs(1), None, None, &[]).build();
+    assert_eq!(validate_produced(&bytes, &rules).unwrap_err().records()[0].index, 1);
+}
+
+#[test]
 fn at_most_a_hundred_records_are_listed() {
     let mut builder = BatchBuilder::new(Offset::ZERO);
     for _ in 0..1000 {
