@@ -139,7 +139,7 @@ impl Report {
             "remote.storage.enable" => finding(
                 Effect::Blocks,
                 format!("topics have tiered storage: {}", listed(&topics)),
-                "Klamm cannot read their remote records. Copy them to topics without it (`klamm topic copy`)",
+                "Klamm cannot read their remote records. Mirror the cluster instead (`klamm mirror check`)",
             ),
             _ => finding(
                 Effect::First,
