@@ -71,13 +71,15 @@ fn a_broker_without_a_url_and_a_tiered_topic_exclude_each_other() {
     let bucket = Bucket::new();
     let cluster = quick_cluster();
     let controller = in_memory(cluster.node(CONTROLLER)).start();
-    let one = with_bucket(in_memory(cluster.node(1)), &bucket.url()).start();
     let mut two = in_memory(cluster.node(2)).start();
+    let one = with_bucket(in_memory(cluster.node(1)), &bucket.url()).start();
     let shell = shell(&one);
     shell.fails("klamm topic create events -c remote.storage.enable=true", 1, "broker 2 has no url in [tier]");
 
     two.stop();
     let mut two = with_bucket(cluster.node(2), &bucket.url()).in_directory(two.into_directory()).start();
+    in_memory(cluster.node(3)).expect_failure();
+    assert!(controller.log().contains("all other brokers have one"));
     shell.output("klamm topic create events -c remote.storage.enable=true");
     wait_until_healthy(&two);
     two.stop();
