@@ -107,7 +107,7 @@ fn decide_change(
     };
     let mut configs = match change.others {
         OtherOverrides::Keep => before.clone(),
-        OtherOverrides::Remove => mirrors::internal_settings(&before),
+        OtherOverrides::Remove => mirrors::lasting_settings(&before),
     };
     for (name, operation) in &change.operations {
         apply(&mut configs, name, operation, list_default)?;

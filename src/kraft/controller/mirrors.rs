@@ -59,9 +59,15 @@ pub(super) fn set_first_epoch(configs: &Configs, partitions: &mut [PartitionRegi
     }
 }
 
-/// The settings that stay when a request replaces all. DescribeConfigs omits them, so its sender cannot repeat them.
-pub(super) fn internal_settings(configs: &Configs) -> Configs {
-    Mirrored::SETTINGS.iter().filter_map(|name| Some(((*name).to_owned(), configs.get(*name)?.clone()))).collect()
+/// The settings that stay when a request replaces all: those that DescribeConfigs omits, and the limits that an archive got from its mirror.
+pub(super) fn lasting_settings(configs: &Configs) -> Configs {
+    let is_archive =
+        Mirrored::from_configs(configs).is_some_and(|mirrored| mirrored.is_read_only() && mirrored.keeps_records);
+    let mut lasting = configs.clone();
+    lasting.retain(|name, _| {
+        Mirrored::SETTINGS.contains(&name.as_str()) || (is_archive && name.starts_with("retention."))
+    });
+    lasting
 }
 
 /// Checks a change of a topic's settings.
@@ -100,6 +106,18 @@ mod tests {
     fn configs(state: &str) -> Configs {
         let fixed = FIXED.map(|name| (name.to_owned(), "1".to_owned()));
         fixed.into_iter().chain([(Mirrored::STATE.to_owned(), state.to_owned())]).collect()
+    }
+
+    #[test]
+    fn only_an_archive_keeps_its_retention_when_all_settings_are_replaced() {
+        for (state, keeps_records, stays) in
+            [("copying", "true", true), ("copying", "false", false), ("promoted", "true", false)]
+        {
+            let mut configs = configs(state);
+            configs.insert(Mirrored::KEEPS_RECORDS.into(), keeps_records.into());
+            configs.insert("retention.ms".into(), "-1".into());
+            assert_eq!(lasting_settings(&configs).contains_key("retention.ms"), stays, "{configs:?}");
+        }
     }
 
     #[test]
