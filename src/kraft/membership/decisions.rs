@@ -5,6 +5,7 @@ use super::{ClusterMembership, REQUEST_TIMEOUT};
 use crate::client::{Error, Refused, check, quorum_request, text};
 use crate::types::{PartitionIndex, TopicId};
 use crate::wire::ErrorCode;
+use crate::wire::guard::check_response;
 use bytes::{BufMut, Bytes, BytesMut};
 use kafka_protocol::messages::assign_replicas_to_dirs_request::{DirectoryData, PartitionData, TopicData};
 use kafka_protocol::messages::{
@@ -79,7 +80,8 @@ impl ClusterMembership {
             }
         };
         let decoded = ResponseHeader::decode(&mut response, CreateTopicsResponse::header_version(VERSION))
-            .and_then(|_| CreateTopicsResponse::decode(&mut response, VERSION));
+            .and_then(|_| Ok(check_response(CreateTopicsRequest::KEY, VERSION, &response)?))
+            .and_then(|()| CreateTopicsResponse::decode(&mut response, VERSION));
         decoded
             .map_err(|error| Error::Unreadable { address: "the active controller".into(), reason: error.to_string() })
     }

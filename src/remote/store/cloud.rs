@@ -152,6 +152,9 @@ fn s3_builder(options: ClientOptions) -> Result<AmazonS3Builder, String> {
         if is_word && !value.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'"') {
             return Err(format!("{name} contains white space, quotes or characters outside ASCII"));
         }
+        if name.ends_with("CONTENT_TYPE") && value.contains(char::is_control) {
+            return Err("AWS_DEFAULT_CONTENT_TYPE contains a line break or another control character".into());
+        }
         if is_endpoint {
             endpoint = Some(value.clone());
         }
