@@ -90,6 +90,7 @@ pub(super) struct Compared {
     pub(super) complete_at: Option<TimestampMs>,
     pub(super) diverging: i64,
     pub(super) expiring: i64,
+    pub(super) has_set_aside: bool,
 }
 
 pub(super) fn key_of(partition: &Partition) -> Key {
@@ -223,6 +224,7 @@ impl Context {
         report.pending_bytes =
             positions.high_watermark.bytes.saturating_sub(compared.end_bytes).min(report.local_bytes);
         report.diverging = compared.diverging;
+        report.set_aside = compared.has_set_aside.into();
         report.expiring = compared.expiring;
         if self.config.backup && compared.access.generation().is_some() {
             let has_all = partition

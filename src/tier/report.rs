@@ -49,6 +49,8 @@ pub struct TopicReport {
     /// The offsets that a claim would set aside, and those that retention would delete then.
     pub diverging: i64,
     pub expiring: i64,
+    /// The partitions whose leader has lost records that the bucket still has.
+    pub set_aside: usize,
     pub problem: Option<String>,
 }
 
@@ -137,6 +139,7 @@ impl TopicReport {
         self.pending_bytes += other.pending_bytes;
         self.lag_ms = self.lag_ms.max(other.lag_ms);
         self.diverging += other.diverging;
+        self.set_aside += other.set_aside;
         self.expiring += other.expiring;
         self.problem = self.problem.take().or(other.problem);
     }

@@ -191,6 +191,7 @@ impl Session {
             complete_at: self.complete_at.or(manifest.complete_at),
             diverging: manifest.end.0 - end.0,
             expiring,
+            has_set_aside: manifest.set_aside_end > Some(manifest.log_start),
         };
         self.update_status(|status| status.compared = Some(compared));
         Ok(())
