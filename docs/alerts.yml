@@ -135,6 +135,12 @@ groups:
         annotations:
           summary: "Mirror {{ $labels.mirror }} is {{ $value | humanizeDuration }} behind in topic {{ $labels.topic }}"
           description: A loss of the source would lose these records. Check the network, the mirror's rate, and its quota at the source.
+      - alert: KlammCleanupPaused
+        expr: max without (topic) (klamm_mirror_cleanup_paused) > 0
+        for: 15m
+        annotations:
+          summary: "Topics of mirror {{ $labels.mirror }} keep growing since their forced promotion"
+          description: Check their retention and cleanup policy, then run `klamm mirror approve`.
       - alert: KlammSourceStillWritten
         expr: klamm_mirror_late_records > 0
         annotations:

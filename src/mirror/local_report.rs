@@ -113,6 +113,7 @@ fn stored(local: &LocalCluster, LocalTopic { topic, mirrored }: &LocalTopic) -> 
         led: led.len(),
         writable: led.iter().filter(|partition| !partition.leads_mirror()).count(),
         problem,
+        is_forced: mirrored.is_forced,
         open_transactions: open_transactions.collect(),
         ..TopicReport::default()
     }

@@ -33,6 +33,7 @@ pub mod query;
 pub mod report;
 mod source;
 pub mod status;
+mod stored_times;
 mod used_ids;
 
 pub use local::LocalCluster;

@@ -10,10 +10,10 @@ use super::plan::{self, Configs};
 use super::problem::{Problem, StopCause};
 use super::query::FROM_MIRROR_TAG;
 use super::source::SourceImage;
-use super::{access, status, used_ids};
+use super::{access, stored_times, used_ids};
 use crate::client::admin::SettingChanges;
 use crate::client::{Destination, Error, Partition, check, topic_name};
-use crate::config::{LogConfig, MirrorState, Mirrored};
+use crate::config::{MirrorState, Mirrored};
 use crate::kraft::controller::NewTopic;
 use crate::types::TopicId;
 use crate::wire::ErrorCode;
@@ -93,9 +93,10 @@ impl Planner {
         self.findings.retain(|name, _| source.image.topics.contains_key(name));
         let copied = self.copy_topics(&source, &topics).await;
         let stopped = self.stop_absent_topics(&source, &topics).await;
-        let renewed = self.renew_synced_times(&topics).await;
+        let renewed = stored_times::renew_synced(&link, &topics).await;
+        let begun = stored_times::remove_starts(&link, &topics).await;
         self.count_late_records(&source, &topics).await;
-        link.record_result(Duty::Topics, copied.and(stopped).and(renewed));
+        link.record_result(Duty::Topics, copied.and(stopped).and(renewed).and(begun));
         // Afterwards, the rules of this cluster are the operator's.
         let is_finished = !topics.is_empty() && topics.values().all(|local| !local.mirrored.is_read_only());
         let from = source.cluster.router();
@@ -305,30 +306,6 @@ impl Planner {
             }
         }
         Ok(())
-    }
-
-    /// Stores when compacted topics were last complete, for their next leaders.
-    async fn renew_synced_times(&self, topics: &Topics) -> Result<(), Error> {
-        let local = &self.link.local;
-        let now = local.now();
-        let mut due = Vec::new();
-        for (name, LocalTopic { topic, mirrored }) in topics.iter().filter(|(_, one)| one.mirrored.state.is_copying()) {
-            let config = LogConfig::resolve(&topic.configs, &local.partitions.config());
-            let Some(compaction) = config.ok().and_then(|config| config.compaction) else { continue };
-            let next = mirrored.synced_at.0.saturating_add(plan::unsynced_ms_max(&compaction) / 4);
-            due.extend((next <= now.0).then_some((name, next)));
-        }
-        if due.is_empty() {
-            return Ok(());
-        }
-        let status = status::gather(&local.router).await?.remove(&self.link.config.name).unwrap_or_default();
-        let changes = due.into_iter().filter_map(|(name, next)| {
-            let report = status.topics.get(name).filter(|report| report.lag().is_some())?;
-            let synced_at = Some(now.0 - report.progress.unsynced_ms).filter(|at| *at >= next)?;
-            Some((name.clone(), SettingChanges::from([(Mirrored::SYNCED_AT.into(), Some(synced_at.to_string()))])))
-        });
-        let changes: Vec<_> = changes.collect();
-        local.admin().alter_all_topics(&changes).await
     }
 
     /// Finds the promoted topics to which somebody has written at the source.

@@ -4,6 +4,8 @@
 
 use serde::{Deserialize, Serialize};
 
+const CLEANUP_PAUSED: &str = "retention and compaction are paused. Check the settings, then run `klamm mirror approve`";
+
 /// One broker's part of a mirror.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -50,6 +52,8 @@ pub struct TopicReport {
     pub settings_age_ms: Option<i64>,
     /// After a promotion: the number of offsets at the source that were not copied.
     pub late_records: i64,
+    /// Whether retention and compaction are paused since a forced promotion.
+    pub is_forced: bool,
 }
 
 /// The stage of a topic. If brokers disagree, the first one in this order is shown.
@@ -138,9 +142,12 @@ impl TopicReport {
         self.problem.clone().or_else(|| self.progress.problem.clone()).or_else(|| (count > 0).then(late))
     }
 
-    /// The [cause](TopicReport::cause), and facts that need no action.
+    /// The [cause](TopicReport::cause), and further facts.
     pub fn remarks(&self) -> Vec<String> {
         let mut remarks = Vec::from_iter(self.cause());
+        if self.is_forced {
+            remarks.push(CLEANUP_PAUSED.into());
+        }
         if self.progress.missed > 0 {
             remarks.push(format!("the source deleted {} offsets before they were copied", self.progress.missed));
         }
@@ -160,6 +167,7 @@ impl TopicReport {
         self.local_partitions = self.local_partitions.max(other.local_partitions);
         self.led += other.led;
         self.writable += other.writable;
+        self.is_forced |= other.is_forced;
         self.is_at_source |= other.is_at_source;
         self.problem = self.problem.take().or(other.problem);
         self.progress.merge(other.progress);

@@ -59,7 +59,8 @@ impl MirrorStatus {
         let is_known = |topic: &TopicReport| {
             (topic.state == TopicState::Copying && topic.lag().is_some()) || topic.state == TopicState::Promoted
         };
-        self.problems.is_empty() && self.topics.values().all(|topic| topic.cause().is_none() && is_known(topic))
+        self.problems.is_empty()
+            && self.topics.values().all(|topic| topic.cause().is_none() && !topic.is_forced && is_known(topic))
     }
 
     fn add(&mut self, broker: i32, report: MirrorReport) {

@@ -499,13 +499,14 @@ impl Partition {
     pub(super) fn delete_old_segments(
         &self,
         now: TimestampMs,
-        expired_end_max: Offset,
+        mut cleanable: Option<storage::Cleanable>,
     ) -> Result<usize, storage::Error> {
-        let deleted = if self.check_leader(None).is_ok() && !self.refuses_records() {
-            self.log.delete_segments(now, expired_end_max)
-        } else {
-            self.log.delete_old_segments_as_follower(now)
-        };
+        if let Some(cleanable) = &mut cleanable
+            && (self.check_leader(None).is_err() || self.refuses_records())
+        {
+            cleanable.end = self.log.log_start();
+        }
+        let deleted = self.log.delete_segments(now, cleanable.as_ref());
         // Readers below the new log start, or of a log that has failed, must get an error.
         if !matches!(deleted, Ok(0)) {
             self.wake_all();

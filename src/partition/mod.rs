@@ -47,7 +47,6 @@ pub use replicas::follower::{Branch, Continuation, FetchState, FetchedRecords};
 pub use replicas::follower_state::{Fetcher, IsrChange, IsrChangeResult};
 pub use replicas::isr_queue::IsrCriteria;
 pub use replicas::link_faults::{LinkFaults, Missing, Remedy};
-pub(crate) use replicas::mirror::Cleanable;
 pub use replicas::truncation::FollowerTruncation;
 pub use topic_cursor::TopicCursor;
 pub use transactions::MarkerError;

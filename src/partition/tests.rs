@@ -5,7 +5,7 @@ use crate::config::{BrokerConfig, LogConfig};
 use crate::metadata::{PartitionRegistration, Placement};
 use crate::record::{BatchBuilder, BatchInfo};
 use crate::runtime::Clock;
-use crate::storage::DataDirectory;
+use crate::storage::{Cleanable, DataDirectory};
 use crate::types::{
     BrokerId, LeaderEpoch, Offset, PartitionEpoch, PartitionIndex, TimestampMs, TopicId, TopicName, TopicPartition,
 };
@@ -84,7 +84,7 @@ fn another_replicas_deletion_is_repeated_only_as_far_as_the_logs_are_equal() {
 fn only_the_leader_raises_the_requested_start_of_a_follower() {
     let (_root, partition) = follower();
     partition.log().lock().set_config(LogConfig { retention_bytes: Some(0), ..BrokerConfig::default().log });
-    partition.delete_old_segments(NOW, Offset(i64::MAX)).unwrap();
+    partition.delete_old_segments(NOW, Some(Cleanable::all(partition.config().clone()))).unwrap();
     assert_eq!((partition.log_start(), partition.requested_start()), (Offset(2), Offset(0)));
     assert!(!partition.has_unsaved_log_start());
     partition.follow_log_start(Offset(1));
@@ -97,7 +97,7 @@ fn a_follower_deletes_by_age_only_what_its_leader_has_deleted() {
     let (_root, partition) = follower();
     for leader_start in [0, 1, 2].map(Offset) {
         partition.follow_log_start(leader_start);
-        partition.delete_old_segments(NEXT_YEAR, Offset(i64::MAX)).unwrap();
+        partition.delete_old_segments(NEXT_YEAR, Some(Cleanable::all(partition.config().clone()))).unwrap();
         assert_eq!(partition.log_start(), leader_start);
     }
     assert_eq!(partition.size_bytes(), 0, "the active segment is deleted too");
@@ -109,7 +109,7 @@ fn a_leader_deletes_by_age_unless_it_was_replaced() {
     partition.apply_metadata(&state(5, &[1, 2]), LOCAL).unwrap();
     for (newer_epoch, log_start) in [(Some(LeaderEpoch(6)), 0), (None, 2)] {
         partition.set_newer_epoch(newer_epoch);
-        partition.delete_old_segments(NEXT_YEAR, Offset(i64::MAX)).unwrap();
+        partition.delete_old_segments(NEXT_YEAR, Some(Cleanable::all(partition.config().clone()))).unwrap();
         assert_eq!(partition.log_start(), Offset(log_start));
     }
 }
@@ -118,7 +118,7 @@ fn a_leader_deletes_by_age_unless_it_was_replaced() {
 fn an_eligible_replica_whose_records_have_all_expired_keeps_its_end() {
     let (_root, partition) = follower();
     partition.apply_metadata(&state(5, &[1, 2]), LOCAL).unwrap();
-    partition.delete_old_segments(NEXT_YEAR, Offset(i64::MAX)).unwrap();
+    partition.delete_old_segments(NEXT_YEAR, Some(Cleanable::all(partition.config().clone()))).unwrap();
     let outside_isr = |epoch, eligible| PartitionRegistration {
         isr: state(epoch, &[2]).isr,
         placement: Arc::new(Placement { eligible, ..Placement::default() }),
@@ -314,4 +314,33 @@ fn the_epoch_of_a_leader_whose_records_were_all_deleted_is_saved_at_once() {
     assert_eq!(saved_epochs(&root), ["5 2"]);
     partition.apply_metadata(&state(6, &[1, 2]), LOCAL).unwrap();
     assert_eq!(saved_epochs(&root), ["6 2"]);
+}
+
+#[test]
+fn a_late_response_of_a_mirrors_source_is_not_appended() {
+    let (_root, partition) = follower();
+    let set_state = |state: &str| {
+        let configs = [("mirror.name".to_owned(), "prod".to_owned()), ("mirror.state".to_owned(), state.to_owned())];
+        partition.set_config(Arc::new(BrokerConfig::default().log.with_mirror(&configs.into())));
+    };
+    let append = |epoch, end| {
+        let batch = BatchBuilder::new(Offset(end)).leader_epoch(LeaderEpoch(4)).append(NOW, None, None, &[]).build();
+        partition.append_mirrored(LeaderEpoch(epoch), Offset(end), &batch, NOW).unwrap()
+    };
+    set_state("copying");
+    partition.apply_metadata(&state(100, &[1]), LOCAL).unwrap();
+    assert_eq!([append(99, 2), append(100, 1), append(100, 2)], [false, false, true]);
+    set_state("promoted");
+    partition.apply_metadata(&state(100, &[1]), LOCAL).unwrap();
+    assert!(!append(100, 3));
+}
+
+#[test]
+fn a_round_of_retention_keeps_the_settings_with_which_it_began() {
+    let (_root, partition) = follower();
+    let cleanable = Cleanable::all(partition.config().clone());
+    partition.log().lock().set_config(LogConfig { retention_bytes: Some(0), ..BrokerConfig::default().log });
+    for cleanable in [Some(cleanable), None] {
+        assert_eq!(partition.delete_old_segments(NOW, cleanable).unwrap(), 0);
+    }
 }

@@ -50,6 +50,7 @@ pub use directory::stray_files::StrayFiles;
 pub use directory::{DataDirectory, Truncated, Truncation};
 pub use error::{AppendError, Error, LogReadError};
 pub use log::appender::Appender;
+pub(crate) use log::cleanable::Cleanable;
 pub use log::follower::FollowError;
 pub use log::leader_batch::{LeaderBatch, Outcome, TransactionRole};
 pub use log::positions::{Bound, Position, Positions};

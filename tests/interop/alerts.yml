@@ -146,6 +146,7 @@ tests:
       - {series: 'klamm_mirror_topic_failing{mirror="stopped", topic="a"}', values: "1x20"}
       - {series: 'klamm_mirror_lag_seconds{mirror="slow", topic="a"}', values: "0+30x20"}
       - {series: 'klamm_mirror_lag_seconds{mirror="fine", topic="a"}', values: "1x20"}
+      - {series: 'klamm_mirror_cleanup_paused{mirror="forced", topic="a"}', values: "1x20"}
       - {series: 'klamm_mirror_late_records{mirror="promoted", topic="a"}', values: "0x18 3 3"}
     promql_expr_test:
       - expr: count by (alertname, mirror) (ALERTS{alertstate="firing"})
@@ -154,6 +155,7 @@ tests:
           - {labels: '{alertname="KlammMirrorFails", mirror="unreachable"}', value: 1}
           - {labels: '{alertname="KlammMirrorFails", mirror="stopped"}', value: 1}
           - {labels: '{alertname="KlammMirrorLags", mirror="slow"}', value: 1}
+          - {labels: '{alertname="KlammCleanupPaused", mirror="forced"}', value: 1}
           - {labels: '{alertname="KlammSourceStillWritten", mirror="promoted"}', value: 1}
 
   - name: buckets

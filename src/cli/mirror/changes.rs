@@ -1,4 +1,4 @@
-//! `klamm mirror resume`, `reset` and `remove`.
+//! `klamm mirror approve`, `resume`, `reset` and `remove`.
 
 use super::status::{find, select};
 use crate::cli::output::{named, report_done};
@@ -10,6 +10,44 @@ use crate::config::{MirrorState, Mirrored};
 use crate::mirror::report::{TopicReport, TopicState};
 use crate::runtime::Clock;
 use std::process::ExitCode;
+
+/// The settings that decide which records a topic deletes.
+const LIMITS: [&str; 3] = ["cleanup.policy", "retention.bytes", "retention.ms"];
+
+pub(super) async fn approve(
+    cluster: &Cluster,
+    mirror: &str,
+    topics: &[String],
+    confirmation: Confirmation,
+) -> Result<ExitCode, Failure> {
+    let status = find(cluster, mirror).await?;
+    let mut topics = select(&status, topics, &[TopicState::Promoted])?;
+    topics.retain(|topic| topic.is_forced);
+    if topics.is_empty() {
+        report_done("no topic waits for an approval");
+        return Ok(ExitCode::SUCCESS);
+    }
+    let forced: Vec<&str> = topics.iter().map(|topic| topic.name.as_str()).collect();
+    let mut lines = Vec::new();
+    for (topic, settings) in cluster.admin().topic_settings(&forced).await? {
+        if let Err(code) = &settings {
+            check(code.code(), None, "could not read the settings of a topic")?;
+        }
+        let limits = settings.iter().flatten().filter(|setting| LIMITS.contains(&setting.name.as_str()));
+        let limits: Vec<_> = limits.map(|setting| format!("{}={}", setting.name, setting.value)).collect();
+        lines.push(format!("{topic}: {}", limits.join(" ")));
+    }
+    lines.push(
+        "Records beyond these limits are deleted at once. To change a limit, run `klamm topic alter` first.".into(),
+    );
+    if confirmation.confirm(&lines.join("\n"), "Apply these settings?")? {
+        let removal = SettingChanges::from([(Mirrored::FORCED.into(), None)]);
+        let changes: Vec<_> = names(&topics).into_iter().map(|topic| (topic, removal.clone())).collect();
+        cluster.admin().alter_all_topics(&changes).await?;
+        report_done(format_args!("approved {}", named("topic", &names(&topics))));
+    }
+    Ok(ExitCode::SUCCESS)
+}
 
 pub(super) async fn resume(
     cluster: &Cluster,
@@ -81,6 +119,12 @@ pub(super) async fn remove(cluster: &Cluster, mirror: &str) -> Result<ExitCode, 
     if let Some(topic) = status.topics.values().find(|topic| !topic.is_writable()) {
         return Err(usage(format!(
             "topic {} is not promoted, or lacks a leader: promote or delete it first",
+            topic.name
+        )));
+    }
+    if let Some(topic) = status.topics.values().find(|topic| topic.is_forced) {
+        return Err(usage(format!(
+            "topic {} was promoted by force: run `klamm mirror approve {mirror}` first",
             topic.name
         )));
     }

@@ -30,6 +30,8 @@ pub(super) enum Command {
     },
     /// Wait until the copy is complete, then let producers write to it.
     Promote(promote::Arguments),
+    /// Let retention and compaction continue after a forced promotion.
+    Approve(Selection),
     /// Compare stopped topics with the source again, or cancel an unfinished promotion.
     Resume(Selection),
     /// Delete the copies of topics, so that the mirror copies them again.
@@ -46,7 +48,7 @@ pub(super) enum Command {
 pub(super) struct Selection {
     /// Name of the mirror.
     mirror: String,
-    /// Names of its topics [default: all that are stopped]
+    /// Names of its topics [default: all that wait for this command]
     #[arg(value_name = "TOPIC")]
     topics: Vec<String>,
     #[command(flatten)]
@@ -62,6 +64,9 @@ pub(super) fn run(arguments: &ClusterCommand<Command>) -> ExitCode {
         Command::Check { mirror, .. } => check::at_broker(cluster, mirror, output).await,
         Command::Status { mirror } => status::print(cluster, mirror.as_deref(), output).await,
         Command::Promote(promotion) => promote::run(cluster, promotion, output).await,
+        Command::Approve(Selection { mirror, topics, confirmation }) => {
+            changes::approve(cluster, mirror, topics, *confirmation).await
+        }
         Command::Resume(Selection { mirror, topics, confirmation }) => {
             changes::resume(cluster, mirror, topics, *confirmation).await
         }

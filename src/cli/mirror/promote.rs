@@ -9,7 +9,7 @@ use crate::cli::output::{Output, Table, cells};
 use crate::cli::{Confirmation, FAILED, Failure, printable, units, usage};
 use crate::client::Cluster;
 use crate::client::admin::SettingChanges;
-use crate::config::MirrorState;
+use crate::config::{MirrorState, Mirrored};
 use crate::mirror::report::{TopicReport, TopicState};
 use crate::mirror::status::MirrorStatus;
 use crate::types::parse_duration;
@@ -20,15 +20,6 @@ use tokio::time::{Instant, sleep};
 
 /// For how long the source must have had no new record.
 const QUIET_MS_MIN: i64 = 3000;
-const RETENTION_WARNING: &str = "After the promotion, each topic's retention deletes old records again. Topics that have stopped, or \
-                                 whose settings could not be copied, are neither limited nor compacted.";
-/// Settings with which nothing is deleted. Applications check the cleanup policy, so that stays.
-const KEEP_ALL: [(&str, i64); 4] = [
-    ("retention.ms", -1),
-    ("retention.bytes", -1),
-    ("min.compaction.lag.ms", i64::MAX),
-    ("max.compaction.lag.ms", i64::MAX),
-];
 const POLL_PAUSE: Duration = Duration::from_millis(200);
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -42,7 +33,8 @@ pub(in crate::cli) struct Arguments {
     /// Names of its topics [default: all]
     #[arg(value_name = "TOPIC")]
     topics: Vec<String>,
-    /// Do not wait for the source. Records that are not copied stay behind, and open transactions are aborted.
+    /// Do not wait for the source. Records that are not copied stay behind, open transactions are aborted, and retention and
+    /// compaction pause.
     #[arg(long)]
     force: bool,
     /// Give up after this time.
@@ -84,6 +76,13 @@ pub(super) async fn run(cluster: &Cluster, arguments: &Arguments, output: Output
         eprintln!("klamm: topic {} is new or missing, and was not promoted", printable(new));
     }
     output.print(&summary(&status, &all))?;
+    if arguments.force && !pending.is_empty() {
+        eprintln!(
+            "klamm: retention and compaction are paused, because the settings may be outdated. Check them, then run \
+             `klamm mirror approve {}`",
+            printable(&arguments.mirror)
+        );
+    }
     let is_done = wait(cluster, arguments, |status| {
         let waiting = all.iter().find(|name| !status.topics.get(*name).is_some_and(TopicReport::is_writable))?;
         Some(format!("{waiting} is promoted, but a partition has no leader or too few replicas yet"))
@@ -102,13 +101,12 @@ fn confirm(arguments: &Arguments, status: &MirrorStatus, pending: &[&TopicReport
         return Err(usage(format!("cannot promote {}: {reason}. To promote other topics, name them", topic.name)));
     }
     let line = |topic: &&TopicReport| {
-        format!("{}: {}\n", topic.name, obstacle(topic).as_deref().unwrap_or("complete at the last contact"))
+        format!("{}: {}", topic.name, obstacle(topic).as_deref().unwrap_or("complete at the last contact"))
     };
     if arguments.confirmation.dry_run || (arguments.force && !pending.is_empty()) {
-        return arguments.confirmation.confirm(
-            &topics.iter().map(line).chain([RETENTION_WARNING.into()]).collect::<String>(),
-            "Promote them as they are?",
-        );
+        return arguments
+            .confirmation
+            .confirm(&topics.iter().map(line).collect::<Vec<_>>().join("\n"), "Promote them as they are?");
     }
     Ok(true)
 }
@@ -116,20 +114,10 @@ fn confirm(arguments: &Arguments, status: &MirrorStatus, pending: &[&TopicReport
 /// The change that promotes a topic.
 fn promotion(topic: &TopicReport, arguments: &Arguments) -> Result<(String, SettingChanges), Failure> {
     let mut changes = new_state(MirrorState::Promoted);
-    // A restart loses the record of a failed copy.
-    let is_unconfirmed = topic.state.is_copying() && topic.settings_age_ms.is_none();
-    let unconfirmed = is_unconfirmed.then(|| {
-        "its settings were not compared with the source's since the broker started or it was resumed".to_owned()
-    });
-    if let Some(cause) = retention_risk(topic).or(unconfirmed) {
-        if !arguments.force {
-            return Err(usage(format!("cannot promote {}: {cause}", topic.name)));
-        }
-        eprintln!(
-            "klamm: topic {} gets an unlimited retention and unlimited compaction lags. Set its limits with `klamm topic alter`",
-            printable(&topic.name)
-        );
-        changes.extend(KEEP_ALL.map(|(name, value)| (name.to_owned(), Some(value.to_string()))));
+    if arguments.force {
+        changes.insert(Mirrored::FORCED.into(), Some("true".into()));
+    } else if let Some(cause) = retention_risk(topic) {
+        return Err(usage(format!("cannot promote {}: {cause}", topic.name)));
     }
     Ok((topic.name.clone(), changes))
 }

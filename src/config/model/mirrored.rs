@@ -27,12 +27,16 @@ pub struct Mirrored {
     pub source_id: String,
     /// The first leader epoch of its partitions. Copied batches have lower ones.
     pub first_epoch: LeaderEpoch,
-    /// The timestamp at which an empty partition begins.
+    /// The timestamp at which an empty partition begins, until all partitions have begun.
     pub start: Option<TimestampMs>,
     /// A time at which the copy was empty or complete.
     pub synced_at: TimestampMs,
     /// Whether its own retention applies instead of the source's log start.
     pub keeps_records: bool,
+    /// Whether it was promoted by force, and its settings were not approved since.
+    pub is_forced: bool,
+    /// Its own `delete.retention.ms`. The source may use it even if the copy is not compacted.
+    pub marker_retention_ms: Option<i64>,
     /// Why it was stopped.
     pub stop_cause: Option<String>,
 }
@@ -66,8 +70,9 @@ impl Mirrored {
     pub(crate) const START: &str = "mirror.start.timestamp";
     pub(crate) const SYNCED_AT: &str = "mirror.synced.timestamp";
     pub(crate) const KEEPS_RECORDS: &str = "mirror.keep.records";
+    pub(crate) const FORCED: &str = "mirror.forced";
     pub(crate) const STOP_CAUSE: &str = "mirror.stop.cause";
-    pub(crate) const SETTINGS: [&str; 9] = [
+    pub(crate) const SETTINGS: [&str; 10] = [
         Self::NAME,
         Self::STATE,
         Self::SOURCE_ID,
@@ -76,6 +81,7 @@ impl Mirrored {
         Self::START,
         Self::SYNCED_AT,
         Self::KEEPS_RECORDS,
+        Self::FORCED,
         Self::STOP_CAUSE,
     ];
 
@@ -83,6 +89,7 @@ impl Mirrored {
     pub fn from_configs(configs: &BTreeMap<String, String>) -> Option<Mirrored> {
         let text = |name| configs.get(name).map(|value| value.trim());
         let time = |name| text(name)?.parse().ok().map(TimestampMs);
+        let flag = |name| text(name).is_some_and(|value| value.eq_ignore_ascii_case("true"));
         let mirror = text(Self::NAME)?.to_owned();
         let state = MirrorState::ALL.into_iter().find(|state| Some(state.name()) == text(Self::STATE));
         Some(Mirrored {
@@ -92,7 +99,9 @@ impl Mirrored {
             first_epoch: LeaderEpoch(text(Self::FIRST_EPOCH).and_then(|epoch| epoch.parse().ok()).unwrap_or(0)),
             start: time(Self::START),
             synced_at: time(Self::SYNCED_AT).unwrap_or(TimestampMs(0)),
-            keeps_records: text(Self::KEEPS_RECORDS).is_some_and(|value| value.eq_ignore_ascii_case("true")),
+            keeps_records: flag(Self::KEEPS_RECORDS),
+            is_forced: flag(Self::FORCED),
+            marker_retention_ms: text("delete.retention.ms").and_then(|ms| ms.parse().ok()),
             stop_cause: text(Self::STOP_CAUSE).map(str::to_owned),
         })
     }
@@ -107,8 +116,13 @@ impl Mirrored {
         self.state.is_copying() && !self.keeps_records
     }
 
+    /// Whether retention and compaction wait for an operator. The topic may be the only copy, with outdated settings.
+    pub fn is_cleanup_paused(&self) -> bool {
+        self.is_forced || self.state == MirrorState::Stopped
+    }
+
     /// Whether `retention.ms` and `retention.bytes` apply. Otherwise they could delete what the source has, or has lost.
     pub(super) fn has_own_retention(&self) -> bool {
-        !self.is_read_only() || (self.keeps_records && self.state.is_copying())
+        !self.is_cleanup_paused() && !self.follows_log_start()
     }
 }

@@ -34,6 +34,9 @@ pub(super) fn write(page: &mut Page<'_>, running: &RunningBroker) -> fmt::Result
         (topic.state != TopicState::Promoted)
             .then_some(f64::from(topic.state != TopicState::Copying || topic.cause().is_some()))
     })?;
+    of_topics("klamm_mirror_cleanup_paused", "1 if a forced promotion has paused retention and compaction", |topic| {
+        (topic.state == TopicState::Promoted).then_some(f64::from(topic.is_forced))
+    })?;
     of_topics("klamm_mirror_late_records", "Offsets at the source that a promoted topic lacks", |topic| {
         (topic.state == TopicState::Promoted).then_some(topic.late_records as f64)
     })

@@ -377,12 +377,13 @@ impl PartitionCopy {
 
     /// Whether the source's cleaner may have removed tombstones or markers that belong to records here.
     fn may_lack_deletions(&self, now: TimestampMs) -> bool {
+        let behind_ms = self.unsynced_ms(now);
         let Some(compaction) = self.partition.config().compaction else {
             // A tiered copy refuses the setting if its source becomes compacted. Others exclude it, and still need all markers.
-            let is_at_risk = self.partition.config().tiering.is_enabled() || self.has_open_transaction();
-            return is_at_risk && self.unsynced_ms(now) > UNCOMPACTED_UNSYNCED_MS_MAX;
+            let markers_ms = self.mirrored.marker_retention_ms.unwrap_or(i64::MAX).min(UNCOMPACTED_UNSYNCED_MS_MAX);
+            return (behind_ms > UNCOMPACTED_UNSYNCED_MS_MAX && self.partition.config().tiering.is_enabled())
+                || (behind_ms > markers_ms && self.has_open_transaction());
         };
-        let behind_ms = self.unsynced_ms(now);
         behind_ms > unsynced_ms_max(&compaction)
             || (behind_ms > milliseconds(compaction.tombstone_retention) && self.has_open_transaction())
     }

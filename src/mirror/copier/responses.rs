@@ -5,7 +5,8 @@
 use super::partition_copy::{Append, Interruption, PartitionCopy, Step};
 use super::requests::{Ends, ListedEnds, Response};
 use super::{Copier, Exchange};
-use crate::mirror::problem::Problem;
+use crate::config::BrokerConfig;
+use crate::mirror::problem::{Problem, StopCause};
 use crate::partition::{FollowerTruncation, Truncation};
 use crate::replication::Key;
 use crate::runtime::on_blocking_pool;
@@ -84,8 +85,12 @@ impl Copier {
     }
 
     fn handle_ends(&mut self, broker: i32, key: Key, ends: Result<Ends, Problem>) {
+        let config = self.link.local.partitions.config();
         let Some(copy) = self.find_requested(broker, key) else { return };
-        let located = ends.map_err(Interruption::from).and_then(|(source, last)| Ok(copy.locate(source, last)?));
+        let located = ends.map_err(Interruption::from).and_then(|(source, last)| {
+            copy.locate(source, last)?;
+            check_skip(copy, &config)
+        });
         located.unwrap_or_else(|interruption| self.interrupt(key, interruption));
     }
 
@@ -202,6 +207,19 @@ impl Copier {
         if self.paced_until > now && bytes > 0 {
             self.throttled_until = self.throttled_until.max(Some(self.paced_until));
         }
+    }
+}
+
+/// Keeps an archive from skipping offsets that its bucket has. The log has lost them, and the bucket would follow the log.
+fn check_skip(copy: &PartitionCopy, config: &BrokerConfig) -> Result<(), Interruption> {
+    let uses_bucket = config.tier.backup || copy.partition.config().tiering.is_enabled();
+    if !(uses_bucket && copy.mirrored.keeps_records && matches!(copy.step, Step::Skip(_))) {
+        return Ok(());
+    }
+    match copy.partition.bucket_end() {
+        None => Err(Problem::BucketUnread.into()),
+        Some(end) if end > copy.end() => Err(StopCause::BehindBucket(copy.end()).into()),
+        Some(_) => Ok(()),
     }
 }
 

@@ -95,6 +95,13 @@ impl Partition {
         self.needs_seed_in.get() == self.leadership().epoch
     }
 
+    /// The end of its records in the bucket, including those that were set aside; `None` before its manifest was read.
+    pub(crate) fn bucket_end(&self) -> Option<Offset> {
+        let (manifest, _) = self.remote.get()?.manifest()?;
+        let end = (manifest.start < manifest.end).then_some(manifest.end);
+        Some(end.max(manifest.set_aside_end).unwrap_or(Offset::ZERO))
+    }
+
     /// Keeps the cleaner from this log, after its current round.
     pub(crate) async fn pause_compaction(&self) -> tokio::sync::MutexGuard<'_, ()> {
         self.compacting.lock().await

@@ -10,7 +10,6 @@
 
 use super::Maintenance;
 use super::compaction_state::{Claim, Key, key};
-use crate::partition::Cleanable;
 use crate::partition::chores::Chore;
 use crate::partition::hosted::Partition;
 use crate::storage::{self, CompactionBacklog};
@@ -117,10 +116,10 @@ impl Maintenance {
         let Ok(_compacting) = partition.compacting.try_lock() else { return Ok(false) };
         let log = partition.log();
         log.keep_tombstones_from(partition.full_copy_end());
-        let Cleanable { end, as_of } = self.partitions.cleanable(partition).unwrap_or(Cleanable::NOTHING);
+        let Some(mut cleanable) = self.partitions.cleanable(partition) else { return Ok(false) };
+        cleanable.end = cleanable.end.min(durable);
         let since = Instant::now();
-        let Some(cleaned) = log.clean(durable.min(end), &cleaner.limits, self.partitions.clock.settled().min(as_of))?
-        else {
+        let Some(cleaned) = log.clean_within(&cleanable, &cleaner.limits, self.partitions.clock.settled())? else {
             return Ok(false);
         };
         let TopicPartition { topic, partition } = partition.topic_partition();

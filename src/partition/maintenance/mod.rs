@@ -4,6 +4,7 @@
 //!
 //! `tasks` schedules the work, on threads that may block. Compaction is in `compaction`.
 
+mod cleanable;
 mod compaction;
 mod compaction_state;
 pub(super) mod flushes;
@@ -13,7 +14,6 @@ use super::chores::Chore;
 use super::hosted::Partition;
 use super::manager::PartitionManager;
 use super::visits::Visits;
-use crate::partition::Cleanable;
 use crate::storage::{self, Log, evict_directory_from_page_cache};
 use crate::types::{TimestampMs, TopicPartition};
 use compaction_state::CompactionState;
@@ -55,10 +55,8 @@ impl Maintenance {
             let cleanable = self.partitions.cleanable(&partition);
             if cleanable.is_none() && partition.config().retention_bytes.is_some() {
                 partition.mark_for(Chore::Retention);
-                continue;
             }
-            let Cleanable { end, as_of } = cleanable.unwrap_or(Cleanable::NOTHING);
-            let removed = partition.delete_old_segments(now.min(as_of), end);
+            let removed = partition.delete_old_segments(now, cleanable);
             has_removed |= !matches!(removed, Ok(0));
             match removed.and_then(|_| partition.log().next_removal()) {
                 Ok(None) => {}

@@ -26,6 +26,7 @@ mod throttle;
 use crate::config::{CleanerLimits, Compaction};
 use crate::storage::Error;
 use crate::storage::log::Log;
+use crate::storage::log::cleanable::Cleanable;
 use crate::storage::log::segment_limits::{milliseconds, segment_bytes};
 use crate::storage::log::segment_list::index_of;
 use crate::storage::segment::headers::Headers;
@@ -132,8 +133,19 @@ impl Log {
         limits: &CleanerLimits,
         now: TimestampMs,
     ) -> Result<Option<CompactionResult>, Error> {
-        let Some(compaction) = self.config().compaction else { return Ok(None) };
-        let Some(range) = self.cleanable(&compaction, durable, now)? else { return Ok(None) };
+        self.clean_within(&Cleanable { end: durable, ..Cleanable::all(self.config().clone()) }, limits, now)
+    }
+
+    /// The same within limits, whose end is at most such a recovery point.
+    pub(crate) fn clean_within(
+        &self,
+        cleanable: &Cleanable,
+        limits: &CleanerLimits,
+        now: TimestampMs,
+    ) -> Result<Option<CompactionResult>, Error> {
+        let Some(compaction) = cleanable.config.compaction else { return Ok(None) };
+        let now = now.min(cleanable.as_of);
+        let Some(range) = self.cleanable(&compaction, cleanable.end, now)? else { return Ok(None) };
         let start = range.segments[0].base_offset;
         match self.clean_range(range, &compaction, limits, now) {
             // Retention has deleted a segment.

@@ -15,6 +15,7 @@
 
 mod append_state;
 pub(super) mod appender;
+pub(super) mod cleanable;
 pub(super) mod cut;
 pub(super) mod durability;
 pub(super) mod epochs;

@@ -10,6 +10,7 @@
 use crate::runtime::{Disk, is_disk_full};
 use crate::storage::log::Log;
 use crate::storage::log::appender::Appender;
+use crate::storage::log::cleanable::Cleanable;
 use crate::storage::log::segment_limits::milliseconds;
 use crate::storage::page_cache;
 use crate::storage::segment::{self, Segment};
@@ -31,19 +32,11 @@ impl Log {
     /// # Errors
     /// The log is offline, or its files cannot be renamed.
     pub fn delete_old_segments(&self, now: TimestampMs) -> Result<usize, Error> {
-        self.delete_segments(now, Offset(i64::MAX))
+        self.delete_segments(now, Some(&Cleanable::all(self.config().clone())))
     }
 
-    /// The same for a follower, whose clock must not move the log start. Only a segment below the log start expires by its age.
-    ///
-    /// # Errors
-    /// As [`delete_old_segments`](Log::delete_old_segments).
-    pub fn delete_old_segments_as_follower(&self, now: TimestampMs) -> Result<usize, Error> {
-        self.delete_segments(now, self.log_start())
-    }
-
-    /// The same, where only segments below `expired_end_max` expire by their age.
-    pub(crate) fn delete_segments(&self, now: TimestampMs, expired_end_max: Offset) -> Result<usize, Error> {
+    /// The same within limits. Without them, only the segments below the log start are removed.
+    pub(crate) fn delete_segments(&self, now: TimestampMs, cleanable: Option<&Cleanable>) -> Result<usize, Error> {
         // Not while the cleaner replaces segments.
         let _removals = self.segments.lock_removals();
         let mut appender = self.lock();
@@ -55,9 +48,11 @@ impl Log {
         self.unmark_tiered()?;
         let log_end = appender.positions().log_end.offset;
         let mut count = appender.delete_while(now, "retention time", |log, segment, next_base| {
-            Ok(log.is_expired(segment, now)? && next_base.unwrap_or(log_end) <= expired_end_max)
+            let Some(Cleanable { config, end, as_of }) = cleanable else { return Ok(false) };
+            let is_expired = log.expiry(segment, config.retention)?.is_some_and(|expiry| now.min(*as_of) > expiry);
+            Ok(is_expired && next_base.unwrap_or(log_end) <= *end)
         })?;
-        if let Some(bytes_max) = self.config().retention_bytes {
+        if let Some(bytes_max) = cleanable.and_then(|cleanable| cleanable.config.retention_bytes) {
             let mut surplus = self.size_bytes().saturating_sub(bytes_max);
             count += appender.delete_while(now, "retention size", |_, segment, next_base| {
                 let fits = segment.end() <= surplus && (segment.end() > 0 || next_base.is_some());
@@ -144,16 +139,12 @@ impl Log {
         }
         // Whether the active segment can go depends on the disk.
         let is_surplus = self.config().retention_bytes == Some(0) || positions.log_start >= positions.log_end.offset;
-        if is_surplus { Ok(Some(TimestampMs(i64::MIN))) } else { self.expiry(&segments[0]) }
-    }
-
-    fn is_expired(&self, segment: &Segment, now: TimestampMs) -> Result<bool, Error> {
-        Ok(self.expiry(segment)?.is_some_and(|expiry| now > expiry))
+        if is_surplus { Ok(Some(TimestampMs(i64::MIN))) } else { self.expiry(&segments[0], self.config().retention) }
     }
 
     /// The time after which a segment is too old.
-    fn expiry(&self, segment: &Segment) -> Result<Option<TimestampMs>, Error> {
-        let Some(retention) = self.config().retention else { return Ok(None) };
+    fn expiry(&self, segment: &Segment, retention: Option<Duration>) -> Result<Option<TimestampMs>, Error> {
+        let Some(retention) = retention else { return Ok(None) };
         let directory = self.directory();
         let mut newest = segment.largest(&directory)?.0;
         if newest < TimestampMs(0) {

@@ -3,6 +3,7 @@
 use super::session::{Occasion, Session};
 use crate::config::Threshold;
 use crate::remote::Manifest;
+use crate::storage::Cleanable;
 use crate::tier::context::Access;
 use crate::tier::failure::Failure;
 use crate::types::Offset;
@@ -55,7 +56,8 @@ impl Session {
         let retention =
             Threshold { age: self.partition.config().retention, bytes: self.partition.config().retention_bytes };
         let start = if self.log().has_offloaded() {
-            self.retained_start(&manifest, self.cx.now()).await?
+            let cleanable = Cleanable::all(self.partition.config().clone());
+            self.retained_start(&manifest, &cleanable).await?
         } else {
             self.due_end(retention).await?
         };

@@ -4,8 +4,8 @@
 //! the manifest follows it.
 
 use super::session::Session;
-use crate::partition::Cleanable;
 use crate::remote::{Manifest, Part, Run};
+use crate::storage::Cleanable;
 use crate::tier::context::elapsed;
 use crate::tier::failure::Failure;
 use crate::types::{Offset, TimestampMs, TopicPartition};
@@ -15,10 +15,11 @@ use tracing::info;
 impl Session {
     pub(super) async fn apply_retention(&mut self) -> Result<(), Failure> {
         let manifest = self.manifest();
-        if self.log().has_offloaded() && self.cx.is_serving() {
-            let Cleanable { end, as_of } =
-                self.cx.local.partitions.cleanable(&self.partition).unwrap_or(Cleanable::NOTHING);
-            self.trim(self.retained_start(&manifest, as_of).await?.min(end)).await?;
+        if self.log().has_offloaded()
+            && self.cx.is_serving()
+            && let Some(cleanable) = self.cx.local.partitions.cleanable(&self.partition)
+        {
+            self.trim(self.retained_start(&manifest, &cleanable).await?.min(cleanable.end)).await?;
         }
         if manifest.log_start != self.log().log_start() || manifest.is_tiered != self.is_tiered(&manifest) {
             self.commit(Manifest::clone(&manifest)).await?;
@@ -27,13 +28,13 @@ impl Session {
     }
 
     /// The end of the first parts that retention no longer keeps.
-    pub(super) async fn retained_start(&self, manifest: &Manifest, as_of: TimestampMs) -> Result<Offset, Failure> {
-        let config = std::sync::Arc::clone(&self.partition.config());
+    pub(super) async fn retained_start(&self, manifest: &Manifest, cleanable: &Cleanable) -> Result<Offset, Failure> {
+        let config = &cleanable.config;
         let mut start = self.log().log_start();
         if config.retention.is_none() && config.retention_bytes.is_none() {
             return Ok(start);
         }
-        let now = self.cx.local.clock.settled_for(config.retention.unwrap_or(Duration::MAX)).min(as_of);
+        let now = self.cx.local.clock.settled_for(config.retention.unwrap_or(Duration::MAX)).min(cleanable.as_of);
         let is_expired = |part: &Part| {
             let newest = if part.max_timestamp < TimestampMs(0) { part.uploaded.1 } else { part.max_timestamp };
             config.retention.is_some_and(|retention| elapsed(newest, now) > retention)

@@ -88,25 +88,35 @@ fn without_its_source_a_promotion_needs_force() {
 
 #[test]
 fn a_promotion_never_applies_a_retention_that_could_not_be_updated() {
-    for (repair, options, retention) in
-        [("klamm acl delete --topic orders -y", "", "987654321"), ("", "--force -y", "-1")]
-    {
-        let pair = Pair::with_source(source(&WITH_ACLS, "klamm topic create orders retention.ms=1000"), "");
-        wait_for_row(&pair.here, "topics", &json!({"lag": 0}));
-        let acl = "klamm acl create --user '*' --topic orders --operation";
-        pair.there.output(&format!("{acl} all; {acl} describe-configs --deny"));
-        set(&mut pair.source.client(), &orders(), "retention.ms", Some("987654321"));
-        let refused = pair.here.run("klamm mirror promote prod --timeout 2s");
-        assert!(
-            refused.code != Some(0) && refused.errors.contains("could not read its settings"),
-            "{}",
-            refused.errors
-        );
-        pair.there.output(repair);
-        wait_for_output(&pair.here, &format!("klamm mirror promote prod {options}"), "promoted");
-        let settings = pair.target.client().call(&describe_settings(&orders().name, &["retention.ms"]), 4);
-        assert_eq!(settings.results[0].configs[0].value.as_deref(), Some(retention));
-    }
+    let pair = Pair::with_source(source(&WITH_ACLS, "klamm topic create orders retention.ms=1000"), "");
+    wait_for_row(&pair.here, "topics", &json!({"lag": 0}));
+    let acl = "klamm acl create --user '*' --topic orders --operation";
+    pair.there.output(&format!("{acl} all; {acl} describe-configs --deny"));
+    set(&mut pair.source.client(), &orders(), "retention.ms", Some("987654321"));
+    let refused = pair.here.run("klamm mirror promote prod --timeout 2s");
+    assert!(refused.code != Some(0) && refused.errors.contains("could not read its settings"), "{}", refused.errors);
+    pair.there.output("klamm acl delete --topic orders -y");
+    wait_for_output(&pair.here, "klamm mirror promote prod", "promoted");
+    let settings = pair.target.client().call(&describe_settings(&orders().name, &["retention.ms"]), 4);
+    assert_eq!(settings.results[0].configs[0].value.as_deref(), Some("987654321"));
+}
+
+#[test]
+fn a_forced_promotion_deletes_nothing_before_its_approval() {
+    let mut pair = Pair::start("klamm topic create orders retention.ms=1; echo 1 | klamm produce orders", "");
+    pair.wait_until_equal(0);
+    pair.here.output("klamm mirror promote prod --force -y");
+    pair.while_target_is_down("true");
+    pair.here.output("klamm topic create witness retention.ms=1; echo 1 | klamm produce witness");
+    let wait_until_expired =
+        |topic| wait_for(|| pair.here.run(&format!("klamm consume {topic} --exit 2>&1")).output, String::is_empty);
+    wait_until_expired("witness");
+    assert_eq!(pair.here.output("klamm consume orders --exit"), "1\n");
+    wait_for_row(&pair.here, "topics", &json!({"state": "promoted", "cause": "klamm mirror approve"}));
+    let metrics = Console::of(&pair.target).get("/metrics").1;
+    assert!(metrics.contains(r#"klamm_mirror_cleanup_paused{mirror="prod",topic="orders"} 1"#));
+    assert!(pair.here.output("klamm mirror approve prod -y 2>&1").contains("retention.ms=1"));
+    wait_until_expired("orders");
 }
 
 /// The steps are the two changes of the state, and the marker.
@@ -143,7 +153,8 @@ fn a_directory_is_released_only_after_its_mirror_was_removed() {
     pair.target.start_again_in_place();
     wait_for_row(&pair.here, "problems", &json!({"problem": "no section [mirror.prod]"}));
     pair.here.fails("klamm mirror remove prod", 2, "not promoted");
-    pair.here.output("klamm mirror promote prod --force -y; klamm mirror remove prod; echo 4 | klamm produce orders");
+    pair.here.fails("klamm mirror promote prod --force -y; klamm mirror remove prod", 2, "promoted by force");
+    pair.here.output("klamm mirror approve prod -y; klamm mirror remove prod; echo 4 | klamm produce orders");
     pair.target.stop();
     pair.here.output(&release);
 }

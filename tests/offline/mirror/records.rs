@@ -163,6 +163,21 @@ fn since_skips_old_records_and_retention_deletes_none_that_the_source_has() {
 }
 
 #[test]
+fn since_skips_nothing_after_a_topic_has_begun() {
+    let mut pair = Pair::start("klamm topic create orders", "since = '1h'");
+    wait_for_row(&pair.here, "topics", &json!({"lag": 0}));
+    // The round between these two has found that it has begun.
+    for ms in ["123456781", "123456782"] {
+        pair.there.output(&format!("klamm topic alter orders segment.ms={ms}"));
+        wait_for_output(&pair.here, "klamm topic describe orders", ms);
+    }
+    pair.target.kill();
+    produce_at(&mut pair.source.client(), &orders(), 0, Batch::at(&["old"], 1000).build(), 0);
+    pair.target.restart();
+    pair.wait_until_equal(0);
+}
+
+#[test]
 fn a_rate_and_a_quota_of_the_source_slow_the_copy() {
     let quota = "klamm quota set --client-id klamm-mirror-prod consumer_byte_rate=100000";
     for (command, keys) in [("true", "rate = 100000"), (quota, "")] {

@@ -1,8 +1,11 @@
 //! A topic whose source no longer continues its log stops, and keeps its records.
 
 use super::pair::{Pair, log, orders, source, wait_for, wait_for_output, wait_for_row};
+use crate::support::batch::Batch;
 use crate::support::console::Console;
-use crate::support::requests::{describe_settings, set};
+use crate::support::requests::set;
+use crate::support::tiered::flush;
+use crate::support::transactions::abort_commit_and_begin;
 use serde_json::json;
 
 #[test]
@@ -24,8 +27,6 @@ fn a_deleted_topic_stops_and_others_continue() {
     assert_eq!(console.json("/mirrors")["topics"][0]["state"], "stopped");
     pair.here.output("klamm mirror promote prod orders --force -y; echo 4 | klamm produce orders");
     assert_eq!(pair.here.output("klamm consume orders --exit"), "1\n2\n3\n4\n");
-    let settings = pair.target.client().call(&describe_settings(&orders().name, &["retention.ms"]), 4);
-    assert_eq!(settings.results[0].configs[0].value.as_deref(), Some("-1"));
 }
 
 #[test]
@@ -82,4 +83,48 @@ fn a_compacted_topic_that_was_behind_for_too_long_stops_until_it_is_resumed() {
     assert_eq!(log(&pair.target, 0, 0), before);
     pair.here.output("klamm mirror resume prod -y");
     wait_for_output(&pair.here, "klamm consume orders --exit", "1\n3\n4\n");
+}
+
+#[test]
+fn an_archive_that_has_lost_its_log_leaves_the_records_in_its_bucket() {
+    let bucket = tempfile::tempdir().unwrap();
+    let url = format!("file://{}", bucket.path().display());
+    let keys =
+        format!("retention = -1\n[tier]\nurl = '{url}'\nbackup = true\ninterval = '100ms'\ndelete_delay = '200ms'");
+    let mut pair = Pair::start(
+        "echo 1 | klamm produce orders; klamm topic trim orders --before end -y; echo 2 | klamm produce orders",
+        &keys,
+    );
+    pair.wait_until_equal(1);
+    flush(&pair.target);
+    pair.target.stop();
+    std::fs::remove_dir_all(pair.target.data().join("orders-0")).unwrap();
+    pair.there.output("klamm topic trim orders --before end -y; echo 3 | klamm produce orders");
+    pair.target.restart();
+    wait_for_row(&pair.here, "topics", &json!({"state": "stopped", "cause": "only the bucket has"}));
+    wait_for_output(&pair.here, "klamm tier status 2>&1", "set aside");
+    let restored = pair.here.json(&format!("klamm restore --set-aside {url} restored"));
+    assert!(
+        restored["topics"].as_array().unwrap().iter().any(|row| row["topic"] == "orders" && row["offsets"] == 1),
+        "{restored}"
+    );
+}
+
+#[test]
+fn an_uncompacted_copy_stops_at_a_gap_that_may_hide_a_marker() {
+    let mut pair =
+        Pair::start("klamm topic create orders delete.retention.ms=1", "exclude_settings = 'cleanup.policy'");
+    abort_commit_and_begin(&mut pair.source.client(), &orders());
+    pair.wait_until_equal(0);
+    pair.target.kill();
+    pair.there.output("klamm topic alter orders cleanup.policy=compact");
+    pair.source.stop();
+    let mut batch = Batch::of(&["x"]).with_key("k").build().to_vec();
+    batch[..8].copy_from_slice(&9_i64.to_be_bytes());
+    batch[12..16].fill(0);
+    std::fs::write(pair.source.data().join(format!("orders-0/{:020}.log", 9)), batch).unwrap();
+    std::fs::write(pair.source.data().join("cleaner-offset-checkpoint"), "0\n1\norders 0 9\n").unwrap();
+    pair.source.restart();
+    pair.target.restart();
+    wait_for_row(&pair.here, "topics", &json!({"state": "stopped", "cause": "tombstones or markers"}));
 }

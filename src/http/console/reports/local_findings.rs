@@ -59,6 +59,11 @@ fn check_mirror(MirrorReport { name, problems, topics, .. }: MirrorReport) -> Ve
         let problem = format!("The source of mirror {name} has records that the promoted topic {} lacks.", topic.name);
         findings.push(Harm::Risk.finding("mirror_late_records", problem, "Move the producers that still write there."));
     }
+    if let Some(topic) = topics.iter().find(|topic| topic.is_forced) {
+        let problem = format!("Topic {} keeps growing since the forced promotion of mirror {name}.", topic.name);
+        let advice = "Check its retention and cleanup policy, then run klamm mirror approve.";
+        findings.push(Harm::Risk.finding("mirror_cleanup_paused", problem, advice));
+    }
     if !failing.is_empty() || !problems.is_empty() {
         let what = failing.first().map_or("everything".into(), |topic| format!("topic {}", topic.name));
         let problem = format!("Mirror {name} cannot copy {what}.");

@@ -1,0 +1,49 @@
+//! Updates the times in the settings of mirrored topics from the progress of all leaders. The planner calls it in each round.
+
+use super::link::Link;
+use super::local::LocalTopic;
+use super::{plan, status};
+use crate::client::Error;
+use crate::client::admin::SettingChanges;
+use crate::config::{LogConfig, Mirrored};
+use std::collections::BTreeMap;
+
+/// Stores when compacted topics were last complete, for their next leaders.
+pub(super) async fn renew_synced(link: &Link, topics: &BTreeMap<String, LocalTopic>) -> Result<(), Error> {
+    let local = &link.local;
+    let now = local.now();
+    let mut due = Vec::new();
+    for (name, LocalTopic { topic, mirrored }) in topics.iter().filter(|(_, one)| one.mirrored.state.is_copying()) {
+        let config = LogConfig::resolve(&topic.configs, &local.partitions.config());
+        let Some(compaction) = config.ok().and_then(|config| config.compaction) else { continue };
+        let next = mirrored.synced_at.0.saturating_add(plan::unsynced_ms_max(&compaction) / 4);
+        due.extend((next <= now.0).then_some((name, next)));
+    }
+    if due.is_empty() {
+        return Ok(());
+    }
+    let status = status::gather(&local.router).await?.remove(&link.config.name).unwrap_or_default();
+    let changes = due.into_iter().filter_map(|(name, next)| {
+        let report = status.topics.get(name).filter(|report| report.lag().is_some())?;
+        let synced_at = Some(now.0 - report.progress.unsynced_ms).filter(|at| *at >= next)?;
+        Some((name.clone(), SettingChanges::from([(Mirrored::SYNCED_AT.into(), Some(synced_at.to_string()))])))
+    });
+    let changes: Vec<_> = changes.collect();
+    local.admin().alter_all_topics(&changes).await
+}
+
+/// Ends `since` for the topics whose partitions have all begun. Later records are copied whatever their timestamps.
+pub(super) async fn remove_starts(link: &Link, topics: &BTreeMap<String, LocalTopic>) -> Result<(), Error> {
+    let is_new = |local: &LocalTopic| local.mirrored.state.is_copying() && local.mirrored.start.is_some();
+    if !topics.values().any(is_new) {
+        return Ok(());
+    }
+    let status = status::gather(&link.local.router).await?.remove(&link.config.name).unwrap_or_default();
+    let begun = status
+        .topics
+        .into_values()
+        .filter(|report| report.lag().is_some() && topics.get(&report.name).is_some_and(is_new));
+    let removal = SettingChanges::from([(Mirrored::START.into(), None)]);
+    let changes: Vec<_> = begun.map(|report| (report.name, removal.clone())).collect();
+    link.local.admin().alter_all_topics(&changes).await
+}
