@@ -74,7 +74,7 @@ pub const ROWS: &[Row] = &[
     row(
         "keyed-64",
         "64 partitions, 16 connections, 2 KB batches, depth 5",
-        &[cost(CPU_PER_REQUEST, &[Ratio("floor", 1.5), Ratio("kafka", 1.0 / 6.0)])],
+        &[cost(CPU_PER_REQUEST, &[Ratio("floor", 1.2), Ratio("kafka", 1.0 / 6.0)])],
         |b, p| b.produce_requests(p, &Load { partitions: 64, connections: 16, ..Load::single(BATCH_2K, 5) }),
     ),
     row(

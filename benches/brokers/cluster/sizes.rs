@@ -94,7 +94,7 @@ fn beside_idle(first: &mut Peer, count: usize) -> Result<Vec<f64>> {
     // The first pass warms up.
     let median = || median().and_then(|_| median());
     let without = median()?;
-    Partitions::create(&addresses(first), count)?;
+    Partitions::create(&addresses(first), count)?.write()?;
     std::thread::sleep(SETTLES_IN);
     let idle = idle_time(first, || {
         std::thread::sleep(IDLE);

@@ -16,7 +16,7 @@ fn newest(console: &Console, kind: &str) -> Value {
 }
 
 #[test]
-fn each_broker_shows_a_stop_and_who_changed_a_setting_at_another_broker() {
+fn each_broker_shows_a_stop_a_return_and_who_changed_a_setting_at_another_broker() {
     let cluster = new_cluster();
     let _controller = cluster.node(CONTROLLER).start();
     let (_first, console) = start_with_console(cluster.node(1));
@@ -37,6 +37,11 @@ fn each_broker_shows_a_stop_and_who_changed_a_setting_at_another_broker() {
     let page = console.get("/events").1;
     assert!(page.contains("Broker 2 was fenced") && page.contains("2 with a new leader"), "{page}");
     assert!(!page.contains("123456789"), "{page}");
+
+    let first_start = newest(&console, "unfenced");
+    second.restart();
+    wait_until("the timeline shows the return", || newest(&console, "unfenced") != first_start);
+    assert_eq!(newest(&console, "unfenced")["node_id"], 2);
 }
 
 #[test]

@@ -54,6 +54,7 @@ fn a_broker_that_dies_restarts_or_freezes_loses_its_partitions_within_its_sessio
     assert!(events.contains("Failed over from broker 3 after") && events.contains("1 with a new leader"), "{events}");
     three.restart();
     wait_until_in_sync(&one, &topic, 3);
+    assert_eq!(controller.log().lines().filter(|line| line.contains(FAILOVER) && line.contains("broker=3")).count(), 1);
 
     three.kill();
     three.restart();
