@@ -1,6 +1,6 @@
 //! DescribeConfigs, AlterConfigs, IncrementalAlterConfigs and ListConfigResources.
 //!
-//! `tests/golden/kafka-4.3-describe-configs.tsv` covers the list of all settings. These steps use a few.
+//! `tests/golden/kafka-4.3-describe-configs.tsv` covers the list of all settings of 4.3. These steps use a few, and those of 4.4.
 
 use kafka_protocol::messages::alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
@@ -22,6 +22,22 @@ const BROKER_SETTINGS: &[&str] = &["log.cleaner.backoff.ms", "log.cleaner.delete
 /// Group settings: one that brokers have too, and one that only groups have.
 const GROUP_SETTINGS: &[&str] = &["consumer.session.timeout.ms", "share.isolation.level"];
 const KEYS: &[&str] = &["cleanup.policy", "retention.ms", "segment.bytes"];
+/// The settings of brokers and topics that are new in Apache Kafka 4.4.
+const SINCE_4_4: &[&str] = &[
+    "errors.deadletterqueue.auto.create.topics.enable",
+    "errors.deadletterqueue.group.enable",
+    "errors.deadletterqueue.topic.name.prefix",
+    "group.streams.assignors",
+    "group.streams.rack.aware.assignment.tags",
+    "group.streams.topology.description.plugin.class",
+    "log.remote.copy.lag.bytes",
+    "log.remote.copy.lag.ms",
+    "max.decompressed.message.bytes",
+    "remote.copy.lag.bytes",
+    "remote.copy.lag.ms",
+    "sasl.oauthbearer.allow.unverified.audience",
+    "sasl.oauthbearer.allow.unverified.issuer",
+];
 
 fn describe_of(resources: &[(i8, &str, Option<&[&str]>)]) -> DescribeConfigsRequest {
     let resource = |(kind, name, keys): &(i8, &str, Option<&[&str]>)| {
@@ -58,6 +74,11 @@ pub fn describe(run: &mut Run) {
     let keys: Option<&[&str]> = Some(&["num.partitions", "log.segment.bytes", "message.max.bytes"]);
     run.step("the broker", &describe_of(&[(BROKER, "1", keys)]));
     run.step("the broker with synonyms", &describe_of(&[(BROKER, "1", keys)]).with_include_synonyms(true));
+    for (step, kind, name) in
+        [("a topic's settings of 4.4", TOPIC, topic.as_str()), ("the broker's settings of 4.4", BROKER, "1")]
+    {
+        run.read(step, &describe_of(&[(kind, name, Some(SINCE_4_4))]).with_include_synonyms(true), 4);
+    }
     for (step, name) in [("another broker", "7"), ("a broker id that is not a number", "one")] {
         run.step(step, &describe_of(&[(BROKER, name, keys)]));
     }

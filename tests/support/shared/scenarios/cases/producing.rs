@@ -140,8 +140,12 @@ pub fn produce(run: &mut Run) {
     let stamped = run.topic("stamped", 1, &[("message.timestamp.type", "LogAppendTime")]);
     run.step("LogAppendTime", &to(&stamped, &[(0, batch().build())]));
     run.read("LogAppendTime, read", &fetch_request(12, &stamped, &[(0, 0)]), 12);
-    let recent = run.topic("recent", 1, &[("message.timestamp.before.max.ms", "1000"), ("retention.ms", "-1")]);
+    let recent = run.topic("recent", 1, &[("message.timestamp.before.max.ms", "3600000"), ("retention.ms", "-1")]);
     run.step("too old", &to(&recent, &[(0, batch().build())]));
+    // The largest timestamp is valid. The other one is fixed, because the error message has it.
+    let mut mixed = Batch::of(&["old", "current"]).with_attributes(GZIP);
+    mixed.records[0].timestamp = TIME;
+    run.step("too old beside a current record, compressed", &to(&recent, &[(0, mixed.build())]));
     let hours = run.topic("future", 1, &[("message.timestamp.after.max.ms", "1000"), ("retention.ms", "-1")]);
     run.step("in the future", &to(&hours, &[(0, Batch::at(&["a"], 4_000_000_000_000).build())]));
     let compressed = Batch::at(&["a", "b"], 4_000_000_000_000).with_attributes(GZIP);

@@ -230,7 +230,7 @@ pub fn delete_offsets(run: &mut Run) {
     run.step("a group without a name", &requests::delete_offsets(&GroupId(text("")), &[&topic]));
 }
 
-/// Settings of share groups, each with values to set in turn.
+/// Settings of share groups and streams groups, each with values to set in turn.
 const SETTINGS: &[(&str, &[&str])] = &[
     ("share.record.lock.duration.ms", &["999", "60001", "20000"]),
     ("share.delivery.count.limit", &["1", "11", "3"]),
@@ -243,6 +243,12 @@ const SETTINGS: &[(&str, &[&str])] = &[
     ("errors.deadletterqueue.topic.name", &["__internal", "no-prefix", "dlq.missing", ""]),
     ("errors.deadletterqueue.copy.record.enable", &["true"]),
     ("share.record.order", &["key"]),
+    ("streams.assignment.interval.ms", &["-1", "15001", "500"]),
+    ("streams.heartbeat.interval.ms", &["4999", "15001", "6000"]),
+    ("streams.initial.rebalance.delay.ms", &["-1", "100"]),
+    ("streams.num.standby.replicas", &["-1", "3", "2"]),
+    ("streams.rack.aware.assignment.tags", &["", "zone,rack"]),
+    ("streams.session.timeout.ms", &["44999", "60001", "50000"]),
 ];
 
 pub fn settings(run: &mut Run) {
