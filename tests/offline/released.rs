@@ -185,20 +185,20 @@ fn users(client: &mut Client) -> Vec<String> {
 
 #[test]
 fn the_directory_of_the_first_release_is_complete_and_survives_restarts_and_kills() {
-    open_stop_and_kill(FIRST, &[]);
+    open_stop_and_kill(FIRST, 27, &[]);
 }
 
 #[test]
 fn the_directory_of_the_second_release_is_complete_and_survives_restarts_and_kills() {
-    open_stop_and_kill("cc37901", &["alice"]);
+    open_stop_and_kill("cc37901", 29, &["alice"]);
 }
 
 #[test]
 fn the_directory_of_the_third_release_is_complete_and_survives_restarts_and_kills() {
-    open_stop_and_kill("401efa2", &["alice"]);
+    open_stop_and_kill("401efa2", 29, &["alice"]);
 }
 
-fn open_stop_and_kill(release: &str, expected_users: &[&str]) {
+fn open_stop_and_kill(release: &str, metadata_version: i16, expected_users: &[&str]) {
     let mut broker = start_with_copy(release);
     let log = broker.log();
     assert!(!log.contains("WARN") && !log.contains("ERROR"), "{log}");
@@ -220,5 +220,7 @@ fn open_stop_and_kill(release: &str, expected_users: &[&str]) {
         broker.start_again(SETTINGS);
         client = Client::connect(broker.address());
         expect_all(&mut client, more as usize + 1);
+        let levels = requests::feature_levels(&mut client, ["metadata.version", "streams.version"]);
+        assert_eq!(levels, [metadata_version, 0], "the directory keeps its levels");
     }
 }

@@ -19,9 +19,10 @@ use kafka_protocol::messages::offset_commit_request::{OffsetCommitRequestPartiti
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::produce_response::PartitionProduceResponse;
 use kafka_protocol::messages::{
-    BrokerId, CreateTopicsRequest, DeleteTopicsRequest, DescribeConfigsRequest, FetchRequest, FetchResponse,
-    FindCoordinatorRequest, GroupId, IncrementalAlterConfigsRequest, InitProducerIdRequest, ListOffsetsRequest,
-    MetadataRequest, OffsetCommitRequest, OffsetFetchRequest, ProduceRequest, ProducerId, TopicName,
+    ApiVersionsRequest, BrokerId, CreateTopicsRequest, DeleteTopicsRequest, DescribeConfigsRequest, FetchRequest,
+    FetchResponse, FindCoordinatorRequest, GroupId, IncrementalAlterConfigsRequest, InitProducerIdRequest,
+    ListOffsetsRequest, MetadataRequest, OffsetCommitRequest, OffsetFetchRequest, ProduceRequest, ProducerId,
+    TopicName,
 };
 use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
@@ -375,4 +376,14 @@ pub fn commit_request(group: &GroupId, topic: &Topic, offset: i64) -> OffsetComm
         .with_group_id(group.clone())
         .with_generation_id_or_member_epoch(-1)
         .with_topics(vec![topic])
+}
+
+/// The finalized level of each of these features; 0 for a disabled one.
+pub fn feature_levels<const N: usize>(client: &mut Client, names: [&str; N]) -> [i16; N] {
+    let request =
+        ApiVersionsRequest::default().with_client_software_name(text("tests")).with_client_software_version(text("1"));
+    let finalized = client.call(&request, 4).finalized_features;
+    names.map(|name| {
+        finalized.iter().find(|feature| feature.name.as_str() == name).map_or(0, |feature| feature.max_version_level)
+    })
 }

@@ -2,7 +2,6 @@
 
 use std::fs;
 
-use kafka_protocol::messages::ApiVersionsRequest;
 use kafka_protocol::messages::UpdateFeaturesRequest;
 use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
 
@@ -10,7 +9,7 @@ use crate::support::broker::Broker;
 use crate::support::cluster::{CONTROLLER, Cluster, Node, concurrently};
 use crate::support::nodes::{COMBINED_SETTINGS, klamm, quick_cluster, replicated, wait_until_in_sync, write};
 use crate::support::raw::Client;
-use crate::support::requests::{metadata_request, new_name};
+use crate::support::requests::{feature_levels, metadata_request, new_name};
 use crate::support::wait_until;
 
 /// The numbers of partitions and replicas of a topic that this broker creates automatically.
@@ -133,22 +132,29 @@ fn the_options_of_kafka_storage_give_a_new_cluster_its_users_and_features() {
         serve.args(["serve", "--config", file]);
         let (broker, _) = Broker::start_by(directory, serve);
         let mut client = Client::connect(broker.address());
-        let versions = client.call(
-            &ApiVersionsRequest::default()
-                .with_client_software_name("a".into())
-                .with_client_software_version("1".into()),
-            4,
-        );
-        let level = |name: &str| {
-            let feature = versions.finalized_features.iter().find(|feature| feature.name.as_str() == name);
-            feature.map_or(0, |feature| feature.max_version_level)
-        };
-        assert_eq!(
-            ["metadata.version", "share.version", "transaction.version", "group.version"].map(level),
-            [27, 0, 1, 1]
-        );
+        let features = ["metadata.version", "share.version", "transaction.version", "group.version"];
+        assert_eq!(feature_levels(&mut client, features), [27, 0, 1, 1]);
         assert!(klamm(&["user", "list", "-b", broker.address()]).output.contains("alice"));
     }
+}
+
+#[test]
+fn a_directory_for_kafka_4_3_keeps_its_metadata_version_until_it_is_raised() {
+    const FEATURE: &str = "metadata.version";
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("server.properties");
+    fs::write(&file, format!("log.dirs={}/data\n", directory.path().display())).unwrap();
+    klamm(&["format", "-c", file.to_str().unwrap(), "-r", "4.3"]).expect_success("klamm format");
+    let mut broker = Broker::start_in(directory, &[]);
+    broker.kill_and_restart(&[]);
+    assert_eq!(feature_levels(&mut broker.client(), [FEATURE]), [30]);
+
+    let update = FeatureUpdateKey::default().with_feature(FEATURE.into()).with_max_version_level(33);
+    let request = UpdateFeaturesRequest::default().with_feature_updates(vec![update]);
+    assert_eq!(broker.client().call(&request, 2).error_code, 0);
+    wait_until("the level is raised", || feature_levels(&mut broker.client(), [FEATURE]) == [33]);
+    broker.kill_and_restart(&[]);
+    assert_eq!(feature_levels(&mut broker.client(), [FEATURE]), [33]);
 }
 
 #[test]
@@ -208,11 +214,6 @@ fn a_single_broker_stores_min_insync_replicas_with_eligible_leader_replicas() {
         }
         broker.kill_and_restart(&[]);
         assert_eq!(stored(&broker), Some('2'), "formatted with level {level}");
-        let request = ApiVersionsRequest::default()
-            .with_client_software_name("a".into())
-            .with_client_software_version("1".into());
-        assert!(
-            broker.client().call(&request, 4).finalized_features.iter().any(|feature| feature.name.as_str() == ELR)
-        );
+        assert_eq!(feature_levels(&mut broker.client(), [ELR]), [1]);
     }
 }
