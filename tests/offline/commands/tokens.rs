@@ -3,9 +3,10 @@
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpListener;
 use std::sync::mpsc;
+use std::time::{Duration, Instant};
 
 use crate::support::cluster::{CONTROLLER, Cluster};
-use crate::support::nodes::klamm;
+use crate::support::nodes::{klamm, replicated, write};
 use crate::support::process::Finished;
 use crate::support::secured::{Issuer, NOTHING_MORE, Secured};
 use crate::support::wait_until;
@@ -86,12 +87,12 @@ fn both_sides_name_the_setting_that_a_large_token_exceeds() {
 }
 
 #[test]
-fn a_broker_stays_in_its_cluster_with_tokens_that_expire() {
+fn brokers_stay_in_their_cluster_and_replicate_with_tokens_that_expire() {
     let (issuer, folder) = (Issuer::new(), tempfile::tempdir().unwrap());
     std::fs::write(folder.path().join("keys.json"), issuer.keys()).unwrap();
     let (url, requests) = provider(move || issuer.token("node", "kafka", 3));
     let settings = [
-        "listener.security.protocol.map=CONTROLLER:SASL_PLAINTEXT,PLAINTEXT:PLAINTEXT",
+        "listener.security.protocol.map=CONTROLLER:SASL_PLAINTEXT,INSIDE:SASL_PLAINTEXT,PLAINTEXT:PLAINTEXT",
         "controller.listener.names=CONTROLLER",
         "sasl.enabled.mechanisms=OAUTHBEARER",
         "sasl.mechanism.controller.protocol=OAUTHBEARER",
@@ -103,12 +104,22 @@ fn a_broker_stays_in_its_cluster_with_tokens_that_expire() {
     ];
     let cluster = Cluster::separate();
     let _controller = cluster.node(CONTROLLER).set(settings).start();
-    let broker = cluster.node(1).set(settings).start();
+    let between_brokers = ["inter.broker.listener.name=INSIDE", "sasl.mechanism.inter.broker.protocol=OAUTHBEARER"];
+    let [broker, other] =
+        [1, 2].map(|id| cluster.node(id).with_listener("INSIDE").set(settings).set(between_brokers).start());
+    let brokers = [&broker, &other];
+    // Each write needs both replicas.
+    let topic = replicated(&brokers, 2);
+    write(&brokers, &topic, "with the first tokens");
+    let expired_at = Instant::now() + Duration::from_secs(3);
     let (mut created, mut tokens) = (0, 0);
     wait_until("several tokens have expired", || {
         klamm(&["topic", "create", &format!("t{created}"), "-b", broker.address()]).expect_success("topic create");
         (created, tokens) = (created + 1, tokens + requests.try_iter().count());
-        tokens > 12
+        tokens > 12 && Instant::now() > expired_at
     });
-    assert!(!broker.log().contains("SASL_AUTH") && !broker.log().contains("sesame"), "{}", broker.log());
+    write(&brokers, &topic, "with later tokens");
+    for log in brokers.map(|broker| broker.log()) {
+        assert!(!log.contains("SASL_AUTH") && !log.contains("sesame"), "{log}");
+    }
 }
