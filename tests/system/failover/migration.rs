@@ -98,6 +98,12 @@ fn a_running_cluster_of_apache_kafka_becomes_klamm_and_returns() {
     let application = streams::start(&application, &cluster, &["ledger", "instance=state"]);
     application.expect_progress(50, TIMEOUT);
 
+    // On a busy machine, a replica can be out of sync for a moment, which fails the check.
+    cluster.wait_until("the cluster can move", |_| {
+        let checked = klamm(1, &["migrate", "check"]);
+        print!("{}{}", checked.output, checked.errors);
+        checked.succeeded
+    });
     let dynamic = FeatureUpdateKey::default().with_feature(text("kraft.version")).with_max_version_level(1);
     let upgrade = UpdateFeaturesRequest::default().with_feature_updates(vec![dynamic]);
     cluster.wait_until("the voters can change", |_| ask(1, &upgrade, 2).is_some_and(|done| done.error_code == 0));
