@@ -3,9 +3,9 @@
 use std::collections::HashSet;
 use std::time::{Duration, Instant};
 
-use super::bucket::Bucket;
-use super::proxy::Fault;
+use super::bucket::{Bucket, folder_name};
 use super::proxy::Operation::{InspectPart, ReadManifest, ReadPart, WriteManifest, WritePart};
+use super::proxy::{Fault, Moment};
 use super::steps::{self, EARLIEST, Expected};
 use super::waits::wait_until;
 use crate::support::broker::Broker;
@@ -73,6 +73,30 @@ fn outage(fault: Fault, cause: &str) {
     proxy.repair();
     expected.check(&mut broker.client(), &bucket);
     bucket.verify();
+}
+
+#[test]
+fn while_an_upload_and_a_download_hang_new_records_flow() {
+    let bucket = Bucket::create();
+    let proxy = bucket.proxy();
+    let broker = bucket.connect(Node::new(1), &proxy).start();
+    let mut client = broker.client();
+    let mut expected = offloaded_topic(&broker, &bucket);
+    let local_start = expected.offsets.end;
+    let folder = folder_name(&expected.topic);
+    let upload = proxy.hold(&folder, &[WritePart], Moment::BeforeStore);
+    let download = proxy.hold(&folder, &[ReadPart], Moment::BeforeStore);
+    expected.append(&mut client, 1);
+    upload.wait();
+    client.call(&fetch_request(13, &expected.topic, &[(0, 0)]), 13);
+    download.wait();
+
+    expected.append(&mut client, 2);
+    assert_reads(&mut client, &expected.topic, 0, local_start..expected.offsets.end);
+    assert_eq!(list_offset(&mut client, &expected.topic, 0, EARLIEST_LOCAL), Ok(local_start));
+    upload.release();
+    download.release();
+    expected.check(&mut client, &bucket);
 }
 
 #[test]

@@ -119,6 +119,31 @@ fn retention_counts_each_record_once_whichever_replica_leads() {
 }
 
 #[test]
+fn a_new_leader_continues_the_upload_in_the_middle_of_its_segment() {
+    let bucket = Bucket::new();
+    let [_controller, mut one, two] = start(&bucket);
+    let topic = create_on(&one, "events", &[1], &[SMALL_SEGMENTS]);
+    write(&mut one.client(), &topic, 0, 0..4);
+    set(&mut one.client(), &topic, SMALL_SEGMENTS.0, None);
+    elect(&one, &topic, 2);
+    set(&mut one.client(), &topic, "remote.storage.enable", Some("true"));
+    wait_until("the closed segments are uploaded", || bucket.manifest(&topic)["end"].as_i64() >= Some(3));
+    write(&mut one.client(), &topic, 0, 4..6);
+    assert_eq!(segments(&one.data(), &topic), [0, 1, 2, 3]);
+    assert_eq!(segments(&two.data(), &topic), [0]);
+    let uploaded = bucket.objects(&topic);
+    one.stop();
+
+    assert_log(&two, &topic, 0..6);
+    set(&mut two.client(), &topic, "local.retention.bytes", Some("0"));
+    wait_until_offloaded(&mut two.client(), &topic, 0, 6);
+    bucket.wait_until_swept(&topic, 0);
+    assert!(bucket.objects(&topic).is_superset(&uploaded), "the parts of the former leader stay");
+    assert_log(&two, &topic, 0..6);
+    bucket.assert_intact();
+}
+
+#[test]
 fn an_unclean_leader_behind_the_manifest_sets_the_later_records_aside() {
     let bucket = Bucket::new();
     let [_controller, mut one, mut two] = start(&bucket);

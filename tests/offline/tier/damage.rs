@@ -3,16 +3,19 @@
 use std::fs;
 use std::time::{Duration, Instant};
 
+use serde_json::Value;
+
 use super::bucket::{Bucket, flip_bit, put};
 use super::{
-    assert_log, claim, create, create_offloaded, offset, wait_for_problem, wait_until_healthy, write_and_offload,
+    assert_log, claim, create, create_offloaded, metric, offset, wait_for_problem, wait_until_healthy,
+    write_and_offload,
 };
 use crate::support::broker::Broker;
 use crate::support::console::Console;
 use crate::support::files::directory::{EARLIEST, contents};
 use crate::support::requests::{Topic, batches, fetch_request, set, the_partition};
 use crate::support::tiered::{
-    EARLIEST_LOCAL, SMALL_SEGMENTS, TIERED, assert_reads, flush, wait_until_offloaded, write,
+    EARLIEST_LOCAL, SMALL_SEGMENTS, TIERED, assert_reads, flush, tier, wait_until_offloaded, write,
 };
 use crate::support::wait_until;
 
@@ -158,6 +161,43 @@ fn an_empty_mount_point_is_not_taken_for_a_new_bucket() {
     wait_until_offloaded(&mut broker.client(), &topic, 0, 6);
     assert_log(&broker, &topic, 0..6);
     wait_until_healthy(&broker);
+}
+
+#[test]
+fn the_lag_of_uploads_and_its_cause_are_shown_during_an_outage() {
+    let bucket = Bucket::new();
+    // Without periodic work, the upload is the first request that fails.
+    let broker = bucket.node().env("KLAMM_TIER_INTERVAL", "365d").with_console().start();
+    let topic = create(&broker, "events", &[TIERED[0], SMALL_SEGMENTS]);
+    write(&mut broker.client(), &topic, 0, 0..2);
+    wait_until("the closed segment is uploaded", || metric(&broker, "bucket_bytes") > 0.0);
+    // Only the partition's folder fails, as a dangling link. Without `cluster.json`, the broker would stop writing.
+    let [unmounted, mounted] = ["unmounted", "mounted"].map(|name| bucket.path().with_file_name(name));
+    fs::rename(bucket.folder(&topic), &unmounted).unwrap();
+    std::os::unix::fs::symlink(&mounted, bucket.folder(&topic)).unwrap();
+
+    let since = Instant::now();
+    write(&mut broker.client(), &topic, 0, 2..4);
+    wait_for_problem(&broker, "could not write");
+    let console = Console::of(&broker);
+    // The status has whole seconds. The pause saves hundreds of requests.
+    wait_until("the lag reaches a second", || {
+        std::thread::sleep(Duration::from_millis(50));
+        metric(&broker, "upload_lag_seconds") >= 1.0
+    });
+    let status: Value = serde_json::from_str(&tier(&broker, &["status", "-o", "json"]).output).unwrap();
+    for (report, field, per_second) in [(status, "lag_seconds", 1), (console.json("/bucket"), "lag_ms", 1000)] {
+        let row = &report["topics"][0];
+        let possible = 1..=since.elapsed().as_secs() + 1;
+        assert!(row[field].as_u64().is_some_and(|lag| possible.contains(&(lag / per_second))), "{row}");
+        assert!(row["pending_bytes"].as_u64() > Some(0), "{row}");
+        assert!(row["cause"].as_str().is_some_and(|cause| cause.contains("could not write")), "{row}");
+    }
+    assert!(console.get("/bucket").1.contains("could not write"));
+
+    fs::rename(unmounted, mounted).unwrap();
+    bucket.wait_for_upload(&topic, 3);
+    wait_until("the lag has ended", || metric(&broker, "upload_lag_seconds") == 0.0);
 }
 
 #[test]

@@ -156,3 +156,24 @@ fn kip_950_without_copying_new_records_stay_local_and_old_ones_readable() {
     bucket.wait_until_swept(&topic, 7);
     assert_log(&broker, &topic, 7..10);
 }
+
+#[test]
+fn the_copy_lag_delays_uploads_and_local_retention_offloads_only_old_records() {
+    let bucket = Bucket::new();
+    let broker = bucket.node().start();
+    let topic = create(&broker, "events", &[TIERED[0], SMALL_SEGMENTS, ("remote.copy.lag.ms", "3600000")]);
+    write_at(&broker, &topic, 0..2, hours_ago(2));
+    write(&mut broker.client(), &topic, 0, 2..7);
+    let assert_settles_at = |uploaded_end: i64, local_start: i64| {
+        bucket.wait_for_upload(&topic, uploaded_end);
+        bucket.wait_for_sweeps(&topic);
+        assert_eq!(bucket.manifest(&topic)["end"], uploaded_end);
+        assert_eq!(offset(&broker, &topic, EARLIEST_LOCAL), local_start);
+    };
+    assert_settles_at(2, 0);
+
+    // It takes three records to reach this size.
+    shell(&broker).output("klamm config set topic events remote.copy.lag.bytes=1500 local.retention.ms=3600000");
+    assert_settles_at(4, 2);
+    assert_log(&broker, &topic, 0..7);
+}

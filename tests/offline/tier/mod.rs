@@ -17,6 +17,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use crate::support::batch::Batch;
 use crate::support::broker::Broker;
+use crate::support::console::Console;
 use crate::support::files::directory::{EARLIEST, LATEST};
 use crate::support::programs::shell::Shell;
 use crate::support::requests::{Topic, produce_at, topic_name};
@@ -55,8 +56,12 @@ fn write_at(broker: &Broker, topic: &Topic, offsets: Range<i64>, time: i64) {
     }
 }
 
+fn now_ms() -> i64 {
+    SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis() as i64
+}
+
 fn hours_ago(hours: i64) -> i64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis() as i64 - hours * HOUR_MS
+    now_ms() - hours * HOUR_MS
 }
 
 /// The first offset that ListOffsets returns for partition 0. A new leader returns errors before.
@@ -99,6 +104,13 @@ fn wait_for_status(broker: &Broker, code: i32, text: &str) {
         }
         status.code == Some(code) && last.contains(text)
     });
+}
+
+/// The first sample of the metric `klamm_tier_NAME`.
+fn metric(broker: &Broker, name: &str) -> f64 {
+    let page = Console::of(broker).get("/metrics").1;
+    let line = page.lines().find(|line| line.starts_with(&format!("klamm_tier_{name}{{"))).expect(name);
+    line.rsplit(' ').next().unwrap().parse().unwrap()
 }
 
 /// Claims the bucket without waiting until its last writer counts as stopped.

@@ -3,15 +3,16 @@
 use serde_json::json;
 
 use super::bucket::Bucket;
-use super::{assert_log, create, create_offloaded, hours_ago, offset, shell, write_and_offload, write_at};
+use super::{assert_log, create, create_offloaded, hours_ago, metric, offset, shell, write_and_offload, write_at};
+use crate::support::batch::Batch;
 use crate::support::console::{Console, each};
 use crate::support::files::cleaner::segments;
 use crate::support::files::directory::{EARLIEST, LATEST};
 use crate::support::queues::share_session::{ACCEPT, ShareSession, VERSION, acquired, start_request};
-use crate::support::requests::{Topic, batches, fetch_request, new_group, set};
+use crate::support::requests::{Topic, batches, fetch_request, new_group, produce_at, set, values};
 use crate::support::tiered::{
-    EARLIEST_LOCAL, EARLIEST_PENDING_UPLOAD, LATEST_TIERED, MAX_TIMESTAMP, SMALL_SEGMENTS, TIERED, assert_reads, value,
-    wait_until_offloaded, write,
+    EARLIEST_LOCAL, EARLIEST_PENDING_UPLOAD, LATEST_TIERED, MAX_TIMESTAMP, SMALL_SEGMENTS, TIERED, assert_reads,
+    fetch_some, value, wait_until_offloaded, write,
 };
 use crate::support::{batch, wait_until};
 
@@ -211,4 +212,30 @@ fn fifty_cold_partitions_advance_beside_a_hot_one_within_the_size_limit() {
         positions.iter().all(|(_, position)| *position == 3)
     });
     assert!(most_partitions > 1, "a response has several cold partitions");
+}
+
+#[test]
+fn the_cache_reads_ahead_and_stays_within_its_limit() {
+    const CACHE_BYTES: usize = 16 << 20;
+    const RECORD_BYTES: usize = 1_000_000;
+    const RECORDS: i64 = 18;
+    let bucket = Bucket::new();
+    let broker = bucket.node().env("KLAMM_TIER_CACHE", "16MiB").with_console().start();
+    let mut client = broker.client();
+    let topic = create(&broker, "events", &[TIERED[0], TIERED[1], ("segment.bytes", "1048576")]);
+    let large = "x".repeat(RECORD_BYTES);
+    let batch = Batch::of(&[&large]).build();
+    (0..RECORDS).for_each(|offset| produce_at(&mut client, &topic, 0, batch.clone(), offset));
+    wait_until_offloaded(&mut client, &topic, 0, RECORDS);
+    let bytes = |name| metric(&broker, name) as usize;
+    assert_eq!(bytes("cache_bytes"), 0);
+
+    assert_eq!(batches(&fetch_some(&mut client, &topic, 0, 0)).len(), 1);
+    wait_until("four further parts are downloaded", || bytes("downloaded_bytes_total") > 5 * RECORD_BYTES);
+    // The first part has been evicted when it is read again.
+    for offset in (1..RECORDS).chain([0]) {
+        assert!(values(&fetch_some(&mut client, &topic, 0, offset)) == [large.as_str()]);
+        let cached = bytes("cache_bytes");
+        assert!((RECORD_BYTES..=CACHE_BYTES).contains(&cached), "{cached} bytes at offset {offset}");
+    }
 }

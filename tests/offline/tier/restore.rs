@@ -1,22 +1,22 @@
 //! Backups of a single broker, and `klamm restore`.
 
 use std::fs;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use serde_json::Value;
 
-use super::bucket::{Bucket, document, flip_bit, put};
+use super::bucket::{Bucket, document, flip_bit, in_memory, put};
 use super::{
-    assert_log, claim, consume, create, create_offloaded, hours_ago, offset, shell, wait_for_log_start,
+    assert_log, claim, consume, create, create_offloaded, hours_ago, now_ms, offset, shell, wait_for_log_start,
     wait_for_problem, write_at,
 };
 use crate::support::batch::Batch;
 use crate::support::broker::{Broker, DATA};
 use crate::support::cluster::Node;
-use crate::support::files::directory::{config, contents};
+use crate::support::files::directory::{LATEST, config, contents};
 use crate::support::nodes::klamm;
-use crate::support::requests::{Topic, commit_request, new_group, produce_at};
-use crate::support::tiered::{EARLIEST_LOCAL, SMALL_SEGMENTS, TIERED, flush, value, write};
+use crate::support::requests::{Topic, commit_request, new_group, produce_at, wait_until_led};
+use crate::support::tiered::{EARLIEST_LOCAL, SMALL_SEGMENTS, TIERED, flush, list_offset, value, write};
 use crate::support::wait_until;
 
 /// Checks that a restore fails for this reason, and leaves no file.
@@ -75,6 +75,58 @@ fn a_restored_broker_has_the_records_settings_and_offsets() {
     write(&mut client, &plain, 0, 5..7);
     assert_eq!(consume(&broker, &ahead, "plain"), [5, 6]);
     assert!(contents(&bucket.path()) == before);
+}
+
+#[test]
+fn a_backup_completes_without_a_flush_and_a_restore_prints_until_when() {
+    let bucket = Bucket::new();
+    let mut broker = bucket.backup_node().start();
+    let topic = create(&broker, "plain", &[]);
+    write_at(&broker, &topic, 0..2, hours_ago(2));
+    assert_eq!(consume(&broker, "billing", "plain"), [0, 1]);
+    write_at(&broker, &topic, 2..4, hours_ago(2));
+    let written_at = now_ms();
+    wait_until("the backup is complete", || {
+        document(&bucket.path().join("cluster.json"))["backup"]["complete_at"].as_i64() > Some(written_at)
+    });
+    broker.kill();
+    let killed_at = now_ms();
+
+    let (directory, restored) = bucket.restore(&["-o", "json"]);
+    let report: Value = serde_json::from_str(&restored.expect_success("klamm restore")).unwrap();
+    let row = report["topics"].as_array().unwrap().iter().find(|row| row["topic"] == "plain").unwrap();
+    let until = humantime::parse_rfc3339(row["complete_until"].as_str().unwrap()).unwrap();
+    let until = until.duration_since(UNIX_EPOCH).unwrap().as_millis() as i64;
+    assert!((written_at..=killed_at).contains(&until), "{until} is not in {written_at}..={killed_at}");
+    let broker = bucket.backup_node().in_directory(directory).start();
+    assert_log(&broker, &topic, 0..4);
+    assert_eq!(consume(&broker, "billing", "plain"), [2, 3]);
+}
+
+#[test]
+fn a_group_of_the_source_continues_on_the_restored_backup_of_a_mirror() {
+    let source = in_memory(Node::new(1)).set(["offsets.topic.num.partitions=1"]).start();
+    let topic = create(&source, "orders", &[]);
+    write(&mut source.client(), &topic, 0, 0..4);
+    shell(&source).output("klamm group seek billing -t orders --to 2 -y");
+    let bucket = Bucket::new();
+    let section = format!("[mirror.prod]\nbrokers = '{}'\ninterval = '100ms'\n", source.address());
+    let mirror = bucket.backup_node().with_toml(&section).start();
+    wait_until("the records are copied", || list_offset(&mut mirror.client(), &topic, 0, LATEST) == Ok(4));
+    wait_until("the offset is copied", || {
+        shell(&mirror).run("klamm group export billing").output.contains("orders,0,2")
+    });
+    flush(&mirror);
+    drop((mirror, source));
+
+    let broker = bucket.start_restored();
+    shell(&broker).fails("echo x | klamm produce orders", 1, "POLICY_VIOLATION");
+    shell(&broker).output("klamm mirror promote prod --force -y");
+    // The copy may have another id than its original.
+    let topic = Topic { id: wait_until_led(&mut broker.client(), &topic.name).topic_id, name: topic.name };
+    write(&mut broker.client(), &topic, 0, 4..5);
+    assert_eq!(consume(&broker, "billing", "orders"), [2, 3, 4]);
+    assert_log(&broker, &topic, 0..5);
 }
 
 /// Writes a record, or with `None` a tombstone.

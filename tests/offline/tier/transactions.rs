@@ -107,6 +107,28 @@ fn an_aborted_transaction_over_several_parts_is_hidden_wherever_its_marker_is() 
 }
 
 #[test]
+fn an_aborted_transaction_is_hidden_if_a_later_index_has_its_marker() {
+    let bucket = Bucket::new();
+    let mut broker = bucket.node().env("KLAMM_TIER_DELETE_DELAY", "1d").start();
+    let mut client = broker.client();
+    let topic = create(&broker, "payments", &TIERED);
+    write(&mut client, &topic, 0, 0..120);
+    let mut aborted = Transaction::begin(&broker, &topic, "aborted");
+    aborted.write(120);
+    write(&mut client, &topic, 0, 121..130);
+    aborted.write(130);
+    aborted.abort();
+    wait_until("the marker is written", || offset(&broker, &topic, LATEST) == 132);
+    write(&mut client, &topic, 0, 132..290);
+    wait_until_offloaded(&mut client, &topic, 0, 290);
+    let runs = &bucket.manifest(&topic)["runs"];
+    assert!(runs[0]["end"] == 128 && runs[1]["end"].as_i64() > Some(132), "{runs}");
+    broker.kill();
+    broker.restart();
+    assert_eq!(read_committed(&broker, &topic, 120), Vec::from_iter((121..130).chain(132..290).map(value)));
+}
+
+#[test]
 fn a_restore_aborts_open_transactions() {
     let bucket = Bucket::new();
     let broker = bucket.backup_node().start();
