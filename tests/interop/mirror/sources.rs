@@ -8,6 +8,7 @@ use std::ops::Range;
 use kafka_protocol::messages::ListOffsetsRequest;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 
+use super::clients::Library;
 use super::side::{SMALL, Side, TIMEOUT, named, read_log, section, wait_for};
 use crate::external::apache_kafka::{ApacheKafka, NewController};
 use crate::external::python::program_in;
@@ -87,7 +88,8 @@ fn kafka_3_9_is_mirrored_over_sasl_ssl_by_a_user_that_may_only_read_and_describe
     pair.here.wait_for_topic("denied", "copying", "the source denies access");
     pair.there.shell.output("klamm acl delete --user mirror --topic denied -y");
     pair.here.wait_for_values("denied", 0..3);
-    pair.here.shell.output("klamm mirror check prod; klamm mirror promote prod denied");
+    pair.here.shell.output("klamm mirror check prod");
+    pair.check_group_continues("denied");
     pair.check_load_and_kills();
     pair.check_late_copy();
     pair.check_unclean_election();
@@ -132,6 +134,23 @@ impl Pair {
         self.there.shell.output(&format!("klamm topic create {topic} -r 2 {options}"));
         self.there.leader(topic);
         self.there.wait_for_brokers(2);
+    }
+
+    /// Moves a group to the target, across the promotion of a topic that has the numbers 0 to 2.
+    fn check_group_continues(&self, topic: &str) {
+        let clients = Library::Librdkafka.launch();
+        let read = |side: &Side, expected: Range<i64>| {
+            clients.clear_events();
+            clients.start("classic", "shipping", &side.servers, topic);
+            clients.wait_for_event("shipping", "read", expected.end - 1);
+            assert_eq!(clients.finish("shipping"), Ok(()));
+            assert_eq!(clients.numbers("shipping", "read"), Vec::from_iter(expected));
+        };
+        read(&self.there, 0..3);
+        self.there.write(topic, 3..6);
+        self.here.shell.output(&format!("klamm mirror promote prod {topic}"));
+        self.here.write(topic, 6..9);
+        read(&self.here, 3..9);
     }
 
     /// Kafka 2.8 fetches by name, and the new topic has the same leader epoch as the old one.

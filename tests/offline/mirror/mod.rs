@@ -2,6 +2,8 @@
 
 mod cluster;
 mod groups;
+mod interruptions;
+mod logins;
 mod pair;
 mod promotion;
 mod records;
