@@ -8,7 +8,7 @@
 use super::parts::{Appending, whole_batches};
 use super::session::Session;
 use crate::record::BatchInfo;
-use crate::remote::{Condition, Folder, Manifest};
+use crate::remote::{Condition, Folder, Manifest, offsets_of};
 use crate::storage::ProducerReplay;
 use crate::tier::failure::Failure;
 use crate::types::{Offset, TopicPartition};
@@ -19,7 +19,10 @@ impl Session {
     pub(super) async fn claim(&mut self) -> Result<(), Failure> {
         self.claimed = None;
         let (found, condition) = self.read_or_create().await?;
-        let (mut next, agreed_end) = self.best_match(&found).await?;
+        let (mut next, mut agreed_end) = self.best_match(&found).await?;
+        if agreed_end == next.end && self.is_thinner_archive(&next).await? {
+            agreed_end = self.log().local_start();
+        }
         self.remote.set_manifest(Arc::new(next.clone()), agreed_end);
         self.check_writer(&found)?;
         let local_start = self.log().local_start();
@@ -34,6 +37,7 @@ impl Session {
         }
         self.follow_sweeps(&next, agreed_end).await?;
         self.check_no_gap(&next, agreed_end)?;
+        self.check_log_start(&next).await?;
         let log_start = self.log().log_start();
         let starts_again = agreed_end < log_start || next.start > log_start;
         let is_foreign = Some(found.generation) != self.role.access.generation();
@@ -52,7 +56,8 @@ impl Session {
             next.sweep.at = self.cx.now();
         }
         if is_foreign || agreed_end < next.end {
-            self.keep_unlisted(&found).await?;
+            let is_lost = |end: &Offset| found.sequence == 0 && *end > self.partition.positions().log_end.offset;
+            next.set_aside_end = next.set_aside_end.max(self.keep_unlisted(&found).await?.filter(is_lost));
         }
         if starts_again {
             next.restart_at(log_start);
@@ -67,15 +72,15 @@ impl Session {
     }
 
     /// Protects the parts beyond a manifest of another cluster, or beyond a new one. If it was lost or is outdated, they are the only copy,
-    /// and new records would come to cover their offsets.
-    async fn keep_unlisted(&self, manifest: &Manifest) -> Result<(), Failure> {
+    /// and new records would come to cover their offsets. Returns their end.
+    async fn keep_unlisted(&self, manifest: &Manifest) -> Result<Option<Offset>, Failure> {
         let names: Vec<_> =
             self.folder().list().await?.into_keys().filter(|name| Folder::is_part_beyond(name, manifest.end)).collect();
         if let Some(path) = self.folder().keep(&names).await? {
             let TopicPartition { topic, partition } = self.partition.topic_partition();
             warn!(%topic, %partition, %path, count = names.len(), "keeping parts in the bucket that the manifest lacks, until the log start passes them");
         }
-        Ok(())
+        Ok(names.iter().filter_map(|name| Some(offsets_of(name)?.end)).max())
     }
 
     pub(super) fn check_writer(&self, manifest: &Manifest) -> Result<(), Failure> {

@@ -73,9 +73,22 @@ impl Session {
             if result.is_ok() && !self.has_more {
                 self.done_round = round;
             }
+            if result.is_err() && self.has_due_records() {
+                // The job may have failed before its uploads.
+                self.update_status(|status| _ = status.due_since.get_or_insert(self.cx.now()));
+            } else if !may_write {
+                self.update_status(|status| status.due_since = None);
+            }
             self.record(result);
             self
         })
+    }
+
+    /// Whether a leader has records for the bucket beyond the last manifest that it has seen.
+    fn has_due_records(&self) -> bool {
+        let uploaded = self.remote.manifest().map_or(self.log().local_start(), |(_, agreed_end)| agreed_end);
+        let has_closed = self.partition.config().tiering == Tiering::On && self.log().active_start() > uploaded;
+        self.role.is_leader && (has_closed || (self.backs_up() && self.log().high_watermark() > uploaded))
     }
 
     async fn lead(&mut self, occasion: Occasion) -> Result<(), Failure> {

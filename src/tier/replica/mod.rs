@@ -3,6 +3,7 @@
 mod claim;
 mod follower;
 mod job;
+mod losses;
 mod offload;
 mod parts;
 mod retention;

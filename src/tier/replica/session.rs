@@ -8,7 +8,7 @@ use crate::runtime::on_blocking_pool;
 use crate::storage::Log;
 use crate::tier::context::{Access, Context, Status, key_of};
 use crate::tier::failure::Failure;
-use crate::types::{LeaderEpoch, TimestampMs};
+use crate::types::{LeaderEpoch, Offset, TimestampMs};
 use std::sync::Arc;
 use tokio::time::Instant;
 
@@ -16,6 +16,8 @@ pub(in crate::tier) struct Session {
     pub(super) cx: Arc<Context>,
     pub(in crate::tier) partition: Arc<Partition>,
     pub(super) remote: Arc<RemoteLog>,
+    /// The log start when this replica was opened.
+    pub(super) first_log_start: Offset,
     /// That of the last job.
     pub(super) role: Role,
     /// The manifest that this leader has last written.
@@ -25,7 +27,7 @@ pub(in crate::tier) struct Session {
     /// All records that were committed before this time are in the bucket.
     pub(super) complete_at: Option<TimestampMs>,
     /// The start of the active segment when tiering began. The cleaner has not reached it.
-    pub(super) uncompacted_from: Option<crate::types::Offset>,
+    pub(super) uncompacted_from: Option<Offset>,
     /// When a follower has last read the manifest, or a leader has checked its parts for a new replica.
     pub(super) read_at: Option<Instant>,
     /// Whether a part has the batch with a CRC.
@@ -61,6 +63,7 @@ impl Session {
         cx.statuses.lock().insert(key_of(&partition), Status::default());
         Session {
             remote: partition.attach_bucket(&cx.store, &cx.cache),
+            first_log_start: partition.log_start(),
             cx,
             partition,
             role: Role { epoch: LeaderEpoch::NONE, is_leader: false, access: Access::Unknown },

@@ -156,6 +156,7 @@ fn an_empty_mount_point_is_not_taken_for_a_new_bucket() {
     let is_zero = |name: &str| metrics.contains(&format!("klamm_tier_{name}{{url=\"{}\"}} 0", bucket.url()));
     assert!(is_zero("writable") && !is_zero("problems"), "{metrics}");
     assert_eq!(fs::read_dir(bucket.path()).unwrap().count(), 0);
+    wait_until("the uploads lag", || metric(&broker, "upload_lag_seconds") > 0.0);
 
     fs::rename(unmounted, bucket.path()).unwrap();
     wait_until_offloaded(&mut broker.client(), &topic, 0, 6);

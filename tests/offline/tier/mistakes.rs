@@ -3,13 +3,13 @@
 use std::fs;
 
 use super::bucket::Bucket;
-use super::{assert_log, claim, create_offloaded, shell, wait_for_problem, write_and_offload};
+use super::{assert_log, claim, create, create_offloaded, shell, wait_for_problem, write_and_offload};
 use crate::support::batch::Batch;
 use crate::support::broker::DATA;
 use crate::support::files::directory::copy;
 use crate::support::files::memory_directory;
 use crate::support::requests::produce_at;
-use crate::support::tiered::{flush, wait_until_offloaded};
+use crate::support::tiered::{SMALL_SEGMENTS, flush, wait_until_offloaded, write};
 
 #[test]
 fn an_old_metadata_log_deletes_no_topic_from_the_bucket() {
@@ -90,4 +90,20 @@ fn a_flush_repairs_the_manifest_of_an_idle_partition() {
     flush(&broker);
     drop(broker);
     assert_log(&bucket.start_restored(), &topic, 0..2);
+}
+
+#[test]
+fn lost_segments_stay_in_the_backup_until_their_records_are_deleted() {
+    let bucket = Bucket::new();
+    let mut broker = bucket.backup_node().start();
+    let topic = create(&broker, "events", &[SMALL_SEGMENTS]);
+    write(&mut broker.client(), &topic, 0, 0..3);
+    flush(&broker);
+    broker.stop();
+    shell(&broker).output(&format!("rm {:?}/events-0/{:020}.*", broker.data(), 0));
+    broker.restart();
+    wait_for_problem(&broker, "lacks the records below offset 1");
+    assert_log(&bucket.start_restored(), &topic, 0..3);
+    shell(&broker).output("klamm topic trim events --before 1 -y");
+    bucket.wait_until_swept(&topic, 1);
 }
