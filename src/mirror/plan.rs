@@ -28,19 +28,17 @@ const OF_CLUSTER: [&str; 9] = [
     "internal.",
     "mirror.",
 ];
-/// The settings whose defaults are copied too, because they decide which records a topic accepts and keeps.
-const WITH_DEFAULTS: [&str; 11] = [
-    "cleanup.policy",
+/// The settings that decide which records a topic keeps. A copy always has its own, because defaults can differ between brokers.
+const LIMITS: [&str; 5] =
+    ["cleanup.policy", "delete.retention.ms", "min.compaction.lag.ms", "retention.bytes", "retention.ms"];
+/// The other settings whose defaults are copied, if they differ.
+const WITH_DEFAULTS: [&str; 6] = [
     "compression.type",
-    "delete.retention.ms",
     "max.compaction.lag.ms",
     "max.message.bytes",
     "message.timestamp.after.max.ms",
     "message.timestamp.before.max.ms",
     "message.timestamp.type",
-    "min.compaction.lag.ms",
-    "retention.bytes",
-    "retention.ms",
 ];
 /// Before Kafka 4, it applies to each of the [`TIMESTAMP_LIMITS`] that is missing or unlimited (KIP-937).
 const OLD_TIMESTAMP_LIMIT: &str = "message.timestamp.difference.max.ms";
@@ -52,6 +50,8 @@ pub(super) struct WantedSettings {
     pub(super) configs: Configs,
     /// The names of those that Klamm does not accept.
     pub(super) skipped: Vec<String>,
+    /// How far back a new copy begins. A compacted source is copied whole.
+    pub(super) since: Option<Duration>,
 }
 
 /// The settings of a topic without overrides on this broker.
@@ -63,9 +63,12 @@ pub(super) fn defaults(broker: &BrokerConfig) -> Configs {
 /// Chooses among the settings of the source's topic.
 pub(super) fn wanted_settings(mirror: &MirrorConfig, source: &[TopicSetting], defaults: &Configs) -> WantedSettings {
     let source = with_current_names(source);
-    let mut wanted = WantedSettings::default();
+    let is_compacted =
+        source.iter().any(|setting| setting.name == "cleanup.policy" && setting.value.contains("compact"));
+    let mut wanted = WantedSettings { since: mirror.since.filter(|_| !is_compacted), ..WantedSettings::default() };
     for TopicSetting { name, value, is_override } in source.iter().filter(|setting| is_copied(mirror, &setting.name)) {
-        if *is_override || (WITH_DEFAULTS.contains(&name.as_str()) && defaults.get(name) != Some(value)) {
+        let differs = WITH_DEFAULTS.contains(&name.as_str()) && defaults.get(name) != Some(value);
+        if *is_override || differs || LIMITS.contains(&name.as_str()) {
             let mut single = Configs::from([(name.clone(), value.clone())]);
             match check_topic_configs(&single) {
                 Ok(()) => wanted.configs.append(&mut single),
@@ -116,16 +119,20 @@ pub(super) fn first_state(
     now: TimestampMs,
 ) -> Configs {
     let highest_epoch = topic.partitions.values().map(|leader| leader.epoch.0).fold(0, i32::max);
-    let start = mirror.since.map(|since| now.0.saturating_sub(milliseconds(since)).max(0));
-    let always = [
+    let settings = [
         (Mirrored::NAME, mirror.name.clone()),
         (Mirrored::STATE, MirrorState::Copying.name().into()),
         (Mirrored::SOURCE_ID, source.source_id(topic)),
         (Mirrored::FIRST_EPOCH, highest_epoch.saturating_add(EPOCH_DISTANCE).to_string()),
         (Mirrored::SYNCED_AT, now.0.to_string()),
     ];
-    let all = always.into_iter().chain(start.map(|start| (Mirrored::START, start.to_string())));
-    all.map(|(name, value)| (name.to_owned(), value)).collect()
+    settings.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
+}
+
+/// The setting with which a new topic begins this far back, or with all records.
+pub(super) fn start(since: Option<Duration>, now: TimestampMs) -> (String, String) {
+    let start = since.map_or(0, |since| now.0.saturating_sub(milliseconds(since)).max(0));
+    (Mirrored::START.into(), start.to_string())
 }
 
 /// For how long the copy of a compacted topic may be behind without missing a tombstone.
@@ -172,11 +179,14 @@ mod tests {
     }
 
     #[test]
-    fn overrides_and_different_defaults_are_copied_but_not_the_settings_of_a_cluster() {
+    fn overrides_and_limits_are_copied_but_not_the_settings_of_a_cluster() {
         let overrides = [("segment.ms", "60000"), ("min.insync.replicas", "2"), ("confluent.tier.enable", "true")];
         let inherited = [("retention.ms", "-1"), ("cleanup.policy", "delete"), ("segment.bytes", "104857600")];
         let wanted = wanted(&MirrorConfig::new("prod"), &overrides, &inherited);
-        assert_eq!(wanted.configs, configs(&[("segment.ms", "60000"), ("retention.ms", "-1")]));
+        assert_eq!(
+            wanted.configs,
+            configs(&[("segment.ms", "60000"), ("retention.ms", "-1"), ("cleanup.policy", "delete")])
+        );
         assert_eq!(wanted.skipped, ["confluent.tier.enable"]);
     }
 

@@ -130,6 +130,7 @@ impl Planner {
             self.findings.entry(name.clone()).or_default().skipped_settings = wanted.skipped;
             let Some(local) = topics.get(&name) else {
                 wanted.configs.extend(plan::first_state(&link.config, &source.image, original, link.local.now()));
+                wanted.configs.extend([plan::start(wanted.since, began)]);
                 new.push(self.new_topic(&name, original.partitions.len(), wanted.configs));
                 continue;
             };

@@ -58,7 +58,7 @@ pub(super) enum Problem {
     OtherMirror(String),
     #[error("too few replicas are in sync here. Run `klamm cluster health`")]
     TooFewReplicas,
-    #[error("it must skip offsets, and waits to check that the bucket does not have them. Run `klamm tier status`")]
+    #[error("it waits until the bucket shows that its log has lost no records. Run `klamm tier status`")]
     BucketUnread,
     #[error("could not store the records: {0}")]
     Storage(String),
@@ -80,10 +80,12 @@ pub(super) enum StopCause {
     #[error("the source has deleted the end of a transaction after offset {0} before it was copied")]
     MissedMarker(Offset),
     #[error(
-        "the log here has lost the records from offset {0} on, and only the bucket has some of them. Save them first, with \
+        "the log here has lost the records from offset {0} on. The bucket has them: replace this cluster with \
          `klamm restore --set-aside`"
     )]
     BehindBucket(Offset),
+    #[error("the log here has lost the records below offset {0}, which the source has")]
+    LostStart(Offset),
     #[error("the leader epoch {0} of the source has reached those of this cluster")]
     EpochsExhausted(LeaderEpoch),
 }

@@ -49,6 +49,14 @@ pub async fn gather(router: &Router) -> Result<BTreeMap<String, MirrorStatus>, E
             status.add(*broker, report.unwrap_or_else(missing));
         }
         errors.iter().for_each(|(broker, error)| status.add(*broker, failed(error.to_string())));
+        for topic in
+            status.topics.values_mut().filter(|topic| topic.state.is_copying() && topic.led < topic.local_partitions)
+        {
+            topic
+                .progress
+                .problem
+                .get_or_insert_with(|| "a partition has no leader here. Run `klamm cluster health`".into());
+        }
     }
     Ok(mirrors)
 }

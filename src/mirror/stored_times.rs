@@ -32,9 +32,9 @@ pub(super) async fn renew_synced(link: &Link, topics: &BTreeMap<String, LocalTop
     local.admin().alter_all_topics(&changes).await
 }
 
-/// Ends `since` for the topics whose partitions have all begun. Later records are copied whatever their timestamps.
+/// Marks the topics whose partitions have all begun. From then on, `since` skips nothing, and each gap is a loss.
 pub(super) async fn remove_starts(link: &Link, topics: &BTreeMap<String, LocalTopic>) -> Result<(), Error> {
-    let is_new = |local: &LocalTopic| local.mirrored.state.is_copying() && local.mirrored.start.is_some();
+    let is_new = |local: &LocalTopic| local.mirrored.state.is_copying() && local.mirrored.is_new();
     if !topics.values().any(is_new) {
         return Ok(());
     }

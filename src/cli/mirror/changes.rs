@@ -9,6 +9,7 @@ use crate::client::{Cluster, Destination, check};
 use crate::config::{MirrorState, Mirrored};
 use crate::mirror::report::{TopicReport, TopicState};
 use crate::runtime::Clock;
+use crate::tier;
 use std::process::ExitCode;
 
 /// The settings that decide which records a topic deletes.
@@ -98,7 +99,18 @@ pub(super) async fn reset(
             topic.name
         )));
     }
-    let warning = "Their records and group offsets here are deleted, also those that the source no longer has.";
+    // A cluster without a bucket has no report.
+    let bucket = tier::query::gather(&cluster.router()).await.unwrap_or_default();
+    if let Some(topic) = topics.iter().find(|topic| bucket.topics.get(&topic.name).is_some_and(|one| one.set_aside > 0))
+    {
+        return Err(usage(format!(
+            "cannot reset {}: the bucket has records that the copy has lost, and restored brokers read them there. To discard them, \
+             run `klamm topic delete`",
+            topic.name
+        )));
+    }
+    let warning =
+        "Their records and group offsets are deleted here and in a bucket, also those that the source no longer has.";
     if confirmation.confirm(&preview(&topics, warning), "Delete and copy them again?")? {
         let request = |version| deletion_request(topics.iter().map(|topic| topic.name.as_str()), version);
         for result in cluster.ask(Destination::Controller, request).await?.responses {

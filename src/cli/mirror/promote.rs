@@ -138,6 +138,9 @@ async fn wait_until_complete(cluster: &Cluster, arguments: &Arguments, topics: &
     wait(cluster, arguments, |status| {
         let incomplete = topics.iter().find_map(|name| {
             let Some(topic) = status.topics.get(name) else { return Some(format!("{name} was deleted")) };
+            if topic.state == TopicState::Copying {
+                return Some(format!("the promotion of {name} was cancelled, or has not reached all brokers"));
+            }
             let is_old = topic.state.is_copying() && !is_after(topic.progress.unsynced_ms, began);
             let reason = obstacle(topic).or_else(|| is_old.then(|| "the source has not confirmed its end".into()));
             reason.map(|reason| format!("{name}: {reason}"))

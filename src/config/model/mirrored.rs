@@ -27,7 +27,7 @@ pub struct Mirrored {
     pub source_id: String,
     /// The first leader epoch of its partitions. Copied batches have lower ones.
     pub first_epoch: LeaderEpoch,
-    /// The timestamp at which an empty partition begins, until all partitions have begun.
+    /// The timestamp at which an empty partition begins, or 0 for all records. `None` once all partitions have begun.
     pub start: Option<TimestampMs>,
     /// A time at which the copy was empty or complete.
     pub synced_at: TimestampMs,
@@ -109,6 +109,11 @@ impl Mirrored {
     /// Whether only the mirror may append to the topic.
     pub fn is_read_only(&self) -> bool {
         self.state != MirrorState::Promoted
+    }
+
+    /// Whether a partition may not have begun yet.
+    pub fn is_new(&self) -> bool {
+        self.start.is_some()
     }
 
     /// Whether only the source moves the log start.

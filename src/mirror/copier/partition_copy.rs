@@ -156,7 +156,9 @@ impl PartitionCopy {
 
     /// The timestamp at which a new log begins. A compacted one needs all records.
     pub(super) fn start_time(&self) -> Option<TimestampMs> {
-        self.mirrored.start.filter(|_| self.end() == Offset::ZERO && self.partition.config().compaction.is_none())
+        self.mirrored
+            .start
+            .filter(|start| start.0 > 0 && self.end() == Offset::ZERO && self.partition.config().compaction.is_none())
     }
 
     /// Its part of a fetch; `None` before it is located.
@@ -182,6 +184,10 @@ impl PartitionCopy {
         let end = self.end();
         if source.end < end {
             return Err(StopCause::Diverged(end));
+        }
+        let start = self.partition.log_start();
+        if start > source.start.max(self.partition.requested_start()) && self.mirrored.follows_log_start() {
+            return Err(StopCause::LostStart(start));
         }
         self.complete_until = self.complete_until.max(last.map(|last| last.max_timestamp));
         self.step = if end < source.first {
@@ -262,7 +268,8 @@ impl PartitionCopy {
         }
         // DeleteRecords can put the log start inside a batch.
         let start = batches.first.map_or(offsets.start, |first| first.base_offset.min(offsets.start));
-        let is_kept = start > end && self.mirrored.keeps_records && !self.is_empty();
+        // Even an empty archive keeps its log start, which a bucket would follow.
+        let is_kept = start > end && self.mirrored.keeps_records && !(self.is_empty() && self.mirrored.is_new());
         if batches.first.is_none() && !offsets.is_empty() {
             return Ok(None);
         }
@@ -273,7 +280,7 @@ impl PartitionCopy {
             return Err(StopCause::MissedMarker(end));
         }
         if is_kept && batches.first.is_none() {
-            let epoch = self.partition.last_record_epoch().unwrap_or(LeaderEpoch::NONE);
+            let epoch = self.partition.last_record_epoch().unwrap_or(LeaderEpoch(0));
             batches = Batches::empty_before(start, epoch, now);
         }
         let at = if is_kept { end } else { start };

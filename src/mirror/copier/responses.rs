@@ -89,7 +89,7 @@ impl Copier {
         let Some(copy) = self.find_requested(broker, key) else { return };
         let located = ends.map_err(Interruption::from).and_then(|(source, last)| {
             copy.locate(source, last)?;
-            check_skip(copy, &config)
+            check_bucket(copy, &config)
         });
         located.unwrap_or_else(|interruption| self.interrupt(key, interruption));
     }
@@ -152,9 +152,14 @@ impl Copier {
             let replaced = manager.hosted().topic_by_id(key.0).and_then(|topic| topic.partition(key.1).ok().cloned());
             let Some((copy, replaced)) = self.copies.get_mut(key).zip(replaced) else { continue };
             with_gaps.extend(append.has_gaps.then(|| replaced.clone()));
+            if replaced.log_start() == append.at {
+                // A start that nobody has requested would look like lost files.
+                replaced.follow_log_start(append.at);
+            }
             copy.partition = replaced;
         }
-        let allowed = on_blocking_pool(move || manager.allow_gaps(&with_gaps)).await;
+        let allowed =
+            on_blocking_pool(move || manager.allow_gaps(&with_gaps).and_then(|()| manager.save_log_starts())).await;
         errors.pop().map_or(allowed, |(_, error)| Err(error)).map_err(|error| Problem::Storage(error.to_string()))
     }
 
@@ -210,10 +215,11 @@ impl Copier {
     }
 }
 
-/// Keeps an archive from skipping offsets that its bucket has. The log has lost them, and the bucket would follow the log.
-fn check_skip(copy: &PartitionCopy, config: &BrokerConfig) -> Result<(), Interruption> {
+/// Stops an archive whose log has lost records that its bucket has. The source may no longer have them.
+fn check_bucket(copy: &PartitionCopy, config: &BrokerConfig) -> Result<(), Interruption> {
     let uses_bucket = config.tier.backup || copy.partition.config().tiering.is_enabled();
-    if !(uses_bucket && copy.mirrored.keeps_records && matches!(copy.step, Step::Skip(_))) {
+    let may_have_lost = copy.end() == Offset::ZERO || matches!(copy.step, Step::Skip(_));
+    if !uses_bucket || !may_have_lost || !copy.mirrored.keeps_records {
         return Ok(());
     }
     match copy.partition.bucket_end() {
@@ -223,11 +229,11 @@ fn check_skip(copy: &PartitionCopy, config: &BrokerConfig) -> Result<(), Interru
     }
 }
 
-/// Reports that a log skips records. A new one has missed none.
+/// Reports that a log skips records. A new topic has missed none.
 fn count_missed(copy: &mut PartitionCopy) {
     let log_end = copy.end();
     if let Step::Skip(offset) = copy.step
-        && log_end > Offset::ZERO
+        && (log_end > Offset::ZERO || !copy.mirrored.is_new())
     {
         copy.missed += offset.0 - log_end.0;
         let TopicPartition { topic, partition } = copy.partition.topic_partition();

@@ -95,9 +95,10 @@ impl Partition {
         self.needs_seed_in.get() == self.leadership().epoch
     }
 
-    /// The end of its records in the bucket, including those that were set aside; `None` before its manifest was read.
+    /// The end of its records in the bucket, including those that were set aside; `None` before this leader has written its manifest.
     pub(crate) fn bucket_end(&self) -> Option<Offset> {
-        let (manifest, _) = self.remote.get()?.manifest()?;
+        let (manifest, _) =
+            self.remote.get()?.manifest().filter(|(manifest, _)| manifest.leader_epoch == self.leadership().epoch)?;
         let end = (manifest.start < manifest.end).then_some(manifest.end);
         Some(end.max(manifest.set_aside_end).unwrap_or(Offset::ZERO))
     }

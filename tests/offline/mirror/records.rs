@@ -163,8 +163,8 @@ fn since_skips_old_records_and_retention_deletes_none_that_the_source_has() {
 }
 
 #[test]
-fn since_skips_nothing_after_a_topic_has_begun() {
-    let mut pair = Pair::start("klamm topic create orders", "since = '1h'");
+fn a_topic_that_has_begun_skips_nothing_by_since_and_reports_each_gap() {
+    let mut pair = Pair::start("klamm topic create orders trimmed", "since = '1h'\nretention = -1");
     wait_for_row(&pair.here, "topics", &json!({"lag": 0}));
     // The round between these two has found that it has begun.
     for ms in ["123456781", "123456782"] {
@@ -173,8 +173,12 @@ fn since_skips_nothing_after_a_topic_has_begun() {
     }
     pair.target.kill();
     produce_at(&mut pair.source.client(), &orders(), 0, Batch::at(&["old"], 1000).build(), 0);
+    pair.there.output("seq 3 | klamm produce trimmed; klamm topic trim trimmed --before end -y");
     pair.target.restart();
     pair.wait_until_equal(0);
+    wait_for_row(&pair.here, "topics", &json!({"topic": "trimmed", "lag": 0, "cause": "deleted 3 offsets"}));
+    pair.while_target_is_down("echo 4 | klamm produce trimmed");
+    wait_for_output(&pair.here, "klamm consume trimmed --exit -f '%o:%s'", "3:4");
 }
 
 #[test]

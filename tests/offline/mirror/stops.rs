@@ -101,8 +101,9 @@ fn an_archive_that_has_lost_its_log_leaves_the_records_in_its_bucket() {
     std::fs::remove_dir_all(pair.target.data().join("orders-0")).unwrap();
     pair.there.output("klamm topic trim orders --before end -y; echo 3 | klamm produce orders");
     pair.target.restart();
-    wait_for_row(&pair.here, "topics", &json!({"state": "stopped", "cause": "only the bucket has"}));
+    wait_for_row(&pair.here, "topics", &json!({"state": "stopped", "cause": "The bucket has them"}));
     wait_for_output(&pair.here, "klamm tier status 2>&1", "set aside");
+    pair.here.fails("klamm mirror reset prod -y", 2, "the copy has lost");
     let restored = pair.here.json(&format!("klamm restore --set-aside {url} restored"));
     assert!(
         restored["topics"].as_array().unwrap().iter().any(|row| row["topic"] == "orders" && row["offsets"] == 1),
@@ -127,4 +128,16 @@ fn an_uncompacted_copy_stops_at_a_gap_that_may_hide_a_marker() {
     pair.source.restart();
     pair.target.restart();
     wait_for_row(&pair.here, "topics", &json!({"state": "stopped", "cause": "tombstones or markers"}));
+}
+
+#[test]
+fn a_copy_that_has_lost_its_oldest_segment_stops() {
+    let mut pair = Pair::start("klamm topic create orders segment.ms=1; echo 1 | klamm produce orders", "");
+    pair.wait_until_equal(0);
+    pair.there.output("echo 2 | klamm produce orders");
+    pair.wait_until_equal(0);
+    pair.target.stop();
+    pair.here.output(&format!("rm {:?}/orders-0/{:020}.*", pair.target.data(), 0));
+    pair.target.restart();
+    wait_for_row(&pair.here, "topics", &json!({"state": "stopped", "cause": "below offset 1"}));
 }
