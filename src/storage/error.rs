@@ -45,6 +45,17 @@ pub enum Error {
         /// What is wrong.
         what: String,
     },
+    /// The oldest segments of a log were removed, but not by the broker.
+    #[error(
+        "{} lacks the segments with offsets {} to {}. Restore them, or see \"Missing segments\" in docs/operations/troubleshooting.md",
+        path.display(), offsets.start, offsets.end.plus(-1)
+    )]
+    SegmentsMissing {
+        /// The partition's directory.
+        path: PathBuf,
+        /// The offsets that it should have.
+        offsets: std::ops::Range<Offset>,
+    },
     /// The metadata log is damaged in a way that no crash explains.
     #[error(
         "the metadata log {} is damaged at byte {position}: {what}. Nothing was changed. Restore its complete folder from a backup",

@@ -45,6 +45,7 @@
 //! | checkpoint-old | a recovery point from before the last compaction | accept missing offsets up to the end of the compaction |
 //! | gap-at-point | compaction left a gap between the recovery point and the next segment | continue with that segment |
 //! | checkpoint-ahead | a recovery point above the log end | offline |
+//! | first-missing | clean or killed; the leader epochs begin before the first segment and the log start | offline |
 //! | epochs-missing | no leader epochs although there are batches, or their file is damaged | rebuild them from the headers |
 //! | overlap | a segment begins below the end of the previous one | offline |
 //! | leftover-deleted | `.deleted` files, index files without a segment, `.tmp` files | remove them |
@@ -131,7 +132,7 @@ impl Opening<'_> {
 /// Recovers the log in a partition's directory.
 ///
 /// # Errors
-/// [`Error::Damaged`] and [`Error::Corrupt`], after which nothing was changed; or a file cannot be accessed.
+/// [`Error::Damaged`] and [`Error::Corrupt`], after which nothing was changed; [`Error::SegmentsMissing`]; or a file cannot be accessed.
 pub(super) fn recover(opening: Opening<'_>) -> Result<Recovered, Error> {
     let Opening { disk, topic_partition, directory, names, config, last_stop, checkpoints, checked_bytes } = opening;
     let interval_bytes = config.index_interval_bytes;
@@ -144,6 +145,7 @@ pub(super) fn recover(opening: Opening<'_>) -> Result<Recovered, Error> {
         topic_partition,
         directory: Directory { disk, path: directory, interval_bytes },
         last_stop,
+        was_deleting: last_stop != LastStop::Clean && names.iter().any(|name| name.ends_with(segment::DELETED)),
         checkpoints,
         rules: ScanRules { gaps_below, is_compacted, interval_bytes, bytes: checked_bytes },
     };
@@ -160,6 +162,8 @@ struct Recovery<'a> {
     topic_partition: &'a TopicPartition,
     directory: Directory<'a>,
     last_stop: LastStop,
+    /// Files were waiting for their deletion. On a full disk, the leader epochs are saved only after it.
+    was_deleting: bool,
     checkpoints: LogCheckpoints,
     rules: ScanRules<'a>,
 }

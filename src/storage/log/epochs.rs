@@ -62,7 +62,7 @@ impl LeaderEpochs {
         Ok(epochs)
     }
 
-    pub(super) fn entries(&self) -> &[EpochStart] {
+    pub(in crate::storage) fn entries(&self) -> &[EpochStart] {
         &self.entries
     }
 

@@ -9,6 +9,7 @@ use crate::storage::directory::last_stop::LastStop;
 use crate::storage::log::Recovered;
 use crate::storage::log::epochs::LeaderEpochs;
 use crate::storage::log::positions::Positions;
+use crate::storage::log::tiered::NOT_TIERED;
 use crate::storage::producer::aborted_transactions::AbortedTransactions;
 use crate::storage::producer::producers::Producers;
 use crate::storage::segment::index::{Index, IndexProgress};
@@ -27,6 +28,7 @@ impl Recovery<'_> {
         contents: LogContents,
         files: &Files,
     ) -> Result<Recovered, Error> {
+        self.check_first_segment(&contents, requested_start, files)?;
         let LogContents { mut segments, active, index_files, producers, aborted, mut epochs, recovery_place } =
             contents;
         let log_end = active.progress.next_offset;
@@ -89,6 +91,18 @@ impl Recovery<'_> {
             snapshots,
             aborted: AbortedTransactions::new(aborted, has_unsaved),
         })
+    }
+
+    /// Refuses a log whose oldest files were removed by hand. Its later start would pass for retention, and the other replicas and a backup
+    /// would delete their copies. Retention updates the leader epochs first, but only a running machine is sure to keep that order.
+    fn check_first_segment(&self, contents: &LogContents, requested_start: Offset, files: &Files) -> Result<(), Error> {
+        let Some(first) = contents.epochs.entries().first() else { return Ok(()) };
+        let offsets = first.start.max(requested_start)..contents.segments[0].base_offset;
+        let may_be_offloaded = files.tiered_start != NOT_TIERED;
+        if offsets.is_empty() || may_be_offloaded || self.was_deleting || self.last_stop == LastStop::Lost {
+            return Ok(());
+        }
+        Err(Error::SegmentsMissing { path: self.directory.path.to_owned(), offsets })
     }
 
     /// Starts an empty log at `log_start`, because everything that is left lies below it (`LogLoader`).

@@ -343,6 +343,21 @@ cases! {
         }
     }
 
+    "first-missing" a_log_without_its_first_segment_is_refused_until_its_epochs_are_removed {
+        for ended in [Ended::Clean, Ended::Killed] {
+            let disk = log_after(ended, SEGMENTS);
+            fs::remove_file(&disk.files(".log")[0]).unwrap();
+            for ending in [".index", ".timeindex"] {
+                fs::remove_file(disk.directory().join(format!("{:020}{ending}", 0))).unwrap();
+            }
+            let message = refused(&disk);
+            assert!(message.contains("lacks the segments with offsets 0 to "), "{message}");
+            fs::remove_file(disk.directory().join("leader-epoch-checkpoint")).unwrap();
+            let (_directory, log) = disk.open();
+            assert!(log.log_start() > Offset::ZERO && log.positions().log_end.offset == Offset(END));
+        }
+    }
+
     "epochs-missing" leader_epochs_are_rebuilt_from_the_headers {
         for damaged in [None, Some(&b""[..]), Some(b"\xff")] {
             for segment_bytes in [ONE_SEGMENT, SEGMENTS] {

@@ -101,7 +101,7 @@ pub(super) fn refused(disk: &Disk) -> String {
     let before = all_files(disk);
     let directory = disk.open_directory();
     let error = disk.open_log(&directory).unwrap_err();
-    assert!(matches!(error, Error::Damaged { .. } | Error::Corrupt { .. }), "{error}");
+    assert!(matches!(error, Error::Damaged { .. } | Error::Corrupt { .. } | Error::SegmentsMissing { .. }), "{error}");
     for (path, bytes) in before {
         let is_index = path.to_str().unwrap().ends_with("index");
         assert!(is_index || fs::read(&path).unwrap() == bytes, "{} was changed", path.display());
