@@ -84,8 +84,6 @@ pub(super) enum StopCause {
          `klamm restore --set-aside`"
     )]
     BehindBucket(Offset),
-    #[error("the log here has lost the records below offset {0}, which the source has")]
-    LostStart(Offset),
     #[error("the leader epoch {0} of the source has reached those of this cluster")]
     EpochsExhausted(LeaderEpoch),
 }

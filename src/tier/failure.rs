@@ -64,11 +64,6 @@ pub enum Failure {
     )]
     Gap(Offset, Offset),
     #[error(
-        "the disk lacks the records below offset {0}, which no deletion or retention explains, so uploads pause. Get them back with \
-         `klamm restore`, or give them up with `klamm topic trim --before {0}` for this partition"
-    )]
-    LostStart(Offset),
-    #[error(
         "the local batch at offset {0} is damaged. Elect another leader, or delete the records up to there with `klamm topic trim`"
     )]
     DamagedBatch(Offset),
@@ -90,7 +85,6 @@ impl Failure {
                 | Failure::Read(_)
                 | Failure::Waiting
                 | Failure::LacksTopic(_)
-                | Failure::LostStart(_)
                 | Failure::OlderMetadata
                 | Failure::Unconfirmed
                 | Failure::Fenced

@@ -169,6 +169,8 @@ impl Ownership {
         self.check_related(&record)?;
         Err(Failure::ReadOnly(match lease {
             Some(Lease { stage: Stage::Restored, .. }) => "it was restored from there; retention is suspended too",
+            // Its first write has failed, and the broker that had confirmed it is gone.
+            Some(Lease { stage: Stage::Founding, .. }) => return Err(Failure::Unconfirmed),
             Some(Lease { tokens: Some(_), .. }) => {
                 "another cluster has claimed it, or the disk or the bucket is from an earlier time"
             }

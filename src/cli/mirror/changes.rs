@@ -5,7 +5,7 @@ use crate::cli::output::{named, report_done};
 use crate::cli::topic::create::deletion_request;
 use crate::cli::{Confirmation, Failure, usage};
 use crate::client::admin::SettingChanges;
-use crate::client::{Cluster, Destination, check};
+use crate::client::{Cluster, Destination, Error, check};
 use crate::config::{MirrorState, Mirrored};
 use crate::mirror::report::{TopicReport, TopicState};
 use crate::runtime::Clock;
@@ -99,12 +99,15 @@ pub(super) async fn reset(
             topic.name
         )));
     }
-    // A cluster without a bucket has no report.
-    let bucket = tier::query::gather(&cluster.router()).await.unwrap_or_default();
-    if let Some(topic) = topics.iter().find(|topic| bucket.topics.get(&topic.name).is_some_and(|one| one.set_aside > 0))
-    {
+    let bucket = match tier::query::gather(&cluster.router()).await {
+        // The cluster has no bucket.
+        Err(Error::Usage(_)) => tier::report::Report::default(),
+        other => other?,
+    };
+    let may_have_more = |topic: &tier::report::TopicReport| topic.set_aside > 0 || topic.compared < topic.partitions;
+    if let Some(topic) = topics.iter().find(|topic| bucket.topics.get(&topic.name).is_some_and(may_have_more)) {
         return Err(usage(format!(
-            "cannot reset {}: the bucket has records that the copy has lost, and restored brokers read them there. To discard them, \
+            "cannot reset {}: the bucket may have records that the copy has lost; see `klamm tier status`. To discard them, \
              run `klamm topic delete`",
             topic.name
         )));

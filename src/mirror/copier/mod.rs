@@ -284,8 +284,7 @@ impl Copier {
     async fn follow_log_starts(&mut self) {
         let is_behind = |copy: &&PartitionCopy| {
             let positions = copy.partition.positions();
-            !copy.mirrored.keeps_records
-                && copy.source_start.min(positions.high_watermark.offset) > copy.partition.requested_start()
+            !copy.mirrored.keeps_records && copy.source_start.min(positions.high_watermark.offset) > positions.log_start
         };
         let starts: Vec<_> =
             self.copies.values().filter(is_behind).map(|copy| (copy.partition.clone(), copy.source_start)).collect();

@@ -185,10 +185,6 @@ impl PartitionCopy {
         if source.end < end {
             return Err(StopCause::Diverged(end));
         }
-        let start = self.partition.log_start();
-        if start > source.start.max(self.partition.requested_start()) && self.mirrored.follows_log_start() {
-            return Err(StopCause::LostStart(start));
-        }
         self.complete_until = self.complete_until.max(last.map(|last| last.max_timestamp));
         self.step = if end < source.first {
             Step::Skip(source.first)

@@ -22,6 +22,8 @@ const FIRST_RETRY_PAUSE: Duration = Duration::from_millis(100);
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
 /// The time for a stop to reach the metadata. Afterwards, the partition is compared again.
 const STOP_PAUSE: Duration = Duration::from_secs(30);
+/// How long an absent store delays an archive that shows no sign of a loss.
+const BUCKET_WAIT_MS_MAX: i64 = 10_000;
 /// A mirror with a `rate` may catch up with this much unused time.
 const BURST: Duration = Duration::from_millis(250);
 
@@ -85,11 +87,12 @@ impl Copier {
     }
 
     fn handle_ends(&mut self, broker: i32, key: Key, ends: Result<Ends, Problem>) {
+        let now = self.link.local.now();
         let config = self.link.local.partitions.config();
         let Some(copy) = self.find_requested(broker, key) else { return };
         let located = ends.map_err(Interruption::from).and_then(|(source, last)| {
             copy.locate(source, last)?;
-            check_bucket(copy, &config)
+            check_bucket(copy, &config, now)
         });
         located.unwrap_or_else(|interruption| self.interrupt(key, interruption));
     }
@@ -152,14 +155,9 @@ impl Copier {
             let replaced = manager.hosted().topic_by_id(key.0).and_then(|topic| topic.partition(key.1).ok().cloned());
             let Some((copy, replaced)) = self.copies.get_mut(key).zip(replaced) else { continue };
             with_gaps.extend(append.has_gaps.then(|| replaced.clone()));
-            if replaced.log_start() == append.at {
-                // A start that nobody has requested would look like lost files.
-                replaced.follow_log_start(append.at);
-            }
             copy.partition = replaced;
         }
-        let allowed =
-            on_blocking_pool(move || manager.allow_gaps(&with_gaps).and_then(|()| manager.save_log_starts())).await;
+        let allowed = on_blocking_pool(move || manager.allow_gaps(&with_gaps)).await;
         errors.pop().map_or(allowed, |(_, error)| Err(error)).map_err(|error| Problem::Storage(error.to_string()))
     }
 
@@ -216,13 +214,15 @@ impl Copier {
 }
 
 /// Stops an archive whose log has lost records that its bucket has. The source may no longer have them.
-fn check_bucket(copy: &PartitionCopy, config: &BrokerConfig) -> Result<(), Interruption> {
+fn check_bucket(copy: &PartitionCopy, config: &BrokerConfig, now: TimestampMs) -> Result<(), Interruption> {
     let uses_bucket = config.tier.backup || copy.partition.config().tiering.is_enabled();
-    let may_have_lost = copy.end() == Offset::ZERO || matches!(copy.step, Step::Skip(_));
-    if !uses_bucket || !may_have_lost || !copy.mirrored.keeps_records {
+    if !uses_bucket || !copy.mirrored.keeps_records {
         return Ok(());
     }
+    let seems_whole = copy.end() > Offset::ZERO && !matches!(copy.step, Step::Skip(_));
+    let has_waited = copy.problem.as_ref().is_some_and(|(_, since)| now.0 - since.0 > BUCKET_WAIT_MS_MAX);
     match copy.partition.bucket_end() {
+        None if seems_whole && has_waited => Ok(()),
         None => Err(Problem::BucketUnread.into()),
         Some(end) if end > copy.end() => Err(StopCause::BehindBucket(copy.end()).into()),
         Some(_) => Ok(()),

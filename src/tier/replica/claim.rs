@@ -37,7 +37,6 @@ impl Session {
         }
         self.follow_sweeps(&next, agreed_end).await?;
         self.check_no_gap(&next, agreed_end)?;
-        self.check_log_start(&next).await?;
         let log_start = self.log().log_start();
         let starts_again = agreed_end < log_start || next.start > log_start;
         let is_foreign = Some(found.generation) != self.role.access.generation();
@@ -188,6 +187,28 @@ impl Session {
             Some(batch) if !self.may_have_batch(manifest, batch).await? => Ok(common_end.min(self.log().log_start())),
             Some(_) | None => Ok(common_end.min(local_start)),
         }
+    }
+
+    /// Whether an archive has fewer records than the manifest at the same offsets. Its mirror has then filled a lost log again, from a
+    /// source that has deleted some since. The epochs are the source's, so they show no difference.
+    async fn is_thinner_archive(&self, manifest: &Manifest) -> Result<bool, Failure> {
+        let config = Arc::clone(&self.partition.config());
+        let is_archive = config.mirrored.as_ref().is_some_and(|mirrored| mirrored.keeps_records);
+        if !is_archive
+            || config.compaction.is_some()
+            || !self.log().was_compacted()
+            || self.log().high_watermark() < manifest.end
+        {
+            return Ok(false);
+        }
+        let runs = manifest.runs.iter().map(|run| (run.start, run.bytes));
+        let all = runs.chain(manifest.tail.iter().map(|part| (part.start, part.bytes)));
+        let comparable: Vec<_> = all.filter(|(start, _)| *start >= self.log().local_start()).collect();
+        let Some((start, _)) = comparable.first() else { return Ok(false) };
+        // In this order, new records can only hide a difference.
+        let later_bytes = self.committed_bytes_from(manifest.end).await?;
+        let local_bytes = self.committed_bytes_from(*start).await?.saturating_sub(later_bytes);
+        Ok(local_bytes < comparable.iter().map(|(_, bytes)| bytes).sum::<u64>())
     }
 
     /// Whether a manifest has this batch, or has deleted its offsets.

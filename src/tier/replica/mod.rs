@@ -3,7 +3,6 @@
 mod claim;
 mod follower;
 mod job;
-mod losses;
 mod offload;
 mod parts;
 mod retention;

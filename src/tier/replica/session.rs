@@ -16,8 +16,6 @@ pub(in crate::tier) struct Session {
     pub(super) cx: Arc<Context>,
     pub(in crate::tier) partition: Arc<Partition>,
     pub(super) remote: Arc<RemoteLog>,
-    /// The log start when this replica was opened.
-    pub(super) first_log_start: Offset,
     /// That of the last job.
     pub(super) role: Role,
     /// The manifest that this leader has last written.
@@ -63,7 +61,6 @@ impl Session {
         cx.statuses.lock().insert(key_of(&partition), Status::default());
         Session {
             remote: partition.attach_bucket(&cx.store, &cx.cache),
-            first_log_start: partition.log_start(),
             cx,
             partition,
             role: Role { epoch: LeaderEpoch::NONE, is_leader: false, access: Access::Unknown },

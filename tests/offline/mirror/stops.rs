@@ -129,15 +129,3 @@ fn an_uncompacted_copy_stops_at_a_gap_that_may_hide_a_marker() {
     pair.target.restart();
     wait_for_row(&pair.here, "topics", &json!({"state": "stopped", "cause": "tombstones or markers"}));
 }
-
-#[test]
-fn a_copy_that_has_lost_its_oldest_segment_stops() {
-    let mut pair = Pair::start("klamm topic create orders segment.ms=1; echo 1 | klamm produce orders", "");
-    pair.wait_until_equal(0);
-    pair.there.output("echo 2 | klamm produce orders");
-    pair.wait_until_equal(0);
-    pair.target.stop();
-    pair.here.output(&format!("rm {:?}/orders-0/{:020}.*", pair.target.data(), 0));
-    pair.target.restart();
-    wait_for_row(&pair.here, "topics", &json!({"state": "stopped", "cause": "below offset 1"}));
-}

@@ -22,6 +22,7 @@ fn start(bucket: &Bucket) -> [Broker; 3] {
     let cluster = quick_cluster().on_brokers(["replica.fetch.backoff.ms=50", "replica.fetch.wait.max.ms=50"]);
     let controller = in_memory(cluster.node(CONTROLLER)).start();
     let [one, two] = concurrently([1, 2], |id| with_bucket(in_memory(cluster.node(id)), &bucket.url()).start());
+    wait_until_healthy(&one);
     [controller, one, two]
 }
 

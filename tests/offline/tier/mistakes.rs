@@ -93,7 +93,7 @@ fn a_flush_repairs_the_manifest_of_an_idle_partition() {
 }
 
 #[test]
-fn lost_segments_stay_in_the_backup_until_their_records_are_deleted() {
+fn lost_segments_stay_in_the_backup_until_they_are_given_up() {
     let bucket = Bucket::new();
     let mut broker = bucket.backup_node().start();
     let topic = create(&broker, "events", &[SMALL_SEGMENTS]);
@@ -102,8 +102,12 @@ fn lost_segments_stay_in_the_backup_until_their_records_are_deleted() {
     broker.stop();
     shell(&broker).output(&format!("rm {:?}/events-0/{:020}.*", broker.data(), 0));
     broker.restart();
-    wait_for_problem(&broker, "lacks the records below offset 1");
+    assert!(broker.log().contains("lacks the segments with offsets 0 to 0"));
+    wait_for_problem(&broker, "no leader");
     assert_log(&bucket.start_restored(), &topic, 0..3);
-    shell(&broker).output("klamm topic trim events --before 1 -y");
+    broker.stop();
+    fs::remove_file(broker.data().join("events-0/leader-epoch-checkpoint")).unwrap();
+    broker.restart();
+    assert_log(&broker, &topic, 1..3);
     bucket.wait_until_swept(&topic, 1);
 }
