@@ -24,6 +24,9 @@ const RETRY_PAUSE: Duration = Duration::from_secs(2);
 const STOP_PAUSE: Duration = Duration::from_secs(30);
 /// How long an absent store delays an archive that shows no sign of a loss.
 const BUCKET_WAIT_MS_MAX: i64 = 10_000;
+/// The pause after a small response that has completed its partitions. A fetch for each batch would cost both clusters more than its copy.
+const LINGER: Duration = Duration::from_millis(10);
+const SMALL_RESPONSE_BYTES: std::ops::Range<usize> = 1..1 << 20;
 /// A mirror with a `rate` may catch up with this much unused time.
 const BURST: Duration = Duration::from_millis(250);
 
@@ -100,6 +103,7 @@ impl Copier {
     async fn handle_fetch(&mut self, broker: i32, response: &FetchResponse, sent_at: TimestampMs) {
         let now = self.link.local.now();
         let mut bytes = 0;
+        let mut is_behind = false;
         let mut unprepared = Vec::new();
         for topic in &response.responses {
             let Some(id) = self.brokers.get(&broker).and_then(|broker| broker.local_topic(topic)) else { continue };
@@ -118,9 +122,15 @@ impl Copier {
                     Err(Interruption::Retry(Problem::Incomplete(_))) if !is_first => {}
                     Err(interruption) => self.interrupt(key, interruption),
                 }
+                is_behind |= self.copies.get(&key).is_some_and(|copy| copy.end().0 < found.high_watermark);
             }
         }
         self.pace(bytes);
+        if let Some(broker) =
+            self.brokers.get_mut(&broker).filter(|_| !is_behind && SMALL_RESPONSE_BYTES.contains(&bytes))
+        {
+            broker.muted_until = broker.muted_until.max(Some(Instant::now() + LINGER));
+        }
         if unprepared.is_empty() {
             return;
         }

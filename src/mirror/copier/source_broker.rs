@@ -27,7 +27,7 @@ pub(super) struct SourceBroker {
     pub(super) due: BTreeSet<Key>,
     /// When the last successful fetch was sent.
     pub(super) confirmed_at: Option<TimestampMs>,
-    /// The end of the pause that a quota of the source demands.
+    /// The end of a pause for a quota of the source, or after a small response.
     pub(super) muted_until: Option<Instant>,
     /// Since when that quota has emptied every response.
     pub(super) withheld_since: Option<Instant>,
