@@ -24,6 +24,7 @@ mod checkpoint;
 mod cleaner;
 mod deletions;
 mod directory;
+mod epochs_mark;
 mod error;
 mod file_system;
 mod log;

@@ -114,6 +114,8 @@ pub(super) struct Opening<'a> {
     pub(super) names: &'a [String],
     pub(super) config: &'a LogConfig,
     pub(super) last_stop: LastStop,
+    /// The last process has kept the leader epochs at the log start.
+    pub(super) has_current_epochs: bool,
     pub(super) checkpoints: LogCheckpoints,
     /// Counts the bytes that were checked.
     pub(super) checked_bytes: &'a AtomicU64,
@@ -134,7 +136,8 @@ impl Opening<'_> {
 /// # Errors
 /// [`Error::Damaged`] and [`Error::Corrupt`], after which nothing was changed; [`Error::SegmentsMissing`]; or a file cannot be accessed.
 pub(super) fn recover(opening: Opening<'_>) -> Result<Recovered, Error> {
-    let Opening { disk, topic_partition, directory, names, config, last_stop, checkpoints, checked_bytes } = opening;
+    let Opening { disk, topic_partition, directory, names, config, last_stop, checkpoints, checked_bytes, .. } =
+        opening;
     let interval_bytes = config.index_interval_bytes;
     let gaps_below = match checkpoints.recovery_point {
         Some(_) => checkpoints.cleaned.unwrap_or(Offset::ZERO),
@@ -145,7 +148,7 @@ pub(super) fn recover(opening: Opening<'_>) -> Result<Recovered, Error> {
         topic_partition,
         directory: Directory { disk, path: directory, interval_bytes },
         last_stop,
-        was_deleting: last_stop != LastStop::Clean && names.iter().any(|name| name.ends_with(segment::DELETED)),
+        epochs_show_start: opening.has_current_epochs && last_stop != LastStop::Lost,
         checkpoints,
         rules: ScanRules { gaps_below, is_compacted, interval_bytes, bytes: checked_bytes },
     };
@@ -162,8 +165,8 @@ struct Recovery<'a> {
     topic_partition: &'a TopicPartition,
     directory: Directory<'a>,
     last_stop: LastStop,
-    /// Files were waiting for their deletion. On a full disk, the leader epochs are saved only after it.
-    was_deleting: bool,
+    /// Retention saves the leader epochs before it removes a segment, but without a sync.
+    epochs_show_start: bool,
     checkpoints: LogCheckpoints,
     rules: ScanRules<'a>,
 }

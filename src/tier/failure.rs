@@ -60,7 +60,8 @@ pub enum Failure {
     #[error("the new replica waits until its leader has written the manifest")]
     Unclaimed,
     #[error(
-        "offsets {0} to {1} are neither on the disk nor in the manifest. See \"A damaged bucket\" in docs/operations/object-storage.md"
+        "offsets {0} to {1} are neither on the disk nor in the manifest. Another replica may have them, so elect it first. \
+         Then see \"A damaged bucket\" in docs/operations/object-storage.md"
     )]
     Gap(Offset, Offset),
     #[error(

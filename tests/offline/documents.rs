@@ -45,6 +45,7 @@ const NOT_SETTINGS: &[&str] = &[
     "group.version",
     "java.properties",
     "klamm.boot",
+    "klamm.epochs",
     "klamm.deleted",
     "klamm.bucket",
     "cluster.json",

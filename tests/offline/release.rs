@@ -40,7 +40,7 @@ fn release_rejects_unsuitable_directories_and_leaves_them_unchanged() {
     std::fs::write(data.join("bootstrap.checkpoint"), "half").expect("the file can be written");
     assert_done("release", &data, &[], "1 topics with 2 partitions");
     assert!(std::fs::read(data.join("bootstrap.checkpoint")).expect("the file exists").len() > 100);
-    for ours in ["__cluster_metadata-0", "klamm.boot", ".ballast"] {
+    for ours in ["__cluster_metadata-0", "klamm.boot", "klamm.epochs", ".ballast"] {
         assert!(!data.join(ours).exists(), "{ours} must be removed");
     }
 }

@@ -45,6 +45,7 @@ use crate::storage::directory::partition_directory::FoundPartition;
 use crate::storage::directory::properties::{FormattedBy, MetaProperties};
 use crate::storage::directory::registration::Registration;
 use crate::storage::directory::startup_reserve::StartupReserve;
+use crate::storage::epochs_mark;
 use crate::storage::file_system::{FileSystemSync, allocation_for};
 use crate::storage::log::Log;
 use crate::storage::log::segment_limits::milliseconds;
@@ -62,7 +63,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, UNIX_EPOCH};
 use tokio::sync::watch;
 use tracing::{info, warn};
@@ -94,6 +95,10 @@ pub struct DataDirectory {
     last_written: Option<TimestampMs>,
     /// The directory was copied, perhaps while a broker used it.
     is_copy: bool,
+    /// The directory had `klamm.epochs` when it was opened.
+    has_current_epochs: bool,
+    /// The logs of the start are open.
+    has_opened_logs: AtomicBool,
     boot_id: Option<String>,
     /// The contents of `klamm.boot`.
     boot: Mutex<Option<BootRecord>>,
@@ -190,6 +195,8 @@ impl DataDirectory {
             last_stop,
             last_written: last_written(path),
             is_copy,
+            has_current_epochs: epochs_mark::exists(path),
+            has_opened_logs: AtomicBool::new(false),
             boot_id,
             failed: Mutex::new(failed.unwrap_or_default()),
             boot: Mutex::new(boot),
@@ -409,11 +416,15 @@ impl DataDirectory {
     ///
     /// # Errors
     /// The file cannot be replaced. After a kill, the next start then assumes that the machine restarted.
-    pub fn save_boot_record(&self, logs: impl FnOnce() -> Vec<Arc<Log>>) -> Result<(), Error> {
+    pub fn save_boot_record(&self, logs: impl Fn() -> Vec<Arc<Log>>) -> Result<(), Error> {
         let Some(boot_id) = self.boot_id.clone() else { return Ok(()) };
         let failed = self.failed.lock().failed_in_this_process().map(|(name, stop)| (name.clone(), stop)).collect();
         let now = BootRecord { boot_id, origin: Origin::Here, failed };
         let mut written = self.boot.lock();
+        let is_first = !self.has_opened_logs.swap(true, Ordering::Relaxed);
+        if is_first && !self.has_current_epochs && logs().iter().all(|log| log.epochs.read().is_saved()) {
+            epochs_mark::create(&self.shared.disk, &self.path)?;
+        }
         if written.as_ref() == Some(&now) && self.checkpoints.lock().recovery_points.is_some() {
             return Ok(());
         }

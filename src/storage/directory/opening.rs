@@ -46,6 +46,8 @@ impl DataDirectory {
                 };
                 log.set_unconfirmed_end(unconfirmed_end.unwrap_or(Offset::ZERO));
             }
+            // `klamm.boot` would store a clean stop as a power failure, after which the next start would accept the log.
+            Err(Error::SegmentsMissing { .. }) => self.failed.lock().mark_failed(topic_partition, LastStop::Killed),
             Err(_) => self.mark_failed(topic_partition),
         }
         opened
@@ -105,6 +107,7 @@ impl DataDirectory {
             names: &names,
             config: &config,
             last_stop,
+            has_current_epochs: self.has_current_epochs,
             checkpoints,
             checked_bytes,
         };

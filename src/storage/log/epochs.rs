@@ -11,7 +11,7 @@
 
 use crate::runtime::Disk;
 use crate::storage::Error;
-use crate::storage::checkpoint;
+use crate::storage::{checkpoint, epochs_mark};
 use crate::types::{LeaderEpoch, Offset};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -156,7 +156,11 @@ impl LeaderEpochs {
         }
         self.entries.drain(..holds);
         self.entries[0].start = log_start;
-        self.save()
+        self.save()?;
+        match self.path.ancestors().nth(2) {
+            Some(data_directory) if !self.is_saved => epochs_mark::remove(&self.disk, data_directory),
+            _ => Ok(()),
+        }
     }
 
     /// Removes the epochs that begin at or above `log_end`. The file is only updated before the next append. Until then, each opening of

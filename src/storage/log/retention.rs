@@ -122,16 +122,7 @@ impl Log {
                 result = Err(error);
             }
         }
-        self.save_unsaved_epochs().and(result)
-    }
-
-    /// Uses the space that deleted segments have freed on a full disk. With older epochs, recovery would take them for lost.
-    fn save_unsaved_epochs(&self) -> Result<(), Error> {
-        if self.epochs.read().is_saved() {
-            return Ok(());
-        }
-        let mut epochs = self.epochs.write();
-        if self.is_offline() { Ok(()) } else { epochs.save() }
+        result
     }
 
     /// The earliest time at which [`delete_old_segments`](Log::delete_old_segments) can remove a segment, unless the log or its settings
@@ -274,7 +265,6 @@ impl Appender<'_> {
             info!(%topic, %partition, %offset, bytes, reason, "deleted a segment");
             log.delete_files_at(segment, due).inspect_err(|error| log.take_offline(error))?;
         }
-        log.save_unsaved_epochs().inspect_err(|error| log.take_offline(error))?;
         Ok(count)
     }
 

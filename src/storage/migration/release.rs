@@ -13,6 +13,7 @@ use crate::runtime::Disk;
 use crate::storage::directory::partition_directory::{self, CLUSTER_METADATA, FoundPartition};
 use crate::storage::directory::properties::{FILE_NAME, FormattedBy, MetaProperties};
 use crate::storage::directory::{boot, clean_shutdown, lock, registration, startup_reserve};
+use crate::storage::epochs_mark;
 use crate::storage::metadata_log::{directory, position};
 use crate::storage::migration::foreign::KEPT_METADATA_DIRECTORY;
 use crate::storage::migration::new_controller::BOOTSTRAP;
@@ -110,6 +111,7 @@ impl StoppedDirectory {
         // Kafka does not use them. If Klamm gets the directory back, it must not continue from an old metadata position.
         for ours in [
             boot::FILE_NAME,
+            epochs_mark::FILE_NAME,
             registration::FILE_NAME,
             startup_reserve::FILE_NAME,
             position::FILE_NAME,

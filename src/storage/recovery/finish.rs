@@ -94,12 +94,12 @@ impl Recovery<'_> {
     }
 
     /// Refuses a log whose oldest files were removed by hand. Its later start would pass for retention, and the other replicas and a backup
-    /// would delete their copies. Retention updates the leader epochs first, but only a running machine is sure to keep that order.
+    /// would delete their copies.
     fn check_first_segment(&self, contents: &LogContents, requested_start: Offset, files: &Files) -> Result<(), Error> {
         let Some(first) = contents.epochs.entries().first() else { return Ok(()) };
         let offsets = first.start.max(requested_start)..contents.segments[0].base_offset;
         let may_be_offloaded = files.tiered_start != NOT_TIERED;
-        if offsets.is_empty() || may_be_offloaded || self.was_deleting || self.last_stop == LastStop::Lost {
+        if offsets.is_empty() || may_be_offloaded || !self.epochs_show_start {
             return Ok(());
         }
         Err(Error::SegmentsMissing { path: self.directory.path.to_owned(), offsets })

@@ -104,6 +104,23 @@ fn a_full_disk_loses_the_active_segment_once_all_its_records_are_deleted() {
 }
 
 #[test]
+fn segments_that_expire_on_a_full_disk_are_not_missed_after_a_kill() {
+    let disk = Disk::unmapped(1200);
+    let filling = Filling::new();
+    let directory = open_directory(&disk, &filling).unwrap();
+    let log = Arc::new(disk.open_log(&directory).unwrap());
+    directory.save_boot_record(|| vec![log.clone()]).unwrap();
+    log.lock().assign_epoch(LeaderEpoch(1)).unwrap();
+    for time in [1, disk.clock.now().0] {
+        append_now(&log, &disk, &batch_at(time, 1, 1000)).unwrap();
+    }
+    filling.fill_after(0);
+    assert_eq!(log.delete_old_segments(disk.clock.now()).unwrap(), 1);
+    drop((log, directory));
+    assert_eq!(disk.open().1.log_start(), Offset(1));
+}
+
+#[test]
 fn users_records_do_not_use_the_reserve_and_internal_topics_do() {
     for mut disk in [Disk::mapped(MIB as u32), Disk::unmapped(MIB as u32)] {
         disk.tuning.reserve_bytes = 64 * MIB;

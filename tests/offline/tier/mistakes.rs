@@ -101,11 +101,13 @@ fn lost_segments_stay_in_the_backup_until_they_are_given_up() {
     flush(&broker);
     broker.stop();
     shell(&broker).output(&format!("rm {:?}/events-0/{:020}.*", broker.data(), 0));
-    broker.restart();
-    assert!(broker.log().contains("lacks the segments with offsets 0 to 0"));
-    wait_for_problem(&broker, "no leader");
+    for _ in 0..2 {
+        broker.restart();
+        assert!(broker.log().contains("lacks the segments with offsets 0 to 0"));
+        wait_for_problem(&broker, "no leader");
+        broker.stop();
+    }
     assert_log(&bucket.start_restored(), &topic, 0..3);
-    broker.stop();
     fs::remove_file(broker.data().join("events-0/leader-epoch-checkpoint")).unwrap();
     broker.restart();
     assert_log(&broker, &topic, 1..3);

@@ -1,0 +1,27 @@
+//! `klamm.epochs`, an empty file: the leader epochs of all logs begin at their log starts, so recovery can detect missing segments by them.
+//!
+//! Apache Kafka and earlier versions can leave older epochs, which the first start removes. Without the file, recovery checks nothing,
+//! so it needs no sync.
+
+use crate::runtime::Disk;
+use crate::storage::{Error, checkpoint};
+use std::path::Path;
+
+pub(super) const FILE_NAME: &str = "klamm.epochs";
+
+pub(super) fn exists(directory: &Path) -> bool {
+    directory.join(FILE_NAME).exists()
+}
+
+/// Creates the file, unless the disk is full.
+pub(super) fn create(disk: &Disk, directory: &Path) -> Result<(), Error> {
+    match checkpoint::replace_unsynced(disk, &directory.join(FILE_NAME), b"") {
+        Err(error) if error.is_disk_full() || error.lacks_descriptors() => Ok(()),
+        other => other,
+    }
+}
+
+/// Removes the file before a log gets a start that its saved epochs lack. This needs no disk space.
+pub(super) fn remove(disk: &Disk, directory: &Path) -> Result<(), Error> {
+    checkpoint::remove(disk, &directory.join(FILE_NAME))
+}
