@@ -70,7 +70,7 @@ fn warnings_for(name: &str, topic: &TopicReport) -> Vec<String> {
     }
     if topic.expiring > 0 {
         warnings.push(format!(
-            "{name}: {} offsets are deleted from the bucket. Check the topic's retention.",
+            "{name}: {} offsets are deleted from the bucket. Check its retention, its mirror and its files.",
             topic.expiring
         ));
     }

@@ -229,7 +229,7 @@ fn check_bucket(copy: &PartitionCopy, config: &BrokerConfig, now: TimestampMs) -
     if !uses_bucket || !copy.mirrored.keeps_records {
         return Ok(());
     }
-    let seems_whole = copy.end() > Offset::ZERO && !matches!(copy.step, Step::Skip(_));
+    let seems_whole = copy.mirrored.is_new() || (copy.end() > Offset::ZERO && !matches!(copy.step, Step::Skip(_)));
     let has_waited = copy.problem.as_ref().is_some_and(|(_, since)| now.0 - since.0 > BUCKET_WAIT_MS_MAX);
     match copy.partition.bucket_end() {
         None if seems_whole && has_waited => Ok(()),
