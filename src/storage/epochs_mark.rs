@@ -2,6 +2,8 @@
 //!
 //! Apache Kafka and earlier versions can leave older epochs, which the first start removes. Without the file, recovery checks nothing,
 //! so it needs no sync.
+//!
+//! A refused log gets such a file in its own directory, and stays refused whatever happens to the other logs or the machine.
 
 use crate::runtime::Disk;
 use crate::storage::{Error, checkpoint};
@@ -21,7 +23,7 @@ pub(super) fn create(disk: &Disk, directory: &Path) -> Result<(), Error> {
     }
 }
 
-/// Removes the file before a log gets a start that its saved epochs lack. This needs no disk space.
+/// Removes the file, which needs no disk space.
 pub(super) fn remove(disk: &Disk, directory: &Path) -> Result<(), Error> {
     checkpoint::remove(disk, &directory.join(FILE_NAME))
 }

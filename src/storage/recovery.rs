@@ -81,7 +81,7 @@ use crate::storage::segment::headers::Headers;
 use crate::storage::segment::index::relative;
 use crate::storage::segment::index_files::IndexFiles;
 use crate::storage::segment::{self, Segment};
-use crate::storage::{Error, checkpoint};
+use crate::storage::{Error, checkpoint, epochs_mark};
 use crate::types::{Offset, TopicPartition};
 use directory::{Directory, Files};
 use scan::{ActiveSegment, CheckedSegment, ScanRules};
@@ -144,11 +144,12 @@ pub(super) fn recover(opening: Opening<'_>) -> Result<Recovered, Error> {
         None => Offset(i64::MAX),
     };
     let is_compacted = config.compaction.is_some() || checkpoints.cleaned.is_some();
+    let was_refused = names.iter().any(|name| name == epochs_mark::FILE_NAME);
     let recovery = Recovery {
         topic_partition,
         directory: Directory { disk, path: directory, interval_bytes },
         last_stop,
-        epochs_show_start: opening.has_current_epochs && last_stop != LastStop::Lost,
+        epochs_show_start: was_refused || (opening.has_current_epochs && last_stop != LastStop::Lost),
         checkpoints,
         rules: ScanRules { gaps_below, is_compacted, interval_bytes, bytes: checked_bytes },
     };
@@ -158,7 +159,13 @@ pub(super) fn recover(opening: Opening<'_>) -> Result<Recovered, Error> {
         recovery.directory.create_segment(base)?;
         files.bases.push(base);
     }
-    recovery.run(&files)
+    let recovered = recovery.run(&files);
+    match &recovered {
+        Err(Error::SegmentsMissing { .. }) if !was_refused => epochs_mark::create(disk, directory)?,
+        Ok(_) if was_refused => epochs_mark::remove(disk, directory)?,
+        Ok(_) | Err(_) => {}
+    }
+    recovered
 }
 
 struct Recovery<'a> {

@@ -421,9 +421,8 @@ impl DataDirectory {
         let failed = self.failed.lock().failed_in_this_process().map(|(name, stop)| (name.clone(), stop)).collect();
         let now = BootRecord { boot_id, origin: Origin::Here, failed };
         let mut written = self.boot.lock();
-        let is_first = !self.has_opened_logs.swap(true, Ordering::Relaxed);
-        if is_first && !self.has_current_epochs && logs().iter().all(|log| log.epochs.read().is_saved()) {
-            epochs_mark::create(&self.shared.disk, &self.path)?;
+        if !self.has_opened_logs.swap(true, Ordering::Relaxed) {
+            self.mark_epochs_current(&logs())?;
         }
         if written.as_ref() == Some(&now) && self.checkpoints.lock().recovery_points.is_some() {
             return Ok(());
@@ -548,8 +547,18 @@ impl DataDirectory {
                 warn!(partitions = failed, "some partitions are offline; the next start recovers all logs");
                 Ok(())
             }
-            None => self.mark_cleanly_stopped(),
+            None => self.mark_epochs_current(logs).and_then(|()| self.mark_cleanly_stopped()),
         }
+    }
+
+    /// Creates `klamm.epochs`, if all logs have saved their epochs. Retention must not run meanwhile.
+    fn mark_epochs_current(&self, logs: &[Arc<Log>]) -> Result<(), Error> {
+        let has_all = self.has_opened_logs.load(Ordering::Relaxed)
+            && self.failed.lock().failed_in_this_process().next().is_none();
+        if has_all && !epochs_mark::exists(&self.path) && logs.iter().all(|log| log.epochs.read().is_saved()) {
+            epochs_mark::create(self.disk(), &self.path)?;
+        }
+        Ok(())
     }
 
     fn mark_cleanly_stopped(&self) -> Result<(), Error> {

@@ -46,7 +46,7 @@ impl DataDirectory {
                 };
                 log.set_unconfirmed_end(unconfirmed_end.unwrap_or(Offset::ZERO));
             }
-            // `klamm.boot` would store a clean stop as a power failure, after which the next start would accept the log.
+            // On a full disk, the log gets no mark of its own, and `klamm.boot` would store a clean stop as a power failure.
             Err(Error::SegmentsMissing { .. }) => self.failed.lock().mark_failed(topic_partition, LastStop::Killed),
             Err(_) => self.mark_failed(topic_partition),
         }

@@ -344,7 +344,7 @@ cases! {
     }
 
     "first-missing" a_log_without_its_first_segment_is_refused_while_its_epochs_show_that {
-        for (ended, evidence) in [(Ended::Clean, "klamm.epochs"), (Ended::Killed, "orders-0/leader-epoch-checkpoint")] {
+        for ended in [Ended::Clean, Ended::Killed] {
             let disk = log_after(ended, SEGMENTS);
             fs::remove_file(&disk.files(".log")[0]).unwrap();
             for ending in [".index", ".timeindex"] {
@@ -352,7 +352,9 @@ cases! {
             }
             let message = refused(&disk);
             assert!(message.contains("lacks the segments with offsets 0 to "), "{message}");
-            fs::remove_file(disk.root.path().join(evidence)).unwrap();
+            lose_machine(&disk);
+            assert_eq!(refused(&disk), message);
+            fs::remove_file(disk.directory().join("leader-epoch-checkpoint")).unwrap();
             let (_directory, log) = disk.open();
             assert!(log.log_start() > Offset::ZERO && log.positions().log_end.offset == Offset(END));
         }
