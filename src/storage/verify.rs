@@ -23,7 +23,7 @@ use crate::storage::directory::boot::{self, BootRecord};
 use crate::storage::directory::last_stop::LastStop;
 use crate::storage::directory::properties::{self, FormattedBy, MetaProperties};
 use crate::storage::directory::{checkpoint_files, clean_shutdown, lock, partition_directory};
-use crate::storage::{Error, checkpoint};
+use crate::storage::{Error, checkpoint, epochs_mark};
 use crate::types::{Offset, TopicId, TopicPartition};
 use context::PartitionContext;
 use findings::{Reporter, reason};
@@ -171,6 +171,12 @@ impl Verifier {
             cleaned_below: cleaned.unwrap_or(Offset::ZERO),
         };
         let mut reporter = Reporter::new(&self.path, on_event);
+        if epochs_mark::exists(directory) {
+            reporter.report(Finding::problem(
+                directory,
+                "the last start refused this log, because its first segments were missing".to_owned(),
+            ));
+        }
         let tally = partition::verify(&context, &mut reporter);
         VerifierSummary { problems: reporter.finish(), ..tally }
     }
