@@ -164,7 +164,12 @@ impl Store {
             Ok(())
         };
         let checked = probe.await;
-        checked.and(self.delete(vec![key.clone()]).await)
+        // After a refused write, a store may reset the connection.
+        let mut deleted = self.delete(vec![key.clone()]).await;
+        if deleted.is_err() && checked.is_ok() {
+            deleted = self.delete(vec![key.clone()]).await;
+        }
+        checked.and(deleted)
     }
 
     async fn put_probe(&self, key: &str, text: &'static str, condition: Condition) -> Result<Version, Error> {
