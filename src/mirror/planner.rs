@@ -204,7 +204,7 @@ impl Planner {
                         .iter()
                         .all(|topic| self.findings.get(&topic.name).is_some_and(|known| known.problem.is_some()))
                 {
-                    warn!(name = self.link.config.name, %error, "could not ask all brokers; mirrored topics get new ids");
+                    warn!(name = self.link.config.name, %error, "could not ask all brokers and their bucket; mirrored topics get new ids");
                 }
                 return is_over;
             }

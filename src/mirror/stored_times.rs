@@ -2,11 +2,15 @@
 
 use super::link::Link;
 use super::local::LocalTopic;
+use super::report::TopicReport;
 use super::{plan, status};
 use crate::client::Error;
 use crate::client::admin::SettingChanges;
 use crate::config::{LogConfig, Mirrored};
 use std::collections::BTreeMap;
+
+/// A partition that cannot begin keeps its topic new for this long. It is copied whole afterwards.
+const BEGIN_MS_MAX: i64 = 30_000;
 
 /// Stores when compacted topics were last complete, for their next leaders.
 pub(super) async fn renew_synced(link: &Link, topics: &BTreeMap<String, LocalTopic>) -> Result<(), Error> {
@@ -39,10 +43,12 @@ pub(super) async fn remove_starts(link: &Link, topics: &BTreeMap<String, LocalTo
         return Ok(());
     }
     let status = status::gather(&link.local.router).await?.remove(&link.config.name).unwrap_or_default();
-    let begun = status
-        .topics
-        .into_values()
-        .filter(|report| report.lag().is_some() && topics.get(&report.name).is_some_and(is_new));
+    let has_begun = |report: &TopicReport| {
+        let Some(local) = topics.get(&report.name).filter(|local| is_new(local)) else { return false };
+        let is_late = link.local.now().0 - local.mirrored.synced_at.0 > BEGIN_MS_MAX;
+        report.lag().is_some() || (is_late && report.progress.measured > 0)
+    };
+    let begun = status.topics.into_values().filter(has_begun);
     let removal = SettingChanges::from([(Mirrored::START.into(), None)]);
     let changes: Vec<_> = begun.map(|report| (report.name, removal.clone())).collect();
     link.local.admin().alter_all_topics(&changes).await

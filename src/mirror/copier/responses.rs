@@ -22,7 +22,7 @@ const FIRST_RETRY_PAUSE: Duration = Duration::from_millis(100);
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
 /// The time for a stop to reach the metadata. Afterwards, the partition is compared again.
 const STOP_PAUSE: Duration = Duration::from_secs(30);
-/// How long an absent store delays an archive that shows no sign of a loss.
+/// How long an absent store delays an archive that skips no offsets.
 const BUCKET_WAIT_MS_MAX: i64 = 10_000;
 /// The pause after a small response that has completed its partitions. A fetch for each batch would cost both clusters more than its copy.
 const LINGER: Duration = Duration::from_millis(10);
@@ -229,10 +229,10 @@ fn check_bucket(copy: &PartitionCopy, config: &BrokerConfig, now: TimestampMs) -
     if !uses_bucket || !copy.mirrored.keeps_records {
         return Ok(());
     }
-    let seems_whole = copy.mirrored.is_new() || (copy.end() > Offset::ZERO && !matches!(copy.step, Step::Skip(_)));
+    let continues = !matches!(copy.step, Step::Skip(_));
     let has_waited = copy.problem.as_ref().is_some_and(|(_, since)| now.0 - since.0 > BUCKET_WAIT_MS_MAX);
     match copy.partition.bucket_end() {
-        None if seems_whole && has_waited => Ok(()),
+        None if continues && has_waited => Ok(()),
         None => Err(Problem::BucketUnread.into()),
         Some(end) if end > copy.end() => Err(StopCause::BehindBucket(copy.end()).into()),
         Some(_) => Ok(()),
