@@ -10,7 +10,7 @@ use crate::config::{MirrorConfig, MirrorState, Mirrored};
 use crate::runtime::on_blocking_pool;
 use crate::types::{TimestampMs, TopicId};
 use parking_lot::Mutex;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Notify, watch};
@@ -23,6 +23,8 @@ const REFRESH_PAUSE: Duration = Duration::from_millis(100);
 pub(super) struct Link {
     pub(super) config: MirrorConfig,
     pub(super) local: Arc<LocalCluster>,
+    /// The mirrored topics that existed when this broker started. Their logs may have lost records meanwhile.
+    pub(super) earlier_topics: BTreeSet<TopicId>,
     /// The last metadata of the source; `None` before the first contact.
     pub(super) source: watch::Sender<Option<Arc<Source>>>,
     /// A leader of the source seems to have changed.
@@ -78,6 +80,7 @@ impl Link {
     pub(super) fn new(config: MirrorConfig, local: Arc<LocalCluster>) -> Link {
         Link {
             config,
+            earlier_topics: local.topics().iter().map(|one| one.topic.id).collect(),
             local,
             source: watch::Sender::new(None),
             needs_refresh: Notify::new(),

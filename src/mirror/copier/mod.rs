@@ -135,6 +135,9 @@ impl Copier {
                 let known = if before.get(&key).is_some_and(is_current) { before.remove(&key) } else { None };
                 let mut copy = known.unwrap_or_else(|| PartitionCopy::new(partition.clone(), mirrored.clone()));
                 copy.mirrored = mirrored.clone();
+                copy.is_fresh = mirrored.is_new()
+                    && copy.epoch == mirrored.first_epoch
+                    && !self.link.earlier_topics.contains(&topic.id);
                 let origin = original.clone().and_then(|original| {
                     let leader = *original.partitions.get(&key.1.0).ok_or(Problem::Missing)?;
                     copy.admit(Origin { topic_id: original.id, leader })

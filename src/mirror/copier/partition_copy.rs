@@ -38,6 +38,8 @@ pub(super) struct PartitionCopy {
     /// The leader epoch of this broker.
     pub(super) epoch: LeaderEpoch,
     pub(super) mirrored: Arc<Mirrored>,
+    /// The topic is new, and there was no restart or election since its creation. So the log has lost nothing.
+    pub(super) is_fresh: bool,
     /// The partition at the source, or why it cannot be fetched.
     pub(super) origin: Result<Origin, Problem>,
     pub(super) step: Step,
@@ -116,6 +118,7 @@ impl PartitionCopy {
             epoch: partition.leadership().epoch,
             origin: Err(Problem::NoContact),
             step: Step::Locate,
+            is_fresh: false,
             is_requested: false,
             problem: None,
             is_problem_logged: false,
@@ -265,7 +268,7 @@ impl PartitionCopy {
         // DeleteRecords can put the log start inside a batch.
         let start = batches.first.map_or(offsets.start, |first| first.base_offset.min(offsets.start));
         // Even an empty archive keeps its log start, which a bucket would follow.
-        let is_kept = start > end && self.mirrored.keeps_records && !(self.is_empty() && self.mirrored.is_new());
+        let is_kept = start > end && self.mirrored.keeps_records && !(self.is_empty() && self.is_fresh);
         if batches.first.is_none() && !offsets.is_empty() {
             return Ok(None);
         }

@@ -226,7 +226,7 @@ impl Copier {
 /// Stops an archive whose log has lost records that its bucket has. The source may no longer have them.
 fn check_bucket(copy: &PartitionCopy, config: &BrokerConfig, now: TimestampMs) -> Result<(), Interruption> {
     let uses_bucket = config.tier.backup || copy.partition.config().tiering.is_enabled();
-    if !uses_bucket || !copy.mirrored.keeps_records {
+    if !uses_bucket || !copy.mirrored.keeps_records || copy.is_fresh {
         return Ok(());
     }
     let continues = !matches!(copy.step, Step::Skip(_));

@@ -111,6 +111,23 @@ fn an_archive_that_has_lost_its_log_leaves_the_records_in_its_bucket() {
     );
 }
 
+/// A bucket would follow a later start, even if it is not in use now.
+#[test]
+fn an_archive_keeps_its_log_start_after_a_restart_even_if_it_is_new() {
+    let mut pair = Pair::start("echo 1 | klamm produce orders", "retention = -1");
+    pair.wait_until_equal(0);
+    pair.source.stop();
+    wait_for_row(&pair.here, "problems", &json!({"problem": "metadata of the source"}));
+    set(&mut pair.target.client(), &orders(), "mirror.start.timestamp", Some("0"));
+    pair.target.stop();
+    std::fs::remove_dir_all(pair.target.data().join("orders-0")).unwrap();
+    pair.source.restart();
+    pair.there.output("klamm topic trim orders --before end -y; echo 2 | klamm produce orders");
+    pair.target.restart();
+    pair.wait_until_equal(1);
+    assert_eq!(log(&pair.target, 0, 0), log(&pair.source, 0, 1));
+}
+
 #[test]
 fn an_uncompacted_copy_stops_at_a_gap_that_may_hide_a_marker() {
     let mut pair =
