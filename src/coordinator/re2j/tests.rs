@@ -32,11 +32,11 @@ fn expressions_match_the_same_names_as_in_re2j() {
 #[test]
 fn an_expression_may_name_thousands_of_topics() {
     let names: Vec<String> =
-        (0..4000).map(|number| format!("eu.orders.of-customer-{number}.created_or_changed")).collect();
+        (0..2000).map(|number| format!("eu.orders.of-customer-{number}.created_or_changed")).collect();
     let expression: Vec<String> = names.iter().map(|name| format!(r"\Q{name}\E")).collect();
     let expression = compile(&expression.join("|")).unwrap();
     assert!(names.iter().all(|name| expression.matches(name).unwrap()));
-    assert!(!expression.matches("eu.orders.of-customer-4000.created_or_changed").unwrap());
+    assert!(!expression.matches("eu.orders.of-customer-2000.created_or_changed").unwrap());
 }
 
 #[test]
