@@ -81,7 +81,7 @@ pub(super) enum StopCause {
     MissedMarker(Offset),
     #[error(
         "the log here has lost the records from offset {0} on. The bucket has them: replace this cluster with \
-         `klamm restore --set-aside`"
+         `klamm restore --set-aside`, then run `klamm mirror resume`"
     )]
     BehindBucket(Offset),
     #[error("the leader epoch {0} of the source has reached those of this cluster")]

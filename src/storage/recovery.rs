@@ -94,6 +94,9 @@ use synced_part::SyncedPart;
 use tail::Tail;
 use tracing::{info, warn};
 
+/// A follower also leaves a gap between segments if only the end of its next batch is beyond an index. A batch has fewer than 2^25 records.
+const WIDE_GAP_MIN: i64 = (1 << 31) - (1 << 25);
+
 /// The lines of one log in the directory's checkpoints.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct LogCheckpoints {
@@ -354,7 +357,9 @@ impl Recovery<'_> {
             let path = after[0].path(self.directory.path, segment::LOG);
             return Err(Error::Corrupt { path, what: format!("the previous segment ends at offset {offset}") });
         }
-        let is_wide_gap = self.rules.is_compacted && relative(segment.base_offset, next.plus(-1)).is_none();
+        let is_beyond_index =
+            relative(segment.base_offset, next.plus(-1)).is_none() || next.0 - offset.0 >= WIDE_GAP_MIN;
+        let is_wide_gap = self.rules.is_compacted && is_beyond_index;
         let continues = next == offset || ((next <= self.rules.gaps_below || is_wide_gap) && checked.fault.is_none());
         if tail == Tail::Zeros && continues {
             if end < segment.end() {

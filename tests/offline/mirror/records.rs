@@ -122,7 +122,7 @@ fn an_archive_reaches_the_end_of_an_emptied_source() {
 fn offsets_and_gaps_above_31_bits_are_copied_and_survive_a_crash() {
     let mut source = source(&[], "klamm topic create orders cleanup.policy=compact");
     source.kill();
-    for offset in [5_000_000_000_i64, 12_000_000_000] {
+    for offset in [1_i64 << 31, 12_000_000_000] {
         let mut batch = Batch::of(&["x"]).with_key(&offset.to_string()).build().to_vec();
         batch[..8].copy_from_slice(&offset.to_be_bytes());
         batch[12..16].fill(0);
@@ -134,7 +134,7 @@ fn offsets_and_gaps_above_31_bits_are_copied_and_survive_a_crash() {
     pair.wait_until_equal(0);
     pair.while_target_is_down("echo k:y | klamm produce orders -K :");
     pair.wait_until_equal(0);
-    assert_eq!(pair.here.output("klamm consume orders --exit -f '%o '"), "5000000000 12000000000 12000000001 ");
+    assert_eq!(pair.here.output("klamm consume orders --exit -f '%o '"), "2147483648 12000000000 12000000001 ");
 }
 
 #[test]
