@@ -3,7 +3,8 @@
 //! Invariants:
 //! * if this broker is the only replica and nothing must be synced first, the high watermark moves in the critical section of the append;
 //!   otherwise when the ISR, or the disk, has the records;
-//! * waiting requests are woken after the append lock is released.
+//! * waiting requests are woken after the append lock is released;
+//! * a truncation replaces the partition. So a request that still waits for this one never takes other records at its offsets for its own.
 //!
 //! Source: `kafka.cluster.Partition`.
 

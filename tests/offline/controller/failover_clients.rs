@@ -130,36 +130,49 @@ fn after_a_fence_for_silence_only_clients_that_benefit_are_disconnected() {
     }
 }
 
-#[test]
-fn a_produce_request_that_waits_while_its_partition_moves_gets_the_new_leader_kip_951() {
-    let cluster = Cluster::separate();
-    let _controller = cluster.node(CONTROLLER).env(TURNED_OFF.0, TURNED_OFF.1).start();
-    let [one, two, three] = cluster.start([1, 2, 3]);
-    let topic = create(&[&one, &two, &three], &[&[1, 2, 3], &[1, 3, 2]]);
-    let mut admin = Client::connect(two.address());
-    let replicas = Some([2, 1, 3].map(BrokerId).into());
-    let reordered = ReassignablePartition::default().with_partition_index(0).with_replicas(replicas);
+/// Creates a topic that broker 1 leads. Broker 2 is the preferred leader of the second partition, and broker 3 has only the first.
+fn create_for_election(brokers: [&Broker; 3]) -> Topic {
+    let topic = create(&brokers, &[&[1, 3], &[1, 2]]);
+    let replicas = Some([2, 1].map(BrokerId).into());
+    let reordered = ReassignablePartition::default().with_partition_index(1).with_replicas(replicas);
     let reordered = ReassignableTopic::default().with_name(topic.name.clone()).with_partitions(vec![reordered]);
-    let response = admin.call(&AlterPartitionReassignmentsRequest::default().with_topics(vec![reordered]), 0);
-    assert_eq!(response.responses[0].partitions[0].error_code, 0);
-    let mut producer = Client::connect(one.address());
+    let request = AlterPartitionReassignmentsRequest::default().with_topics(vec![reordered]);
+    assert_eq!(Client::connect(brokers[0].address()).call(&request, 0).responses[0].partitions[0].error_code, 0);
+    topic
+}
+
+#[test]
+fn a_produce_request_whose_record_was_replaced_while_it_waited_gets_the_new_leader_kip_951() {
+    let cluster = Cluster::separate();
+    let controller = cluster.node(CONTROLLER).env(TURNED_OFF.0, TURNED_OFF.1);
+    let _controller = controller.env("KAFKA_BROKER_SESSION_TIMEOUT_MS", "60000").start();
+    let [one, two, three] = cluster.start([1, 2, 3]);
+    let topic = create_for_election([&one, &two, &three]);
+    let [mut producer, mut other] = [(); 2].map(|()| Client::connect(one.address()));
+    two.signal(Signal::STOP);
     three.signal(Signal::STOP);
-    // Partitions are awaited in order. A later one may be committed by its new leader meanwhile, and is then acknowledged.
-    producer.send(&produce_request(11, &topic, &[(0, batch("moves")), (1, batch("stays"))]), 11);
-    let segment = one.data().join(format!("{}-0/{:020}.log", topic.name.as_str(), 0));
+    // A fetch that broker 2 has sent before its pause ends with these records.
+    for _ in 0..3 {
+        other.call(&produce_request(11, &topic, &[(1, batch(&"x".repeat(600_000)))]).with_acks(1), 11);
+    }
+    let request = produce_request(11, &topic, &[(0, batch("stays")), (1, batch("moves"))]);
+    producer.send(&request.with_timeout_ms(60_000), 11);
+    let segment = one.data().join(format!("{}-1/{:020}.log", topic.name.as_str(), 0));
     wait_until("the records are appended", || {
-        std::fs::read(&segment).is_ok_and(|bytes| bytes.windows(5).any(|bytes| bytes == b"moves"))
+        std::fs::read(&segment).is_ok_and(|bytes| memchr::memmem::find(&bytes, b"moves").is_some())
     });
-    admin.call(&ElectLeadersRequest::default().with_topic_partitions(None).with_timeout_ms(15_000), 2);
-    // Metadata names the new leader a moment earlier. Until then, a fetch of broker 3 could still commit the record.
-    wait_until("broker 1 has stopped leading", || {
-        fetch(&mut Client::connect(one.address()), 10, &topic, 0, 0).error_code == NOT_LEADER
+    other.call(&ElectLeadersRequest::default().with_topic_partitions(None).with_timeout_ms(15_000), 2);
+    wait_until("broker 1 has stopped leading", || fetch(&mut other, 10, &topic, 1, 0).error_code == NOT_LEADER);
+    two.signal(Signal::CONT);
+    // The high watermark of broker 1 passes the offset of its truncated record, while the request waits for its first partition.
+    wait_until("other records have that offset", || {
+        produce(&mut Client::connect(two.address()), 9, &topic, 1, batch("other")).base_offset > 8
     });
     three.signal(Signal::CONT);
     let response = producer.receive::<ProduceRequest>(11);
     let answers = response.responses[0].partition_responses.iter();
     let answers: Vec<_> = answers.map(|answer| (answer.error_code, answer.current_leader.leader_id.0)).collect();
-    assert_eq!(answers, [(NOT_LEADER, 2), (0, -1)]);
+    assert_eq!(answers, [(0, -1), (NOT_LEADER, 2)]);
     let endpoints: Vec<_> = response.node_endpoints.iter().map(|at| format!("{}:{}", at.host, at.port)).collect();
     assert_eq!(endpoints, [two.address()]);
 }

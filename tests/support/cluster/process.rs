@@ -5,7 +5,7 @@ use std::io;
 use std::path::Path;
 use std::process::{Child, ChildStdout, Command, ExitStatus, Stdio};
 
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 
 /// Its owner ends it. Dropping the value does not.
 pub struct Process(Child);
@@ -30,7 +30,13 @@ impl Process {
     }
 
     pub fn signal(&self, signal: Signal) {
-        kill_process(Pid::from_child(&self.0), signal).expect("the process can be signalled");
+        let pid = Pid::from_child(&self.0);
+        kill_process(pid, signal).expect("the process can be signalled");
+        if signal == Signal::STOP {
+            // One thread takes the signal, and the others continue until that one gets a core.
+            let changes = WaitIdOptions::STOPPED | WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
+            waitid(WaitId::Pid(pid), changes).expect("the process is a child");
+        }
     }
 
     /// Kills the process (SIGKILL), and waits until it has exited.
