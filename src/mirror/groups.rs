@@ -241,14 +241,15 @@ async fn advance_start_offsets(link: &Link, id: &GroupId, offsets: Commits) -> R
         Err(error) if error.error_code() == Some(ErrorCode::GroupIdNotFound) => Commits::new(),
         other => other?,
     };
-    let is_ahead = offsets.iter().any(|(partition, start)| present.get(partition) > Some(start));
-    if is_ahead || link.local.groups.summary(id).is_ok_and(|(members, _)| members > 0) {
+    if link.local.groups.summary(id).is_ok_and(|(members, _)| members > 0) {
         return Ok(CopiedOffsets::Moved);
     }
+    // The other partitions still need their offsets: without one, a member would begin at the end.
+    let is_ahead = offsets.iter().any(|(partition, start)| present.get(partition) > Some(start));
     let higher = offsets.into_iter().filter(|(partition, start)| present.get(partition) < Some(start));
     let higher: BTreeMap<Partition, i64> = higher.map(|(partition, (start, _))| (partition, start)).collect();
     if !higher.is_empty() {
         admin.reset_start_offsets(id.as_str(), &higher).await?;
     }
-    Ok(CopiedOffsets::Stored)
+    Ok(if is_ahead { CopiedOffsets::Moved } else { CopiedOffsets::Stored })
 }

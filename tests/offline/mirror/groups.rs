@@ -53,6 +53,9 @@ fn the_start_offsets_of_a_share_group_follow() {
     }
     pair.here.output("klamm group seek workers -t orders --to 8 -y");
     wait_for_row(&pair.here, "groups", &json!({"group": "workers", "state": "moved"}));
+    pair.there.output("seq 9 | klamm produce bills; klamm group seek workers --share -t bills --to 3 -y");
+    wait_for_output(&pair.here, "klamm group export workers", "bills,0,3");
+    assert!(pair.here.output("klamm group export workers").contains("orders,0,8"));
 }
 
 #[test]
