@@ -3,7 +3,7 @@
 //! Kafka stores such ACLs without a warning, because it treats the names in them as plain text (`StandardAuthorizerData`).
 
 use super::CLUSTER_NAME;
-use crate::metadata::{Acl, PatternType, ResourceType, to_java_string};
+use crate::metadata::{Acl, AddressRange, PatternType, ResourceType, to_java_string};
 use crate::types::{InvalidTopicName, TopicName};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -16,10 +16,10 @@ pub fn unmatched_acls<'a>(acls: impl Iterator<Item = &'a Acl>) -> BTreeSet<Strin
 
 fn host(host: &str) -> Option<String> {
     let hint = match host.parse::<IpAddr>() {
-        _ if host == "*" => return None,
+        _ if host == "*" || AddressRange::parse(host).is_some() => return None,
         Ok(address) if to_java_string(address) == host => return None,
         Ok(address) => format!("write the address as {}", to_java_string(address)),
-        Err(_) => "write an IP address or *, as host names and ranges are not supported".into(),
+        Err(_) => "write an IP address, a range such as 10.0.0.0/8, or *, as host names are not supported".into(),
     };
     Some(format!("ACLs for host {host} match no client: {hint}"))
 }
@@ -92,8 +92,8 @@ mod tests {
         use PatternType::{Literal, Prefixed};
         use ResourceType::{Cluster, Group, Topic, TransactionalId};
         for (kind, name, pattern, principal, host, expected) in [
-            (Topic, "a", Literal, "User:alice", "10.0.0.0/8", "host 10.0.0.0/8 match no client: write an IP address"),
-            (Topic, "a", Literal, "User:alice", "client.example.com", "host names and ranges are not supported"),
+            (Topic, "a", Literal, "User:alice", "10.0.0.0/33", "host 10.0.0.0/33 match no client: write an IP address"),
+            (Topic, "a", Literal, "User:alice", "client.example.com", "host names are not supported"),
             (Topic, "a", Literal, "User:alice", "::1", "write the address as 0:0:0:0:0:0:0:1"),
             (Topic, "a", Literal, "Group:admins", "*", "principal Group:admins match no client: write User:NAME"),
             (Topic, "a", Literal, "User:app-*", "*", "only User:* is a pattern"),
@@ -109,6 +109,7 @@ mod tests {
         }
         for (kind, name, pattern, principal, host) in [
             (Topic, "*", Literal, "User:*", "*"),
+            (Topic, "a", Literal, "User:alice", "10.0.0.0/8"),
             (Topic, ".", Prefixed, "User:CN=a,O=b", "10.0.0.1"),
             (Group, "app", Prefixed, "User:alice", "0:0:0:0:0:0:0:1"),
             (Cluster, "kafka-cluster", Literal, "User:alice", "*"),
