@@ -64,7 +64,8 @@ fn kafka_transactions_shows_and_ends_transactions() {
     let properties = format!("bootstrap.servers={}", broker.address());
     let performed = [&records[..], &transactional, &["--command-property", &properties]].concat();
     let sent = desk.run_as_given(PRODUCER_PERFORMANCE, &performed).expect_success("kafka-producer-perf-test");
-    assert!(sent.starts_with("500 records sent"), "{sent}");
+    // A slow run prints its progress before the total.
+    assert!(sent.lines().last().is_some_and(|total| total.starts_with("500 records sent")), "{sent}");
 
     let listed = desk.output(TRANSACTIONS, &["list"]);
     assert_eq!(line(&listed, &name)[3], "CompleteCommit");
