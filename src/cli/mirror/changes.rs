@@ -7,13 +7,10 @@ use crate::cli::{Confirmation, Failure, usage};
 use crate::client::admin::SettingChanges;
 use crate::client::{Cluster, Destination, Error, check};
 use crate::config::{MirrorState, Mirrored};
-use crate::mirror::report::{TopicReport, TopicState};
+use crate::mirror::report::{LIMITS, TopicReport, TopicState};
 use crate::runtime::Clock;
 use crate::tier;
 use std::process::ExitCode;
-
-/// The settings that decide which records a topic deletes.
-const LIMITS: [&str; 3] = ["cleanup.policy", "retention.bytes", "retention.ms"];
 
 pub(super) async fn approve(
     cluster: &Cluster,
