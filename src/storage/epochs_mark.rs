@@ -3,7 +3,7 @@
 //! Apache Kafka and earlier versions can leave older epochs, which the first start removes. Without the file, recovery checks nothing,
 //! so it needs no sync.
 //!
-//! A refused log gets such a file in its own directory, and stays refused whatever happens to the other logs or the machine.
+//! A refused log gets such a file in its own directory, and stays refused whatever happens to the other logs.
 
 use crate::runtime::Disk;
 use crate::storage::{Error, checkpoint};
