@@ -60,7 +60,7 @@ fn abort(log: &Arc<Partition>, image: &ClusterImage, now: TimestampMs) -> Result
                 coordinator_epoch: producer.coordinator_epoch.max(0),
                 needs_new_epoch: false,
             };
-            log.append_marker(&marker, now)?;
+            log.append_marker(None, &marker, now)?;
             let TopicPartition { topic, partition } = log.topic_partition();
             warn!(
                 %topic, %partition, producer_id = %producer.id, %offset,

@@ -338,14 +338,30 @@ impl Partition {
         acks: Acks,
         now: TimestampMs,
     ) -> Result<(), AppendError> {
+        self.append_in_epoch(None, batches, acks, now)
+    }
+
+    /// Like [`append_as_leader`](Partition::append_as_leader). With an epoch, the partition must still be in it.
+    ///
+    /// # Errors
+    /// [`AppendError`].
+    #[inline(always)]
+    pub fn append_in_epoch<'b>(
+        self: &Arc<Self>,
+        epoch: Option<LeaderEpoch>,
+        batches: &mut [impl AsMut<LeaderBatch<'b>>],
+        acks: Acks,
+        now: TimestampMs,
+    ) -> Result<(), AppendError> {
         if self.refuses_records() {
             return Err(AppendError::NotLeader);
         }
-        self.disk().run_append(|| self.lock_and_append(batches, acks, now))
+        self.disk().run_append(|| self.lock_and_append(epoch, batches, acks, now))
     }
 
     fn lock_and_append<'b>(
         self: &Arc<Self>,
+        epoch: Option<LeaderEpoch>,
         batches: &mut [impl AsMut<LeaderBatch<'b>>],
         acks: Acks,
         now: TimestampMs,
@@ -353,7 +369,8 @@ impl Partition {
         let (before, after, appended, sync) = {
             let mut log = self.log.lock();
             let leadership = self.leadership.load();
-            if !leadership.is_local || leadership.is_behind_logs {
+            if !leadership.is_local || leadership.is_behind_logs || epoch.is_some_and(|epoch| epoch != leadership.epoch)
+            {
                 return Err(AppendError::NotLeader);
             }
             if leadership.leads_mirror {

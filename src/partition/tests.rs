@@ -170,6 +170,18 @@ fn a_leader_in_an_earlier_epoch_than_its_log_serves_nothing_until_it_gets_a_late
 }
 
 #[test]
+fn a_writer_from_an_earlier_epoch_appends_nothing_although_the_leader_is_the_same() {
+    let (_root, partition) = follower();
+    let bytes = batches(&[0]);
+    for (epoch, is_accepted) in [(5, true), (6, false)] {
+        partition.apply_metadata(&state(epoch, &[1, 2]), LOCAL).unwrap();
+        let batch = LeaderBatch::new(&bytes[..], BatchInfo::parse_header(&bytes).unwrap());
+        let appended = partition.append_in_epoch(Some(LeaderEpoch(5)), &mut [batch], Acks::All, NOW);
+        assert_eq!((appended.is_ok(), partition.positions().log_end.offset), (is_accepted, Offset(3)));
+    }
+}
+
+#[test]
 fn a_lower_min_insync_replicas_commits_records_only_if_the_broker_still_leads() {
     let requiring = |insync_replicas_min| Arc::new(LogConfig { insync_replicas_min, ..LogConfig::default() });
     let alone = |epoch, replicas: [i32; 2]| PartitionRegistration {

@@ -4,7 +4,7 @@ use super::{AppendError, Partition};
 use crate::partition::Acks;
 use crate::record::{BatchInfo, EndMarker};
 use crate::storage::{ActiveProducer, LeaderBatch, Outcome, ProducerError, TransactionRole, Verification};
-use crate::types::{Offset, ProducerEpoch, ProducerId, TimestampMs};
+use crate::types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, TimestampMs};
 use std::sync::Arc;
 
 /// Why a transaction marker could not be appended.
@@ -30,11 +30,16 @@ impl Partition {
         self.log().producers()
     }
 
-    /// Appends the marker that ends a producer's transaction. Returns the offset after it.
+    /// Appends the marker that ends a producer's transaction, in this leader epoch or in any. Returns the offset after it.
     ///
     /// # Errors
     /// [`MarkerError`].
-    pub fn append_marker(self: &Arc<Self>, marker: &EndMarker, now: TimestampMs) -> Result<Offset, MarkerError> {
+    pub fn append_marker(
+        self: &Arc<Self>,
+        epoch: Option<LeaderEpoch>,
+        marker: &EndMarker,
+        now: TimestampMs,
+    ) -> Result<Offset, MarkerError> {
         if self.leads_mirror() {
             // The transaction could write nothing here, and must still be able to end.
             return Ok(self.positions().high_watermark.offset);
@@ -42,7 +47,7 @@ impl Partition {
         let bytes = marker.build(now);
         let info = BatchInfo::parse_header(&bytes).expect("a marker is a valid batch");
         let mut batch = [LeaderBatch { role: TransactionRole::Marker(*marker), ..LeaderBatch::new(&bytes[..], info) }];
-        self.append_as_leader(&mut batch, Acks::All, now)?;
+        self.append_in_epoch(epoch, &mut batch, Acks::All, now)?;
         match batch[0].outcome {
             Outcome::Refused(refusal) => Err(refusal.into()),
             Outcome::Appended { .. } | Outcome::Duplicate { .. } | Outcome::Pending => Ok(batch[0].info.next_offset()),

@@ -2,6 +2,7 @@
 //!
 //! Invariants:
 //! * The records of one call are appended together, all or none of them.
+//! * A shard appends only in the leader epoch in which it was loaded. The shard of the next epoch would lack a later record.
 //! * Replay skips a record that cannot be read, with a warning. A batch that cannot be read makes it fail.
 
 use super::shard::{LogRecord, Now, Shard, Unavailable};
@@ -40,6 +41,7 @@ impl Writer {
 /// Appends records, all or none of them.
 pub(crate) fn append<R: LogRecord>(
     partition: &Arc<Partition>,
+    epoch: LeaderEpoch,
     records: &[R],
     writer: Writer,
     now: TimestampMs,
@@ -60,16 +62,17 @@ pub(crate) fn append<R: LogRecord>(
     }
     built.push(batch.build());
     let batches = built.iter().map(|bytes| batch_of(bytes, role)).collect();
-    append_batches(partition, batches, now)
+    append_batches(partition, epoch, batches, now)
 }
 
 /// Appends the end marker of a transaction. The inner error is final: the partition knows a newer producer or coordinator.
 pub(crate) fn append_marker(
     partition: &Arc<Partition>,
+    epoch: LeaderEpoch,
     marker: &EndMarker,
     now: TimestampMs,
 ) -> Result<Result<(), ProducerError>, Unavailable> {
-    match partition.append_marker(marker, now) {
+    match partition.append_marker(Some(epoch), marker, now) {
         Ok(_) => Ok(Ok(())),
         Err(MarkerError::Refused(refusal)) => Ok(Err(refusal)),
         Err(MarkerError::Append(error)) => Err(report_failure(partition, &error)),
@@ -83,10 +86,11 @@ fn batch_of(bytes: &[u8], role: TransactionRole) -> LeaderBatch<'_> {
 
 fn append_batches(
     partition: &Arc<Partition>,
+    epoch: LeaderEpoch,
     mut batches: Vec<LeaderBatch<'_>>,
     now: TimestampMs,
 ) -> Result<(), Unavailable> {
-    let appended = partition.append_as_leader(&mut batches, Acks::All, now);
+    let appended = partition.append_in_epoch(Some(epoch), &mut batches, Acks::All, now);
     let refused = batches.iter().find_map(|batch| match batch.outcome {
         Outcome::Refused(refusal) => Some(refusal),
         Outcome::Pending | Outcome::Appended { .. } | Outcome::Duplicate { .. } => None,

@@ -73,6 +73,7 @@ type Loading<S> = (Arc<Slot<S>>, JoinHandle<()>);
 /// The log of the shard on which an operation runs.
 pub(super) struct ShardLog<'a> {
     partition: &'a Arc<Partition>,
+    epoch: LeaderEpoch,
     now: Now,
 }
 
@@ -90,7 +91,7 @@ impl ShardLog<'_> {
         if records.is_empty() {
             return Ok(());
         }
-        journal::append(self.partition, &records, writer, self.now.time)?;
+        journal::append(self.partition, self.epoch, &records, writer, self.now.time)?;
         let producer = writer.producer();
         records.into_iter().for_each(|record| shard.apply(record, producer, self.now));
         Ok(())
@@ -105,7 +106,7 @@ impl ShardLog<'_> {
         shard: &mut S,
         marker: &EndMarker,
     ) -> Result<Result<(), ProducerError>, Unavailable> {
-        let appended = journal::append_marker(self.partition, marker, self.now.time)?;
+        let appended = journal::append_marker(self.partition, self.epoch, marker, self.now.time)?;
         if appended.is_ok() {
             shard.end_transaction(marker, self.now);
         }
@@ -334,7 +335,7 @@ impl<S: Shard> Runtime<S> {
         let mut content = slot.lock()?;
         let shard = content.ready()?;
         let now = self.now();
-        let value = operation(shard, &ShardLog { partition: &slot.partition, now }, now);
+        let value = operation(shard, &ShardLog { partition: &slot.partition, epoch: slot.epoch, now }, now);
         let timer = id.and_then(|id| Some((shard.next_deadline(id)?, id.clone())));
         let positions = slot.partition.positions();
         let end = positions.log_end.offset;

@@ -133,7 +133,7 @@ impl TransactionCoordinator {
                 .map_err(|error| format!("{to}: {error}"));
         }
         match self.runtime.partitions().find(to.topic.as_str(), to.partition) {
-            Ok(partition) => match partition.append_marker(marker, self.runtime.clock().now()) {
+            Ok(partition) => match partition.append_marker(None, marker, self.runtime.clock().now()) {
                 Ok(end) => Ok(Some((partition, end))),
                 Err(MarkerError::Refused(_)) => Ok(None),
                 Err(MarkerError::Append(error)) => Err(format!("{to}: {error}")),

@@ -93,7 +93,7 @@ fn append(
         }
         _ => {
             let partition = services.partitions.find(topic, index).map_err(lookup_error)?;
-            let end = partition.append_marker(marker, services.clock.now()).map_err(|error| match error {
+            let end = partition.append_marker(None, marker, services.clock.now()).map_err(|error| match error {
                 MarkerError::Append(error) => append_error(&error).0,
                 MarkerError::Refused(refusal) => producer_refusal(&refusal),
             })?;
