@@ -33,6 +33,7 @@ mod security;
 mod server;
 mod share_partition;
 mod storage;
+mod system;
 mod tier;
 mod tools;
 mod types;

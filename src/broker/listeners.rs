@@ -7,6 +7,7 @@ use crate::kraft::controller::BrokerRegistration;
 use crate::metadata::{Endpoint, SecurityProtocol};
 use crate::net::Listener;
 use crate::security::{ListenerSecurity, TlsError};
+use crate::system::host_name;
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
@@ -71,11 +72,6 @@ pub(super) async fn bind(
         if is_of_own_controller { for_nodes.push(opened) } else { listeners.push(opened) }
     }
     Ok((listeners, for_nodes))
-}
-
-/// The name that a listener on all addresses advertises by default.
-pub(super) fn host_name() -> String {
-    rustix::system::uname().nodename().to_string_lossy().into_owned()
 }
 
 /// Opens the admin listener. If its address is in use and was not configured explicitly, the broker starts without it.

@@ -3,6 +3,7 @@
 //! Invariant: creating a directory removes those that killed brokers left behind.
 
 use crate::storage::{Error, Verifier};
+use crate::system;
 use std::fs;
 use std::io;
 use std::path::Path;
@@ -12,8 +13,6 @@ use tempfile::{Builder, TempDir};
 /// A temporary directory, removed on drop.
 pub(super) type Temporary = TempDir;
 
-/// An in-memory file system on Linux.
-const MEMORY: &str = "/dev/shm";
 /// The minimum free space. Containers often have only 64 MiB.
 const MEMORY_BYTES_MIN: u64 = 1 << 30;
 /// The prefix of the directories' names.
@@ -23,9 +22,8 @@ const ABANDONED_AFTER: Duration = Duration::from_secs(60);
 
 /// Creates an empty temporary directory.
 pub(super) fn make() -> io::Result<Temporary> {
-    let has_room =
-        |at: &str| rustix::fs::statvfs(at).is_ok_and(|found| found.f_bavail * found.f_frsize > MEMORY_BYTES_MIN);
-    match has_room(MEMORY).then(|| make_in(Path::new(MEMORY))) {
+    let has_room = |at: &&Path| system::space(at).is_ok_and(|space| space.free_bytes > MEMORY_BYTES_MIN);
+    match system::MEMORY_DIRECTORY.map(Path::new).filter(has_room).map(make_in) {
         Some(Ok(directory)) => Ok(directory),
         _ => make_on_disk(),
     }

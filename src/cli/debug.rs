@@ -12,14 +12,14 @@ use super::settings::{ResourceType, Setting, settings_of};
 use super::{ConnectionOptions, Failure, health, printable, run_to_end, units, usage};
 use crate::client::{Cluster, Settings};
 use crate::config::{BrokerConfig, Environment, Property, is_known_name, read_properties, read_text};
+use crate::system;
 use crate::types::IsoTime;
 use clap::Args;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use std::collections::BTreeSet;
-use std::fs::{File, OpenOptions};
+use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -220,7 +220,7 @@ impl Report {
     }
 
     fn write(&self, path: &Path, now: SystemTime) -> io::Result<()> {
-        let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
+        let file = system::private_file().write(true).create_new(true).open(path)?;
         let mut archive = tar::Builder::new(GzEncoder::new(file, Compression::default()));
         for (name, text) in &self.files {
             let text = without_secrets(text);

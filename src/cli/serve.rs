@@ -10,15 +10,13 @@ use super::logging::{log_to_stderr, report_exit};
 use super::{FAILED, USAGE, printable, units};
 use crate::broker::{self, BoundListener, Broker};
 use crate::config::{self, BrokerConfig, Environment, Flags};
+use crate::system::{self, ReloadSignals, ServiceState, StopSignals};
 use clap::Args;
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-use sd_notify::NotifyState;
 use std::io::{self, Write};
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 use tokio::runtime::{Builder, Runtime};
-use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::oneshot;
 use tracing::{info, warn};
 
@@ -26,7 +24,7 @@ use tracing::{info, warn};
 const BLOCKING_THREADS_MAX: usize = 24;
 
 /// With fewer file descriptors, a broker of ordinary size runs out: segments take up to three quarters, and each connection needs one.
-const DESCRIPTORS_MIN: u64 = 4096;
+const DESCRIPTORS_MIN: usize = 4096;
 
 /// Notes on the options of `klamm serve`, which are also those of `klamm` without a command.
 pub(super) const ADDRESSES: &str = "\
@@ -134,7 +132,7 @@ pub(super) enum Failure {
 
 async fn serve(config: BrokerConfig, arguments: &Arguments, started: Instant) -> Result<(), Failure> {
     let mut stop_signal = catch_signals()?;
-    let mut reload_signal = signal(SignalKind::hangup())?;
+    let mut reload_signal = ReloadSignals::catch()?;
     let node_id = config.node_id;
     let data_dir = config.data_dir.clone();
     let may_wait = config.cluster.is_some() || config.controller.is_some() || config.single_bootstrap.is_some();
@@ -162,7 +160,7 @@ async fn serve(config: BrokerConfig, arguments: &Arguments, started: Instant) ->
     for BoundListener { name, address, advertised } in broker.bound() {
         info!(listener = %name, %address, %advertised, "listening; clients connect to the advertised address");
     }
-    notify_systemd(&[NotifyState::Ready, NotifyState::Status(&ready)]);
+    notify_systemd(ServiceState::Ready(&ready));
     tokio::spawn(ping_watchdog());
     let failed = loop {
         tokio::select! {
@@ -171,10 +169,10 @@ async fn serve(config: BrokerConfig, arguments: &Arguments, started: Instant) ->
                 break None;
             }
             reason = broker.failed() => break Some(reason),
-            _ = reload_signal.recv() => reload(&broker, arguments).await,
+            () = reload_signal.next() => reload(&broker, arguments).await,
         }
     };
-    notify_systemd(&[NotifyState::Stopping]);
+    notify_systemd(ServiceState::Stopping);
     stop(broker, failed).await
 }
 
@@ -203,16 +201,16 @@ async fn reload(broker: &Broker, arguments: &Arguments) {
     }
 }
 
-fn notify_systemd(states: &[NotifyState<'_>]) {
-    if let Err(error) = sd_notify::notify(states) {
+fn notify_systemd(state: ServiceState<'_>) {
+    if let Err(error) = system::notify_service_manager(state) {
         warn!(%error, "could not notify systemd");
     }
 }
 
 /// Pings systemd's watchdog twice per interval. This runs on the worker threads, so the pings stop if these hang.
 async fn ping_watchdog() {
-    while let Some(interval) = sd_notify::watchdog_enabled() {
-        notify_systemd(&[NotifyState::Watchdog]);
+    while let Some(interval) = system::watchdog_interval() {
+        notify_systemd(ServiceState::Alive);
         tokio::time::sleep(interval / 2).await;
     }
 }
@@ -223,21 +221,14 @@ const SAME_REQUEST: Duration = Duration::from_millis(100);
 /// Installs signal handlers. The first SIGINT or SIGTERM sends its name to the receiver; the second ends the process immediately, also
 /// during startup and shutdown.
 pub(super) fn catch_signals() -> io::Result<oneshot::Receiver<&'static str>> {
-    let mut interrupts = signal(SignalKind::interrupt())?;
-    let mut terminations = signal(SignalKind::terminate())?;
+    let mut signals = StopSignals::catch()?;
     let (sender, receiver) = oneshot::channel();
     tokio::spawn(async move {
-        let mut next = async || {
-            tokio::select! {
-                _ = interrupts.recv() => "SIGINT",
-                _ = terminations.recv() => "SIGTERM",
-            }
-        };
         // The receiver is gone if the broker failed by itself and is shutting down.
-        let _ = sender.send(next().await);
+        let _ = sender.send(signals.next().await);
         let first = Instant::now();
         let signal = loop {
-            let signal = next().await;
+            let signal = signals.next().await;
             // Programs such as `timeout` signal a process and its group, which is one request.
             if first.elapsed() > SAME_REQUEST {
                 break signal;
@@ -291,12 +282,11 @@ fn runtime(spare: SpareThreads) -> io::Result<Runtime> {
 
 /// Raises the soft limit of file descriptors to the hard limit: partitions use several descriptors each, and connections one.
 pub(super) fn raise_descriptor_limit() {
-    let limit = getrlimit(Resource::Nofile);
-    let raised = Rlimit { current: limit.maximum, ..limit };
-    if let Err(error) = setrlimit(Resource::Nofile, raised) {
+    if let Err(error) = system::raise_descriptor_limit() {
         warn!(%error, "could not raise the file descriptor limit");
     }
-    if let Some(descriptors) = getrlimit(Resource::Nofile).current.filter(|count| *count < DESCRIPTORS_MIN) {
+    let descriptors = system::descriptor_limit();
+    if descriptors < DESCRIPTORS_MIN {
         warn!(
             descriptors,
             "file descriptor limit is low: partitions may take most of it, and each connection needs one. Raise \

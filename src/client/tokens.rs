@@ -9,12 +9,13 @@
 use super::Error;
 use crate::config::{Password, TokenSource};
 use crate::security::http_client;
+use crate::system;
 use crate::types::shortened;
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use serde_json::Value;
 use std::io::Read;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 use tokio::sync::Mutex;
@@ -143,8 +144,12 @@ fn fetch(source: &TokenSource) -> Result<(String, Duration), Failure> {
     let (text, stated) = match (&source.command, source.url.strip_prefix("file:")) {
         (Some(command), _) => (run(&command.0)?, None),
         (None, Some(path)) => {
-            let path = format!("/{}", path.trim_start_matches('/'));
-            (std::fs::read_to_string(&path).map_err(|error| Failure::Lasting(format!("{path}: {error}")))?, None)
+            let path = system::path_in_url(path);
+            (
+                std::fs::read_to_string(&path)
+                    .map_err(|error| Failure::Lasting(format!("{}: {error}", path.display())))?,
+                None,
+            )
         }
         (None, None) => request(source)?,
     };
@@ -158,13 +163,8 @@ fn fetch(source: &TokenSource) -> Result<(String, Duration), Failure> {
 
 fn run(command: &str) -> Result<String, Failure> {
     let failed = |reason: &dyn std::fmt::Display| Failure::Lasting(format!("sasl.oauthbearer.token.command: {reason}"));
-    let mut shell = Command::new("sh");
-    let mut child = shell
-        .args(["-c", command])
-        .stdin(Stdio::null())
-        .stdout(Stdio::piped())
-        .spawn()
-        .map_err(|error| failed(&error))?;
+    let mut child =
+        system::shell(command).stdin(Stdio::null()).stdout(Stdio::piped()).spawn().map_err(|error| failed(&error))?;
     let (stdout, (sender, printed)) = (child.stdout.take().expect("it is piped"), std::sync::mpsc::channel());
     std::thread::spawn(move || sender.send(std::io::read_to_string(stdout.take(RESPONSE_BYTES_MAX))));
     let Ok(text) = printed.recv_timeout(COMMAND_TIME_MAX) else {

@@ -65,7 +65,7 @@ pub use sources::initial_controllers::parse as parse_initial_controllers;
 pub use sources::jaas::parse as parse_login_module;
 pub use sources::properties::{Property, read as read_properties};
 pub use sources::references::Providers;
-pub use sources::text::read as read_text;
+pub use sources::text::{read as read_text, read_standard_input};
 pub use tables::broker_table::all as broker_settings;
 pub use tables::check::Check;
 pub use tables::first_offset::FirstOffset;

@@ -13,6 +13,7 @@
 #[cfg(test)]
 mod tests;
 
+use crate::system::thread_time;
 use crate::types::{CLASS_WORK_MAX, class_work};
 use regex::bytes::{Regex, RegexBuilder};
 use std::cmp::Ordering;
@@ -69,7 +70,7 @@ pub struct Expression {
 /// # Errors
 /// RE2/J refuses the expression, or it exceeds a limit.
 pub fn compile(expression: &str) -> Result<Expression, InvalidExpression> {
-    let ends_at = processor_time() + PROCESSOR_TIME_MAX;
+    let ends_at = thread_time() + PROCESSOR_TIME_MAX;
     if expression.len() > EXPRESSION_BYTES_MAX {
         return Err(InvalidExpression(format!("it is longer than {} KiB", EXPRESSION_BYTES_MAX >> 10)));
     }
@@ -94,17 +95,11 @@ impl Expression {
     /// # Errors
     /// The expression has taken too long.
     pub fn matches(&self, name: &str) -> Result<bool, InvalidExpression> {
-        if processor_time() > self.ends_at {
+        if thread_time() > self.ends_at {
             return Err(InvalidExpression(format!("matching takes longer than {PROCESSOR_TIME_MAX:?}")));
         }
         Ok(self.whole.is_match(name.as_bytes()))
     }
-}
-
-/// The processor time of the current thread. Unlike elapsed time, it does not depend on the load of the machine.
-fn processor_time() -> Duration {
-    let spent = rustix::time::clock_gettime(rustix::time::ClockId::ThreadCPUTime);
-    Duration::try_from(spent).expect("processor time is positive")
 }
 
 fn translate(expression: &str) -> Result<String, InvalidExpression> {

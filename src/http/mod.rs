@@ -18,7 +18,6 @@ mod history;
 mod lag;
 mod listener;
 mod metrics;
-mod process;
 mod reset;
 mod snapshot;
 mod summary;

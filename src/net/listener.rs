@@ -7,10 +7,10 @@
 //!   loopback).
 
 use crate::runtime::are_descriptors_scarce;
+use crate::system;
 use socket2::{Domain, Protocol, SockRef, Socket, Type};
 use std::io;
 use std::net::SocketAddr;
-use std::os::fd::AsFd;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
@@ -36,7 +36,7 @@ impl Listener {
     /// Errors of the socket, most often that the address is in use.
     pub fn bind(address: SocketAddr, backlog: u32) -> io::Result<Listener> {
         let socket = Socket::new(Domain::for_address(address), Type::STREAM, Some(Protocol::TCP))?;
-        socket.set_reuse_address(true)?;
+        socket.set_reuse_address(system::REUSES_ADDRESSES)?;
         if address.is_ipv6() {
             // Like Java, accept IPv4 connections on the IPv6 wildcard address, whatever the system's default (net.ipv6.bindv6only).
             socket.set_only_v6(false)?;
@@ -78,7 +78,7 @@ impl Listener {
                     prepare(&stream, peer);
                     return (stream, peer);
                 }
-                Err(e) if is_exhausted(&e) => {
+                Err(e) if system::lacks_descriptors(&e) || system::lacks_buffers(&e) => {
                     if !self.is_exhausted.swap(true, Ordering::Relaxed) {
                         warn!(
                             address = %self.address, error = %e,
@@ -95,14 +95,9 @@ impl Listener {
 
     /// Fails with the system's own error if only the reserve is left.
     fn check_reserve(&self) -> io::Result<()> {
-        let newest = rustix::io::fcntl_dupfd_cloexec(&self.socket, 0)?;
-        if are_descriptors_scarce(newest.as_fd()) { Err(rustix::io::Errno::MFILE.into()) } else { Ok(()) }
+        let newest = SockRef::from(&self.socket).try_clone()?;
+        if are_descriptors_scarce(&newest) { Err(system::no_descriptors()) } else { Ok(()) }
     }
-}
-
-fn is_exhausted(e: &io::Error) -> bool {
-    use rustix::io::Errno;
-    matches!(Errno::from_io_error(e), Some(Errno::MFILE | Errno::NFILE | Errno::NOBUFS | Errno::NOMEM))
 }
 
 /// Sets socket options. Errors are ignored, because a socket without them is slower but correct.
@@ -110,9 +105,6 @@ fn prepare(stream: &TcpStream, peer: SocketAddr) {
     let _ = stream.set_nodelay(true);
     let _ = SockRef::from(stream).set_keepalive(true);
     if peer.ip().is_loopback() {
-        // Pacing only helps on networks: with bbr, the default on some systems, sending over loopback costs two to three times as much.
-        // `reno` exists on every Linux and needs no privileges.
-        #[cfg(target_os = "linux")]
-        let _ = SockRef::from(stream).set_tcp_congestion(b"reno");
+        system::tune_for_loopback(stream);
     }
 }

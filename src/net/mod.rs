@@ -12,7 +12,6 @@ mod listener;
 mod other_protocol;
 mod output;
 mod pair;
-mod socket;
 mod stream;
 mod tls;
 

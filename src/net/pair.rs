@@ -1,19 +1,18 @@
 //! Connections within this process.
 
-use socket2::{Domain, Socket, Type};
+use crate::system;
 use std::io;
 use tokio::net::TcpStream;
 
-/// Two sockets that are connected with each other. They belong to the Unix domain, so that no port is open, and have the type of TCP
-/// connections, so that a server treats both alike. Must be called within a tokio runtime.
+/// Two sockets that are connected with each other. Must be called within a tokio runtime.
 ///
 /// # Errors
 /// The process has no free file descriptors.
 pub fn connected_pair() -> io::Result<(TcpStream, TcpStream)> {
-    let (near, far) = Socket::pair(Domain::UNIX, Type::STREAM, None)?;
-    let stream = |socket: Socket| {
+    let (near, far) = system::connected_pair()?;
+    let stream = |socket: std::net::TcpStream| {
         socket.set_nonblocking(true)?;
-        TcpStream::from_std(socket.into())
+        TcpStream::from_std(socket)
     };
     Ok((stream(near)?, stream(far)?))
 }

@@ -7,24 +7,20 @@
 //! `server` owns the streams, `input` reads from them, and `output` writes to them.
 
 use super::handshake::HandshakeError;
-use super::socket::receive;
 use super::tls::Tls;
 use crate::runtime::{Next, Outgoing, sleep_until};
-use rustix::io::Errno;
-use rustix::net::{RecvFlags, SendFlags, Shutdown, recv, shutdown};
+use crate::system::{self, receive};
 use rustls::ServerConfig;
 use rustls::pki_types::CertificateDer;
 use socket2::SockRef;
 use std::io;
-use std::os::fd::AsFd;
+use std::mem::MaybeUninit;
+use std::net::Shutdown;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::io::Interest;
 use tokio::net::TcpStream;
 use tokio::time::Instant;
-
-/// The maximum for one call of `sendfile`.
-const FILE_BYTES_MAX: u64 = 1 << 30;
 
 /// A connection to a client.
 #[derive(Debug)]
@@ -42,7 +38,7 @@ impl Disconnector {
     pub fn disconnect(&self) {
         if let Some(socket) = self.0.upgrade() {
             // It fails if the client has left already.
-            let _ = shutdown(&socket, Shutdown::Both);
+            let _ = SockRef::from(&*socket).shutdown(Shutdown::Both);
         }
     }
 
@@ -57,7 +53,7 @@ impl Disconnector {
     /// Lets the connection's task see the end of the input, after the bytes that have arrived. It can still respond.
     pub fn end_input(&self) {
         if let Some(socket) = self.0.upgrade() {
-            let _ = shutdown(&socket, Shutdown::Read);
+            let _ = SockRef::from(&*socket).shutdown(Shutdown::Read);
         }
     }
 }
@@ -92,7 +88,7 @@ impl Stream {
     /// # Errors
     /// The process has no free file descriptors.
     pub fn register_again(&mut self) -> io::Result<()> {
-        let duplicate = self.socket.as_fd().try_clone_to_owned()?;
+        let duplicate = SockRef::from(&*self.socket).try_clone()?;
         self.socket = Arc::new(TcpStream::from_std(duplicate.into())?);
         Ok(())
     }
@@ -136,7 +132,7 @@ impl Stream {
     /// Whether there is input or the end of the stream, according to the system. The runtime may report input later than expired timers.
     pub fn has_arrived(&self) -> bool {
         self.tls.as_ref().is_some_and(|tls| tls.holds_input())
-            || !matches!(recv(&self.socket, &mut [0u8; 1], RecvFlags::PEEK | RecvFlags::DONTWAIT), Err(Errno::AGAIN))
+            || !peek(&self.socket).is_err_and(|e| e.kind() == io::ErrorKind::WouldBlock)
     }
 
     /// Returns when the client has closed its side. That cannot be detected while another request is unread. In this case, returns at
@@ -155,9 +151,7 @@ impl Stream {
     fn peek(&mut self) -> NextInput {
         let seen = match &mut self.tls {
             Some(tls) => tls.peek(&self.socket),
-            None => self.socket.try_io(Interest::READABLE, || {
-                Ok(recv(&self.socket, &mut [0u8; 1], RecvFlags::PEEK | RecvFlags::DONTWAIT)?.1)
-            }),
+            None => self.socket.try_io(Interest::READABLE, || peek(&self.socket)),
         };
         match seen {
             Ok(0) => NextInput::End,
@@ -193,16 +187,15 @@ impl Stream {
     }
 }
 
+fn peek(socket: &TcpStream) -> io::Result<usize> {
+    SockRef::from(socket).peek(&mut [MaybeUninit::uninit()])
+}
+
 fn send_some(socket: &TcpStream, out: &mut Outgoing) -> io::Result<()> {
     let count = match out.next() {
-        Next::Bytes { bytes, more } => {
-            let flags = if more { SendFlags::NOSIGNAL | SendFlags::MORE } else { SendFlags::NOSIGNAL };
-            rustix::net::send(socket, bytes, flags)?
-        }
+        Next::Bytes { bytes, more } => system::send(socket, bytes, more)?,
         Next::File { slice, present_bytes } => {
-            let mut position = slice.position;
-            let length = present_bytes.min(FILE_BYTES_MAX) as usize;
-            match rustix::fs::sendfile(socket, &*slice.file, Some(&mut position), length)? {
+            match system::send_file(socket, &slice.file, slice.position, present_bytes)? {
                 0 => return Err(io::ErrorKind::UnexpectedEof.into()),
                 sent => sent,
             }

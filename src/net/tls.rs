@@ -7,9 +7,8 @@
 //! * a waiting connection holds no buffers except a few KiB in rustls.
 
 use super::handshake::HandshakeError;
-use super::socket::receive;
 use crate::runtime::{Next, Outgoing};
-use rustix::net::{SendAncillaryBuffer, SendFlags, sendmsg};
+use crate::system::{FileExt, receive, send_vectored};
 use rustls::pki_types::CertificateDer;
 use rustls::{ServerConfig, ServerConnection};
 use std::cell::RefCell;
@@ -181,7 +180,7 @@ impl Tls {
             Next::File { slice, present_bytes } => SCRATCH.with_borrow_mut(|scratch| {
                 scratch.resize(ENCRYPTED_BYTES, 0);
                 let length = usize::try_from(present_bytes).map_or(most, |present| present.min(most));
-                match rustix::io::pread(&*slice.file, &mut scratch[..length], slice.position)? {
+                match slice.file.read_at(&mut scratch[..length], slice.position)? {
                     0 => Err(io::Error::from(io::ErrorKind::UnexpectedEof)),
                     read => self.connection.writer().write(&scratch[..read]),
                 }
@@ -217,7 +216,7 @@ impl Write for Socket<'_> {
     }
 
     fn write_vectored(&mut self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
-        Ok(sendmsg(self.0, slices, &mut SendAncillaryBuffer::default(), SendFlags::NOSIGNAL)?)
+        send_vectored(self.0, slices)
     }
 
     fn flush(&mut self) -> io::Result<()> {

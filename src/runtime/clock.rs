@@ -6,7 +6,7 @@
 //! * [`settled`](Clock::settled) is for deleting data by its age;
 //! * deadlines use tokio's clock, which tests can pause ([`timeout_at`](super::timeout_at)).
 
-use super::system_calls::time_since_boot;
+use crate::system::time_since_boot;
 use crate::types::TimestampMs;
 use parking_lot::Mutex;
 use std::sync::Arc;

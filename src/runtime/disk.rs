@@ -11,8 +11,7 @@
 //! ([`FileReader`](super::FileReader)).
 
 use super::disk_monitor::{DiskCondition, DiskMonitor, Operation};
-use rustix::fs::FallocateFlags;
-use rustix::io::{Errno, retry_on_intr};
+use crate::system::{self, Space};
 use std::fmt::Debug;
 use std::fs::{self, File};
 use std::io::{self, IoSlice};
@@ -32,8 +31,6 @@ pub enum ReadMode {
     Disk,
 }
 
-/// `IOV_MAX` on Linux: the maximum number of slices per call.
-const SLICES_MAX: usize = 1024;
 /// A file that shows whether a disk responds. It loses its name at once.
 const PROBE: &str = "klamm.probe";
 
@@ -121,15 +118,6 @@ pub trait DiskWatcher: Debug + Send + Sync {
     fn space(&self) -> Option<Space> {
         None
     }
-}
-
-/// The space of a file system.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Space {
-    /// The total size.
-    pub total_bytes: u64,
-    /// The bytes that the current user may still write.
-    pub free_bytes: u64,
 }
 
 /// Changes files, optionally observed by a [`DiskWatcher`]. Cheap to clone.
@@ -329,7 +317,7 @@ impl Disk {
     /// # Errors
     /// Errors of the system, for example if the file system does not support allocation.
     pub fn allocate(&self, file: &File, from: u64, to: u64) -> io::Result<()> {
-        self.change(Change::Allocate { file, to }, || fallocate(file, FallocateFlags::empty(), from, to - from))
+        self.change(Change::Allocate { file, to }, || system::allocate(file, from, to - from))
     }
 
     /// Allocates `length` bytes from position `from` without changing the length of the file.
@@ -337,7 +325,7 @@ impl Disk {
     /// # Errors
     /// Errors of the system, for example if the file system does not support allocation.
     pub fn reserve(&self, file: &File, from: u64, length: u64) -> io::Result<()> {
-        self.change(Change::Reserve { file }, || fallocate(file, FallocateFlags::KEEP_SIZE, from, length))
+        self.change(Change::Reserve { file }, || system::reserve(file, from, length))
     }
 
     /// Truncates a file or extends it with zeros.
@@ -353,7 +341,7 @@ impl Disk {
     /// # Errors
     /// Errors of the system. Unsynced data may then be lost, so never retry.
     pub fn sync_data(&self, file: &File) -> io::Result<()> {
-        self.change(Change::SyncFile(file), || file.sync_data())
+        self.change(Change::SyncFile(file), || system::sync_data(file))
     }
 
     /// Makes creations, renames and removals in a directory durable.
@@ -361,7 +349,7 @@ impl Disk {
     /// # Errors
     /// Errors of the system.
     pub fn sync_folder(&self, path: &Path) -> io::Result<()> {
-        self.change(Change::SyncFolder(path), || File::open(path)?.sync_all())
+        self.change(Change::SyncFolder(path), || system::sync_folder(path))
     }
 
     /// Makes everything on the file system of `directory` durable (`syncfs`).
@@ -369,7 +357,7 @@ impl Disk {
     /// # Errors
     /// A write to any file has failed since `directory` was opened. Not all kernels and file systems report that.
     pub fn sync_file_system(&self, directory: &File) -> io::Result<()> {
-        self.change(Change::SyncFileSystem, || Ok(rustix::fs::syncfs(directory)?))
+        self.change(Change::SyncFileSystem, || system::sync_file_system(directory))
     }
 
     /// Renames a file or directory. Replaces an existing target.
@@ -377,7 +365,7 @@ impl Disk {
     /// # Errors
     /// Errors of the system.
     pub fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        self.change(Change::Rename { from, to }, || fs::rename(from, to))
+        self.change(Change::Rename { from, to }, || system::rename(from, to))
     }
 
     /// Removes a file.
@@ -385,7 +373,7 @@ impl Disk {
     /// # Errors
     /// Errors of the system, for example if the file does not exist.
     pub fn remove_file(&self, path: &Path) -> io::Result<()> {
-        self.change(Change::RemoveFile(path), || fs::remove_file(path))
+        self.change(Change::RemoveFile(path), || system::remove_file(path))
     }
 
     /// Removes a directory with its contents.
@@ -416,11 +404,7 @@ impl Disk {
         if let Some(space) = self.watcher.as_ref().and_then(|watcher| watcher.space()) {
             return Ok(space);
         }
-        let found = rustix::fs::statvfs(path)?;
-        Ok(Space {
-            total_bytes: found.f_blocks.saturating_mul(found.f_frsize),
-            free_bytes: found.f_bavail.saturating_mul(found.f_frsize),
-        })
+        system::space(path)
     }
 }
 
@@ -431,18 +415,13 @@ pub fn is_disk_full(error: &io::Error) -> bool {
 
 /// Whether an error means that the file system does not support allocation.
 pub fn cannot_allocate(error: &io::Error) -> bool {
-    matches!(Errno::from_io_error(error), Some(Errno::OPNOTSUPP | Errno::NOSYS))
-}
-
-fn fallocate(file: &File, flags: FallocateFlags, from: u64, length: u64) -> io::Result<()> {
-    Ok(retry_on_intr(|| rustix::fs::fallocate(file, flags, from, length))?)
+    error.kind() == io::ErrorKind::Unsupported
 }
 
 fn write_slices(file: &File, slices: &mut [IoSlice<'_>], mut position: u64) -> io::Result<()> {
     let mut rest = slices;
     while !rest.is_empty() {
-        let some = &rest[..rest.len().min(SLICES_MAX)];
-        let written = retry_on_intr(|| rustix::io::pwritev(file, some, position))?;
+        let written = system::write_vectored_at(file, rest, position)?;
         if written == 0 {
             return Err(io::ErrorKind::WriteZero.into());
         }

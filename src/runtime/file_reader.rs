@@ -10,14 +10,11 @@
 //! Called by `storage` and by [`FileSlice`](super::FileSlice). Reads may bypass this module where waiting is always allowed, such as at
 //! startup and in retention.
 
-use super::{Disk, ReadMode, system_calls};
-use rustix::fs::{Advice, fadvise, sendfile};
-use rustix::io::{Errno, ReadWriteFlags, preadv2, retry_on_intr};
+use super::{Disk, ReadMode};
+use crate::system::{self, FileExt};
 use std::fs::File;
-use std::io::{self, IoSliceMut};
-use std::num::NonZeroU64;
-use std::os::unix::fs::FileExt;
-use std::sync::{Once, OnceLock};
+use std::io;
+use std::sync::Once;
 use tracing::debug;
 
 /// Reads files in a [`ReadMode`]. Cheap to clone. The default reads from the system's disk.
@@ -68,7 +65,7 @@ impl Disk {
             return false;
         }
         length == 0
-            || system_calls::is_cached(file, position, length).unwrap_or_else(|error| {
+            || system::is_cached(file, position, length).unwrap_or_else(|error| {
                 static TOLD: Once = Once::new();
                 TOLD.call_once(
                     || debug!(%error, "cachestat is not available; checking only the last byte of each range"),
@@ -83,32 +80,15 @@ impl Disk {
     /// Errors of the system.
     pub fn bring_in(&self, file: &File, position: u64, length: u64) -> io::Result<()> {
         self.reads(file, position..position + length, ReadMode::Disk)?;
-        // `sendfile` makes the kernel read ahead in large chunks. After a hint (`fadvise`), it reads single pages, which cost three times
-        // as much here and in each later send. It also copies nothing: a cached MiB takes 45 µs, and 160 µs with a read.
-        let dev_null = dev_null()?;
         let (mut at, end) = (position, position + length);
         while at < end {
-            let left = (end - at) as usize;
-            if retry_on_intr(|| sendfile(dev_null, file, Some(&mut at), left))? == 0 {
-                return Err(io::ErrorKind::UnexpectedEof.into());
+            match system::bring_in(file, at, end - at)? {
+                0 => return Err(io::ErrorKind::UnexpectedEof.into()),
+                count => at += count as u64,
             }
         }
         Ok(())
     }
-}
-
-/// `/dev/null`, opened once.
-fn dev_null() -> io::Result<&'static File> {
-    static DEV_NULL: OnceLock<File> = OnceLock::new();
-    match DEV_NULL.get() {
-        Some(file) => Ok(file),
-        None => File::options().write(true).open("/dev/null").map(|file| DEV_NULL.get_or_init(|| file)),
-    }
-}
-
-/// Allows the kernel to evict a range of a file from memory, unless it is dirty or mapped. Only a hint.
-pub fn evict_from_page_cache(file: &File, position: u64, length: u64) {
-    let _ = fadvise(file, position, NonZeroU64::new(length), Advice::DontNeed);
 }
 
 /// Whether the last byte is in memory. A file that is read in order is then in memory up to it.
@@ -119,15 +99,9 @@ fn ends_in_memory(file: &File, end: u64) -> bool {
 fn read_from_memory(file: &File, bytes: &mut [u8], position: u64) -> io::Result<()> {
     let mut read = 0;
     while read < bytes.len() {
-        let (rest, at) = (&mut bytes[read..], position + read as u64);
-        match retry_on_intr(|| preadv2(file, &mut [IoSliceMut::new(rest)], at, ReadWriteFlags::NOWAIT)) {
-            Ok(0) => return Err(io::ErrorKind::UnexpectedEof.into()),
-            Ok(count) => read += count,
-            // The file system is in memory, such as `tmpfs`, or does not support the flag.
-            Err(Errno::OPNOTSUPP | Errno::NOSYS) => {
-                return file.read_exact_at(&mut bytes[read..], position + read as u64);
-            }
-            Err(error) => return Err(error.into()),
+        match system::read_cached_at(file, &mut bytes[read..], position + read as u64)? {
+            0 => return Err(io::ErrorKind::UnexpectedEof.into()),
+            count => read += count,
         }
     }
     Ok(())
@@ -137,6 +111,7 @@ fn read_from_memory(file: &File, bytes: &mut [u8], position: u64) -> io::Result<
 mod tests {
     use super::*;
     use crate::runtime::DiskWatcher;
+    use rustix::fs::{Advice, fadvise};
     use std::io::Write;
     use std::ops::Range;
     use std::sync::Arc;

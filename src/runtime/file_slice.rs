@@ -3,9 +3,9 @@
 //! Invariants: the bytes in the range never change while the slice exists, and the file stays open.
 
 use super::Disk;
+use crate::system::FileExt;
 use std::fs::File;
 use std::io;
-use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 
 /// The maximum that is read into memory at once, because reading occupies a processor and a permit that others wait for.

@@ -18,27 +18,20 @@ mod parallel;
 pub(crate) mod polled;
 #[cfg(test)]
 pub(crate) mod simulation;
-mod system_calls;
 mod task;
 
+pub use crate::system::Space;
 pub use blocking::{BlockingPermit, BlockingPermits, on_blocking_pool, spawn_blocking};
 pub use clock::Clock;
 pub use deadline::{READ_WITHIN, grace, overdue_by, sleep_until, timeout_at};
-pub use descriptors::{are_descriptors_scarce, descriptor_limit};
-pub use disk::{Change, Disk, DiskWatcher, ReadMode, Space, cannot_allocate, is_disk_full};
+pub use descriptors::are_descriptors_scarce;
+pub use disk::{Change, Disk, DiskWatcher, ReadMode, cannot_allocate, is_disk_full};
 pub use disk_monitor::{DiskCondition, with_awaited_syncs};
-pub use file_reader::{FileReader, evict_from_page_cache, not_in_memory};
+pub use file_reader::{FileReader, not_in_memory};
 pub use file_slice::{FileSlice, Presence};
 pub use locks::{DiskMutex, DiskRwLock};
 pub use loggers::{Loggers, ROOT_LOGGER};
 pub use outgoing::{Next, Outgoing};
 pub use parallel::{Parallel, in_parallel};
 pub use polled::polled;
-pub use system_calls::{FileLock, lock_file, unlock_file};
 pub use task::{Task, in_process, spawn};
-
-/// The processor time of this thread, which other load on the machine hardly changes.
-#[cfg(test)]
-pub(crate) fn thread_time() -> std::time::Duration {
-    rustix::time::clock_gettime(rustix::time::ClockId::ThreadCPUTime).try_into().expect("the time is not negative")
-}

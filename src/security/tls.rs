@@ -11,6 +11,7 @@ use super::principal_rules::PrincipalRules;
 use super::trust::{ClientVerifier, TrustStore};
 use super::{Principal, distinguished_name};
 use crate::config::{ClientAuth, Store, TlsConfig, TlsVersion};
+use crate::system::FileStatus;
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use rustls::crypto::{CryptoProvider, aws_lc_rs};
@@ -18,7 +19,6 @@ use rustls::pki_types::CertificateDer;
 use rustls::server::ResolvesServerCertUsingSni;
 use rustls::sign::SingleCertAndKey;
 use rustls::{ServerConfig, SupportedCipherSuite};
-use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -64,7 +64,7 @@ struct LastRead {
 }
 
 /// A file's modification time, size and inode, to detect changes. `None`: the file was not found.
-type Stamp = Option<(i64, i64, u64, u64)>;
+type Stamp = Option<(i128, u64, u64)>;
 
 impl Tls {
     /// Reads the certificates and keys.
@@ -212,8 +212,8 @@ fn stamps(config: &TlsConfig) -> Vec<Stamp> {
         files.push(path.clone());
     }
     let stamp = |path: &Path| {
-        let file = std::fs::metadata(path).ok()?;
-        Some((file.mtime(), file.mtime_nsec(), file.size(), file.ino()))
+        let file = FileStatus::at(path).ok()?;
+        Some((file.modified_at, file.bytes, file.number))
     };
     files.iter().map(|path| stamp(path)).collect()
 }

@@ -8,7 +8,6 @@ use crate::runtime::Disk;
 use crate::storage::Error;
 use crate::storage::valid_offset::is_valid_offset;
 use crate::types::{Offset, PartitionIndex, TopicName, TopicPartition};
-use rustix::io::retry_on_intr;
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, Read, Write};
@@ -79,7 +78,12 @@ pub(super) fn read_file(path: &Path) -> io::Result<Vec<u8>> {
     const BLOCK_BYTES: usize = 4 << 10;
     let mut file = File::open(path)?;
     let mut block = [0; BLOCK_BYTES];
-    let read = retry_on_intr(|| rustix::io::read(&file, &mut block))?;
+    let read = loop {
+        match file.read(&mut block) {
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+            other => break other?,
+        }
+    };
     let mut bytes = block[..read].to_vec();
     if read == block.len() {
         file.read_to_end(&mut bytes)?;

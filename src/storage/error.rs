@@ -4,6 +4,7 @@
 //! before any byte was written, nor does a lack of file descriptors.
 
 use crate::runtime::is_disk_full;
+use crate::system;
 use crate::types::{BrokerId, Offset, TopicId, TopicPartition};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -219,7 +220,7 @@ impl Error {
 
     /// True if the process or the system has too many open files, which says nothing about the disk.
     pub fn lacks_descriptors(&self) -> bool {
-        matches!(self, Error::Io { source, .. } if matches!(source.raw_os_error(), Some(libc::EMFILE | libc::ENFILE)))
+        matches!(self, Error::Io { source, .. } if system::lacks_descriptors(source))
     }
 
     /// True if data was not in memory and the read must not wait for the disk.

@@ -3,7 +3,7 @@
 //! The kernel takes a third of a second to free the pages of 1 GiB, and does not yield the processor meanwhile: other threads
 //! on that processor would wait for tens of milliseconds. So the pages are evicted in small steps first.
 
-use crate::runtime::evict_from_page_cache;
+use crate::system::evict_from_page_cache;
 use std::fs::{self, File};
 use std::path::Path;
 use std::thread;

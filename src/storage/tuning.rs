@@ -1,6 +1,6 @@
 //! Thresholds that were measured, and that tests and benchmarks change.
 
-use crate::runtime::descriptor_limit;
+use crate::system::descriptor_limit;
 
 /// Thresholds of the storage layer. The defaults were measured.
 #[derive(Clone, Copy, Debug)]

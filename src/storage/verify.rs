@@ -24,6 +24,7 @@ use crate::storage::directory::last_stop::LastStop;
 use crate::storage::directory::properties::{self, FormattedBy, MetaProperties};
 use crate::storage::directory::{checkpoint_files, clean_shutdown, lock, partition_directory};
 use crate::storage::{Error, checkpoint, epochs_mark};
+use crate::system;
 use crate::types::{Offset, TopicId, TopicPartition};
 use context::PartitionContext;
 use findings::{Reporter, reason};
@@ -102,7 +103,7 @@ impl Verifier {
         let boot = BootRecord::read(&path.join(boot::FILE_NAME))?;
         let last_stop = match &boot {
             _ if clean_shutdown::exists(path) => LastStop::Clean,
-            Some(written) if written.is_from_boot(boot::boot_id().as_deref()) => LastStop::Killed,
+            Some(written) if written.is_from_boot(system::boot_id().as_deref()) => LastStop::Killed,
             Some(_) | None => LastStop::Lost,
         };
         let failed = boot.map(|written| written.failed).unwrap_or_default();

@@ -7,11 +7,11 @@
 //! * the file is one sector that is overwritten in place, so that a full disk can still offload segments.
 
 use crate::runtime::Disk;
+use crate::system::FileStatus;
 use crate::types::TopicId;
 use serde::{Deserialize, Serialize};
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
-use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 const FILE_NAME: &str = "klamm.bucket";
@@ -50,15 +50,15 @@ impl Lease {
             other => other?,
         };
         let Ok(Stored { inode, lease }) = serde_json::from_slice(&bytes) else { return Ok(None) };
-        let is_original = path.metadata()?.ino() == inode;
+        let is_original = FileStatus::at(&path)?.number == inode;
         Ok(Some(Lease { tokens: lease.tokens.filter(|_| is_original), ..lease }))
     }
 
     pub(super) fn write(&self, disk: &Disk, directory: &Path) -> io::Result<()> {
         let path = directory.join(FILE_NAME);
         let is_new = !path.try_exists()?;
-        let file = if is_new { disk.create(&path)? } else { File::options().write(true).open(&path)? };
-        let mut bytes = serde_json::to_vec(&Stored { inode: file.metadata()?.ino(), lease: self.clone() })?;
+        let file = if is_new { disk.create(&path)? } else { File::options().read(true).write(true).open(&path)? };
+        let mut bytes = serde_json::to_vec(&Stored { inode: FileStatus::of(&file)?.number, lease: self.clone() })?;
         bytes.resize(FILE_BYTES.max(file.metadata()?.len() as usize), b' ');
         disk.write_at(&file, &bytes, 0)?;
         disk.sync_data(&file)?;

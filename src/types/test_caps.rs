@@ -1,8 +1,8 @@
 //! Runs a parser in a test, under caps on its stack, memory and processor time.
 
+use crate::system::thread_time;
 use proptest::prelude::*;
 use proptest::sample::select;
-use rustix::time::{ClockId, clock_gettime};
 use std::time::Duration;
 
 /// For a build without optimization. Unlike elapsed time, it hardly depends on the load of the machine.
@@ -19,7 +19,7 @@ impl Caps {
     pub(crate) fn run(&self, work: impl FnOnce() + Send) -> allocation_counter::AllocationInfo {
         let measure = || {
             let memory = allocation_counter::measure(work);
-            (memory, Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap())
+            (memory, thread_time())
         };
         let builder = std::thread::Builder::new().stack_size(self.stack_kib << 10);
         let (memory, time) = std::thread::scope(|scope| builder.spawn_scoped(scope, measure).unwrap().join().unwrap());

@@ -6,10 +6,10 @@
 use super::{connection_settings, fetch_cluster_id};
 use crate::broker::Error;
 use crate::broker::data_directory::stored_state;
-use crate::broker::listeners::host_name;
 use crate::config::{BrokerConfig, HostPort, SingleBootstrap};
 use crate::kraft::membership::RepeatedErrors;
 use crate::kraft::quorum::{Found, Quorum};
+use crate::system::host_name;
 use std::io;
 use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::time::Duration;

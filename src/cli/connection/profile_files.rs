@@ -7,14 +7,15 @@
 //! | `current-profile` | the name that `klamm profile use` has selected |
 
 use crate::client::Error;
+use crate::system;
 use std::path::PathBuf;
 
 pub(crate) const DEFAULT: &str = "default";
 const NAME_BYTES_MAX: usize = 100;
 
 fn directory() -> Result<PathBuf, Error> {
-    let variable = |name| std::env::var_os(name).filter(|path| !path.is_empty()).map(PathBuf::from);
-    let base = variable("XDG_CONFIG_HOME").or_else(|| Some(variable("HOME")?.join(".config")));
+    let chosen = std::env::var_os("XDG_CONFIG_HOME").filter(|path| !path.is_empty());
+    let base = chosen.map(PathBuf::from).or_else(system::settings_directory);
     Ok(base.ok_or_else(|| Error::Usage("profiles need a directory: set HOME or XDG_CONFIG_HOME".into()))?.join("klamm"))
 }
 

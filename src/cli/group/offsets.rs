@@ -10,7 +10,7 @@ use crate::cli::units::{counted, plural};
 use crate::cli::{Confirmation, Failure, printable, usage};
 use crate::client::admin::Group;
 use crate::client::{Cluster, Isolation, OffsetSpec, Partition};
-use crate::config::read_text;
+use crate::config::{read_standard_input, read_text};
 use crate::types::GroupKind;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
@@ -119,7 +119,7 @@ pub(super) async fn import(
     file: &Path,
     options: ResetOptions,
 ) -> Result<(), Failure> {
-    let text = read_text(if file == Path::new("-") { Path::new("/dev/stdin") } else { file });
+    let text = if file == Path::new("-") { read_standard_input() } else { read_text(file) };
     let parsed = offsets_file::parse(&text.map_err(|error| usage(error.to_string()))?, group);
     let mut targets = parsed.map_err(|reason| usage(format!("{}: {reason}", file.display())))?;
     let partitions: Vec<Partition> = targets.keys().cloned().collect();

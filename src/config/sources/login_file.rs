@@ -12,6 +12,7 @@ use super::text;
 use crate::config::error::{Place, Warning};
 use crate::config::model::listeners::sasl_config::SaslMechanism;
 use crate::config::tables::broker_table::setting;
+use crate::system::path_in_url;
 use std::collections::BTreeMap;
 use std::path::Path;
 
@@ -36,8 +37,7 @@ impl LoginFile {
         let Some(path) = properties.get(OPTION) else { return Ok(LoginFile::default()) };
         // A second '=' excludes other files, and the path can be a URL.
         let path = path.trim_start_matches('=').trim_matches(['"', '\'']);
-        let path =
-            path.strip_prefix("file:").map_or(path.to_owned(), |path| format!("/{}", path.trim_start_matches('/')));
+        let path = path.strip_prefix("file:").map_or(path.to_owned(), |path| path_in_url(path).display().to_string());
         let refused = |place, message| Warning { place, message };
         let variable = Place::Variable(format!("KAFKA_OPTS=-D{OPTION}={path}"));
         let text = text::read(Path::new(&path))

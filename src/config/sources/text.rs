@@ -22,6 +22,18 @@ pub fn read(path: &Path) -> Result<String, Error> {
     }
 }
 
+/// Like [`read`], for standard input.
+///
+/// # Errors
+/// As [`read`].
+pub fn read_standard_input() -> Result<String, Error> {
+    let (file, mut bytes) = ("standard input", Vec::new());
+    match std::io::copy(&mut std::io::stdin(), &mut bytes) {
+        Ok(_) => decode_properties(file, bytes),
+        Err(error) => Err(Error::Read { file: file.into(), error }),
+    }
+}
+
 /// The value without surrounding blanks. `ConfigDef.parseType` trims values of all types, including passwords.
 pub(in crate::config) fn trimmed(value: &str) -> &str {
     value.trim_matches(|character| character <= ' ')

@@ -107,7 +107,7 @@ impl Field<ByTopic> for BTreeSet<TopicPartition> {
 mod tests {
     use super::*;
     use crate::coordinator::runtime::golden::Golden;
-    use crate::runtime::thread_time;
+    use crate::system::thread_time;
     use crate::types::TimestampMs;
 
     #[test]

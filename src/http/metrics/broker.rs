@@ -1,11 +1,12 @@
 //! Metrics of the broker: controller, metadata quorum, disk, load, logins and process.
 
+use super::super::RunningBroker;
 use super::super::snapshot::Snapshot;
 use super::super::summary::Figure;
-use super::super::{RunningBroker, process};
 use super::Page;
 use crate::kraft::membership::BrokerState;
 use crate::security::ListenerSecurity;
+use crate::system;
 use prometheus_client::metrics::MetricType;
 use std::fmt;
 use std::sync::Arc;
@@ -19,7 +20,7 @@ pub(super) fn write(page: &mut Page<'_>, running: &RunningBroker, snapshot: &Sna
     load(page, running)?;
     listener_security(page, running)?;
     // Without /proc there are no process metrics.
-    process::Usage::now().map_or(Ok(()), |usage| process_usage(page, &usage))
+    system::process_usage().map_or(Ok(()), |usage| process_usage(page, &usage))
 }
 
 fn cluster(page: &mut Page<'_>, running: &RunningBroker, snapshot: &Snapshot) -> fmt::Result {
@@ -183,7 +184,7 @@ fn listener_security(page: &mut Page<'_>, running: &RunningBroker) -> fmt::Resul
     )
 }
 
-fn process_usage(page: &mut Page<'_>, usage: &process::Usage) -> fmt::Result {
+fn process_usage(page: &mut Page<'_>, usage: &system::Usage) -> fmt::Result {
     let name = |name| format!("kafka_server_kafkaserver_linux_disk_{name}_bytes");
     page.gauge(&name("read"), "Bytes that the process read from disk", usage.disk_read_bytes)?;
     page.gauge(&name("write"), "Bytes that the process wrote to disk", usage.disk_written_bytes)?;

@@ -7,7 +7,7 @@
 use super::{ClusterMembership, Suspects};
 use crate::client::{Connection, Error, RawRequest, RawResponse, Transport, address, text};
 use crate::metadata::records::resource_type;
-use crate::runtime::descriptor_limit;
+use crate::system::descriptor_limit;
 use crate::types::BrokerId;
 use crate::wire::{ApiKey, ErrorCode};
 use futures_util::future::BoxFuture;

@@ -7,6 +7,7 @@
 
 use super::Maintenance;
 use crate::runtime::{Task, on_blocking_pool, spawn_blocking};
+use crate::system::lower_thread_priority;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use std::sync::Arc;
@@ -29,9 +30,6 @@ const FOREVER: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 
 /// The maximum interval for retrying partitions that could not be opened on a full disk.
 const ROOM_CHECK_INTERVAL: Duration = Duration::from_secs(10);
-
-/// At this niceness, a thread gets about a tenth of a busy processor.
-const CLEANER_NICENESS: i32 = 10;
 
 impl Maintenance {
     /// Flushes partitions when they are due.
@@ -132,8 +130,7 @@ fn cleaner_thread(maintenance: &Arc<Maintenance>) -> Option<oneshot::Receiver<()
         return Some(is_done);
     }
     let work = move || {
-        // If this fails, the cleaner merely competes with other threads.
-        let _ = rustix::process::nice(CLEANER_NICENESS);
+        lower_thread_priority();
         maintenance.clean_logs();
         let _ = done.send(());
     };

@@ -104,7 +104,7 @@ fn check(folder: &Path, path: &Path, condition: &Condition) -> io::Result<Option
         Condition::Absent => None,
         Condition::Unchanged(version) => Some(version),
     };
-    let lock = File::options().create(true).append(true).open(folder.join(".lock"))?;
+    let lock = File::options().create(true).read(true).append(true).open(folder.join(".lock"))?;
     lock.lock()?;
     let found = unless_missing(fs::read(path))?.map(|bytes| version_of(path, &bytes));
     if found.as_ref() == expected { Ok(Some(lock)) } else { Err(ErrorKind::AlreadyExists.into()) }

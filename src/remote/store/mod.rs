@@ -14,6 +14,7 @@ pub use backend::{Condition, Version};
 use super::error::Error;
 use crate::config::TierConfig;
 use crate::runtime::metrics::Counter;
+use crate::system::{lower_thread_priority, path_in_url};
 use crate::types::{TopicId, shortened};
 use backend::{Backend, Listing, PROBES, Request};
 use bytes::Bytes;
@@ -35,7 +36,6 @@ const RETRY_PAUSE: Duration = Duration::from_millis(1100);
 /// A listing needs a request for each thousand objects.
 const LISTING_TIMEOUT: Duration = Duration::from_secs(900);
 const CAUSE_BYTES_MAX: usize = 400;
-const NICENESS: i32 = 10;
 
 /// A bucket, or a prefix in one.
 #[derive(Debug)]
@@ -67,7 +67,7 @@ impl Store {
         TierConfig::check_url(url).map_err(Error::Settings)?;
         let buffers = buffers::Buffers::default();
         let backend: Box<dyn Backend> = match url.strip_prefix("file://") {
-            Some(path) => Box::new(files::Files(path.into(), buffers.clone())),
+            Some(path) => Box::new(files::Files(path_in_url(path), buffers.clone())),
             #[cfg(feature = "object-stores")]
             None => Box::new(cloud::Cloud::open(url, buffers.clone()).map_err(Error::Settings)?),
             #[cfg(not(feature = "object-stores"))]
@@ -238,6 +238,5 @@ fn start_threads() -> io::Result<Option<Runtime>> {
     }
     let mut builder = tokio::runtime::Builder::new_multi_thread();
     builder.worker_threads(2).max_blocking_threads(4).thread_name("bucket").enable_all();
-    // If this fails, the threads merely compete with the workers.
-    builder.on_thread_start(|| _ = rustix::process::setpriority_process(None, NICENESS)).build().map(Some)
+    builder.on_thread_start(lower_thread_priority).build().map(Some)
 }

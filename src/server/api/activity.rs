@@ -127,7 +127,7 @@ impl Activity {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::runtime::thread_time;
+    use crate::system::thread_time;
 
     #[test]
     fn a_sample_of_many_topics_costs_about_as_much_as_their_names() {

@@ -340,7 +340,7 @@ fn wanted(request: Request) -> impl Iterator<Item = (Key, fetch::Partition)> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::runtime::thread_time;
+    use crate::system::thread_time;
     use crate::types::TopicId;
 
     fn request(session_id: i32, session_epoch: i32, first: i32, count: i32) -> Request {

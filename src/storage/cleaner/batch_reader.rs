@@ -8,10 +8,10 @@ use crate::storage::log::Log;
 use crate::storage::segment::headers::Headers;
 use crate::storage::segment::index::{self, Index};
 use crate::storage::segment::{self, Segment};
+use crate::system::FileExt;
 use crate::types::Offset;
 use bytes::BytesMut;
 use std::fs::File;
-use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 
 /// Measured: smaller blocks cost more calls, larger ones exceed the processor's cache.

@@ -23,10 +23,10 @@ use crate::storage::metadata_log::directory;
 use crate::storage::recovery::tail::{self, Tail};
 use crate::storage::segment::headers::{Fault, Headers};
 use crate::storage::{Error, segment};
+use crate::system::{self, FileStatus};
 use crate::types::{BrokerId, ClusterId, IsoTime, TopicPartition};
 use std::fs::{self, File};
 use std::io::{self, Read, Seek};
-use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
@@ -97,7 +97,7 @@ pub fn back_up(from: &Path, to: &Path, now: SystemTime) -> Result<Backup, Error>
     let failed = BootRecord::read(&from.join(boot::FILE_NAME))?.map(|boot| boot.failed).unwrap_or_default();
     let time = IsoTime::format_utc(now, 0);
     BootRecord::for_backup(time, failed).write(&disk, &to.join(boot::FILE_NAME))?;
-    File::open(to).and_then(|directory| Ok(rustix::fs::syncfs(&directory)?)).map_err(Error::io("sync", to))?;
+    system::sync_tree(to).map_err(Error::io("sync", to))?;
     let (cluster_id, node_id) = (meta.cluster_id.clone(), meta.node_id);
     meta.write(&disk, &to.join(FILE_NAME))?;
     Ok(Backup { cluster_id, node_id, partitions: count, bytes })
@@ -202,7 +202,7 @@ fn open_all(directory: &Path, names: &[String]) -> Result<Option<Vec<Opened>>, E
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             opened => opened.map_err(Error::io("open", &path))?,
         };
-        let number = file.metadata().map_err(Error::io("inspect", &path))?.ino();
+        let number = FileStatus::of(&file).map_err(Error::io("inspect", &path))?.number;
         files.push(Opened { name: name.clone(), file, number });
     }
     Ok(Some(files))
@@ -213,7 +213,9 @@ fn is_unchanged(directory: &Path, names: &[String], files: &[Opened]) -> Result<
         return Ok(false);
     }
     // An inode number is not reused while the file is open.
-    Ok(files.iter().all(|file| directory.join(&file.name).metadata().is_ok_and(|found| found.ino() == file.number)))
+    Ok(files
+        .iter()
+        .all(|file| FileStatus::at(&directory.join(&file.name)).is_ok_and(|found| found.number == file.number)))
 }
 
 /// The end of the last whole batch. After it there is preallocated space, or a batch that is being stored. If the log is damaged, the whole
@@ -243,11 +245,8 @@ fn end_of_batches(file: &File, path: &Path) -> Result<u64, Error> {
 /// The checkpoint files of the original directory. They are read again when one was replaced.
 #[derive(Default)]
 struct CheckpointCache {
-    known: Option<(Vec<Option<FileIdentity>>, CheckpointFiles)>,
+    known: Option<(Vec<Option<FileStatus>>, CheckpointFiles)>,
 }
-
-/// Inode number, and the time of the last change.
-type FileIdentity = (u64, i64, i64);
 
 impl CheckpointCache {
     fn now(&mut self, directory: &Path) -> Result<&CheckpointFiles, Error> {
@@ -257,11 +256,7 @@ impl CheckpointCache {
             checkpoint_files::HIGH_WATERMARKS,
             checkpoint_files::CLEANED,
         ];
-        let identity = |name: &str| {
-            let found = directory.join(name).metadata();
-            found.ok().map(|found| (found.ino(), found.ctime(), found.ctime_nsec()))
-        };
-        let identities: Vec<_> = names.iter().map(|name| identity(name)).collect();
+        let identities: Vec<_> = names.iter().map(|name| FileStatus::at(&directory.join(name)).ok()).collect();
         if self.known.as_ref().is_none_or(|(known, _)| *known != identities) {
             self.known = Some((identities, CheckpointFiles::read(directory)?));
         }

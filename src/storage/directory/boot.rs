@@ -18,9 +18,9 @@ use crate::runtime::Disk;
 use crate::storage::directory::last_stop::LastStop;
 use crate::storage::directory::original;
 use crate::storage::{Error, checkpoint};
+use crate::system::FileStatus;
 use crate::types::{PartitionIndex, TopicName, TopicPartition};
 use std::collections::BTreeMap;
-use std::fs;
 use std::path::Path;
 use tracing::{info, warn};
 
@@ -51,12 +51,6 @@ pub(in crate::storage) struct BootRecord {
     pub(in crate::storage) failed: BTreeMap<TopicPartition, LastStop>,
 }
 
-/// The id of this boot; `None` if the system does not provide it.
-pub(in crate::storage) fn boot_id() -> Option<String> {
-    let id = fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
-    Some(id.trim().to_owned()).filter(|id| !id.is_empty())
-}
-
 impl BootRecord {
     /// Reads the file; `None` if it is missing or damaged.
     pub(in crate::storage) fn read(path: &Path) -> Result<Option<BootRecord>, Error> {
@@ -74,7 +68,7 @@ impl BootRecord {
             None => (first, Origin::Unknown),
             Some((BACKUP, time)) => (BACKUP.into(), Origin::Backup(time.into())),
             Some((boot_id, number)) => {
-                let found = path.metadata().map_err(Error::io("inspect", path))?;
+                let found = FileStatus::at(path).map_err(Error::io("inspect", path))?;
                 let is_here = original::has_identity(&found, number);
                 (boot_id.into(), if is_here { Origin::Here } else { Origin::Copied })
             }
@@ -108,7 +102,7 @@ impl BootRecord {
         checkpoint::replace_by(disk, path, |file| {
             let origin = match &self.origin {
                 Origin::Backup(time) => time.clone(),
-                Origin::Unknown | Origin::Here | Origin::Copied => original::identity(&file.metadata()?),
+                Origin::Unknown | Origin::Here | Origin::Copied => original::identity(&FileStatus::of(file)?),
             };
             let mut lines = vec![format!("{} {origin}", self.boot_id)];
             for (TopicPartition { topic, partition }, stop) in &self.failed {
@@ -138,6 +132,8 @@ fn parse(line: &str) -> Option<(TopicPartition, LastStop)> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::system::boot_id;
+    use std::fs;
 
     #[test]
     fn a_written_file_is_read_back_and_a_damaged_one_is_ignored() {

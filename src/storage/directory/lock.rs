@@ -4,8 +4,8 @@
 //! used `flock` as well, and with other brokers in the same process. A second kind of lock on the same file would conflict with the first
 //! on NFS, where `flock` locks all bytes as the other kinds do. Source: Kafka's `FileLock`; fcntl_locking(2); flock(2), on NFS.
 
-use crate::runtime::{FileLock, lock_file, unlock_file};
 use crate::storage::Error;
+use crate::system::{FileLock, lock_file, unlock_file};
 use std::fs::File;
 use std::io;
 use std::path::Path;

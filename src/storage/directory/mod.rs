@@ -55,6 +55,7 @@ use crate::storage::segment::file_cache::FileCache;
 use crate::storage::segment::own_files::OwnFiles;
 use crate::storage::shared::Shared;
 use crate::storage::{Error, Tuning, checkpoint};
+use crate::system;
 use crate::types::{
     BrokerEpoch, BrokerId, ClusterId, LeaderEpoch, Offset, OffsetAndEpoch, TimestampMs, TopicId, TopicPartition,
 };
@@ -175,7 +176,7 @@ impl DataDirectory {
             return Err(Error::FormattedByKafka { path: path.into() });
         }
         let checkpoints = CheckpointFiles::read(path)?;
-        let (boot_id, boot) = (boot::boot_id(), BootRecord::read(&path.join(boot::FILE_NAME))?);
+        let (boot_id, boot) = (system::boot_id(), BootRecord::read(&path.join(boot::FILE_NAME))?);
         let last_stop = match &boot {
             _ if clean_shutdown::exists(path) => LastStop::Clean,
             Some(written) if written.is_from_boot(boot_id.as_deref()) => LastStop::Killed,
@@ -185,7 +186,7 @@ impl DataDirectory {
         let failed = boot.as_ref().map(|boot| FailedPartitions::from_boot_record(&boot.failed));
         let tuning = Tuning { allocation: allocation_for(path, tuning.allocation), ..tuning };
         Ok(DataDirectory {
-            path: path.to_owned(),
+            path: system::literal_path(path),
             node_id,
             _lock: lock,
             metadata_directory: None,

@@ -17,6 +17,7 @@ use crate::runtime::Disk;
 use crate::storage::directory::checkpoint_files::HIGH_WATERMARKS;
 use crate::storage::directory::{original, partition_directory, properties};
 use crate::storage::{Error, checkpoint};
+use crate::system::FileStatus;
 use crate::types::{TopicId, TopicPartition};
 use std::collections::BTreeSet;
 use std::io;
@@ -45,9 +46,9 @@ impl Registration {
         let lines = checkpoint::read_lines(&path).ok()?;
         let (first, topics) = lines.split_first()?;
         let [incarnation, identity, stamp] = first.split(' ').collect::<Vec<_>>()[..] else { return None };
-        let file = path.metadata().ok()?;
+        let file = FileStatus::at(&path).ok()?;
         let is_original = original::has_identity(&file, identity) && stamp == directory_stamp(directory).ok()?;
-        if !is_original || has_copied_directory(directory, original::modified_at(&file), is_in_checkpoint)? {
+        if !is_original || has_copied_directory(directory, file.modified_at, is_in_checkpoint)? {
             return None;
         }
         let synced_topics = topics.iter().map(|id| id.parse().ok().map(TopicId)).collect::<Option<_>>()?;
@@ -85,7 +86,7 @@ impl RegistrationFile {
             return Ok(());
         }
         checkpoint::replace_by(&self.disk, &self.directory.join(FILE_NAME), |file| {
-            let identity = original::identity(&file.metadata()?);
+            let identity = original::identity(&FileStatus::of(file)?);
             let mut lines = vec![format!("{} {identity} {}", self.incarnation, directory_stamp(&self.directory)?)];
             lines.extend(synced_topics.iter().map(|topic| topic.0.to_string()));
             Ok(checkpoint::format_lines(lines.into_iter()).into_bytes())
@@ -107,7 +108,7 @@ impl RegistrationFile {
 
 /// Changes if the whole directory is overwritten. A file cannot contain its own ctime, and a running broker never writes this one.
 fn directory_stamp(directory: &Path) -> io::Result<String> {
-    Ok(original::changed_at(&directory.join(properties::FILE_NAME).metadata()?).to_string())
+    Ok(FileStatus::at(&directory.join(properties::FILE_NAME))?.changed_at.to_string())
 }
 
 /// Whether another program has written the directory of a partition after `since`; `None` if the directories cannot be listed.
@@ -117,7 +118,7 @@ fn has_copied_directory(
     is_in_checkpoint: impl Fn(&TopicPartition) -> bool,
 ) -> Option<bool> {
     // A partition enters the checkpoint after its directory was created.
-    let listed_at = directory.join(HIGH_WATERMARKS).metadata().map_or(since, |file| original::changed_at(&file));
+    let listed_at = FileStatus::at(&directory.join(HIGH_WATERMARKS)).map_or(since, |file| file.changed_at);
     let is_copied = |name: &String| {
         let Some(partition) = partition_directory::parse_directory_name(name) else { return false };
         let path = directory.join(name);
@@ -162,7 +163,7 @@ mod tests {
     fn next_tick(directory: &Path) {
         let tick = || {
             fs::write(directory.join("clock"), "x").unwrap();
-            original::changed_at(&directory.join("clock").metadata().unwrap())
+            FileStatus::at(&directory.join("clock")).unwrap().changed_at
         };
         let (first, since) = (tick(), Instant::now());
         while tick() == first {

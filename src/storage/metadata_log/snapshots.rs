@@ -5,10 +5,10 @@
 use crate::runtime::Disk;
 use crate::storage::directory::partition_directory;
 use crate::storage::{Error, checkpoint};
+use crate::system::FileExt;
 use crate::types::{LeaderEpoch, Offset, OffsetAndEpoch};
 use parking_lot::Mutex;
 use std::fs::{self, File};
-use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 const ENDING: &str = ".checkpoint";

@@ -7,9 +7,9 @@ use crate::storage::Error;
 use crate::storage::producer::aborted_transactions::{AbortedTransaction, read_index, write_index};
 use crate::storage::producer::producers::Producers;
 use crate::storage::segment::Segment;
+use crate::system::FileExt;
 use crate::types::{Offset, ProducerId};
 use std::fs::File;
-use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::Arc;
 

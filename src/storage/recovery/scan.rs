@@ -9,11 +9,11 @@ use crate::storage::Error;
 use crate::storage::segment::Segment;
 use crate::storage::segment::headers::{Fault, Headers};
 use crate::storage::segment::index::{Index, IndexProgress};
+use crate::system::FileExt;
 use crate::types::{Offset, TimestampMs};
 use bytes::BytesMut;
 use std::fs::File;
 use std::io;
-use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 

@@ -10,10 +10,10 @@ use super::directory::Directory;
 use crate::runtime::Disk;
 use crate::storage::segment::{self, Segment};
 use crate::storage::{Error, checkpoint};
+use crate::system::FileExt;
 use crate::types::Offset;
 use std::fs::File;
 use std::ops::Range;
-use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 

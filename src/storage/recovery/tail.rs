@@ -6,12 +6,10 @@
 
 use super::scan;
 use crate::record::{BatchInfo, HEADER_BYTES};
-use rustix::fs::SeekFrom;
-use rustix::io::Errno;
+use crate::system::{FileExt, next_stored};
 use std::fs::File;
 use std::io;
 use std::ops::Range;
-use std::os::unix::fs::FileExt;
 
 /// The bytes after the last whole batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -76,19 +74,6 @@ fn content_end(file: &File, start: u64, length: u64) -> io::Result<u64> {
         position = stored.end;
     }
     Ok(end)
-}
-
-/// The next range at or after `position` with written data.
-fn next_stored(file: &File, position: u64, length: u64) -> io::Result<Option<Range<u64>>> {
-    match rustix::fs::seek(file, SeekFrom::Data(position)) {
-        Ok(start) if start < length => {
-            let end = rustix::fs::seek(file, SeekFrom::Hole(start)).unwrap_or(length);
-            Ok(Some(start..end.min(length)))
-        }
-        Ok(_) | Err(Errno::NXIO) => Ok(None),
-        Err(Errno::INVAL | Errno::OPNOTSUPP) => Ok(Some(position..length)),
-        Err(error) => Err(error.into()),
-    }
 }
 
 /// The end of the last nonzero byte in a range; `None` if all bytes are zero.

@@ -3,9 +3,9 @@
 use crate::runtime::FileReader;
 use crate::storage::Error;
 use crate::storage::segment::index::{Index, OFFSET_ENTRY_BYTES, OffsetEntry, offset_entry};
+use crate::system::FileExt;
 use std::fs::File;
 use std::io;
-use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 /// The offset index of a closed segment.

@@ -9,7 +9,6 @@ use crate::storage::segment::closed_index::ClosedIndex;
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::fs::File;
-use std::os::fd::AsFd;
 use std::sync::Arc;
 
 /// The log file and the offset index of a closed segment: two file descriptors.
@@ -52,7 +51,7 @@ impl FileCache {
             return Ok(found);
         }
         let opened = Arc::new(open()?);
-        let may_grow = !are_descriptors_scarce(opened.file.as_fd());
+        let may_grow = !are_descriptors_scarce(&*opened.file);
         let mut slots = self.slots.lock();
         if let Some(found) = slots.get(key) {
             return Ok(found);

@@ -8,11 +8,11 @@
 
 use crate::runtime::are_descriptors_scarce;
 use crate::storage::segment::Segment;
+use crate::system::lacks_descriptors;
 use parking_lot::Mutex;
 use std::collections::VecDeque;
 use std::fs::File;
 use std::io;
-use std::os::fd::AsFd;
 use std::sync::{Arc, Weak};
 use tracing::warn;
 
@@ -44,8 +44,7 @@ impl OwnFiles {
     pub(in crate::storage) fn open(&self, open: impl Fn() -> io::Result<File>) -> io::Result<File> {
         loop {
             match open() {
-                Err(error) if matches!(error.raw_os_error(), Some(libc::EMFILE | libc::ENFILE)) && self.close_one() => {
-                }
+                Err(error) if lacks_descriptors(&error) && self.close_one() => {}
                 opened => return opened,
             }
         }
@@ -76,7 +75,7 @@ impl OwnFiles {
     }
 
     fn add(&self, segment: &Arc<Segment>, file: &File) {
-        let may_grow = !are_descriptors_scarce(file.as_fd());
+        let may_grow = !are_descriptors_scarce(file);
         let mut queue = self.queue.lock();
         queue.remove_released();
         let oldest = if may_grow && queue.segments.len() < self.capacity { None } else { queue.take_oldest() };

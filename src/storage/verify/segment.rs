@@ -17,11 +17,11 @@ use crate::storage::segment;
 use crate::storage::segment::headers::{Fault, Headers};
 use crate::storage::segment::index;
 use crate::storage::valid_offset::is_valid_offset;
+use crate::system::FileExt;
 use crate::types::TimestampType;
 use crate::types::{Offset, TimestampMs};
 use std::fs::{self, File};
 use std::io;
-use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 
 /// The state of the log after the segments so far.

@@ -72,8 +72,11 @@ pub(super) fn log_after(end: End) -> Disk {
         End::Clean => directory.close(&[log]).unwrap(),
         End::Killed => {
             drop((directory, log));
-            let boot =
-                BootRecord { boot_id: boot::boot_id().unwrap(), origin: boot::Origin::Here, failed: BTreeMap::new() };
+            let boot = BootRecord {
+                boot_id: crate::system::boot_id().unwrap(),
+                origin: boot::Origin::Here,
+                failed: BTreeMap::new(),
+            };
             boot.write(&crate::runtime::Disk::system(), &disk.root.path().join(boot::FILE_NAME)).unwrap();
         }
         End::Lost => drop((directory, log)),

@@ -2,6 +2,7 @@
 //!
 //! * A module imports only modules that the table in `docs/internals/modules.md` allows.
 //! * Only `kraft::quorum` uses openraft.
+//! * Only `system` depends on the operating system.
 //! * `unsafe` appears only in listed files.
 //! * Files of a module do not import each other in a circle ([`cycles`]).
 //! * No folder is crowded ([`folders`]).
@@ -25,6 +26,7 @@ const COMMON: &[&str] = &["types", "runtime", "runtime::metrics", "config", "rec
 
 /// All modules, lowest first, with their allowed imports. A nested module with a row is not a part of its parent.
 const LAYERS: &[(&str, &[&[&str]])] = &[
+    ("system", &[]),
     ("types", &[]),
     ("runtime", &[LOWEST]),
     ("runtime::metrics", &[LOWEST, &["runtime"]]),
@@ -182,7 +184,8 @@ const LAYERS: &[(&str, &[&[&str]])] = &[
 ];
 
 /// Files under `src` that may contain `unsafe`: the memory map, and system calls without a safe wrapper.
-const UNSAFE_FILES: &[&str] = &["runtime/system_calls.rs", "storage/segment/map.rs"];
+const UNSAFE_FILES: &[&str] =
+    &["storage/segment/map.rs", "system/fast_paths.rs", "system/linux.rs", "system/macos.rs", "system/windows.rs"];
 
 #[test]
 fn modules_import_only_lower_modules() {
@@ -286,6 +289,12 @@ fn openraft_outside_quorum_and_unsafe_outside_its_files_are_found() {
 }
 
 #[test]
+fn a_call_of_one_system_outside_the_module_system_is_found() {
+    let code = "use std::os::unix::fs::FileExt;";
+    assert_eq!((check("storage/log.rs", code).len(), check("system/unix.rs", code).len()), (1, 0));
+}
+
+#[test]
 fn allowed_imports_comments_literals_and_tests_are_accepted() {
     let code = r###"
         //! See `crate::storage`, and unsafe, and openraft.
@@ -325,7 +334,7 @@ fn check(file: &str, source: &str) -> Vec<String> {
         }
         None => violations.push(format!("src/{file}: {module} is not in the table")),
         Some(allowed_here) => {
-            for name in found.imports.iter().filter(|name| *name != module) {
+            for name in found.imports.iter().filter(|name| *name != module && *name != "system") {
                 if allowed(name).is_none() {
                     violations.push(format!("src/{file}: {module} imports {name}, which is not in the table"));
                 } else if !allowed_here.contains(&name.as_str()) {
@@ -336,6 +345,9 @@ fn check(file: &str, source: &str) -> Vec<String> {
     }
     if found.openraft && module != "kraft::quorum" {
         violations.push(format!("src/{file}: {module} uses openraft"));
+    }
+    if found.needs_one_system && module != "system" && !path.contains(&"tests") {
+        violations.push(format!("src/{file}: only the module system may depend on the operating system"));
     }
     if found.is_unsafe && !UNSAFE_FILES.contains(&file) {
         violations.push(format!("src/{file}: unsafe is not allowed in this file"));
@@ -365,6 +377,7 @@ struct FileContents {
     modules: BTreeSet<String>,
     openraft: bool,
     is_unsafe: bool,
+    needs_one_system: bool,
 }
 
 impl FileContents {
@@ -389,6 +402,7 @@ impl FileContents {
                     found.import(&module[..depth.saturating_sub(climbed).min(module.len())], &tokens[at + 1..]);
                 }
                 "openraft" => found.openraft = true,
+                "libc" | "procfs" | "rustix" | "target_os" | "unix" | "windows_sys" => found.needs_one_system = true,
                 "unsafe" => found.is_unsafe = true,
                 "mod" => {
                     found.modules.extend(tokens.get(at + 1).cloned());

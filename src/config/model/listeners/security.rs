@@ -16,6 +16,7 @@ use super::token_source;
 use crate::config::error::Error;
 use crate::config::sources::jaas::{self, LoginModule};
 use crate::config::sources::settings::Settings;
+use crate::system::path_in_url;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -230,7 +231,7 @@ fn tokens(settings: &Settings, listener: &str) -> Result<TokensConfig, Error> {
             truststore: login_module(&own)?.and_then(|module| token_source::truststore_of(&module.options)),
         }),
         Some(url) => match url.strip_prefix("file:") {
-            Some(path) => Some(KeySource::File(format!("/{}", path.trim_start_matches('/')).into())),
+            Some(path) => Some(KeySource::File(path_in_url(path))),
             None => return Err(own.invalid(name, format!("{name} must begin with https://, http:// or file:///"))),
         },
         None if is_unsecured => None,

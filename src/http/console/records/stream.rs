@@ -8,6 +8,7 @@ use crate::http::console::html::layout::Head;
 use crate::http::console::page::whole;
 use crate::http::console::request::PageRequest;
 use crate::http::error::HttpError;
+use crate::system::lower_thread_priority;
 use axum::body::{Body, Bytes};
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderName, StatusCode};
@@ -19,8 +20,6 @@ use tokio::sync::mpsc;
 
 /// Chunks of a response that are buffered for a slow browser.
 const CHUNKS_MAX: usize = 16;
-/// At this niceness, a thread gets about a tenth of a busy processor.
-const NICENESS: i32 = 10;
 /// Marks the place in a page where the results are streamed.
 pub(super) const RESULTS: PreEscaped<&str> = PreEscaped("<!--results-->");
 pub(super) const HTML: &str = "text/html; charset=utf-8";
@@ -51,8 +50,7 @@ impl Stream {
         let (sender, mut chunks) = mpsc::channel::<io::Result<Bytes>>(CHUNKS_MAX);
         sender.try_send(Ok(start.into())).expect("the channel is still empty");
         let work = move || {
-            // If this fails, the search merely competes with the broker's threads.
-            let _ = rustix::process::nice(NICENESS);
+            lower_thread_priority();
             let mut emit = |event: SearchEvent| match render(&event) {
                 Ok(text) if text.is_empty() && !sender.is_closed() => Ok(()),
                 Ok(text) => sender.blocking_send(Ok(text.into())).map_err(|_| Disconnected),

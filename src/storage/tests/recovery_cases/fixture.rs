@@ -50,7 +50,7 @@ pub(super) const SEGMENTS: u32 = 1200;
 pub(super) fn lose_machine(disk: &Disk) {
     let path = disk.root.path().join(boot::FILE_NAME);
     let text = fs::read_to_string(&path).unwrap();
-    fs::write(&path, text.replace(&boot::boot_id().unwrap(), "4f1d9b0c-another-boot")).unwrap();
+    fs::write(&path, text.replace(&crate::system::boot_id().unwrap(), "4f1d9b0c-another-boot")).unwrap();
 }
 
 /// Marks the log as compacted up to an offset.

@@ -1,0 +1,170 @@
+//! What Linux and macOS share.
+
+use super::values::{FileStatus, Space};
+use rustix::io::Errno;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use rustix::time::{ClockId, clock_gettime};
+use std::fs::{File, Metadata, OpenOptions};
+use std::io;
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Duration;
+use tokio::signal::unix::{Signal, SignalKind, signal};
+
+pub use std::fs::{remove_file, rename};
+pub use std::os::fd::AsRawFd as Descriptor;
+pub use std::os::unix::fs::FileExt;
+
+/// Whether a listener needs `SO_REUSEADDR` to get its port again after a restart.
+pub const REUSES_ADDRESSES: bool = true;
+/// `OPEN_MAX` of macOS, whose hard limit may be more than it grants.
+const DESCRIPTORS_GRANTED: u64 = 10_240;
+
+/// Makes the contents of a file durable, even if it was opened for reading.
+pub fn sync_data(file: &File) -> io::Result<()> {
+    file.sync_data()
+}
+
+/// Makes the entries of a directory durable.
+pub fn sync_folder(path: &Path) -> io::Result<()> {
+    File::open(path)?.sync_all()
+}
+
+/// The space of the file system that contains `path`.
+pub fn space(path: &Path) -> io::Result<Space> {
+    let found = rustix::fs::statvfs(path)?;
+    Ok(Space {
+        total_bytes: found.f_blocks.saturating_mul(found.f_frsize),
+        free_bytes: found.f_bavail.saturating_mul(found.f_frsize),
+    })
+}
+
+impl FileStatus {
+    /// That of an open file.
+    pub fn of(file: &File) -> io::Result<FileStatus> {
+        file.metadata().map(status)
+    }
+
+    /// That of the file or directory at a path.
+    pub fn at(path: &Path) -> io::Result<FileStatus> {
+        path.metadata().map(status)
+    }
+}
+
+fn status(file: Metadata) -> FileStatus {
+    let nanos = |seconds: i64, nanos: i64| i128::from(seconds) * 1_000_000_000 + i128::from(nanos);
+    FileStatus {
+        device: file.dev(),
+        number: file.ino(),
+        bytes: file.size(),
+        changed_at: nanos(file.ctime(), file.ctime_nsec()),
+        modified_at: nanos(file.mtime(), file.mtime_nsec()),
+    }
+}
+
+/// Options for a new file that other users cannot read.
+pub fn private_file() -> OpenOptions {
+    File::options().mode(0o600).clone()
+}
+
+/// The path of an existing directory, in a form under which its entries can have any name.
+pub fn literal_path(directory: &Path) -> PathBuf {
+    directory.into()
+}
+
+/// The path that follows `file:` in a URL.
+pub fn path_in_url(path: &str) -> PathBuf {
+    format!("/{}", path.trim_start_matches('/')).into()
+}
+
+/// Where programs keep the settings of the user.
+pub fn settings_directory() -> Option<PathBuf> {
+    std::env::var_os("HOME").filter(|home| !home.is_empty()).map(|home| Path::new(&home).join(".config"))
+}
+
+/// How many file descriptors this process may have.
+pub fn descriptor_limit() -> usize {
+    getrlimit(Resource::Nofile).current.and_then(|limit| usize::try_from(limit).ok()).unwrap_or(usize::MAX)
+}
+
+/// Raises the soft limit of file descriptors to the hard limit.
+pub fn raise_descriptor_limit() -> io::Result<()> {
+    let limit = getrlimit(Resource::Nofile);
+    let raise = |current| setrlimit(Resource::Nofile, Rlimit { current, ..limit });
+    let granted = limit.current.map(|current| current.max(DESCRIPTORS_GRANTED));
+    Ok(raise(limit.maximum.or(granted)).or_else(|error| raise(granted).map_err(|_| error))?)
+}
+
+/// How many descriptors were certainly in use when this one was opened: all with lower numbers.
+pub fn descriptors_before(newest: &impl Descriptor) -> u64 {
+    newest.as_raw_fd().unsigned_abs().into()
+}
+
+/// The system's error for a process without free descriptors.
+pub fn no_descriptors() -> io::Error {
+    Errno::MFILE.into()
+}
+
+/// Whether the process or the machine has no free descriptors.
+pub fn lacks_descriptors(error: &io::Error) -> bool {
+    matches!(Errno::from_io_error(error), Some(Errno::MFILE | Errno::NFILE))
+}
+
+/// Whether the kernel has no memory for another socket.
+pub fn lacks_buffers(error: &io::Error) -> bool {
+    matches!(Errno::from_io_error(error), Some(Errno::NOBUFS | Errno::NOMEM))
+}
+
+/// The name of this machine.
+pub fn host_name() -> String {
+    rustix::system::uname().nodename().to_string_lossy().into_owned()
+}
+
+/// The processor time of this thread, which other load on the machine hardly changes.
+pub fn thread_time() -> Duration {
+    clock_gettime(ClockId::ThreadCPUTime).try_into().expect("the time is not negative")
+}
+
+/// Runs a line in the system's shell.
+pub fn shell(line: &str) -> Command {
+    let mut shell = Command::new("sh");
+    shell.args(["-c", line]);
+    shell
+}
+
+/// The requests to end this process.
+pub struct StopSignals {
+    interrupts: Signal,
+    terminations: Signal,
+}
+
+impl StopSignals {
+    /// From now on, they no longer end it.
+    pub fn catch() -> io::Result<StopSignals> {
+        Ok(StopSignals { interrupts: signal(SignalKind::interrupt())?, terminations: signal(SignalKind::terminate())? })
+    }
+
+    /// Waits for one, and returns its name.
+    pub async fn next(&mut self) -> &'static str {
+        tokio::select! {
+            _ = self.interrupts.recv() => "SIGINT",
+            _ = self.terminations.recv() => "SIGTERM",
+        }
+    }
+}
+
+/// The requests to read the configuration again.
+pub struct ReloadSignals(Signal);
+
+impl ReloadSignals {
+    /// From now on, they no longer end the process.
+    pub fn catch() -> io::Result<ReloadSignals> {
+        signal(SignalKind::hangup()).map(ReloadSignals)
+    }
+
+    /// Waits for one.
+    pub async fn next(&mut self) {
+        self.0.recv().await;
+    }
+}
