@@ -1,15 +1,19 @@
 //! Removes partitions from the data directory: their directories are renamed at once, and deleted later or kept.
 
 use super::DataDirectory;
-use crate::storage::directory::partition_directory::{self, DELETE, FoundPartition, STRAY};
+use crate::runtime::Disk;
+use crate::storage::directory::partition_directory::{self, DELETE, FoundPartition, METADATA, STRAY};
 use crate::storage::log::Log;
 use crate::storage::{Error, checkpoint};
 use crate::types::{TimestampMs, TopicId, TopicPartition};
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use tracing::{info, warn};
 use uuid::Uuid;
 
 const FILE_NAME_BYTES_MAX: usize = 255;
+/// The cleaner or a sync may still create a few files in the directory of a removed log.
+const MOVES_MAX: usize = 10;
 
 impl DataDirectory {
     /// Removes a log: it goes offline, and its directory is renamed. [`delete_due`](DataDirectory::delete_due) deletes the directory after
@@ -148,7 +152,10 @@ impl DataDirectory {
     fn rename(&self, directory: &Path, topic_partition: &TopicPartition, suffix: &str) -> Result<PathBuf, Error> {
         self.found.lock().topic_ids.remove(topic_partition);
         let renamed = self.unique_path(topic_partition, suffix);
-        self.shared.disk.rename(directory, &renamed).map_err(Error::io("rename", directory))?;
+        match self.disk().rename(directory, &renamed) {
+            Err(error) if error.kind() == ErrorKind::PermissionDenied => move_files(self.disk(), directory, &renamed)?,
+            other => other.map_err(Error::io("rename", directory))?,
+        }
         Ok(renamed)
     }
 
@@ -160,6 +167,26 @@ impl DataDirectory {
         let topic = &topic[..topic.len().min(FILE_NAME_BYTES_MAX - tail.len())];
         self.path.join(format!("{topic}{tail}"))
     }
+}
+
+/// Windows renames no directory while a reader has one of its files open, but it moves such files. The newest segments go first, and the
+/// topic id last: a crash leaves a shorter log of the same topic.
+fn move_files(disk: &Disk, from: &Path, to: &Path) -> Result<(), Error> {
+    disk.create_folder(to).map_err(Error::io("rename", from))?;
+    for _ in 0..MOVES_MAX {
+        let mut names = partition_directory::names(from)?.unwrap_or_default();
+        if names.is_empty() {
+            return disk.remove_folder(from).map_err(Error::io("remove", from));
+        }
+        names.sort_by_cached_key(|name| (name.starts_with(char::is_numeric), name != METADATA, name.clone()));
+        for name in names.iter().rev() {
+            match disk.rename(&from.join(name), &to.join(name)) {
+                Err(error) if error.kind() == ErrorKind::NotFound => {}
+                other => other.map_err(Error::io("move", &from.join(name)))?,
+            }
+        }
+    }
+    Err(Error::io("move", from)(ErrorKind::DirectoryNotEmpty.into()))
 }
 
 /// Syncs the segments, without the preallocated zeros that Kafka's tools report as damage.

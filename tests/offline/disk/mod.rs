@@ -15,6 +15,7 @@ mod failpoints;
 mod failures;
 mod image;
 mod many_logs;
+mod portable;
 mod power_cuts;
 mod queues;
 mod recorder;
