@@ -7,7 +7,7 @@ use super::{Broker, Error, users};
 use crate::config::{self, BrokerConfig, Flags, MirrorConfig, Password, TierConfig};
 use crate::kraft::controller::NewTopic;
 use crate::remote::Store;
-use crate::runtime::on_blocking_pool;
+use crate::runtime::{Clock, Disk, on_blocking_pool};
 use crate::tier::restore::{self, Restore};
 use std::io;
 use tracing::warn;
@@ -191,7 +191,8 @@ impl Builder {
             config.tier = TierConfig { url: Some(url.clone()), is_read_only: true, ..TierConfig::default() };
             restore(url, &config).await.map_err(|error| BuildError::NoPlace(io::Error::other(error)))?;
         }
-        let mut broker = Broker::start(config).await?;
+        let disk = if self.is_ephemeral { Disk::system().without_syncs() } else { Disk::system() };
+        let mut broker = Broker::start_with(config, Clock::system(), disk).await?;
         broker.temporary = data;
         if let Some(authority) = authority {
             let path = broker.config.data_dir.join("authority.pem");

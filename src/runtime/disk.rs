@@ -125,6 +125,7 @@ pub trait DiskWatcher: Debug + Send + Sync {
 pub struct Disk {
     watcher: Option<Arc<dyn DiskWatcher>>,
     monitor: Option<Arc<DiskMonitor>>,
+    skips_syncs: bool,
 }
 
 impl Disk {
@@ -135,7 +136,12 @@ impl Disk {
 
     /// The system's disk, observed by `watcher`.
     pub fn watched(watcher: Arc<dyn DiskWatcher>) -> Disk {
-        Disk { watcher: Some(watcher), monitor: None }
+        Disk { watcher: Some(watcher), ..Disk::default() }
+    }
+
+    /// The same disk for data that ends with this process. On macOS, each sync flushes the whole drive.
+    pub(crate) fn without_syncs(self) -> Disk {
+        Disk { skips_syncs: true, ..self }
     }
 
     /// The same disk, whose operations are timed until `stop` is cancelled. `directory` must be on it.
@@ -143,9 +149,9 @@ impl Disk {
     /// # Errors
     /// The thread of the monitor cannot be started.
     pub fn monitored(self, directory: &Path, stop: CancellationToken) -> io::Result<Disk> {
-        let (watcher, path) = (self.watcher.clone(), directory.join(PROBE));
+        let (plain, path) = (self.clone(), directory.join(PROBE));
         // Only the time counts. Errors show in the operations of the logs.
-        let probe = move |monitor| drop(Disk { watcher: watcher.clone(), monitor: Some(monitor) }.probe(&path));
+        let probe = move |monitor| drop(Disk { monitor: Some(monitor), ..plain.clone() }.probe(&path));
         Ok(Disk { monitor: Some(DiskMonitor::start(probe, stop)?), ..self })
     }
 
@@ -203,6 +209,10 @@ impl Disk {
         let done = act()?;
         watcher.after(&change);
         Ok(done)
+    }
+
+    fn sync(&self, change: Change<'_>, act: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
+        if self.skips_syncs { Ok(()) } else { self.change(change, act) }
     }
 
     pub(super) fn reads(&self, file: &File, range: Range<u64>, read_mode: ReadMode) -> io::Result<()> {
@@ -341,7 +351,7 @@ impl Disk {
     /// # Errors
     /// Errors of the system. Unsynced data may then be lost, so never retry.
     pub fn sync_data(&self, file: &File) -> io::Result<()> {
-        self.change(Change::SyncFile(file), || system::sync_data(file))
+        self.sync(Change::SyncFile(file), || system::sync_data(file))
     }
 
     /// Makes creations, renames and removals in a directory durable.
@@ -349,7 +359,7 @@ impl Disk {
     /// # Errors
     /// Errors of the system.
     pub fn sync_folder(&self, path: &Path) -> io::Result<()> {
-        self.change(Change::SyncFolder(path), || system::sync_folder(path))
+        self.sync(Change::SyncFolder(path), || system::sync_folder(path))
     }
 
     /// Makes everything on the file system of `directory` durable (`syncfs`).
@@ -357,7 +367,7 @@ impl Disk {
     /// # Errors
     /// A write to any file has failed since `directory` was opened. Not all kernels and file systems report that.
     pub fn sync_file_system(&self, directory: &File) -> io::Result<()> {
-        self.change(Change::SyncFileSystem, || system::sync_file_system(directory))
+        self.sync(Change::SyncFileSystem, || system::sync_file_system(directory))
     }
 
     /// Renames a file or directory. Replaces an existing target.
