@@ -13,7 +13,7 @@ use std::io;
 use tracing::warn;
 
 /// Settings of an ephemeral broker. They avoid delays and large internal topics.
-const EPHEMERAL: &str = r#"
+pub(super) const EPHEMERAL: &str = r#"
 [storage]
 flush_delay = "0ms"
 [admin]
@@ -82,9 +82,9 @@ pub enum BuildError {
 #[must_use = "a builder does nothing until `start` is called"]
 pub struct Builder {
     is_ephemeral: bool,
-    flags: Flags,
-    topics: Vec<(String, Option<i32>)>,
-    secured: Secured,
+    pub(super) flags: Flags,
+    pub(super) topics: Vec<(String, Option<i32>)>,
+    pub(super) secured: Secured,
     mirrors: Vec<MirrorConfig>,
     backup_url: Option<String>,
 }
@@ -218,7 +218,7 @@ impl Builder {
 
     /// Adds the settings for [`tls`](Builder::tls) and [`user`](Builder::user). Returns the certificate authority that clients must trust,
     /// if any.
-    fn secure(&mut self) -> Result<Option<String>, BuildError> {
+    pub(super) fn secure(&mut self) -> Result<Option<String>, BuildError> {
         let protocol = self.secured.protocol();
         for address in self.flags.listen.iter_mut().filter(|address| !address.contains("://")) {
             *address = format!("{protocol}://{address}");

@@ -18,6 +18,7 @@
 
 mod builder;
 mod certificates;
+mod cluster;
 mod controllers;
 mod data_directory;
 mod error;
@@ -62,6 +63,7 @@ pub use crate::server::api::Fault;
 pub use crate::types::ClusterId;
 pub use crate::wire::{ApiKey, ErrorCode};
 pub use builder::{BuildError, Builder};
+pub use cluster::{Cluster, ClusterError, ClusterNode};
 pub use error::Error;
 pub use listeners::BoundListener;
 

@@ -40,11 +40,18 @@ impl Supervisor {
             let reason = match task.await {
                 Ok(Some(reason)) if !stop.is_cancelled() => reason,
                 Ok(_) => return,
+                // Its runtime has ended.
+                Err(e) if e.is_cancelled() => return,
                 Err(e) => format!("a background task panicked: {e}"),
             };
             error!(error = reason, "broker failed");
             failure.send_if_modified(|known| known.is_none() && known.replace(reason).is_none());
         });
+    }
+
+    /// Follows the first failure, without keeping the node alive.
+    pub(super) fn subscribe(&self) -> watch::Receiver<Option<String>> {
+        self.failure.subscribe()
     }
 
     /// Waits for the first failure.

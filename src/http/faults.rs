@@ -1,6 +1,6 @@
 //! `POST /api/v1/dev/fail-next?api=…&fault=…`: makes the next request of an API fail, for tests of clients in any language.
 //!
-//! Invariant: only an ephemeral broker accepts faults. The request is protected like a [reset](super::reset).
+//! Invariant: only a single ephemeral broker accepts faults. The request is protected like a [reset](super::reset).
 
 use super::State;
 use crate::server::api::Fault;

@@ -353,6 +353,13 @@ impl PartitionManager {
             None => Ok(()),
         }
     }
+
+    /// Unlocks the data directory, and leaves its files as a killed process would.
+    pub fn abandon(&self) {
+        let mut directory = self.directory.lock();
+        self.hosted.swap(Arc::default()).partitions().for_each(|partition| partition.deactivate());
+        *directory = None;
+    }
 }
 
 /// The topic with the name of a directory. Some file systems that ignore case list all names in lower case; the topic id then decides.

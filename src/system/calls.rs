@@ -79,6 +79,9 @@ calls! {
     fn send_file(socket: &TcpStream, file: &File, position: u64, length: u64) -> io::Result<usize>;
     /// Makes sending cheaper for a peer on this machine.
     fn tune_for_loopback(socket: &TcpStream);
+    /// Keeps the port of a bound socket from other programs while the result lives, if a listener can share it, and connections are
+    /// refused without one.
+    fn hold_port(socket: socket2::Socket) -> Option<socket2::Socket>;
     /// Two sockets that are connected with each other. No port stays open.
     fn connected_pair() -> io::Result<(std::net::TcpStream, std::net::TcpStream)>;
 }

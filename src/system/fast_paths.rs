@@ -231,6 +231,10 @@ pub(super) fn tune_for_loopback(socket: &TcpStream) {
     let _ = SockRef::from(socket).set_tcp_congestion(b"reno");
 }
 
+pub(super) fn hold_port(socket: Socket) -> Option<Socket> {
+    Some(socket)
+}
+
 /// The sockets belong to the Unix domain, and have the type of TCP connections, so that a server treats both alike.
 pub(super) fn connected_pair() -> io::Result<(std::net::TcpStream, std::net::TcpStream)> {
     let (near, far) = Socket::pair(Domain::UNIX, Type::STREAM, None)?;

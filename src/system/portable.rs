@@ -2,7 +2,7 @@
 
 use super::family::{FileExt, sync_data, sync_folder};
 use super::values::FileLock;
-use socket2::SockRef;
+use socket2::{SockRef, Socket};
 use std::fs::{self, File};
 use std::io::{self, IoSlice};
 use std::net::{Ipv4Addr, TcpListener};
@@ -109,6 +109,10 @@ pub(super) fn send_file(socket: &TcpStream, file: &File, position: u64, length: 
 }
 
 pub(super) fn tune_for_loopback(_: &TcpStream) {}
+
+pub(super) fn hold_port(_: Socket) -> Option<Socket> {
+    None
+}
 
 pub(super) fn connected_pair() -> io::Result<(std::net::TcpStream, std::net::TcpStream)> {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;

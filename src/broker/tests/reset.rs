@@ -130,7 +130,7 @@ async fn only_ephemeral_brokers_can_be_reset_and_not_by_other_sites() {
     let data = tempfile::tempdir().unwrap();
     let broker = Broker::start(admin::config_with_admin(&data, "127.0.0.1:0")).await.unwrap();
     create(&broker, "t", &[]).await;
-    let refused = (409, "only an ephemeral broker can be reset\n".to_owned());
+    let refused = (409, "only a single ephemeral broker can be reset\n".to_owned());
     assert_eq!(reset(&broker, "localhost", WANTED).await, refused);
     assert!(broker.reset().await.is_err());
     assert_eq!(offset_in(&broker, "t").await, (NONE, 0));

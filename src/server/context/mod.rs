@@ -243,7 +243,7 @@ impl Handlers {
     /// The reason why nothing was deleted.
     pub async fn reset(&self) -> Result<(), String> {
         let (Some(services), Some(topics)) = (&self.broker, self.first_topics.get()) else {
-            return Err("only an ephemeral broker can be reset".into());
+            return Err("only a single ephemeral broker can be reset".into());
         };
         let controller = self.controller().map_err(|error| error.to_string())?;
         self.faults.clear();
