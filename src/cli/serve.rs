@@ -124,6 +124,8 @@ pub(super) enum Failure {
     Broker(#[from] broker::Error),
     #[error(transparent)]
     Build(#[from] broker::BuildError),
+    #[error(transparent)]
+    Cluster(#[from] broker::ClusterError),
     #[error("{0}")]
     Failed(String),
     #[error("system error: {0}")]

@@ -1,32 +1,40 @@
-//! `klamm dev`: a temporary broker for tests and development. Its data is deleted when it stops.
+//! `klamm dev`: a temporary broker or cluster for tests and development. Its data is deleted when it stops.
 //!
-//! Invariant: standard output gets only the addresses of the broker and its console, and the path of its CA certificate.
+//! Invariant: standard output gets only addresses, and the path of the CA certificate.
+
+mod control;
 
 use super::failure::explain_with_hint;
 use super::logging::{log_to_stderr, report_exit};
 use super::serve::{Failure, catch_signals, raise_descriptor_limit, refuse, run_to_end, stop};
 use super::{FAILED, units};
-use crate::broker::{Broker, BuildError};
+use crate::broker::{Broker, BuildError, Builder, ClusterError};
 use crate::client::Cluster;
 use crate::config::{MirrorConfig, Password, Patterns};
 use crate::mirror::client_settings;
 use crate::types::parse_duration;
 use clap::Args;
+use serde_json::{Value, json};
 use std::io::{self, Read, Write};
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::str::FromStr;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
 
 /// Arguments of `klamm dev`.
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "The broker prints KLAMM_BROKERS=HOST:PORT and KLAMM_CONSOLE=URL, and with --tls also
-KLAMM_AUTHORITY=FILE. Its data is deleted when it stops.")]
+KLAMM_AUTHORITY=FILE. Its data is deleted when it stops. A cluster adds KLAMM_CONTROL=URL,
+where tests stop, kill, cut off and restart its nodes.")]
 pub(super) struct Arguments {
     /// Create these topics: NAME or NAME:PARTITIONS, separated by commas. With --mirror: copy those that match these patterns.
     #[arg(long, value_name = "TOPICS", value_delimiter = ',')]
     topics: Vec<Topic>,
+    /// Start a cluster of this many nodes in this process.
+    #[arg(long, value_name = "COUNT", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=9), conflicts_with_all = ["mirror", "from"])]
+    nodes: u16,
     /// Copy topics and group offsets from the cluster at this address; the mirror has the name dev.
     #[arg(long, value_name = "HOST:PORT")]
     mirror: Option<String>,
@@ -127,6 +135,9 @@ pub(super) fn run(arguments: &Arguments) -> ExitCode {
     match run_to_end(serve(arguments, mirror)) {
         Ok(()) => ExitCode::SUCCESS,
         Err(Failure::Build(BuildError::Config(error))) => refuse(&error),
+        Err(Failure::Cluster(error @ (ClusterError::Refused(_) | ClusterError::Build(BuildError::Config(_))))) => {
+            refuse(&error)
+        }
         Err(error) => {
             report_exit(&error);
             ExitCode::from(FAILED)
@@ -163,8 +174,7 @@ async fn reach_source(mirror: &MirrorConfig) -> Result<ExitCode, super::Failure>
     Ok(ExitCode::SUCCESS)
 }
 
-async fn serve(arguments: &Arguments, mirror: Option<MirrorConfig>) -> Result<(), Failure> {
-    let stop_signal = catch_signals()?;
+fn builder(arguments: &Arguments, mirror: Option<MirrorConfig>) -> Builder {
     let mut builder = Broker::builder().ephemeral().listen(&arguments.listen);
     if let Some(address) = &arguments.advertise {
         builder = builder.advertise(address);
@@ -182,26 +192,62 @@ async fn serve(arguments: &Arguments, mirror: Option<MirrorConfig>) -> Result<()
         let (name, value) = setting.split_once('=').unwrap_or((&setting, ""));
         builder = builder.setting(name, value);
     }
-    builder = match mirror {
+    match mirror {
         Some(mirror) => builder.mirror(mirror),
         None => arguments.topics.iter().fold(builder, |builder, topic| builder.topic(&topic.name, topic.partitions)),
-    };
+    }
+}
+
+async fn serve(arguments: &Arguments, mirror: Option<MirrorConfig>) -> Result<(), Failure> {
+    let stop_signal = catch_signals()?;
+    let builder = builder(arguments, mirror);
+    if arguments.nodes > 1 {
+        return serve_cluster(arguments, builder, stop_signal).await;
+    }
     let broker = builder.start().await?;
     let brokers: Vec<String> = broker.bound().iter().map(|bound| bound.advertised.clone()).collect();
-    let brokers = brokers.join(",");
     let console = broker.admin_address().map(|address| format!("http://{address}"));
     let authority = broker.authority().map(|path| path.display().to_string());
-    let mut lines = String::new();
-    if arguments.json {
-        lines += &serde_json::json!({ "brokers": brokers, "console": console, "authority": authority }).to_string();
-        lines.push('\n');
+    print_addresses(arguments, &json!({ "brokers": brokers.join(","), "console": console, "authority": authority }));
+    let failed = wait_for_end(arguments, stop_signal, broker.failed()).await;
+    stop(broker, failed).await
+}
+
+async fn serve_cluster(arguments: &Arguments, builder: Builder, stop_signal: impl Future) -> Result<(), Failure> {
+    let cluster = Arc::new(builder.start_cluster(arguments.nodes).await?);
+    let control = control::serve(Arc::downgrade(&cluster)).await?;
+    let nodes = cluster.nodes().iter();
+    let nodes: Vec<Value> = nodes.map(|node| json!({ "id": node.id, "address": node.address, "console": format!("http://{}", node.admin_address) })).collect();
+    let addresses = json!({
+        "brokers": cluster.address(),
+        "console": nodes[0]["console"],
+        "authority": cluster.authority().map(|path| path.display().to_string()),
+        "control": format!("http://{control}"),
+        "nodes": nodes,
+    });
+    print_addresses(arguments, &addresses);
+    let failed = wait_for_end(arguments, stop_signal, cluster.failed()).await;
+    cluster.shutdown().await;
+    failed.map_or(Ok(()), |reason| Err(Failure::Failed(reason)))
+}
+
+fn print_addresses(arguments: &Arguments, addresses: &Value) {
+    let variable = |name: &str| Some(format!("KLAMM_{}={}\n", name.to_uppercase(), addresses[name].as_str()?));
+    let lines = if arguments.json {
+        format!("{addresses}\n")
     } else {
-        lines += &format!("KLAMM_BROKERS={brokers}\n");
-        lines.extend(console.map(|console| format!("KLAMM_CONSOLE={console}\n")));
-        lines.extend(authority.map(|file| format!("KLAMM_AUTHORITY={file}\n")));
-    }
+        ["brokers", "console", "control", "authority"].into_iter().filter_map(variable).collect()
+    };
     // A closed pipe is no reason to stop.
     let _ = io::stdout().write_all(lines.as_bytes());
+}
+
+/// Returns the reason if the end is a failure.
+async fn wait_for_end(
+    arguments: &Arguments,
+    stop_signal: impl Future,
+    failed: impl Future<Output = String>,
+) -> Option<String> {
     let (sender, stdin_closed) = oneshot::channel();
     if arguments.exit_with_stdin {
         std::thread::spawn(move || {
@@ -209,16 +255,12 @@ async fn serve(arguments: &Arguments, mirror: Option<MirrorConfig>) -> Result<()
             let _ = io::copy(&mut io::stdin().lock().by_ref(), &mut io::sink());
             let _ = sender.send(());
         });
-    } else {
-        // Dropping the sender would complete the receiver and stop the broker.
-        std::mem::forget(sender);
     }
-    let failed = tokio::select! {
+    tokio::select! {
         _ = stop_signal => None,
-        _ = stdin_closed => None,
-        reason = broker.failed() => Some(reason),
-    };
-    stop(broker, failed).await
+        _ = stdin_closed, if arguments.exit_with_stdin => None,
+        reason = failed => Some(reason),
+    }
 }
 
 #[cfg(test)]
