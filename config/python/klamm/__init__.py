@@ -10,37 +10,130 @@ from __future__ import annotations
 
 import http.client
 import json
+import mmap
 import os
-import select
 import subprocess
+import sys
 import sysconfig
 import tempfile
+import threading
 import weakref
 from collections.abc import Iterable, Mapping
 from pathlib import Path
 from types import TracebackType
-from urllib.parse import urlencode
+from typing import TypeVar
+from urllib.parse import quote, urlencode
 
-__all__ = ["Broker", "BrokerError"]
+__all__ = ["Broker", "BrokerError", "Cluster", "Node"]
 
 START_SECONDS = 30
 STOP_SECONDS = 10
-REQUEST_SECONDS = 30
+REQUEST_SECONDS = 120
 
 
 class BrokerError(Exception):
     """What a broker could not do, with what it wrote to standard error."""
 
 
-class Broker:
-    """A running broker. It ends with `stop`, with the `with` block, or with this Python process, however that ends."""
+_Self = TypeVar("_Self", bound="_Process")
+
+
+class _Process:
+    """A process of `klamm dev`. It ends with `stop`, with the `with` block, or with this Python process, however that ends."""
 
     bootstrap: str
-    """Where clients find it, as HOST:PORT."""
+    """Where clients find it, as HOST:PORT, or several of these with commas."""
     console: str
     """Where people find it, as a URL."""
     authority: str | None
     """The file with the certificate by which clients trust it, if it speaks TLS."""
+
+    def __init__(self, options: list[str]) -> None:
+        command = [_program(), "dev", "--json", "--exit-with-stdin", *options]
+        # A file takes whatever the broker writes, without a thread that reads it.
+        self._log = tempfile.TemporaryFile()
+        weakref.finalize(self, self._log.close)
+        # In a session of its own Ctrl-C does not reach it, and the end of a test still finds it.
+        self._process = subprocess.Popen(
+            command,
+            bufsize=0,
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            stderr=self._log,
+            start_new_session=True,
+            creationflags=getattr(subprocess, "CREATE_NEW_PROCESS_GROUP", 0),
+        )
+        _running.add(self)
+        assert self._process.stdout is not None
+        limit = threading.Timer(START_SECONDS, self._process.kill)
+        limit.start()
+        try:
+            with self._process.stdout as output:
+                line = output.readline()
+        finally:
+            limit.cancel()
+            limit.join()
+        if not line:
+            self._end()
+            raise BrokerError(f"the broker did not start:\n{self.log}")
+        found = self._addresses = json.loads(line)
+        self.bootstrap, self.console, self.authority = found["brokers"], found["console"], found["authority"]
+
+    @property
+    def log(self) -> str:
+        """What the broker has written to standard error."""
+        if not os.fstat(self._log.fileno()).st_size:
+            return ""
+        # A `read` would move the position at which the broker writes.
+        with mmap.mmap(self._log.fileno(), 0, access=mmap.ACCESS_READ) as contents:
+            return contents[:].decode(errors="replace")
+
+    def _request(self, method: str, url: str, path: str) -> str:
+        connection = http.client.HTTPConnection(url.removeprefix("http://"), timeout=REQUEST_SECONDS)
+        try:
+            connection.request(method, path, headers={"X-Requested-By": "klamm"})
+            response = connection.getresponse()
+            answer = response.read().decode()
+        except OSError as error:
+            raise BrokerError(f"the broker does not answer: {error}\n{self.log}") from error
+        finally:
+            connection.close()
+        if response.status >= http.HTTPStatus.MULTIPLE_CHOICES:
+            raise BrokerError(f"the broker refused the request: {answer}\n{self.log}")
+        return answer
+
+    def stop(self) -> None:
+        """Ends the broker; nothing stays of it."""
+        if self._end() != 0:
+            raise BrokerError(f"the broker failed:\n{self.log}")
+
+    def _end(self) -> int:
+        # On Windows, this would be a kill, which leaves the data behind.
+        if sys.platform != "win32":
+            self._process.terminate()
+        self._let_go()
+        try:
+            return self._process.wait(STOP_SECONDS)
+        except subprocess.TimeoutExpired:
+            self._process.kill()
+            return self._process.wait()
+
+    def _let_go(self) -> None:
+        """Closes the pipe by whose end the broker knows that its Python process is gone."""
+        assert self._process.stdin is not None
+        self._process.stdin.close()
+
+    def __enter__(self: _Self) -> _Self:
+        return self
+
+    def __exit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> None:
+        self.stop()
+
+
+class Broker(_Process):
+    """A running broker."""
 
     def __init__(
         self,
@@ -56,98 +149,98 @@ class Broker:
         `settings` have their names in server.properties. With `tls` its listener is encrypted; with `users`, names and
         their passwords, clients have to log in, by PLAIN or SCRAM.
         """
-        command = [_program(), "dev", "--json", "--exit-with-stdin"]
-        if not isinstance(topics, Mapping):
-            topics = dict.fromkeys([topics] if isinstance(topics, str) and topics else topics or [])
-        for name, partitions in topics.items():
-            command.append(f"--topics={name}" if partitions is None else f"--topics={name}:{partitions}")
-        for name, value in (settings or {}).items():
-            command.append(f"--override={name}={str(value).lower() if isinstance(value, bool) else value}")
-        command += ["--tls"] if tls else []
-        command += [f"--sasl={name}:{password}" for name, password in (users or {}).items()]
-        # A file takes whatever the broker writes, without a thread that reads it.
-        self._log = tempfile.TemporaryFile()
-        weakref.finalize(self, self._log.close)
-        # In a session of its own Ctrl-C does not reach it, and the end of a test still finds it.
-        self._process = subprocess.Popen(
-            command,
-            bufsize=0,
-            stdin=subprocess.PIPE,
-            stdout=subprocess.PIPE,
-            stderr=self._log,
-            start_new_session=True,
-        )
-        _running.add(self)
-        assert self._process.stdout is not None
-        with self._process.stdout as output:
-            ready = select.poll()
-            ready.register(output, select.POLLIN)
-            line = output.readline() if ready.poll(START_SECONDS * 1000) else b""
-        if not line:
-            self._end()
-            raise BrokerError(f"the broker did not start:\n{self.log}")
-        found = json.loads(line)
-        self.bootstrap, self.console, self.authority = found["brokers"], found["console"], found["authority"]
-
-    @property
-    def log(self) -> str:
-        """What the broker has written to standard error."""
-        # Not by `read`: the broker writes where this file is read.
-        return os.pread(self._log.fileno(), os.fstat(self._log.fileno()).st_size, 0).decode(errors="replace")
+        super().__init__(_options(topics, settings, tls, users))
 
     def reset(self) -> None:
         """Deletes all topics, records, groups and transactions, and creates the initial topics again."""
-        self._post("reset")
+        self._request("POST", self.console, "/api/v1/dev/reset")
 
     def fail_next(self, api: str, fault: str) -> None:
         """Makes the next request of an API fail, whichever client sends it: `fail_next("Produce", "NOT_ENOUGH_REPLICAS")`.
 
         `fault` is the name of an error, a delay such as "500ms", or "disconnect".
         """
-        self._post("fail-next?" + urlencode({"api": api, "fault": fault}))
+        self._request("POST", self.console, "/api/v1/dev/fail-next?" + urlencode({"api": api, "fault": fault}))
 
-    def _post(self, path: str) -> None:
-        connection = http.client.HTTPConnection(self.console.removeprefix("http://"), timeout=REQUEST_SECONDS)
-        try:
-            connection.request("POST", f"/api/v1/dev/{path}", headers={"X-Requested-By": "klamm"})
-            response = connection.getresponse()
-            answer = response.read().decode()
-        except OSError as error:
-            raise BrokerError(f"the broker does not answer: {error}\n{self.log}") from error
-        finally:
-            connection.close()
-        if response.status != http.HTTPStatus.NO_CONTENT:
-            raise BrokerError(f"the broker refused the request: {answer}\n{self.log}")
+
+class Cluster(_Process):
+    """A running cluster, whose nodes a test can stop, kill and cut off."""
+
+    nodes: list[Node]
+    """All nodes, whether they run or not. Their ids begin at 1."""
+
+    def __init__(
+        self,
+        topics: Mapping[str, int | None] | Iterable[str] | None = None,
+        settings: Mapping[str, object] | None = None,
+        *,
+        tls: bool = False,
+        users: Mapping[str, str] | None = None,
+        nodes: int = 3,
+    ) -> None:
+        """Starts 2 to 9 nodes. The other arguments are those of `Broker`."""
+        if nodes == 1:
+            raise BrokerError("a cluster has at least two nodes; for one, use klamm.Broker")
+        super().__init__([f"--nodes={nodes}", *_options(topics, settings, tls, users)])
+        self.nodes = [Node(self, node["id"], node["address"], node["console"]) for node in self._addresses["nodes"]]
+
+    def leader(self, topic: str, partition: int = 0) -> Node:
+        """The node that leads a partition. During a failover, this waits for the new one."""
+        return self.nodes[int(self._control("GET", f"/leader/{quote(topic, safe='')}/{partition}")) - 1]
+
+    def _control(self, method: str, path: str) -> str:
+        return self._request(method, self._addresses["control"], path)
+
+
+class Node:
+    """A node of a `Cluster`. It keeps its addresses and its data when it restarts."""
+
+    def __init__(self, cluster: Cluster, id: int, address: str, console: str) -> None:
+        self._cluster, self.id, self.address, self.console = cluster, id, address, console
+
+    def __repr__(self) -> str:
+        return f"<node {self.id} at {self.address}>"
 
     def stop(self) -> None:
-        """Ends the broker; nothing stays of it."""
-        if self._end() != 0:
-            raise BrokerError(f"the broker failed:\n{self.log}")
+        """Stops it as SIGTERM does: it hands its partitions over first."""
+        self._cluster._control("POST", f"/nodes/{self.id}/stop")
 
-    def _end(self) -> int:
-        self._process.terminate()
-        self._let_go()
-        try:
-            return self._process.wait(STOP_SECONDS)
-        except subprocess.TimeoutExpired:
-            self._process.kill()
-            return self._process.wait()
+    def kill(self) -> None:
+        """Ends it as `kill -9` does."""
+        self._cluster._control("POST", f"/nodes/{self.id}/kill")
 
-    def _let_go(self) -> None:
-        """Closes the pipe by whose end the broker knows that its Python process is gone."""
-        assert self._process.stdin is not None
-        self._process.stdin.close()
+    def restart(self) -> None:
+        """Starts it again, after stopping it if it runs. With a majority of the nodes, waits until it is in sync."""
+        self._cluster._control("POST", f"/nodes/{self.id}/restart")
 
-    def __enter__(self) -> Broker:
-        return self
+    def cut_off(self) -> None:
+        """Cuts it off from clients and other nodes. Its connections stay open, but nothing arrives."""
+        self._cluster._control("POST", f"/nodes/{self.id}/cut-off")
 
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
-        self.stop()
+    def reconnect(self) -> None:
+        """Undoes `cut_off`. With a majority of the nodes, waits until it is in sync."""
+        self._cluster._control("POST", f"/nodes/{self.id}/reconnect")
 
 
-_running: weakref.WeakSet[Broker] = weakref.WeakSet()
+def _options(
+    topics: Mapping[str, int | None] | Iterable[str] | None,
+    settings: Mapping[str, object] | None,
+    tls: bool,
+    users: Mapping[str, str] | None,
+) -> list[str]:
+    options = []
+    if not isinstance(topics, Mapping):
+        topics = dict.fromkeys([topics] if isinstance(topics, str) and topics else topics or [])
+    for name, partitions in topics.items():
+        options.append(f"--topics={name}" if partitions is None else f"--topics={name}:{partitions}")
+    for name, value in (settings or {}).items():
+        options.append(f"--override={name}={str(value).lower() if isinstance(value, bool) else value}")
+    options += ["--tls"] if tls else []
+    options += [f"--sasl={name}:{password}" for name, password in (users or {}).items()]
+    return options
+
+
+_running: weakref.WeakSet[_Process] = weakref.WeakSet()
 
 
 def _forked() -> None:
@@ -156,7 +249,8 @@ def _forked() -> None:
         broker._let_go()
 
 
-os.register_at_fork(after_in_child=_forked)
+if sys.platform != "win32":
+    os.register_at_fork(after_in_child=_forked)
 
 
 def _program() -> str:
@@ -164,8 +258,13 @@ def _program() -> str:
     packages = Path(__file__).resolve().parents[1]
     # Beside the module after `pip install --target`; in the environment of the module; in that of the interpreter.
     folders = [packages / "bin", packages / "../../../bin", Path(sysconfig.get_path("scripts"))]
+    name = "klamm"
+    if sys.platform == "win32":
+        name = "klamm.exe"
+        # In an environment, and after `pip install --user`.
+        folders[1:2] = [packages / "../../Scripts", packages / "../Scripts"]
     for folder in folders:
-        if (folder / "klamm").is_file():
-            return str(folder / "klamm")
+        if (folder / name).is_file():
+            return str(folder / name)
     places = ", ".join(map(str, folders))
     raise BrokerError(f"the command klamm is in none of {places}: install the package klamm again")

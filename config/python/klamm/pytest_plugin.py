@@ -1,6 +1,7 @@
 """Fixtures for pytest: `klamm`, a broker for each test, and `klamm_session`, one for all that is reset before each.
+`klamm_cluster` has three nodes for each test.
 
-`klamm_options` has the arguments of their `Broker`; a project overrides it in its conftest.py, a module for itself.
+`klamm_options` has the arguments of all three; a project overrides it in its conftest.py, a module for itself.
 The report of a failed test includes what its brokers have logged.
 """
 
@@ -12,10 +13,10 @@ from weakref import WeakKeyDictionary
 
 import pytest
 
-from . import Broker
+from . import Broker, Cluster, _Process
 
 # For the broker of the session, the length of its log when the current test began.
-_log_starts: WeakKeyDictionary[Broker, int] = WeakKeyDictionary()
+_log_starts: WeakKeyDictionary[_Process, int] = WeakKeyDictionary()
 
 
 @pytest.hookimpl(hookwrapper=True)
@@ -25,7 +26,7 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
     if not report.failed:
         return
     fixtures = getattr(item, "funcargs", None) or {}
-    for broker in dict.fromkeys(value for value in fixtures.values() if isinstance(value, Broker)):
+    for broker in dict.fromkeys(value for value in fixtures.values() if isinstance(value, _Process)):
         log = broker.log[_log_starts.get(broker, 0) :]
         report.sections.append((f"Captured log of klamm at {broker.bootstrap}", log or "(empty)"))
 
@@ -41,6 +42,13 @@ def klamm(klamm_options: dict[str, Any]) -> Iterator[Broker]:
     """A broker of the test's own."""
     with Broker(**klamm_options) as broker:
         yield broker
+
+
+@pytest.fixture
+def klamm_cluster(klamm_options: dict[str, Any]) -> Iterator[Cluster]:
+    """A cluster of the test's own."""
+    with Cluster(**klamm_options) as cluster:
+        yield cluster
 
 
 @pytest.fixture(scope="session")

@@ -165,3 +165,39 @@ def test_the_next_request_fails_on_demand(klamm: package.Broker) -> None:
     assert send(klamm, "orders", b"accepted") == 0
     with pytest.raises(package.BrokerError, match="is not a supported API"):
         klamm.fail_next("Produce&fault=1s", "disconnect")
+
+
+@pytest.mark.parametrize(("fault", "repair"), [("stop", "restart"), ("kill", "restart"), ("cut_off", "reconnect")])
+def test_no_record_is_lost_when_leaders_fail(klamm_cluster: package.Cluster, fault: str, repair: str) -> None:
+    values = [b"%d" % number for number in range(3)]
+    for value in values:
+        leader = klamm_cluster.leader("orders")
+        getattr(leader, fault)()
+        successor = klamm_cluster.leader("orders")
+        assert successor is not leader
+        producer = KafkaProducer(bootstrap_servers=successor.address, enable_idempotence=True, request_timeout_ms=2000)
+        producer.send("orders", value, partition=0).get(60)
+        producer.close()
+        getattr(leader, repair)()
+    consumer = KafkaConsumer("orders", bootstrap_servers=klamm_cluster.bootstrap, auto_offset_reset="earliest", consumer_timeout_ms=60_000)
+    assert [next(consumer).value for _ in values] == values
+    consumer.close()
+    assert "panicked" not in klamm_cluster.log
+
+
+def test_a_cluster_with_logins_keeps_its_records_when_all_nodes_are_killed() -> None:
+    with package.Cluster(["orders"], tls=True, users={"alice": "secret"}) as cluster:
+        settings = {"bootstrap_servers": cluster.bootstrap, "security_protocol": "SASL_SSL", "ssl_cafile": cluster.authority}
+        settings.update(sasl_mechanism="SCRAM-SHA-256", sasl_plain_username="alice", sasl_plain_password="secret")
+        producer = KafkaProducer(acks="all", **settings)
+        producer.send("orders", b"one").get(60)
+        producer.close()
+        for node in cluster.nodes:
+            node.kill()
+        with pytest.raises(package.BrokerError, match="node 1 is down"):
+            cluster.nodes[0].kill()
+        for node in cluster.nodes:
+            node.restart()
+        consumer = KafkaConsumer("orders", auto_offset_reset="earliest", consumer_timeout_ms=60_000, **settings)
+        assert next(consumer).value == b"one"
+        consumer.close()
