@@ -75,6 +75,8 @@ const CHECK: &str = "klamm.check";
 const SYNC_ONE_BY_ONE_MAX: usize = 8;
 /// The number of logs that are synced in parallel if that is not enough: the disk flushes its cache once for all that wait for it.
 const SYNCS_AT_ONCE: usize = 64;
+/// A thread opens a few files, and only an eighth of the descriptors is certain to be free.
+const DESCRIPTORS_PER_THREAD: usize = 32;
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A directory of logs, locked by this process.
@@ -519,9 +521,9 @@ impl DataDirectory {
     pub fn close(self, logs: &[Arc<Log>]) -> Result<(), Error> {
         let mut first_failure = None;
         let mut unsynced = Vec::new();
-        for log in logs {
-            log.distrust_high_watermark();
-            match log.close() {
+        logs.iter().for_each(|log| log.distrust_high_watermark());
+        for (log, closed) in logs.iter().zip(close_each(logs, |log| log.close())) {
+            match closed {
                 Ok(true) => unsynced.push(log),
                 Ok(false) => {}
                 Err(error) => drop(first_failure.get_or_insert(error)),
@@ -531,13 +533,7 @@ impl DataDirectory {
         if unsynced.len() > SYNC_ONE_BY_ONE_MAX && self.shared.file_system.sync(self.disk()) {
             unsynced.retain(|log| !log.complete_close());
         }
-        let threads = if unsynced.len() > SYNC_ONE_BY_ONE_MAX { SYNCS_AT_ONCE } else { 1 };
-        let synced = in_parallel(
-            Parallel { threads, report_interval: PROGRESS_INTERVAL },
-            unsynced.len(),
-            |at| unsynced[at].sync_closed_log(),
-            |done| info!(done, total = unsynced.len(), "closing partitions"),
-        );
+        let synced = close_each(&unsynced, |log| log.sync_closed_log());
         let first_failure = first_failure.or_else(|| synced.into_iter().find_map(Result::err));
         self.checkpoint(logs)?;
         let failed = self.failed.lock().failed_in_this_process().count();
@@ -586,4 +582,16 @@ fn last_written(directory: &Path) -> Option<TimestampMs> {
     let names = [clean_shutdown::FILE_NAME, HIGH_WATERMARKS, boot::FILE_NAME];
     let modified = names.iter().find_map(|name| directory.join(name).metadata().ok()?.modified().ok())?;
     Some(TimestampMs(milliseconds(modified.duration_since(UNIX_EPOCH).ok()?)))
+}
+
+/// Runs one step of closing for each log. Even trimming a file can wait for the disk, so many logs take it together.
+fn close_each<L: Sync, T: Send>(logs: &[L], step: impl Fn(&L) -> T + Sync) -> Vec<T> {
+    let threads_max = (system::descriptor_limit() / DESCRIPTORS_PER_THREAD).clamp(1, SYNCS_AT_ONCE);
+    let threads = if logs.len() > SYNC_ONE_BY_ONE_MAX { threads_max } else { 1 };
+    in_parallel(
+        Parallel { threads, report_interval: PROGRESS_INTERVAL },
+        logs.len(),
+        |at| step(&logs[at]),
+        |done| info!(done, total = logs.len(), "closing partitions"),
+    )
 }
