@@ -20,6 +20,21 @@ const PREFIX: &str = "klamm-dev-";
 /// Younger directories are not removed, because their brokers may not have locked them yet.
 const ABANDONED_AFTER: Duration = Duration::from_secs(60);
 
+/// A temporary directory for the data of several nodes. It has a lock of its own, because all of them may be down.
+pub(super) struct SharedTemporary {
+    _lock: fs::File,
+    pub(super) directory: Temporary,
+}
+
+impl SharedTemporary {
+    pub(super) fn lock(directory: Temporary) -> io::Result<SharedTemporary> {
+        // That of a data directory, which earlier versions respect too.
+        let lock = fs::File::create(directory.path().join(".lock"))?;
+        system::lock_file(&lock, system::FileLock::Exclusive)?;
+        Ok(SharedTemporary { _lock: lock, directory })
+    }
+}
+
 /// Creates an empty temporary directory.
 pub(super) fn make() -> io::Result<Temporary> {
     let has_room = |at: &&Path| system::space(at).is_ok_and(|space| space.free_bytes > MEMORY_BYTES_MIN);
@@ -78,7 +93,9 @@ mod tests {
             ..Flags::default()
         };
         let running = Broker::start(BrokerConfig::parse("", "", &flags).unwrap()).await.unwrap();
+        let of_cluster = SharedTemporary::lock(make_in(place.path()).unwrap()).unwrap();
         remove_abandoned(place.path(), Duration::ZERO);
+        assert!(of_cluster.directory.path().exists());
         assert_eq!((left.exists(), others.exists(), used.exists()), (false, true, true));
         running.shutdown().await.unwrap();
         assert!(own.exists());

@@ -3,17 +3,17 @@
 use super::error::ClusterError;
 use super::network::{ANY_LOCAL_PORT, Port, Relay, bind};
 use crate::broker::builder::EPHEMERAL;
-use crate::broker::temporary::{self, Temporary};
 use crate::broker::{BuildError, Builder, Error};
 use crate::config::{BrokerConfig, Flags};
 use crate::security::Principal;
 use std::io;
 use std::net::{SocketAddr, ToSocketAddrs};
+use std::path::Path;
 
 /// Those of the listeners for clients, brokers and controllers, each after that of its relay, and the console's.
 const PORTS_PER_NODE: usize = 7;
 /// Settings that differ between the nodes, or connect them.
-const OWN_SETTINGS: [&str; 12] = [
+const OWN_SETTINGS: [&str; 14] = [
     "advertised.listeners",
     "broker.id",
     "controller.listener.names",
@@ -22,10 +22,12 @@ const OWN_SETTINGS: [&str; 12] = [
     "inter.broker.listener.name",
     "listener.security.protocol.map",
     "listeners",
+    "log.dir",
     "log.dirs",
     "metadata.log.dir",
     "node.id",
     "process.roles",
+    "security.inter.broker.protocol",
 ];
 
 /// A node of a [`Cluster`](super::Cluster). It keeps its addresses and its data when it restarts.
@@ -39,27 +41,32 @@ pub struct ClusterNode {
     pub admin_address: SocketAddr,
     pub(super) config: BrokerConfig,
     pub(super) relays: Vec<Relay>,
-    _data: Temporary,
 }
 
 /// Describes the nodes. The ports are theirs while the second result lives.
-pub(super) fn lay_out(builder: &Builder, count: u16) -> Result<(Vec<ClusterNode>, Vec<Port>), ClusterError> {
+pub(super) fn lay_out(
+    builder: &Builder,
+    data: &Path,
+    count: u16,
+) -> Result<(Vec<ClusterNode>, Vec<Port>), ClusterError> {
     let Flags { listen, advertise, data_dir, overrides, .. } = &builder.flags;
     let names = overrides.iter().filter_map(|setting| setting.split('=').next()).map(str::trim);
     if let Some(name) = names.chain(data_dir.as_ref().map(|_| "log.dirs")).find(|name| OWN_SETTINGS.contains(name)) {
         return Err(ClusterError::Refused(format!("a cluster for tests sets {name} itself: remove the setting")));
     }
-    if listen.len() > 1 || advertise.len() > 1 {
-        return Err(ClusterError::Refused("a cluster for tests has only one listener for clients".into()));
+    let prefix = format!("{}://", builder.secured.protocol());
+    let first = listen.first().map_or("127.0.0.1:0", |address| address.trim_start_matches(&prefix));
+    if listen.len() > 1 || advertise.len() > 1 || first.contains("://") {
+        let reason = "a cluster for tests has one listener for clients: give it as HOST:PORT. TLS and logins have their own options";
+        return Err(ClusterError::Refused(reason.into()));
     }
-    let first = listen.first().and_then(|address| address.rsplit("://").next()).unwrap_or("127.0.0.1:0");
     let ports = reserve_ports(first, count).map_err(|source| {
         BuildError::Broker(Error::Listen { address: format!("{first} and the next {} ports", count - 1), source })
     })?;
     let addresses: Vec<SocketAddr> = ports.iter().map(|port| port.address).collect();
     let by_node = || (1..=count).zip(addresses.as_chunks::<PORTS_PER_NODE>().0);
     let voters: Vec<String> = by_node().map(|(id, [.., controller, _, _])| format!("{id}@{controller}")).collect();
-    let nodes = by_node().map(|(id, addresses)| describe(builder, id, addresses, &voters.join(",")));
+    let nodes = by_node().map(|(id, addresses)| describe(builder, data, id, addresses, &voters.join(",")));
     Ok((nodes.collect::<Result<_, _>>()?, ports))
 }
 
@@ -80,12 +87,12 @@ fn reserve_ports(first: &str, count: u16) -> io::Result<Vec<Port>> {
 
 fn describe(
     builder: &Builder,
+    data: &Path,
     id: u16,
     addresses: &[SocketAddr; PORTS_PER_NODE],
     voters: &str,
 ) -> Result<ClusterNode, BuildError> {
     let [to_clients, clients, to_brokers, brokers, to_controllers, controllers, admin_address] = *addresses;
-    let data = temporary::make().map_err(BuildError::NoPlace)?;
     let protocol = builder.secured.protocol();
     let address = advertised(builder.flags.advertise.first(), to_clients, id);
     let own = [
@@ -100,7 +107,7 @@ fn describe(
     ];
     let flags = Flags {
         node_id: Some(id.to_string()),
-        data_dir: Some(data.path().display().to_string()),
+        data_dir: Some(data.join(format!("node-{id}")).display().to_string()),
         admin_listen: Some(admin_address.to_string()),
         overrides: [&own[..], &builder.flags.overrides].concat(),
         ..Flags::default()
@@ -113,7 +120,7 @@ fn describe(
     let ways = [(to_clients, clients, false), (to_brokers, brokers, true), (to_controllers, controllers, true)];
     let relays =
         ways.map(|(advertised, listener, is_internal)| Relay { node: id.into(), advertised, listener, is_internal });
-    Ok(ClusterNode { id: id.into(), address, admin_address, config, relays: relays.into(), _data: data })
+    Ok(ClusterNode { id: id.into(), address, admin_address, config, relays: relays.into() })
 }
 
 /// The address for the clients of a node. `wanted` is HOST, or the HOST:PORT of the first node.

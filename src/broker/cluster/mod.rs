@@ -12,11 +12,13 @@ mod process;
 pub use error::ClusterError;
 pub use layout::ClusterNode;
 
+use super::temporary::{self, SharedTemporary};
 use super::{Broker, BuildError, Builder, users};
 use crate::config::Password;
 use crate::metadata::ClusterImage;
+use crate::partition::Partition;
 use crate::system;
-use crate::types::{BrokerId, PartitionIndex};
+use crate::types::{BrokerId, Offset, PartitionIndex, TopicId};
 use futures_util::future::try_join_all;
 use network::{CutOff, Port};
 use process::Process;
@@ -27,6 +29,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Mutex, watch};
 use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
 use tracing::info;
 
 const NODES: RangeInclusive<u16> = 2..=9;
@@ -57,7 +60,9 @@ pub struct Cluster {
     cut_off: CutOff,
     failure: watch::Sender<Option<String>>,
     authority: Option<PathBuf>,
+    ending: CancellationToken,
     _ports: Vec<Port>,
+    _data: SharedTemporary,
 }
 
 impl Builder {
@@ -77,13 +82,16 @@ impl Builder {
         // The nodes report it if they lack descriptors.
         let _ = system::raise_descriptor_limit();
         let certificate = self.secure()?;
-        let (nodes, ports) = layout::lay_out(&self, nodes)?;
-        let authority = certificate.as_ref().map(|_| nodes[0].config.data_dir.join("authority.pem"));
-        let (processes, cut_off, failure) = Default::default();
-        let cluster = Cluster { processes, nodes, cut_off, failure, authority, _ports: ports };
-        cluster.found(self).await?;
-        if let Some((path, certificate)) = cluster.authority().zip(certificate) {
-            std::fs::write(path, certificate).map_err(BuildError::NoPlace)?;
+        let data = temporary::make().and_then(SharedTemporary::lock).map_err(BuildError::NoPlace)?;
+        let (nodes, ports) = layout::lay_out(&self, data.directory.path(), nodes)?;
+        let path = data.directory.path().join("authority.pem");
+        let authority = certificate.map(|text| std::fs::write(&path, text).map(|()| path));
+        let authority = authority.transpose().map_err(BuildError::NoPlace)?;
+        let (processes, cut_off, failure, ending) = Default::default();
+        let cluster = Cluster { processes, nodes, cut_off, failure, authority, ending, _ports: ports, _data: data };
+        if let Err(error) = cluster.found(self).await {
+            cluster.shutdown().await;
+            return Err(error);
         }
         Ok(cluster)
     }
@@ -112,7 +120,7 @@ impl Cluster {
     pub async fn leader(&self, topic: &str, partition: i32) -> Result<i32, ClusterError> {
         let processes = self.processes.lock().await;
         let refuse = |reason| Some(Err(ClusterError::Refused(format!("partition {partition} of {topic:?} {reason}"))));
-        let found = poll("the partition has a leader", || {
+        let found = self.poll("the partition has a leader", || {
             let images = self.images(&processes);
             let Some(newest) = images.values().max_by_key(|image| image.position.offset) else {
                 return refuse("has no leader, because no node serves");
@@ -190,7 +198,7 @@ impl Cluster {
             process.stop().await.map_err(|source| ClusterError::Node { id, source })?;
         }
         if self.find(&processes, id).is_err() {
-            processes.insert(id, self.spawn(node)?);
+            processes.insert(id, self.spawn(node).await?);
         }
         self.settle(&mut processes).await
     }
@@ -204,6 +212,7 @@ impl Cluster {
 
     /// Ends all nodes. Unlike a drop, this waits for their threads.
     pub async fn shutdown(&self) {
+        self.ending.cancel();
         let processes = std::mem::take(&mut *self.processes.lock().await);
         futures_util::future::join_all(processes.into_values().map(Process::kill)).await;
     }
@@ -211,10 +220,10 @@ impl Cluster {
     async fn found(&self, builder: Builder) -> Result<(), ClusterError> {
         let mut processes = self.processes.lock().await;
         for node in &self.nodes {
-            processes.insert(node.id, self.spawn(node)?);
+            processes.insert(node.id, self.spawn(node).await?);
         }
         self.settle(&mut processes).await?;
-        let active = poll("a controller is active", || self.active(&processes)).await?;
+        let active = self.poll("a controller is active", || self.active(&processes)).await?;
         let controller = active.controller.as_ref().expect("it is the active controller");
         let users = builder.secured.users.into_iter().map(|(name, password)| (name, Password(password)));
         users::create(controller, users.collect()).await.map_err(BuildError::from)?;
@@ -224,8 +233,8 @@ impl Cluster {
         self.settle(&mut processes).await
     }
 
-    fn spawn(&self, node: &ClusterNode) -> Result<Process, BuildError> {
-        Process::spawn(node.config.clone(), node.relays.clone(), self.cut_off.clone()).map_err(BuildError::NoThreads)
+    async fn spawn(&self, node: &ClusterNode) -> Result<Process, BuildError> {
+        Process::spawn(node.config.clone(), &node.relays, &self.cut_off).await
     }
 
     /// Waits until all connected nodes serve, have the same metadata, and are in sync. Without a majority, they cannot.
@@ -237,11 +246,11 @@ impl Cluster {
         for (id, process) in processes.iter_mut().filter(|(id, _)| self.is_connected(**id)) {
             starts.push(self.finish_start(*id, process));
         }
-        let started = timeout(WAIT_MAX, try_join_all(starts)).await;
+        let started = self.wait("the nodes have started", try_join_all(starts)).await;
         processes.retain(|_, process| !process.has_failed_to_start());
-        started.map_err(|_| ClusterError::TimedOut("the nodes have started"))??;
+        started??;
         let processes = &*processes;
-        let settled = poll("the nodes are in sync", || {
+        let settled = self.poll("the nodes are in sync", || {
             let (newest, images) = (self.active(processes)?.services.image(), self.images(processes));
             let is_settled =
                 images.iter().all(|(id, image)| image.position == newest.position && is_in_sync(image, BrokerId(*id)));
@@ -251,7 +260,40 @@ impl Cluster {
         for id in images.keys() {
             processes[id].broker().expect("it has an image").partitions.wait_applied(end).await;
         }
-        Ok(())
+        self.catch_up(processes).await
+    }
+
+    /// Waits until the followers have what their leaders have now. After a short fault, they lag without having left the ISR.
+    async fn catch_up(&self, processes: &Processes) -> Result<(), ClusterError> {
+        let mut targets = BTreeMap::new();
+        let has_caught_up = || {
+            let ends: Vec<_> = self.serving(processes).flat_map(log_ends).collect();
+            for (partition, end, _) in ends.iter().filter(|(.., is_leader)| *is_leader) {
+                // A new leader may have less.
+                let target = targets.entry(*partition).or_insert(*end);
+                *target = Offset::min(*target, *end);
+            }
+            ends.iter().all(|(partition, end, _)| Some(end) >= targets.get(partition)).then_some(())
+        };
+        self.poll("the followers have caught up", has_caught_up).await
+    }
+
+    async fn poll<T>(&self, what: &'static str, mut find: impl FnMut() -> Option<T>) -> Result<T, ClusterError> {
+        let found = async {
+            loop {
+                if let Some(found) = find() {
+                    return found;
+                }
+                sleep(POLL_PAUSE).await;
+            }
+        };
+        self.wait(what, found).await
+    }
+
+    async fn wait<T>(&self, what: &'static str, done: impl Future<Output = T>) -> Result<T, ClusterError> {
+        let done = timeout(WAIT_MAX, self.ending.run_until_cancelled(done)).await;
+        done.map_err(|_| ClusterError::TimedOut(what))?
+            .ok_or_else(|| ClusterError::Refused("the cluster has ended".into()))
     }
 
     async fn finish_start(&self, id: i32, process: &mut Process) -> Result<(), ClusterError> {
@@ -278,8 +320,9 @@ impl Cluster {
 
     fn take(&self, processes: &mut Processes, id: i32) -> Result<Process, ClusterError> {
         if self.find(processes, id)?.broker().is_none() {
-            let reason =
-                format!("node {id} is starting, and waits for a majority: restart or reconnect the others first");
+            let reason = format!(
+                "node {id} is starting, and waits for a majority: first restart or reconnect nodes until it reaches one"
+            );
             return Err(ClusterError::Refused(reason));
         }
         Ok(processes.remove(&id).expect("it was just found"))
@@ -314,14 +357,10 @@ fn is_in_sync(image: &ClusterImage, id: BrokerId) -> bool {
         && partitions.all(|one| one.leader.is_none() || one.isr.contains(&id) || !one.replicas.contains(&id))
 }
 
-async fn poll<T>(what: &'static str, mut find: impl FnMut() -> Option<T>) -> Result<T, ClusterError> {
-    let found = async {
-        loop {
-            if let Some(found) = find() {
-                return found;
-            }
-            sleep(POLL_PAUSE).await;
-        }
+/// The log end offsets of a broker's replicas, and whether it leads them.
+fn log_ends(broker: &Broker) -> Vec<((TopicId, PartitionIndex), Offset, bool)> {
+    let end = |one: &Arc<Partition>| {
+        ((one.topic_id(), one.topic_partition().partition), one.positions().log_end.offset, one.leadership().is_local)
     };
-    timeout(WAIT_MAX, found).await.map_err(|_| ClusterError::TimedOut(what))
+    broker.partitions.hosted().partitions().map(end).collect()
 }

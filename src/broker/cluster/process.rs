@@ -3,7 +3,8 @@
 //! Invariant: after its end, a run has no open port, and changes no file.
 
 use super::network::{CutOff, Relay};
-use crate::broker::{Broker, Error};
+use crate::broker::liveness::wait_after_crash;
+use crate::broker::{Broker, BuildError, Error};
 use crate::config::BrokerConfig;
 use crate::runtime::{Change, Clock, Disk, DiskWatcher, on_blocking_pool};
 use std::io;
@@ -33,19 +34,19 @@ impl DiskWatcher for End {
 
 impl Process {
     /// Begins the start, which needs a majority of the nodes to finish.
-    pub(super) fn spawn(config: BrokerConfig, relays: Vec<Relay>, cut_off: CutOff) -> io::Result<Process> {
-        let runtime = runtime(config.node_id.0)?;
-        let end = Arc::new(End::default());
-        let disk = Disk::watched(end.clone()).without_syncs();
-        let starting = runtime.spawn(async move {
-            crate::broker::liveness::wait_after_crash(&config).await;
-            for relay in relays {
-                let address = relay.advertised.to_string();
-                relay.open(cut_off.clone()).map_err(|source| Error::Listen { address, source })?;
-            }
-            Broker::start_with(config, Clock::system(), disk).await
-        });
-        Ok(Process { runtime: Some(runtime), starting: Some(starting), broker: None, end })
+    pub(super) async fn spawn(config: BrokerConfig, relays: &[Relay], cut_off: &CutOff) -> Result<Process, BuildError> {
+        wait_after_crash(&config).await;
+        let runtime = runtime(config.node_id.0).map_err(BuildError::NoThreads)?;
+        let threads = runtime.handle().clone();
+        let mut process = Process { runtime: Some(runtime), starting: None, broker: None, end: Arc::default() };
+        let _entered = threads.enter();
+        for relay in relays {
+            let opened = relay.clone().open(cut_off.clone());
+            opened.map_err(|source| Error::Listen { address: relay.advertised.to_string(), source })?;
+        }
+        let disk = Disk::watched(process.end.clone()).without_syncs();
+        process.starting = Some(tokio::spawn(Broker::start_with(config, Clock::system(), disk)));
+        Ok(process)
     }
 
     /// Waits for the start. Returns the broker unless an earlier call has.

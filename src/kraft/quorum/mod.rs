@@ -235,7 +235,9 @@ impl Quorum {
         let (started, start) = oneshot::channel();
         let (stop, stopped) = oneshot::channel();
         let node = Start { path: path.into(), config, retention, peers };
-        let thread = std::thread::Builder::new().name("quorum".into()).spawn(|| node.run_thread(started, stopped));
+        let span = tracing::Span::current();
+        let run = move || span.in_scope(|| node.run_thread(started, stopped));
+        let thread = std::thread::Builder::new().name("quorum".into()).spawn(run);
         let thread = thread.map_err(|error| Error::Engine(error.to_string()))?;
         let ended = async { matches!(tokio::task::spawn_blocking(|| thread.join()).await, Ok(Ok(()))) };
         Quorum::when_started(start, (stop, ended.boxed())).await

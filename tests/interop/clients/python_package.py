@@ -201,3 +201,16 @@ def test_a_cluster_with_logins_keeps_its_records_when_all_nodes_are_killed() -> 
         consumer = KafkaConsumer("orders", auto_offset_reset="earliest", consumer_timeout_ms=60_000, **settings)
         assert next(consumer).value == b"one"
         consumer.close()
+
+
+def test_a_follower_has_caught_up_after_a_short_cut(klamm_cluster: package.Cluster) -> None:
+    leader = klamm_cluster.leader("orders")
+    follower = klamm_cluster.nodes[leader.id % 3]
+    producer = KafkaProducer(bootstrap_servers=leader.address, acks=1, retries=100, request_timeout_ms=2000)
+    producer.send("orders", b"before", partition=0).get(60)
+    follower.cut_off()
+    offset = producer.send("orders", b"during", partition=0).get(60).offset
+    follower.reconnect()
+    leader.kill()
+    assert producer.send("orders", b"after", partition=0).get(60).offset > offset
+    producer.close()
