@@ -14,6 +14,7 @@ use uuid::Uuid;
 const FILE_NAME_BYTES_MAX: usize = 255;
 /// The cleaner or a sync may still create a few files in the directory of a removed log.
 const MOVES_MAX: usize = 10;
+const RETRY_MS: i64 = 5000;
 
 impl DataDirectory {
     /// Removes a log: it goes offline, and its directory is renamed. [`delete_due`](DataDirectory::delete_due) deletes the directory after
@@ -32,6 +33,8 @@ impl DataDirectory {
         let _removals = log.segments.lock_removals();
         let appender = log.lock();
         log.retire();
+        // An open file keeps its disk space, and on Windows its folder.
+        log.segments.load().iter().for_each(|segment| self.shared.files.remove(segment.key));
         let renamed = self.rename(&log.directory(), log.topic_partition(), suffix)?;
         log.set_directory(&renamed);
         drop(appender);
@@ -129,14 +132,20 @@ impl DataDirectory {
     /// # Errors
     /// A directory cannot be deleted. The others are.
     pub fn delete_due(&self, now: TimestampMs) -> Result<Option<TimestampMs>, Error> {
-        let (due, next) = self.removals.take_due(now);
-        let mut result = Ok(next);
+        let (due, mut next) = self.removals.take_due(now);
+        let mut result = Ok(());
         for path in due {
-            if let Err(error) = self.shared.disk.remove_folder(&path) {
-                result = Err(Error::io("remove", &path)(error));
+            match self.shared.disk.remove_folder(&path) {
+                // On Windows, a file may keep its name until its last reader has closed it.
+                Err(error) if error.kind() == ErrorKind::DirectoryNotEmpty => {
+                    let again = TimestampMs(now.0.saturating_add(RETRY_MS));
+                    self.removals.push(again, path);
+                    next = Some(next.map_or(again, |next| next.min(again)));
+                }
+                other => result = other.map_err(Error::io("remove", &path)).and(result),
             }
         }
-        result
+        result.map(|()| next)
     }
 
     pub(super) fn remove_leftovers(&self) -> Result<(), Error> {

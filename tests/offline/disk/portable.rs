@@ -1,6 +1,6 @@
 //! The code for macOS and Windows, run on Linux. `.ci/ports` runs more tests with it, and the program for Windows under Wine.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -34,7 +34,7 @@ struct StrictDisk {
 impl DiskWatcher for StrictDisk {
     fn before(&self, change: &Change<'_>) -> io::Result<()> {
         match change {
-            Change::Rename { from, .. } if from.is_dir() && has_open_file(from) => {
+            Change::Rename { from, .. } if from.is_dir() && open_files().any(|file| file.starts_with(from)) => {
                 self.refused_folders.fetch_add(1, Ordering::Relaxed);
                 Err(io::ErrorKind::PermissionDenied.into())
             }
@@ -46,9 +46,8 @@ impl DiskWatcher for StrictDisk {
     }
 }
 
-fn has_open_file(folder: &Path) -> bool {
-    let mut open = fs::read_dir("/proc/self/fd").unwrap().filter_map(|entry| entry.ok()?.path().read_link().ok());
-    open.any(|file| file.starts_with(folder))
+fn open_files() -> impl Iterator<Item = PathBuf> {
+    fs::read_dir("/proc/self/fd").unwrap().filter_map(|entry| entry.ok()?.path().read_link().ok())
 }
 
 fn is_mapped(path: &Path) -> bool {
@@ -76,6 +75,8 @@ fn retention_compaction_and_deletion_work_on_a_disk_with_the_rules_of_windows() 
         assert!(!is_mapped(&data));
         let first = data.join(format!("{}-0/{:020}.log", topic.name.as_str(), 0));
         wait_until("the first segment is cleaned", || !first.metadata().is_ok_and(|file| file.len() > 2_000_000));
+        // This puts a closed segment into the cache of open files.
+        fetch(&mut client, 12, &topic, 0, 0);
         // A consumer that does not read its responses keeps a file open.
         let mut slow = Client::connect(broker.address());
         for _ in 0..20 {
@@ -90,5 +91,6 @@ fn retention_compaction_and_deletion_work_on_a_disk_with_the_rules_of_windows() 
     wait_until("the old folders are deleted", || {
         fs::read_dir(&data).unwrap().all(|entry| !entry.unwrap().file_name().to_string_lossy().ends_with("-delete"))
     });
+    wait_until("their files are closed", || !open_files().any(|file| file.to_string_lossy().contains("-delete/")));
     broker.stop();
 }
