@@ -70,6 +70,7 @@ impl Verifier {
             path: meta_path,
             what: "the file is missing: this is not a data directory".into(),
         })?;
+        let path = &*system::literal_path(path);
         let mut unreadable = Vec::new();
         let mut read = |name: &str| {
             checkpoint::read_offsets(&path.join(name)).unwrap_or_else(|error| {

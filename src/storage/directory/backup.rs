@@ -70,6 +70,7 @@ pub fn back_up(from: &Path, to: &Path, now: SystemTime) -> Result<Backup, Error>
     if fs::read_dir(to).map_err(Error::io("list", to))?.next().is_some() {
         return Err(refuse("the target is not empty"));
     }
+    let (from, to) = (&system::literal_path(from), &system::literal_path(to));
     let mut copying = Copying {
         disk: &disk,
         from,
