@@ -343,12 +343,16 @@ impl ClusterMembership {
 
     async fn wait_for_state(&self, is_wanted: impl Fn(BrokerState) -> bool) -> Result<(), String> {
         let mut state = self.0.state.clone();
-        tokio::select! {
+        let is_reached = tokio::select! {
             biased;
-            why = self.failed() => Err(why),
-            // A failure also ends this wait, because it closes the channel.
-            _ = state.wait_for(|state| is_wanted(*state)) => self.0.failure.borrow().clone().map_or(Ok(()), Err),
+            why = self.failed() => return Err(why),
+            reached = state.wait_for(|state| is_wanted(*state)) => reached.is_ok(),
+        };
+        if is_reached {
+            return self.0.failure.borrow().clone().map_or(Ok(()), Err);
         }
+        // A task that fails closes the channel first, and reports the reason afterwards.
+        Err(timeout(SHUTDOWN_TIMEOUT, self.failed()).await.unwrap_or_else(|_| "the heartbeats have ended".into()))
     }
 
     /// Waits until the broker must stop, and returns the reason.
