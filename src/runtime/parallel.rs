@@ -36,8 +36,13 @@ pub fn in_parallel<T: Send>(
     };
     let (is_over, over) = (Mutex::new(false), Condvar::new());
     thread::scope(|scope| {
-        let workers: Vec<_> = (0..threads.clamp(1, count.max(1))).map(|_| scope.spawn(work_on)).collect();
-        scope.spawn(|| {
+        // The process may have a limit of threads.
+        let start = |_| thread::Builder::new().spawn_scoped(scope, work_on).ok();
+        let workers: Vec<_> = (0..threads.clamp(1, count.max(1))).map_while(start).collect();
+        if workers.is_empty() {
+            return work_on();
+        }
+        let _reporter = thread::Builder::new().spawn_scoped(scope, || {
             let mut is_over = is_over.lock();
             while !*is_over {
                 if over.wait_for(&mut is_over, report_interval).timed_out() {
