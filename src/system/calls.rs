@@ -64,6 +64,8 @@ calls! {
     fn lock_file(file: &File, lock: FileLock) -> io::Result<()>;
     /// Releases the lock of this open file, also if a child process has inherited a descriptor of it.
     fn unlock_file(file: &File) -> io::Result<()>;
+    /// Whether the error of renaming a directory may only mean that it has open files.
+    fn may_mean_open_files(error: &io::Error) -> bool;
     /// At least so many descriptors are open in this process.
     fn open_descriptors_min() -> u64;
     /// Lets other threads of the process go before this one.

@@ -188,6 +188,10 @@ fn set_lock(file: &File, kind: libc::c_int) -> io::Result<()> {
     }
 }
 
+pub(super) fn may_mean_open_files(_: &io::Error) -> bool {
+    false
+}
+
 /// Linux reports the count since 6.2.
 pub(super) fn open_descriptors_min() -> u64 {
     std::fs::metadata("/proc/self/fd").map_or(0, |folder| folder.len())

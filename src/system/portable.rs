@@ -85,6 +85,10 @@ pub(super) fn unlock_file(file: &File) -> io::Result<()> {
     file.unlock()
 }
 
+pub(super) fn may_mean_open_files(error: &io::Error) -> bool {
+    error.kind() == io::ErrorKind::PermissionDenied
+}
+
 pub(super) fn open_descriptors_min() -> u64 {
     0
 }

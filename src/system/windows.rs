@@ -68,19 +68,20 @@ fn transfer_all(length: usize, at_end: ErrorKind, mut from: impl FnMut(usize) ->
 }
 
 pub fn rename(from: &Path, to: &Path) -> io::Result<()> {
-    match when_released(|| fs::rename(from, to)) {
-        // Only NTFS replaces an open file. Recovery completes a compaction that ends between these steps.
-        Err(error) if error.kind() == ErrorKind::PermissionDenied && to.is_file() => {
-            let mut aside = to.as_os_str().to_owned();
-            aside.push(format!(".{}.deleted", Uuid::new_v4().simple()));
-            when_released(|| fs::rename(to, &aside))?;
-            fs::rename(from, to).inspect_err(|_| _ = fs::rename(&aside, to))?;
-            // The next start removes it otherwise.
-            let _ = fs::remove_file(&aside);
-            Ok(())
-        }
-        other => other,
+    match fs::rename(from, to) {
+        Err(error) if is_in_use(&error) && from.is_file() => {}
+        other => return other,
     }
+    if from.extension().is_none_or(|ending| ending != "swap") || !to.is_file() {
+        return when_released(|| fs::rename(from, to));
+    }
+    // Only NTFS replaces an open file, and a compaction keeps the old segment open. Recovery completes these steps, and removes the rest.
+    let mut aside = to.as_os_str().to_owned();
+    aside.push(format!(".{}.deleted", Uuid::new_v4().simple()));
+    when_released(|| fs::rename(to, &aside))?;
+    when_released(|| fs::rename(from, to))?;
+    let _ = fs::remove_file(&aside);
+    Ok(())
 }
 
 pub fn remove_file(path: &Path) -> io::Result<()> {
@@ -90,11 +91,15 @@ pub fn remove_file(path: &Path) -> io::Result<()> {
 fn when_released(change: impl Fn() -> io::Result<()>) -> io::Result<()> {
     for pause in PAUSES_MS.map(Duration::from_millis) {
         match change() {
-            Err(error) if error.raw_os_error() == Some(ERROR_SHARING_VIOLATION as i32) => std::thread::sleep(pause),
+            Err(error) if is_in_use(&error) => std::thread::sleep(pause),
             other => return other,
         }
     }
     change()
+}
+
+fn is_in_use(error: &io::Error) -> bool {
+    error.kind() == ErrorKind::PermissionDenied || error.raw_os_error() == Some(ERROR_SHARING_VIOLATION as i32)
 }
 
 pub fn sync_data(file: &File) -> io::Result<()> {

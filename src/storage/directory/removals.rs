@@ -5,6 +5,7 @@ use crate::runtime::Disk;
 use crate::storage::directory::partition_directory::{self, DELETE, FoundPartition, METADATA, STRAY};
 use crate::storage::log::Log;
 use crate::storage::{Error, checkpoint};
+use crate::system;
 use crate::types::{TimestampMs, TopicId, TopicPartition};
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -162,7 +163,12 @@ impl DataDirectory {
         self.found.lock().topic_ids.remove(topic_partition);
         let renamed = self.unique_path(topic_partition, suffix);
         match self.disk().rename(directory, &renamed) {
-            Err(error) if error.kind() == ErrorKind::PermissionDenied => move_files(self.disk(), directory, &renamed)?,
+            Err(error) if system::may_mean_open_files(&error) => {
+                self.disk().create_folder(&renamed).map_err(Error::io("rename", directory))?;
+                // After a failure, the log stays whole if its files can return.
+                let undo = |_: &Error| _ = move_files(self.disk(), &renamed, directory);
+                move_files(self.disk(), directory, &renamed).inspect_err(undo)?;
+            }
             other => other.map_err(Error::io("rename", directory))?,
         }
         Ok(renamed)
@@ -178,16 +184,15 @@ impl DataDirectory {
     }
 }
 
-/// Windows renames no directory while a reader has one of its files open, but it moves such files. The newest segments go first, and the
-/// topic id last: a crash leaves a shorter log of the same topic.
+/// Windows renames no directory while a reader has one of its files open, but it moves such files. The records go first, from the newest,
+/// and the topic id last: a crash leaves a shorter log of the same topic.
 fn move_files(disk: &Disk, from: &Path, to: &Path) -> Result<(), Error> {
-    disk.create_folder(to).map_err(Error::io("rename", from))?;
     for _ in 0..MOVES_MAX {
         let mut names = partition_directory::names(from)?.unwrap_or_default();
         if names.is_empty() {
             return disk.remove_folder(from).map_err(Error::io("remove", from));
         }
-        names.sort_by_cached_key(|name| (name.starts_with(char::is_numeric), name != METADATA, name.clone()));
+        names.sort_by_cached_key(|name| (name.ends_with(".log"), name != METADATA, name.clone()));
         for name in names.iter().rev() {
             match disk.rename(&from.join(name), &to.join(name)) {
                 Err(error) if error.kind() == ErrorKind::NotFound => {}

@@ -17,6 +17,7 @@ use crate::support::requests::{Topic, delete_topics, fetch, fetch_request, produ
 use crate::support::wait_until;
 
 #[test]
+#[cfg_attr(not(debug_assertions), ignore = "an optimized build has only the fast paths")]
 fn records_survive_with_the_portable_calls() {
     let tests = ["on_a_disk_with_the_rules_of_windows", "crash::kills::acknowledged", "protocol::records::fetch::"];
     let mut command = Command::new(std::env::current_exe().unwrap());
