@@ -244,7 +244,7 @@ async fn advance_start_offsets(link: &Link, id: &GroupId, offsets: Commits) -> R
     if link.local.groups.summary(id).is_ok_and(|(members, _)| members > 0) {
         return Ok(CopiedOffsets::Moved);
     }
-    // The other partitions still need their offsets: without one, a member would begin at the end.
+    // The other partitions still follow the source. Without an offset, a member would begin at the end.
     let is_ahead = offsets.iter().any(|(partition, start)| present.get(partition) > Some(start));
     let higher = offsets.into_iter().filter(|(partition, start)| present.get(partition) < Some(start));
     let higher: BTreeMap<Partition, i64> = higher.map(|(partition, (start, _))| (partition, start)).collect();

@@ -50,7 +50,8 @@ impl Disconnector {
         self.disconnect();
     }
 
-    /// Lets the connection's task see the end of the input, after the bytes that have arrived. It can still respond.
+    /// Lets the connection's task see the end of the input, after the bytes that have arrived. It can still respond. Only Linux
+    /// keeps these bytes; elsewhere, the client repeats their requests.
     pub fn end_input(&self) {
         if let Some(socket) = self.0.upgrade() {
             let _ = SockRef::from(&*socket).shutdown(Shutdown::Read);

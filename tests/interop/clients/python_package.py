@@ -15,7 +15,8 @@ from typing import Any
 import klamm as package
 import pytest
 from aiokafka import AIOKafkaConsumer, AIOKafkaProducer
-from kafka import KafkaConsumer, KafkaProducer, TopicPartition
+from kafka import KafkaAdminClient, KafkaConsumer, KafkaProducer, TopicPartition
+from kafka.admin import NewTopic
 from kafka.errors import TopicAuthorizationFailedError
 
 # Clients wait that long before they ask for what they do not know yet.
@@ -204,13 +205,15 @@ def test_a_cluster_with_logins_keeps_its_records_when_all_nodes_are_killed() -> 
 
 
 def test_a_follower_has_caught_up_after_a_short_cut(klamm_cluster: package.Cluster) -> None:
-    leader = klamm_cluster.leader("orders")
-    follower = klamm_cluster.nodes[leader.id % 3]
+    leader, follower, _ = klamm_cluster.nodes
+    admin = KafkaAdminClient(bootstrap_servers=leader.address)
+    admin.create_topics([NewTopic("pair", replica_assignments={0: [leader.id, follower.id]})])
+    admin.close()
     producer = KafkaProducer(bootstrap_servers=leader.address, acks=1, retries=100, request_timeout_ms=2000)
-    producer.send("orders", b"before", partition=0).get(60)
+    producer.send("pair", b"before").get(60)
     follower.cut_off()
-    offset = producer.send("orders", b"during", partition=0).get(60).offset
+    offset = producer.send("pair", b"during").get(60).offset
     follower.reconnect()
     leader.kill()
-    assert producer.send("orders", b"after", partition=0).get(60).offset > offset
+    assert producer.send("pair", b"after").get(60).offset > offset
     producer.close()
