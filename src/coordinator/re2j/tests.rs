@@ -42,9 +42,9 @@ fn an_expression_may_name_thousands_of_topics() {
 #[test]
 fn costly_expressions_are_refused_quickly() {
     let refused = |expression: &str| {
-        let since = processor_time();
+        let since = thread_time();
         let error = compile(expression).unwrap_err().to_string();
-        (error, processor_time() - since < Duration::from_secs(10))
+        (error, thread_time() - since < Duration::from_secs(10))
     };
     let long = "a".repeat(EXPRESSION_BYTES_MAX + 1);
     assert_eq!(refused(&long), ("it is longer than 256 KiB".into(), true));
@@ -59,9 +59,9 @@ fn costly_expressions_are_refused_quickly() {
     assert_eq!(refused(&format!("{}a{}", "(".repeat(100_000), ")".repeat(100_000))), (nested.into(), true));
     for unclosed in ["{", "[[:", "[", "(", r"\Q", r"\x{", "(?<"] {
         let length = EXPRESSION_BYTES_MAX / unclosed.len();
-        let since = processor_time();
+        let since = thread_time();
         let _ = compile(&unclosed.repeat(length));
-        assert!(processor_time() - since < Duration::from_secs(10), "{unclosed}");
+        assert!(thread_time() - since < Duration::from_secs(10), "{unclosed}");
     }
 }
 
