@@ -54,6 +54,7 @@ const NAMES: &[&str] = &[
     "klamm.share",
     "klamm.share_partition",
     "klamm.storage",
+    "klamm.system",
     "klamm.tier",
     "klamm.tools",
     "klamm.types",
