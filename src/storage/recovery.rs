@@ -397,14 +397,17 @@ impl Recovery<'_> {
         let gap =
             || after.first().map_or(String::new(), |next| format!("the next segment begins at {}", next.base_offset));
         let what = checked.fault.clone().unwrap_or_else(gap);
+        let path = segment.path(self.directory.path, segment::LOG);
         match self.last_stop {
             LastStop::Killed => {
-                let path = segment.path(self.directory.path, segment::LOG);
                 let what = format!("{what}, and the machine has not restarted since this was written");
                 Err(Error::Damaged { path, position, offset, what })
             }
             LastStop::Clean | LastStop::Lost => {
-                let lost = set_aside::set_end_aside(&self.directory, segment, (position, content_end), offset, after)?;
+                let file = self.directory.open_log_file(segment.base_offset)?;
+                let end = tail::end_of_last_batch(&file, position..content_end, segment.end())
+                    .map_err(Error::io("read", &path))?;
+                let lost = set_aside::set_end_aside(&self.directory, segment, (position, end), offset, after)?;
                 self.set_length(segment, position)?;
                 // Sync the renames: if the old segments came back after new appends, nothing would show which records are valid.
                 checkpoint::sync_directory(self.directory.disk, self.directory.path)?;

@@ -64,6 +64,20 @@ pub(in crate::storage) fn inspect(file: &File, position: u64, length: u64) -> io
     Ok(if has_hole { Tail::Incomplete } else { Tail::Damaged { end } })
 }
 
+/// Moves the end of `damaged` to that of its last batch, whose last bytes are usually zeros. Leaves it if the batches have no valid lengths.
+pub(super) fn end_of_last_batch(file: &File, damaged: Range<u64>, length: u64) -> io::Result<u64> {
+    let (mut position, mut field) = (damaged.start, [0; 4]);
+    while position < damaged.end && position + HEADER_BYTES as u64 <= length {
+        file.read_exact_at(&mut field, position + LENGTH_FIELD.start as u64)?;
+        let size = u64::from(u32::from_be_bytes(field)) + LENGTH_FIELD.end as u64;
+        if size < HEADER_BYTES as u64 || position + size > length {
+            break;
+        }
+        position += size;
+    }
+    Ok(position.max(damaged.end))
+}
+
 /// The end of the last nonzero byte. Unwritten space is skipped if the file system can tell: there may be 64 MiB in each log, which would
 /// also fill the page cache.
 fn content_end(file: &File, start: u64, length: u64) -> io::Result<u64> {

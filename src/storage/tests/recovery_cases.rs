@@ -113,12 +113,11 @@ cases! {
         let disk = log_after(Ended::Lost, ONE_SEGMENT);
         flip(&disk, POINT + 8);
         let (path, start, _) = place_of(&disk, POINT + 8);
-        let lost = fs::read(&path).unwrap()[start as usize..].to_vec();
+        let (_, _, end) = place_of(&disk, END - 1);
+        let lost = fs::read(&path).unwrap()[start as usize..end as usize].to_vec();
         drop(served_to(&disk, POINT + 8));
         let aside = disk.files(".lost").remove(0);
-        let kept = fs::read(&aside).unwrap();
-        assert_eq!(kept, lost[..kept.len()]);
-        assert!(lost[kept.len()..].iter().all(|byte| *byte == 0));
+        assert_eq!(fs::read(&aside).unwrap(), lost);
 
         let disk = log_after(Ended::Lost, SEGMENTS);
         flip(&disk, POINT + 2);
