@@ -6,12 +6,14 @@
 //! * while the broker is restarting, further input stays in the pipe.
 
 mod delivery_time;
+mod quotes;
 mod table;
 
 use super::connection::suggestions::similar_topic;
 use super::input::encoding::{Encoders, EncodingOptions};
 use super::input::json_input::{Decoding, JsonRecord};
 use super::input::position;
+use super::topic::create::check_name;
 use super::units::plural;
 use super::{ConnectionOptions, Failure, report_retries, usage, with_cluster};
 use crate::client::{Cluster, Error, Message, Producer, compression};
@@ -139,6 +141,9 @@ async fn start_producer(cluster: &Cluster, topic: &str) -> Result<Producer, Fail
     let before = cluster.current_topic(topic).await;
     let is_new = before.is_err_and(|error| error.error_code() == Some(ErrorCode::UnknownTopicOrPartition));
     let similar = if is_new { similar_topic(cluster, topic).await } else { None };
+    if is_new {
+        check_name(cluster, topic).await?;
+    }
     let producer = Producer::new(cluster, topic).await?;
     if is_new {
         let suggestion = similar.map(|similar| format!("; {similar}")).unwrap_or_default();

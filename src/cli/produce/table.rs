@@ -4,6 +4,7 @@
 //! * a cell stays text, unless a schema or `--numbers` gives its column a type;
 //! * a row that does not fit the header is an error.
 
+use super::quotes::{StrayQuote, StrictQuotes};
 use crate::cli::input::encoding::Encoders;
 use crate::tools::schema::{ColumnType, Json};
 use clap::Args;
@@ -14,10 +15,8 @@ use tokio::sync::mpsc;
 const CSV: &str = "CSV";
 const SEPARATORS: [u8; 4] = *b",;\t|";
 const ROWS_BUFFERED_MAX: usize = 1024;
-/// A row that is appended to the input. The `csv` crate accepts a quote that is never closed; that cell then ends with this row.
-const END_MARK: &str = "\n\0end";
-const TEXT: ColumnType = ColumnType { is_text: true, is_nullable: false };
-const NUMBER: ColumnType = ColumnType { is_text: false, is_nullable: true };
+const TEXT: ColumnType = ColumnType { is_text: true, is_decimal: false, is_nullable: false };
+const NUMBER: ColumnType = ColumnType { is_text: false, is_decimal: false, is_nullable: true };
 
 /// The options of `klamm produce` for CSV.
 #[derive(Args, Clone, Debug)]
@@ -45,7 +44,9 @@ pub(super) enum TableError {
     NotText,
     #[error("row {0} has another encoding: save the input as CSV in UTF-8")]
     Encoding(u64),
-    #[error("row {0} has a quote that is not closed")]
+    #[error(
+        "row {0} has a quote that does not end with its cell: close it, and write each quote inside the cell twice"
+    )]
     OpenQuote(u64),
     #[error("the first row has no clear separator: remove any title above the header, or add --separator")]
     Separator,
@@ -59,6 +60,8 @@ pub(super) enum TableError {
         "row {0}: column {1} has no name: the first row must be the header, and a cell with a separator needs quotes"
     )]
     Unnamed(u64, usize),
+    #[error("the first column has no name: name it in the header, or save the table without its index")]
+    UnnamedFirst,
     #[error("row {0}: '{2}' in column '{1}' is not a number: write it like 1234.5")]
     NotNumber(u64, String, String),
     #[error(
@@ -138,13 +141,15 @@ impl Header {
             let column = match self.columns.get(at).filter(|column| !column.name.is_empty()) {
                 Some(column) => column,
                 None if cell.trim().is_empty() => continue,
+                None if at == 0 => return Err(TableError::UnnamedFirst),
                 None => return Err(TableError::Unnamed(row.number, at + 1)),
             };
             let Some(json) = column.kind.convert(cell) else { continue };
             if column.needs_number && !matches!(json, Json::Number(_) | Json::Null) {
                 return Err(TableError::NotNumber(row.number, column.name.clone(), cell.to_owned()));
             }
-            if row.may_group_with_points && matches!(&json, Json::Number(digits) if looks_grouped(digits)) {
+            let is_number = column.kind.is_decimal || matches!(json, Json::Number(_));
+            if row.may_group_with_points && is_number && looks_grouped(cell.trim()) {
                 return Err(TableError::Ambiguous(row.number, cell.to_owned()));
             }
             fields.push((column.name.clone(), json));
@@ -176,17 +181,19 @@ fn read_rows(
     } else if chosen.is_none() {
         separator = detect_separator(&start)?;
     }
-    let input = Cursor::new(start).chain(source).chain(END_MARK.as_bytes());
-    let reader =
-        ReaderBuilder::new().delimiter(separator.unwrap_or(b',')).has_headers(false).flexible(true).from_reader(input);
+    let delimiter = separator.unwrap_or(b',');
+    let input = StrictQuotes::new(Cursor::new(start).chain(source), delimiter);
+    let reader = ReaderBuilder::new().delimiter(delimiter).has_headers(false).flexible(true).from_reader(input);
     for (number, cells) in (1..).zip(reader.into_byte_records()) {
-        let cells = StringRecord::from_byte_record(cells.map_err(io::Error::from)?)
-            .map_err(|_| TableError::Encoding(number))?;
+        let cells = cells.map_err(|error| match error.kind() {
+            csv::ErrorKind::Io(cause) if cause.get_ref().is_some_and(|cause| cause.is::<StrayQuote>()) => {
+                separator.map_or(TableError::Separator, |_| TableError::OpenQuote(number))
+            }
+            _ => TableError::Read(error.into()),
+        })?;
+        let cells = StringRecord::from_byte_record(cells).map_err(|_| TableError::Encoding(number))?;
         let text = cells.as_slice();
-        if text.ends_with(END_MARK) {
-            return Err(TableError::OpenQuote(number));
-        }
-        if text.trim().is_empty() || text == END_MARK.trim_start() {
+        if text.trim().is_empty() {
             continue;
         }
         if separator.is_none() && text.contains([';', '\t', '|']) {

@@ -4,12 +4,16 @@ use crate::cli::settings::ResourceType;
 use crate::cli::units::without_unit;
 use crate::cli::{Failure, usage};
 use crate::client::{Cluster, Destination, check, text, topic_name};
+use crate::wire::ErrorCode;
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
 use kafka_protocol::messages::{CreateTopicsRequest, DeleteTopicsRequest};
+use std::time::Duration;
+use tokio::time::timeout;
 
 /// Timeout for changes that a controller makes.
 pub(crate) const TIMEOUT_MS: i32 = 30_000;
+const CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 const VERSION_DEFAULTS: i16 = 4;
 const VERSION_TOPIC_STATES: i16 = 6;
 
@@ -47,6 +51,20 @@ pub(crate) async fn create(cluster: &mut Cluster, topic: &NewTopic<'_>) -> Resul
         partitions = usize::try_from(result.num_partitions).ok();
     }
     Ok(partitions)
+}
+
+/// Fails if the cluster refuses this name for a new topic. The automatic creation of a topic gives no reason.
+pub(crate) async fn check_name(cluster: &Cluster, name: &str) -> Result<(), Failure> {
+    let topic = CreatableTopic::default().with_name(topic_name(name)).with_num_partitions(1).with_replication_factor(1);
+    let request =
+        CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(TIMEOUT_MS).with_validate_only(true);
+    let Ok(Ok(response)) = timeout(CHECK_TIMEOUT, cluster.ask(Destination::Controller, |_| request)).await else {
+        return Ok(());
+    };
+    for result in response.topics.iter().filter(|result| result.error_code == ErrorCode::InvalidTopicException.code()) {
+        check(result.error_code, result.error_message.as_deref(), format!("topic {name}"))?;
+    }
+    Ok(())
 }
 
 pub(crate) fn deletion_request<'a>(names: impl IntoIterator<Item = &'a str>, version: i16) -> DeleteTopicsRequest {

@@ -7,6 +7,8 @@ use super::json_tree::Json;
 pub struct ColumnType {
     /// Whether the field takes a string, even if that looks like a number.
     pub is_text: bool,
+    /// Whether the string is a decimal number.
+    pub is_decimal: bool,
     /// Whether an empty cell is null.
     pub is_nullable: bool,
 }

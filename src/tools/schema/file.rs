@@ -89,11 +89,18 @@ impl SchemaFile {
     }
 }
 
+/// Avro's parser for Java accepts comments, so many files begin with their licence.
+fn after_comments(mut text: &str) -> &str {
+    let mut after = |(start, end)| text.trim_start().strip_prefix(start)?.split_once(end).map(|(_, rest)| text = rest);
+    while [("/*", "*/"), ("//", "\n")].into_iter().find_map(&mut after).is_some() {}
+    text
+}
+
 impl Codec {
     fn open(path: &Path, message: Option<&str>) -> Result<Codec, String> {
         match path.extension().unwrap_or_default().to_ascii_lowercase().to_str() {
             Some("avsc") if message.is_some() => Err("it is Avro, and only Protobuf schemas have messages".into()),
-            Some("avsc") => avro::Schema::parse(&read_text(path)?, &[]).map(Codec::Avro),
+            Some("avsc") => avro::Schema::parse(after_comments(&read_text(path)?), &[]).map(Codec::Avro),
             Some("proto") => {
                 let text = read_text(path)?;
                 let schema = protobuf::Schema::parse(&text, &read_imports(path, &text)?)?;

@@ -216,7 +216,7 @@ impl Message {
         let is_wrapped =
             field.kind().as_message().is_some_and(|inner| inner.full_name() == "google.protobuf.StringValue");
         let is_text = !field.is_list() && (is_wrapped || matches!(field.kind(), Kind::String | Kind::Bytes));
-        Some(ColumnType { is_text, is_nullable: is_text && field.supports_presence() })
+        Some(ColumnType { is_text, is_decimal: false, is_nullable: is_text && field.supports_presence() })
     }
 
     pub(super) fn encode(&self, json: &[u8], out: &mut Vec<u8>) -> Result<(), String> {

@@ -31,15 +31,25 @@ fn csv_gives_the_same_records_however_it_was_saved() {
     shell.output("klamm produce t --csv --key-column ID --numbers total *.csv; klamm produce t --csv");
     let expected = r#"007 {"id":"007","name":"Zoë, A","total":1.50} 8 {"id":"8","name":"true","total":null} "#;
     assert_eq!(shell.output("klamm consume t -e -f '%k %s '"), expected.repeat(tables.len()));
+    shell.write("quotes", "a,b\n5\" disk,\"\"\"x\"\",\ny\"");
+    shell.output("klamm produce q --csv quotes");
+    assert_eq!(shell.output("klamm consume q -e -f %s"), r#"{"a":"5\" disk","b":"\"x\",\ny"}"#);
 }
 
 #[test]
 fn csv_that_could_be_misread_is_refused_with_the_cause() {
     let (_broker, shell) = start();
+    let price = r#"{"type": "record", "name": "Price", "fields": [{"name": "a", "type": "int"},
+        {"name": "b", "type": {"type": "bytes", "logicalType": "decimal", "precision": 9, "scale": 2}}]}"#;
+    shell.write("price.avsc", format!("/* a licence */\n// a note\n{price}"));
     for (table, options, cause) in [
         (&utf16("a,b\n1,2\n")[..], "", "UTF-16"),
         (b"a,b\nZo\xeb,2\n", "", "row 2 has another encoding"),
         (b"a,b\n1,\"2\n3,4\n", "", "row 2 has a quote"),
+        (b"a,b\n1,\"x\n2,y\n3,\"z\"\n", "", "row 2 has a quote"),
+        (b"a,b\n1,\"Big\" tv\n", "", "row 2 has a quote"),
+        (b",a\n0,1\n", "", "without its index"),
+        (b"a;b\n1;2.500\n", "--schema-file price.avsc", "thousands"),
         (b"a,b\n1\n", "", "row 2 has only 1 of 2"),
         (b"a,b\n1,2,50\n", "", "row 2: column 3 has no name"),
         (b"Orders\na;b\n1;2\n", "", "title"),

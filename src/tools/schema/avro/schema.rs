@@ -77,8 +77,12 @@ impl Schema {
             matches!(kind, Type::String | Type::Bytes(_))
                 || matches!(kind, Type::Named(index) if !matches!(self.named[*index].1, Named::Record(_)))
         };
+        let is_decimal = branches.iter().any(|kind| {
+            matches!(kind, Type::Bytes(Some(_)))
+                || matches!(kind, Type::Named(index) if matches!(self.named[*index].1, Named::Fixed(_, Some(_))))
+        });
         let is_nullable = branches.iter().any(|kind| matches!(kind, Type::Null));
-        Some(ColumnType { is_text: branches.iter().any(is_text), is_nullable })
+        Some(ColumnType { is_text: branches.iter().any(is_text), is_decimal, is_nullable })
     }
 
     /// The name by which Avro's JSON encoding selects this branch of a union.
