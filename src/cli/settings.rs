@@ -1,5 +1,6 @@
 //! `klamm config show` and `klamm config set`: settings of topics, brokers and groups in a running cluster.
 
+use super::connection::suggestions::similar_group;
 use super::output::secrets::{HIDDEN, is_secret};
 use super::output::{Output, Table, cells, report_done};
 use super::{ConnectionOptions, Failure, printable, units, usage, with_cluster};
@@ -186,8 +187,18 @@ pub(super) fn show(arguments: &Show) -> ExitCode {
     with_cluster(&arguments.connection, async |cluster| {
         let settings = settings_of(cluster, arguments.resource_type, &arguments.name).await?;
         arguments.output.print(&table(settings, arguments.all))?;
+        suggest_group(cluster, arguments.resource_type, &arguments.name).await;
         Ok(ExitCode::SUCCESS)
     })
+}
+
+/// A group may have settings before it exists, so a mistyped name is no error.
+async fn suggest_group(cluster: &Cluster, resource_type: ResourceType, name: &str) {
+    if resource_type == ResourceType::Group
+        && let Some(similar) = similar_group(cluster, name).await
+    {
+        eprintln!("klamm: group {} does not exist yet; {similar}", printable(name));
+    }
 }
 
 /// A table of settings. Those with default values are included only if `all` is set.
@@ -241,6 +252,7 @@ fn source(code: i8) -> &'static str {
 pub(super) fn set(arguments: &Set) -> ExitCode {
     with_cluster(&arguments.connection, async |cluster| {
         alter(cluster, arguments.resource_type, &arguments.name, &arguments.changes).await?;
+        suggest_group(cluster, arguments.resource_type, &arguments.name).await;
         let mut changes = arguments.changes.iter().filter_map(|change| change.split_once('='));
         if changes.any(|(name, value)| name.trim() == DELIVERY_TIME_HEADER && !value.is_empty()) {
             report_retention(cluster, &arguments.name).await;

@@ -201,6 +201,7 @@ impl Printer {
                 format,
                 columns: (escapes && !is_json && arguments.format.is_none()).then(Columns::default),
                 missing_fields: MissingFields::new(&filters),
+                has_seen_invalid_json: false,
                 filters,
                 files: arguments.files.open()?,
                 mismatches: 0,

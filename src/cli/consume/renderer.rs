@@ -9,7 +9,7 @@ use super::columns::Columns;
 use crate::cli::output::format::{DecodedFields, Format, PrintedRecord};
 use crate::cli::{Failure, printable, usage};
 use crate::record::RecordView;
-use crate::tools::filter::{Filter, MissingFields};
+use crate::tools::filter::{Filter, Mismatch, MissingFields};
 use crate::tools::schema::{
     self, Decoded, FileContent, Part, Registry, SchemaFile, Supplement, Tag, Tagged, schema_id,
 };
@@ -35,6 +35,7 @@ pub(crate) struct Renderer {
     pub(super) columns: Option<Columns>,
     pub(crate) filters: Vec<Filter>,
     pub(super) missing_fields: MissingFields,
+    pub(super) has_seen_invalid_json: bool,
     /// The schemas of keys and of values. They take precedence over a registry.
     pub(super) files: [Option<SchemaFile>; 2],
     /// The keys and values that did not match them.
@@ -62,10 +63,16 @@ impl Renderer {
         let record = RecordView { key, value, ..*original };
         let searched = RecordView { key: searched_key, value: searched_value, ..record };
         self.missing_fields.add_record(&searched);
-        let is_match = Filter::all_match(&self.filters, &searched).map_err(|error| {
+        let mismatch = Filter::first_mismatch(&self.filters, &searched).map_err(|error| {
             usage(format!("{}-{} at offset {}: {error}", shown.topic, shown.partition, shown.offset))
         })?;
-        if !is_match {
+        if mismatch == Some(Mismatch::InvalidJson) && !std::mem::replace(&mut self.has_seen_invalid_json, true) {
+            eprintln!(
+                "klamm: {}-{} at offset {} is not valid JSON, so no field of it matches; search such records with value~TEXT",
+                shown.topic, shown.partition, shown.offset
+            );
+        }
+        if mismatch.is_some() {
             if matches!(self.schemas, Schemas::NoRegistry | Schemas::Label)
                 && self.warned.is_empty()
                 && let Some(id) = value.and_then(schema_id)

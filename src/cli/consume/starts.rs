@@ -4,7 +4,7 @@ use crate::cli::Failure;
 use crate::cli::connection::offline::Offline;
 use crate::cli::input::position::{Position, offsets_at};
 use crate::cli::input::subscription::Subscription;
-use crate::client::{Cluster, OffsetSpec, Partition};
+use crate::client::{Cluster, Isolation, OffsetSpec, Partition};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -93,7 +93,13 @@ impl Starts {
                 && self.first.as_ref().is_none_or(|first| first.binary_search(partition).is_ok())
         };
         let (at_from, others): (Vec<_>, Vec<_>) = partitions.into_iter().partition(starts_at_from);
-        let mut starts = offsets_at(cluster, &at_from, self.from).await?;
+        let mut starts = match self.from {
+            // Otherwise an open transaction would move the start back to its first record.
+            Position::Spec(OffsetSpec::At(_)) => {
+                cluster.admin().offsets_at(&at_from, self.from, &BTreeMap::new(), Isolation::ReadUncommitted).await?
+            }
+            _ => offsets_at(cluster, &at_from, self.from).await?,
+        };
         for (partition, first) in offsets_at(cluster, &others, START).await? {
             let committed = self.committed.get(&partition).copied().unwrap_or(first);
             if committed < first {

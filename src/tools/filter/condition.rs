@@ -105,7 +105,7 @@ impl Test {
 }
 
 /// The number in a text, which may have leading zeros.
-fn number(text: &str) -> Option<Value> {
+pub(super) fn number(text: &str) -> Option<Value> {
     let text = text.trim();
     let double = text.parse::<f64>().ok()?;
     let exact = text.parse::<i64>().ok().map(Value::from).or_else(|| constant(text).ok()?);
@@ -149,6 +149,13 @@ impl<'a> Evaluation<'a> {
             }
         };
         Ok(found != *is_negated)
+    }
+
+    /// Whether a term has needed the value, which begins like an object but is not valid JSON.
+    pub(super) fn has_invalid_json(&self) -> bool {
+        let value = self.record.value.unwrap_or_default();
+        let text = value.strip_prefix("\u{feff}".as_bytes()).unwrap_or(value);
+        matches!(self.document.get(), Some(Ok(None))) && text.trim_ascii_start().starts_with(b"{")
     }
 
     /// The value, if a term has needed it and it is JSON.

@@ -3,7 +3,7 @@
 //! Invariant: the parser takes linear time, and recurses at most [`DEPTH_MAX`] levels.
 
 use super::compare::{Operator, constant};
-use super::condition::{Condition, Subject, Term, Test};
+use super::condition::{Condition, Subject, Term, Test, number};
 use super::error::SyntaxError;
 use super::path::JsonPath;
 use super::pattern::{Pattern, WEIGHT_MAX};
@@ -13,6 +13,7 @@ use serde_json::Value;
 const AND: [&str; 2] = ["and", "&&"];
 const OR: [&str; 2] = ["or", "||"];
 const SIGNS: [char; 5] = ['=', '!', '<', '>', '~'];
+const AMOUNT_SIGNS: [char; 7] = [',', ' ', '\'', '%', '$', '€', '£'];
 
 /// Compiles a regular expression, with or without limits.
 pub(super) type PatternParser = fn(&str) -> Result<Pattern, SyntaxError>;
@@ -69,16 +70,28 @@ impl<'a> Parser<'a> {
             Test::Equals { text: text.to_owned(), json }
         } else if let Some((operator, rest)) = Operator::split(self.rest) {
             self.rest = rest;
-            match self.literal()? {
-                (_, Some(number @ Value::Number(_))) => Test::ComparesNumber(operator, number),
-                (text, _) => Test::Compares(operator, text.into()),
-            }
+            self.comparison(operator)?
         } else if is_json_path {
             Test::Exists
         } else {
             return Err(self.expected("=, !=, <, <=, >, >=, ~ or !~"));
         };
         Ok(Term { subject, test, is_negated })
+    }
+
+    /// Reads the value after `<` or `>`. An amount such as `1,000` or `$5` would be compared as text, so it is refused.
+    fn comparison(&mut self, operator: Operator) -> Result<Test, SyntaxError> {
+        if let Some(text) = self.quoted()? {
+            return Ok(Test::Compares(operator, text.into()));
+        }
+        let unclear = self.expected("a number such as 1234.5, or a text in quotes");
+        let (text, _) = self.literal()?;
+        let as_number = |text: &str| number(text).filter(Value::is_number);
+        match as_number(text) {
+            Some(number) => Ok(Test::ComparesNumber(operator, number)),
+            None if text.contains(AMOUNT_SIGNS) && as_number(&text.replace(AMOUNT_SIGNS, "")).is_some() => Err(unclear),
+            None => Ok(Test::Compares(operator, text.into())),
+        }
     }
 
     fn json_path(&mut self) -> Result<Subject, SyntaxError> {

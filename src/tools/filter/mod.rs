@@ -38,6 +38,15 @@ use pattern::{Pattern, WEIGHT_MAX};
 const EXAMPLES: &str =
     "Examples: status=paid, total > 399 and name ~ Ann, title=\"War and Peace\", key=TEXT, header.NAME=TEXT";
 
+/// Why a record does not match a condition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Mismatch {
+    /// It has other contents.
+    Differs,
+    /// Its value looks like JSON, but its fields could not be read.
+    InvalidJson,
+}
+
 /// A condition.
 #[derive(Clone, Debug)]
 pub struct Filter {
@@ -107,7 +116,21 @@ impl Filter {
     /// # Errors
     /// A condition takes too much work on this record.
     pub fn all_match(filters: &[Filter], record: &RecordView<'_>) -> Result<bool, TooExpensive> {
-        filters.iter().try_fold(true, |holds, filter| if holds { filter.try_matches(record) } else { Ok(false) })
+        Ok(Filter::first_mismatch(filters, record)?.is_none())
+    }
+
+    /// Why a record does not match all conditions; `None` if it does.
+    ///
+    /// # Errors
+    /// As for [`all_match`](Filter::all_match).
+    pub fn first_mismatch(filters: &[Filter], record: &RecordView<'_>) -> Result<Option<Mismatch>, TooExpensive> {
+        for filter in filters {
+            let mut evaluation = Evaluation::new(record);
+            if !evaluation.holds(&filter.condition)? {
+                return Ok(Some(if evaluation.has_invalid_json() { Mismatch::InvalidJson } else { Mismatch::Differs }));
+            }
+        }
+        Ok(None)
     }
 
     fn try_matches(&self, record: &RecordView<'_>) -> Result<bool, TooExpensive> {

@@ -64,6 +64,8 @@ fn expressions_compare_fields_and_combine_comparisons() {
         ("zip=01234 and zip != 1234 and zip > 999", true),
         ("price < 100 && gift=true", true),
         ("status > 5", false),
+        ("total > 09 and total > .5 and total > +399", true),
+        ("status > 2026-01-01 10:00 and status > 1.2.3 and status > nan and status > '1,000'", true),
         ("state = OR and customer.first-name = Ann Lee", true),
         (r"(customer.first-name ~ ^(Ann|Bo)\s\)?) and total !~ 5", true),
         ("items[*].sku=b and items[0].sku=a", true),
@@ -82,6 +84,9 @@ fn expressions_compare_fields_and_combine_comparisons() {
         ["a=", "a=1 and", "a=1 b=2", "a=1,b=2", "a => 1", "(a=1", "a=1)", "a='x", "title=War and Peace", "a..b=1"]
     {
         assert!(Filter::parse(wrong).unwrap_err().contains("expected"), "{wrong}");
+    }
+    for amount in ["1,000", "399,5", "$399", "5 €"] {
+        assert!(Filter::parse(&format!("total > {amount}")).unwrap_err().contains("a number such as"), "{amount}");
     }
 }
 

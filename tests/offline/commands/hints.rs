@@ -54,10 +54,28 @@ fn a_mistyped_topic_or_group_gets_a_suggestion() {
     for (command, code) in [("group describe", 1), ("lag", 1), ("group rm -y", 1), ("group seek --to end", 2)] {
         shell.fails(&format!("klamm {command} biling"), code, "the most similar group is billing");
     }
+    for command in ["show group biling", "set group biling share.auto.offset.reset=earliest"] {
+        assert!(shell.output(&format!("klamm config {command} 2>&1")).contains("the most similar group is billing"));
+    }
     assert_eq!(
         shell.output("klamm produce order 2>&1"),
         "klamm: created topic order; the most similar topic is orders\n"
     );
+}
+
+#[test]
+fn produce_says_why_it_cannot_create_a_topic() {
+    let broker = Broker::start_ours(&[]);
+    Shell::new(broker.address()).fails("klamm produce a.b; klamm produce a_b", 1, "collides");
+}
+
+#[test]
+fn a_condition_names_the_first_value_whose_fields_it_cannot_read() {
+    let broker = Broker::start_ours(&["num.partitions=1"]);
+    let shell = Shell::new(broker.address());
+    shell.output(r#"printf '%s\n' '{"a":1}' text '{"a":1,"b":NaN}' '{"a":1' | klamm produce t"#);
+    let errors = shell.run("klamm consume t -e --where a=1").errors;
+    assert!(errors.lines().count() == 1 && errors.contains("offset 2 is not valid JSON"), "{errors}");
 }
 
 #[test]

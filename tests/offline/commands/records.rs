@@ -125,3 +125,19 @@ fn a_terminal_shows_the_open_transaction_at_which_reading_stops() {
     let _consumer = shell.start(&format!("klamm consume t 2>{}", terminal.path()));
     wait_until("the wait is reported", || terminal.shows("waiting behind an open transaction in t-0 at offset 4"));
 }
+
+#[test]
+fn a_start_at_a_time_leaves_out_an_older_open_transaction() {
+    let broker = Broker::start_ours(&[]);
+    let shell = Shell::new(broker.address());
+    let producer = abort_commit_and_begin(&mut broker.client(), &topic_with(&broker, "t", Vec::new()));
+    shell.output("klamm topic alter t message.timestamp.after.max.ms=9000000000000");
+    shell.output(r#"echo '{"value": "later", "ts": 4200000000000}' | klamm produce t -p 0 -J"#);
+    let command = "klamm consume t --from 2100-01-01T00:00";
+    assert_eq!(shell.output(&format!("{command} -e")), "");
+    let terminal = Terminal::open();
+    let _consumer = shell.start(&format!("{command} -n 1 >{} 2>&1", terminal.path()));
+    wait_until("the consumer has started", || terminal.shows("waiting behind"));
+    assert_eq!(broker.client().call(&producer.end(true), 3).error_code, 0);
+    wait_until("the first record is the later one", || terminal.shows("later"));
+}
