@@ -58,7 +58,9 @@ pub(crate) async fn run(cluster: &mut Cluster, arguments: &Arguments, output: Ou
         output.print(&table(&offline))?;
     }
     if offline.is_empty() {
-        eprintln!("nothing to elect: these partitions have leaders");
+        eprintln!(
+            "nothing to elect: these partitions have leaders. If one has just failed, try again when its session has ended"
+        );
         return Ok(ExitCode::SUCCESS);
     }
     let electable = electable(cluster, &offline).await?;

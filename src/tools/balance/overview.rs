@@ -118,10 +118,15 @@ impl Overview {
         is_following && self.brokers.contains_key(&broker) && !self.is_up(broker)
     }
 
+    /// The brokers that are unfenced or have a replica.
+    fn known_brokers(&self) -> BTreeSet<i32> {
+        let holders = self.partitions.values().flat_map(|partition| &partition.replicas);
+        self.brokers.keys().chain(holders).copied().collect()
+    }
+
     /// All nodes, by id.
     pub fn nodes(&self) -> Vec<NodeSummary> {
-        let holders = self.partitions.values().flat_map(|partition| &partition.replicas);
-        let brokers: BTreeSet<i32> = self.brokers.keys().chain(holders).copied().collect();
+        let brokers = self.known_brokers();
         let ids = brokers.iter().copied().chain(self.voters().iter().map(|voter| voter.replica_id.0));
         let mut nodes: BTreeMap<_, _> = ids.map(|id| (id, self.without_partitions(id, &brokers))).collect();
         for partition in self.partitions.values() {
@@ -172,9 +177,10 @@ impl Overview {
     pub fn restart_obstacles(&self, id: i32) -> Vec<String> {
         let mut obstacles = Vec::new();
         let (own, others): (Vec<_>, Vec<_>) = self.voters().iter().partition(|voter| voter.replica_id.0 == id);
+        // A node that has just stopped still counts as caught up. Its broker is fenced sooner.
+        let brokers = self.known_brokers();
         let is_healthy = |voter: &&&ReplicaState| {
-            self.is_caught_up(voter)
-                && (!self.brokers.contains_key(&voter.replica_id.0) || self.is_up(voter.replica_id.0))
+            self.is_caught_up(voter) && (!brokers.contains(&voter.replica_id.0) || self.is_up(voter.replica_id.0))
         };
         let left = others.iter().filter(is_healthy).count();
         let voters = self.voters().len();
@@ -193,5 +199,24 @@ impl Overview {
             }
         }
         obstacles
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_voter_whose_broker_has_just_stopped_is_no_part_of_the_majority() {
+        let voters = (1..=3).map(|id| ReplicaState::default().with_replica_id(id.into())).collect();
+        let mut overview = Overview {
+            brokers: [1, 2].map(|id| (id, BrokerState { rack: None, free_bytes: Some(1) })).into(),
+            quorum: Some(PartitionData::default().with_current_voters(voters)),
+            ..Overview::default()
+        };
+        assert!(overview.restart_obstacles(1).is_empty(), "node 3 is only a controller");
+        let partition = PartitionState { leader: 2, replicas: vec![2, 3], isr: vec![2], ..PartitionState::default() };
+        overview.partitions.insert(("t".into(), 0), partition);
+        assert_eq!(overview.restart_obstacles(1), ["only 1 of 3 controllers would be left, which is not a majority"]);
     }
 }

@@ -163,7 +163,8 @@ fn advice(cause: &Cause) -> String {
     match cause {
         Cause::Broker(id, BrokerFault::Down(_)) => format!(
             "Start broker {id}, or check its address. If its disk is lost, start it with an empty data directory. If it is gone \
-             for good, run `klamm cluster rebalance --drain {id}` and `klamm cluster unregister {id}`."
+             for good, run `klamm cluster rebalance --drain {id}` and `klamm cluster unregister {id}`. If it was a voter, also run \
+             `klamm cluster remove-controller {id}`."
         ),
         Cause::Broker(id, BrokerFault::Waiting) => {
             format!("Leave broker {id} running. If it does not respond when a controller is active, check its log.")
@@ -172,7 +173,7 @@ fn advice(cause: &Cause) -> String {
             "Check the log of broker {id}, and its disk. A damaged replica does not catch up: if another replica leads, stop the \
              broker, move the partition's folder out of its data directory, and start it."
         ),
-        Cause::Broker(id, BrokerFault::OtherCluster(_)) => format!("Correct advertised.listeners of broker {id}."),
+        Cause::Broker(id, BrokerFault::OtherCluster(_)) => format!("Correct advertised.listeners of broker {id}. If they are right, that node has founded a second cluster: stop it."),
         Cause::Broker(id, BrokerFault::Fenced | BrokerFault::CutOff) => {
             format!("Check the log of broker {id}, and its connection to the controllers.")
         }
