@@ -36,6 +36,8 @@ class BrokerError(Exception):
 
 
 _Self = TypeVar("_Self", bound="_Process")
+# Each new process is added to these lists.
+_observers: list[list[_Process]] = []
 
 
 class _Process:
@@ -64,6 +66,8 @@ class _Process:
             creationflags=getattr(subprocess, "CREATE_NEW_PROCESS_GROUP", 0),
         )
         _running.add(self)
+        for started in _observers:
+            started.append(self)
         assert self._process.stdout is not None
         limit = threading.Timer(START_SECONDS, self._process.kill)
         limit.start()

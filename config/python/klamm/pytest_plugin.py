@@ -13,20 +13,29 @@ from weakref import WeakKeyDictionary
 
 import pytest
 
-from . import Broker, Cluster, _Process
+from . import Broker, Cluster, _observers, _Process
 
 # For the broker of the session, the length of its log when the current test began.
 _log_starts: WeakKeyDictionary[_Process, int] = WeakKeyDictionary()
 
 
 @pytest.hookimpl(hookwrapper=True)
+def pytest_runtest_protocol() -> Generator[None, Any, None]:
+    """Collects the brokers that a test or its fixtures start."""
+    _observers.append([])
+    yield
+    _observers.pop()
+
+
+@pytest.hookimpl(hookwrapper=True)
 def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
-    """Adds the log of each broker that a failed test has from a fixture."""
+    """Adds the log of each broker that a failed test has started, or has from a fixture."""
     report = (yield).get_result()
     if not report.failed:
         return
     fixtures = getattr(item, "funcargs", None) or {}
-    for broker in dict.fromkeys(value for value in fixtures.values() if isinstance(value, _Process)):
+    used = [*fixtures.values(), *(broker for started in _observers for broker in started)]
+    for broker in dict.fromkeys(value for value in used if isinstance(value, _Process)):
         log = broker.log[_log_starts.get(broker, 0) :]
         report.sections.append((f"Captured log of klamm at {broker.bootstrap}", log or "(empty)"))
 
@@ -61,5 +70,7 @@ def _klamm_of_session(klamm_options: dict[str, Any]) -> Iterator[Broker]:
 def klamm_session(_klamm_of_session: Broker) -> Broker:
     """The broker of all tests, empty but for the topics of its start."""
     _log_starts[_klamm_of_session] = len(_klamm_of_session.log)
+    for started in _observers:
+        started.append(_klamm_of_session)
     _klamm_of_session.reset()
     return _klamm_of_session
