@@ -266,14 +266,19 @@ impl Cluster {
     /// Waits until the followers have what their leaders have now. After a short fault, they lag without having left the ISR.
     async fn catch_up(&self, processes: &Processes) -> Result<(), ClusterError> {
         let mut targets = BTreeMap::new();
+        // Only then can each partition commit, so that a consumer sees these records.
+        let is_complete = self.serving(processes).count() == self.nodes.len();
         let has_caught_up = || {
             let ends: Vec<_> = self.serving(processes).flat_map(log_ends).collect();
-            for (partition, end, _) in ends.iter().filter(|(.., is_leader)| *is_leader) {
+            for (partition, end, ..) in ends.iter().filter(|(.., is_leader)| *is_leader) {
                 // A new leader may have less.
                 let target = targets.entry(*partition).or_insert(*end);
                 *target = Offset::min(*target, *end);
             }
-            ends.iter().all(|(partition, end, _)| Some(end) >= targets.get(partition)).then_some(())
+            let is_done = ends.iter().all(|(partition, end, committed, is_leader)| {
+                Some(if *is_leader && is_complete { committed } else { end }) >= targets.get(partition)
+            });
+            is_done.then_some(())
         };
         self.poll("the followers have caught up", has_caught_up).await
     }
@@ -350,17 +355,19 @@ impl Cluster {
     }
 }
 
-/// Whether a broker is unfenced, and in the ISR of each of its partitions that has a leader.
+/// Whether a broker is unfenced, and in the ISR of each of its partitions. One without a leader may wait for a replica that is fenced.
 fn is_in_sync(image: &ClusterImage, id: BrokerId) -> bool {
-    let mut partitions = image.topics().flat_map(|topic| topic.partitions.iter());
-    image.brokers.get(&id).is_some_and(|broker| !broker.fenced)
-        && partitions.all(|one| one.leader.is_none() || one.isr.contains(&id) || !one.replicas.contains(&id))
+    let is_fenced = |id: &BrokerId| image.brokers.get(id).is_none_or(|broker| broker.fenced);
+    let mut own = image.topics().flat_map(|topic| topic.partitions.iter()).filter(|one| one.replicas.contains(&id));
+    !is_fenced(&id)
+        && own.all(|one| if one.leader.is_none() { one.replicas.iter().any(is_fenced) } else { one.isr.contains(&id) })
 }
 
-/// The log end offsets of a broker's replicas, and whether it leads them.
-fn log_ends(broker: &Broker) -> Vec<((TopicId, PartitionIndex), Offset, bool)> {
+/// The log end offsets and high watermarks of a broker's replicas, and whether it leads them.
+fn log_ends(broker: &Broker) -> Vec<((TopicId, PartitionIndex), Offset, Offset, bool)> {
     let end = |one: &Arc<Partition>| {
-        ((one.topic_id(), one.topic_partition().partition), one.positions().log_end.offset, one.leadership().is_local)
+        let (partition, positions) = ((one.topic_id(), one.topic_partition().partition), one.positions());
+        (partition, positions.log_end.offset, positions.high_watermark.offset, one.leadership().is_local)
     };
     broker.partitions.hosted().partitions().map(end).collect()
 }

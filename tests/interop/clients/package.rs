@@ -16,6 +16,7 @@ const TIMEOUT: Duration = Duration::from_secs(240);
 #[test]
 fn a_python_test_suite_can_start_its_own_brokers() {
     require("strip", "binutils");
+    require("kcat", "kcat");
     let programs = environment_folder("package").join("bin");
     let folder = tempfile::tempdir().unwrap();
     let wheel = build_wheel(&programs, folder.path());

@@ -113,11 +113,13 @@ def test_topics_need_only_their_names(topics: Iterable[str]) -> None:
 
 def test_a_failed_test_shows_the_log_of_its_broker(tmp_path: Path) -> None:
     tests = ["def test_a(klamm): assert False", "def test_b(klamm_session): assert False", "def test_c(klamm): pass"]
+    tests += ["import pytest\n@pytest.fixture\ndef app(klamm_session): assert False", "def test_d(app): pass"]
+    tests += ["from klamm import Broker\ndef test_e():\n with Broker(): assert False"]
     (tmp_path / "test_it.py").write_text("\n".join(tests))
     ran = subprocess.run([sys.executable, "-m", "pytest", "-rP"], cwd=tmp_path, capture_output=True, timeout=60)
     shown = ran.stdout.decode()
-    assert shown.count("Captured log of klamm") == 2, shown
-    assert shown.count("console at /") == 1, "the start of the session's broker is not part of a test"
+    assert shown.count("Captured log of klamm") == 4, shown
+    assert shown.count("console at /") == 2, "the start of the session's broker is not part of a test"
 
 
 def test_an_error_says_what_the_broker_said() -> None:
@@ -202,6 +204,19 @@ def test_a_cluster_with_logins_keeps_its_records_when_all_nodes_are_killed() -> 
         consumer = KafkaConsumer("orders", auto_offset_reset="earliest", consumer_timeout_ms=60_000, **settings)
         assert next(consumer).value == b"one"
         consumer.close()
+
+
+def test_all_records_are_readable_when_the_last_node_has_restarted(klamm_cluster: package.Cluster) -> None:
+    producer = KafkaProducer(bootstrap_servers=klamm_cluster.bootstrap, acks="all")
+    producer.send("orders", b"one", partition=0).get(60)
+    producer.close()
+    for node in klamm_cluster.nodes:
+        node.kill()
+    for node in klamm_cluster.nodes:
+        node.restart()
+    # This query does not try again.
+    query = ["kcat", "-Q", "-b", klamm_cluster.bootstrap, "-t", "orders:0:-1"]
+    assert subprocess.run(query, capture_output=True, timeout=60).stdout.strip() == b"orders [0] offset 1"
 
 
 def test_a_follower_has_caught_up_after_a_short_cut(klamm_cluster: package.Cluster) -> None:
