@@ -125,6 +125,11 @@ def unsafe_and_mistyped_values_are_refused() -> None:
     expect_refusal("firstNodePort", {"external": {"firstNodePort": 30092}})
     expect_refusal("the chart manages it", {"settings": {"controller.quorum.voters": "0@localhost:9093"}})
     expect_refusal("the chart manages it", {"extraEnv": [{"name": "KAFKA_METADATA_LOG_DIR", "value": "/tmp"}]})
+    expect_refusal("the chart manages it", {"config": '[kafka]\n"metadata.log.dir" = "/tmp"'})
+    expect_refusal("lock out", {"auth": {"enabled": True, "acls": True, "superUsers": ["a"]}, "settings": {"super.users": "User:b"}})
+    expect_refusal("in quotes", {"settings": {"log.retention.ms": 2**63 - 1}})
+    expect_refusal("firstNodePort", {"external": {"firstNodePort": None}})
+    expect_refusal("node ports", {"external": {**external, "type": "NodePort", "loadBalancerSourceRanges": ["10.0.0.0/8"]}})
     expect_refusal("hide the data", {"extraVolumeMounts": [{"name": "other", "mountPath": "/var/lib/kafka/data/klamm"}]})
 
 

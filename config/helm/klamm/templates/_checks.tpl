@@ -4,7 +4,7 @@
 {{- if not (regexMatch "^[a-z]([a-z0-9-]{0,50}[a-z0-9])?$" $name) -}}
   {{- fail (printf "cannot use the name %s: set fullnameOverride to at most 52 lowercase letters, digits and hyphens, with a letter first" $name) -}}
 {{- end -}}
-{{- if hasKey .Values.podLabels "app.kubernetes.io/name" -}}
+{{- if hasKey (.Values.podLabels | default dict) "app.kubernetes.io/name" -}}
   {{- fail "podLabels cannot set app.kubernetes.io/name: it selects the pods" -}}
 {{- end -}}
 {{- if and (or .Values.tls.secretName .Values.tls.issuerRef .Values.console.tls) (not .Values.tls.enabled) -}}
@@ -25,6 +25,9 @@
   {{- if and (eq $external.type "LoadBalancer") (not (contains "{id}" $external.host)) -}}
     {{- fail "each load balancer needs a name of its own: set external.host, such as kafka-{id}.example.com" -}}
   {{- end -}}
+  {{- if and (eq $external.type "NodePort") $external.loadBalancerSourceRanges -}}
+    {{- fail "external.loadBalancerSourceRanges does not protect node ports: use the type LoadBalancer, or a firewall" -}}
+  {{- end -}}
   {{- if and .Values.tls.enabled (not $external.host) -}}
     {{- fail "with tls.enabled, set external.host to a name in the certificate" -}}
   {{- end -}}
@@ -32,9 +35,19 @@
 
 {{- /* These could move data off the volume, or let a node found a cluster of its own. */ -}}
 {{- $reserved := `^((node|broker)\.id|process\.roles|(metadata\.)?log\.dirs?|(advertised\.)?listeners|controller\.(listener\.names|quorum\.(voters|bootstrap\.servers)))$` -}}
-{{- range keys .Values.settings -}}
-  {{- if regexMatch $reserved . -}}
-    {{- fail (printf "settings cannot contain %s: the chart manages it" .) -}}
+{{- range $setting, $value := .Values.settings -}}
+  {{- if regexMatch $reserved $setting -}}
+    {{- fail (printf "settings cannot contain %s: the chart manages it" $setting) -}}
+  {{- else if and $.Values.auth.acls (eq $setting "super.users") -}}
+    {{- fail "settings cannot contain super.users: it would lock out the nodes. Use auth.superUsers" -}}
+  {{- else if and (kindIs "float64" $value) (regexMatch `^-?[0-9]{16}` (toJson $value)) -}}
+    {{- fail (printf "write the value of %s in quotes: Helm rounds such large numbers" $setting) -}}
+  {{- end -}}
+{{- end -}}
+{{- range regexFindAll `(?m)^[ \t]*["']?[a-z.]+` (.Values.config | default "") -1 -}}
+  {{- $setting := trimAll " \t\"'" . -}}
+  {{- if regexMatch $reserved $setting -}}
+    {{- fail (printf "config cannot contain %s: the chart manages it" $setting) -}}
   {{- end -}}
 {{- end -}}
 {{- $variables := list "NODE_ID" "NAMESPACE" "DOMAIN" "CLUSTER_NAME" "REPLICAS" "FOUNDED" "STORAGE_FORMAT_ARGS" "KAFKA_INITIAL_CONTROLLERS" -}}

@@ -14,7 +14,9 @@ spec:
   privateKey: { encoding: PKCS8 }
   {{- $domain := printf "%s.svc" .Release.Namespace }}
   {{- $hosts := list $name (printf "%s.%s" $name $domain) (printf "*.%s-nodes.%s" $name $domain) }}
-  {{- if .Values.external.enabled }}
+  {{- if and .Values.external.enabled (regexMatch `^[0-9.]+$` .Values.external.host) }}
+  ipAddresses: [{{ quote .Values.external.host }}]
+  {{- else if .Values.external.enabled }}
     {{- range until (int .Values.replicas) }}
       {{- $hosts = append $hosts (replace "{id}" (toString .) $.Values.external.host) }}
     {{- end }}
