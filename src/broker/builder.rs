@@ -184,7 +184,7 @@ impl Builder {
         let mut config = BrokerConfig::parse("the broker's own settings", text, &self.flags)?;
         config.mirrors.append(&mut self.mirrors);
         if self.is_ephemeral {
-            // Only a standalone broker can be reset.
+            // Only a single broker can be reset.
             config.close_unprotected_controller();
         }
         if let Some(url) = self.backup_url.take() {

@@ -80,7 +80,7 @@ pub enum Error {
         /// The data directory.
         path: PathBuf,
     },
-    /// The data directory belongs to the controller of a cluster, but this node is a standalone broker.
+    /// The data directory belongs to the controller of a cluster, but this node is a single broker.
     #[error(
         "{} belongs to the controller of a cluster. Set process.roles=controller, or choose another data directory",
         path.display()

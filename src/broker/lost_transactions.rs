@@ -1,4 +1,4 @@
-//! Lets the only broker of a cluster abort the transactions that its coordinator has lost, as a standalone broker does.
+//! Lets the only broker of a cluster abort the transactions that its coordinator has lost, as a single broker does.
 //!
 //! No other replica has what a power failure took from `__transaction_state`. The next commit of the same producer would commit the records
 //! of such a transaction too.

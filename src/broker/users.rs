@@ -123,7 +123,7 @@ pub(super) fn warn_if_unmatched(config: &BrokerConfig, image: &ClusterImage) {
 
 const ACL_WARNINGS_MAX: usize = 10;
 
-/// The super users as which no client of a standalone broker can authenticate. In a cluster, they may be users of other brokers.
+/// The super users as which no client of a single broker can authenticate. In a cluster, they may be users of other brokers.
 fn unknown_super_users<'a>(config: &'a BrokerConfig, image: &ClusterImage) -> Vec<&'a str> {
     let Some(authorizer) = config.authorizer.as_ref().filter(|_| !config.allows_other_nodes()) else {
         return Vec::new();

@@ -109,8 +109,8 @@ impl Access {
     fn check_local(&self, headers: &HeaderMap) -> Result<(), HttpError> {
         if !self.is_local {
             return Err(HttpError::forbidden(
-                "The console only accepts connections from this machine until you protect it: set password, users or acls under \
-                 [admin] in the configuration. Metrics and health checks need no login.",
+                "Other machines can reach this address, so the console is closed until you protect it: set password, users or acls \
+                 under [admin] in the configuration. Metrics and health checks need no login.",
             ));
         }
         match is_local_name(headers.get(HOST).and_then(|host| host.to_str().ok()).unwrap_or_default()) {

@@ -9,8 +9,7 @@
 //! * `share.version` 1 enables share groups (KIP-932), 2 their dead letters (KIP-1191).
 //! * `streams.version` 1 enables streams groups (KIP-1071).
 //! * `metadata.version` determines the content of the metadata. The supported levels are those of Kafka 4.1 to 4.4.
-//!   `docs/internals/decisions/0008-features.md` explains why this feature is
-//!   finalized and others are not.
+//!   `docs/internals/decisions/0008-features.md` has the reasons.
 
 use std::ops::RangeInclusive;
 

@@ -3,7 +3,7 @@
 //!
 //! Invariants: the input is exactly one batch, with a correct CRC and as many records as its header says, numbered 0, 1, 2, … The returned
 //! max timestamp is that of the records. If the producer's is wrong, it is corrected, as in Kafka ([`corrected`](super::corrected)). For a
-//! compressed batch, only the header is checked, unless [`Strictness::Full`] applies.
+//! compressed batch, only the header is checked, unless [`Strictness::Full`] or a setting of the topic needs its records.
 //!
 //! Differences from Apache Kafka 4.3.0, found by sending it each of these batches:
 //! * an incomplete batch after the first one is INVALID_RECORD. Kafka ignores it, or returns CORRUPT_MESSAGE if it is long enough for a

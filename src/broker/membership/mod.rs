@@ -2,7 +2,7 @@
 //! its data directory to the cluster and registers with the controllers.
 //!
 //! Invariants:
-//! * the directory of another cluster or of a standalone broker is not changed, unless it has never had metadata of that cluster;
+//! * the directory of another cluster or of a single broker is not changed, unless it has never had metadata of that cluster;
 //! * the directory is not marked as in use before the controllers know how the previous process ended.
 
 mod auto_topic_creation;
@@ -66,14 +66,14 @@ pub(super) struct StartingBroker<'a> {
     pub(super) supervisor: &'a Supervisor,
 }
 
-/// Keeps a standalone broker standalone unless `process.roles` is set. In earlier versions, the addresses of controllers had no effect on
+/// Keeps a single broker out of a cluster unless `process.roles` is set. In earlier versions, the addresses of controllers had no effect on
 /// it.
 pub(super) fn keep_standalone(mut config: BrokerConfig) -> Result<BrokerConfig, Error> {
     let is_doubtful = config.cluster.as_ref().is_some_and(|cluster| !cluster.is_explicit);
     if is_doubtful && has_own_metadata(&config)? {
         warn!(
             path = %config.data_dir.display(),
-            "this data directory belongs to a standalone broker, which does not join the cluster. To join it, set process.roles=broker and \
+            "this data directory belongs to a single broker, which does not join the cluster. To join it, set process.roles=broker and \
              choose another data directory, or found a new cluster with this one (`klamm serve --controllers`)"
         );
         config.cluster = None;
@@ -115,7 +115,7 @@ pub(super) async fn join(
     directory.set_metadata_directory(config.metadata_dir.as_deref())?;
     if has_own_metadata(config)? && !was_removed_from_voters(config)? {
         return Err(Error::Cluster(format!(
-            "{} belongs to a standalone broker with its own metadata, which an existing cluster cannot take over. Choose another data \
+            "{} belongs to a single broker with its own metadata, which an existing cluster cannot take over. Choose another data \
              directory, or use this one to found a new cluster (`klamm serve --controllers`)",
             config.data_dir.display()
         )));

@@ -38,7 +38,7 @@ pub(super) struct Arguments {
     /// Copy topics and group offsets from the cluster at this address; the mirror has the name dev.
     #[arg(long, value_name = "HOST:PORT")]
     mirror: Option<String>,
-    /// Copy only the records of this last time, such as 1h. Compacted topics are copied whole.
+    /// Copy only the records that are younger than this, such as 1h. Compacted topics are copied whole.
     #[arg(long, value_name = "TIME", requires = "mirror", value_parser = parse_duration)]
     since: Option<Duration>,
     /// Read the client options for that cluster, such as its login, from this properties file.

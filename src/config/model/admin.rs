@@ -21,7 +21,7 @@ pub struct AdminConfig {
     pub shows_records: bool,
     /// Whether users of the console can make changes.
     pub may_write: bool,
-    /// The console's password. `None`: only this machine can use the console, unless there are `users`.
+    /// The console's password. `None`: the console works only on a loopback address, unless there are `users`.
     pub password: Option<Password>,
     /// The SCRAM users who can log in to the console.
     pub users: Vec<String>,

@@ -68,7 +68,7 @@ pub struct BrokerConfig {
     pub(crate) mirrors: Vec<MirrorConfig>,
     /// The bucket. Not a setting of Kafka's.
     pub(crate) tier: TierConfig,
-    /// The cluster to join. `None`: a standalone broker, or a controller.
+    /// The cluster to join. `None`: a single broker, or a controller.
     pub cluster: Option<ClusterConfig>,
     /// How the node controls a cluster. `None`: a broker.
     pub controller: Option<ControllerConfig>,

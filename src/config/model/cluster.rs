@@ -52,7 +52,7 @@ pub struct ReplicasConfig {
     pub quota_windows: (u32, Duration),
 }
 
-/// The cluster to join. `None`: a standalone broker, or a controller.
+/// The cluster to join. `None`: a single broker, or a controller.
 ///
 /// # Errors
 /// Settings that describe none of them.
@@ -80,7 +80,7 @@ pub(in crate::config) fn from_settings(
     let is_explicit = settings.assigned("process.roles").is_some();
     if controllers.is_empty() {
         let reason = "a node with only the role broker needs the addresses of its controllers: set \
-                      controller.quorum.bootstrap.servers, or process.roles=broker,controller for a standalone broker";
+                      controller.quorum.bootstrap.servers, or process.roles=broker,controller for a single broker";
         return Err(settings.invalid("process.roles", reason));
     }
     let to_controllers = to_controllers(settings, listeners)?;

@@ -3,7 +3,7 @@
 //! Invariants:
 //! * its clients control the whole cluster. So a listener that strangers can use is open only if the settings ask for other nodes: they
 //!   name other controllers, or give the only one an address that is not a loopback one while a listener for clients is unprotected too;
-//! * a configuration that starts a standalone broker never fails because of this listener. The broker runs without it, and warns.
+//! * a configuration that starts a single broker never fails because of this listener. The broker runs without it, and warns.
 //!
 //! Source: `KafkaConfig.validateValues`, for `process.roles=broker,controller`.
 
@@ -71,7 +71,7 @@ pub(in crate::config) fn read(
 }
 
 impl BrokerConfig {
-    /// Makes the only controller a standalone broker if its listener is unprotected, whatever address the settings give it.
+    /// Makes the only controller a single broker if its listener is unprotected, whatever address the settings give it.
     pub(crate) fn close_unprotected_controller(&mut self) {
         let is_unprotected =
             self.listeners.iter().any(|listener| listener.is_for_controllers && !is_protected(listener));

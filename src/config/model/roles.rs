@@ -1,4 +1,4 @@
-//! The roles of a node (`process.roles`): a standalone broker, which is broker and controller in one, or the controller of a cluster.
+//! The roles of a node (`process.roles`): a single broker, which is broker and controller in one, or the controller of a cluster.
 //!
 //! Invariant: a controller listens only on controller listeners.
 //!
@@ -123,7 +123,7 @@ pub(in crate::config) fn check(settings: &Settings) -> Result<(), Error> {
     let mut roles = settings.list("process.roles");
     roles.sort();
     if roles != ["broker", "controller"] {
-        let reason = "use broker,controller for a standalone broker, broker for a member of a cluster, or controller for the \
+        let reason = "use broker,controller for a single broker, broker for a member of a cluster, or controller for the \
                       controller of a cluster";
         return Err(settings.invalid("process.roles", reason));
     }

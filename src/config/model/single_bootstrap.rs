@@ -28,7 +28,7 @@ impl SingleBootstrap {
         Some(SingleBootstrap { address, listeners: listeners.to_vec(), controller: controller.clone() })
     }
 
-    /// Whether the setting `name` decides if a new node may found a cluster. That also applies to a standalone broker.
+    /// Whether the setting `name` decides if a new node may found a cluster. That also applies to a single broker.
     pub(in crate::config) fn needs(&self, name: &str) -> bool {
         name == "controller.quorum.bootstrap.servers" || name == VOTERS || self.outgoing().needs(name)
     }

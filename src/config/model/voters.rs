@@ -2,7 +2,7 @@
 //!
 //! Invariant: a node with the role controller has other controllers only if `controller.quorum.voters` names another node, or
 //! `controller.quorum.bootstrap.servers` has several addresses, or one that it shall join. Kafka's own file names the node itself, and
-//! starts a standalone broker.
+//! starts a single broker.
 
 use super::listeners::listener;
 use crate::config::error::Error;
@@ -59,7 +59,7 @@ pub(in crate::config) fn check(settings: &Settings) -> Result<(), Error> {
     let is_shared = |address: &&String| voters.values().filter(|other| other == address).count() > 1;
     let reason = if !voters.contains_key(&own) {
         format!(
-            "{VOTERS} names node {other}, but this is node {own}: add this node, leave it out for a standalone broker, or set \
+            "{VOTERS} names node {other}, but this is node {own}: add this node, leave it out for a single broker, or set \
              process.roles=broker to join a cluster"
         )
     } else if voters.len() < settings.list(VOTERS).len() || voters.values().any(|address| is_shared(&address)) {

@@ -91,7 +91,7 @@ pub struct Setting {
 pub enum Disposition {
     /// The value takes effect.
     Served,
-    /// The value takes effect in a cluster. A standalone broker accepts it with a warning.
+    /// The value takes effect in a cluster. A single broker accepts it with a warning.
     InCluster,
     /// The value is accepted with a warning and has no effect. This is harmless; the documentation says why.
     Ignored,
@@ -150,7 +150,7 @@ impl Setting {
     /// Why a value has no effect.
     pub(in crate::config) fn why_ignored(&self) -> &'static str {
         match self.disposition {
-            Disposition::InCluster => "It applies in a cluster, and this is a standalone broker.",
+            Disposition::InCluster => "It applies in a cluster, and this is a single broker.",
             Disposition::Served | Disposition::Ignored | Disposition::Refused => self.documentation,
         }
     }

@@ -44,7 +44,7 @@ pub struct FeatureUpdate {
 pub enum Direction {
     /// Only to a higher level.
     Upgrade,
-    /// Also to a lower level. Klamm's metadata loses nothing at lower levels, so that safe and unsafe downgrades are the same.
+    /// Also to a lower level. Safe and unsafe downgrades are the same: one that would lose metadata is refused.
     Downgrade,
 }
 

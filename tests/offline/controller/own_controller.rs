@@ -1,4 +1,4 @@
-//! A standalone broker that other brokers join: it is also the controller of their cluster.
+//! A single broker that other brokers join: it is also the controller of their cluster.
 
 use kafka_protocol::messages::{BrokerId, UnregisterBrokerRequest};
 use tempfile::TempDir;
