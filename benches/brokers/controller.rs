@@ -4,6 +4,7 @@ use crate::Result;
 use crate::admin::Admin;
 use crate::peer::{Peer, Recipe};
 use crate::process::new_directory;
+use crate::recipes::{self, Role};
 use crate::report::Better::Lower;
 use crate::report::Bound::Ratio;
 use crate::report::Compared::{Best, Median};
@@ -34,21 +35,10 @@ pub const ROWS: &[Row] = &[Row {
     )
 }];
 
-/// The command for Klamm as a controller.
-pub fn klamm() -> Recipe {
+fn broker(bench: &Bench, id: i32, controller: &Peer) -> Recipe {
     let command = format!(
-        "exec {} serve --node-id 100 --listen CONTROLLER://127.0.0.1:{{port}} --data-dir {{data}} --admin-listen '' \
-         --override process.roles=controller --override controller.listener.names=CONTROLLER",
-        env!("CARGO_BIN_EXE_klamm")
-    );
-    Recipe { name: "klamm".into(), command }
-}
-
-fn broker(id: i32, controller: &Peer) -> Recipe {
-    let command = format!(
-        "exec {} serve --node-id {id} --listen 127.0.0.1:{{port}} --data-dir {{data}} --admin-listen '' \
-         --override process.roles=broker --override controller.quorum.bootstrap.servers={}",
-        env!("CARGO_BIN_EXE_klamm"),
+        "{} --node-id {id} --override process.roles=broker --override controller.quorum.bootstrap.servers={}",
+        recipes::klamm(bench.binary(), Role::SingleBroker).command,
         controller.address
     );
     Recipe { name: format!("broker {id}"), command }
@@ -58,7 +48,7 @@ fn measure(bench: &mut Bench, of: &Peer) -> Result<Vec<f64>> {
     let (folder, data) = new_directory(bench)?;
     let recipe = bench.controller(&of.name).ok_or("the row needs --controller")?.clone();
     let controller = Peer::start(&recipe, &data)?;
-    let start = |id: i32| Peer::start(&broker(id, &controller), &folder.path().join(format!("broker-{id}")));
+    let start = |id: i32| Peer::start(&broker(bench, id, &controller), &folder.path().join(format!("broker-{id}")));
     let (one, two, mut three) = (start(1)?, start(2)?, start(3)?);
 
     let (mut observer, mut creator) = (Admin::connect(one.address)?, Admin::connect(two.address)?);

@@ -9,7 +9,7 @@ use crate::produce::Load;
 use crate::report::Better::Higher;
 use crate::report::Bound::Ratio;
 use crate::report::Compared::Best;
-use crate::rows::{CPU_PER_GB, Row, cost, figure, row};
+use crate::rows::{Bench, CPU_PER_GB, Row, cost, figure, row};
 use crate::wire::BATCH_64K;
 use rustls::crypto::aws_lc_rs;
 use rustls::pki_types::CertificateDer;
@@ -52,9 +52,14 @@ const fn encrypted(
     key: &'static str,
     title: &'static str,
     figures: &'static [crate::report::Figure],
-    measure: fn(&mut crate::rows::Bench, &Peer) -> Result<Vec<f64>>,
+    measure: fn(&mut Bench, &Peer) -> Result<Vec<f64>>,
 ) -> Row {
     Row { needs_tls: true, ..row(key, title, figures, measure) }
+}
+
+/// Warms up a Java virtual machine for these rows.
+pub fn warm_up(bench: &mut Bench, peer: &Peer) -> Result<()> {
+    ROWS.iter().try_for_each(|row| (row.measure)(bench, peer).map(drop))
 }
 
 /// Creates a certificate for all brokers of a run.

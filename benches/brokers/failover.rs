@@ -14,6 +14,8 @@ use table::ROWS;
 
 const PREFIX: &str = "failover";
 const TEST: &str = "failover::pause_table::pauses_of_clients_after_each_failure";
+/// For variables that are not set: the heap of the other rows, and a repair soon after the timeout of Java's requests.
+const DEFAULTS: [(&str, &str); 2] = [("_JAVA_OPTIONS", "-Xmx1g"), ("KLAMM_TEST_SECONDS", "40")];
 
 #[derive(Debug, clap::Args)]
 pub struct Options {
@@ -40,6 +42,7 @@ pub fn run(keys: &[String], runs: usize, binary: &Path, options: &Options) -> Re
     let status = Command::new(env!("CARGO"))
         .current_dir(env!("CARGO_MANIFEST_DIR"))
         .args(["test", "--test", "system", "--", "--ignored", "--nocapture", "--exact", TEST])
+        .envs(DEFAULTS.into_iter().filter(|(name, _)| std::env::var_os(name).is_none()))
         .env("KLAMM_TEST_BINARY", binary)
         .env("KLAMM_TEST_ROWS", keys.join(","))
         .env("KLAMM_TEST_ROUNDS", runs.to_string())

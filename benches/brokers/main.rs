@@ -28,6 +28,7 @@ mod peer;
 mod process;
 mod produce;
 mod queues;
+mod recipes;
 mod report;
 mod rows;
 #[path = "../../tests/support/queues/share_session.rs"]
@@ -42,6 +43,7 @@ mod wire;
 
 use clap::Parser;
 use peer::{Peer, Recipe};
+use recipes::{KAFKA, KLAMM, Role};
 use report::Results;
 use rows::{Bench, Row};
 use std::collections::BTreeMap;
@@ -68,21 +70,27 @@ struct Arguments {
     /// Measure only rows whose keys start with KEY. Can be repeated
     #[arg(long = "row", value_name = "KEY")]
     rows: Vec<String>,
+    /// Leave out the rows whose keys contain TEXT, except those of `failover`. Can be repeated
+    #[arg(long = "skip", value_name = "TEXT")]
+    skipped: Vec<String>,
     /// Run each row this many times, except long ones
     #[arg(long, default_value_t = 3)]
     runs: usize,
-    /// Start Klamm with this command instead of the binary of this build
+    /// Start a single broker of Klamm with this command
     #[arg(long, value_name = "COMMAND")]
     klamm: Option<String>,
-    /// Use this binary of Klamm for the rows `cluster`, `mirror`, `tier` and `failover`
+    /// Use this binary of Klamm
     #[arg(long, value_name = "FILE", default_value = env!("CARGO_BIN_EXE_klamm"), hide_default_value = true)]
     binary: PathBuf,
     /// Keep the brokers' data in this directory, which needs 20 GB
     #[arg(long, value_name = "DIRECTORY", default_value = "target/tmp")]
     directory: PathBuf,
-    /// Use the Apache Kafka jars in this directory. Without it, rows with Java clients are skipped, and the rows `cluster` lack Apache Kafka
+    /// Add Apache Kafka from the jars in this directory. Without it, rows with Java clients are skipped
     #[arg(long, value_name = "CLASS_PATH")]
     tools: Option<PathBuf>,
+    /// Add MirrorMaker 2 from the jars in this directory to the row `mirror`
+    #[arg(long, value_name = "CLASS_PATH")]
+    mirror_maker: Option<PathBuf>,
     /// Use this server of MinIO. Without it, the row `tier` is skipped
     #[arg(long, value_name = "FILE")]
     minio: Option<PathBuf>,
@@ -106,7 +114,8 @@ fn main() -> Result<()> {
     if let Some(role) = arguments.minimal {
         return cluster::minimal::serve(role, &arguments.directory);
     }
-    let is_chosen = |row: &&Row| arguments.rows.is_empty() || arguments.rows.iter().any(|key| row.key.starts_with(key));
+    let is_named = |row: &Row| arguments.rows.is_empty() || arguments.rows.iter().any(|key| row.key.starts_with(key));
+    let is_chosen = |row: &&Row| is_named(row) && !arguments.skipped.iter().any(|part| row.key.contains(part));
     let chosen: Vec<&Row> = rows::all().filter(is_chosen).collect();
     let replicated: Vec<&Row> = cluster::rows().filter(is_chosen).collect();
     let mirrored: Vec<&Row> = cluster::mirror::ROWS.iter().filter(is_chosen).collect();
@@ -118,43 +127,46 @@ fn main() -> Result<()> {
         return Ok(());
     }
     let binary = std::fs::canonicalize(&arguments.binary)?;
-    failover::run(&arguments.rows, arguments.runs, &binary, &arguments.failover)?;
+    // Comes first, because it may download its clients. Its failure does not cost the other rows.
+    let failovers = failover::run(&arguments.rows, arguments.runs, &binary, &arguments.failover);
     if chosen.is_empty() && replicated.is_empty() && mirrored.is_empty() && tiered.is_empty() {
-        return Ok(());
+        return failovers;
     }
-    check_congestion_control()?;
-    let klamm = format!(
-        "exec {} serve --listen 127.0.0.1:{{port}} --listen SSL://127.0.0.1:{{tls}} --data-dir {{data}} \
-         --override ssl.keystore.type=PEM --override ssl.keystore.location={{identity}}",
-        env!("CARGO_BIN_EXE_klamm")
-    );
-    let ours = Recipe { name: "klamm".into(), command: arguments.klamm.clone().unwrap_or(klamm) };
-    let mut recipes: Vec<Recipe> = std::iter::once(ours).chain(arguments.peers.clone()).collect();
+    ensure_congestion_control()?;
     std::fs::create_dir_all(&arguments.directory)?;
     let root = tempfile::tempdir_in(std::fs::canonicalize(&arguments.directory)?)?;
     let identity = encryption::prepare(root.path())?;
-    for recipe in &mut recipes {
-        recipe.command = recipe.command.replace("{identity}", &identity.to_string_lossy());
-    }
-    let controllers = std::iter::once(controller::klamm()).chain(arguments.controllers.clone());
-    let mut bench = Bench::new(root.path(), binary, arguments.tools.clone(), controllers.collect());
-    let start = |recipe: &Recipe| Peer::start(recipe, &root.path().join(&recipe.name));
-    if !chosen.is_empty() {
+    let mut bench = Bench::new(root.path(), binary, arguments.tools.clone());
+    bench.controllers = recipes_for(&bench, Role::Controller, &arguments.controllers);
+    let ours = arguments.klamm.clone().map(|command| Recipe { name: KLAMM.into(), command });
+    let given: Vec<Recipe> = ours.into_iter().chain(arguments.peers.clone()).collect();
+    let start = |recipe: &Recipe| {
+        let command = recipe.command.replace("{identity}", &identity.to_string_lossy());
+        Peer::start(&Recipe { name: recipe.name.clone(), command }, &root.path().join(&recipe.name))
+    };
+    // Only the rows under TLS get a listener with TLS, because it costs time at the start, and memory.
+    let (encrypted, plain): (Vec<&Row>, Vec<&Row>) = chosen.iter().partition(|row| row.needs_tls);
+    let tables: [(_, _, WarmUp); 2] =
+        [(plain, Role::SingleBroker, wire::warm_up), (encrypted, Role::SingleBrokerWithTls, encryption::warm_up)];
+    for (rows, role, load) in tables.into_iter().filter(|(rows, ..)| !rows.is_empty()) {
+        let mut recipes = recipes_for(&bench, role, &given);
+        recipes.retain(|recipe| !rows[0].needs_tls || recipe.speaks_tls());
         let peers: Vec<Peer> = recipes.iter().map(start).collect::<Result<_>>()?;
-        for peer in peers.iter().filter(|peer| arguments.virtual_machines.contains(&peer.name)) {
-            warm_up(&mut bench, peer, wire::warm_up)?;
+        for peer in peers.iter().filter(|peer| peer.name == KAFKA || arguments.virtual_machines.contains(&peer.name)) {
+            warm_up(&mut bench, peer, load)?;
         }
-        print_table(&mut bench, &chosen, &peers, &arguments);
+        print_table(&mut bench, &rows, &peers, &arguments);
     }
     if !replicated.is_empty() {
         let mut peers = cluster::start_all(&bench)?;
-        peers.extend(recipes.iter().find(|recipe| recipe.name == report::FLOOR).map(start).transpose()?);
-        for peer in peers.iter().filter(|peer| peer.name == cluster::KAFKA) {
+        peers.extend(given.iter().find(|recipe| recipe.name == report::FLOOR).map(start).transpose()?);
+        for peer in peers.iter().filter(|peer| peer.name == KAFKA) {
             warm_up(&mut bench, peer, cluster::warm_up)?;
         }
         print_table(&mut bench, &replicated, &peers, &arguments);
     }
     if !mirrored.is_empty() {
+        bench.mirror_maker.clone_from(&arguments.mirror_maker);
         let sources = cluster::mirror::start_sources(&bench)?;
         print_table(&mut bench, &mirrored, &sources, &arguments);
     }
@@ -165,10 +177,26 @@ fn main() -> Result<()> {
         let template = tier::start_template(&bench)?;
         print_table(&mut bench, &tiered, &[template], &arguments);
     }
-    Ok(())
+    failovers
 }
 
-fn warm_up(bench: &mut Bench, peer: &Peer, load: fn(&mut Bench, &Peer) -> Result<()>) -> Result<()> {
+/// Klamm, Apache Kafka if its jars are known, and the `given` programs. These replace one of the same name.
+fn recipes_for(bench: &Bench, role: Role<'_>, given: &[Recipe]) -> Vec<Recipe> {
+    let mut all = vec![recipes::klamm(bench.binary(), role)];
+    all.extend(bench.jars().ok().map(|jars| recipes::kafka(&jars, role)));
+    for recipe in given {
+        match all.iter_mut().find(|known| known.name == recipe.name) {
+            Some(known) => known.clone_from(recipe),
+            None => all.push(recipe.clone()),
+        }
+    }
+    all
+}
+
+/// A load of a few seconds.
+type WarmUp = fn(&mut Bench, &Peer) -> Result<()>;
+
+fn warm_up(bench: &mut Bench, peer: &Peer, load: WarmUp) -> Result<()> {
     eprintln!("warming up {}", peer.name);
     let begun = Instant::now();
     while begun.elapsed() < WARM_UP {
@@ -178,6 +206,9 @@ fn warm_up(bench: &mut Bench, peer: &Peer, load: fn(&mut Bench, &Peer) -> Result
 }
 
 fn print_table(bench: &mut Bench, rows: &[&Row], peers: &[Peer], arguments: &Arguments) {
+    if peers.is_empty() {
+        return;
+    }
     let names: Vec<String> = peers.iter().map(|peer| peer.name.clone()).collect();
     let mut all: BTreeMap<&str, Results> = BTreeMap::new();
     print!("{}", report::head(&names));
@@ -197,9 +228,8 @@ fn run(bench: &mut Bench, row: &Row, peers: &[Peer], runs: usize) -> Results {
     let mut results = Results::default();
     for _ in 0..if row.is_repeated { runs } else { 1 } {
         for peer in peers {
-            let lacks_tls = row.needs_tls && !peer.recipe().speaks_tls();
             let lacks_controller = row.needs_controller && bench.controller(&peer.name).is_none();
-            if results.failures.contains_key(&peer.name) || lacks_tls || lacks_controller {
+            if results.failures.contains_key(&peer.name) || lacks_controller {
                 continue;
             }
             match (row.measure)(bench, peer) {
@@ -218,15 +248,21 @@ fn run(bench: &mut Bench, row: &Row, peers: &[Peer], runs: usize) -> Results {
     results
 }
 
-/// Checks the system's default, which applies to the brokers' sockets unless they choose another one.
-fn check_congestion_control() -> Result<()> {
-    let name = std::fs::read_to_string("/proc/sys/net/ipv4/tcp_congestion_control")?;
-    match name.trim() == CONGESTION_CONTROL {
-        true => Ok(()),
-        false => Err(format!(
-            "the system's TCP congestion control is {}; run sysctl -w net.ipv4.tcp_congestion_control={CONGESTION_CONTROL}",
-            name.trim()
-        )
-        .into()),
+/// The system's default applies to the brokers' sockets. If it is another one, root continues in a network namespace of its own.
+fn ensure_congestion_control() -> Result<()> {
+    const DEFAULT: &str = "/proc/sys/net/ipv4/tcp_congestion_control";
+    let name = std::fs::read_to_string(DEFAULT)?;
+    let name = name.trim();
+    if name == CONGESTION_CONTROL {
+        return Ok(());
     }
+    // SAFETY: a new network namespace affects no memory and no open file.
+    if unsafe { libc::unshare(libc::CLONE_NEWNET) } != 0 {
+        let advice = format!("run as root, or sysctl -w net.ipv4.tcp_congestion_control={CONGESTION_CONTROL}");
+        return Err(format!("the system's TCP congestion control is {name}; {advice}").into());
+    }
+    if !std::process::Command::new("ip").args(["link", "set", "lo", "up"]).status()?.success() {
+        return Err("could not start the loopback device".into());
+    }
+    Ok(std::fs::write(DEFAULT, CONGESTION_CONTROL)?)
 }

@@ -5,7 +5,7 @@
 
 use crate::Result;
 use crate::admin::Admin;
-use crate::frames::{FetchFrame, FetchLimits, ProduceFrame, Session, fetch_answer, produce_answer};
+use crate::frames::{Content, FetchFrame, FetchLimits, ProduceFrame, Session, fetch_answer, produce_answer};
 use crate::group_member::GroupMember;
 use crate::groups;
 use crate::link::{self, Link};
@@ -57,6 +57,12 @@ pub const ROWS: &[Row] = &[
     row("start-1000", "the same, with 1,000 partitions", &[start(&[Value(150.0)])], |b, p| {
         start_after(b, p, Before::Stopped(fill_partitions))
     }),
+    once(
+        "start-killed",
+        "the same, after kill -9 right after 2 GB were written to 1,000 partitions",
+        &[start(&[])],
+        |b, p| start_after(b, p, Before::Killed(|peer| fill_partitions_with(peer, BATCH_64K, 2_000_000_000))),
+    ),
     once(
         "start-groups",
         "start to the last OffsetFetch response, for 10,000 groups with 100 offsets each",
@@ -158,16 +164,18 @@ enum Before {
     Nothing,
     /// A broker has run this function on the directory and was stopped.
     Stopped(fn(&Peer) -> Result<()>),
+    /// The same, but it was killed.
+    Killed(fn(&Peer) -> Result<()>),
 }
 
 fn start_after(bench: &mut Bench, of: &Peer, before: Before) -> Result<Vec<f64>> {
     let (_folder, data) = new_directory(bench)?;
     match before {
         Before::Nothing => {}
-        Before::Stopped(prepare) => {
+        Before::Stopped(prepare) | Before::Killed(prepare) => {
             let mut peer = Peer::start(of.recipe(), &data)?;
             prepare(&peer)?;
-            peer.stop()?;
+            if matches!(before, Before::Killed(_)) { peer.kill() } else { peer.stop() }?;
         }
     }
     let port = peer::free_port()?;
@@ -252,13 +260,17 @@ fn acknowledged_record(peer: &Peer) -> Result<()> {
 
 /// Writes a few records to each of 1,000 partitions.
 fn fill_partitions(peer: &Peer) -> Result<()> {
+    fill_partitions_with(peer, RECORD_100B, 1_000_000)
+}
+
+fn fill_partitions_with(peer: &Peer, content: Content, bytes_max: u64) -> Result<()> {
     Admin::connect(peer.address)?.create_topic(TOPIC, PARTITIONS, &[])?;
     let load = Load {
         partitions: PARTITIONS,
         connections: 16,
         time_max: Duration::from_secs(60),
-        bytes_max: 1_000_000,
-        ..Load::single(RECORD_100B, 5)
+        bytes_max,
+        ..Load::single(content, 5)
     };
     produce::run(peer, TOPIC, &load).map(drop)
 }

@@ -92,6 +92,7 @@ pub fn lines(title: &str, figures: &[Figure], key: &str, all: &BTreeMap<&str, Re
     let results = &all[key];
     for (at, figure) in figures.iter().enumerate() {
         let ours = figure.of(results, &brokers[0], at);
+        let title = if at == 0 { title } else { "" };
         let _ = write!(text, "| {title} | {}, {} |", figure.name, figure.unit);
         for broker in brokers {
             let _ = write!(text, " {} |", figure.shown(results, broker, at));

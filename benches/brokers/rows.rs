@@ -33,8 +33,11 @@ pub struct Bench {
     root: PathBuf,
     binary: PathBuf,
     tools: Option<PathBuf>,
-    controllers: Vec<Recipe>,
     topics: u32,
+    /// For the row `controller`.
+    pub controllers: Vec<Recipe>,
+    /// The directory with the jars of MirrorMaker 2.
+    pub mirror_maker: Option<PathBuf>,
     /// The server of MinIO.
     pub minio: Option<PathBuf>,
 }
@@ -85,8 +88,8 @@ pub const fn row(
 }
 
 impl Bench {
-    pub fn new(root: &Path, binary: PathBuf, tools: Option<PathBuf>, controllers: Vec<Recipe>) -> Bench {
-        Bench { root: root.into(), binary, tools, controllers, topics: 0, minio: None }
+    pub fn new(root: &Path, binary: PathBuf, tools: Option<PathBuf>) -> Bench {
+        Bench { root: root.into(), binary, tools, topics: 0, controllers: Vec::new(), mirror_maker: None, minio: None }
     }
 
     /// How to start the controller with this name.
@@ -99,7 +102,7 @@ impl Bench {
         &self.root
     }
 
-    /// The binary of Klamm for the nodes of a cluster.
+    /// The binary of Klamm.
     pub fn binary(&self) -> &Path {
         &self.binary
     }

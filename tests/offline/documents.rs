@@ -114,10 +114,12 @@ const BENCHMARK_FLAGS: &[&str] = &[
     "--klamm",
     "--long-runs",
     "--minio",
+    "--mirror-maker",
     "--peer",
     "--row",
     "--runs",
     "--side",
+    "--skip",
     "--tools",
 ];
 

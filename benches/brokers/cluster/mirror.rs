@@ -2,13 +2,14 @@
 //!
 //! All sources and targets are Klamm. The cost is that of the processes that make the copy: for MirrorMaker, its own and its target's.
 
-use super::nodes::{self, KLAMM};
+use super::nodes;
 use crate::Result;
 use crate::admin::Admin;
 use crate::frames::Content;
 use crate::latency::{self, AppendSpeed};
 use crate::peer::{self, Peer, Recipe};
 use crate::process::new_directory;
+use crate::recipes::{self, KLAMM, Role};
 use crate::report::Bound::{Ratio, Value};
 use crate::rows::{Bench, CPU_PER_GB, Row, cost, latency, row};
 use crate::wire::BATCH_64K;
@@ -34,12 +35,12 @@ pub const ROWS: &[Row] = &[row(
     measure,
 )];
 
-/// Starts a source for each kind of copy. MirrorMaker needs the jars of Apache Kafka.
+/// Starts a source for each kind of copy. MirrorMaker needs its jars.
 pub fn start_sources(bench: &Bench) -> Result<Vec<Peer>> {
     let folder = |name: &str| bench.root().join(format!("source-{name}"));
     let single = |name| start_broker(bench.binary(), name, &folder(name), "");
     let mut all = vec![single(KLAMM)?, nodes::start(bench, FOLLOWER, &folder(FOLLOWER))?];
-    if bench.jars().is_ok() {
+    if bench.mirror_maker.is_some() {
         all.push(single(MIRROR_MAKER)?);
     }
     Ok(all)
@@ -48,12 +49,12 @@ pub fn start_sources(bench: &Bench) -> Result<Vec<Peer>> {
 fn measure(bench: &mut Bench, source: &Peer) -> Result<Vec<f64>> {
     let (_directory, data) = new_directory(bench)?;
     let binary = bench.binary().to_owned();
-    let jars = bench.jars();
+    let jars = bench.mirror_maker.clone().unwrap_or_default().join("*");
     bench.with_topic(source, 2 * BULK.bytes(), 1, &[], |topic| match source.name.as_str() {
         FOLLOWER => measure_copy(source, &source.others[0], topic),
         MIRROR_MAKER => {
             let mut target = start_broker(&binary, KLAMM, &data, "")?;
-            let recipe = mirror_maker(&jars?, source, &target, topic);
+            let recipe = mirror_maker(&jars.to_string_lossy(), source, &target, topic);
             target.others.push(Peer::spawn(&recipe, &data.with_file_name(MIRROR_MAKER), peer::free_port()?)?);
             let warmed = (0..WARM_UP_ROUNDS).try_for_each(|_| copy_bulk(source, &target, topic).map(drop));
             let figures = warmed.and_then(|()| measure_copy(source, &target, topic));
@@ -98,8 +99,8 @@ fn wait_for_copy(source: &Peer, target: &Peer, topic: &str) -> Result<u64> {
 
 fn start_broker(binary: &Path, name: &str, data: &Path, configuration: &str) -> Result<Peer> {
     std::fs::write(data.with_extension("toml"), configuration)?;
-    let options = "--listen 127.0.0.1:{port} --data-dir {data} --admin-listen '' --config {data}.toml";
-    Peer::start(&Recipe { name: name.into(), command: format!("exec {} serve {options}", binary.display()) }, data)
+    let command = recipes::klamm(binary, Role::SingleBroker).command + " --config {data}.toml";
+    Peer::start(&Recipe { name: name.into(), command }, data)
 }
 
 /// Its settings are the defaults, except for the names of topics and their replicas.

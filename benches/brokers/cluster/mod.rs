@@ -9,11 +9,12 @@ mod nodes;
 mod partitions;
 mod sizes;
 
-pub use nodes::{KAFKA, start_all};
+pub use nodes::start_all;
 
 use crate::Result;
 use crate::peer::Peer;
 use crate::produce::Load;
+use crate::recipes::KAFKA;
 use crate::report::Bound::Ratio;
 use crate::report::{FLOOR, Figure};
 use crate::rows::{Bench, CPU_PER_GB, CPU_PER_REQUEST, Row, cost, latency, row};

@@ -4,13 +4,12 @@ use super::minimal::{self, MINIMAL};
 use crate::Result;
 use crate::admin::Admin;
 use crate::peer::{self, Peer, Recipe};
+use crate::recipes::{self, KAFKA, KLAMM, Role};
 use crate::rows::Bench;
 use kafka_protocol::messages::MetadataRequest;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-pub const KLAMM: &str = "klamm";
-pub const KAFKA: &str = "kafka";
 pub const NODES: usize = 3;
 
 const JOIN_WITHIN: Duration = Duration::from_secs(120);
@@ -29,12 +28,12 @@ pub fn start_all(bench: &Bench) -> Result<Vec<Peer>> {
 /// Starts a new cluster of [`KLAMM`] or [`KAFKA`] in `folder`, and returns its node 1.
 pub fn start(bench: &Bench, name: &str, folder: &Path) -> Result<Peer> {
     let ports = (0..NODES).map(|_| peer::free_port()).collect::<Result<Vec<_>>>()?;
-    let voters: Vec<String> = (1..).zip(&ports).map(|(id, port)| format!("{id}@127.0.0.1:{port}")).collect();
     let mut nodes = Vec::new();
-    for (id, controller_port) in (1..).zip(ports) {
-        let command = match name {
-            KAFKA => kafka(&bench.jars()?, id, controller_port, &voters.join(",")),
-            _ => klamm(bench.binary(), id, &voters.join(",")),
+    for id in 1..=NODES {
+        let role = Role::Node { id, controller_ports: &ports };
+        let Recipe { command, .. } = match name {
+            KAFKA => recipes::kafka(&bench.jars()?, role),
+            _ => recipes::klamm(bench.binary(), role),
         };
         let data = folder.join(format!("node-{id}"));
         std::fs::create_dir_all(&data)?;
@@ -46,29 +45,6 @@ pub fn start(bench: &Bench, name: &str, folder: &Path) -> Result<Peer> {
     let mut first = nodes.remove(0);
     first.others = nodes;
     Ok(first)
-}
-
-fn klamm(binary: &Path, id: i32, voters: &str) -> String {
-    format!(
-        "exec {} serve --node-id {id} --listen 127.0.0.1:{{port}} --data-dir {{data}} --admin-listen '' --controllers {voters}",
-        binary.display()
-    )
-}
-
-/// The files of a deleted topic are removed after a second, because rows wait for that.
-fn kafka(jars: &str, id: i32, controller_port: u16, voters: &str) -> String {
-    let settings = format!(
-        "node.id={id} process.roles=broker,controller controller.quorum.voters={voters} log.dirs={{data}} \
-         listeners=PLAINTEXT://127.0.0.1:{{port}},CONTROLLER://127.0.0.1:{controller_port} \
-         controller.listener.names=CONTROLLER min.insync.replicas=2 log.segment.delete.delay.ms=1000 \
-         log.initial.task.delay.ms=1000"
-    );
-    let java = format!("java -Xmx1g -XX:+UseG1GC -cp '{jars}'");
-    format!(
-        "[ -f {{data}}.properties ] || (printf '%s\\n' {settings} > {{data}}.properties && \
-         {java} kafka.tools.StorageTool format --cluster-id AAAAAAAAAAAAAAAAAAAAAQ --config {{data}}.properties) && \
-         exec {java} kafka.Kafka {{data}}.properties"
-    )
 }
 
 fn wait_for_brokers(admin: &mut Admin) -> Result<()> {

@@ -17,7 +17,8 @@ const EACH_TOPIC: usize = 1000;
 const DONE_WITHIN: Duration = Duration::from_secs(600);
 const PAUSE_MIN: Duration = Duration::from_millis(10);
 /// NOT_LEADER_OR_FOLLOWER and UNKNOWN_TOPIC_OR_PARTITION: the node has not opened the partition yet, or another one leads it.
-const RETRIED: [i16; 2] = [6, 3];
+/// NOT_ENOUGH_REPLICAS, before or after the append: the followers have not opened it yet.
+const RETRIED: [i16; 4] = [6, 3, 19, 20];
 
 /// Topics of a thousand partitions.
 pub struct Partitions {

@@ -1,6 +1,6 @@
 //! Rows for clusters with many partitions. Each starts a cluster of its own.
 
-use super::nodes::{self, KAFKA, KLAMM, NODES};
+use super::nodes::{self, NODES};
 use super::partitions::Partitions;
 use crate::Result;
 use crate::admin::Admin;
@@ -9,6 +9,7 @@ use crate::latency::{self, AppendSpeed};
 use crate::link::{self, Link};
 use crate::peer::Peer;
 use crate::process::{idle_time, once};
+use crate::recipes::{KAFKA, KLAMM};
 use crate::report::Better::Lower;
 use crate::report::Bound::{OwnRatio, Value};
 use crate::report::Compared::Median;

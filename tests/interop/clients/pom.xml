@@ -23,4 +23,13 @@
     <!-- the tools log through slf4j; without a back end they would warn on standard error -->
     <dependency><groupId>org.slf4j</groupId><artifactId>slf4j-nop</artifactId><version>1.7.36</version></dependency>
   </dependencies>
+  <profiles>
+    <!-- for benches/measure -->
+    <profile>
+      <id>mirror-maker</id>
+      <dependencies>
+        <dependency><groupId>org.apache.kafka</groupId><artifactId>connect-mirror</artifactId><version>${kafka.version}</version></dependency>
+      </dependencies>
+    </profile>
+  </profiles>
 </project>

@@ -1,0 +1,86 @@
+//! The commands that start Klamm and Apache Kafka in each role, with default settings wherever the rows allow it.
+
+use crate::peer::Recipe;
+use std::path::Path;
+
+pub const KLAMM: &str = "klamm";
+pub const KAFKA: &str = "kafka";
+
+/// The options of Apache Kafka's start script.
+const JAVA: &str = "java -Xms1g -Xmx1g -XX:+UseG1GC -XX:MaxGCPauseMillis=20 -XX:InitiatingHeapOccupancyPercent=35";
+/// Rows wait until the files of a deleted topic are gone, which takes Apache Kafka a minute by default.
+const QUICK_DELETION: &str = "log.segment.delete.delay.ms=1000 log.initial.task.delay.ms=1000";
+const ONE_REPLICA: &str = "offsets.topic.replication.factor=1 transaction.state.log.replication.factor=1 \
+    transaction.state.log.min.isr=1 share.coordinator.state.topic.replication.factor=1 share.coordinator.state.topic.min.isr=1";
+const CLIENTS: &str = "PLAINTEXT://127.0.0.1:{port}";
+const TLS_CLIENTS: &str = "SSL://127.0.0.1:{tls}";
+const KEY: [&str; 2] = ["ssl.keystore.type=PEM", "ssl.keystore.location={identity}"];
+
+/// What a process is.
+#[derive(Clone, Copy, Debug)]
+pub enum Role<'a> {
+    SingleBroker,
+    SingleBrokerWithTls,
+    /// The only controller of a new cluster.
+    Controller,
+    /// A broker and controller. The nodes from 1 on have these ports for their controllers.
+    Node {
+        id: usize,
+        controller_ports: &'a [u16],
+    },
+}
+
+/// Starts this binary of Klamm.
+pub fn klamm(binary: &Path, role: Role<'_>) -> Recipe {
+    let options = match role {
+        Role::SingleBroker => format!("--listen {CLIENTS}"),
+        Role::SingleBrokerWithTls => {
+            format!("--listen {CLIENTS} --listen {TLS_CLIENTS} --override {}", KEY.join(" --override "))
+        }
+        Role::Controller => "--node-id 100 --listen CONTROLLER://127.0.0.1:{port} --override process.roles=controller \
+            --override controller.listener.names=CONTROLLER"
+            .into(),
+        Role::Node { id, controller_ports } => {
+            format!("--node-id {id} --listen {CLIENTS} --controllers {}", voters(controller_ports))
+        }
+    };
+    let command = format!("exec '{}' serve --data-dir {{data}} --admin-listen 127.0.0.1:0 {options}", binary.display());
+    Recipe { name: KLAMM.into(), command }
+}
+
+/// Starts Apache Kafka from this class path, and formats its directory first if that is new.
+pub fn kafka(jars: &str, role: Role<'_>) -> Recipe {
+    let single = |listeners: &str| {
+        // `free_port` leaves this one free.
+        let controller = "127.0.0.1:$(({port} + 1000))";
+        format!(
+            "node.id=1 process.roles=broker,controller controller.quorum.voters=1@{controller} \
+             listeners={listeners},CONTROLLER://{controller} {ONE_REPLICA}"
+        )
+    };
+    let settings = match role {
+        Role::SingleBroker => single(CLIENTS),
+        Role::SingleBrokerWithTls => format!("{} {}", single(&format!("{CLIENTS},{TLS_CLIENTS}")), KEY.join(" ")),
+        Role::Controller => "node.id=100 process.roles=controller controller.quorum.voters=100@127.0.0.1:{port} \
+            listeners=CONTROLLER://127.0.0.1:{port}"
+            .into(),
+        Role::Node { id, controller_ports } => format!(
+            "node.id={id} process.roles=broker,controller controller.quorum.voters={} \
+             listeners={CLIENTS},CONTROLLER://127.0.0.1:{} min.insync.replicas=2",
+            voters(controller_ports),
+            controller_ports[id - 1]
+        ),
+    };
+    let command = format!(
+        "printf '%s\\n' {settings} {QUICK_DELETION} log.dirs={{data}} controller.listener.names=CONTROLLER \
+         listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SSL:SSL > {{data}}.properties; \
+         [ -f {{data}}/meta.properties ] || \
+         java -cp '{jars}' kafka.tools.StorageTool format --cluster-id AAAAAAAAAAAAAAAAAAAAAQ --config {{data}}.properties && \
+         exec {JAVA} -cp '{jars}' kafka.Kafka {{data}}.properties"
+    );
+    Recipe { name: KAFKA.into(), command }
+}
+
+fn voters(ports: &[u16]) -> String {
+    (1..).zip(ports).map(|(id, port)| format!("{id}@127.0.0.1:{port}")).collect::<Vec<_>>().join(",")
+}
