@@ -45,7 +45,7 @@ as comments.
 | `KAFKA_CLUSTER_ID`, `KAFKA_KRAFT_CLUSTER_ID` | as in Bitnami's image, the ID of a new cluster. A node that joins a cluster takes its ID |
 
 Unknown `KAFKA_` variables are ignored with a warning, except those for a JVM or a script, such as `KAFKA_HEAP_OPTS`. The
-[container image](../operations/operations.md#containers) also accepts variables that begin with `KAFKA_CFG_`, as Bitnami's image does.
+[container image](../operations/containers.md) also accepts variables that begin with `KAFKA_CFG_`, as Bitnami's image does.
 
 If `KAFKA_OPTS` contains `-Djava.security.auth.login.config=FILE`, the users in this JAAS file can log in. A listener uses the section
 `listener.KafkaServer`, with its own name in lower case, or else `KafkaServer`. `sasl.jaas.config` takes precedence over the file.
@@ -96,7 +96,7 @@ const EXCEPTIONS: &[(&str, &str, &str)] = &[
     ),
     (
         "`listeners`, `listener.security.protocol.map`, `ssl.…`, `sasl.…`",
-        "only change with a restart",
+        "only change with a restart, except for `ssl.…` with the prefix of a listener",
         "Klamm opens listeners when it starts",
     ),
     (
