@@ -182,6 +182,14 @@ impl Broker {
         Broker::start_by(directory, limited).0
     }
 
+    /// Starts a broker whose memory does not depend on which of its threads allocates. Otherwise, glibc keeps freed memory for each thread.
+    pub fn start_with_one_heap() -> Broker {
+        let directory = tempfile::tempdir().expect("a temporary directory can be made");
+        let mut command = command(&directory.path().join(DATA), &[]);
+        command.env("MALLOC_ARENA_MAX", "1");
+        Broker::start_by(directory, command).0
+    }
+
     /// `host:port` of the first listener.
     pub fn address(&self) -> &str {
         &self.address

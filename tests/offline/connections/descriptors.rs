@@ -3,7 +3,7 @@
 use std::net::TcpStream;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use crate::connections::{call, connect};
+use crate::connections::{call, connect, raise_descriptor_limit};
 use crate::support::batch::Batch;
 use crate::support::broker::Broker;
 use crate::support::raw::Client;
@@ -17,6 +17,7 @@ const DESCRIPTORS: u32 = 128;
 
 #[test]
 fn a_broker_without_descriptors_serves_its_clients_and_accepts_new_ones_later() {
+    raise_descriptor_limit();
     let mut broker = Broker::start_with_descriptors(DESCRIPTORS, &[]);
     let mut client = Client::connect(broker.address());
     // Two of these batches fill a segment, so that the broker needs new files while it has no descriptors.
@@ -129,6 +130,7 @@ fn a_partition_with_more_segments_than_there_are_descriptors_is_compacted() {
 #[test]
 fn readers_and_writers_leave_the_reserve_alone_while_connections_have_all_other_descriptors() {
     const SEGMENTS: i64 = 100;
+    raise_descriptor_limit();
     let broker = Broker::start_with_descriptors(400, &[]);
     let mut client = broker.client();
     let topic = Topic::create(&mut client, 1, &[("segment.ms", "1"), ("retention.ms", "-1"), ("flush.messages", "1")]);

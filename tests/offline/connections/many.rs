@@ -162,7 +162,7 @@ fn half_of_thousands_of_connections_is_served_while_the_others_are_silent_slow_o
     let count: usize =
         std::env::var("KLAMM_TEST_CONNECTIONS").map_or(600, |n| n.parse().expect("KLAMM_TEST_CONNECTIONS"));
     raise_descriptor_limit();
-    let broker = Broker::start_ours(&[]);
+    let broker = Broker::start_with_one_heap();
     let process_id = broker.process_id();
     let mut client = Client::connect(broker.address());
     let topic = Topic::create(&mut client, 1, &[]);

@@ -161,6 +161,8 @@ fn the_broker_stops_reading_from_a_client_that_does_not_read_and_loses_nothing()
     call(&mut client);
     let before = memory(process_id);
     let mut stuck = connect(broker.address());
+    // Each request in this buffer must be answered at the end.
+    rustix::net::sockopt::set_socket_send_buffer_size(&stuck, 64 << 10).expect("the buffer can be set");
     stuck.set_nonblocking(true).expect("the socket can be non-blocking");
     let questions = crate::connections::pipelining::API_VERSIONS.repeat(1000);
     let (mut taken, mut refused) = (0, 0);

@@ -41,9 +41,12 @@ fn no_file_asks_for_the_kind_of_its_node() {
     let mut asking = BTreeSet::new();
     for path in rust_files(&source) {
         let file = path.strip_prefix(&source).unwrap().to_str().unwrap().replace('\\', "/");
+        if !is_checked(&file) {
+            continue;
+        }
         let code = tokens(&std::fs::read_to_string(&path).unwrap());
         let infers = file.starts_with("server/") && contains_any(&code, INFERENCES);
-        if is_checked(&file) && (asks(&code) || infers) {
+        if asks(&code) || infers {
             asking.insert(file);
         }
     }
