@@ -58,7 +58,8 @@ fn kip_1005_list_offsets_finds_positions_and_times_in_both_tiers() {
     write_at(&broker, &late, 0..4, time);
     write_at(&broker, &late, 4..10, hours_ago(3));
     for topic in [&topic, &late] {
-        wait_until_offloaded(&mut broker.client(), topic, 0, 7);
+        // ListOffsets shows the local log start before the files are gone, and a kill in between brings them back.
+        wait_until("the segments are deleted", || segments(&broker.data(), topic) == [7, 8, 9]);
         bucket.wait_for_upload(topic, 9);
     }
     broker.kill();
