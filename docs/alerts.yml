@@ -75,7 +75,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has set aside records that its leaders do not have"
           description: >-
-            Acknowledged records may be lost for consumers. The broker's log names the folders, which end in -truncated-stray. Read them
+            Acknowledged records may be lost for consumers. The broker's log names the directories, which end in -truncated-stray. Read them
             with `klamm log cat`, then remove them. See "Records that were set aside" in docs/operations/durability.md.
       - alert: KlammDiskGone
         expr: kafka_log_logmanager_offlinelogdirectorycount > 0

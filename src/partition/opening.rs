@@ -212,7 +212,7 @@ fn report_kept(topic_partition: &TopicPartition, kept: Result<Option<PathBuf>, s
         Ok(Some(path)) => warn!(
             %topic, %partition, path = %path.display(),
             "partition was reassigned to other brokers; set the local replica aside, because they may lack its records after an unclean \
-             election, or too few of them are in sync. Compare it with the topic by `klamm log cat`, then remove the folder"
+             election, or too few of them are in sync. Compare it with the topic by `klamm log cat`, then remove the directory"
         ),
         Err(error) => error!(%topic, %partition, %error, "could not set aside the replica of a reassigned partition"),
     }

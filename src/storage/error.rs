@@ -59,7 +59,7 @@ pub enum Error {
     },
     /// The metadata log is damaged in a way that no crash explains.
     #[error(
-        "the metadata log {} is damaged at byte {position}: {what}. Nothing was changed. Restore its complete folder from a backup",
+        "the metadata log {} is damaged at byte {position}: {what}. Nothing was changed. Restore its complete directory from a backup",
         path.display()
     )]
     MetadataDamaged {
@@ -72,7 +72,7 @@ pub enum Error {
     },
     /// The metadata log is not where the settings say.
     #[error(
-        "the metadata log is in {}, but the settings expect it in {}. Correct metadata.log.dir, or move the folder __cluster_metadata-0 \
+        "the metadata log is in {}, but the settings expect it in {}. Correct metadata.log.dir, or move the directory __cluster_metadata-0 \
          there. Nothing was changed",
         found.display(),
         configured.display()

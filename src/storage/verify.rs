@@ -141,7 +141,7 @@ impl Verifier {
             for topic_partition in missing {
                 // The lines of a deleted topic stay until the checkpoints are written again.
                 let severity = Severity::after_stop(self.last_stop);
-                reporter.report(Finding::new(severity, Path::new(name), format!("{topic_partition} has no folder")));
+                reporter.report(Finding::new(severity, Path::new(name), format!("{topic_partition} has no directory")));
             }
         }
         self.compare_topic_ids(&mut reporter);

@@ -295,7 +295,7 @@ fn assert_rejected(data: &Path, sentence: &str) {
 fn invalid_directories_are_rejected_and_left_unchanged() {
     let (_folder, data) = copy_of_kafkas_directory();
     std::fs::remove_dir_all(data.join("codecs-0")).unwrap();
-    assert_rejected(&data, "codecs-0 has no folder here");
+    assert_rejected(&data, "codecs-0 has no directory here");
 
     let (_folder, data) = copy_of_kafkas_directory();
     std::fs::create_dir(data.join("other-0")).unwrap();

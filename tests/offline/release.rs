@@ -29,7 +29,7 @@ fn release_rejects_unsuitable_directories_and_leaves_them_unchanged() {
     broker.stop();
     let partition = data.join(format!("{}-1", topic.name.as_str()));
     std::fs::rename(&partition, data.join("renamed")).expect("the directory can be renamed");
-    assert_rejected(&data, "-1 has no folder here");
+    assert_rejected(&data, "-1 has no directory here");
     std::fs::rename(data.join("renamed"), &partition).expect("the directory can be renamed");
     let kafkas = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/kafka-directory/meta.properties");
     let ours = std::fs::read(data.join("meta.properties")).expect("the file can be read");

@@ -65,7 +65,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
         recovery.apply(Clock::system().now()).map_err(failed(path))?;
         println!(
             "node {node_id} is the only voter. Start it, then the other controllers. If one of them still has partitions, move only \
-             the folder __cluster_metadata-0 out of its data directory; the others start with empty ones"
+             the directory __cluster_metadata-0 out of its data directory; the others start with empty ones"
         );
         println!("{}", super::elect::AFTER_LOSS);
     }

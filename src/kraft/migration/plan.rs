@@ -89,7 +89,7 @@ fn check_directories(
     for topic in image.topics() {
         let all = (0..).map(PartitionIndex).take(topic.partitions.len());
         refused.extend(all.filter(|index| !known.contains(&(Some(topic.id), *index))).map(|index| {
-            format!("{}-{index} has no folder here: a directory of log.dirs alone cannot be taken over", topic.name)
+            format!("{}-{index} has no directory here: a directory of log.dirs alone cannot be taken over", topic.name)
         }));
     }
     for partition in &found {

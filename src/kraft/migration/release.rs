@@ -110,7 +110,7 @@ pub(super) fn inspect(directory: &StoppedDirectory) -> Result<(Option<ClusterIma
             let partition = TopicPartition { topic: name, partition: index };
             partitions += 1;
             if !found.contains(&(Some(topic.id), partition.clone())) {
-                missing.push(format!("{partition} has no folder here, or one of another topic"));
+                missing.push(format!("{partition} has no directory here, or one of another topic"));
             }
         }
     }

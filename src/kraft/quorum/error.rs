@@ -16,7 +16,7 @@ pub enum Error {
     Replay(#[from] ReplayError),
     /// The log has a batch that no quorum of Klamm has written.
     #[error(
-        "the record batch at offset {offset} of the metadata log was not written by Klamm. Restore the complete folder from a backup"
+        "the record batch at offset {offset} of the metadata log was not written by Klamm. Restore the complete directory from a backup"
     )]
     NoEntry {
         /// The offset of the batch.

@@ -91,7 +91,7 @@ impl Maintenance {
         due.iter().for_each(|path| evict_directory_from_page_cache(path));
         match self.partitions.directory.lock().as_ref().map(|directory| directory.delete_due(now)) {
             Some(Ok(at)) => next.extend(at),
-            Some(Err(e)) => error!(error = %e, "could not delete the folder of a removed partition"),
+            Some(Err(e)) => error!(error = %e, "could not delete the directory of a removed partition"),
             None => {}
         }
         let wait = |at: &TimestampMs| u64::try_from(at.0.saturating_sub(now.0)).unwrap_or(0);

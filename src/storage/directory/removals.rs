@@ -114,8 +114,8 @@ impl DataDirectory {
         let TopicPartition { topic, partition } = &found.topic_partition;
         warn!(
             %topic, %partition, path = %renamed.display(),
-            "renamed the folder of a partition that the metadata does not assign to this broker. If its topic was deleted, remove the \
-             folder. If it was moved after an unclean election, or the metadata was restored, this may be the only copy of records: \
+            "renamed the directory of a partition that the metadata does not assign to this broker. If its topic was deleted, remove the \
+             directory. If it was moved after an unclean election, or the metadata was restored, this may be the only copy of records: \
              read them with `klamm log cat` first"
         );
         Ok(())
@@ -152,7 +152,7 @@ impl DataDirectory {
     pub(super) fn remove_leftovers(&self) -> Result<(), Error> {
         for name in partition_directory::directories(&self.path)?.iter().filter(|name| name.ends_with(DELETE)) {
             let path = self.path.join(name);
-            info!(path = %path.display(), "removing the folder of a deleted partition");
+            info!(path = %path.display(), "removing the directory of a deleted partition");
             self.shared.disk.remove_folder(&path).map_err(Error::io("remove", &path))?;
         }
         Ok(())

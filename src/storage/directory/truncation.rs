@@ -229,20 +229,20 @@ fn report_set_aside(log: &Log, offset: Offset, aside: &Path, suffix: &str) -> u6
         warn!(
             %topic, %partition, %offset, %log_end, %path,
             "set aside records that were not replicated before a failover. Only producers with acks=1 can have seen them acknowledged; \
-             remove the folder unless you need those"
+             remove the directory unless you need those"
         );
         return 0;
     }
     if offset < high_watermark {
         warn!(
             %topic, %partition, %offset, %high_watermark, %log_end, %path,
-            "set aside committed records that the leader does not have. Read them with `klamm log cat`, then remove the folder"
+            "set aside committed records that the leader does not have. Read them with `klamm log cat`, then remove the directory"
         );
     } else {
         warn!(
             %topic, %partition, %offset, %high_watermark, %log_end, %path,
             "set aside records that the leader does not have; they may have been committed. Read them with `klamm log cat`, then \
-             remove the folder"
+             remove the directory"
         );
     }
     u64::try_from(log_end.0 - offset.0).unwrap_or(0)

@@ -171,7 +171,7 @@ fn advice(cause: &Cause) -> String {
         }
         Cause::Broker(id, BrokerFault::LogFailed) => format!(
             "Check the log of broker {id}, and its disk. A damaged replica does not catch up: if another replica leads, stop the \
-             broker, move the partition's folder out of its data directory, and start it."
+             broker, move the partition's directory out of its data directory, and start it."
         ),
         Cause::Broker(id, BrokerFault::OtherCluster(_)) => format!("Correct advertised.listeners of broker {id}. If they are right, that node has founded a second cluster: stop it."),
         Cause::Broker(id, BrokerFault::Fenced | BrokerFault::CutOff) => {

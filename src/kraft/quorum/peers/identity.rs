@@ -16,7 +16,7 @@ use tokio::time::timeout;
 
 /// How a node continues whose metadata log cannot take part in the quorum.
 pub(super) const START_AGAIN: &str =
-    "To let it join again with its partitions, move the folder __cluster_metadata-0 out of its data directory";
+    "To let it join again with its partitions, move the directory __cluster_metadata-0 out of its data directory";
 
 /// Why a controller does not take part in the quorum.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -48,7 +48,7 @@ pub(in crate::kraft::quorum) enum Rejection {
     Replaced(BrokerId),
     #[error(
         "this node is no longer a controller of its cluster, which `klamm cluster recover` has continued without it (reported by node \
-         {0}). {START_AGAIN}. If the recovery was a mistake, keep that folder, and undo the recovery (docs/operations/recovery.md)"
+         {0}). {START_AGAIN}. If the recovery was a mistake, keep that directory, and undo the recovery (docs/operations/recovery.md)"
     )]
     Recovered(BrokerId),
     #[error(

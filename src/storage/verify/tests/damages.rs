@@ -191,11 +191,11 @@ fn checkpoints_outside_of_the_log_are_reported() {
         line(recovery, "orders 0 24"),
         &["recovery-point-offset-checkpoint: orders-0: the recovery point, 24, is"],
     );
-    expect(End::Clean, line(recovery, "other 0 1"), &["recovery-point-offset-checkpoint: other-0 has no folder"]);
+    expect(End::Clean, line(recovery, "other 0 1"), &["recovery-point-offset-checkpoint: other-0 has no directory"]);
     expect(
         End::Killed,
         line(recovery, "other 0 1"),
-        &["note: recovery-point-offset-checkpoint: other-0 has no folder"],
+        &["note: recovery-point-offset-checkpoint: other-0 has no directory"],
     );
     expect(End::Clean, line(recovery, "orders 0"), &["recovery-point-offset-checkpoint: unexpected line 'orders 0'"]);
     let high = "replication-offset-checkpoint";
