@@ -16,7 +16,7 @@ from confluent_kafka.admin import NewTopic
 from confluent_kafka_base import admin, consumer, now_ms, producer
 from selenium.webdriver import ActionChains
 
-DOCS = pathlib.Path(__file__).parents[2] / "docs" / "guide"
+DOCS = pathlib.Path(__file__).parents[3] / "docs" / "guide"
 SECONDS = int(os.environ.get("KLAMM_TEST_SECONDS", "930"))
 HOUR_MS = 3600000
 TOPICS = {"orders": 3, "payments": 3, "page-views": 6, "shipments": 2, "customers": 3, "orders.dead-letters": 1}
