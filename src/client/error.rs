@@ -180,7 +180,9 @@ fn hint(code: i16) -> Option<&'static str> {
         CoordinatorLoadInProgress | CoordinatorNotAvailable | NotCoordinator => {
             "The coordinator is starting or moving to another broker: try again"
         }
-        InvalidTopicException => "A name has up to 249 letters, digits, dots, hyphens and underscores",
+        InvalidTopicException => {
+            "A name has up to 249 letters, digits, dots, hyphens and underscores, and internal topics are read-only"
+        }
         NotEnoughReplicas | NotEnoughReplicasAfterAppend => "To find the missing replicas, run `klamm cluster health`",
         TopicAuthorizationFailed
         | GroupAuthorizationFailed

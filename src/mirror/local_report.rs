@@ -103,7 +103,10 @@ fn stored(local: &LocalCluster, LocalTopic { topic, mirrored }: &LocalTopic) -> 
     };
     let problem = (state == TopicState::Stopped).then(|| {
         let cause = mirrored.stop_cause.as_deref().unwrap_or("it was stopped by hand");
-        format!("{cause}. Keep this copy with `klamm mirror promote --force`, or discard it with `klamm mirror reset`")
+        format!(
+            "{cause}. Keep this copy with `klamm mirror promote --force`. Or discard it: with `klamm mirror reset` if the source has the \
+             topic, and otherwise with `klamm topic delete`"
+        )
     });
     TopicReport {
         name: topic.name.to_string(),

@@ -195,8 +195,8 @@ fn cost(overview: &Overview, moves: &[Move], throttle: ByteSize) -> String {
     };
     let seconds = overview.brokers.keys().map(traffic).max().unwrap_or(0).div_ceil(throttle.0);
     format!(
-        "{} partitions move, and all get their preferred leaders. Copying {} at {}/s takes about {}.",
-        moves.len(),
+        "This moves {}, and gives all their preferred leaders. Copying {} at {}/s takes about {}.",
+        plural(moves.len(), "partition"),
         ByteSize(moves.iter().map(|one| one.bytes).sum()).display().si(),
         throttle.display().si(),
         humantime::format_duration(Duration::from_secs(seconds))

@@ -43,7 +43,7 @@ const LEFT_OUT: &str = "the records there are left out";
 /// Arguments of `klamm consume`.
 #[derive(Args, Clone, Debug)]
 #[command(
-    after_help = "POSITION is start, end, an offset, -10 (the last ten), 10:15, @2026-12-24T18:30 or '@15min ago'.
+    after_help = "POSITION is start, end, an offset, -10 (the last ten), or a time: 10:15, @2026-12-24T18:30, '@15min ago'.
 Times are in UTC. A group starts there only in partitions without a committed offset.
 
 A pipe gets the values. A terminal gets time, partition:offset, key and value.

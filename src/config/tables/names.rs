@@ -15,6 +15,9 @@ const CONFLUENT_PREFIX: &str = "confluent.";
 
 const ZOOKEEPER_PREFIX: &str = "zookeeper.";
 
+/// What Bitnami's variables for users turn into. The most similar setting would make them super users.
+const BITNAMI_USERS: &[&str] = &["client.users", "client.passwords", "controller.user", "inter.broker.user"];
+
 /// Settings that Kafka has removed, and their replacements.
 const OLD_ADDRESSES: &[(&str, &str)] = &[
     ("advertised.host.name", "advertised.listeners=PLAINTEXT://HOST:PORT"),
@@ -111,6 +114,9 @@ pub(in crate::config) fn unknown_kafka_name(name: &str) -> String {
     }
     if name.starts_with(ZOOKEEPER_PREFIX) {
         return format!("'{name}' was removed from Kafka with ZooKeeper: leave it out");
+    }
+    if BITNAMI_USERS.contains(&name) {
+        return format!("'{name}' belongs to Bitnami's image: docs/operations/security.md shows how to add users");
     }
     if CLIENT_SETTINGS.contains(&name) {
         return format!("'{name}' is a client setting: leave it out");

@@ -387,6 +387,12 @@ fn unknown_variables_for_single_listeners_cause_warnings() {
     }
 }
 
+#[test]
+fn bitnamis_users_are_not_suggested_as_super_users() {
+    let warnings = warnings(&in_environment(&[("KAFKA_CLIENT_USERS", "shop")], &Flags::default()).unwrap());
+    assert!(warnings.len() == 1 && warnings[0].contains("Bitnami's image"), "{warnings:?}");
+}
+
 /// What Docker Compose files and Testcontainers set for a single node.
 #[test]
 fn variables_of_common_container_setups_work() {

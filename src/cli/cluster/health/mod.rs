@@ -163,8 +163,8 @@ fn advice(cause: &Cause) -> String {
     match cause {
         Cause::Broker(id, BrokerFault::Down(_)) => format!(
             "Start broker {id}, or check its address. If its disk is lost, start it with an empty data directory. If it is gone \
-             for good, run `klamm cluster rebalance --drain {id}` and `klamm cluster unregister {id}`. If it was a voter, also run \
-             `klamm cluster remove-controller {id}`."
+             for good, run `klamm cluster rebalance --drain {id}`, then `klamm cluster remove-controller {id}` if it was a voter, \
+             and `klamm cluster unregister {id}`."
         ),
         Cause::Broker(id, BrokerFault::Waiting) => {
             format!("Leave broker {id} running. If it does not respond when a controller is active, check its log.")
