@@ -1,6 +1,7 @@
 //! Checks facts in the README and `docs/` against the code.
 //!
-//! * Every relative link leads to an existing file or directory.
+//! * Every relative link leads to an existing file or directory, and to an existing heading.
+//! * Every row of a table is one line.
 //! * Every flag of `klamm` is in the help of one of its commands.
 //! * Every environment variable of Klamm is read somewhere in `src` or `tests`.
 //! * Every quoted setting is one of Kafka's.
@@ -230,6 +231,33 @@ fn every_relative_link_leads_to_an_existing_file() {
         }
     }
     assert!(broken.is_empty(), "\n{}", broken.join("\n"));
+}
+
+#[test]
+fn every_link_into_a_page_leads_to_a_heading() {
+    let broken_links = |document: &Document| {
+        let is_broken = |link: &String| {
+            let Some((page, wanted)) = link.split_once('#') else { return false };
+            let own = root().join(&document.path);
+            let text = std::fs::read_to_string(if page.is_empty() { own } else { own.with_file_name(page) });
+            !text.unwrap_or_default().lines().any(|line| line.starts_with('#') && anchor(line) == wanted)
+        };
+        links(document).into_iter().filter(is_broken).collect()
+    };
+    assert_nothing(unknown(broken_links, |_| false));
+}
+
+/// The name that GitHub gives a heading.
+fn anchor(heading: &str) -> String {
+    let title = heading.trim_start_matches('#').trim().to_lowercase().replace(' ', "-");
+    title.chars().filter(|c| c.is_alphanumeric() || "-_".contains(*c)).collect()
+}
+
+#[test]
+fn no_row_of_a_table_is_wrapped() {
+    let rows =
+        |document: &Document| document.text.lines().filter(|line| line.starts_with('|')).map(String::from).collect();
+    assert_nothing(unknown(rows, |row| row.ends_with('|')));
 }
 
 fn links(document: &Document) -> Vec<String> {
