@@ -26,6 +26,8 @@ const SETTLES_IN: Duration = Duration::from_secs(10);
 /// Includes two checks of the ISRs.
 const IDLE: Duration = Duration::from_secs(30);
 const WRITES_EVERY: Duration = Duration::from_millis(5);
+/// Apache Kafka needs minutes for these already, and keeps a file open for each.
+const KAFKA_PARTITIONS_MAX: usize = 1000;
 
 pub const ROWS: &[Row] = &[
     once(
@@ -63,15 +65,13 @@ const fn life(bounds: &'static [Bound]) -> [Figure; 7] {
     ]
 }
 
-/// Apache Kafka keeps a file open for each partition, so it is left out if it would run out of descriptors.
 fn in_new_cluster(
     bench: &Bench,
     of: &Peer,
     count: usize,
     action: fn(&mut Peer, usize) -> Result<Vec<f64>>,
 ) -> Result<Vec<f64>> {
-    let descriptors = rustix::process::getrlimit(rustix::process::Resource::Nofile).maximum.unwrap_or(u64::MAX);
-    if of.name != KLAMM && (of.name != KAFKA || count as u64 + 1000 > descriptors) {
+    if of.name != KLAMM && (of.name != KAFKA || count > KAFKA_PARTITIONS_MAX) {
         return Ok(Vec::new());
     }
     let folder = tempfile::tempdir_in(bench.root())?;
