@@ -169,7 +169,7 @@ impl Copying<'_> {
         for Opened { name, file, .. } in &files {
             let path = from.join(name);
             let length = match segment::parse_file_name(name, segment::LOG) {
-                Some(base) if Some(base) == active => end_of_batches(file, &path)?,
+                Some(base) if Some(base) == active => end_of_batches(file, &path, length_of(file, &path)?)?,
                 _ => u64::MAX,
             };
             let target = to.join(name);
@@ -221,26 +221,36 @@ fn is_unchanged(directory: &Path, names: &[String], files: &[Opened]) -> Result<
 
 /// The end of the last whole batch. After it there is preallocated space, or a batch that is being stored. If the log is damaged, the whole
 /// file is copied.
-fn end_of_batches(file: &File, path: &Path) -> Result<u64, Error> {
-    let (mut end, mut damaged_at) = (0, None);
+fn end_of_batches(file: &File, path: &Path, mut length: u64) -> Result<u64, Error> {
     loop {
-        let length = file.metadata().map_err(Error::io("inspect", path))?.len();
-        let mut headers = Headers::new(file, None, end, length);
-        let broken = loop {
-            match headers.next() {
-                Ok(Some((position, batch))) => end = position + u64::from(batch.size_bytes),
-                Ok(None) => return Ok(end),
-                Err(Fault::Broken { position, .. }) => break position,
-                Err(fault @ Fault::Io(_)) => return Err(fault.at(path)),
-            }
-        };
-        match tail::inspect(file, broken, length).map_err(Error::io("read", path))? {
-            Tail::Zeros | Tail::Incomplete => return Ok(end),
-            Tail::Damaged { .. } if damaged_at == Some(broken) => return Ok(u64::MAX),
-            // The batch may have been completed between reading the headers and the tail. Try again once.
-            Tail::Damaged { .. } => damaged_at = Some(broken),
+        match end_within(file, path, length) {
+            // The broker has rolled the segment meanwhile, and removed its preallocated space.
+            Err(_) if length_of(file, path)? < length => length = length_of(file, path)?,
+            result => return result,
         }
     }
+}
+
+fn length_of(file: &File, path: &Path) -> Result<u64, Error> {
+    Ok(file.metadata().map_err(Error::io("inspect", path))?.len())
+}
+
+fn end_within(file: &File, path: &Path, length: u64) -> Result<u64, Error> {
+    let last_batch_from = |start| {
+        let (mut headers, mut last) = (Headers::new(file, None, start, length), start..start);
+        loop {
+            match headers.next() {
+                Ok(Some((position, batch))) => last = position..position + u64::from(batch.size_bytes),
+                Ok(None) | Err(Fault::Broken { .. }) => return Ok(last),
+                Err(fault @ Fault::Io(_)) => return Err(fault.at(path)),
+            }
+        }
+    };
+    let last = last_batch_from(0)?;
+    let tail = tail::inspect(file, last.end, length).map_err(Error::io("read", path))?;
+    // Batches that were stored meanwhile look like damage. They are left out, or the backup would follow a busy producer.
+    let is_damaged = matches!(tail, Tail::Damaged { .. }) && last_batch_from(last.start)? == last;
+    Ok(if is_damaged { u64::MAX } else { last.end })
 }
 
 /// The checkpoint files of the original directory. They are read again when one was replaced.
@@ -268,7 +278,28 @@ impl CheckpointCache {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::record::BatchBuilder;
     use crate::storage::DataDirectory;
+    use crate::system::FileExt;
+    use crate::types::{Offset, TimestampMs};
+
+    #[test]
+    fn a_segment_may_shrink_while_it_is_read_and_a_damaged_one_is_copied_whole() {
+        let (file, path) = (tempfile::tempfile().unwrap(), Path::new("0.log"));
+        let mut builder = BatchBuilder::new(Offset(0));
+        builder.append(TimestampMs(1), None, Some(b"value"), &[]);
+        let batch = builder.build();
+        file.write_all_at(&batch, 0).unwrap();
+        assert!(end_within(&file, path, 1 << 20).is_err());
+        assert_eq!(end_of_batches(&file, path, 1 << 20).unwrap(), batch.len() as u64);
+
+        file.set_len(1 << 20).unwrap();
+        // After a gap, and with an offset that does not follow.
+        for position in [4096, batch.len() as u64] {
+            file.write_all_at(&batch, position).unwrap();
+            assert_eq!(end_of_batches(&file, path, 1 << 20).unwrap(), u64::MAX);
+        }
+    }
 
     #[test]
     fn a_backup_needs_a_directory_of_its_own_and_a_refused_one_changes_nothing() {
