@@ -34,6 +34,7 @@ use std::fs;
 use std::io::{self, Write};
 use std::net::TcpStream;
 use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 /// Makes a copied data directory pass for the original, last used since the machine booted. `klamm.boot` contains its own inode number,
@@ -45,6 +46,15 @@ pub fn mark_as_original(data: &Path) {
         |(i, line): (usize, &str)| if i == 2 { line.split(' ').next().unwrap_or_default() } else { line }.to_owned();
     let lines: Vec<String> = text.lines().enumerate().map(whole).collect();
     fs::write(&path, lines.join("\n") + "\n").expect("the file can be written");
+}
+
+/// Sets a flag when it is dropped. Without it, a test that fails in a scope of threads would wait for them for ever.
+pub struct StopOnDrop<'a>(pub &'a AtomicBool);
+
+impl Drop for StopOnDrop<'_> {
+    fn drop(&mut self) {
+        self.0.store(true, Ordering::Relaxed);
+    }
 }
 
 /// The whole response to `/readyz` at this address.

@@ -1,9 +1,10 @@
 //! `kill -9` of Klamm's controller before changes of its files, with a broker of Apache Kafka.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::AtomicBool;
 
 use crate::controller::failpoint::{create_topics, kill_at_each_change, wait_until_all_are_led};
 use crate::external::apache_kafka::{ApacheKafka, CLUSTER_ID};
+use crate::support::StopOnDrop;
 use crate::support::cluster::CONTROLLER;
 use crate::support::files::memory_directory;
 use crate::support::nodes::{quick_cluster, replicated, wait_until_in_sync};
@@ -22,9 +23,10 @@ fn a_broker_of_apache_kafka_continues_if_the_controller_is_killed_during_changes
     controller.kill();
     let is_over = AtomicBool::new(false);
     let created = std::thread::scope(|scope| {
+        let running = StopOnDrop(&is_over);
         let creating = scope.spawn(|| create_topics(&ours, &is_over));
         kill_at_each_change(data, &address, 5);
-        is_over.store(true, Ordering::Relaxed);
+        drop(running);
         controller.restart();
         creating.join().expect("topics can be created")
     });

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use crate::connections::{call, connect, raise_descriptor_limit};
+use crate::support::StopOnDrop;
 use crate::support::batch::Batch;
 use crate::support::broker::Broker;
 use crate::support::raw::Client;
@@ -39,6 +40,7 @@ fn silent_and_slow_connections_do_not_slow_a_healthy_client() {
     let frame = client.frame(&crate::support::requests::metadata_request(&[&topic.name]), 12);
     let stop = AtomicBool::new(false);
     let among = std::thread::scope(|scope| {
+        let running = StopOnDrop(&stop);
         scope.spawn(|| {
             for byte in frame.iter().cycle() {
                 if stop.load(Ordering::Relaxed) {
@@ -49,7 +51,7 @@ fn silent_and_slow_connections_do_not_slow_a_healthy_client() {
             }
         });
         let among = latencies(&mut client, &topic, 300, 300);
-        stop.store(true, Ordering::Relaxed);
+        drop(running);
         among
     });
     print("among 250", &among);

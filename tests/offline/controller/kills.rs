@@ -1,9 +1,10 @@
 //! `kill -9` of the controller before each change of its files, one after the other: during its start, and while topics are created. The
 //! brokers continue, and nothing that was acknowledged is lost.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::AtomicBool;
 
 use crate::controller::failpoint::{CHANGES_WHILE_RUNNING, create_topics, kill_at_each_change, wait_until_all_are_led};
+use crate::support::StopOnDrop;
 use crate::support::cluster::CONTROLLER;
 use crate::support::nodes::{partitions, quick_cluster, replicated, wait_until_in_sync, write};
 use crate::support::raw::Client;
@@ -22,10 +23,11 @@ fn brokers_continue_and_no_metadata_is_lost_if_the_controller_is_killed_at_any_c
     controller.kill();
     let is_over = AtomicBool::new(false);
     let (kills, created) = std::thread::scope(|scope| {
+        let running = StopOnDrop(&is_over);
         let creating = scope.spawn(|| create_topics(one, &is_over));
         let kills = kill_at_each_change(data, &address, 1);
         write(&[one, two, three], &topic, "without a controller");
-        is_over.store(true, Ordering::Relaxed);
+        drop(running);
         controller.restart();
         (kills, creating.join().expect("topics can be created"))
     });

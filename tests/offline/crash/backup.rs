@@ -14,6 +14,7 @@ use kafka_protocol::messages::{
 use tempfile::TempDir;
 
 use super::{entries_of, wait_until};
+use crate::support::StopOnDrop;
 use crate::support::batch::{Batch, Record, TRANSACTIONAL};
 use crate::support::broker::{self, Broker};
 use crate::support::files::directory::{LATEST, offset, records};
@@ -73,6 +74,7 @@ fn copied_while_written(settings: &[&str], make: impl Fn(&Path, &Path)) -> (Temp
         .collect();
     let (stop, directory) = (AtomicBool::new(false), tempfile::tempdir().expect("a temporary directory can be made"));
     let before = std::thread::scope(|scope| {
+        let running = StopOnDrop(&stop);
         for (writer, group) in &writers {
             let (address, stop) = (broker.address(), &stop);
             scope.spawn(move || writer.run(address, group, stop));
@@ -81,7 +83,7 @@ fn copied_while_written(settings: &[&str], make: impl Fn(&Path, &Path)) -> (Temp
         wait_until("segments are rolled", || writers.iter().all(|writer| count(writer) > 150));
         let before: Vec<i64> = writers.iter().map(count).collect();
         make(&broker.data(), &directory.path().join("data"));
-        stop.store(true, Ordering::Relaxed);
+        drop(running);
         before
     });
     (directory, writers.into_iter().zip(before).map(|((writer, group), before)| (writer, group, before)).collect())

@@ -11,6 +11,7 @@ use kafka_protocol::messages::TransactionalId;
 
 use super::anomalies::{End, Transaction, View, anomalies};
 use super::{rounds, wait_until};
+use crate::support::StopOnDrop;
 use crate::support::batch::{Batch, TRANSACTIONAL};
 use crate::support::broker::Broker;
 use crate::support::random::Random;
@@ -183,6 +184,7 @@ fn transactions_keep_the_total_through_kills_at_random_moments() {
         is_closing: AtomicBool::new(false),
     };
     let audits = std::thread::scope(|scope| {
+        let running = StopOnDrop(&bank.is_closing);
         for sender in 0..PRODUCERS {
             let random = Random::new(random.next(), 0);
             let bank = &bank;
@@ -202,7 +204,7 @@ fn transactions_keep_the_total_through_kills_at_random_moments() {
             broker.start_again_in_place();
         }
         std::thread::sleep(random.milliseconds(KILL_WITHIN_MS));
-        bank.is_closing.store(true, Ordering::Relaxed);
+        drop(running);
         auditing.join().expect("all audits succeed")
     });
     let history = bank.history.lock().unwrap();

@@ -14,6 +14,7 @@ use parking_lot::Mutex;
 
 use super::verify::expect_no_problem;
 use super::{rounds, wait_until};
+use crate::support::StopOnDrop;
 use crate::support::broker::Broker;
 use crate::support::group_member::{GroupMember, HEARTBEAT};
 use crate::support::random::Random;
@@ -174,12 +175,13 @@ fn consumer_groups_continue_after_kills_at_random_moments() {
     let is_stable = || workload.partitions.lock().values().all(|progress| progress.member.is_some());
     let (begun, is_over) = (Instant::now(), AtomicBool::new(false));
     std::thread::scope(|scope| {
+        let running = StopOnDrop(&is_over);
         for member in &mut members {
             let (workload, address, is_over) = (&workload, &address, &is_over);
             scope.spawn(move || workload.run(member, address, || is_over.load(Relaxed)));
         }
         wait_until("each partition has a consumer", is_stable);
-        is_over.store(true, Relaxed);
+        drop(running);
     });
     assert!(begun.elapsed() < STABLE_WITHIN, "the group was stable only after {:?}", begun.elapsed());
     let acknowledged: i64 = workload.partitions.lock().values().map(|progress| progress.acknowledged).sum();

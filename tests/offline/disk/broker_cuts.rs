@@ -12,6 +12,7 @@ use super::broker::{InProcess, config};
 use super::image::{self, Crash};
 use super::recorder::{Event, Recorder};
 use super::{memory_directory, rounds};
+use crate::support::StopOnDrop;
 use crate::support::batch::Batch;
 use crate::support::random::{Random, seed};
 use crate::support::raw::Client;
@@ -84,6 +85,7 @@ fn run_workload(
         // A concurrent consumer: records that it receives must survive.
         let (is_over, seen) = (AtomicBool::new(false), AtomicI64::new(0));
         std::thread::scope(|scope| {
+            let running = StopOnDrop(&is_over);
             let reader = scope.spawn(|| {
                 let mut reader = Client::connect(broker.address());
                 let mut readable = Vec::new();
@@ -102,7 +104,7 @@ fn run_workload(
                 assert_eq!((answer.error_code, answer.base_offset), (0, offset as i64));
                 history.acknowledged.push((value, recorder.count()));
             }
-            is_over.store(true, Ordering::Relaxed);
+            drop(running);
             history.readable.extend(reader.join().expect("the consumer does not fail"));
         });
     }

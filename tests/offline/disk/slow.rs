@@ -10,6 +10,7 @@ use std::time::Duration;
 use klamm::internal::runtime::{Change, Disk, DiskWatcher};
 
 use super::broker::{InProcess, config};
+use crate::support::StopOnDrop;
 use crate::support::batch::Batch;
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, fetch, metadata_request, produce, produce_request};
@@ -59,6 +60,7 @@ fn writes_that_take_50_ms_delay_neither_metadata_nor_fetches_of_other_partitions
 
     let is_over = AtomicBool::new(false);
     std::thread::scope(|scope| {
+        let running = StopOnDrop(&is_over);
         for _ in 0..PRODUCERS {
             scope.spawn(|| {
                 let mut client = Client::connect(broker.address());
@@ -75,7 +77,7 @@ fn writes_that_take_50_ms_delay_neither_metadata_nor_fetches_of_other_partitions
         });
         watcher.must_hold.store(true, Ordering::SeqCst);
         wait_until("a write is held", || watcher.is_holding.load(Ordering::SeqCst));
-        is_over.store(true, Ordering::Relaxed);
+        drop(running);
         for _ in 0..REQUESTS {
             client.call(&metadata_request(&[&quick.name]), 12);
             assert_eq!(fetch(&mut client, 12, &quick, 0, 0).high_watermark, 1);

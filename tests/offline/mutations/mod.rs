@@ -19,6 +19,7 @@ use std::net::{Shutdown, TcpStream};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use crate::support::StopOnDrop;
 use crate::support::broker::Broker;
 use crate::support::random::{Random, seed};
 use crate::support::raw::Client;
@@ -71,7 +72,7 @@ fn damaged_requests_close_only_their_connections() {
     let process_id = broker.process_id();
 
     let (acknowledged, before, after) = std::thread::scope(|scope| {
-        let stops = StopsWhenDropped(&stop);
+        let stops = StopOnDrop(&stop);
         let healthy = scope.spawn(|| healthy::produce_until(&stop, &address, &own));
         for sender in 0..SENDERS {
             let (mut random, address, victim, stop, sent) =
@@ -112,14 +113,6 @@ fn damaged_requests_close_only_their_connections() {
     broker.kill_and_restart(&[]);
     healthy::expect_all(&acknowledged, broker.address(), &own);
     assert!(broker.stop().0.success());
-}
-
-struct StopsWhenDropped<'a>(&'a AtomicBool);
-
-impl Drop for StopsWhenDropped<'_> {
-    fn drop(&mut self) {
-        self.0.store(true, Ordering::Relaxed);
-    }
 }
 
 fn print_growth(before: &Memory, after: &Memory) {

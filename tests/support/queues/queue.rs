@@ -10,6 +10,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use kafka_protocol::messages::FindCoordinatorRequest;
 
 use super::share_session::{ACCEPT, Acquired, ShareSession, VERSION, acquired, settings_request, start_request};
+use crate::support::StopOnDrop;
 use crate::support::batch::{self, Batch};
 use crate::support::random::Random;
 use crate::support::raw::Client;
@@ -117,7 +118,7 @@ impl Queue<'_> {
         let (ledger, stops) = (Mutex::new(Ledger::default()), [AtomicBool::new(false), AtomicBool::new(false)]);
         let read = || ledger.lock().expect("no client panics");
         std::thread::scope(|scope| {
-            let _stop = StopOnDrop(&stops);
+            let _stop = Vec::from_iter(stops.iter().map(StopOnDrop));
             let (ledger, [stop_producer, stop_members]) = (&ledger, &stops);
             let producer = scope
                 .spawn(move || repeat(stop_producer, seed, 0, |random| self.produce(ledger, stop_producer, random)));
@@ -264,15 +265,6 @@ fn repeat(stop: &AtomicBool, seed: u64, stream: u64, work: impl Fn(&mut Random) 
     while !stop.load(Ordering::Relaxed) {
         work(random);
         std::thread::sleep(RETRY_PAUSE);
-    }
-}
-
-/// Stops the clients, also when the test fails.
-struct StopOnDrop<'a>(&'a [AtomicBool]);
-
-impl Drop for StopOnDrop<'_> {
-    fn drop(&mut self) {
-        self.0.iter().for_each(|stop| stop.store(true, Ordering::Relaxed));
     }
 }
 

@@ -10,6 +10,7 @@ use crate::failover::network::address;
 use crate::failover::nodes::klamm;
 use crate::failover::pauses::Writer;
 use crate::failover::{ONE_AT_A_TIME, ledger};
+use crate::support::StopOnDrop;
 use crate::support::batch::Batch;
 use crate::support::broker;
 use crate::support::cluster::Role;
@@ -113,9 +114,10 @@ fn p99_during(topic: &Topic, work: impl FnOnce()) -> Duration {
         times[times.len() * 99 / 100]
     };
     std::thread::scope(|scope| {
+        let running = StopOnDrop(&is_done);
         let writing = scope.spawn(write);
         work();
-        is_done.store(true, Relaxed);
+        drop(running);
         writing.join().expect("the writer does not panic")
     })
 }
