@@ -8,7 +8,7 @@ import random
 
 import harness
 
-# kafka-python needs four seconds of CPU time for this, and gets a tenth of a core beside the other suites.
+# kafka-python needs seconds of CPU time for this, and gets a tenth of a core beside the other suites.
 harness.CASE_SECONDS = 90
 
 SETTINGS = {"cleanup_policy": "compact", "segment_bytes": "1048576", "min_cleanable_dirty_ratio": "0.01"}
