@@ -22,7 +22,8 @@ use std::time::{Duration, Instant};
 
 const TOPIC: &str = "busy";
 const PACE: AppendSpeed = AppendSpeed { content: RECORD_1K, per_second: 200, time: Duration::from_secs(8) };
-const SETTLES_IN: Duration = Duration::from_secs(10);
+/// The first records are synced in the background, one log at a time, and the next checkpoint follows within a minute.
+const SETTLES_IN: Duration = Duration::from_secs(90);
 /// Includes two checks of the ISRs.
 const IDLE: Duration = Duration::from_secs(30);
 const WRITES_EVERY: Duration = Duration::from_millis(5);
