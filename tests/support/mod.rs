@@ -48,7 +48,7 @@ pub fn mark_as_original(data: &Path) {
     fs::write(&path, lines.join("\n") + "\n").expect("the file can be written");
 }
 
-/// Sets a flag when it is dropped. Without it, a test that fails in a scope of threads would wait for them for ever.
+/// Sets the stop flag on drop, so that a failing test does not hang waiting for its scoped threads.
 pub struct StopOnDrop<'a>(pub &'a AtomicBool);
 
 impl Drop for StopOnDrop<'_> {

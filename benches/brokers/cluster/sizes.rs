@@ -27,7 +27,7 @@ const SETTLES_IN: Duration = Duration::from_secs(90);
 /// Includes two checks of the ISRs.
 const IDLE: Duration = Duration::from_secs(30);
 const WRITES_EVERY: Duration = Duration::from_millis(5);
-/// Apache Kafka needs minutes for these already, and keeps a file open for each.
+/// Apache Kafka takes minutes even at this size, and keeps a file open per partition.
 const KAFKA_PARTITIONS_MAX: usize = 1000;
 
 pub const ROWS: &[Row] = &[

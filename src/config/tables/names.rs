@@ -15,7 +15,7 @@ const CONFLUENT_PREFIX: &str = "confluent.";
 
 const ZOOKEEPER_PREFIX: &str = "zookeeper.";
 
-/// What Bitnami's variables for users turn into. The most similar setting would make them super users.
+/// Setting names derived from Bitnami's user variables. Suggesting `super.users` for these would be dangerous.
 const BITNAMI_USERS: &[&str] = &["client.users", "client.passwords", "controller.user", "inter.broker.user"];
 
 /// Settings that Kafka has removed, and their replacements.

@@ -224,7 +224,7 @@ fn is_unchanged(directory: &Path, names: &[String], files: &[Opened]) -> Result<
 fn end_of_batches(file: &File, path: &Path, mut length: u64) -> Result<u64, Error> {
     loop {
         match end_within(file, path, length) {
-            // The broker has rolled the segment meanwhile, and removed its preallocated space.
+            // The broker rolled the segment during the scan and removed its preallocated space.
             Err(_) if length_of(file, path)? < length => length = length_of(file, path)?,
             result => return result,
         }
@@ -248,7 +248,7 @@ fn end_within(file: &File, path: &Path, length: u64) -> Result<u64, Error> {
     };
     let last = last_batch_from(0)?;
     let tail = tail::inspect(file, last.end, length).map_err(Error::io("read", path))?;
-    // Batches that were stored meanwhile look like damage. They are left out, or the backup would follow a busy producer.
+    // Batches appended during the scan look like damage. Leave them out, so that the backup does not chase a busy producer.
     let is_damaged = matches!(tail, Tail::Damaged { .. }) && last_batch_from(last.start)? == last;
     Ok(if is_damaged { u64::MAX } else { last.end })
 }
