@@ -195,7 +195,7 @@ fn cost(overview: &Overview, moves: &[Move], throttle: ByteSize) -> String {
     };
     let seconds = overview.brokers.keys().map(traffic).max().unwrap_or(0).div_ceil(throttle.0);
     format!(
-        "This moves {}, and gives all their preferred leaders. Copying {} at {}/s takes about {}.",
+        "This moves {}, and elects the preferred leader of every partition. Copying {} at {}/s takes about {}.",
         plural(moves.len(), "partition"),
         ByteSize(moves.iter().map(|one| one.bytes).sum()).display().si(),
         throttle.display().si(),

@@ -48,7 +48,8 @@ pub(in crate::kraft::quorum) enum Rejection {
     Replaced(BrokerId),
     #[error(
         "this node is no longer a controller of its cluster, which `klamm cluster recover` has continued without it (reported by node \
-         {0}). {START_AGAIN}. If the recovery was a mistake, keep that directory, and undo the recovery (docs/operations/recovery.md)"
+         {0}). {START_AGAIN}. If the recovery was a mistake, leave __cluster_metadata-0 in place, and undo the recovery \
+         (docs/operations/recovery.md)"
     )]
     Recovered(BrokerId),
     #[error(
