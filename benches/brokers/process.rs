@@ -54,12 +54,12 @@ pub const ROWS: &[Row] = &[
     row("start-clean", "the same, after a clean stop", &[start(&[Value(20.0)])], |b, p| {
         start_after(b, p, Before::Stopped(|_| Ok(())))
     }),
-    row("start-1000", "the same, with 1,000 partitions", &[start(&[Value(150.0)])], |b, p| {
+    row("start-1000", "start after a clean stop, with 1,000 partitions", &[start(&[Value(150.0)])], |b, p| {
         start_after(b, p, Before::Stopped(fill_partitions))
     }),
     once(
         "start-killed",
-        "the same, after kill -9 right after 2 GB were written to 1,000 partitions",
+        "start after kill -9, right after 2 GB were written to 1,000 partitions",
         &[start(&[])],
         |b, p| start_after(b, p, Before::Killed(|peer| fill_partitions_with(peer, BATCH_64K, 2_000_000_000))),
     ),

@@ -30,7 +30,12 @@ pub const ROWS: &[Row] = &[
         &figures(&[]),
         |b, p| produce_by_tool(b, p, 16_384),
     ),
-    with_tools("perf-producer-64k", "the same, batch.size=65536", &figures(&[]), |b, p| produce_by_tool(b, p, 65_536)),
+    with_tools(
+        "perf-producer-64k",
+        "kafka-producer-perf-test, 1,000-byte records, acks=all, batch.size=65536",
+        &figures(&[]),
+        |b, p| produce_by_tool(b, p, 65_536),
+    ),
     with_tools(
         "perf-consumer",
         "a Java consumer with an assigned partition, 1,000-byte records",

@@ -89,13 +89,13 @@ pub const ROWS: &[Row] = &[
     row("idempotent-16k", "16 KiB, idempotent", &[cost(CPU_PER_GB, &[OwnRatio("produce-16k", 1.1)])], |b, p| {
         b.produce_gb(p, &Load { idempotence: Idempotence::On, ..Load::single(BATCH_16K, 8) })
     }),
-    row("gzip", "about 64 KiB of gzip", &[cost(CPU_PER_GB, &[OwnRatio("produce-64k", 1.1)])], |b, p| {
+    row("gzip", "produce about 64 KiB of gzip", &[cost(CPU_PER_GB, &[OwnRatio("produce-64k", 1.1)])], |b, p| {
         b.produce_gb(p, &Load::single(compressed(Compression::Gzip), 8))
     }),
-    row("lz4", "about 64 KiB of lz4", &[cost(CPU_PER_GB, &[OwnRatio("produce-64k", 1.1)])], |b, p| {
+    row("lz4", "produce about 64 KiB of lz4", &[cost(CPU_PER_GB, &[OwnRatio("produce-64k", 1.1)])], |b, p| {
         b.produce_gb(p, &Load::single(compressed(Compression::Lz4), 8))
     }),
-    row("zstd", "about 64 KiB of zstd", &[cost(CPU_PER_GB, &[OwnRatio("produce-64k", 1.1)])], |b, p| {
+    row("zstd", "produce about 64 KiB of zstd", &[cost(CPU_PER_GB, &[OwnRatio("produce-64k", 1.1)])], |b, p| {
         b.produce_gb(p, &Load::single(compressed(Compression::Zstd), 8))
     }),
     row(
