@@ -4,7 +4,7 @@
 //! process that dies during a write leaves a part of one batch and nothing after it. A copy through a memory map may store the first and
 //! last bytes of a piece out of order. Missing bytes are therefore recognized by their zeros, wherever they are.
 
-use super::scan;
+use super::scan::{self, CRC_START, CrcReader};
 use crate::record::{BatchInfo, HEADER_BYTES};
 use crate::system::{FileExt, next_stored};
 use std::fs::File;
@@ -41,13 +41,19 @@ pub(in crate::storage) fn inspect(file: &File, position: u64, length: u64) -> io
     let field = i32::from_be_bytes(header[LENGTH_FIELD].try_into().expect("four bytes"));
     // The header is stored at once. If its length is missing, nothing after it can exist.
     let size = (u64::try_from(field).unwrap_or(0) + LENGTH_FIELD.end as u64).max(HEADER_BYTES as u64);
-    if position + size > length {
-        return Ok(Tail::Incomplete);
-    }
     if end > position + size {
         return Ok(Tail::Damaged { end });
     }
-    if let Ok(info) = BatchInfo::parse_header(&header)
+    let info = BatchInfo::parse_header(&header).ok();
+    if let Some(info) = &info
+        && has_wrong_length(file, info, position..end, length)?
+    {
+        return Ok(Tail::Damaged { end });
+    }
+    if position + size > length {
+        return Ok(Tail::Incomplete);
+    }
+    if let Some(info) = &info
         && scan::crc(file, position, position + size)? == info.crc
     {
         return Ok(Tail::Damaged { end });
@@ -62,6 +68,40 @@ pub(in crate::storage) fn inspect(file: &File, position: u64, length: u64) -> io
     file.read_exact_at(&mut records, position + HEADER_BYTES as u64)?;
     let has_hole = records[0] == 0 || records.windows(HOLE_BYTES).any(|window| window.iter().all(|byte| *byte == 0));
     Ok(if has_hole { Tail::Incomplete } else { Tail::Damaged { end } })
+}
+
+/// Whether the batch at the start of `content` is whole, but shorter than its header says. The CRC does not cover the length, so it still
+/// matches at the true end: before the next base offset, or in the zeros after `content`.
+fn has_wrong_length(file: &File, batch: &BatchInfo, content: Range<u64>, length: u64) -> io::Result<bool> {
+    let end_max = length.min(content.start + u64::from(batch.size_bytes) - 1);
+    let mut reader = CrcReader::new(file, length);
+    let mut covered = content.start + CRC_START;
+    let mut crc = 0;
+    let mut ends_at = |end: u64| -> io::Result<bool> {
+        if end <= covered || end > end_max {
+            return Ok(false);
+        }
+        crc = reader.extend(crc, covered, end)?;
+        covered = end;
+        Ok(crc == batch.crc)
+    };
+    let next_offset = batch.base_offset.0.wrapping_add(i64::from(batch.last_offset_delta) + 1).to_be_bytes();
+    let mut block = Vec::new();
+    for start in content.clone().step_by(READ_BYTES as usize - next_offset.len()) {
+        block.resize(READ_BYTES.min(content.end - start) as usize, 0);
+        file.read_exact_at(&mut block, start)?;
+        for found in memchr::memmem::find_iter(&block, &next_offset) {
+            if ends_at(start + found as u64)? {
+                return Ok(true);
+            }
+        }
+    }
+    for end in (content.end..).take(HOLE_BYTES) {
+        if ends_at(end)? {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Moves the end of `damaged` to that of its last batch, whose last bytes are usually zeros. Leaves it if the batches have no valid lengths.
@@ -115,7 +155,11 @@ mod tests {
     use crate::types::{Offset, TimestampMs};
 
     fn batch(value: &[u8]) -> Vec<u8> {
-        let mut builder = BatchBuilder::new(Offset(7));
+        batch_at(Offset(7), value)
+    }
+
+    fn batch_at(offset: Offset, value: &[u8]) -> Vec<u8> {
+        let mut builder = BatchBuilder::new(offset);
         builder.append(TimestampMs(1_795_500_000_000), None, Some(value), &[]);
         builder.build().to_vec()
     }
@@ -166,6 +210,27 @@ mod tests {
             bytes[start..start + 32].fill(0);
             assert_eq!(inspected(&with_zeros(bytes)), Tail::Incomplete, "{start}");
         }
+    }
+
+    #[test]
+    fn any_flipped_bit_in_the_length_of_a_whole_batch_is_damage() {
+        let next = batch_at(Offset(8), b"acknowledged");
+        let large = vec![b'v'; READ_BYTES as usize];
+        for whole in [batch(b"last"), [batch(b"small"), next.clone()].concat(), [batch(&large), next].concat()] {
+            let end = whole.len() as u64 - 1;
+            for bit in 0..32 {
+                let mut bytes = whole.clone();
+                bytes[LENGTH_FIELD.start + bit / 8] ^= 1 << (bit % 8);
+                assert_eq!(inspected(&bytes), Tail::Damaged { end }, "{bit}");
+                assert_eq!(inspected(&with_zeros(bytes)), Tail::Damaged { end }, "{bit}");
+            }
+        }
+    }
+
+    #[test]
+    fn an_interrupted_batch_whose_value_is_a_batch_is_incomplete() {
+        let whole = batch(&[batch_at(Offset(8), b"inner"), vec![b'v'; 200]].concat());
+        assert_eq!(inspected(&with_zeros(whole[..whole.len() - 100].to_vec())), Tail::Incomplete);
     }
 
     #[test]
