@@ -342,6 +342,10 @@ impl<'a> SearchRun<'a> {
                     self.read_some(part, Wanted::Newest(wanted), &mut records, emit)?;
                     self.report_progress(emit)?;
                 }
+                if part.next < part.end {
+                    // A search that continued below these matches would skip the unread rest of the window.
+                    records.retain(|record| record.partition != part.partition.index());
+                }
             }
             keep_newest(&mut records, wanted);
             let is_whole = records.len() < wanted && !self.is_stopped();
@@ -484,7 +488,16 @@ impl<'a> SearchRun<'a> {
     }
 }
 
+/// Keeps `count` records, newest first. A search continues below the lowest offset that it has shown, so each partition keeps its highest
+/// offsets: a record with an old timestamp ranks with the latest timestamp before it.
 fn keep_newest(records: &mut Vec<Record>, count: usize) {
-    records.sort_by_key(|record| std::cmp::Reverse((record.time, record.offset, record.partition)));
-    records.truncate(count);
+    records.sort_by_key(|record| (record.partition, record.offset));
+    let mut ranked: Vec<(TimestampMs, Record)> = Vec::with_capacity(records.len());
+    for record in records.drain(..) {
+        let previous = ranked.last().filter(|(_, previous)| previous.partition == record.partition);
+        let latest = previous.map_or(record.time, |(latest, _)| record.time.max(*latest));
+        ranked.push((latest, record));
+    }
+    ranked.sort_by_key(|(latest, record)| std::cmp::Reverse((*latest, record.offset, record.partition)));
+    records.extend(ranked.into_iter().take(count).map(|(_, record)| record));
 }
