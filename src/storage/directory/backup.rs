@@ -9,7 +9,7 @@
 //! * the copy has all records that were acknowledged when it began, because these are at least in the page cache;
 //! * committed offsets are copied before the records they refer to, and the metadata last. So no group is ahead of its topic in the copy,
 //!   and no partition is unknown;
-//! * `meta.properties` is written last. Without it, no broker starts with an incomplete copy.
+//! * an incomplete copy has neither `meta.properties` nor a metadata log, from which a broker would recreate that file.
 //!
 //! Called by the command line. A plain file copy guarantees none of this: the cleaner may move a record from a segment that was not copied
 //! yet to one that was.
@@ -37,6 +37,9 @@ const PAUSE: Duration = Duration::from_millis(5);
 /// Files that belong to neither a log nor the metadata log.
 const LEFT_OUT: [&str; 4] = [segment::DELETED, segment::LOST, ".tmp", ".lock"];
 
+/// The directory of the metadata log until the copy is complete.
+const UNFINISHED_METADATA: &str = "unfinished-backup";
+
 /// The result of a backup.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Backup {
@@ -53,8 +56,7 @@ pub struct Backup {
 /// Copies the data directory `from` to `to`, which must be new or empty. The copy records the time `now`.
 ///
 /// # Errors
-/// `from` does not belong to Klamm, `to` is not empty, or a file cannot be read or written. The incomplete copy then stays, but no broker
-/// starts with it.
+/// `from` does not belong to Klamm, `to` is not empty, or a file cannot be read or written. The incomplete copy then stays.
 pub fn back_up(from: &Path, to: &Path, now: SystemTime) -> Result<Backup, Error> {
     let refuse = |why: &str| Error::NoBackup { from: from.into(), to: to.into(), why: why.into() };
     let meta = MetaProperties::read(&from.join(FILE_NAME))?;
@@ -89,9 +91,10 @@ pub fn back_up(from: &Path, to: &Path, now: SystemTime) -> Result<Backup, Error>
     for partition in &partitions {
         count += usize::from(copying.partition(partition)?);
     }
-    let metadata = directory::find(from)?;
+    let metadata = directory::find(from)?.join(CLUSTER_METADATA);
+    let unfinished = to.join(UNFINISHED_METADATA);
     copying
-        .copy_directory(&metadata, CLUSTER_METADATA, |_| Ok(()))?
+        .copy_directory(&metadata, &unfinished, |_| Ok(()))?
         .ok_or_else(|| refuse("the source has no metadata log"))?;
     let Copying { copied, bytes, .. } = copying;
     CheckpointFiles::default().replace(&disk, copied, to)?;
@@ -99,6 +102,7 @@ pub fn back_up(from: &Path, to: &Path, now: SystemTime) -> Result<Backup, Error>
     let time = IsoTime::format_utc(now, 0);
     BootRecord::for_backup(time, failed).write(&disk, &to.join(boot::FILE_NAME))?;
     system::sync_tree(to).map_err(Error::io("sync", to))?;
+    disk.rename(&unfinished, &to.join(CLUSTER_METADATA)).map_err(Error::io("rename", &unfinished))?;
     let (cluster_id, node_id) = (meta.cluster_id.clone(), meta.node_id);
     meta.write(&disk, &to.join(FILE_NAME))?;
     Ok(Backup { cluster_id, node_id, partitions: count, bytes })
@@ -127,7 +131,8 @@ impl Copying<'_> {
     fn partition(&mut self, partition: &TopicPartition) -> Result<bool, Error> {
         let from = self.from;
         let mut checkpoints = std::mem::take(&mut self.checkpoints);
-        let is_copied = self.copy_directory(from, &partition.to_string(), |copied| {
+        let name = partition.to_string();
+        let is_copied = self.copy_directory(&from.join(&name), &self.to.join(&name), |copied| {
             let now = checkpoints.now(from)?;
             if now.recovery_points.is_some() {
                 copied.recovery_points.get_or_insert_default();
@@ -143,28 +148,27 @@ impl Copying<'_> {
     /// Copies the files of a directory as they are at one moment, and calls `on_opened` at that moment. `None` if the directory does not exist.
     fn copy_directory(
         &mut self,
-        directory: &Path,
-        name: &str,
+        from: &Path,
+        to: &Path,
         mut on_opened: impl FnMut(&mut CheckpointFiles) -> Result<(), Error>,
     ) -> Result<Option<()>, Error> {
-        let (from, to) = (directory.join(name), self.to.join(name));
         let mut tries = 0;
         let files = loop {
-            let Some(names) = names_of(&from)? else { return Ok(None) };
-            if let Some(files) = open_all(&from, &names)? {
+            let Some(names) = names_of(from)? else { return Ok(None) };
+            if let Some(files) = open_all(from, &names)? {
                 on_opened(&mut self.copied)?;
-                if is_unchanged(&from, &names, &files)? {
+                if is_unchanged(from, &names, &files)? {
                     break files;
                 }
             }
             tries += 1;
             if tries == TRIES_MAX {
                 let source = io::Error::new(io::ErrorKind::TimedOut, "its files keep changing");
-                return Err(Error::io("copy", &from)(source));
+                return Err(Error::io("copy", from)(source));
             }
             std::thread::sleep(PAUSE);
         };
-        self.disk.create_folder(&to).map_err(Error::io("create", &to))?;
+        self.disk.create_folder(to).map_err(Error::io("create", to))?;
         let active = files.iter().filter_map(|file| segment::parse_file_name(&file.name, segment::LOG)).max();
         for Opened { name, file, .. } in &files {
             let path = from.join(name);

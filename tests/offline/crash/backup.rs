@@ -13,7 +13,7 @@ use kafka_protocol::messages::{
 };
 use tempfile::TempDir;
 
-use super::{entries_of, wait_until};
+use super::{entries_of, refusal, wait_until};
 use crate::support::StopOnDrop;
 use crate::support::batch::{Batch, Record, TRANSACTIONAL};
 use crate::support::broker::{self, Broker};
@@ -151,6 +151,24 @@ fn a_backup_of_a_running_broker_has_everything_acknowledged_and_is_recognized() 
     let output = expect_whole(directory, &writers);
     assert_eq!(output.matches("data directory is a backup; recovering it").count(), 1, "{output}");
     assert!(!output.contains("ERROR") && !output.contains(".lost"), "{output}");
+}
+
+#[test]
+fn a_broker_refuses_a_backup_that_failed_in_its_last_steps() {
+    let mut broker = Broker::start_ours(&[]);
+    Topic::create(&mut Client::connect(broker.address()), 1, &[]);
+    broker.kill();
+    // The backup reads this file after it has copied the metadata log.
+    let boot = broker.data().join("klamm.boot");
+    fs::remove_file(&boot).unwrap();
+    fs::create_dir(&boot).unwrap();
+    let directory = tempfile::tempdir().unwrap();
+    let target = directory.path().join("data");
+    let output =
+        Command::new(env!("CARGO_BIN_EXE_klamm")).arg("backup").arg(broker.data()).arg(&target).output().unwrap();
+    assert!(String::from_utf8_lossy(&output.stderr).contains("klamm.boot"), "{output:?}");
+    let message = refusal(&target, &[]);
+    assert!(message.contains("has data, but not this broker's metadata log"), "{message}");
 }
 
 #[test]
