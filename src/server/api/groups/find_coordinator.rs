@@ -225,7 +225,7 @@ async fn create(services: &Services, call: &Call<'_>, internal: Internal) -> Res
                 "could not create internal topic: allow this broker's user to create it \
                  (kafka-acls.sh --add --operation Create --topic), or create it yourself"
             ),
-            refusal => warn!(topic = name, error = ?refusal, "could not create internal topic"),
+            error => warn!(topic = name, error = error.map(tracing::field::display), "could not create internal topic"),
         }
         return Err(ErrorCode::CoordinatorNotAvailable);
     }
