@@ -7,7 +7,7 @@
 //!
 //! Invariants:
 //! * an expired certificate is rejected, even if it is in the trust store;
-//! * only authorities can sign: a client certificate in the trust store does not make its owner one.
+//! * only authorities can sign: a client certificate in the trust store does not make its owner one, unless it has version 1, as in Java.
 //!
 //! Source: `sun.security.validator.PKIXValidator`.
 

@@ -12,7 +12,7 @@ use crate::metadata::{ELR_VERSION, Feature, METADATA_VERSION, ScramCredential};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// The choices for a new cluster. The default is what a cluster of Kafka 4.3 begins with.
+/// The choices for a new cluster. The default is what a cluster of Kafka 4.4 begins with.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InitialMetadata {
     /// Levels of features that replace the default ones.

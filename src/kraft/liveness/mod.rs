@@ -3,7 +3,7 @@
 //! Invariants:
 //! * each node pings only the active controller, and only one whose registration says that it responds;
 //! * pings are sent and answered on a thread that never touches a disk. It starts with the first ping, so a single node has none;
-//! * nothing here changes metadata. A wrong result can move leaders, but cannot lose an acknowledged record.
+//! * nothing here changes metadata. A wrong result can move leaders, but cannot lose a record that was acknowledged with `acks=all`.
 //!
 //! `kraft::controller` judges the brokers, and `broker` passes the loss of the active controller on. Decision 0020 has the design.
 

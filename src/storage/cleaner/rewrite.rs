@@ -1,6 +1,7 @@
 //! Rewrites segments without the records that later ones have replaced.
 //!
-//! Invariants: batches that lose nothing are copied byte for byte. A new file gets its final name only when all of it is on disk.
+//! Invariants: batches that lose nothing are copied byte for byte, unless they get a delete horizon. A new file gets its final name
+//! only when all of it is on disk.
 
 use super::aborted_records::AbortedRecords;
 use super::batch_reader::{BatchReader, unreadable};
