@@ -73,7 +73,8 @@ fn pages_of_the_newest_records_show_each_once_whatever_their_timestamps() {
     let at = |timestamp| Record { timestamp, ..record("k", "v", &[]) };
     topic_with(&broker, "t", [9000, 2000, 8000, 1000, 7000, 3000, 500].map(at).into());
     let first = console.json("/topics/t/messages?limit=3");
-    let pages = std::iter::successors(Some(first), |page| page["next"].as_str().map(|next| console.json(next)));
+    let pages =
+        std::iter::successors(Some(first), |page| page["next"].as_str().map(|next| console.json(&format!("/{next}"))));
     let offsets: Value = pages.take(4).map(|page| each(&page["records"], "offset")).collect();
     assert_eq!(offsets, json!([[6, 5, 4], [3, 2, 1], [0]]));
 }
