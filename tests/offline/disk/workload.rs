@@ -320,9 +320,11 @@ impl Workload {
         let place = *self.random.pick(&places);
         self.histories[place].removed = Some(self.recorder.count());
         let log = self.logs.remove(&place).expect("the log exists");
-        let removed = self.directory.as_ref().expect("the directory is open").remove_log(&log);
+        let directory = self.directory.as_ref().expect("the directory is open");
+        // As the partition manager does, before a new topic can take the name.
+        let removed = directory.remove_log(&log).and_then(|()| directory.sync_removals());
         if self.tolerate(None, removed).is_none() {
-            // The directory remains, like that of a topic missing from the metadata.
+            // The directory may remain, like that of a topic missing from the metadata.
             self.reopen(Stop::Kill);
         }
     }
