@@ -12,6 +12,8 @@ const MANY_PARTITIONS: i32 = 10_000;
 const PARTITIONS_PER_TOPIC: i32 = 1_000;
 const MANY_GROUPS: usize = 10_000;
 const OFFSETS_PER_GROUP: i32 = 100;
+/// Each commit waits for its replication. On one connection, Apache Kafka needs ten minutes for all of them.
+const CONNECTIONS: usize = 50;
 
 /// Creates idle partitions with three replicas.
 pub fn create_many_partitions(cluster: &mut Cluster) {
@@ -32,9 +34,19 @@ pub fn commit_many_offsets(cluster: &mut Cluster, coordinator: u8, neighbor: &st
         hash.checked_abs().unwrap_or(0) as u32 % count
     };
     let groups = (0..).map(|number| format!("group-{number}"));
+    let groups: Vec<_> =
+        groups.filter(|group| partition_of(group) == partition_of(neighbor)).take(MANY_GROUPS).collect();
+    std::thread::scope(|scope| {
+        for share in groups.chunks(MANY_GROUPS / CONNECTIONS) {
+            scope.spawn(|| commit_offsets(coordinator, &topic, share));
+        }
+    });
+}
+
+fn commit_offsets(coordinator: u8, topic: &Topic, groups: &[String]) {
     let mut client = Client::connect(&format!("{}:9092", address(coordinator)));
-    for group in groups.filter(|group| partition_of(group) == partition_of(neighbor)).take(MANY_GROUPS) {
-        let mut request = commit_request(&GroupId(text(&group)), &topic, 0);
+    for group in groups {
+        let mut request = commit_request(&GroupId(text(group)), topic, 0);
         let partition = |index| OffsetCommitRequestPartition::default().with_partition_index(index);
         request.topics[0].partitions = (0..OFFSETS_PER_GROUP).map(partition).collect();
         let committed = client.call(&request, 8).topics.remove(0).partitions;
