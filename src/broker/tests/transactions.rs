@@ -82,7 +82,8 @@ async fn a_transaction_ends_even_if_its_producer_gets_no_response_in_time() {
     stream.write_all(&first_batch(producer)).await.unwrap();
     replicated(&broker, answer(&mut stream)).await;
     let (transactions, id) = (&broker.broker_services().transactions, TransactionalId::from(ID));
-    let ended = transactions.end(&id, producer, TransactionEnd::Commit, TransactionProtocol::V2, None).await;
+    let now = tokio::time::Instant::now();
+    let ended = transactions.end(&id, producer, TransactionEnd::Commit, TransactionProtocol::V2, None, now).await;
     assert_eq!(ended, Err(TransactionError::Unavailable(Unavailable::NotAvailable)));
     assert_eq!(end_of(&orders), Offset(1), "another coordinator could still abort the transaction");
     replicated(&broker, until("the partition has the marker", || end_of(&orders) == Offset(2))).await;

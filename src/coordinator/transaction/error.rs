@@ -20,6 +20,9 @@ pub enum TransactionError {
     /// The previous transaction has not ended yet.
     #[error("the previous transaction has not ended yet")]
     Concurrent,
+    /// EndTxn may have been sent before the open transaction began. A producer that means this transaction repeats it.
+    #[error("the request may belong to an earlier transaction")]
+    MayBeLate,
     /// The request does not fit the state of the transaction.
     #[error("the request does not fit the state of the transaction")]
     InvalidState,

@@ -50,7 +50,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use tracing::warn;
 
 /// How long the reply to a request that ends a transaction waits for the markers.
@@ -126,7 +126,8 @@ impl TransactionCoordinator {
         self.check_timeout(timeout_ms)?;
         let protocol = self.protocol();
         let image = self.groups.images.load_full();
-        self.update_and_end(id, |known, now| {
+        self.update_and_end(id, |shard, now| {
+            let known = shard.get(id);
             // After a restore, partitions may have later epochs of this producer id, and would drop new batches as duplicates.
             let outdated = known.filter(|known| expected.is_none() && image.may_precede_restore(known.producer.id));
             let exhausted = outdated.and_then(Transaction::exhausted);
@@ -213,7 +214,7 @@ impl TransactionCoordinator {
     }
 
     /// Handles EndTxn: commits or aborts a producer's transaction. Returns the producer for the next transaction, whose epoch or id may be
-    /// new.
+    /// new. `sent_after` is the earliest time at which the producer can have sent the request.
     ///
     /// # Errors
     /// [`TransactionError::NeedsProducerId`]: call it again with a new producer id. Otherwise the transaction cannot end this way.
@@ -224,11 +225,14 @@ impl TransactionCoordinator {
         end: TransactionEnd,
         protocol: TransactionProtocol,
         new_id: Option<ProducerId>,
+        sent_after: Instant,
     ) -> Result<ProducerIdAndEpoch, TransactionError> {
-        self.update_and_end(id, |known, now| {
-            let known = known.ok_or(TransactionError::InvalidProducerIdMapping)?;
+        self.update_and_end(id, |shard, now| {
+            let known = shard.get(id).ok_or(TransactionError::InvalidProducerIdMapping)?;
+            let may_be_late = protocol == TransactionProtocol::V1 && shard.may_have_begun_after(id, sent_after);
             match known.ended(producer, end, protocol, new_id, now.time)? {
                 EndOutcome::Already(producer) => Ok((None, producer)),
+                EndOutcome::Prepared(_) if may_be_late => Err(TransactionError::MayBeLate),
                 EndOutcome::Prepared(next) => {
                     let producer = next.completed(now.time).map_or(producer, |completed| completed.producer);
                     Ok((Some(next), producer))
@@ -242,7 +246,7 @@ impl TransactionCoordinator {
     async fn update_and_end<T>(
         self: &Arc<Self>,
         id: &TransactionalId,
-        decide: impl FnOnce(Option<&Transaction>, Now) -> Result<(Option<Transaction>, T), TransactionError>,
+        decide: impl FnOnce(&Transactions, Now) -> Result<(Option<Transaction>, T), TransactionError>,
     ) -> Result<T, TransactionError> {
         let (reply, completed) = self.update(id, decide).await?;
         if let Some(completed) = completed {
@@ -256,11 +260,11 @@ impl TransactionCoordinator {
     async fn update<T>(
         self: &Arc<Self>,
         id: &TransactionalId,
-        decide: impl FnOnce(Option<&Transaction>, Now) -> Result<(Option<Transaction>, T), TransactionError>,
+        decide: impl FnOnce(&Transactions, Now) -> Result<(Option<Transaction>, T), TransactionError>,
     ) -> Result<(T, Option<JoinHandle<()>>), TransactionError> {
         let slot = self.runtime.loaded_slot(id).await?;
         let decide = |shard: &mut Transactions, now| {
-            let (next, reply) = decide(shard.get(id), now)?;
+            let (next, reply) = decide(shard, now)?;
             let is_ending = next.as_ref().is_some_and(|next| next.state.ending().is_some());
             Ok::<_, TransactionError>(result(id, next, (reply, is_ending)))
         };

@@ -117,8 +117,8 @@ impl TransactionCoordinator {
         partitions: &[TopicPartition],
     ) -> Result<(), TransactionError> {
         let protocol = self.protocol();
-        let aborted = self.update(id, |known, now| {
-            let known = known.ok_or(TransactionError::InvalidProducerIdMapping)?;
+        let aborted = self.update(id, |shard, now| {
+            let known = shard.get(id).ok_or(TransactionError::InvalidProducerIdMapping)?;
             let mut next = known
                 .with_partitions(known.producer, partitions, known.protocol, now.time)?
                 .unwrap_or_else(|| known.clone());

@@ -1,7 +1,7 @@
 //! The transactional ids of one partition of `__transaction_state`.
 
 use super::schema::TransactionRecord;
-use super::state::{Transaction, TransactionState};
+use super::state::{Transaction, TransactionProtocol, TransactionState};
 use crate::coordinator::runtime::shard::{JavaHash, Now, Shard};
 use crate::types::{ProducerId, ProducerIdAndEpoch, TRANSACTIONS_TOPIC, TimestampMs, TransactionalId};
 use std::collections::HashMap;
@@ -20,6 +20,8 @@ struct Entry {
     transaction: Transaction,
     /// The timeout of an open transaction.
     deadline: Option<Deadline>,
+    /// When this broker learned that the open transaction has begun.
+    known_since: Instant,
 }
 
 impl Entry {
@@ -78,7 +80,8 @@ impl Shard for Transactions {
                 Deadline { at: now.instant + Duration::from_millis(left), is_reported: false }
             }
         });
-        self.by_id.insert(id, Entry { transaction, deadline });
+        let known_since = known.map_or(now.instant, |known| known.known_since);
+        self.by_id.insert(id, Entry { transaction, deadline, known_since });
     }
 
     fn take_over(&mut self, _now: Now) {
@@ -99,6 +102,12 @@ impl Shard for Transactions {
 impl Transactions {
     pub(super) fn get(&self, id: &TransactionalId) -> Option<&Transaction> {
         self.by_id.get(id).map(|entry| &entry.transaction)
+    }
+
+    /// Whether a transaction without an epoch of its own may have begun after this time.
+    pub(super) fn may_have_begun_after(&self, id: &TransactionalId, time: Instant) -> bool {
+        let entry = self.by_id.get(id);
+        entry.is_some_and(|entry| entry.transaction.protocol == TransactionProtocol::V1 && entry.known_since > time)
     }
 
     /// The transaction, if it has timed out.

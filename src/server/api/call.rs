@@ -1,6 +1,7 @@
 //! A request without its body, and the client that sent it.
 
 use super::Activity;
+use super::transactions::presence::Presence;
 use crate::kraft::controller::{Controller, Link};
 use crate::kraft::membership::Requester;
 use crate::metadata::Endpoint;
@@ -39,6 +40,8 @@ pub struct Client {
     pub link: OnceLock<Arc<Link>>,
     /// Whether the connection has carried a ping.
     pub has_pinged: AtomicBool,
+    /// Tells a late EndTxn request from a current one.
+    pub presence: Presence,
 }
 
 impl Client {
@@ -56,6 +59,7 @@ impl Client {
             is_appending: AtomicBool::new(false),
             link: OnceLock::new(),
             has_pinged: AtomicBool::new(false),
+            presence: Presence::new(),
         }
     }
 

@@ -154,7 +154,7 @@ pub(super) fn transaction_error(e: TransactionError) -> ErrorCode {
         TransactionError::InvalidTimeout => ErrorCode::InvalidTransactionTimeout,
         TransactionError::InvalidProducerIdMapping => ErrorCode::InvalidProducerIdMapping,
         TransactionError::ProducerFenced => ErrorCode::ProducerFenced,
-        TransactionError::Concurrent => ErrorCode::ConcurrentTransactions,
+        TransactionError::Concurrent | TransactionError::MayBeLate => ErrorCode::ConcurrentTransactions,
         TransactionError::InvalidState => ErrorCode::InvalidTxnState,
         TransactionError::NotAdded => ErrorCode::TransactionAbortable,
         // Callers that can allocate a producer id retry with one and never return this error.

@@ -10,11 +10,12 @@
 //! Source: `KafkaApis.handleEndTxnRequest`.
 
 use super::{authorize_transactional_id, error_for_version, producer, with_producer_id};
-use crate::coordinator::transaction::{ProducerIdAndEpoch, TransactionProtocol};
+use crate::coordinator::transaction::{ProducerIdAndEpoch, TransactionError, TransactionProtocol};
 use crate::record::TransactionEnd;
 use crate::server::api::{Call, Services};
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::{EndTxnRequest, EndTxnResponse, ProducerId};
+use tracing::debug;
 
 const VERSION_EPOCH_PER_TRANSACTION: i16 = 5;
 
@@ -35,10 +36,14 @@ async fn end(services: &Services, call: &Call<'_>, request: &EndTxnRequest) -> R
     let end = if request.committed { TransactionEnd::Commit } else { TransactionEnd::Abort };
     let protocol =
         if call.version >= VERSION_EPOCH_PER_TRANSACTION { TransactionProtocol::V2 } else { TransactionProtocol::V1 };
-    with_producer_id(
-        services,
-        |new_id| services.transactions.end(&id, producer, end, protocol, new_id),
-        |error| error_for_version(call.version, error),
-    )
-    .await
+    let sent_after = call.client.presence.sent_after(call.received_at);
+    let ask = |new_id| services.transactions.end(&id, producer, end, protocol, new_id, sent_after);
+    let refuse = |error| {
+        if error == TransactionError::MayBeLate {
+            debug!(transactional_id = %id, peer = %call.client.peer, %error, "asked the producer to repeat EndTxn");
+            call.client.presence.record_refusal();
+        }
+        error_for_version(call.version, error)
+    };
+    with_producer_id(services, ask, refuse).await
 }
