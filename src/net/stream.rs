@@ -10,6 +10,7 @@ use super::handshake::HandshakeError;
 use super::tls::Tls;
 use crate::runtime::{Next, Outgoing, sleep_until};
 use crate::system::{self, receive};
+use futures_util::FutureExt;
 use rustls::ServerConfig;
 use rustls::pki_types::CertificateDer;
 use socket2::SockRef;
@@ -18,7 +19,7 @@ use std::mem::MaybeUninit;
 use std::net::Shutdown;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
-use tokio::io::Interest;
+use tokio::io::{Interest, Ready};
 use tokio::net::TcpStream;
 use tokio::time::Instant;
 
@@ -147,6 +148,12 @@ impl Stream {
                 NextInput::Nothing => {}
             }
         }
+    }
+
+    /// Whether the client has closed its side, even if some of its input is unread.
+    pub fn has_hung_up(&self) -> bool {
+        let ready = self.socket.ready(Interest::READABLE).now_or_never();
+        ready.is_some_and(|ready| ready.map_or(true, Ready::is_read_closed))
     }
 
     fn peek(&mut self) -> NextInput {

@@ -20,7 +20,7 @@ pub enum TransactionError {
     /// The previous transaction has not ended yet.
     #[error("the previous transaction has not ended yet")]
     Concurrent,
-    /// EndTxn may have been sent before the open transaction began. A producer that means this transaction repeats it.
+    /// EndTxn may have been sent before the open transaction began. The caller must check that its client is still connected.
     #[error("the request may belong to an earlier transaction")]
     MayBeLate,
     /// The request does not fit the state of the transaction.

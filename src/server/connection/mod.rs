@@ -37,10 +37,12 @@ use futures_util::future::BoxFuture;
 use session::Session;
 use std::collections::VecDeque;
 use std::convert::Infallible;
+use std::future::poll_fn;
 use std::io;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::task::Poll;
 use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::time::{Instant, Sleep};
@@ -488,6 +490,7 @@ impl Connection {
         } else {
             let handled = tokio::select! {
                 biased;
+                () = abandoned(&client, &mut self.stream) => return Err(CloseReason::Closed),
                 handled = respond(&self.handlers, &call, body, &mut self.out) => handled,
                 // A change that the controller has started is completed without this connection.
                 () = &mut self.stop => return Err(CloseReason::Stopped),
@@ -631,4 +634,13 @@ async fn front_answer(
 async fn keep_parked(input: &mut Input, budget: &Budget) -> Infallible {
     input.park(Expects::Nothing, budget).await;
     std::future::pending().await
+}
+
+/// Returns if a request is held and its client has left. It needs no waker, because it is polled before the request whenever that wakes up.
+async fn abandoned(client: &Client, stream: &mut Stream) {
+    poll_fn(
+        move |_| if client.presence.is_in_doubt() && stream.has_hung_up() { Poll::Ready(()) } else { Poll::Pending },
+    )
+    .await;
+    info!(peer = %client.peer, "dropped an EndTxn request: its connection is closed, and it may belong to an earlier transaction");
 }

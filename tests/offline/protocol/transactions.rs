@@ -5,7 +5,7 @@
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use kafka_protocol::messages::{
-    AddOffsetsToTxnRequest, DeleteRecordsRequest, DescribeTransactionsRequest, EndTxnResponse, GroupId, TransactionalId,
+    AddOffsetsToTxnRequest, DeleteRecordsRequest, DescribeTransactionsRequest, GroupId, TransactionalId,
 };
 use klamm::internal::wire::messages::{
     OffsetFetchRequest, TxnOffsetCommitRequest,
@@ -16,7 +16,7 @@ use klamm::internal::wire::messages::{
 use crate::protocol::connect;
 use crate::support::batch::{Batch, TRANSACTIONAL};
 use crate::support::broker::Broker;
-use crate::support::raw::{Client, decode_response};
+use crate::support::raw::Client;
 use crate::support::requests::{
     Topic, commit_request, committed_values, fetch_request, new_group, new_name, produce_request, the_partition,
 };
@@ -163,12 +163,12 @@ fn kip_890_a_write_after_the_end_of_the_transaction_is_rejected() {
 #[test]
 fn a_late_end_on_an_abandoned_connection_leaves_the_next_transaction_open() {
     let broker = Broker::start();
-    for (version, commits) in (0..END_BUMPS).flat_map(|version| [(version, true), (version, false)]) {
+    for (version, commits) in (0..END_BUMPS).zip([true, false].into_iter().cycle()) {
         let mut abandoned = Client::connect(broker.address());
         let topic = Topic::create(&mut abandoned, 1, &[]);
         let mut writer = Writer::new(&mut abandoned, MINUTE);
         assert_eq!(writer.add_partition(&mut abandoned, 3, &topic, 0), 0);
-        let late = [(); 3].map(|()| abandoned.frame(&writer.is.end(commits), version)).concat();
+        let late = [(); 2].map(|()| abandoned.frame(&writer.is.end(commits), version)).concat();
 
         let mut client = Client::connect(broker.address());
         assert_eq!(writer.end_transaction(&mut client, version, commits), 0);
@@ -177,17 +177,15 @@ fn a_late_end_on_an_abandoned_connection_leaves_the_next_transaction_open() {
         assert_eq!(writer.write(&mut client, 9, &topic, 0, "next"), 0);
 
         abandoned.send_bytes(&late);
-        for frame in [(); 3].map(|()| abandoned.receive_frame().unwrap()) {
-            let (_, ended) = decode_response::<EndTxnResponse>(frame, version);
-            assert_eq!(ended.error_code, ResponseError::ConcurrentTransactions.code(), "version {version}");
-        }
+        abandoned.finish_sending();
+        abandoned.expect_close();
         assert_eq!(committed(&mut client, 12, &topic), (vec![], true));
         assert_eq!(writer.end_transaction(&mut client, version, !commits), 0);
     }
 }
 
 #[test]
-fn a_producer_with_a_pool_of_connections_ends_its_transactions_with_one_retry() {
+fn a_producer_with_a_pool_of_connections_ends_its_transactions_without_a_retry() {
     let (broker, mut ending) = connect();
     let topic = Topic::create(&mut ending, 1, &[]);
     let mut adding = Client::connect(broker.address());
@@ -195,7 +193,6 @@ fn a_producer_with_a_pool_of_connections_ends_its_transactions_with_one_retry() 
     for value in ["a", "b"] {
         assert_eq!(writer.add_partition(&mut adding, 3, &topic, 0), 0);
         assert_eq!(writer.write(&mut adding, 9, &topic, 0, value), 0);
-        assert_eq!(writer.end_transaction(&mut ending, 3, true), ResponseError::ConcurrentTransactions.code());
         assert_eq!(writer.end_transaction(&mut ending, 3, true), 0);
         writer.wait_until_complete(&mut adding);
     }

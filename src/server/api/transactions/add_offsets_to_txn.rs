@@ -33,6 +33,6 @@ async fn add(services: &Services, call: &Call<'_>, request: &AddOffsetsToTxnRequ
     let partition = partition.ok_or(ErrorCode::CoordinatorNotAvailable)?;
     let producer = producer(request.producer_id, request.producer_epoch);
     let added = services.transactions.add_partitions(&id, producer, &[TopicPartition { topic, partition }]).await;
-    call.client.presence.record_addition();
+    call.client.presence.renew();
     added.map_err(|error| error_for_version(call.version, error))
 }

@@ -75,7 +75,7 @@ async fn add_or_verify(
             let protocol =
                 if call.version < VERSION_FOR_BROKERS { TransactionProtocol::V1 } else { TransactionProtocol::V2 };
             let added = transactions.add(&id, producer, &partitions, protocol).await;
-            call.client.presence.record_addition();
+            call.client.presence.renew();
             vec![added.map_err(error); partitions.len()]
         }
         Err(outcomes) => outcomes,

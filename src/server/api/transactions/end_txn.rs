@@ -15,7 +15,6 @@ use crate::record::TransactionEnd;
 use crate::server::api::{Call, Services};
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::{EndTxnRequest, EndTxnResponse, ProducerId};
-use tracing::debug;
 
 const VERSION_EPOCH_PER_TRANSACTION: i16 = 5;
 
@@ -36,14 +35,14 @@ async fn end(services: &Services, call: &Call<'_>, request: &EndTxnRequest) -> R
     let end = if request.committed { TransactionEnd::Commit } else { TransactionEnd::Abort };
     let protocol =
         if call.version >= VERSION_EPOCH_PER_TRANSACTION { TransactionProtocol::V2 } else { TransactionProtocol::V1 };
-    let sent_after = call.client.presence.sent_after(call.received_at);
-    let ask = |new_id| services.transactions.end(&id, producer, end, protocol, new_id, sent_after);
-    let refuse = |error| {
-        if error == TransactionError::MayBeLate {
-            debug!(transactional_id = %id, peer = %call.client.peer, %error, "asked the producer to repeat EndTxn");
-            call.client.presence.record_refusal();
+    let presence = &call.client.presence;
+    let attempt = &|new_id| services.transactions.end(&id, producer, end, protocol, new_id, presence.seen_at());
+    let ask = |new_id| async move {
+        match attempt(new_id).await {
+            Err(TransactionError::MayBeLate) => presence.confirm().await,
+            done => return done,
         }
-        error_for_version(call.version, error)
+        attempt(new_id).await
     };
-    with_producer_id(services, ask, refuse).await
+    with_producer_id(services, ask, |error| error_for_version(call.version, error)).await
 }

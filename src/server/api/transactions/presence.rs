@@ -1,40 +1,50 @@
-//! When a transactional producer was last known to use its connection.
+//! Whether a transactional producer still uses its connection.
 //!
-//! TCP can deliver a request minutes after the client has abandoned the connection and repeated the request on another one. Before version 5,
-//! EndTxn does not say which transaction it ends. So the coordinator accepts it only if it was sent after the open transaction began.
+//! TCP can deliver a request minutes after the client has closed the connection and repeated the request on another one. Before version 5,
+//! EndTxn does not say which transaction it ends. So one that may be older than the open transaction is held: if it is late, the end of the
+//! connection follows within a round trip. A retriable error would break KafkaJS and kafka-go, which never repeat EndTxn.
 
+use crate::runtime::sleep_until;
 use parking_lot::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 use tokio::time::Instant;
 
-/// The last events on a connection for which a producer waits before it sends EndTxn.
-#[derive(Debug)]
-pub struct Presence(Mutex<Times>);
+const HOLD_TIME: Duration = Duration::from_millis(250);
 
+/// What is known about the producer of a connection.
 #[derive(Debug)]
-struct Times {
-    /// When the connection was accepted, or has last added partitions to a transaction.
-    used: Instant,
-    /// When an EndTxn was last refused because it may have been late.
-    refused: Option<Instant>,
+pub struct Presence {
+    seen_at: Mutex<Instant>,
+    is_in_doubt: AtomicBool,
 }
 
 impl Presence {
     /// For a connection that has just been accepted.
     pub(in crate::server) fn new() -> Presence {
-        Presence(Mutex::new(Times { used: Instant::now(), refused: None }))
+        Presence { seen_at: Mutex::new(Instant::now()), is_in_doubt: AtomicBool::new(false) }
     }
 
-    pub(super) fn record_addition(&self) {
-        self.0.lock().used = Instant::now();
+    /// The earliest time at which the producer can have sent its next EndTxn.
+    pub(super) fn seen_at(&self) -> Instant {
+        *self.seen_at.lock()
     }
 
-    pub(super) fn record_refusal(&self) {
-        self.0.lock().refused = Some(Instant::now());
+    /// Records an event for which a producer waits before it sends EndTxn.
+    pub(super) fn renew(&self) {
+        *self.seen_at.lock() = Instant::now();
     }
 
-    /// The earliest time at which the producer can have sent an EndTxn. One that arrived before a refusal is not a reaction to it.
-    pub(super) fn sent_after(&self, received_at: Instant) -> Instant {
-        let times = self.0.lock();
-        times.refused.filter(|refused| *refused <= received_at).map_or(times.used, |refused| refused.max(times.used))
+    /// Holds the current request. The connection cancels it if the client has closed its side by then.
+    pub(super) async fn confirm(&self) {
+        self.is_in_doubt.store(true, Ordering::Relaxed);
+        sleep_until(Instant::now() + HOLD_TIME).await;
+        self.is_in_doubt.store(false, Ordering::Relaxed);
+        self.renew();
+    }
+
+    /// Whether a request is being held.
+    pub(in crate::server) fn is_in_doubt(&self) -> bool {
+        self.is_in_doubt.load(Ordering::Relaxed)
     }
 }
