@@ -1,7 +1,7 @@
 //! A request without its body, and the client that sent it.
 
 use super::Activity;
-use super::transactions::presence::Presence;
+use super::presence::Presence;
 use crate::kraft::controller::{Controller, Link};
 use crate::kraft::membership::Requester;
 use crate::metadata::Endpoint;

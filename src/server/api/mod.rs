@@ -20,6 +20,7 @@ pub(crate) mod forward;
 mod groups;
 mod in_process;
 mod names;
+mod presence;
 pub(super) mod records;
 mod response;
 mod routes;

@@ -7,7 +7,6 @@ pub(super) mod describe_transactions;
 pub(super) mod end_txn;
 pub(super) mod init_producer_id;
 pub(super) mod list_transactions;
-pub(super) mod presence;
 pub(super) mod txn_offset_commit;
 pub(super) mod write_txn_markers;
 
