@@ -16,6 +16,7 @@ use klamm::internal::wire::messages::{
 use crate::protocol::connect;
 use crate::support::batch::{Batch, TRANSACTIONAL};
 use crate::support::broker::Broker;
+use crate::support::cluster::routing::TRANSACTION_COORDINATOR;
 use crate::support::raw::Client;
 use crate::support::requests::{
     Topic, commit_request, committed_values, fetch_request, new_group, new_name, produce_request, the_partition,
@@ -176,6 +177,7 @@ fn a_late_end_on_an_abandoned_connection_leaves_the_next_transaction_open() {
         assert_eq!(writer.add_partition(&mut client, 3, &topic, 0), 0);
         assert_eq!(writer.write(&mut client, 9, &topic, 0, "next"), 0);
 
+        let abandoned = abandoned.at_node(TRANSACTION_COORDINATOR);
         abandoned.send_bytes(&late);
         abandoned.finish_sending();
         abandoned.expect_close();
