@@ -84,11 +84,6 @@ pub(in crate::storage) fn check(
     Ok(CheckedSegment { active: ActiveSegment { index, progress, first_timestamp, end }, fault })
 }
 
-/// Computes the CRC of the batch between two positions, without parsing it.
-pub(in crate::storage) fn crc(file: &File, start: u64, end: u64) -> io::Result<u32> {
-    CrcReader::new(file, end).crc(start + CRC_START, end)
-}
-
 /// The position in a batch from which on the CRC covers its bytes.
 pub(in crate::storage) const CRC_START: u64 = 21;
 const READ_BYTES: u64 = 256 << 10;

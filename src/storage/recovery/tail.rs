@@ -4,9 +4,10 @@
 //! process that dies during a write leaves a part of one batch and nothing after it. A copy through a memory map may store the first and
 //! last bytes of a piece out of order. Missing bytes are therefore recognized by their zeros, wherever they are.
 
-use super::scan::{self, CRC_START, CrcReader};
+use super::scan::{CRC_START, CrcReader};
 use crate::record::{BatchInfo, HEADER_BYTES};
 use crate::system::{FileExt, next_stored};
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io;
 use std::ops::Range;
@@ -24,6 +25,8 @@ pub(in crate::storage) enum Tail {
 
 /// This many consecutive zeros count as bytes that were not stored. A copy stores at least as many at once, except at the end.
 const HOLE_BYTES: usize = 16;
+/// A batch with a damaged length is recognized if it ends in at most this many zeros. More would read much preallocated space.
+const PADDING_BYTES_MAX: u64 = 1 << 20;
 const LENGTH_FIELD: Range<usize> = 8..12;
 const CODEC_FIELD: usize = 22;
 const READ_BYTES: u64 = 256 << 10;
@@ -44,19 +47,13 @@ pub(in crate::storage) fn inspect(file: &File, position: u64, length: u64) -> io
     if end > position + size {
         return Ok(Tail::Damaged { end });
     }
-    let info = BatchInfo::parse_header(&header).ok();
-    if let Some(info) = &info
-        && has_wrong_length(file, info, position..end, length)?
+    if let Ok(info) = BatchInfo::parse_header(&header)
+        && is_whole(file, &info, position..end, length)?
     {
         return Ok(Tail::Damaged { end });
     }
     if position + size > length {
         return Ok(Tail::Incomplete);
-    }
-    if let Some(info) = &info
-        && scan::crc(file, position, position + size)? == info.crc
-    {
-        return Ok(Tail::Damaged { end });
     }
     // Compressed and uncompressed records both begin with a nonzero byte. Uncompressed ones end with the number of headers, which is
     // usually zero.
@@ -70,38 +67,39 @@ pub(in crate::storage) fn inspect(file: &File, position: u64, length: u64) -> io
     Ok(if has_hole { Tail::Incomplete } else { Tail::Damaged { end } })
 }
 
-/// Whether the batch at the start of `content` is whole, but shorter than its header says. The CRC does not cover the length, so it still
-/// matches at the true end: before the next base offset, or in the zeros after `content`.
-fn has_wrong_length(file: &File, batch: &BatchInfo, content: Range<u64>, length: u64) -> io::Result<bool> {
-    let end_max = length.min(content.start + u64::from(batch.size_bytes) - 1);
+/// Whether the batch at the start of `content` is whole. The CRC does not cover the length, so it matches at the true end even if the length
+/// is damaged.
+fn is_whole(file: &File, batch: &BatchInfo, content: Range<u64>, length: u64) -> io::Result<bool> {
     let mut reader = CrcReader::new(file, length);
-    let mut covered = content.start + CRC_START;
-    let mut crc = 0;
-    let mut ends_at = |end: u64| -> io::Result<bool> {
-        if end <= covered || end > end_max {
-            return Ok(false);
+    let (mut covered, mut crc) = (content.start + CRC_START, 0);
+    for end in possible_ends(file, batch, content)? {
+        if covered < end && end <= length {
+            (covered, crc) = (end, reader.extend(crc, covered, end)?);
+            if crc == batch.crc {
+                return Ok(true);
+            }
         }
-        crc = reader.extend(crc, covered, end)?;
-        covered = end;
-        Ok(crc == batch.crc)
-    };
+    }
+    Ok(false)
+}
+
+/// Where a batch may end: at its length, also with one bit flipped; in the first zeros after `content`; or before the next base offset.
+/// Trying every position would let the CRC of an incomplete batch match by chance.
+fn possible_ends(file: &File, batch: &BatchInfo, content: Range<u64>) -> io::Result<BTreeSet<u64>> {
+    let after_field = content.start + LENGTH_FIELD.end as u64;
+    let field = u64::from(batch.size_bytes) - LENGTH_FIELD.end as u64;
+    let flipped = (0..u32::BITS).map(|bit| after_field + (field ^ (1 << bit)));
+    let mut ends: BTreeSet<u64> = flipped.filter(|end| *end <= content.end + PADDING_BYTES_MAX).collect();
+    ends.insert(after_field + field);
+    ends.extend((content.end..).take(HOLE_BYTES));
     let next_offset = batch.base_offset.0.wrapping_add(i64::from(batch.last_offset_delta) + 1).to_be_bytes();
     let mut block = Vec::new();
     for start in content.clone().step_by(READ_BYTES as usize - next_offset.len()) {
         block.resize(READ_BYTES.min(content.end - start) as usize, 0);
         file.read_exact_at(&mut block, start)?;
-        for found in memchr::memmem::find_iter(&block, &next_offset) {
-            if ends_at(start + found as u64)? {
-                return Ok(true);
-            }
-        }
+        ends.extend(memchr::memmem::find_iter(&block, &next_offset).map(|found| start + found as u64));
     }
-    for end in (content.end..).take(HOLE_BYTES) {
-        if ends_at(end)? {
-            return Ok(true);
-        }
-    }
-    Ok(false)
+    Ok(ends)
 }
 
 /// Moves the end of `damaged` to that of its last batch, whose last bytes are usually zeros. Leaves it if the batches have no valid lengths.
@@ -216,8 +214,15 @@ mod tests {
     fn any_flipped_bit_in_the_length_of_a_whole_batch_is_damage() {
         let next = batch_at(Offset(8), b"acknowledged");
         let large = vec![b'v'; READ_BYTES as usize];
-        for whole in [batch(b"last"), [batch(b"small"), next.clone()].concat(), [batch(&large), next].concat()] {
-            let end = whole.len() as u64 - 1;
+        let logs = [
+            batch(b"last"),
+            batch(&[0; 3000]),
+            [batch(b"small"), next.clone()].concat(),
+            [batch(&large), next].concat(),
+            [batch(b"before a gap"), batch_at(Offset(20), b"acknowledged")].concat(),
+        ];
+        for whole in logs {
+            let end = whole.iter().rposition(|byte| *byte != 0).unwrap() as u64 + 1;
             for bit in 0..32 {
                 let mut bytes = whole.clone();
                 bytes[LENGTH_FIELD.start + bit / 8] ^= 1 << (bit % 8);
