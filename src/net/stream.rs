@@ -150,10 +150,10 @@ impl Stream {
         }
     }
 
-    /// Whether the client has closed its side, even if some of its input is unread.
-    pub fn has_hung_up(&self) -> bool {
+    /// Whether the client has closed its side, even if some of its input is unread. The end of TLS alone counts only if nothing is unread.
+    pub fn has_hung_up(&mut self) -> bool {
         let ready = self.socket.ready(Interest::READABLE).now_or_never();
-        ready.is_some_and(|ready| ready.map_or(true, Ready::is_read_closed))
+        ready.is_some_and(|ready| ready.map_or(true, Ready::is_read_closed)) || matches!(self.peek(), NextInput::End)
     }
 
     fn peek(&mut self) -> NextInput {

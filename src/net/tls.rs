@@ -330,6 +330,7 @@ mod tests {
         let (since, patience) = (Instant::now(), Duration::from_millis(50));
         stream.hung_up(since + patience).await;
         assert!(since.elapsed() >= patience, "its request waits");
+        assert!(!stream.has_hung_up());
         let mut buffer = [0; 9];
         assert_eq!(stream.receive(&mut buffer).unwrap(), 4);
         let gone = tokio::task::spawn_blocking(move || {
@@ -340,6 +341,7 @@ mod tests {
         });
         stream.hung_up(Instant::now() + Duration::from_secs(20)).await;
         assert!(since.elapsed() < Duration::from_secs(10));
+        assert!(stream.has_hung_up(), "TLS has ended, although the socket is open");
         drop(gone.await.unwrap());
     }
 }
