@@ -12,6 +12,7 @@
 //! * a client that never pauses yields to other connections, and its responses are sent before too many accumulate.
 
 pub(super) mod authentication;
+mod end_txn;
 mod faults;
 mod login;
 mod produce;
@@ -37,12 +38,10 @@ use futures_util::future::BoxFuture;
 use session::Session;
 use std::collections::VecDeque;
 use std::convert::Infallible;
-use std::future::poll_fn;
 use std::io;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::task::Poll;
 use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::time::{Instant, Sleep};
@@ -483,6 +482,10 @@ impl Connection {
             {
                 return Err(CloseReason::Moves(thread.clone()));
             }
+        } else if api == ApiKey::EndTxn {
+            let body = body.to_vec();
+            self.input.consume(consumed);
+            self.end_transaction(&call, &body).await?;
         } else if waits_for_others(api) {
             let body = body.to_vec();
             self.input.consume(consumed);
@@ -490,7 +493,6 @@ impl Connection {
         } else {
             let handled = tokio::select! {
                 biased;
-                () = abandoned(&client, &mut self.stream) => return Err(CloseReason::Closed),
                 handled = respond(&self.handlers, &call, body, &mut self.out) => handled,
                 // A change that the controller has started is completed without this connection.
                 () = &mut self.stop => return Err(CloseReason::Stopped),
@@ -634,13 +636,4 @@ async fn front_answer(
 async fn keep_parked(input: &mut Input, budget: &Budget) -> Infallible {
     input.park(Expects::Nothing, budget).await;
     std::future::pending().await
-}
-
-/// Returns if a request is held and its client has left. It needs no waker, because it is polled before the request whenever that wakes up.
-async fn abandoned(client: &Client, stream: &mut Stream) {
-    poll_fn(
-        move |_| if client.presence.is_in_doubt() && stream.has_hung_up() { Poll::Ready(()) } else { Poll::Pending },
-    )
-    .await;
-    info!(peer = %client.peer, "dropped an EndTxn request: its connection is closed, and it may belong to an earlier transaction");
 }
