@@ -46,7 +46,7 @@ sasl.username=alice
 sasl.password=…
 ```
 
-`KLAMM_BROKERS` overrides this file, then follow `--client-config`, `-X` and `-b`.
+If several sources have the same setting, the later one in this list applies: this file, `KLAMM_BROKERS`, `--client-config`, `-X`, `-b`.
 
 ## Profiles for several clusters
 
@@ -95,9 +95,11 @@ Ambiguous units are rejected: `M` in a time (minutes or months), and `b` in a ra
 * A field with a blank or a point in its name, or with the name `key`, `value`, `payload` or `header`, needs a JSONPath: `$['Order ID']`.
 
 **If a condition starts with the key, the value, a header or a JSONPath, put it in parentheses to combine comparisons:** `(key=a or key=b)`.
-Otherwise the whole rest is one text. `key=a or key=b` looks for the key `a or key=b`, and `key = a` for one that starts with a blank. Both get a hint.
+Without parentheses, everything after the first operator is the text to compare with. So `key=a or key=b` looks for the key `a or key=b`,
+and `key = a` looks for a key that starts with a blank. In both cases, a hint suggests the parentheses.
 
-Conditions apply to decoded records without the names of Avro's branches: `$.email` also finds the field in `{\"Updated\": {\"email\": …}}`.
+The JSON of an Avro record can name the branch of a union. Conditions ignore these names, so `$.email` also finds the field in
+`{\"Updated\": {\"email\": …}}`.
 
 Integers of up to 64 bits are compared exactly, also if the condition writes them with `.0`. Other numbers are doubles. A longer integer in
 a condition is refused, and so is `9.007199254740993e15`, which would be rounded to another integer. The expression in
@@ -120,8 +122,8 @@ klamm consume orders --from '2026-12-24 23:50' --until 00:10    # the next 00:10
 klamm consume orders -p 0 --from 100 --until 200                # offsets 100 to 199
 ```
 
-Each partition ends before its first record with that time or a later one, even if older records follow. `--until` does not wait for
-new records. A group commits only what it has read up to there.
+If `--until` is a time, the command reads each partition until it finds a record with that time or a later one. It stops before that record,
+even if older records follow. `--until` does not wait for new records. A group commits only what it has read up to there.
 
 ## CSV
 
@@ -132,9 +134,9 @@ klamm produce orders --csv --key-column id --numbers total orders.csv    # {\"id
 The first row names the fields, and each further row becomes a JSON object. Cells stay text, except in the columns of `--numbers`, where
 an empty cell is null. With an Avro or Protobuf schema, cells get the types of its fields, and lists and nested records are JSON in a cell.
 
-The input is UTF-8, with or without a byte order mark. Empty rows are skipped, and text keeps its blanks.
-At another encoding, a row that does not fit the header, or
-a number with a decimal comma, the command writes the rows before it, names the cause, and exits with 2.
+The input is UTF-8, with or without a byte order mark. Empty rows are skipped, and text keeps its blanks. The command stops if it finds
+another encoding, a row that does not fit the header, or a number with a decimal comma. It then writes the preceding rows, names the cause,
+and exits with 2.
 
 ## Schemas: Avro, Protobuf, JSON Schema
 
@@ -159,21 +161,36 @@ schema.registry.ssl.ca.location=/etc/klamm/authority.pem
 
 | type | in JSON |
 |---|---|
-| Avro union | the value of its branch. Input takes the first branch that fits without rounding. If the value alone would select another branch, the output names it, as in `{\"long\": 1}`; input always can |
+| Avro union | the value of its branch (see below) |
 | Avro decimal | a number, or a string if it has more than 15 digits. Input that would have to be rounded is refused |
-| Avro date and timestamp | `\"2026-12-24\"`, `\"2026-12-24T18:30:00.000Z\"`; outside of the years 0 to 9999, and optionally in input, a number. Input can have an offset such as `+02:00`; a local timestamp has none |
+| Avro date and timestamp | `\"2026-12-24\"`, `\"2026-12-24T18:30:00.000Z\"` (see below) |
 | bytes | base64 |
 | Protobuf message | the field names of the schema, with default values, and 64-bit integers as numbers |
 | Protobuf `Any` | `@type` and the fields of that type. If the schema lacks such a type, each `Any` of the record has `type_url`, and `value` in base64 |
 
-* `-J` prints a decoded key or value as JSON, and adds `value_schema_id` and `value_schema_type`, or the same for the key.
+**Avro unions.** `produce` selects the first branch that fits the value without rounding. To select a branch yourself, name it, as in
+`{\"long\": 1}`. `consume` prints this form if the value alone would select another branch.
+
+**Avro dates and timestamps.** Outside of the years 0 to 9999, `consume` prints a number instead of a string. `produce` accepts both forms.
+A timestamp in the input can have an offset such as `+02:00`, unless it is a local timestamp.
+
+### Schema lookup
+
+* A record names its schema in the five bytes before the data, or with an ID or GUID in the header `__key_schema_id` or `__value_schema_id`.
+  `produce --schema` refuses records with such a header; copy them with `--raw`.
+* `-J` prints a decoded key or value as JSON, and adds `value_schema_id` and `value_schema_type`, or the same for the key. For a GUID, it
+  has `value_schema_guid`.
+* Each context of a registry has its own IDs. The command sends the subject `TOPIC-key` or `TOPIC-value` with an ID, so that the registry
+  can find the right context. To select a context yourself, end the URL with `/contexts/.NAME`.
+* A schema may refer to schemas that were soft-deleted. Protobuf imports below `google/type/` are built in, and need no reference.
+
+### Schema errors and limits
+
 * A record that does not match its schema is printed as it is, with a warning. So is one that is nested deeper than 64 levels, or whose JSON
-  would exceed 32 MiB or 256 times its size. If the registry does not respond within 5 seconds, the command exits with 1.
-* A schema is named by the five bytes before the data, or by an ID or GUID in the header `__key_schema_id` or `__value_schema_id`. For a
-  GUID, `-J` has `value_schema_guid`. `produce --schema` refuses records with such a header; copy them with `--raw`.
-* IDs are looked up with the subject `TOPIC-key` or `TOPIC-value`, so that the registry can find their context. To fix the context, end
-  the URL with `/contexts/.NAME`. References may be soft-deleted, and imports below `google/type/` need none.
-* The statuses 429 and 503 are retried three times. After a 403, only the records of that schema stay undecoded.
+  would exceed 32 MiB or 256 times its size (but at least 64 KiB).
+* If the registry does not respond within 5 seconds, the command exits with 1. If it responds with the HTTP status 429 or 503, the command
+  retries three times.
+* If the registry denies access to a schema (403), only the records of that schema stay undecoded.
 * Protobuf schemas with `edition` are not supported, nor is a GUID before the data. Their records stay undecoded.
 * The commands do not register schemas, validate against a JSON Schema, or send a client certificate to the registry.
 

@@ -39,16 +39,21 @@ as comments.
 |---|---|
 | `KAFKA_NUM_PARTITIONS` | `num.partitions`, as in Apache Kafka's image: `_` for `.`, `__` for `_` and `___` for `-` |
 | `KLAMM_ADMIN_LISTEN` | `listen` in `[admin]`: `KLAMM_`, the section and the key, for keys without a name in Kafka |
-| `KAFKA_INITIAL_CONTROLLERS` | as in Bitnami's image, the first controllers as `ID@HOST:PORT:DIRECTORY`. They count as `controller.quorum.voters` unless that is set; the directory IDs are ignored |
-| `STORAGE_FORMAT_ARGS` | `--initial-controllers LIST`, `--standalone` or `--no-initial-controllers`, as for [`klamm format`](../operations/cluster-setup.md#format-a-data-directory), unless `controller.quorum.voters` is set. Other options cause a warning |
+| `KAFKA_INITIAL_CONTROLLERS` | as in Bitnami's image, the first controllers as `ID@HOST:PORT:DIRECTORY` |
+| `STORAGE_FORMAT_ARGS` | `--initial-controllers LIST`, `--standalone` or `--no-initial-controllers`, as for [`klamm format`](../operations/cluster-setup.md#format-a-data-directory) |
 | `CLUSTER_ID` | the cluster ID of a new data directory. An existing directory keeps its ID |
 | `KAFKA_CLUSTER_ID`, `KAFKA_KRAFT_CLUSTER_ID` | as in Bitnami's image, the ID of a new cluster. A node that joins a cluster takes its ID |
+
+`KAFKA_INITIAL_CONTROLLERS` and `STORAGE_FORMAT_ARGS` say which nodes found a cluster. If `controller.quorum.voters` is set, it takes
+precedence over both. Otherwise, the listed controllers count as its value, and their directory IDs are ignored. Other options in
+`STORAGE_FORMAT_ARGS` cause a warning.
 
 Unknown `KAFKA_` variables are ignored with a warning, except those for a JVM or a script, such as `KAFKA_HEAP_OPTS`. The
 [container image](../operations/containers.md) also accepts variables that begin with `KAFKA_CFG_`, as Bitnami's image does.
 
-If `KAFKA_OPTS` contains `-Djava.security.auth.login.config=FILE`, the users in this JAAS file can log in. A listener uses the section
-`listener.KafkaServer`, with its own name in lower case, or else `KafkaServer`. `sasl.jaas.config` takes precedence over the file.
+If `KAFKA_OPTS` contains `-Djava.security.auth.login.config=FILE`, the users in this JAAS file can log in. A listener first looks for a
+section with its own name in lower case, such as `internal.KafkaServer` for the listener `INTERNAL`. If there is none, it uses the section
+`KafkaServer`. `sasl.jaas.config` takes precedence over the file.
 
 ### Secrets
 
