@@ -47,9 +47,12 @@ pub(in crate::storage) fn inspect(file: &File, position: u64, length: u64) -> io
     if end > position + size {
         return Ok(Tail::Damaged { end });
     }
-    if let Ok(info) = BatchInfo::parse_header(&header)
-        && is_whole(file, &info, position..end, length)?
-    {
+    let is_damaged = match BatchInfo::parse_header(&header) {
+        Ok(info) => is_whole(file, &info, position..end, length)?,
+        // Records are written only after a valid header.
+        Err(_) => end > position + HEADER_BYTES as u64,
+    };
+    if is_damaged {
         return Ok(Tail::Damaged { end });
     }
     if position + size > length {
@@ -229,6 +232,17 @@ mod tests {
                 assert_eq!(inspected(&bytes), Tail::Damaged { end }, "{bit}");
                 assert_eq!(inspected(&with_zeros(bytes)), Tail::Damaged { end }, "{bit}");
             }
+        }
+    }
+
+    #[test]
+    fn an_overwritten_header_before_records_is_damage() {
+        for overwritten in [8..17, 0..32, 0..100] {
+            let mut bytes = [batch(&[b'v'; 200]), batch_at(Offset(8), b"acknowledged")].concat();
+            bytes[overwritten].fill(b'Z');
+            let end = bytes.len() as u64 - 1;
+            assert_eq!(inspected(&bytes), Tail::Damaged { end });
+            assert_eq!(inspected(&with_zeros(bytes)), Tail::Damaged { end });
         }
     }
 
