@@ -101,6 +101,11 @@ impl Index {
         }
     }
 
+    /// Whether the last time entry is at least as late as `timestamp`.
+    pub(in crate::storage) fn covers(&self, timestamp: TimestampMs) -> bool {
+        timestamp <= self.times.last().map_or(TimestampMs::NONE, |entry| entry.timestamp)
+    }
+
     /// True if the index files would exceed `bytes_max` with another entry.
     pub(in crate::storage) fn is_full(&self, bytes_max: u32) -> bool {
         let bytes_max = u64::from(bytes_max);

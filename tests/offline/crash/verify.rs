@@ -173,6 +173,19 @@ fn a_fetch_of_a_damaged_header_fails_and_damaged_records_are_left_to_the_client(
 }
 
 #[test]
+fn a_clean_stop_completes_the_time_index_of_a_log_that_was_idle_since_a_kill() {
+    let mut broker = Broker::start_ours(&[]);
+    let mut client = Client::connect(broker.address());
+    let topic = Topic::create(&mut client, 1, &[]);
+    requests::produce_at(&mut client, &topic, 0, Batch::of(&["a"]).build(), 0);
+    assert!(broker.stop().0.success());
+    broker.restart();
+    broker.kill_and_restart(&[]);
+    assert!(broker.stop().0.success());
+    expect_no_problem(&broker.data());
+}
+
+#[test]
 fn verify_reports_an_incomplete_batch_that_the_next_start_removes() {
     let (mut broker, topic) = filled();
     let data = broker.data();
