@@ -39,6 +39,8 @@ impl Presence {
     pub(super) async fn confirm(&self) {
         self.is_in_doubt.store(true, Ordering::Relaxed);
         sleep_until(Instant::now() + HOLD_TIME).await;
+        // After a short pause of the process, the runtime reports expired timers first. It polls the sockets before this one expires.
+        sleep_until(Instant::now() + Duration::from_millis(1)).await;
         self.is_in_doubt.store(false, Ordering::Relaxed);
         self.renew();
     }
