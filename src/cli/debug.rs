@@ -54,12 +54,14 @@ const SYSTEM_FILES: [&str; 7] = [
 /// Arguments of `klamm debug`.
 #[derive(Args, Clone, Debug)]
 #[command(
-    after_help = "The archive has the version, the machine, and the cluster's nodes, partitions, groups and settings.
-On a broker's machine it also has the broker's metrics; the address is that of `klamm health`.
+    after_help = "The archive contains Klamm's version, details of this machine, and a description of the cluster:
+its nodes, partitions, groups and settings. It also contains the local broker's metrics if that
+broker's admin listener responds. The command finds the listener in the same way as `klamm health`.
 
-It has no records, passwords or keys, and no values of settings that Klamm does not have. Log lines
-with a password of the configuration are hidden. It does have names: of hosts, topics, groups and
-users. Read it before you publish it.
+The archive contains no records. Passwords, keys and the values of unknown settings are omitted from
+the copy of the --config file. The copy of the log omits those passwords too (if at least 4 bytes
+long), and other text that looks like a secret. Names of hosts, topics, groups and users remain, so
+read the archive before you publish it.
 
 Example:
   klamm debug report.tar.gz"
@@ -67,10 +69,10 @@ Example:
 pub(super) struct Arguments {
     /// Write this archive [default: klamm-debug-TIME.tar.gz]
     file: Option<PathBuf>,
-    /// Add the settings in this configuration file of a broker.
+    /// Add the settings from this broker configuration file.
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
-    /// Add the last 8 MiB of this log, or of standard input for -.
+    /// Add the last 8 MiB of this log file; use - for standard input.
     #[arg(long, value_name = "FILE")]
     log: Option<PathBuf>,
     #[command(flatten)]

@@ -15,7 +15,7 @@ use std::process::ExitCode;
 pub(super) struct Arguments {
     /// Data directory of a Klamm broker that was shut down cleanly.
     directory: PathBuf,
-    /// Move the metadata to this formatted controller directory, and keep the data for Klamm [repeatable].
+    /// Move only the metadata, to the formatted directory of a new Apache Kafka controller; the broker stays on Klamm [repeatable].
     #[arg(long, value_name = "DIRECTORY")]
     controller: Vec<PathBuf>,
     /// Check whether the conversion is possible, but change nothing.

@@ -30,10 +30,10 @@ pub(crate) struct TakeOver {
     /// Klamm's controllers, each as ID@HOST:PORT, separated by commas.
     #[arg(required = true, value_delimiter = ',')]
     controllers: Vec<String>,
-    /// Name the controllers' listener, as in controller.listener.names.
+    /// Name of the controllers' listener, as in controller.listener.names.
     #[arg(long, value_name = "NAME", default_value = "CONTROLLER")]
     listener: String,
-    /// Finish without Apache Kafka's controllers, which must never start again; connects to Klamm's.
+    /// Finish a takeover by connecting directly to Klamm's controllers. Apache Kafka's controllers must never start again.
     #[arg(long)]
     pub(super) force: bool,
 }

@@ -47,19 +47,19 @@ enum Command {
     Features,
     /// List the voters and observers of the metadata quorum, with their lag.
     Quorum,
-    /// Move replicas and leaders until disk use, load and racks are even.
+    /// Move replicas and leaders to balance disk use and load, and to spread replicas over racks.
     Rebalance(rebalance::Arguments),
-    /// Elect the best running replicas of partitions without a leader, and give up records that only others have.
+    /// Give each leaderless partition its most up-to-date running replica as leader; this can lose records.
     Elect(elect::Arguments),
-    /// Cancel moves of partitions, and return them to their earlier replicas.
+    /// Cancel partition reassignments that are in progress.
     CancelMoves(moves::CancelArguments),
     /// Remove a broker that has stopped for good.
     Unregister(unregister::Arguments),
-    /// Check that the cluster keeps working while a node restarts; exit with 1 if not.
+    /// Check that the cluster would keep working during a node's restart; exit with 1 if not.
     ReadyToRestart {
-        /// Its node ID.
+        /// ID of the node to restart.
         id: i32,
-        /// Wait this long for the cluster to become ready, such as 10min.
+        /// Wait for the cluster to become ready, for at most this time, such as 10min.
         #[arg(long, value_name = "TIME", value_parser = parse_duration)]
         wait: Option<Duration>,
     },
@@ -73,15 +73,15 @@ enum Command {
     },
     /// Make a running controller a voter of the metadata quorum.
     AddController {
-        /// Its node ID.
+        /// Node ID of the controller.
         id: i32,
     },
     /// Remove a controller from the voters of the metadata quorum.
     RemoveController {
-        /// Its node ID.
+        /// Node ID of the controller.
         id: i32,
     },
-    /// Make a stopped controller the only voter, after the majority was lost permanently.
+    /// Make a stopped controller the only voter, after a majority of the voters was lost permanently.
     Recover(recover::Arguments),
 }
 

@@ -30,13 +30,13 @@ pub(crate) struct Arguments {
     /// Give each partition at least this many replicas.
     #[arg(long, value_name = "COUNT")]
     replicas: Option<u16>,
-    /// Copy at most this much per second and broker.
+    /// Throttle the copying to this many bytes per second on each broker.
     #[arg(long, value_name = "SIZE", default_value = "50MB")]
     throttle: ByteSize,
-    /// Copy at most this much in one run.
+    /// Move at most this much existing data per run, even if that leaves --drain or --replicas unfinished.
     #[arg(long, value_name = "SIZE")]
     max_bytes: Option<ByteSize>,
-    /// Keep running, and rebalance at this interval, such as 1h.
+    /// Rebalance repeatedly, with this pause between runs, such as 1h; needs --yes.
     #[arg(long, value_name = "TIME", value_parser = parse_duration, requires = "yes")]
     every: Option<Duration>,
     #[command(flatten)]

@@ -27,7 +27,7 @@ pub(crate) struct Arguments {
     /// Find the data directory in this configuration file, klamm.toml or server.properties.
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
-    /// Continue from a restored metadata log, even if this node is its only voter already.
+    /// Continue from a restored metadata log, even if this node is already the only voter.
     #[arg(long)]
     restored: bool,
     #[command(flatten)]

@@ -23,7 +23,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Arguments {
-    /// Its node ID.
+    /// Node ID of the broker.
     id: i32,
     #[command(flatten)]
     confirmation: Confirmation,

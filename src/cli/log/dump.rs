@@ -30,8 +30,8 @@ pub(crate) struct Inspect {
 /// Arguments of `klamm log cat`.
 #[derive(Args, Clone, Debug, PartialEq, Eq)]
 #[command(
-    after_help = "Records of aborted transactions are included. Damaged batches are skipped and reported; the exit
-code is then 1.
+    after_help = "Records of aborted transactions are included. The command reports and skips a batch with a wrong
+checksum, and stops at a batch that it cannot parse. In both cases, the exit code is 1.
 
 Example:
   klamm log cat klamm-data/orders-0 -f '%o %k=%s\\n'"

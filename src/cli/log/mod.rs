@@ -28,7 +28,7 @@ pub(super) struct Arguments {
 
 #[derive(Subcommand, Clone, Debug, PartialEq, Eq)]
 enum Command {
-    /// Verify all files of a data directory whose broker is stopped.
+    /// Verify the logs in the data directory of a stopped broker.
     Verify(Verify),
     /// List the record batches of segments, with their offsets, sizes and checksum results.
     Inspect(dump::Inspect),
@@ -38,9 +38,9 @@ enum Command {
 
 #[derive(Args, Clone, Debug, PartialEq, Eq)]
 #[command(
-    after_help = "Checks every batch, index, snapshot and checkpoint, and changes nothing. Exits with 1 if it finds a
-problem. Without --data-dir, the first argument is the data directory. Without any argument, it is
-the one that `klamm serve` would use."
+    after_help = "The command checks the partitions' batches, indexes, producer snapshots and checkpoints. It changes
+nothing, and exits with 1 if it finds a problem. Without --data-dir, the first argument is the data
+directory. Without any argument, the command checks the directory that `klamm serve` would use."
 )]
 struct Verify {
     /// Verify this data directory.

@@ -15,11 +15,11 @@ use std::process::ExitCode;
 /// The subcommands of `klamm mirror`.
 #[derive(Subcommand, Clone, Debug)]
 pub(super) enum Command {
-    /// Show what a mirror would copy, and what it cannot; exit with 1 if something is missing.
+    /// Show what a mirror would copy, and what it cannot; exit with 1 if there is a problem.
     Check {
         /// Name of the mirror.
         mirror: String,
-        /// Read the mirror from this file and connect to its source from here, instead of asking a broker.
+        /// Read the mirror's settings from this file and connect directly to the source cluster, instead of asking a broker.
         #[arg(long, value_name = "FILE")]
         config: Option<PathBuf>,
     },
@@ -36,7 +36,7 @@ pub(super) enum Command {
     Resume(Selection),
     /// Delete the copies of topics, so that the mirror copies them again.
     Reset(Selection),
-    /// Detach the promoted topics of a mirror that is no longer configured.
+    /// Turn a mirror's promoted topics into ordinary topics, after the mirror was removed from the configuration.
     Remove {
         /// Name of the mirror.
         mirror: String,
@@ -48,7 +48,8 @@ pub(super) enum Command {
 pub(super) struct Selection {
     /// Name of the mirror.
     mirror: String,
-    /// Names of its topics [default: all that wait for this command]
+    /// Mirrored topics [default: for approve, those promoted by force; for reset, stopped ones; for resume, those stopped or being
+    /// promoted]
     #[arg(value_name = "TOPIC")]
     topics: Vec<String>,
     #[command(flatten)]

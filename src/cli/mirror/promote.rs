@@ -25,19 +25,19 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Arguments of `klamm mirror promote`.
 #[derive(Args, Clone, Debug)]
-#[command(after_help = "Stop the producers of the source first. Producers that come here while the command waits
-retry until it has finished. A promotion cannot be undone.")]
+#[command(after_help = "Stop the producers of the source cluster first. While the command waits for the copy,
+producers that switch to this cluster get a retriable error. A promotion cannot be undone.")]
 pub(in crate::cli) struct Arguments {
     /// Name of the mirror.
     mirror: String,
-    /// Names of its topics [default: all]
+    /// Mirrored topics to promote [default: all]
     #[arg(value_name = "TOPIC")]
     topics: Vec<String>,
-    /// Do not wait for the source. Records that are not copied stay behind, open transactions are aborted, and retention and
-    /// compaction pause.
+    /// Do not wait for the source. Records that are not copied yet are left out, and open transactions are aborted in the copy.
+    /// Retention and compaction pause until `klamm mirror approve`.
     #[arg(long)]
     force: bool,
-    /// Give up after this time.
+    /// Wait at most this long for the copy, and as long again for the topics to become writable.
     #[arg(long, value_name = "TIME", default_value = "60s", value_parser = parse_duration)]
     timeout: Duration,
     #[command(flatten)]

@@ -16,17 +16,17 @@ use std::time::Duration;
 /// The subcommands of `klamm tier`.
 #[derive(Subcommand, Clone, Debug)]
 pub(super) enum Command {
-    /// Show what lies where, the age of the backup and the cost; exit with 1 if something fails.
+    /// Show topic sizes on disk and in the bucket, the backup's age and the estimated cost; exit with 1 if something fails.
     Status,
-    /// Back up now, and wait until the bucket has everything that was committed before.
+    /// Back up now, and wait until the bucket has all records that were committed before the command started.
     Flush {
         /// Give up after this time.
         #[arg(long, value_name = "TIME", default_value = "5m", value_parser = parse_duration)]
         wait: Duration,
     },
-    /// Let this cluster write to its bucket, after it was restored, copied or moved.
+    /// Let a restored, copied or moved cluster write to its bucket.
     Claim {
-        /// Claim it even if another cluster may be running, or records are set aside or deleted.
+        /// Claim the bucket even if another cluster may still use it, or if records in it would be set aside or deleted.
         #[arg(long)]
         force: bool,
         #[command(flatten)]

@@ -11,20 +11,20 @@ use std::process::ExitCode;
 
 #[derive(Args, Clone, Debug)]
 pub(in crate::cli) struct Arguments {
-    /// URL of the bucket, such as s3://bucket/prefix. It is only read.
+    /// URL of the bucket, such as s3://bucket/prefix. The command does not change the bucket.
     url: String,
-    /// Data directory for the broker, which must be empty or not exist.
+    /// New data directory, which must be empty or not exist.
     directory: PathBuf,
     /// Node ID of the broker.
     #[arg(long, value_name = "ID", default_value_t = 1, value_parser = clap::value_parser!(i32).range(0..))]
     node_id: i32,
-    /// Leave out what is missing or damaged, and list it.
+    /// Skip data that is missing or damaged in the bucket, and list the losses.
     #[arg(long)]
     partial: bool,
-    /// Where a partition has lost records, restore it as it was before the last such loss.
+    /// If the cluster lost records that the bucket still has, restore each affected partition as it was before its last such loss.
     #[arg(long)]
     set_aside: bool,
-    /// Restore the cluster as it was before the last claim, or with =N before the last N claims.
+    /// Restore the cluster as it was before the last `klamm tier claim`; with =N, before the last N claims.
     #[arg(long, value_name = "N", num_args = 0..=1, require_equals = true, default_missing_value = "1", conflicts_with = "set_aside")]
     before_claim: Option<usize>,
     #[command(flatten)]
