@@ -51,7 +51,7 @@ pub(super) enum Command {
         /// Send this many records.
         #[arg(short = 'n', long, default_value_t = 1000)]
         count: usize,
-        /// Set the size of a record.
+        /// Set the size of each record's value.
         #[arg(long, value_name = "BYTES", default_value_t = 100)]
         size: usize,
     },
@@ -64,10 +64,10 @@ pub(super) struct Produce {
     /// Run for this long.
     #[arg(long, value_name = "TIME", default_value = "5s", value_parser = parse_duration)]
     time: Duration,
-    /// Set the size of a record.
+    /// Set the size of each record's value.
     #[arg(long, value_name = "BYTES", default_value_t = 1000)]
     size: usize,
-    /// Set the size of a batch, which has at least one record.
+    /// Set the approximate size of a batch, which has at least one record.
     #[arg(long, value_name = "BYTES", default_value_t = 64 << 10)]
     batch: usize,
     /// Limit the rate to this many records per second.

@@ -23,26 +23,35 @@ const SKIPPED_SHOWN_MAX: usize = 10;
 /// Arguments of `klamm redrive`.
 #[derive(Args, Clone, Debug)]
 #[command(
-    after_help = "The new record has the key, value and headers of the one that failed, and the current time. The header
-__dlq.redrive.timestamp has its first timestamp, and __dlq.redrive.count the number of rounds. A dead
-letter without content gets it from its origin. If that record is gone, if a record is too large for
-its target, or if a JSONPath takes too much work on it, the command names the dead letter, sends the
-others, and exits with 1.
+    after_help = "Each new record has the key, value and headers of the record that failed, and the current time as its
+timestamp. The header __dlq.redrive.timestamp keeps the timestamp from before the first redrive, and
+__dlq.redrive.count counts the redrives. If a dead letter has no copy of the failed record, the command
+reads the record from the original topic.
 
-It does the same if the record's transaction was aborted, unless you add
--X isolation.level=read_uncommitted. If the transaction is open, the dead letter and those after it in
-its partition are left for a later run. The command can see this only while the record can be read.
-
-CONDITION is as in `klamm consume`, and applies to the stored bytes and to the headers of the dead
-letter, such as header.__dlq.errors.group=billing.
-
-Later runs skip what was sent, whatever their conditions. The group klamm-redrive stores that in its
-committed offsets. Klamm keeps them; on Apache Kafka they expire after offsets.retention.minutes.
-Run one redrive of a topic at a time. After an interrupted run, up to 1000 may be sent again.
-
-Dead letters that need a partition without a leader are left for a later run, with those after them in
-their partition. So are those of a topic that no longer exists. The command sends the others, and
+The command skips a dead letter whose content is no longer available, is too large for the target
+topic, or takes too much work to search with a JSONPath. Without --to, it also skips one that does not
+name its origin. The command still sends the other dead letters, lists up to ten skipped ones, and
 exits with 1.
+
+If the failed record belongs to an aborted transaction, its dead letter is skipped, too. If the
+transaction is still open, the dead letter and those after it in its partition are left for a later run.
+Both checks work only while the failed record can be read from the original topic. To turn them off,
+add -X isolation.level=read_uncommitted.
+
+CONDITION has the same syntax as in `klamm consume`, but keys and values are not decoded with a schema.
+It can also test the headers of the dead letter, as in header.__dlq.errors.group=billing.
+
+Without --again, a run leaves out the dead letters that earlier runs have sent, even if it uses different
+conditions. The command stores its progress in the committed offsets of the group klamm-redrive. These
+offsets do not expire on Klamm; on Apache Kafka they expire after offsets.retention.minutes.
+
+Run only one redrive of a topic at a time. If a run is interrupted, the next one may send up to 1000
+dead letters a second time.
+
+If the command needs an origin or target partition that has no leader, the dead letter and those after
+it in its partition are left for a later run. So are the dead letters in leaderless partitions of TOPIC.
+If the original topic no longer exists, a dead letter with a copy of the record is left until you create
+the topic again or use --to. In these cases, the command sends the rest and exits with 1.
 
 Example:
   klamm redrive payments --to orders --where '$.total > 100' --dry-run"
@@ -50,7 +59,7 @@ Example:
 pub(super) struct Arguments {
     /// Topic with the dead letters.
     topic: String,
-    /// Send them to this topic [default: the topic and partition where each failed]
+    /// Send the dead letters to this topic [default: the topic and partition where each failed]
     #[arg(long, value_name = "TOPIC")]
     to: Option<String>,
     /// Send only dead letters that match this condition [repeatable]

@@ -44,9 +44,10 @@ const LEFT_OUT: &str = "the records there are left out";
 #[derive(Args, Clone, Debug)]
 #[command(
     after_help = "POSITION is start, end, an offset, -10 (the last ten), or a time: 10:15, @2026-12-24T18:30, '@15min ago'.
-Times are in UTC. A group starts there only in partitions without a committed offset.
+Times are in UTC by default. With --group, --from applies only to partitions without a committed offset.
 
-A pipe gets the values. A terminal gets time, partition:offset, key and value.
+By default, the command prints only the values to a pipe or file. On a terminal, it prints time,
+partition:offset, key and value.
 
 FORMAT has the syntax of kcat: %s value, %k key, %h headers, %T timestamp, %t topic, %p partition,
 %o offset, %S value length, %R value length (4 bytes), %K key length, %% percent sign.
@@ -55,16 +56,21 @@ CONDITION compares fields of JSON values, as in 'status=paid and (total > 399 or
 also be key=TEXT, value~REGEX, header.NAME=TEXT or a JSONPath. != and !~ negate. Records must match all
 conditions.
 
-With --last, partitions take turns among records with the same timestamp, starting from their ends.
+If records of different partitions have the same timestamp, --last treats the one that is closer to the
+end of its partition as newer.
 
 With a schema registry, keys and values in Avro, Protobuf and JSON Schema are printed as JSON, and
-conditions apply to that. Topics that match a pattern later are read from their start.
+conditions apply to the JSON.
 
-The command verifies the checksum of each record batch. At a damaged one it stops with exit code 1
-and prints its partition and offset.
+With --regex, a matching topic that is created while the command waits for new records is read from
+its start.
 
-It names partitions without a leader, and reads the others. With --exit or --last it then exits with 1.
-Otherwise it waits, and starts in such a partition when that has a leader.
+The command verifies the checksum of each record batch. If a batch is damaged, the command prints the
+partition and offset, and exits with 1.
+
+If some partitions have no leader when the command starts, it reports them and reads the others. With
+--exit, --until or --last, it then exits with 1, unless it has reached --count. Without those three
+options, it keeps running and reads each remaining partition once the partition has a leader.
 
 Examples:
   klamm consume orders  # all records, then new ones as they arrive
@@ -83,7 +89,7 @@ pub(super) struct Arguments {
     /// Treat the names as regular expressions that match whole topic names.
     #[arg(short, long)]
     regex: bool,
-    /// Print the last records of all partitions together, in the order of their timestamps, and exit.
+    /// Print the last records of all partitions together, merged by timestamp, and exit.
     #[arg(long, alias = "tail", value_name = "COUNT", conflicts_with_all = ["from", "count", "group"])]
     last: Option<usize>,
     /// Start at this position.
@@ -96,7 +102,7 @@ pub(super) struct Arguments {
         allow_hyphen_values = true
     )]
     from: String,
-    /// Exit before this position, or at the current end of the partitions.
+    /// Stop before this position or at the current end of each partition, whichever comes first.
     #[arg(long, alias = "to", value_name = "POSITION", allow_hyphen_values = true)]
     until: Option<String>,
     /// The default here, but not in Kafka's console consumer.

@@ -13,7 +13,7 @@ pub(crate) struct DeliveryOptions {
     /// Let share groups deliver the records after a delay such as +10min, or at a time such as 2026-12-24T18:30 (UTC).
     #[arg(long, value_name = "TIME", value_parser = DeliveryTime::parse)]
     deliver_at: Option<DeliveryTime>,
-    /// Write that time to this header, which the group's share.delivery.time.header must name.
+    /// Write the delivery time to this header, which the group's share.delivery.time.header must name.
     #[arg(long, value_name = "NAME", default_value = "deliver-at", requires = "deliver_at")]
     deliver_header: String,
 }

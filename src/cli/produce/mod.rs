@@ -41,19 +41,19 @@ const SHOWN_CHARACTERS: usize = 80;
 /// Arguments of `klamm produce`.
 #[derive(Args, Clone, Debug)]
 #[command(
-    after_help = "Each line of standard input is a record. Without --partition, the key determines the partition, as
-in the Java clients.
+    after_help = "By default, each line of standard input is a record. Without --partition, the key determines the
+partition, as in the Java clients.
 
 With --json, a line is an object such as {\"key\": \"a\", \"value\": \"b\"}. The output of
 `klamm consume -J` and `kcat -J` is accepted, too.
 
-While no broker accepts the records, the command retries for up to five minutes, or as long as
-`-X delivery.timeout.ms=…` says. Each record is written once and in order; only with `-X acks=1`
-can a retry write it twice.
+After a temporary error, such as a missing leader, the command retries a write for up to five minutes
+(`-X delivery.timeout.ms=…`). Records keep their order within a partition. Retries create no
+duplicates if acks is all, which is the default, and the cluster permits idempotent writes.
 
 With --schema, each value is JSON, which the command encodes in Confluent's format as Avro, Protobuf
-or JSON Schema. SCHEMA is an ID, or a subject whose latest version is used. With --schema-file, it
-writes plain Avro or Protobuf, without an ID.
+or JSON Schema. SCHEMA is an ID, or a subject whose latest version is used. With --schema-file, the
+command writes plain Avro or Protobuf, without an ID.
 
 Examples:
   echo hello | klamm produce orders  # each line is a record
@@ -66,7 +66,7 @@ Examples:
 pub(super) struct Arguments {
     /// Topic to write to.
     topic: String,
-    /// Write each of these files as one record, instead of reading standard input.
+    /// Read these files instead of standard input; each is one record unless you add --lines, --json or --csv.
     files: Vec<PathBuf>,
     #[command(flatten)]
     connection: ConnectionOptions,
@@ -76,7 +76,7 @@ pub(super) struct Arguments {
     /// Split each record into key and value at this text.
     #[arg(short = 'K', long, value_name = "TEXT")]
     key_delimiter: Option<String>,
-    /// Split the input into records at this text instead of line breaks.
+    /// Split the input into records at this text instead of line breaks; files also need --lines.
     #[arg(short = 'D', long, value_name = "TEXT")]
     delimiter: Option<String>,
     /// Write each line of the files as a record.
@@ -91,7 +91,7 @@ pub(super) struct Arguments {
     /// Compress records with gzip, snappy, lz4 or zstd.
     #[arg(short = 'z', long, value_name = "CODEC")]
     compression: Option<String>,
-    /// Write empty values as null, which is a tombstone in a compacted topic.
+    /// Write empty values as null, which is a tombstone in a compacted topic; ignored with --json.
     #[arg(short = 'Z', long)]
     null: bool,
     /// Read records as JSON, one object per line.

@@ -27,10 +27,10 @@ pub(super) struct TableOptions {
     /// Use this column as the key.
     #[arg(long, value_name = "COLUMN", requires = "csv", conflicts_with = "key", help_heading = CSV)]
     key_column: Option<String>,
-    /// Write these columns as numbers instead of text, separated by commas.
+    /// Write these comma-separated columns as numbers instead of text.
     #[arg(long, value_name = "COLUMNS", value_delimiter = ',', requires = "csv", help_heading = CSV)]
     numbers: Vec<String>,
-    /// Split rows at this character [default: the comma, semicolon, tab or bar in the header]
+    /// Split rows into cells at this character [default: the comma, semicolon, tab or bar in the header]
     #[arg(long, value_name = "CHARACTER", value_parser = parse_separator, requires = "csv", help_heading = CSV)]
     separator: Option<u8>,
 }

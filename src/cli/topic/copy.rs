@@ -21,12 +21,14 @@ use std::time::{Duration, Instant};
 /// Arguments of `klamm topic copy`.
 #[derive(clap::Args, Clone, Debug)]
 #[command(
-    after_help = "Copies the records that exist at the start, with keys, headers and timestamps. Records of one key
-keep their order. The new topic gets the settings of the old one. The command stops with exit code 1
-at a damaged record batch.
+    after_help = "Copies the records that exist when the command starts, with their keys, headers and timestamps. The
+key determines the partition in the copy. Records with the same key keep their order if they come
+from the same partition. A new topic gets the settings of the original; with LogAppendTime, the broker
+replaces the timestamps. At a damaged record batch, the command stops with exit code 1.
 
-It adds to an existing topic, so delete an interrupted copy before you repeat it. If partitions of the
-original have no leader, it copies the others and exits with 1; copy the rest later with --only.
+The command appends to an existing topic, so delete an interrupted copy before you try again. If some
+partitions of the original have no leader, the command copies the others and exits with 1. Copy the
+rest later with --only.
 
 Example:
   klamm topic copy orders orders-v2 -p 24"
@@ -39,7 +41,7 @@ pub(crate) struct Arguments {
     /// Settings in which a new copy differs from the original.
     #[arg(value_name = "NAME=VALUE")]
     changes: Vec<String>,
-    /// Set the number of partitions of the copy [default: same as the original]
+    /// Set the number of partitions of a new copy [default: same as the original]
     #[arg(short, long, value_name = "COUNT")]
     partitions: Option<i32>,
     /// Copy only these partitions of the original, separated by commas.
