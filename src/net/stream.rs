@@ -10,7 +10,6 @@ use super::handshake::HandshakeError;
 use super::tls::Tls;
 use crate::runtime::{Next, Outgoing, sleep_until};
 use crate::system::{self, receive};
-use futures_util::FutureExt;
 use rustls::ServerConfig;
 use rustls::pki_types::CertificateDer;
 use socket2::SockRef;
@@ -19,7 +18,7 @@ use std::mem::MaybeUninit;
 use std::net::Shutdown;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
-use tokio::io::{Interest, Ready};
+use tokio::io::Interest;
 use tokio::net::TcpStream;
 use tokio::time::Instant;
 
@@ -152,8 +151,7 @@ impl Stream {
 
     /// Whether the client has closed its side, even if some of its input is unread. The end of TLS alone counts only if nothing is unread.
     pub fn has_hung_up(&mut self) -> bool {
-        let ready = self.socket.ready(Interest::READABLE).now_or_never();
-        ready.is_some_and(|ready| ready.map_or(true, Ready::is_read_closed)) || matches!(self.peek(), NextInput::End)
+        system::is_read_closed(&self.socket) || matches!(self.peek(), NextInput::End)
     }
 
     fn peek(&mut self) -> NextInput {

@@ -73,6 +73,8 @@ calls! {
 
     /// Receives once without blocking, and tells the runtime when the socket is drained.
     fn receive(socket: &TcpStream, buffer: &mut [u8]) -> io::Result<usize>;
+    /// Whether the peer has closed its side, even if some input is unread. The portable call relies on the runtime, which may lag.
+    fn is_read_closed(socket: &TcpStream) -> bool;
     /// Sends once without blocking. With `has_more`, the kernel may wait for the next call to fill its packet.
     fn send(socket: &TcpStream, bytes: &[u8], has_more: bool) -> io::Result<usize>;
     /// Sends several slices with one call.

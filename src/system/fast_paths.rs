@@ -3,6 +3,7 @@
 #![allow(unsafe_code)]
 
 use super::values::FileLock;
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::{Advice, FallocateFlags, SeekFrom, fadvise, sendfile};
 use rustix::io::{Errno, ReadWriteFlags, preadv2, retry_on_intr};
 use rustix::net::{RecvFlags, SendAncillaryBuffer, SendFlags, recv, sendmsg};
@@ -212,6 +213,11 @@ pub(super) fn receive(socket: &TcpStream, buffer: &mut [u8]) -> io::Result<usize
         if (1..wanted).contains(&received) { Err(io::ErrorKind::WouldBlock.into()) } else { Ok(()) }
     });
     if received > 0 { Ok(received) } else { read.map(|()| 0) }
+}
+
+pub(super) fn is_read_closed(socket: &TcpStream) -> bool {
+    // Errors and resets are reported without a flag.
+    retry_on_intr(|| poll(&mut [PollFd::new(socket, PollFlags::RDHUP)], Some(&Timespec::default()))) == Ok(1)
 }
 
 #[inline]

@@ -8,6 +8,9 @@ use std::io::{self, IoSlice};
 use std::net::{Ipv4Addr, TcpListener};
 use std::ops::Range;
 use std::path::Path;
+use std::pin::pin;
+use std::task::{Context, Poll, Waker};
+use tokio::io::{Interest, Ready};
 use tokio::net::TcpStream;
 
 /// What a socket does not accept is read again, so this is about the size of its buffer.
@@ -98,6 +101,13 @@ pub(super) fn lower_thread_priority() {}
 
 pub(super) fn receive(socket: &TcpStream, buffer: &mut [u8]) -> io::Result<usize> {
     socket.try_read(buffer)
+}
+
+pub(super) fn is_read_closed(socket: &TcpStream) -> bool {
+    match pin!(socket.ready(Interest::READABLE)).poll(&mut Context::from_waker(Waker::noop())) {
+        Poll::Ready(ready) => ready.map_or(true, Ready::is_read_closed),
+        Poll::Pending => false,
+    }
 }
 
 pub(super) fn send(socket: &TcpStream, bytes: &[u8], _: bool) -> io::Result<usize> {
