@@ -28,6 +28,8 @@ const HOLE_BYTES: usize = 16;
 /// A batch with a damaged length is recognized if it ends in at most this many zeros. More would read much preallocated space.
 const PADDING_BYTES_MAX: u64 = 1 << 20;
 const LENGTH_FIELD: Range<usize> = 8..12;
+const MAGIC_FIELD: usize = 16;
+const MAGIC: u8 = 2;
 const CODEC_FIELD: usize = 22;
 const READ_BYTES: u64 = 256 << 10;
 static ZEROS: [u8; READ_BYTES as usize] = [0; READ_BYTES as usize];
@@ -86,7 +88,7 @@ fn is_whole(file: &File, batch: &BatchInfo, content: Range<u64>, length: u64) ->
     Ok(false)
 }
 
-/// Where a batch may end: at its length, also with one bit flipped; in the first zeros after `content`; or before the next base offset.
+/// Where a batch may end: at its length, also with one bit flipped; in the first zeros after `content`; or before another header.
 /// Trying every position would let the CRC of an incomplete batch match by chance.
 fn possible_ends(file: &File, batch: &BatchInfo, content: Range<u64>) -> io::Result<BTreeSet<u64>> {
     let after_field = content.start + LENGTH_FIELD.end as u64;
@@ -95,14 +97,22 @@ fn possible_ends(file: &File, batch: &BatchInfo, content: Range<u64>) -> io::Res
     let mut ends: BTreeSet<u64> = flipped.filter(|end| *end <= content.end + PADDING_BYTES_MAX).collect();
     ends.insert(after_field + field);
     ends.extend((content.end..).take(HOLE_BYTES));
-    let next_offset = batch.base_offset.0.wrapping_add(i64::from(batch.last_offset_delta) + 1).to_be_bytes();
     let mut block = Vec::new();
-    for start in content.clone().step_by(READ_BYTES as usize - next_offset.len()) {
+    for start in content.clone().step_by(READ_BYTES as usize - HEADER_BYTES) {
         block.resize(READ_BYTES.min(content.end - start) as usize, 0);
         file.read_exact_at(&mut block, start)?;
-        ends.extend(memchr::memmem::find_iter(&block, &next_offset).map(|found| start + found as u64));
+        let headers = memchr::memchr_iter(MAGIC, &block).filter_map(|found| found.checked_sub(MAGIC_FIELD));
+        ends.extend(headers.filter(|at| may_be_header(&block[*at..])).map(|at| start + at as u64));
     }
     Ok(ends)
+}
+
+/// Whether `bytes` begin with a header whose numbers are possible. Few other bytes pass, because the high byte of the attributes is unused.
+fn may_be_header(bytes: &[u8]) -> bool {
+    BatchInfo::parse_header(bytes).is_ok_and(|batch| {
+        let counts = 0..=batch.last_offset_delta.saturating_add(1);
+        bytes[CODEC_FIELD - 1] == 0 && batch.base_offset.0 > 0 && counts.contains(&batch.record_count)
+    })
 }
 
 /// Moves the end of `damaged` to that of its last batch, whose last bytes are usually zeros. Leaves it if the batches have no valid lengths.
@@ -237,7 +247,7 @@ mod tests {
 
     #[test]
     fn an_overwritten_header_before_records_is_damage() {
-        for overwritten in [8..17, 0..32, 0..100] {
+        for overwritten in [0..12, 8..17, 0..32, 0..100] {
             let mut bytes = [batch(&[b'v'; 200]), batch_at(Offset(8), b"acknowledged")].concat();
             bytes[overwritten].fill(b'Z');
             let end = bytes.len() as u64 - 1;
