@@ -322,6 +322,7 @@ impl Log {
     pub(in crate::storage) fn close(&self) -> Result<bool, Error> {
         // Wait for the cleaner, which renames files.
         let _removals = self.segments.lock_removals();
+        let saved = *self.durability.lock();
         let mut appender = self.lock();
         self.check_online()?;
         let (disk, directory) = (&self.shared.disk, self.directory());
@@ -329,9 +330,15 @@ impl Log {
         let snapshot_path = segment::file_path(&directory, log_end, segment::SNAPSHOT);
         let log_path = appender.state().active.path(&directory, segment::LOG);
         let length = log_path.metadata().map_err(Error::io("inspect", &log_path))?.len();
-        // Recovery rebuilds a time index without its closing entry, from which Apache Kafka takes the largest timestamp.
+        // Recovery rebuilds an index only in memory, and without the closing entry from which Apache Kafka takes the largest timestamp.
         let (largest, _) = appender.state().progress.largest;
-        let is_indexed = appender.state().active.index().read().as_ref().is_none_or(|index| index.covers(largest));
+        let is_indexed = appender
+            .state()
+            .active
+            .index()
+            .read()
+            .as_ref()
+            .is_none_or(|index| saved.has_all(index) && index.covers(largest));
         let is_written = length == appender.state().active.end() && is_indexed && snapshot_path.exists();
         let changed = appender.state().writer.is_some() || self.recovery_point() < log_end || !is_written;
         if changed {

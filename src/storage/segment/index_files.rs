@@ -131,6 +131,11 @@ impl SavedIndex {
         Ok(saved)
     }
 
+    /// Whether the files have as many entries as `index`.
+    pub(in crate::storage) fn has_all(&self, index: &Index) -> bool {
+        (self.offsets, self.times) == (index.offsets.len(), index.times.len())
+    }
+
     /// The entries of the active segment's index that are not in the files.
     pub(in crate::storage) fn unsaved(&self, base_offset: Offset, index: &Index) -> Unsaved {
         let saved =

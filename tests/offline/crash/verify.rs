@@ -186,6 +186,24 @@ fn a_clean_stop_completes_the_time_index_of_a_log_that_was_idle_since_a_kill() {
 }
 
 #[test]
+fn a_clean_stop_saves_an_index_that_recovery_has_rebuilt() {
+    let mut broker = Broker::start_ours(&["log.index.interval.bytes=4"]);
+    let mut client = Client::connect(broker.address());
+    let topic = Topic::create(&mut client, 1, &[]);
+    for offset in 0..2 {
+        requests::produce_at(&mut client, &topic, 0, Batch::of(&["a"]).build(), offset);
+    }
+    assert!(broker.stop().0.success());
+    broker.restart();
+    broker.kill();
+    let index = files_in(&broker.data(), ".timeindex").pop().expect("there is a segment");
+    fs::write(index, b"").expect("an index can be emptied");
+    broker.restart();
+    assert!(broker.stop().0.success());
+    expect_no_problem(&broker.data());
+}
+
+#[test]
 fn verify_reports_an_incomplete_batch_that_the_next_start_removes() {
     let (mut broker, topic) = filled();
     let data = broker.data();
