@@ -170,7 +170,7 @@ impl Verifier {
             recovery_point,
             log_start: self.offsets.log_starts.get(topic_partition).copied(),
             high_watermark: self.offsets.high_watermarks.get(topic_partition).copied(),
-            cleaned_below: cleaned.unwrap_or(Offset::ZERO),
+            cleaned_below: cleaned,
         };
         let mut reporter = Reporter::new(&self.path, on_event);
         if epochs_mark::exists(directory) {

@@ -13,8 +13,8 @@ pub(super) struct PartitionContext<'a> {
     pub(super) recovery_point: Option<Offset>,
     pub(super) log_start: Option<Offset>,
     pub(super) high_watermark: Option<Offset>,
-    /// Below this offset, others may be missing because of compaction.
-    pub(super) cleaned_below: Offset,
+    /// How far this broker has compacted the log; `None` if it is not compacted. Above, a follower can have its leader's gaps.
+    pub(super) cleaned_below: Option<Offset>,
 }
 
 impl PartitionContext<'_> {

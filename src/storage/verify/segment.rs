@@ -63,33 +63,42 @@ impl OffsetSequence {
     }
 
     /// Begins a segment. Returns what is wrong with its base offset.
-    fn begin_segment(&mut self, base: Offset, cleaned_below: Offset) -> Option<String> {
-        let fault =
-            self.fault(base, cleaned_below).map(|fault| format!("the segment does not continue the log: {fault}"));
+    fn begin_segment(&mut self, base: Offset, cleaned_below: Option<Offset>) -> Option<(Severity, String)> {
+        let fault = self
+            .fault(base, cleaned_below)
+            .map(|(severity, what)| (severity, format!("the segment does not continue the log: {what}")));
         (self.next, self.alternative) = (Some(base), None);
         self.end = self.end.max(base);
         fault
     }
 
     /// Adds a batch. Returns what is wrong with its offset.
-    fn add(&mut self, batch: &BatchInfo, cleaned_below: Offset) -> Option<String> {
+    fn add(&mut self, batch: &BatchInfo, cleaned_below: Option<Offset>) -> Option<(Severity, String)> {
         let fault = self.fault(batch.base_offset, cleaned_below);
         let count = i64::from(batch.last_offset_delta) + 1;
-        self.alternative = self.next.filter(|_| fault.is_some()).map(|next| next.plus(count));
+        self.alternative =
+            self.next.filter(|_| matches!(fault, Some((Severity::Problem, _)))).map(|next| next.plus(count));
         self.next = Some(batch.next_offset());
         self.end = batch.next_offset();
         fault
     }
 
-    fn fault(&self, base: Offset, cleaned_below: Offset) -> Option<String> {
+    fn fault(&self, base: Offset, cleaned_below: Option<Offset>) -> Option<(Severity, String)> {
         let next = self.next?;
         if base == next || self.alternative == Some(base) {
             return None;
         }
         if base < next {
-            return Some(format!("expected offset {next}, found {base}"));
+            return Some((Severity::Problem, format!("expected offset {next}, found {base}")));
         }
-        (base > cleaned_below).then(|| format!("offsets {next} to {} are missing", base.0 - 1))
+        let missing = || format!("offsets {next} to {} are missing", base.0 - 1);
+        match cleaned_below {
+            None => Some((Severity::Problem, missing())),
+            Some(cleaned) if base <= cleaned => None,
+            Some(_) => {
+                Some((Severity::Note, missing() + "; this is damage unless they were compacted on another broker"))
+            }
+        }
     }
 }
 
@@ -138,8 +147,8 @@ pub(super) fn verify(
             return;
         }
     };
-    if let Some(fault) = state.sequence.begin_segment(base, context.cleaned_below) {
-        reporter.report(Finding::problem(&path, fault).at(0).offset(base));
+    if let Some((severity, fault)) = state.sequence.begin_segment(base, context.cleaned_below) {
+        reporter.report(Finding::new(severity, &path, fault).at(0).offset(base));
     }
     let mut check = Check {
         context,
@@ -253,8 +262,8 @@ impl Check<'_, '_, '_> {
             self.state.sequence.reset();
             self.skip_index_entries(position, batch.base_offset);
         }
-        if let Some(fault) = self.state.sequence.add(batch, self.context.cleaned_below) {
-            self.reporter.report(Finding::problem(&self.path, fault).at(position).offset(batch.base_offset));
+        if let Some((severity, fault)) = self.state.sequence.add(batch, self.context.cleaned_below) {
+            self.reporter.report(Finding::new(severity, &self.path, fault).at(position).offset(batch.base_offset));
         }
         if let Some(finding) = self.state.epochs.observe(&self.path, position, batch) {
             self.reporter.report(finding);
@@ -297,7 +306,7 @@ impl Check<'_, '_, '_> {
     fn records_fault(&mut self, position: u64, batch: &BatchInfo) -> io::Result<Option<String>> {
         self.batch.resize(batch.size_bytes as usize, 0);
         self.file.read_exact_at(&mut self.batch, position)?;
-        let is_cleaned = batch.base_offset < self.context.cleaned_below;
+        let is_cleaned = self.context.cleaned_below.is_some();
         Ok(match records_fault(&self.batch, is_cleaned) {
             Err(Malformed::DecompressedTooLarge(bytes)) => {
                 let what =

@@ -261,6 +261,11 @@ fn offsets_may_be_missing_after_a_compaction() {
         },
         &[&times],
     );
+    let as_follower = |disk: &Disk| {
+        remove(disk);
+        write(disk, "cleaner-offset-checkpoint", "0\n1\norders 0 0\n");
+    };
+    expect(End::Clean, as_follower, &[&format!("note: {missing}"), &times]);
 }
 
 #[test]
