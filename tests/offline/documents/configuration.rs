@@ -21,43 +21,46 @@ This page is generated from the tables in `src/config`, and from `config/klamm.t
 3. environment variables
 4. the command line
 
-[config/klamm.toml](../../config/klamm.toml) shows all of Klamm's own keys, and [config/minimal.toml](../../config/minimal.toml) is the
-smallest useful file. `klamm config check FILE` lists the errors in a file with their lines.
+[config/klamm.toml](../../config/klamm.toml) shows Klamm's own keys, and [config/minimal.toml](../../config/minimal.toml) is the
+smallest useful file. The keys of mirrors are in [mirrors.md](mirrors.md). `klamm config check FILE` lists the errors in a file with their
+line numbers.
 
-The broker does not start if a TOML file or the command line contains an unknown name, or if one source sets the same thing to different
-values under Klamm's key and under Kafka's name. Settings that do not fit a single broker, such as three replicas, cause a warning.
+The broker does not start if a TOML file or the command line contains an unknown name. Nor does it start if one source gives a setting two
+different values, one under Klamm's key and one under Kafka's name. On a single broker, a value that needs a cluster, such as
+`default.replication.factor=3`, causes a warning.
 
 ### server.properties
 
-`--config` also accepts Kafka's `server.properties`: a file with `.properties` in its name and no sections, in UTF-8 or Latin-1. As in
-Kafka, unknown names are ignored with a warning. `klamm config import FILE` converts such a file to TOML, and keeps settings without effect
-as comments.
+`--config` also accepts Kafka's `server.properties`: a file with `.properties` in its name and no sections, in UTF-8 or Latin-1. Unknown
+names are ignored with a warning. `klamm config import FILE` converts such a file to TOML. Settings that would cause a warning because
+Klamm ignores them become comments.
 
 ### Environment variables
 
 | variable | what it sets |
 |---|---|
-| `KAFKA_NUM_PARTITIONS` | `num.partitions`, as in Apache Kafka's image: `_` for `.`, `__` for `_` and `___` for `-` |
-| `KLAMM_ADMIN_LISTEN` | `listen` in `[admin]`: `KLAMM_`, the section and the key, for keys without a name in Kafka |
+| `KAFKA_NUM_PARTITIONS` | `num.partitions`. As in Apache Kafka's image, write any setting in capitals, with `_` for `.`, `__` for `_` and `___` for `-` |
+| `KLAMM_ADMIN_LISTEN` | `listen` in `[admin]`. Each key [below](#klamms-own-keys) that has no name in Kafka has such a variable: `KLAMM_`, its section and its name |
 | `KAFKA_INITIAL_CONTROLLERS` | as in Bitnami's image, the first controllers as `ID@HOST:PORT:DIRECTORY` |
 | `STORAGE_FORMAT_ARGS` | `--initial-controllers LIST`, `--standalone` or `--no-initial-controllers`, as for [`klamm format`](../operations/cluster-setup.md#format-a-data-directory) |
 | `CLUSTER_ID` | the cluster ID of a new data directory. An existing directory keeps its ID |
-| `KAFKA_CLUSTER_ID`, `KAFKA_KRAFT_CLUSTER_ID` | as in Bitnami's image, the ID of a new cluster. A node that joins a cluster takes its ID |
+| `KAFKA_CLUSTER_ID`, `KAFKA_KRAFT_CLUSTER_ID` | as in Bitnami's image, the ID of a new cluster. A node that joins an existing cluster uses that cluster's ID instead |
 
-`KAFKA_INITIAL_CONTROLLERS` and `STORAGE_FORMAT_ARGS` say which nodes found a cluster. If `controller.quorum.voters` is set, it takes
-precedence over both. Otherwise, the listed controllers count as its value, and their directory IDs are ignored. Other options in
-`STORAGE_FORMAT_ARGS` cause a warning.
+`KAFKA_INITIAL_CONTROLLERS` and `STORAGE_FORMAT_ARGS` name the first controllers of a new cluster. If `controller.quorum.voters` is set, it
+takes precedence over both. Otherwise, a node that is in the list uses the list as `controller.quorum.voters`, and other nodes use its
+addresses as the default of `controller.quorum.bootstrap.servers`. Directory IDs in the list are ignored. Options in `STORAGE_FORMAT_ARGS`
+that the table does not show are ignored, and all but `--ignore-formatted` cause a warning.
 
-Unknown `KAFKA_` variables are ignored with a warning, except those for a JVM or a script, such as `KAFKA_HEAP_OPTS`. The
+Unknown `KAFKA_` variables are ignored with a warning. The usual ones for Kafka's scripts, such as `KAFKA_HEAP_OPTS`, cause no warning. The
 [container image](../operations/containers.md) also accepts variables that begin with `KAFKA_CFG_`, as Bitnami's image does.
 
-If `KAFKA_OPTS` contains `-Djava.security.auth.login.config=FILE`, the users in this JAAS file can log in. A listener first looks for a
-section with its own name in lower case, such as `internal.KafkaServer` for the listener `INTERNAL`. If there is none, it uses the section
-`KafkaServer`. `sasl.jaas.config` takes precedence over the file.
+If `KAFKA_OPTS` contains `-Djava.security.auth.login.config=FILE`, the PLAIN users in this JAAS file can log in. A listener first looks for
+a section with its own name in lower case, such as `internal.KafkaServer` for the listener `INTERNAL`. If there is none, it uses the section
+`KafkaServer`. A listener's own setting, such as `listener.name.internal.plain.sasl.jaas.config`, takes precedence over the file.
 
 ### Secrets
 
-A value can refer to one that is stored elsewhere:
+A text value in the file, in a `KAFKA_` variable or in `--override` can refer to a secret that is stored elsewhere:
 
 | reference | value |
 |---|---|
@@ -65,8 +68,9 @@ A value can refer to one that is stored elsewhere:
 | `${file:PATH:KEY}` | a value in a properties file |
 | `${directory:PATH:FILE}` | the content of a file, such as a mounted secret |
 
-Kafka needs `config.providers` for this. In Klamm, that setting only renames or restricts the providers. If a password's reference
-cannot be resolved, the broker does not start.
+Kafka needs `config.providers` for such references, but Klamm does not. If a password's reference cannot be resolved, the broker does not
+start. The settings under `config.providers` can restrict the three providers or give them additional names. Those settings do not apply to
+keys that have no name in Kafka. References in `KLAMM_` variables are not resolved.
 
 ## Klamm's own keys
 
@@ -86,9 +90,9 @@ const EXCEPTIONS: &[(&str, &str, &str)] = &[
     (
         "`listeners`",
         "default: 127.0.0.1:9092 instead of all addresses",
-        "without a configuration there is no authentication, so only this machine has access",
+        "without a configuration there is no authentication, so other machines must not have access",
     ),
-    ("`log.dir`", "default: `./klamm-data` instead of `/tmp/kafka-logs`", "files in `/tmp` do not survive a reboot"),
+    ("`log.dir`", "default: `./klamm-data` instead of `/tmp/kafka-logs`", "files in `/tmp` may not survive a reboot"),
     (
         "`node.id`, `broker.id`, `process.roles`, `controller.listener.names`",
         "optional",
@@ -96,17 +100,17 @@ const EXCEPTIONS: &[(&str, &str, &str)] = &[
     ),
     (
         "`queued.max.request.bytes`",
-        "default: 256 MiB instead of no limit. −1 means the default",
+        "default: the larger of 256 MiB and `socket.request.max.bytes`, instead of no limit. −1 means the default",
         "clients must not be able to exhaust the memory",
     ),
     (
         "`listeners`, `listener.security.protocol.map`, `ssl.…`, `sasl.…`",
-        "only change with a restart, except for `ssl.…` with the prefix of a listener",
+        "a change needs a restart, except for the key store and trust store of a listener that the node does not use to reach other nodes",
         "Klamm opens listeners when it starts",
     ),
     (
         "unknown names",
-        "rejected in a TOML file, on the command line and at run time. Kafka stores them",
+        "rejected in a TOML file, on the command line and at run time. Kafka accepts them",
         "there are no plug-ins that could read them, and a typo would go unnoticed",
     ),
     (
@@ -122,7 +126,7 @@ const EXCEPTIONS: &[(&str, &str, &str)] = &[
     (
         "`socket.listen.backlog.size`",
         "4096 if it is not set",
-        "with 50, clients that connect at the same time would wait for a second. A longer queue costs nothing",
+        "with Kafka's 50, a burst of connections can overflow the queue, and clients then retry only after a second",
     ),
     (
         "`socket.send.buffer.bytes`, `socket.receive.buffer.bytes`",
@@ -139,12 +143,12 @@ const EXCEPTIONS: &[(&str, &str, &str)] = &[
 const BROKER_START: &str = "
 ## Broker settings
 
-Use Kafka's names in `[kafka]`, in environment variables and with `--override NAME=VALUE`. Types and defaults are those of Kafka 4.3, with
-the differences above.
+Use Kafka's names in `[kafka]`, in environment variables and with `--override NAME=VALUE`. Types and defaults are those of Kafka 4.3, unless
+the table above or a description says otherwise. A few settings do not exist in Kafka 4.3.
 
-The column *changes* says how a setting can change: at run time for all brokers, at run time for a single broker, or with a restart. Use
+In the column *changes*, "all brokers" marks the settings that can change at run time, either for all brokers or for one. Use
 AlterConfigs or IncrementalAlterConfigs for changes at run time, for instance with `klamm config set`. Such changes survive restarts and
-take precedence over the file, the environment and the command line. A value for a single broker takes precedence over one for all brokers.
+take precedence over the file, the environment and the command line. A value for one broker takes precedence over a value for all brokers.
 
 | name | type | default | values | changes | description |
 |---|---|---|---|---|---|
@@ -153,7 +157,7 @@ take precedence over the file, the environment and the command line. A value for
 const CLUSTER_START: &str = "
 ### In a cluster
 
-A single broker accepts these settings with a warning.
+These settings are for the nodes of a cluster. A single broker accepts them too.
 
 | name | type | default | values | changes | description |
 |---|---|---|---|---|---|
@@ -162,35 +166,38 @@ A single broker accepts these settings with a warning.
 const TOPIC_START: &str = "
 ## Topic settings
 
-Set them when you create a topic, or later with AlterConfigs or IncrementalAlterConfigs. The broker's setting is the default.
+Set these when you create a topic, or later with AlterConfigs or IncrementalAlterConfigs. Where the column *default* names a broker setting,
+the value of that setting is the default.
 
-| name | type | default, or the broker's setting with it | values | description |
+| name | type | default | values | description |
 |---|---|---|---|---|
 ";
 
 const GROUP_START: &str = "
 ## Group settings
 
-Set them with IncrementalAlterConfigs on a GROUP resource, even before the group exists:
-`klamm config set group billing consumer.session.timeout.ms=60000`. The broker's settings with `min` and `max` in their names limit
-the values. [queues.md](../guide/queues.md) explains those of share groups.
+Set these with IncrementalAlterConfigs on a GROUP resource, even before the group exists:
+`klamm config set group billing consumer.session.timeout.ms=60000`. Broker settings such as `group.consumer.max.session.timeout.ms` limit
+the values. Where the column *default* names a broker setting, the value of that setting is the default. [queues.md](../guide/queues.md)
+explains the settings of share groups.
 
-| name | type | default, or the broker's setting with it | values | description |
+| name | type | default | values | description |
 |---|---|---|---|---|
 ";
 
 const IGNORED_START: &str = "
 ## Settings without effect
 
-Klamm accepts all other settings of Kafka, so that existing files work. DescribeConfigs shows them with these explanations. The broker warns
-about a value that differs from the default.
+Klamm accepts and ignores the following settings of Kafka, so that existing files work. DescribeConfigs returns the reason as the setting's
+documentation. At startup, the broker warns about each one in its configuration, unless the value is the default or describes what Klamm
+does anyway.
 
 | settings | reason |
 |---|---|
 ";
 
 const REFUSED_START: &str = "
-These settings affect safety or security, so Klamm accepts only their defaults:
+The following settings configure features that Klamm lacks, and it accepts only their defaults:
 
 | settings | reason |
 |---|---|
