@@ -23,7 +23,7 @@ pub(super) struct Arguments {
 enum Command {
     /// Check a configuration file.
     #[command(
-        after_help = "Exits with 0 if the file is valid, and with 2 if not. Errors and warnings have line numbers."
+        after_help = "Exits with 0 if the file is valid, and with 2 if not. Most errors and warnings name a line."
     )]
     Check {
         /// Configuration file.

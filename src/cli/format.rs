@@ -30,13 +30,13 @@ pub(super) struct Arguments {
     /// Use this node ID in the cluster [env: KAFKA_NODE_ID] [default: 1]
     #[arg(long, value_name = "ID")]
     node_id: Option<String>,
-    /// Found the cluster with these controllers, each as ID@HOST:PORT.
+    /// Form a new cluster with these controllers, each as ID@HOST:PORT.
     #[arg(short = 'I', long, value_name = "LIST", value_delimiter = ',')]
     initial_controllers: Vec<String>,
-    /// Found the cluster with this controller as its only voter.
+    /// Form a new cluster with this controller as its only voter.
     #[arg(short, long, conflicts_with = "initial_controllers")]
     standalone: bool,
-    /// Join the cluster that other controllers found.
+    /// Join a cluster formed by other controllers.
     #[arg(short = 'N', long, conflicts_with_all = ["initial_controllers", "standalone"])]
     no_initial_controllers: bool,
     /// Create this user in a new cluster: SCRAM-SHA-256=[name=NAME,password=PASSWORD] [repeatable]
@@ -45,7 +45,7 @@ pub(super) struct Arguments {
     /// Give a new cluster the features of this release of Apache Kafka, 4.1 to 4.4.
     #[arg(short, long, value_name = "VERSION")]
     release_version: Option<String>,
-    /// Give a feature of a new cluster this level [repeatable]
+    /// Set the level of a feature in a new cluster [repeatable]
     #[arg(short, long, value_name = "NAME=LEVEL")]
     feature: Vec<String>,
     /// Leave a formatted directory as it is, even if it belongs to another cluster.

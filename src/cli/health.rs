@@ -21,10 +21,10 @@ const RESPONSE_BYTES_MAX: u64 = 4096;
 
 /// Arguments of `klamm health`.
 #[derive(Args, Clone, Debug)]
-#[command(after_help = "The address is `listen` under [admin] in the configuration file.
-Without a file: [env: KLAMM_ADMIN_LISTEN] [default: 127.0.0.1:9644]")]
+#[command(after_help = "The command queries the broker's admin listener. It takes the address from KLAMM_ADMIN_LISTEN,
+or else from `listen` under [admin] in the configuration file. The default is 127.0.0.1:9644.")]
 pub(super) struct Arguments {
-    /// Read the broker's address from its configuration file.
+    /// Read the address of the admin listener from this configuration file.
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
 }

@@ -75,7 +75,7 @@ const UNREACHABLE: u8 = 3;
     version = env!("KLAMM_VERSION"),
     args_conflicts_with_subcommands = true,
     after_help = "Without a command, klamm runs the broker: `klamm` is the same as `klamm serve`.
-The options -b, -X, --profile and -o of commands for clusters can also stand before the command.
+Commands that connect to a cluster also accept -b, -X, --profile and -o before the command name.
 
 Exit codes:
   0  success
@@ -108,7 +108,7 @@ enum Command {
     Group(ClusterCommand<group::Command>),
     /// Show how far consumer and share groups are behind.
     Lag(lag::Arguments),
-    /// Send the dead letters of a share group back.
+    /// Send the dead letters of a share group back for another attempt.
     Redrive(redrive::Arguments),
     /// Subscribe to the metrics of clients.
     #[command(alias = "clients")]
@@ -144,13 +144,13 @@ enum Command {
     /// Check and import configuration files, show and change settings of a cluster.
     #[command(alias = "configs")]
     Config(config::Arguments),
-    /// Assign a new data directory to a cluster; a single broker does not need it.
+    /// Assign a new data directory to a cluster; a single broker does not need this step.
     Format(format::Arguments),
     /// Check whether a cluster of Apache Kafka can move to Klamm.
     Migrate(ClusterCommand<cluster::readiness::Command>),
-    /// Convert a data directory of Apache Kafka for Klamm.
+    /// Convert an Apache Kafka data directory for use by Klamm.
     Adopt(adopt::Arguments),
-    /// Convert a data directory of Klamm for Apache Kafka.
+    /// Convert a Klamm data directory for use by Apache Kafka.
     Release(release::Arguments),
     /// Copy a data directory, even while a broker is using it.
     Backup(backup::Arguments),
@@ -160,7 +160,7 @@ enum Command {
     Log(log::Arguments),
     /// Print a completion script for a shell.
     Completion(documents::Completion),
-    /// Print the manual page, or write those of all commands.
+    /// Print the main manual page, or write the pages of all commands to a directory.
     Man(documents::Manual),
 }
 

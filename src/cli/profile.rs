@@ -36,9 +36,9 @@ pub(super) enum Command {
     /// Create or change a profile.
     #[command(
         aliases = ["create", "add"],
-        after_help = "The profile gets the brokers of -b, and the settings of -X and --client-config. For a name without
-a value, such as sasl.password, the command asks for the value, so that it stays out of the shell's
-history. A value can also refer to an environment variable: '${env:NAME}'.
+        after_help = "The profile gets the brokers of -b, and the settings of -X and --client-config. If you give only the
+name of a secret setting, such as sasl.password, the command prompts for the value to keep it out of the
+shell's history. A value can also refer to an environment variable: '${env:NAME}'.
 
 Example:
   klamm profile set staging -b kafka.example.com:9093 security.protocol=SSL"
@@ -51,7 +51,7 @@ Example:
         #[arg(value_name = "NAME=VALUE")]
         changes: Vec<String>,
     },
-    /// Select the profile for all following commands.
+    /// Select the profile that commands use unless --profile or KLAMM_PROFILE names another.
     Use {
         /// Profile to select, or default.
         #[arg(value_name = "PROFILE")]

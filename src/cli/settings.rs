@@ -137,7 +137,7 @@ pub(super) struct Show {
     /// Type of the resource.
     #[arg(value_name = "TYPE")]
     resource_type: ResourceType,
-    /// Name of the resource, or ID of the broker; without one, show the defaults for all brokers.
+    /// Name of the resource, or ID of the broker; omit the ID to show the defaults for all brokers.
     #[arg(default_value = "", hide_default_value = true)]
     name: String,
     /// Include settings with default values.

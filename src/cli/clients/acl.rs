@@ -79,7 +79,7 @@ Examples:
         #[arg(long)]
         deny: bool,
     },
-    /// Delete the rules of a resource, a user or both.
+    /// Delete rules by resource, user or host.
     #[command(visible_alias = "rm", aliases = ["remove", "del"])]
     Delete {
         #[command(flatten)]
@@ -99,7 +99,7 @@ Examples:
 #[derive(Args, Clone, Debug)]
 #[group(multiple = true)]
 pub(in crate::cli) struct Resource {
-    /// Select a topic, or '*' for all topics.
+    /// Select a topic; a rule for '*' applies to all topics.
     #[arg(long, value_name = "NAME", conflicts_with_all = ["group", "transactional_id", "cluster"])]
     topic: Option<String>,
     /// Select a consumer group.
@@ -111,7 +111,7 @@ pub(in crate::cli) struct Resource {
     /// Select the cluster.
     #[arg(long)]
     cluster: bool,
-    /// Match all resources whose names start with the given name.
+    /// Create or select prefix rules, which apply to all resources whose names start with the given name.
     #[arg(long)]
     prefix: bool,
 }

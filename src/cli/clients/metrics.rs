@@ -26,14 +26,14 @@ Examples:
   klamm client subscribe billing --match 'client_id=billing-.*' --interval 5s"
     )]
     Subscribe {
-        /// Name of the subscription, which replaces an earlier one.
+        /// Name of the subscription; an existing one with this name is replaced.
         #[arg(default_value = DEFAULT_NAME)]
         name: String,
         /// Time between two reports of a client, from 100ms to 5min.
         #[arg(long, value_name = "TIME", default_value = "10s", value_parser = parse_interval)]
         interval: Duration,
-        /// Only clients whose client_id, client_software_name or client_source_address matches this regular expression. A
-        /// client must match all; for alternatives, use | in one pattern.
+        /// Ask only clients whose PROPERTY, such as client_id, client_software_name or client_source_address, matches this regular
+        /// expression. If you repeat the option, a client must match every pattern; for alternatives, use | in one pattern.
         #[arg(long = "match", value_name = "PROPERTY=PATTERN")]
         patterns: Vec<String>,
     },

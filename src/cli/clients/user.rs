@@ -28,7 +28,7 @@ pub(in crate::cli) enum Command {
     /// Create a user or change its password.
     #[command(
         after_help = "Prompts for the password, or reads it from standard input if that is not a terminal. The user can
-then log in with SCRAM-SHA-256 and SCRAM-SHA-512.
+then log in with SCRAM-SHA-256 or SCRAM-SHA-512, if the listener enables that mechanism.
 
 Example:
   echo secret | klamm user set alice"

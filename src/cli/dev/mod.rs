@@ -26,10 +26,10 @@ use tokio::sync::oneshot;
 /// Arguments of `klamm dev`.
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "The broker prints KLAMM_BROKERS=HOST:PORT and KLAMM_CONSOLE=URL, and with --tls also
-KLAMM_AUTHORITY=FILE. Its data is deleted when it stops. A cluster adds KLAMM_CONTROL=URL,
-where tests stop, kill, cut off and restart its nodes.")]
+KLAMM_AUTHORITY=FILE. Its data is deleted when it stops. A cluster also prints KLAMM_CONTROL=URL.
+Tests send HTTP requests to that URL to stop, kill, cut off and restart nodes.")]
 pub(super) struct Arguments {
-    /// Create these topics: NAME or NAME:PARTITIONS, separated by commas. With --mirror: copy those that match these patterns.
+    /// Create these topics: NAME or NAME:PARTITIONS, separated by commas. With --mirror: copy topics that match these regular expressions.
     #[arg(long, value_name = "TOPICS", value_delimiter = ',')]
     topics: Vec<Topic>,
     /// Start a cluster of this many nodes in this process.
@@ -38,13 +38,13 @@ pub(super) struct Arguments {
     /// Copy topics and group offsets from the cluster at this address; the mirror has the name dev.
     #[arg(long, value_name = "HOST:PORT")]
     mirror: Option<String>,
-    /// Copy only the records that are younger than this, such as 1h. Compacted topics are copied whole.
+    /// With --mirror: start copying this far back, such as 1h. Compacted topics are copied whole.
     #[arg(long, value_name = "TIME", requires = "mirror", value_parser = parse_duration)]
     since: Option<Duration>,
-    /// Read the client options for that cluster, such as its login, from this properties file.
+    /// With --mirror: read the client options for the source cluster, such as its login, from this properties file.
     #[arg(long, value_name = "FILE", requires = "mirror")]
     client_config: Option<PathBuf>,
-    /// Begin with the backup in this bucket, which is only read.
+    /// Start from the backup in this bucket, without changing the bucket.
     #[arg(long, value_name = "URL", conflicts_with = "mirror")]
     from: Option<String>,
     /// Listen on HOST:PORT; port 0 picks a free port.
@@ -59,7 +59,7 @@ pub(super) struct Arguments {
     /// Require a login, by PLAIN or SCRAM, and accept this user [repeatable]
     #[arg(long, value_name = "USER:PASSWORD")]
     sasl: Vec<User>,
-    /// Set any broker setting by its name in server.properties [repeatable]
+    /// Set a broker setting by its name in server.properties [repeatable]
     #[arg(long = "override", value_name = "NAME=VALUE")]
     overrides: Vec<String>,
     /// Broker settings, as with --override; times and sizes can have units.

@@ -24,8 +24,9 @@ pub(super) enum Command {
     List,
     /// Show the members of a group, their partitions and their lag.
     #[command(
-        after_help = "For a share group, Klamm's brokers add the records that are in flight or wait, and why the oldest one
-is not finished. Redeliveries and dead letters are counted since the broker began to lead the partition."
+        after_help = "For a share group, the command also shows how many records are in flight or waiting, and what holds
+up the oldest unfinished record. Only Klamm's brokers report this. The partition's leader counts
+redeliveries and dead letters in memory, so a restart or a change of leader resets these counts."
     )]
     #[command(visible_alias = "show", aliases = ["info", "get"])]
     Describe {
@@ -34,9 +35,10 @@ is not finished. Redeliveries and dead letters are counted since the broker bega
     },
     /// Reset the committed offsets of a group without members.
     #[command(
-        after_help = "POSITION is start, end, an offset, -10 (the last ten), @2026-12-24T18:30 (UTC), '@15min ago', or
-stored+10 and stored-10 (relative to the committed offset). Without --topic, the command resets all
-partitions that have a committed offset. A share group gets all records from there on again.
+        after_help = "POSITION is start, end, an offset, -10 (ten before the end), @2026-12-24T18:30 (UTC), '@15min ago',
+or stored+10 and stored-10 (relative to the committed offset). Without --topic, the command resets all
+partitions that have a committed offset. A share group receives the records from the new position
+onward, including those that it has already acknowledged.
 
 Examples:
   klamm group seek billing --to start -t orders --dry-run
@@ -61,14 +63,14 @@ Examples:
     Export {
         /// Group whose offsets to print.
         group: String,
-        /// Print only those of TOPIC, or TOPIC:0,2 for single partitions [repeatable]
+        /// Print only the offsets of TOPIC, or TOPIC:0,2 for single partitions [repeatable]
         #[arg(short, long = "topic", value_name = "TOPIC")]
         topics: Vec<String>,
     },
     /// Set the committed offsets of a group without members to those in a file.
     #[command(
         after_help = "The file is from `klamm group export` or `kafka-consumer-groups.sh --export`. The group need not
-exist. An offset outside of its partition becomes the start or the end, with a warning.
+exist. An offset that is out of range is moved to the start or end of its partition, with a warning.
 
 Example:
   klamm group export billing | klamm group import billing-v2 - --yes"
@@ -81,7 +83,7 @@ Example:
         #[command(flatten)]
         options: ResetOptions,
     },
-    /// Delete groups without members, with their committed offsets.
+    /// Delete empty groups and their committed offsets.
     #[command(visible_alias = "rm", aliases = ["remove", "del"])]
     Delete {
         /// Groups to delete.

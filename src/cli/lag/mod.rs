@@ -29,16 +29,17 @@ const NOTABLE_SECONDS: u64 = 10;
 /// Arguments of `klamm lag`.
 #[derive(Args, Clone, Debug)]
 #[command(
-    after_help = "Lag in seconds is the age of the oldest record that a group has not read. It needs the permission to
-read the topic. The lag of a share group is its unfinished records, including delayed ones. A partition
-that is assigned but has no commit counts from its first offset. The command exits with 1 if a lag is
-unknown or groups are missing, because a partition has no leader.
+    after_help = "Lag in seconds is the age of the first record that a group has not committed. To see it, you need
+permission to read the topic. The lag of a share group is the number of its unfinished records,
+including delayed ones. In a partition that is assigned but has no commit, lag counts from the first
+offset. Without --watch, the command exits with 1 if a leaderless partition makes the result incomplete.
 
-The trend is caught up, shrinking, steady, growing or stalled (no commits); measuring it takes two
-commits of the group, and at most 12 seconds.
+The trend is caught up, shrinking, steady, growing or stalled (no commits). For a group with lag,
+the command measures until it has seen two commits at least two seconds apart, or for about 12 seconds.
 
-A terminal shows the seconds without an option, and then the trends of running groups that are more
-than ten seconds behind. With --watch, it shows the trends of the last minute.
+On a terminal, the table includes the lag in seconds. By default, the command then measures and prints
+the trends of running groups that are more than ten seconds behind. With --watch, the table itself
+shows each group's trend over the last minute.
 
 Examples:
   klamm lag  # all groups, the largest lag first
@@ -50,7 +51,7 @@ pub(super) struct Arguments {
     /// Show each partition of these groups, instead of a summary of all groups.
     #[arg(value_name = "GROUP")]
     groups: Vec<String>,
-    /// Exit with 1 if a group is missing, or if its lag exceeds this limit, such as 1000 or 5min.
+    /// Exit with 1 if a named group does not exist, or if a group's lag exceeds this limit, such as 1000 or 5min.
     #[arg(long, value_name = "LIMIT", value_parser = Limit::parse)]
     max: Option<Limit>,
     /// Add the lag in seconds, and do not wait for trends.

@@ -18,9 +18,10 @@ const SHORT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Arguments of `klamm topic list`.
 #[derive(Args, Clone, Debug)]
 #[command(
-    after_help = "The size is that of one replica. The number of records is an upper bound: compaction and transactions
-leave offsets without records. Without --sizes, a terminal omits the figures of a broker that does not
-respond within two seconds.
+    after_help = "The size counts the largest replica of each partition. The number of records is an upper bound:
+compaction and transactions leave offsets without records. On a terminal, both figures appear by
+default, but without --sizes or --sort size the command skips a broker that does not respond within
+two seconds.
 
 Example:
   klamm topic list --sort size"
@@ -32,10 +33,10 @@ pub(crate) struct Arguments {
     /// Include internal topics.
     #[arg(long)]
     internal: bool,
-    /// Add the records and bytes of each topic, as on a terminal.
+    /// Show each topic's number of records and size, even if the output is not a terminal.
     #[arg(long)]
     sizes: bool,
-    /// Sort by name, or the largest topic first.
+    /// Sort by name, or by size with the largest topic first.
     #[arg(long, value_name = "ORDER", default_value = "name")]
     sort: Order,
 }

@@ -77,8 +77,8 @@ pub(super) enum Command {
     },
     /// Increase the number of partitions of a topic.
     #[command(
-        after_help = "New records of a key may go to another partition than its existing ones. To keep the records of each
-key in order, use `klamm topic copy --partitions`."
+        after_help = "Afterwards, new records may go to a different partition than older ones with the same key. To keep
+the records of each key in order, use `klamm topic copy --partitions` instead."
     )]
     AddPartitions {
         /// Topic to change.
@@ -89,7 +89,8 @@ key in order, use `klamm topic copy --partitions`."
     },
     /// Delete the records before an offset or a time.
     #[command(
-        after_help = "POSITION is an offset, end, -10 (all but the last ten), @2026-12-24T18:30 (UTC) or '@15min ago'.
+        after_help = "POSITION is an offset, end, -10 (keep the last ten offsets of each partition),
+@2026-12-24T18:30 (UTC) or '@15min ago'.
 
 Examples:
   klamm topic trim sessions --before @2026-12-24 --dry-run
