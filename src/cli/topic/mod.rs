@@ -88,14 +88,12 @@ the records of each key in order, use `klamm topic copy --partitions` instead."
         partitions: i32,
     },
     /// Delete the records before an offset or a time.
-    #[command(
-        after_help = "POSITION is an offset, end, -10 (keep the last ten offsets of each partition),
+    #[command(after_help = "POSITION is an offset, end, -10 (keep the last ten offsets of each partition),
 @2026-12-24T18:30 (UTC) or '@15min ago'.
 
 Examples:
   klamm topic trim sessions --before @2026-12-24 --dry-run
-  klamm topic trim sessions --before end --yes"
-    )]
+  klamm topic trim sessions --before end --yes")]
     Trim {
         /// Topic to trim.
         topic: String,
