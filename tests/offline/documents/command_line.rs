@@ -19,9 +19,9 @@ script.
 const CONNECTION: &str = "
 ## Connect to a cluster
 
-These commands work with clusters of Klamm and of Apache Kafka: `topic`, `produce`, `consume`, `group`, `lag`, `redrive`, `quota`, `acl`, `user`,
-`cluster`, `txn`, `bench`, `debug`, `config show` and `config set`. They share these options, which can stand before, between or after the
-names of commands:
+These commands work with clusters of Klamm and of Apache Kafka: `topic`, `produce`, `consume`, `group`, `lag`, `redrive`, `quota`, `acl`,
+`user`, `cluster` (except `recover`), `txn`, `bench`, `debug`, `config show` and `config set`. They share the following options with
+`client`, `mirror`, `tier` and `migrate`. You can put these options before or after the name of a command or subcommand.
 
 | option | |
 |---|---|
@@ -30,12 +30,12 @@ names of commands:
 const SHARED: &str = "
 `produce` and `debug` have no `-o`. After `consume`, `-o` is the position to start at, and `-J` prints JSON.
 
-An address can start with a security protocol: `-b SASL_SSL://kafka.example.com:9093` also sets `security.protocol`, unless it is set
-explicitly.
+An address can start with a security protocol: `-b SASL_SSL://kafka.example.com:9093` also sets `security.protocol`, unless `-X` sets it, or
+a file sets it to something other than `PLAINTEXT`.
 
-`-X` accepts the settings of librdkafka and of the Java clients, and ignores those that do not apply here. To avoid repeating settings,
-write them to `~/.config/klamm/client.properties` (or under `$XDG_CONFIG_HOME`). The file has the format of the Java clients. Common
-settings of Confluent's serializers and of Kafka Streams are ignored, too; any other name is an error.
+`-X` accepts common settings of librdkafka, the Java clients, Confluent's serializers and Kafka Streams, and ignores those that do not apply
+to `klamm`. An unknown name is an error. To avoid repeating settings, write them to `~/.config/klamm/client.properties` (or under
+`$XDG_CONFIG_HOME`). The file has the format of the Java clients:
 
 ```properties
 bootstrap.servers=kafka.example.com:9093
@@ -46,12 +46,13 @@ sasl.username=alice
 sasl.password=…
 ```
 
-If several sources have the same setting, the later one in this list applies: this file, `KLAMM_BROKERS`, `--client-config`, `-X`, `-b`.
+If several sources have the same setting, the later one in this list applies: `client.properties` or the selected profile, `KLAMM_BROKERS`,
+`--client-config`, `-X`, `-b`.
 
 ## Profiles for several clusters
 
-A profile is such a file with a name, in `~/.config/klamm/profiles/`. The file above is the profile `default`; other profiles inherit
-nothing from it.
+A profile is a named file of client settings in `~/.config/klamm/profiles/`. The profile `default` is `~/.config/klamm/client.properties`;
+other profiles inherit nothing from it.
 
 ```sh
 klamm profile set prod -b SASL_SSL://kafka.example.com:9093 sasl.mechanism=PLAIN sasl.username=alice sasl.password
@@ -60,20 +61,20 @@ export KLAMM_PROFILE=prod       # for this shell
 klamm profile use prod          # for all shells, until `klamm profile use default`
 ```
 
-`profile set` stores the protocol of an address as `security.protocol`, so it also applies to other addresses. Without `--profile`,
-`KLAMM_BROKERS` overrides the addresses of the profile.
+If an address starts with a protocol, `profile set` stores that protocol as `security.protocol`. It then applies to any address that you use
+with the profile. Without `--profile`, `KLAMM_BROKERS` overrides the addresses of the profile.
 
 ## Settings with units
 
 Settings of topics, brokers, groups, quotas and clients are written as `NAME=VALUE`. The command converts a value with a unit to the
 number that Kafka's protocol needs, and suggests a name if the cluster rejects a misspelled one.
 
-| the name has | values |
+| setting | values |
 |---|---|
-| the ending `ms`, `seconds`, `minutes` or `hours` | `500ms`, `30s`, `15min`, `12h`, `7d`, `1h30min` |
-| `bytes` | `500MB` (powers of 1000), `2GiB` (powers of 1024) |
+| a time, whose name ends with `ms`, `seconds`, `minutes` or `hours` | `500ms`, `30s`, `15min`, `12h`, `7d`, `1h30min` |
+| a size, with `bytes` in its name | `500MB` (powers of 1000), `2GiB` (powers of 1024) |
 | a rate in bytes, such as `consumer_byte_rate` | `10MB/s`, `8MiB/s` |
-| `retention`, or has no limit by default, such as `flush.ms` | also `forever` or `unlimited` |
+| `retention.ms`, `retention.bytes`, their broker defaults, and some other limits, such as `flush.ms` | also `forever` or `unlimited` |
 
 Ambiguous units are rejected: `M` in a time (minutes or months), and `b` in a rate (bits or bytes).
 
@@ -81,37 +82,41 @@ Ambiguous units are rejected: `M` in a time (minutes or months), and `b` in a ra
 
 | `--where` | matches a record if |
 |---|---|
-| `status=paid`, `total > 399` | this field of the JSON value compares so. The operators are `=`, `!=`, `<`, `<=`, `>` and `>=` |
-| `customer.name ~ Ann`, `items[*].sku !~ ^A` | a part of the field matches the regular expression, or none does |
+| `status=paid`, `total > 399` | the comparison is true for this field of the JSON value. The operators are `=`, `!=`, `<`, `<=`, `>` and `>=` |
+| `customer.name ~ Ann`, `items[*].sku !~ ^A` | the field contains a match of the regular expression (`~`), or contains none (`!~`) |
 | `status=paid and (total > 399 or key=a)` | the combination is true; `and` binds more tightly than `or` |
-| `key=TEXT`, `value=TEXT`, `header.NAME=TEXT` | the field equals the text; `!=` negates it |
-| `key~REGEX`, … | a part of the field matches the regular expression; `!~` negates it |
+| `key=TEXT`, `value=TEXT`, `header.NAME=TEXT` | the key, value or header equals the text; `!=` negates it |
+| `key~REGEX`, … | the key, value or header contains a match of the regular expression; `!~` negates it |
 | `$.customer.id` | the JSONPath (RFC 9535) finds a node in the value |
-| `$.total > 100`, `$.customer.name == Ada` | the comparison is true for such a node |
+| `$.total > 100`, `$.customer.name == Ada` | the comparison is true for a node that the JSONPath finds |
 
 * `id=7` matches the number and the text, `id=\"7\"` only the text. `total > 399` also compares numbers that are stored as text.
-* A value with `and`, `or` or an operator needs quotes: `title=\"War and Peace\"`. There are no escape sequences.
-* A record without the field does not match, not even with `!=`. If no record has it, `consume` and the console suggest another name.
-* A field with a blank or a point in its name, or with the name `key`, `value`, `payload` or `header`, needs a JSONPath: `$['Order ID']`.
+* To compare a JSON field with text that contains `and`, `or` or an operator, quote the text: `title=\"War and Peace\"`. There are no escape
+  sequences.
+* A comparison with a missing JSON field is false, even with `!=`. If no record has the field, `consume` and the console report that, and
+  suggest a similar name if they find one.
+* Use a JSONPath for a field with a space or a dot in its name: `$['Order ID']`. You also need one for a top-level field named `key`,
+  `value` or `payload`, and for the fields inside one named `header`.
 
 **If a condition starts with the key, the value, a header or a JSONPath, put it in parentheses to combine comparisons:** `(key=a or key=b)`.
-Without parentheses, everything after the first operator is the text to compare with. So `key=a or key=b` looks for the key `a or key=b`,
-and `key = a` looks for a key that starts with a blank. In both cases, a hint suggests the parentheses.
+Without parentheses, everything after `key=` or `$.total >` counts as one value. So `key=a or key=b` looks for the key `a or key=b`, and
+`key = a` looks for a key that starts with a space. In both cases, a hint suggests the parentheses.
 
-The JSON of an Avro record can name the branch of a union. Conditions ignore these names, so `$.email` also finds the field in
-`{\"Updated\": {\"email\": …}}`.
+In a decoded Avro record, the value of a union can be wrapped in an object that names its branch. Conditions ignore this wrapper, so
+`$.email` also finds the field in `{\"Updated\": {\"email\": …}}`.
 
-Integers of up to 64 bits are compared exactly, also if the condition writes them with `.0`. Other numbers are doubles. A longer integer in
-a condition is refused, and so is `9.007199254740993e15`, which would be rounded to another integer. The expression in
-`match()` and `search()` must be a constant. Conditions have [limits](../operations/security.md#limits-for-text-from-users).
+Integers of up to 64 bits are compared exactly, even if you write them with `.0`. Other numbers are compared as doubles. You cannot compare
+a JSON field with an integer of more than 64 bits, or with `9.007199254740993e15`, which would be rounded to another integer. The regular
+expression in the JSONPath functions `match()` and `search()` must be a constant. Conditions have
+[limits](../operations/security.md#limits-for-text-from-users).
 
 ## Times
 
 A time such as `2026-12-24T18:30` is in UTC, unless it has an offset: `2026-12-24T18:30:00.000+02:00`. The name of a time zone without an
-offset is refused, and so is an offset of 24 hours or more. As a position, a time before 1970 is the start of a partition.
+offset is refused, and so is an offset of 24 hours or more. In an option such as `--from`, a time before 1970 counts as the start of 1970.
 
-A number after `@` is milliseconds since 1970. One that looks like a time of this century in seconds, microseconds or nanoseconds, or like
-`20261224`, is refused. In an age, `m` and `min` are minutes, and `M` is months.
+A number after `@` is milliseconds since 1970. The number is refused if it looks like a date (`20261224`), or like a time of this century in
+seconds, microseconds or nanoseconds. In an age such as `@15min`, `m` and `min` are minutes, and `M` is months.
 
 ### Read a range
 
@@ -123,7 +128,7 @@ klamm consume orders -p 0 --from 100 --until 200                # offsets 100 to
 ```
 
 If `--until` is a time, the command reads each partition until it finds a record with that time or a later one. It stops before that record,
-even if older records follow. `--until` does not wait for new records. A group commits only what it has read up to there.
+even if older records follow. `--until` does not wait for new records. With `--group`, the command commits the offset at which it stopped.
 
 ## CSV
 
@@ -131,18 +136,19 @@ even if older records follow. `--until` does not wait for new records. A group c
 klamm produce orders --csv --key-column id --numbers total orders.csv    # {\"id\":\"007\",\"total\":12.50}
 ```
 
-The first row names the fields, and each further row becomes a JSON object. Cells stay text, except in the columns of `--numbers`, where
-an empty cell is null. With an Avro or Protobuf schema, cells get the types of its fields, and lists and nested records are JSON in a cell.
+The first row names the fields, and each further row becomes a JSON object. Cells stay text, except in the columns of `--numbers`, where an
+empty cell is null. With an Avro or Protobuf schema, cells get the types of its fields, and a cell for a list or a nested record must
+contain JSON.
 
-The input is UTF-8, with or without a byte order mark. Empty rows are skipped, and text keeps its blanks. The command stops if it finds
-another encoding, a row that does not fit the header, or a number with a decimal comma. It then writes the preceding rows, names the cause,
-and exits with 2.
+The input is UTF-8, with or without a byte order mark. Empty rows are skipped, and text is not trimmed. The command stops if it finds
+another encoding, a row that does not fit the header, or a decimal comma in a numeric column. It then writes the preceding rows, names the
+cause, and exits with 2.
 
 ## Schemas: Avro, Protobuf, JSON Schema
 
 With the URL of a schema registry, `consume` prints keys and values in Confluent's format as JSON, and `produce --schema` encodes JSON. The
-registry can be Confluent's, Karapace or Apicurio (its URL ends with `/apis/ccompat/v6` or `v7`). Without one, a terminal shows `(Confluent
-format, schema 42)`.
+registry can be Confluent's, Karapace or Apicurio (whose URL ends with `/apis/ccompat/v6` or `v7`). Without a registry, a terminal shows a
+label such as `(Confluent format, schema 42)` in place of the data.
 
 ```sh
 export KLAMM_SCHEMA_REGISTRY=http://localhost:8081
@@ -165,11 +171,11 @@ schema.registry.ssl.ca.location=/etc/klamm/authority.pem
 | Avro decimal | a number, or a string if it has more than 15 digits. Input that would have to be rounded is refused |
 | Avro date and timestamp | `\"2026-12-24\"`, `\"2026-12-24T18:30:00.000Z\"` (see below) |
 | bytes | base64 |
-| Protobuf message | the field names of the schema, with default values, and 64-bit integers as numbers |
-| Protobuf `Any` | `@type` and the fields of that type. If the schema lacks such a type, each `Any` of the record has `type_url`, and `value` in base64 |
+| Protobuf message | an object with the schema's field names. Fields with default values are included, and 64-bit integers are numbers |
+| Protobuf `Any` | `@type` and the fields of that type. If the schema lacks the type of one `Any`, every `Any` in that record has `type_url` and a base64 `value` instead |
 
-**Avro unions.** `produce` selects the first branch that fits the value without rounding. To select a branch yourself, name it, as in
-`{\"long\": 1}`. `consume` prints this form if the value alone would select another branch.
+**Avro unions.** `produce` selects the first branch that fits the value, but prefers one that needs no rounding. To select a branch
+yourself, name it, as in `{\"long\": 1}`. `consume` prints this form if the value alone would select another branch.
 
 **Avro dates and timestamps.** Outside of the years 0 to 9999, `consume` prints a number instead of a string. `produce` accepts both forms.
 A timestamp in the input can have an offset such as `+02:00`, unless it is a local timestamp.
@@ -177,21 +183,22 @@ A timestamp in the input can have an offset such as `+02:00`, unless it is a loc
 ### Schema lookup
 
 * A record names its schema in the five bytes before the data, or with an ID or GUID in the header `__key_schema_id` or `__value_schema_id`.
-  `produce --schema` refuses records with such a header; copy them with `--raw`.
-* `-J` prints a decoded key or value as JSON, and adds `value_schema_id` and `value_schema_type`, or the same for the key. For a GUID, it
-  has `value_schema_guid`.
-* Each context of a registry has its own IDs. The command sends the subject `TOPIC-key` or `TOPIC-value` with an ID, so that the registry
-  can find the right context. To select a context yourself, end the URL with `/contexts/.NAME`.
+  `produce` refuses to encode a key or value that has such a header. Copy these records with `consume --raw`.
+* `consume -J` prints a decoded value as JSON, and adds `value_schema_type` and either `value_schema_id` or `value_schema_guid`. The fields
+  for a decoded key start with `key_`.
+* Each context of a registry has its own IDs. When `consume` looks up an ID, it also sends the subject `TOPIC-key` or `TOPIC-value`, so that
+  the registry can find the right context. To select a context yourself, end the URL with `/contexts/.NAME`.
 * A schema may refer to schemas that were soft-deleted. Protobuf imports below `google/type/` are built in, and need no reference.
 
 ### Schema errors and limits
 
-* A record that does not match its schema is printed as it is, with a warning. So is one that is nested deeper than 64 levels, or whose JSON
-  would exceed 32 MiB or 256 times its size (but at least 64 KiB).
-* If the registry does not respond within 5 seconds, the command exits with 1. If it responds with the HTTP status 429 or 503, the command
-  retries three times.
-* If the registry denies access to a schema (403), only the records of that schema stay undecoded.
-* Protobuf schemas with `edition` are not supported, nor is a GUID before the data. Their records stay undecoded.
+* Data that does not match its schema is printed undecoded. So is Avro or Protobuf data that is nested deeper than 64 levels or would give
+  too much JSON. The limit for the JSON is 256 times the size of the data, but at least 64 KiB and at most 32 MiB. With a registry,
+  `consume` warns once for each affected schema, up to ten times.
+* If the registry does not respond within 5 seconds, the command exits with 1. After the HTTP status 429 or 503, the command retries up to
+  three times.
+* If the registry denies access to a schema (403), `consume` continues and prints the records of that schema undecoded.
+* Protobuf schemas with `edition` are not supported, nor is a GUID before the data. Such records stay undecoded.
 * The commands do not register schemas, validate against a JSON Schema, or send a client certificate to the registry.
 
 ### Schema files
@@ -201,52 +208,53 @@ echo '{\"id\": 7}' | klamm produce orders --schema-file order.avsc
 klamm consume payments --schema-file shop/payment.proto --message Refund --where 'total > 100'
 ```
 
-`produce` writes plain Avro or Protobuf without a schema ID, which Confluent's deserializers cannot read. `consume` reads both forms, and
-ignores the ID. An Avro file must be the schema that the records were written with, and define all its types. Protobuf imports are looked
-up in the file's directory and those above it.
+With a schema file, `produce` writes plain Avro or Protobuf without a schema ID, so Confluent's deserializers cannot read the records.
+`consume` reads records with or without an ID, and ignores the ID. An Avro file must be the schema that the records were written with, and
+define all its types. Protobuf imports are looked up in the file's directory and those above it.
 
 ### Edit decoded records and write them back
 
-`consume -J | produce -J --schema` writes the same bytes if the schema is the same. `consume -J` checks each record by encoding its JSON, and
-adds fields where the JSON is not enough. Keys have the same fields with `key_`.
+`consume -J | produce -J --schema` reproduces a value byte for byte if the value starts with the ID of the selected schema. Where the JSON
+alone may not give the same bytes, `consume -J` adds the following fields. The fields for keys start with `key_`.
 
 | field | is added | `produce -J` |
 |---|---|---|
-| `value_schema_message` | for a Protobuf message that is not the first of its schema | encodes that message, even with `--message`, if the schema has it |
-| `value_original_base64` | if encoding can give other bytes, as for a Protobuf map with several entries or an Avro array in several blocks | writes this data, unless you have changed the JSON |
-| `value_has_unknown_fields` | if a Protobuf record has fields that its schema lacks | refuses changed JSON or another schema, which would lose them. Remove the field to accept that |
+| `value_schema_message` | for a Protobuf message that is not the first of its schema | encodes the named message if the schema has it, even if `--message` names another |
+| `value_original_base64` | if encoding can give other bytes, as for a Protobuf map with several entries or an Avro array in several blocks | writes these original bytes if the selected schema decodes them to the JSON in the input |
+| `value_has_unknown_fields` | if a Protobuf record has fields that its schema lacks | refuses changed JSON or another schema, which would lose the unknown fields. To accept the loss, remove `value_has_unknown_fields` |
 
 **If you remove private data from the JSON, remove `value_original_base64` too.** Output without `-J` has only the JSON.
 
-If `--schema` selects another schema than `value_schema_id`, the command converts the records and warns once. To copy a topic with several
-schemas, use `--raw`. A number that does not fit its field is refused; only floats and doubles are rounded. Digits of a time
-beyond its unit are cut off. A Protobuf message without a required field is refused.
+If `--schema` selects a schema other than the one in `value_schema_id`, `produce` converts the records and warns once. To copy a topic with
+several schemas, use `consume --raw`. A number that does not fit its field is refused; only floats and doubles are rounded. An Avro
+timestamp is truncated to the precision of its field. A Protobuf message that lacks a required field is refused.
 
 ## Output and exit codes
 
-Results go to standard output, messages to standard error. `-o json` prints a table as one JSON document. Commands that delete something
-show what they will delete, and ask for confirmation. `--yes` skips the question, `--dry-run` stops before it.
+Results go to standard output, messages to standard error. `-o json` prints a table as one JSON document. Commands such as `topic delete`
+and `group seek` show what they will change, and ask for confirmation. `--yes` skips the question, and `--dry-run` stops before it.
 
-A terminal gets more than a pipe: values with units (`67 GiB`, `7d`, `10 MB/s`), the sizes of topics, lag in seconds, and one line that
-confirms each change. Pipes and JSON get exact numbers, and further columns only by options such as `--sizes` and `--seconds`.
-On a terminal, control characters in records are shown as `\\u{1b}`, except for tabs and line breaks; `consume --raw` prints them unchanged.
+A terminal gets more than a pipe: values with units (`67 GiB`, `7d`, `10 MB/s`), the sizes of topics, lag as a time, and confirmations of
+changes. Pipes and JSON get exact numbers. To add the sizes or the lag time there, use `--sizes` or `--seconds`. On a terminal, control
+characters other than tab and newline are escaped, as in `\\u{1b}`. `consume --raw` turns this escaping off.
 
-Without `-f`, `-J` or `--raw`, `consume` prints only values to a pipe. A terminal gets time, partition:offset, key and value, and the topic if
-there can be several. Binary data is escaped, and `-` is null. A terminal also gets a message when an open transaction holds records back.
+Without `-f`, `-J` or `--raw`, `consume` prints only values to a pipe. A terminal gets time, partition:offset, key and value, and also the
+topic if you give several topics or a pattern. In these columns, binary data is escaped and `-` stands for null. A terminal also gets a
+message when an open transaction holds records back.
 
 ```text
 2026-12-24T10:00:03.120Z  0:41  order-7  {\"status\": \"paid\"}
 2026-12-24T10:00:04.007Z  2:17  -        \\x08\\x96\\x01
 ```
 
-The error for an unknown topic or group names the most similar one. So does the message with which `produce` reports a topic that it has created.
+The error for an unknown topic or group suggests a similar name if one exists. `produce` makes the same suggestion when it creates a topic.
 
 | exit code | meaning |
 |---|---|
-| 0 | success |
+| 0 | success, or you declined a confirmation |
 | 1 | The request was rejected or failed, or a check found a problem: `klamm cluster health`, `klamm log verify`, `klamm lag --max` |
-| 2 | invalid command line, input or configuration, or no confirmation |
-| 3 | no broker could be reached |
+| 2 | invalid command line, input or configuration, or a command needs `--yes` because standard input is not a terminal |
+| 3 | the cluster, or a broker that the command needs, could not be reached |
 
 ## Pipes
 
@@ -267,11 +275,12 @@ tail -f log | klamm produce logs -z zstd
 |---|---|
 | `value` or `payload` | The value, which is required. `null` writes a tombstone: it deletes the key from a compacted topic. |
 | `key`, `headers`, `ts` | Optional. `headers` alternates names and values; `ts` is the timestamp in milliseconds since 1970. |
-| `key_base64`, `value_base64`, `payload_base64` | The same for bytes that are not valid UTF-8. |
-| `headers_base64` | Like `headers`, with names and values in base64. `consume` adds it if a header is not UTF-8. If a line has both, they must agree. |
+| `key_base64`, `value_base64`, `payload_base64` | The key or value in base64, for bytes that are not valid UTF-8. |
+| `headers_base64` | Like `headers`, with names and values in base64. `consume` adds it if a header is not UTF-8. If a line also has `headers`, the two must agree. |
 
-Other fields that `klamm consume -J` and `kcat -J` write, such as `topic` and `offset`, are ignored. Any other field is an error. At an
-invalid line, the command writes the records before it, prints the number of the line, and exits with 2.
+`produce -J` also accepts the [fields for schemas](#edit-decoded-records-and-write-them-back). It ignores `topic`, `partition`, `offset`,
+`tstype` and `broker`, so it can read the output of `klamm consume -J` and `kcat -J`. An unknown field is an error. At an invalid line, the
+command writes the records before it, prints the number of the line, and exits with 2.
 ";
 
 /// The text of `docs/reference/cli.md`.
