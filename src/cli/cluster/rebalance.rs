@@ -33,7 +33,7 @@ pub(crate) struct Arguments {
     /// Throttle the copying to this many bytes per second on each broker.
     #[arg(long, value_name = "SIZE", default_value = "50MB")]
     throttle: ByteSize,
-    /// Move at most this much existing data per run, even if that leaves --drain or --replicas unfinished.
+    /// Move at most this much existing data per run, and exit with 1 if that leaves --drain or --replicas unfinished.
     #[arg(long, value_name = "SIZE")]
     max_bytes: Option<ByteSize>,
     /// Rebalance repeatedly, with this pause between runs, such as 1h; needs --yes.
@@ -72,8 +72,7 @@ async fn once(cluster: &mut Cluster, arguments: &Arguments, output: Output) -> R
         output.print(&table(&moves))?;
     }
     if moves.is_empty() && throttled.is_empty() && !has_other_leaders {
-        eprintln!("nothing to move");
-        return Ok(ExitCode::SUCCESS);
+        return Ok(report_end(&overview, &moves, arguments, "nothing to move"));
     }
     if !arguments.confirmation.confirm(&cost(&overview, &moves, arguments.throttle), "Rebalance the cluster?")? {
         return Ok(ExitCode::SUCCESS);
@@ -88,8 +87,23 @@ async fn once(cluster: &mut Cluster, arguments: &Arguments, output: Output) -> R
         eprintln!("klamm: another command has cancelled or replaced {}", plural(count, "move"));
         return Ok(ExitCode::from(FAILED));
     }
-    eprintln!("done; `klamm cluster` shows the result");
-    Ok(ExitCode::SUCCESS)
+    Ok(report_end(&overview, &moves, arguments, "done; `klamm cluster` shows the result"))
+}
+
+/// Prints `success`, unless the moves leave a goal open. A broker that still has replicas must not look drained.
+fn report_end(overview: &Overview, moves: &[Move], arguments: &Arguments, success: &str) -> ExitCode {
+    let is_open = |replicas: &[i32]| {
+        replicas.len() < arguments.replicas.unwrap_or(0).into()
+            || replicas.iter().any(|id| arguments.drain.contains(id))
+    };
+    let before = overview.partitions.values().filter(|one| is_open(&one.replicas)).count();
+    let left = before - moves.iter().filter(|one| is_open(&one.from) && !is_open(&one.to)).count();
+    if left == 0 {
+        eprintln!("{success}");
+        return ExitCode::SUCCESS;
+    }
+    eprintln!("klamm: {} must still move. Run the command again, or raise --max-bytes", plural(left, "partition"));
+    ExitCode::from(FAILED)
 }
 
 /// Checks that the brokers to drain are registered or have replicas, so that a mistyped ID does not look like an empty broker.

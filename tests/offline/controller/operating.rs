@@ -12,6 +12,7 @@ use crate::support::broker::Broker;
 use crate::support::cluster::CONTROLLER;
 use crate::support::nodes::quick_cluster;
 use crate::support::process::{Finished, run};
+use crate::support::programs::first_day;
 use crate::support::programs::shell::Shell;
 use crate::support::programs::terminal::Terminal;
 use crate::support::raw::Client;
@@ -256,6 +257,17 @@ fn a_cancellation_that_leaves_a_move_running_fails() {
     let second = cluster(&one, "cancel-moves --yes");
     assert_eq!(second.code, Some(0), "{}", second.errors);
     assert!(second.errors.contains("a-0 stays on brokers 1, 2, 4"), "{}", second.errors);
+}
+
+#[test]
+fn a_drain_that_max_bytes_leaves_unfinished_fails() {
+    let [_controller, one, _two] = quick_cluster().start([CONTROLLER, 1, 2]);
+    create(&one, "a", &[&[2]], &[]);
+    expect_healthy(&one);
+    first_day::output(one.address(), &["produce", "a"], "record\n");
+    let partial = cluster(&one, "rebalance --drain 2 --max-bytes 1 --yes");
+    assert!(partial.code == Some(1) && partial.errors.contains("1 partition must still move"), "{}", partial.errors);
+    cluster(&one, "rebalance --drain 2 --max-bytes 1MB --yes").expect_success("drain");
 }
 
 #[test]
