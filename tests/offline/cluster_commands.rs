@@ -155,6 +155,11 @@ fn log_inspect_lists_batches_and_log_cat_prints_records() {
     let batch: Value = serde_json::from_str(&listed).unwrap();
     assert_eq!((&batch["records"], &batch["crc"]), (&json!(2), &json!("ok")));
     assert_eq!(klamm("", &["log", "cat", "/nonexistent"], "").code, Some(1));
+
+    let with_hole = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&with_hole, [&[0; 4096][..], b"later batches"].concat()).unwrap();
+    let failed = klamm("", &["log", "cat", with_hole.path().to_str().unwrap()], "");
+    assert!(failed.code == Some(1) && failed.errors.contains("zeros in place of a batch"), "{}", failed.errors);
 }
 
 #[test]

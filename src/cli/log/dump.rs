@@ -8,10 +8,11 @@ use crate::cli::FAILED;
 use crate::cli::failure::exit_code;
 use crate::cli::output::format::{Format, PrintedRecord};
 use crate::record::{BatchInfo, BatchView, DECOMPRESSED_BYTES_MAX, HEADER_BYTES, Malformed};
+use crate::system::FileExt;
 use clap::Args;
 use serde_json::json;
 use std::fs::File;
-use std::io::{self, BufReader, BufWriter, ErrorKind, IsTerminal, Read, Write};
+use std::io::{self, BufRead, BufReader, BufWriter, ErrorKind, IsTerminal, Read, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -167,14 +168,37 @@ fn read(segment: &Path, mut show: impl FnMut(&BatchView<'_>) -> io::Result<()>) 
     loop {
         bytes.clear();
         (&mut file).take(HEADER_BYTES as u64).read_to_end(&mut bytes)?;
-        // The active segment of a running broker can have preallocated zeros after its last batch.
-        if bytes.iter().all(|byte| *byte == 0) {
-            return Ok(());
-        }
         let at = |reason: String| io::Error::new(ErrorKind::InvalidData, format!("at byte {position}: {reason}"));
+        // The active segment of a running broker can have preallocated zeros after its last batch.
+        if is_zero(&bytes) {
+            return if is_hole(&mut file, position)? {
+                Err(at("zeros in place of a batch, with more data after them".into()))
+            } else {
+                Ok(())
+            };
+        }
         let info = BatchInfo::parse_header(&bytes).map_err(|error| at(error.to_string()))?;
         (&mut file).take(u64::from(info.size_bytes) - HEADER_BYTES as u64).read_to_end(&mut bytes)?;
         show(&BatchView::parse(&bytes).map_err(|error| at(error.to_string()))?)?;
         position += u64::from(info.size_bytes);
     }
+}
+
+/// Whether data follows the empty header at `position`. The header is read again, because a broker may have appended batches meanwhile.
+fn is_hole(file: &mut BufReader<File>, position: u64) -> io::Result<bool> {
+    loop {
+        let length = match file.fill_buf()? {
+            [] => return Ok(false),
+            block if is_zero(block) => block.len(),
+            _ => break,
+        };
+        file.consume(length);
+    }
+    let mut header = [0; HEADER_BYTES];
+    file.get_ref().read_exact_at(&mut header, position)?;
+    Ok(is_zero(&header))
+}
+
+fn is_zero(bytes: &[u8]) -> bool {
+    bytes.iter().all(|byte| *byte == 0)
 }
