@@ -258,6 +258,9 @@ async fn trim(
     let found = cluster.current_topic(topic).await?;
     let previewed = PreviewedTopics::look_up(cluster, vec![topic]).await?;
     let indexes = found.partitions.iter().map(|partition| partition.partition_index);
+    if let Some(missing) = wanted.iter().find(|wanted| !indexes.clone().any(|index| index == **wanted)) {
+        return Err(usage(format!("topic {topic} has no partition {missing}")));
+    }
     let partitions: Vec<Partition> = indexes
         .filter(|index| wanted.is_empty() || wanted.contains(index))
         .map(|index| (topic.to_owned(), index))

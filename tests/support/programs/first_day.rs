@@ -88,6 +88,7 @@ pub fn use_a_cluster(address: &str) {
     let refused = klamm(address, &["produce", topic], &"x".repeat(5000));
     assert!(refused.code == Some(1) && refused.errors.contains("MESSAGE_TOO_LARGE"), "{}", refused.errors);
     output(address, &["topic", "add-partitions", topic, "-p", "4"], "");
+    assert_eq!(klamm(address, &["topic", "trim", topic, "--before", "end", "-p", "99", "--yes"], "").code, Some(2));
     output(address, &["topic", "trim", topic, "--before", "end", "--yes"], "");
     assert_eq!(output(address, &["consume", topic, "-e"], ""), "");
 
