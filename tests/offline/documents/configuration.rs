@@ -146,7 +146,7 @@ const BROKER_START: &str = "
 Use Kafka's names in `[kafka]`, in environment variables and with `--override NAME=VALUE`. Types and defaults are those of Kafka 4.3, unless
 the table above or a description says otherwise. A few settings do not exist in Kafka 4.3.
 
-In the column *changes*, "all brokers" marks the settings that can change at run time, either for all brokers or for one. Use
+In the column *changes*, *all brokers* marks the settings that can change at run time, either for all brokers or for one. Use
 AlterConfigs or IncrementalAlterConfigs for changes at run time, for instance with `klamm config set`. Such changes survive restarts and
 take precedence over the file, the environment and the command line. A value for one broker takes precedence over a value for all brokers.
 
