@@ -60,7 +60,8 @@ impl SyncedPart {
         index.keep_below(index::relative(segment.base_offset, recovery_point).unwrap_or(u32::MAX));
         let mut found = Err(NotFound { position: 0, offset: segment.base_offset, what: String::new() });
         let has_entries = !index.offsets.is_empty();
-        if has_entries {
+        let has_lost_times = index.times.is_empty() && first_timestamp > Some(TimestampMs::NONE);
+        if has_entries && !has_lost_times {
             found = search.from(index)?;
         }
         if found.is_err() {

@@ -84,9 +84,10 @@ impl Segment {
         directory: &Path,
         interval_bytes: u32,
     ) -> Result<(Index, IndexProgress), Error> {
-        if self.points_at_batches(&index, file) {
+        // Without time entries, the largest timestamp can be anywhere in the segment.
+        if !index.times.is_empty() && self.points_at_batches(&index, file) {
             let progress = self.complete(&mut index, file, directory, interval_bytes)?;
-            if index.times.is_empty() || progress.largest.1 < progress.next_offset {
+            if progress.largest.1 < progress.next_offset {
                 return Ok((index, progress));
             }
         }

@@ -47,6 +47,27 @@ fn records_are_found_by_timestamp_across_segments_and_restarts() {
 }
 
 #[test]
+fn a_missing_time_index_is_rebuilt_from_the_whole_segment() {
+    for is_killed in [false, true] {
+        let mut disk = Disk::new(1 << 20);
+        disk.config.index_interval_bytes = 400;
+        let (directory, log) = disk.open();
+        for time in (1000..1020).rev() {
+            let mut builder = BatchBuilder::new(Offset(0));
+            builder.append(TimestampMs(time), None, Some(&[b'v'; 200]), &[]);
+            append(&log, &[builder.build()]);
+        }
+        directory.close(&[log]).unwrap();
+        if is_killed {
+            drop(disk.open());
+        }
+        std::fs::remove_file(disk.directory().join("00000000000000000000.timeindex")).unwrap();
+        let (_directory, log) = disk.open();
+        assert_eq!(found(&log, 1019), Some((0, 1019)), "{is_killed}");
+    }
+}
+
+#[test]
 fn with_unordered_timestamps_the_first_record_that_is_late_enough_is_found() {
     let disk = Disk::new(700);
     let (_directory, log) = disk.open();
