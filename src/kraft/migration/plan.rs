@@ -176,7 +176,8 @@ fn keep_broker_configs(image: &mut ClusterImage, node_id: BrokerId, notes: &mut 
     for (level, name, value) in pending {
         let refusal = broker.check_dynamic(level, &settings, &settings.with(level, &name, &value)).err();
         let refusal = refusal.map(|refusal| refusal.to_string()).unwrap_or_default();
-        notes.push(format!("the broker's {name}={value} is left out: {refusal}"));
+        // The value may be a password.
+        notes.push(format!("the broker's {name} is left out: {refusal}"));
     }
 }
 
@@ -208,6 +209,16 @@ fn keep_group_configs(image: &mut ClusterImage, notes: &mut Vec<String>) {
 mod tests {
     use super::*;
     use crate::types::ClusterId;
+
+    #[test]
+    fn a_dropped_setting_is_reported_without_its_value() {
+        let mut image = ClusterImage::new(ClusterId::random());
+        let name = "listener.name.other.plain.sasl.jaas.config";
+        image.default_broker_configs.insert(name.into(), "Module required password=\"secret\";".into());
+        let mut notes = Vec::new();
+        keep_broker_configs(&mut image, BrokerId(1), &mut notes);
+        assert!(notes[0].contains(name) && !notes[0].contains("secret"), "{notes:?}");
+    }
 
     #[test]
     fn settings_that_need_each_other_are_taken_together() {
