@@ -15,7 +15,7 @@ use futures_util::future::join_all;
 use tokio::time::timeout;
 
 /// How a node continues whose metadata log cannot take part in the quorum.
-pub(super) const START_AGAIN: &str =
+const START_AGAIN: &str =
     "To let it join again with its partitions, move the directory __cluster_metadata-0 out of its data directory";
 
 /// Why a controller does not take part in the quorum.

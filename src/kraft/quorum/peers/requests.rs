@@ -5,7 +5,7 @@
 //! * openraft gets only messages that a correct member can have sent (`consistency.rs`).
 
 use super::consistency::{Contradiction, check_entries, check_members, check_one_leader, check_vote};
-use super::identity::{Rejection, START_AGAIN};
+use super::identity::Rejection;
 use super::messages::{self, Appended, Ballot, Header, Request, Voted};
 use crate::kraft::quorum::engine::{LogId, Vote};
 use crate::kraft::quorum::error::VoterError;
@@ -104,8 +104,8 @@ impl Node {
         if checked.is_err() && !self.role.was_contradicted.swap(true, Ordering::Relaxed) {
             error!(
                 "this node cannot follow the active controller, which lacks metadata that is committed here. Another node was \
-                 restored from a backup, or belongs to a copy of the cluster. {START_AGAIN}. To keep its newer metadata instead, \
-                 see docs/operations/recovery.md"
+                 restored from a backup, or belongs to a copy of the cluster. Stop all nodes, and choose the metadata to keep with \
+                 `klamm cluster recover` (docs/operations/recovery.md)"
             );
         }
         checked.map_err(|error| error.to_string())
