@@ -51,6 +51,8 @@ impl Connection {
                 let request = fetch::parse(version, body).map_err(refused)?;
                 fetch::handle(self.handlers.services(), &call, request, &mut self.out).await;
             }
+            // These have no handler that could return the error.
+            ApiKey::SaslHandshake | ApiKey::SaslAuthenticate | ApiKey::Envelope => return Err(CloseReason::Closed),
             _ => drop(respond(&self.handlers, &call, body, &mut self.out).await.map_err(refused)?),
         }
         Ok(())
