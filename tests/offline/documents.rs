@@ -27,11 +27,13 @@ mod getting_started;
 /// Names that look like settings and are not: files, keys of files, features of the protocol, and values.
 const NOT_SETTINGS: &[&str] = &[
     "auto.offset.reset",
+    "aux.events",
     "basic.auth.user.info",
     "application.id",
     "application.server",
     "bootstrap.checkpoint",
     "bootstrap.servers",
+    "controller.properties",
     "customer.name",
     "client.properties",
     "client.rack",
@@ -64,6 +66,7 @@ const NOT_SETTINGS: &[&str] = &[
     "kraft.version",
     "log.converted",
     "max.poll.interval.ms",
+    "klamm.tiered",
     "max.poll.records",
     "meta.properties",
     "metadata.version",
