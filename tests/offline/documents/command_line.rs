@@ -30,8 +30,8 @@ These commands work with clusters of Klamm and of Apache Kafka: `topic`, `produc
 const SHARED: &str = "
 `produce` and `debug` have no `-o`. After `consume`, `-o` is the position to start at, and `-J` prints JSON.
 
-An address can start with a security protocol: `-b SASL_SSL://kafka.example.com:9093` also sets `security.protocol`, unless `-X` sets it, or
-a file sets it to something other than `PLAINTEXT`.
+An address can start with a security protocol: `-b SASL_SSL://kafka.example.com:9093` also sets `security.protocol`. A protocol from `-X`
+takes precedence. So does any protocol other than `PLAINTEXT` from a file.
 
 `-X` accepts common settings of librdkafka, the Java clients, Confluent's serializers and Kafka Streams, and ignores those that do not apply
 to `klamm`. An unknown name is an error. To avoid repeating settings, write them to `~/.config/klamm/client.properties` (or under
@@ -61,8 +61,9 @@ export KLAMM_PROFILE=prod       # for this shell
 klamm profile use prod          # for all shells, until `klamm profile use default`
 ```
 
-If an address starts with a protocol, `profile set` stores that protocol as `security.protocol`. It then applies to any address that you use
-with the profile. Without `--profile`, `KLAMM_BROKERS` overrides the addresses of the profile.
+If an address starts with a protocol, `profile set` stores that protocol as `security.protocol`. Unless the stored protocol is `PLAINTEXT`,
+it overrides the protocol of any address that you later use with the profile. Without `--profile`, `KLAMM_BROKERS` overrides the addresses
+of the profile.
 
 ## Settings with units
 
@@ -83,14 +84,14 @@ Ambiguous units are rejected: `M` in a time (minutes or months), and `b` in a ra
 | `--where` | matches a record if |
 |---|---|
 | `status=paid`, `total > 399` | the comparison is true for this field of the JSON value. The operators are `=`, `!=`, `<`, `<=`, `>` and `>=` |
-| `customer.name ~ Ann`, `items[*].sku !~ ^A` | the field contains a match of the regular expression (`~`), or contains none (`!~`) |
+| `customer.name ~ Ann`, `items[*].sku !~ ^A` | the field contains a match of the regular expression (`~`), or contains none (`!~`). With `[*]`, this must hold for at least one item |
 | `status=paid and (total > 399 or key=a)` | the combination is true; `and` binds more tightly than `or` |
 | `key=TEXT`, `value=TEXT`, `header.NAME=TEXT` | the key, value or header equals the text; `!=` negates it |
 | `key~REGEX`, … | the key, value or header contains a match of the regular expression; `!~` negates it |
 | `$.customer.id` | the JSONPath (RFC 9535) finds a node in the value |
 | `$.total > 100`, `$.customer.name == Ada` | the comparison is true for a node that the JSONPath finds |
 
-* `id=7` matches the number and the text, `id=\"7\"` only the text. `total > 399` also compares numbers that are stored as text.
+* `id=7` matches both the number 7 and the text 7; `id=\"7\"` matches only the text. `total > 399` also compares numbers stored as text.
 * To compare a JSON field with text that contains `and`, `or` or an operator, quote the text: `title=\"War and Peace\"`. There are no escape
   sequences.
 * A comparison with a missing JSON field is false, even with `!=`. If no record has the field, `consume` and the console report that, and
@@ -105,15 +106,15 @@ Without parentheses, everything after `key=` or `$.total >` counts as one value.
 In a decoded Avro record, the value of a union can be wrapped in an object that names its branch. Conditions ignore this wrapper, so
 `$.email` also finds the field in `{\"Updated\": {\"email\": …}}`.
 
-Integers of up to 64 bits are compared exactly, even if you write them with `.0`. Other numbers are compared as doubles. You cannot compare
-a JSON field with an integer of more than 64 bits, or with `9.007199254740993e15`, which would be rounded to another integer. The regular
-expression in the JSONPath functions `match()` and `search()` must be a constant. Conditions have
+Integers of up to 64 bits are compared exactly, even if you write them with `.0`. Other numbers are compared as doubles. A condition on a
+JSON field is refused if its integer exceeds 64 bits, or would be rounded, like `9.007199254740993e15`. The regular expression in the
+JSONPath functions `match()` and `search()` must be a constant. Conditions have
 [limits](../operations/security.md#limits-for-text-from-users).
 
 ## Times
 
-A time such as `2026-12-24T18:30` is in UTC, unless it has an offset: `2026-12-24T18:30:00.000+02:00`. The name of a time zone without an
-offset is refused, and so is an offset of 24 hours or more. In an option such as `--from`, a time before 1970 counts as the start of 1970.
+A time such as `2026-12-24T18:30` is in UTC, unless it has an offset: `2026-12-24T18:30:00.000+02:00`. The offset must be less than 24
+hours, and the name of a time zone cannot replace it. In an option such as `--from`, a time before 1970 counts as the start of 1970.
 
 A number after `@` is milliseconds since 1970. The number is refused if it looks like a date (`20261224`), or like a time of this century in
 seconds, microseconds or nanoseconds. In an age such as `@15min`, `m` and `min` are minutes, and `M` is months.
@@ -147,8 +148,8 @@ cause, and exits with 2.
 ## Schemas: Avro, Protobuf, JSON Schema
 
 With the URL of a schema registry, `consume` prints keys and values in Confluent's format as JSON, and `produce --schema` encodes JSON. The
-registry can be Confluent's, Karapace or Apicurio (whose URL ends with `/apis/ccompat/v6` or `v7`). Without a registry, a terminal shows a
-label such as `(Confluent format, schema 42)` in place of the data.
+registry can be Confluent's, Karapace or Apicurio (whose URL ends with `/apis/ccompat/v6` or `v7`). Without a registry, the default output
+on a terminal has a label such as `(Confluent format, schema 42)` in place of the data.
 
 ```sh
 export KLAMM_SCHEMA_REGISTRY=http://localhost:8081
@@ -183,7 +184,7 @@ A timestamp in the input can have an offset such as `+02:00`, unless it is a loc
 ### Schema lookup
 
 * A record names its schema in the five bytes before the data, or with an ID or GUID in the header `__key_schema_id` or `__value_schema_id`.
-  `produce` refuses to encode a key or value that has such a header. Copy these records with `consume --raw`.
+  `produce` refuses to encode a key or value if the record has the corresponding header. Copy these records with `consume --raw`.
 * `consume -J` prints a decoded value as JSON, and adds `value_schema_type` and either `value_schema_id` or `value_schema_guid`. The fields
   for a decoded key start with `key_`.
 * Each context of a registry has its own IDs. When `consume` looks up an ID, it also sends the subject `TOPIC-key` or `TOPIC-value`, so that
@@ -223,7 +224,7 @@ alone may not give the same bytes, `consume -J` adds the following fields. The f
 | `value_original_base64` | if encoding can give other bytes, as for a Protobuf map with several entries or an Avro array in several blocks | writes these original bytes if the selected schema decodes them to the JSON in the input |
 | `value_has_unknown_fields` | if a Protobuf record has fields that its schema lacks | refuses changed JSON or another schema, which would lose the unknown fields. To accept the loss, remove `value_has_unknown_fields` |
 
-**If you remove private data from the JSON, remove `value_original_base64` too.** Output without `-J` has only the JSON.
+**If you remove private data from the JSON, remove `value_original_base64` too.** Without `-J`, `consume` does not print this field.
 
 If `--schema` selects a schema other than the one in `value_schema_id`, `produce` converts the records and warns once. To copy a topic with
 several schemas, use `consume --raw`. A number that does not fit its field is refused; only floats and doubles are rounded. An Avro
@@ -234,9 +235,9 @@ timestamp is truncated to the precision of its field. A Protobuf message that la
 Results go to standard output, messages to standard error. `-o json` prints a table as one JSON document. Commands such as `topic delete`
 and `group seek` show what they will change, and ask for confirmation. `--yes` skips the question, and `--dry-run` stops before it.
 
-A terminal gets more than a pipe: values with units (`67 GiB`, `7d`, `10 MB/s`), the sizes of topics, lag as a time, and confirmations of
-changes. Pipes and JSON get exact numbers. To add the sizes or the lag time there, use `--sizes` or `--seconds`. On a terminal, control
-characters other than tab and newline are escaped, as in `\\u{1b}`. `consume --raw` turns this escaping off.
+On a terminal, commands print values with units (`67 GiB`, `7d`, `10 MB/s`), the sizes of topics, lag as a time, and confirmations of
+changes. Piped and JSON output has exact numbers; add the sizes of topics with `--sizes`, and the lag time with `--seconds`. On a terminal,
+control characters other than tab and newline are escaped, as in `\\u{1b}`. `consume --raw` turns this escaping off.
 
 Without `-f`, `-J` or `--raw`, `consume` prints only values to a pipe. A terminal gets time, partition:offset, key and value, and also the
 topic if you give several topics or a pattern. In these columns, binary data is escaped and `-` stands for null. A terminal also gets a
@@ -276,7 +277,7 @@ tail -f log | klamm produce logs -z zstd
 | `value` or `payload` | The value, which is required. `null` writes a tombstone: it deletes the key from a compacted topic. |
 | `key`, `headers`, `ts` | Optional. `headers` alternates names and values; `ts` is the timestamp in milliseconds since 1970. |
 | `key_base64`, `value_base64`, `payload_base64` | The key or value in base64, for bytes that are not valid UTF-8. |
-| `headers_base64` | Like `headers`, with names and values in base64. `consume` adds it if a header is not UTF-8. If a line also has `headers`, the two must agree. |
+| `headers_base64` | Like `headers`, with names and values in base64. `consume` adds it if a header is not UTF-8. `produce` requires names in UTF-8. If a line also has `headers`, the two must agree. |
 
 `produce -J` also accepts the [fields for schemas](#edit-decoded-records-and-write-them-back). It ignores `topic`, `partition`, `offset`,
 `tstype` and `broker`, so it can read the output of `klamm consume -J` and `kcat -J`. An unknown field is an error. At an invalid line, the
