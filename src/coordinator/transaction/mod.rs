@@ -42,6 +42,7 @@ use crate::partition::PartitionManager;
 use crate::record::TransactionEnd;
 use crate::runtime::{Clock, Task};
 use crate::types::{PartitionIndex, ProducerId, TopicPartition, TransactionalId};
+use futures_util::future::BoxFuture;
 use schema::TransactionRecord;
 use shard::Transactions;
 use state::{BeginOutcome, EndOutcome};
@@ -82,20 +83,31 @@ impl TransactionCoordinator {
     /// Loads all transactions, and aborts those that are open in partitions but not in the log. Call it once, before any client is served.
     /// `groups` are the tasks that load the groups.
     pub async fn start(self: &Arc<Self>, groups: Vec<JoinHandle<()>>) {
-        self.host().await;
-        self.abort_unknown_transactions(groups).await;
+        let mut completions = Vec::new();
+        self.load(|completion| completions.push(completion)).await;
+        // Search first: a repeated abort marker also ends the producer's next transaction, and would hide it.
+        let unknown = self.find_unknown_transactions();
+        completions.into_iter().for_each(|completion| drop(tokio::spawn(completion)));
+        if let Some(unknown) = unknown {
+            self.abort_unknown_transactions(unknown, groups).await;
+        }
     }
 
     /// Starts to coordinate the partitions of `__transaction_state` that this broker leads now, and completes the transactions there whose
     /// decisions are in the log.
     pub async fn host(self: &Arc<Self>) {
+        self.load(|completion| drop(tokio::spawn(completion))).await;
+    }
+
+    /// Loads the newly led partitions. For each transaction that is decided there, `on_decided` gets the work that completes it.
+    async fn load(self: &Arc<Self>, mut on_decided: impl FnMut(BoxFuture<'static, ()>)) {
         for (slot, loading) in self.runtime.host() {
             loading.await.unwrap_or_else(|e| std::panic::resume_unwind(e.into_panic()));
             let ending = slot.read(|shard, _| shard.inherited()).unwrap_or_default();
             // The previous coordinator may not have replicated a decision.
             let end = slot.partition.positions().log_end.offset;
             for id in ending {
-                tokio::spawn(self.clone().complete_when_replicated(id, slot.clone(), end));
+                on_decided(Box::pin(self.clone().complete_when_replicated(id, slot.clone(), end)));
             }
         }
     }

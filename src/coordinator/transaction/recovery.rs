@@ -23,10 +23,16 @@ const COMPLETION_CHECK_INTERVAL: Duration = Duration::from_millis(10);
 /// The pause between later attempts to abort a transaction.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
+/// The transactions in the coordinator's log, and the open transactions and epochs that only partitions have.
+pub(super) struct Comparison {
+    known: HashMap<ProducerId, (TransactionalId, Transaction)>,
+    unknown: BTreeMap<ProducerId, Vec<(TopicPartition, ActiveProducer)>>,
+}
+
 impl TransactionCoordinator {
-    /// Aborts transactions that are open in a partition which the coordinator's log does not know of, and fences lost epochs.
-    pub(super) async fn abort_unknown_transactions(self: &Arc<Self>, mut groups: Vec<JoinHandle<()>>) {
-        let Some(known) = self.by_producer() else { return };
+    /// Compares the partitions with the coordinator's log; `None` if a shard could not be loaded.
+    pub(super) fn find_unknown_transactions(&self) -> Option<Comparison> {
+        let known = self.by_producer()?;
         let mut unknown: BTreeMap<ProducerId, Vec<(TopicPartition, ActiveProducer)>> = BTreeMap::new();
         // A transaction that is being completed was read into `known` before its partitions got their markers.
         for partition in self.runtime.partitions().online() {
@@ -52,6 +58,15 @@ impl TransactionCoordinator {
                 unknown.entry(producer.id).or_default().push((topic_partition.clone(), producer));
             }
         }
+        Some(Comparison { known, unknown })
+    }
+
+    /// Aborts the unknown transactions, and fences lost epochs.
+    pub(super) async fn abort_unknown_transactions(
+        self: &Arc<Self>,
+        Comparison { known, unknown }: Comparison,
+        mut groups: Vec<JoinHandle<()>>,
+    ) {
         let added = unknown.keys().filter_map(|id| known.get(id)).flat_map(|(_, transaction)| &transaction.partitions);
         let found = unknown.values().flatten().map(|(partition, _)| partition);
         let needs_groups = added.chain(found).any(|partition| partition.topic.as_str() == OFFSETS_TOPIC);

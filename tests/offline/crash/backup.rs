@@ -343,8 +343,19 @@ fn a_transaction_is_aborted_although_its_coordinator_has_lost_its_epoch() {
 
 #[test]
 fn a_repeated_commit_does_not_include_the_next_transaction() {
-    let mut broker = Broker::start_ours(&["transaction.state.log.num.partitions=1"]);
-    let (mut client, name) = (broker.client(), TransactionalId(requests::text("pay")));
+    assert_eq!(lose_a_completion(true), ["ended"]);
+}
+
+#[test]
+fn a_repeated_abort_that_ends_the_next_transaction_fences_its_producer() {
+    assert_eq!(lose_a_completion(false), [""; 0]);
+}
+
+/// Checks that the producer of the next transaction is fenced, and returns the committed values.
+fn lose_a_completion(commits: bool) -> Vec<String> {
+    let mut broker = Broker::start_ours(&["transaction.state.log.num.partitions=50"]);
+    // This name is in partition 0, which is loaded long before the last one.
+    let (mut client, name) = (broker.client(), TransactionalId(requests::text("2")));
     let topic = Topic::create(&mut client, 1, &[]);
     wait_until("the coordinator is available", || client.call(&find_coordinator(&name), 3).error_code == 0);
     let mut initialized = None;
@@ -361,13 +372,13 @@ fn a_repeated_commit_does_not_include_the_next_transaction() {
             client.call(&produce, PRODUCE_ADDS).responses[0].partition_responses[0].error_code == 0
         });
     };
-    write(&mut client, "committed", producer.epoch);
-    let ended = client.call(&producer.end(true), END_BUMPS);
+    write(&mut client, "ended", producer.epoch);
+    let ended = client.call(&producer.end(commits), END_BUMPS);
     assert_eq!(ended.error_code, 0);
     write(&mut client, "open", ended.producer_epoch);
     broker.kill();
 
-    // The coordinator loses two batches: the completion of the commit, and the start of the next transaction.
+    // The coordinator loses two batches: the completion of the first transaction, and the start of the next.
     let segment = broker.data().join("__transaction_state-0/00000000000000000000.log");
     let bytes = fs::read(&segment).unwrap();
     let next = |&start: &usize| {
@@ -384,7 +395,17 @@ fn a_repeated_commit_does_not_include_the_next_transaction() {
         let fetched = fetch();
         fetched.error_code == 0 && fetched.last_stable_offset == fetched.high_watermark
     });
-    assert_eq!(requests::committed_values(&fetch()), ["committed"]);
+    let values = requests::committed_values(&fetch());
+    let batch = Batch::of(&["rest"]).by(producer.id.0, ended.producer_epoch, 1).with_attributes(TRANSACTIONAL);
+    let mut produce = requests::produce_request(PRODUCE_ADDS, &topic, &[(0, batch.build())]);
+    produce.transactional_id = Some(producer.name.clone());
+    let mut code = 0;
+    wait_until("the coordinator has ended both transactions", || {
+        code = broker.client().call(&produce, PRODUCE_ADDS).responses[0].partition_responses[0].error_code;
+        code != ResponseError::ConcurrentTransactions.code()
+    });
+    assert_eq!(code, ResponseError::InvalidProducerEpoch.code(), "the rest of the transaction must not be committed");
+    values
 }
 
 /// A restored coordinator sends such markers, and repeats them until it gets a final answer.
