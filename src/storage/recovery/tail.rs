@@ -97,10 +97,13 @@ fn possible_ends(file: &File, batch: &BatchInfo, content: Range<u64>) -> io::Res
     let mut ends: BTreeSet<u64> = flipped.filter(|end| *end <= content.end + PADDING_BYTES_MAX).collect();
     ends.insert(after_field + field);
     ends.extend((content.end..).take(HOLE_BYTES));
+    let next_offset = batch.base_offset.0.wrapping_add(i64::from(batch.last_offset_delta) + 1).to_be_bytes();
     let mut block = Vec::new();
     for start in content.clone().step_by(READ_BYTES as usize - HEADER_BYTES) {
         block.resize(READ_BYTES.min(content.end - start) as usize, 0);
         file.read_exact_at(&mut block, start)?;
+        // The next header may be damaged or incomplete too.
+        ends.extend(memchr::memmem::find_iter(&block, &next_offset).map(|at| start + at as u64));
         let headers = memchr::memchr_iter(MAGIC, &block).filter_map(|found| found.checked_sub(MAGIC_FIELD));
         ends.extend(headers.filter(|at| may_be_header(&block[*at..])).map(|at| start + at as u64));
     }
@@ -254,6 +257,13 @@ mod tests {
             assert_eq!(inspected(&bytes), Tail::Damaged { end });
             assert_eq!(inspected(&with_zeros(bytes)), Tail::Damaged { end });
         }
+    }
+
+    #[test]
+    fn an_overwritten_length_before_an_interrupted_header_is_damage() {
+        let mut bytes = [batch(b"acknowledged"), batch_at(Offset(8), b"interrupted")[..32].to_vec()].concat();
+        bytes[LENGTH_FIELD].fill(b'Z');
+        assert!(matches!(inspected(&with_zeros(bytes)), Tail::Damaged { .. }));
     }
 
     #[test]
