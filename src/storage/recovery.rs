@@ -275,15 +275,14 @@ impl Recovery<'_> {
         let Directory { path: directory, interval_bytes, .. } = self.directory;
         let file = self.directory.open_log_file(segment.base_offset)?;
         let index_files = self.directory.read_index_files(segment.base_offset, segment.end())?;
-        let (index, progress) =
-            match segment.complete_index(index_files.index.clone(), &file, directory, interval_bytes) {
-                Ok(loaded) => loaded,
-                Err(Error::Corrupt { path, what }) => {
-                    warn!(path = %path.display(), error = what, "segment damaged after a clean stop; checking it");
-                    return Ok(None);
-                }
-                Err(other) => return Err(other),
-            };
+        let (index, progress) = match segment.complete_index(index_files.usable(), &file, directory, interval_bytes) {
+            Ok(loaded) => loaded,
+            Err(Error::Corrupt { path, what }) => {
+                warn!(path = %path.display(), error = what, "segment damaged after a clean stop; checking it");
+                return Ok(None);
+            }
+            Err(other) => return Err(other),
+        };
         let first = Headers::new(&file, None, 0, segment.end()).next().map_err(|f| f.at(directory))?;
         let first_timestamp = first.map(|(_, batch)| batch.max_timestamp);
         Ok(Some((ActiveSegment { index, progress, first_timestamp, end: segment.end() }, index_files)))

@@ -59,15 +59,14 @@ impl SyncedPart {
         let mut index = segment.read_index_files(directory)?;
         index.keep_below(index::relative(segment.base_offset, recovery_point).unwrap_or(u32::MAX));
         let mut found = Err(NotFound { position: 0, offset: segment.base_offset, what: String::new() });
-        let has_entries = !index.offsets.is_empty();
-        let has_lost_times = index.times.is_empty() && first_timestamp > Some(TimestampMs::NONE);
-        if has_entries && !has_lost_times {
+        let has_entries = has_both_entries(&index);
+        if has_entries {
             found = search.from(index)?;
         }
         if found.is_err() {
             found = search.from(Index::default())?;
             // The first batches of a segment have no entries.
-            if has_entries || found.as_ref().is_ok_and(|part| !part.index.offsets.is_empty()) {
+            if has_entries || found.as_ref().is_ok_and(|part| has_both_entries(&part.index)) {
                 let path = segment.path(directory, segment::INDEX);
                 warn!(path = %path.display(), "index does not lead to the recovery point; searched from the start of the segment");
             }
@@ -82,6 +81,11 @@ impl SyncedPart {
             }),
         }
     }
+}
+
+/// Whether a search may start at the last entries. Without time entries, it would miss the largest timestamp.
+fn has_both_entries(index: &Index) -> bool {
+    !index.offsets.is_empty() && index.has_times()
 }
 
 struct Search<'a> {

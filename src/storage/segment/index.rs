@@ -101,6 +101,11 @@ impl Index {
         }
     }
 
+    /// Whether there is a time entry that a file of zeros would not have.
+    pub(in crate::storage) fn has_times(&self) -> bool {
+        self.covers(TimestampMs(1))
+    }
+
     /// Whether the last time entry is at least as late as `timestamp`.
     pub(in crate::storage) fn covers(&self, timestamp: TimestampMs) -> bool {
         timestamp <= self.times.last().map_or(TimestampMs::NONE, |entry| entry.timestamp)

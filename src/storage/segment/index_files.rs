@@ -50,7 +50,7 @@ impl Index {
     /// Reads both files of a segment of `size` bytes. Stops at the first entry that does not rise or lies beyond the segment. A missing
     /// file has no entries. The caller adds the missing entries from the log.
     pub(in crate::storage) fn read(offsets: &Path, times: &Path, size: u64) -> Result<Index, Error> {
-        IndexFiles::read(offsets, times, size).map(|files| files.index)
+        IndexFiles::read(offsets, times, size).map(|files| files.usable())
     }
 }
 
@@ -64,7 +64,17 @@ pub(in crate::storage) struct IndexFiles {
 }
 
 impl IndexFiles {
-    /// As [`Index::read`].
+    /// The entries from which the index can be completed. Only the log after the last offset entry is read for that, so a damaged time index
+    /// counts as empty: a lost entry may have had the largest timestamp.
+    pub(in crate::storage) fn usable(&self) -> Index {
+        let is_whole = self.time_bytes == self.index.times.len() as u64 * TIME_ENTRY_BYTES;
+        Index {
+            offsets: self.index.offsets.clone(),
+            times: if is_whole { self.index.times.clone() } else { Vec::new() },
+        }
+    }
+
+    /// As [`Index::read`], but keeps the valid entries of a damaged time index.
     pub(in crate::storage) fn read(offsets: &Path, times: &Path, size: u64) -> Result<IndexFiles, Error> {
         let mut index = Index::default();
         let (offsets, times) = (checkpoint::read_or_empty(offsets)?, checkpoint::read_or_empty(times)?);

@@ -85,7 +85,7 @@ impl Segment {
         interval_bytes: u32,
     ) -> Result<(Index, IndexProgress), Error> {
         // Without time entries, the largest timestamp can be anywhere in the segment.
-        if !index.times.is_empty() && self.points_at_batches(&index, file) {
+        if index.has_times() && self.points_at_batches(&index, file) {
             let progress = self.complete(&mut index, file, directory, interval_bytes)?;
             if progress.largest.1 < progress.next_offset {
                 return Ok((index, progress));

@@ -47,12 +47,18 @@ fn records_are_found_by_timestamp_across_segments_and_restarts() {
 }
 
 #[test]
-fn a_missing_time_index_is_rebuilt_from_the_whole_segment() {
-    for is_killed in [false, true] {
+fn a_damaged_time_index_is_rebuilt_from_the_whole_segment() {
+    let damages: [fn(&mut Vec<u8>); 4] = [
+        Vec::clear,
+        |bytes| *bytes = vec![0; 12],
+        |bytes| bytes[12..].fill(0),
+        |bytes| bytes.truncate(bytes.len() - 5),
+    ];
+    for (damage, is_killed) in damages.into_iter().flat_map(|damage| [(damage, false), (damage, true)]) {
         let mut disk = Disk::new(1 << 20);
         disk.config.index_interval_bytes = 400;
         let (directory, log) = disk.open();
-        for time in (1000..1020).rev() {
+        for time in (1000..1020).chain(0..10) {
             let mut builder = BatchBuilder::new(Offset(0));
             builder.append(TimestampMs(time), None, Some(&[b'v'; 200]), &[]);
             append(&log, &[builder.build()]);
@@ -61,9 +67,12 @@ fn a_missing_time_index_is_rebuilt_from_the_whole_segment() {
         if is_killed {
             drop(disk.open());
         }
-        std::fs::remove_file(disk.directory().join("00000000000000000000.timeindex")).unwrap();
+        let path = disk.directory().join("00000000000000000000.timeindex");
+        let mut bytes = std::fs::read(&path).unwrap();
+        damage(&mut bytes);
+        std::fs::write(path, &bytes).unwrap();
         let (_directory, log) = disk.open();
-        assert_eq!(found(&log, 1019), Some((0, 1019)), "{is_killed}");
+        assert_eq!(found(&log, 1019), Some((19, 1019)), "{is_killed}, {bytes:?}");
     }
 }
 
