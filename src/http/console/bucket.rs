@@ -88,7 +88,7 @@ impl Page for Bucket {
         ];
         let (topics, links) = paged(&request.address, &self.topics);
         html! {
-            (name_filter(&request.address, "topics", html! {}))
+            (name_filter(&request.address, "bucket", html! {}))
             (live("list", html! {
                 p {
                     "The cluster " (if self.writable { "writes to " } else { "only reads " }) code { (self.url) } ". "

@@ -93,7 +93,7 @@ impl Page for Mirrors {
         let (topics, links) = paged(&request.address, &self.topics);
         let (groups, more) = first(&self.groups);
         html! {
-            (name_filter(&request.address, "topics and groups", html! {}))
+            (name_filter(&request.address, "mirrors", html! {}))
             (live("list", html! {
                 @if !self.problems.is_empty() {
                     h2 { "Problems" }

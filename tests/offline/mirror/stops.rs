@@ -24,6 +24,7 @@ fn a_deleted_topic_stops_and_others_continue() {
     assert!(metrics.contains(r#"klamm_mirror_problems{mirror="prod"} "#));
     assert!(console.get("/").1.contains("Mirror prod cannot copy topic orders."));
     assert!(console.get("/mirrors").1.contains("was deleted"));
+    assert!(console.get("/mirrors").1.contains(r#"action="mirrors""#), "the filter stays on the page");
     assert_eq!(console.json("/mirrors")["topics"][0]["state"], "stopped");
     pair.here.output("klamm mirror promote prod orders --force -y; echo 4 | klamm produce orders");
     assert_eq!(pair.here.output("klamm consume orders --exit"), "1\n2\n3\n4\n");

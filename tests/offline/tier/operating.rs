@@ -105,6 +105,7 @@ fn the_status_the_console_and_the_metrics_show_what_lies_where() {
         assert_eq!(report["problems"], json!([]));
     }
     assert!(console.get("/bucket").1.contains(&bucket.url()));
+    assert!(console.get("/bucket").1.contains(r#"action="bucket""#), "the filter stays on the page");
     assert!(
         shell(&broker).json("klamm topic describe events").to_string().contains(&format!("\"bucket_bytes\":{bytes}"))
     );
