@@ -102,7 +102,8 @@ fn report_end(overview: &Overview, moves: &[Move], arguments: &Arguments, succes
         eprintln!("{success}");
         return ExitCode::SUCCESS;
     }
-    eprintln!("klamm: {} must still move. Run the command again, or raise --max-bytes", plural(left, "partition"));
+    let advice = if left < before { "Run the command again" } else { "Raise --max-bytes" };
+    eprintln!("klamm: {} must still move. {advice}", plural(left, "partition"));
     ExitCode::from(FAILED)
 }
 
