@@ -137,6 +137,7 @@ async fn serve(config: BrokerConfig, arguments: &Arguments, started: Instant) ->
     let mut reload_signal = ReloadSignals::catch()?;
     let node_id = config.node_id;
     let data_dir = config.data_dir.clone();
+    let scheme = if config.admin.tls.is_some() { "https" } else { "http" };
     let may_wait = config.cluster.is_some() || config.controller.is_some() || config.single_bootstrap.is_some();
     let broker = tokio::select! {
         started = Broker::start(config) => started?,
@@ -148,7 +149,7 @@ async fn serve(config: BrokerConfig, arguments: &Arguments, started: Instant) ->
     };
     let listeners: Vec<String> =
         broker.bound().iter().map(|bound| format!("{}://{}", bound.name, bound.address)).collect();
-    let console = broker.admin_address().map_or(String::new(), |address| format!(", console http://{address}"));
+    let console = broker.admin_address().map_or(String::new(), |address| format!(", console {scheme}://{address}"));
     let ready = format!(
         "klamm {} ready in {} ms: node {node_id}, cluster {}, listeners {}{console}, data in {}",
         env!("CARGO_PKG_VERSION"),
