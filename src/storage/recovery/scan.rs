@@ -102,12 +102,7 @@ impl CrcReader<'_> {
     }
 
     pub(in crate::storage) fn crc(&mut self, start: u64, end: u64) -> io::Result<u32> {
-        self.extend(0, start, end)
-    }
-
-    /// Continues the `crc` of the bytes before `start`.
-    pub(super) fn extend(&mut self, mut crc: u32, start: u64, end: u64) -> io::Result<u32> {
-        let mut position = start;
+        let (mut position, mut crc) = (start, 0);
         while position < end {
             let piece = self.at(position, end - position)?;
             let piece = &piece[..piece.len().min(usize::try_from(end - position).unwrap_or(usize::MAX))];

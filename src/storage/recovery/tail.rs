@@ -5,9 +5,8 @@
 //! last bytes of a piece out of order. Missing bytes are therefore recognized by their zeros, wherever they are.
 
 use super::scan::{CRC_START, CrcReader};
-use crate::record::{BatchInfo, HEADER_BYTES};
+use crate::record::{BatchInfo, BatchView, DECOMPRESSED_BYTES_MAX, HEADER_BYTES, Malformed};
 use crate::system::{FileExt, next_stored};
-use std::collections::BTreeSet;
 use std::fs::File;
 use std::io;
 use std::ops::Range;
@@ -27,9 +26,9 @@ pub(in crate::storage) enum Tail {
 const HOLE_BYTES: usize = 16;
 /// A batch with a damaged length is recognized if it ends in at most this many zeros. More would read much preallocated space.
 const PADDING_BYTES_MAX: u64 = 1 << 20;
+/// The records are read for at most this many matches of the CRC. Only crafted values have more.
+const MATCHES_MAX: u32 = 16;
 const LENGTH_FIELD: Range<usize> = 8..12;
-const MAGIC_FIELD: usize = 16;
-const MAGIC: u8 = 2;
 const CODEC_FIELD: usize = 22;
 const READ_BYTES: u64 = 256 << 10;
 static ZEROS: [u8; READ_BYTES as usize] = [0; READ_BYTES as usize];
@@ -73,49 +72,44 @@ pub(in crate::storage) fn inspect(file: &File, position: u64, length: u64) -> io
 }
 
 /// Whether the batch at the start of `content` is whole. The CRC does not cover the length, so it matches at the true end even if the length
-/// is damaged.
+/// is damaged. Every position is tried, because the bytes after the batch may be damaged too.
 fn is_whole(file: &File, batch: &BatchInfo, content: Range<u64>, length: u64) -> io::Result<bool> {
-    let mut reader = CrcReader::new(file, length);
-    let (mut covered, mut crc) = (content.start + CRC_START, 0);
-    for end in possible_ends(file, batch, content)? {
-        if covered < end && end <= length {
-            (covered, crc) = (end, reader.extend(crc, covered, end)?);
-            if crc == batch.crc {
-                return Ok(true);
+    let (start, claimed_end) = (content.start + CRC_START, content.start + u64::from(batch.size_bytes));
+    if claimed_end <= length && CrcReader::new(file, length).crc(start, claimed_end)? == batch.crc {
+        return Ok(true);
+    }
+    let end_max = length.min(content.end + PADDING_BYTES_MAX);
+    let (mut block, mut crc, mut matches) = (Vec::new(), 0, 0);
+    for position in (start..end_max).step_by(READ_BYTES as usize) {
+        block.resize(READ_BYTES.min(end_max - position) as usize, 0);
+        file.read_exact_at(&mut block, position)?;
+        for (byte, end) in block.iter().zip(position + 1..) {
+            crc = crc32c::crc32c_append(crc, &[*byte]);
+            if crc == batch.crc && end >= content.start + HEADER_BYTES as u64 && matches < MATCHES_MAX {
+                matches += 1;
+                if has_all_records(file, content.start..end)? {
+                    return Ok(true);
+                }
             }
         }
     }
     Ok(false)
 }
 
-/// Where a batch may end: at its length, also with one bit flipped; in the first zeros after `content`; or before another header.
-/// Trying every position would let the CRC of an incomplete batch match by chance.
-fn possible_ends(file: &File, batch: &BatchInfo, content: Range<u64>) -> io::Result<BTreeSet<u64>> {
-    let after_field = content.start + LENGTH_FIELD.end as u64;
-    let field = u64::from(batch.size_bytes) - LENGTH_FIELD.end as u64;
-    let flipped = (0..u32::BITS).map(|bit| after_field + (field ^ (1 << bit)));
-    let mut ends: BTreeSet<u64> = flipped.filter(|end| *end <= content.end + PADDING_BYTES_MAX).collect();
-    ends.insert(after_field + field);
-    ends.extend((content.end..).take(HOLE_BYTES));
-    let next_offset = batch.base_offset.0.wrapping_add(i64::from(batch.last_offset_delta) + 1).to_be_bytes();
-    let mut block = Vec::new();
-    for start in content.clone().step_by(READ_BYTES as usize - HEADER_BYTES) {
-        block.resize(READ_BYTES.min(content.end - start) as usize, 0);
-        file.read_exact_at(&mut block, start)?;
-        // The next header may be damaged or incomplete too.
-        ends.extend(memchr::memmem::find_iter(&block, &next_offset).map(|at| start + at as u64));
-        let headers = memchr::memchr_iter(MAGIC, &block).filter_map(|found| found.checked_sub(MAGIC_FIELD));
-        ends.extend(headers.filter(|at| may_be_header(&block[*at..])).map(|at| start + at as u64));
-    }
-    Ok(ends)
-}
-
-/// Whether `bytes` begin with a header whose numbers are possible. Few other bytes pass, because the high byte of the attributes is unused.
-fn may_be_header(bytes: &[u8]) -> bool {
-    BatchInfo::parse_header(bytes).is_ok_and(|batch| {
-        let counts = 0..=batch.last_offset_delta.saturating_add(1);
-        bytes[CODEC_FIELD - 1] == 0 && batch.base_offset.0 > 0 && counts.contains(&batch.record_count)
-    })
+/// Whether the records of a batch can be read if it ends here. Among so many positions, a CRC can match by chance.
+fn has_all_records(file: &File, batch: Range<u64>) -> io::Result<bool> {
+    let mut bytes = vec![0; (batch.end - batch.start) as usize];
+    file.read_exact_at(&mut bytes, batch.start)?;
+    let field = (bytes.len() - LENGTH_FIELD.end) as u32;
+    bytes[LENGTH_FIELD].copy_from_slice(&field.to_be_bytes());
+    let read = BatchView::parse(&bytes).and_then(|view| {
+        let mut records = view.records(DECOMPRESSED_BYTES_MAX)?;
+        while let Some(record) = records.next_record() {
+            record?;
+        }
+        Ok(())
+    });
+    Ok(matches!(read, Ok(()) | Err(Malformed::DecompressedTooLarge(_))))
 }
 
 /// Moves the end of `damaged` to that of its last batch, whose last bytes are usually zeros. Leaves it if the batches have no valid lengths.
@@ -260,10 +254,20 @@ mod tests {
     }
 
     #[test]
-    fn an_overwritten_length_before_an_interrupted_header_is_damage() {
-        let mut bytes = [batch(b"acknowledged"), batch_at(Offset(8), b"interrupted")[..32].to_vec()].concat();
-        bytes[LENGTH_FIELD].fill(b'Z');
-        assert!(matches!(inspected(&with_zeros(bytes)), Tail::Damaged { .. }));
+    fn an_overwritten_length_is_damage_whatever_follows() {
+        for after in [&batch_at(Offset(8), b"interrupted")[..32], &[0xee; 30], &[]] {
+            let mut bytes = [&batch(&[0; 100]), after].concat();
+            bytes[..LENGTH_FIELD.end].fill(b'Z');
+            assert!(matches!(inspected(&with_zeros(bytes)), Tail::Damaged { .. }), "{after:?}");
+        }
+    }
+
+    #[test]
+    fn an_interrupted_batch_whose_crc_matches_by_chance_is_incomplete() {
+        let (mut bytes, start) = (batch(&[b'v'; 200])[..150].to_vec(), CRC_START as usize);
+        let crc = crc32c::crc32c(&bytes[start..120]);
+        bytes[start - 4..start].copy_from_slice(&crc.to_be_bytes());
+        assert_eq!(inspected(&with_zeros(bytes)), Tail::Incomplete);
     }
 
     #[test]
