@@ -121,12 +121,19 @@ impl Transactions {
         self.inherited.clone()
     }
 
-    /// The transactional ids and their states by producer.
+    /// The transactional ids and their states by producer. A transaction that ends with a new producer id is also listed under that id, as
+    /// completed, because the producer may have used it already.
     pub(super) fn by_producer(&self) -> Vec<(ProducerId, (TransactionalId, Transaction))> {
-        let with_producer = |(id, entry): (&TransactionalId, &Entry)| {
-            (entry.transaction.producer.id, (id.clone(), entry.transaction.clone()))
-        };
-        self.by_id.iter().map(with_producer).collect()
+        let mut all = Vec::new();
+        for (id, Entry { transaction, .. }) in &self.by_id {
+            all.push((transaction.producer.id, (id.clone(), transaction.clone())));
+            if transaction.next_id != ProducerId::NONE
+                && let Some(completed) = transaction.completed(transaction.updated_at)
+            {
+                all.push((transaction.next_id, (id.clone(), completed)));
+            }
+        }
+        all
     }
 
     pub(super) fn list(&self) -> Vec<ListedTransaction> {
@@ -146,5 +153,24 @@ impl Transactions {
 
     pub(super) fn is_unused(&self, id: &TransactionalId, since: i64) -> bool {
         self.by_id.get(id).is_some_and(|entry| entry.is_unused(since))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::coordinator::transaction::state::{BeginOutcome, begin};
+
+    #[test]
+    fn a_transaction_that_ends_with_a_new_producer_id_is_found_under_both() {
+        let (old, new) = (ProducerId(1), ProducerId(2));
+        let Ok(BeginOutcome::Ready(empty)) = begin(None, 1000, None, Some(old), TimestampMs(0)) else {
+            panic!("a new id has no open transaction");
+        };
+        let transaction = Transaction { state: TransactionState::PrepareAbort, next_id: new, ..empty };
+        let mut shard = Transactions::default();
+        shard.by_id.insert("x".into(), Entry { transaction, deadline: None, known_since: Instant::now() });
+        let found: Vec<_> = shard.by_producer().into_iter().map(|(id, (_, known))| (id, known.state)).collect();
+        assert_eq!(found, [(old, TransactionState::PrepareAbort), (new, TransactionState::CompleteAbort)]);
     }
 }
