@@ -53,8 +53,8 @@ FORMAT has the syntax of kcat: %s value, %k key, %h headers, %T timestamp, %t to
 %o offset, %S value length, %R value length (4 bytes), %K key length, %% percent sign.
 
 CONDITION compares fields of JSON values, as in 'status=paid and (total > 399 or name ~ Ann)'. It can
-also be key=TEXT, value~REGEX, header.NAME=TEXT or a JSONPath. != and !~ negate. Records must match all
-conditions.
+also be key=TEXT, value~REGEX, header.NAME=TEXT or a JSONPath. Use != or !~ to negate a comparison. If you
+repeat --where, a record must match each one.
 
 If records of different partitions have the same timestamp, --last treats the one that is closer to the
 end of its partition as newer.
