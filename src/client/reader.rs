@@ -242,7 +242,8 @@ async fn fetch(
                             }
                         }
                     }
-                    Some(error) if error.is_retriable() => {
+                    // Only a producer can repair a corrupt batch by a retry.
+                    Some(error) if error.is_retriable() && error != ErrorCode::CorruptMessage => {
                         positions.remove(&partition);
                         Event::LeaderLost(vec![partition])
                     }

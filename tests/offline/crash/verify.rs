@@ -9,6 +9,7 @@ use std::process::{Command, Output};
 use super::{entries_of, files_in, logical_bytes};
 use crate::support::batch::{Batch, GZIP};
 use crate::support::broker::Broker;
+use crate::support::programs::first_day::klamm;
 use crate::support::raw::Client;
 use crate::support::requests::{self, Topic};
 
@@ -170,6 +171,8 @@ fn a_fetch_of_a_damaged_header_fails_and_damaged_records_are_left_to_the_client(
     let last = fetch(3 * BATCHES as i64 - 1, 1);
     assert_eq!(last.error_code, 0, "other segments are intact");
     assert!(broker.log().contains("could not read from log"), "the log has no warning");
+    let consumed = klamm(broker.address(), &["consume", topic.name.as_str(), "-o", "3", "-e"], "");
+    assert!(consumed.code == Some(1) && consumed.errors.contains("at offset 3"), "{}", consumed.errors);
 }
 
 #[test]
