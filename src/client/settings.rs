@@ -243,11 +243,13 @@ impl Settings {
             "ssl.key.password" | "ssl.keystore.password" => self.tls.key_password = Some(value.to_owned()),
             "ssl.endpoint.identification.algorithm" => match value.to_ascii_lowercase().as_str() {
                 "" | "none" => self.tls.unchecked = Unchecked::Name,
+                "https" if self.tls.unchecked == Unchecked::Name => self.tls.unchecked = Unchecked::Nothing,
                 "https" => {}
                 _ => return Err(wrong("https, or an empty value to accept certificates for other names")),
             },
             "enable.ssl.certificate.verification" => match value.to_ascii_lowercase().as_str() {
                 "false" => self.tls.unchecked = Unchecked::All,
+                "true" if self.tls.unchecked == Unchecked::All => self.tls.unchecked = Unchecked::Nothing,
                 "true" => {}
                 _ => return Err(wrong("true or false")),
             },
@@ -514,6 +516,19 @@ const WITHOUT_EFFECT: &[&str] = &[
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_later_setting_enables_a_check_of_certificates_again() {
+        for (name, off, on) in [
+            ("ssl.endpoint.identification.algorithm", "none", "https"),
+            ("enable.ssl.certificate.verification", "false", "true"),
+        ] {
+            let mut settings = Settings::default();
+            settings.set(name, off).unwrap();
+            settings.set(name, on).unwrap();
+            assert_eq!(settings.tls.unchecked, Unchecked::Nothing, "{name}");
+        }
+    }
 
     #[test]
     fn settings_have_the_names_of_librdkafka_and_the_java_clients() {
