@@ -58,10 +58,10 @@ const SYSTEM_FILES: [&str; 7] = [
 its nodes, partitions, groups and settings. It also contains the local broker's metrics if that
 broker's admin listener responds. The command finds the listener in the same way as `klamm health`.
 
-The archive contains no records. Passwords, keys and the values of unknown settings are omitted from
-the copy of the --config file. The copy of the log omits those passwords too (if at least 4 bytes
-long), and other text that looks like a secret. Names of hosts, topics, groups and users remain, so
-read the archive before you publish it.
+The archive contains no records. The copy of the --config file omits passwords, keys and the values of
+unknown settings. The copy of the log omits text that looks like a secret. If the --config file can be
+parsed, its passwords of at least 4 bytes are removed from the log, too. Names of hosts, topics,
+groups and users remain, so read the archive before you publish it.
 
 Example:
   klamm debug report.tar.gz"

@@ -48,10 +48,10 @@ offsets do not expire on Klamm; on Apache Kafka they expire after offsets.retent
 Run only one redrive of a topic at a time. If a run is interrupted, the next one may send up to 1000
 dead letters a second time.
 
-If the command needs an origin or target partition that has no leader, the dead letter and those after
-it in its partition are left for a later run. So are the dead letters in leaderless partitions of TOPIC.
-If the original topic no longer exists, a dead letter with a copy of the record is left until you create
-the topic again or use --to. In these cases, the command sends the rest and exits with 1.
+Dead letters in a leaderless partition of TOPIC are left for a later run. If a dead letter needs an
+origin or target partition that has no leader, it is left too, with all later ones in the same partition
+of TOPIC. If the original topic no longer exists, a dead letter with a copy of the record is left until
+you create the topic again or use --to. In these cases, the command sends the rest and exits with 1.
 
 Example:
   klamm redrive payments --to orders --where '$.total > 100' --dry-run"

@@ -35,10 +35,10 @@ pub(super) struct Arguments {
 /// The subcommands of `klamm cluster`.
 #[derive(Subcommand, Clone, Debug)]
 enum Command {
-    /// List the nodes with their roles, lag, partitions and disk use [default]
+    /// List the nodes with their roles, lag, partitions and disk use [default subcommand]
     #[command(visible_alias = "ls", aliases = ["list", "brokers"])]
     Nodes,
-    /// Show the cluster ID, the controllers, and the brokers with their disk space.
+    /// Show the cluster ID, the active controller (all controllers on a terminal), and the brokers with their disk space.
     #[command(alias = "describe")]
     Info,
     /// Ask the controllers and every broker what is wrong; exit with 1 if anything is.

@@ -30,9 +30,10 @@ const NOTABLE_SECONDS: u64 = 10;
 #[derive(Args, Clone, Debug)]
 #[command(
     after_help = "Lag in seconds is the age of the first record that a group has not committed. To see it, you need
-permission to read the topic. The lag of a share group is the number of its unfinished records,
-including delayed ones. In a partition that is assigned but has no commit, lag counts from the first
-offset. Without --watch, the command exits with 1 if a leaderless partition makes the result incomplete.
+permission to read the topic. If a consumer group has no commit for an assigned partition, lag counts
+from the first offset. The lag of a share group is the number of its unfinished records, including
+delayed ones. Without --watch, the command exits with 1 if a leaderless partition makes the result
+incomplete.
 
 The trend is caught up, shrinking, steady, growing or stalled (no commits). For a group with lag,
 the command measures until it has seen two commits at least two seconds apart, or for about 12 seconds.

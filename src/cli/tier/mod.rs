@@ -16,7 +16,7 @@ use std::time::Duration;
 /// The subcommands of `klamm tier`.
 #[derive(Subcommand, Clone, Debug)]
 pub(super) enum Command {
-    /// Show topic sizes on disk and in the bucket, the backup's age and the estimated cost; exit with 1 if something fails.
+    /// Show topic sizes on disk and in the bucket, the backup's age and the estimated cost; exit with 1 if tiering or the backup is unhealthy.
     Status,
     /// Back up now, and wait until the bucket has all records that were committed before the command started.
     Flush {

@@ -47,7 +47,7 @@ sasl.password=…
 ```
 
 If several sources have the same setting, the later one in this list applies: `client.properties` or the selected profile, `KLAMM_BROKERS`,
-`--client-config`, `-X`, `-b`.
+`--client-config`, `-X`, `-b`. With `--profile`, `KLAMM_BROKERS` is ignored.
 
 ## Profiles for several clusters
 
@@ -68,7 +68,7 @@ of the profile.
 ## Settings with units
 
 Settings of topics, brokers, groups, quotas and clients are written as `NAME=VALUE`. The command converts a value with a unit to the
-number that Kafka's protocol needs, and suggests a name if the cluster rejects a misspelled one.
+number that Kafka's protocol needs, and suggests a name if the cluster rejects a misspelled one. Files of client settings accept no units.
 
 | setting | values |
 |---|---|
@@ -96,8 +96,8 @@ Ambiguous units are rejected: `M` in a time (minutes or months), and `b` in a ra
   sequences.
 * A comparison with a missing JSON field is false, even with `!=`. If no record has the field, `consume` and the console report that, and
   suggest a similar name if they find one.
-* Use a JSONPath for a field with a space or a dot in its name: `$['Order ID']`. You also need one for a top-level field named `key`,
-  `value` or `payload`, and for the fields inside one named `header`.
+* Use a JSONPath for a field with a space or a dot in its name: `$['Order ID']`. Use a JSONPath or a leading dot (`.key=a`) for a top-level
+  field named `key`, `value` or `payload`, and for the fields inside a top-level field named `header`.
 
 **If a condition starts with the key, the value, a header or a JSONPath, put it in parentheses to combine comparisons:** `(key=a or key=b)`.
 Without parentheses, everything after `key=` or `$.total >` counts as one value. So `key=a or key=b` looks for the key `a or key=b`, and
@@ -128,8 +128,9 @@ klamm consume orders --from '2026-12-24 23:50' --until 00:10    # the next 00:10
 klamm consume orders -p 0 --from 100 --until 200                # offsets 100 to 199
 ```
 
-If `--until` is a time, the command reads each partition until it finds a record with that time or a later one. It stops before that record,
-even if older records follow. `--until` does not wait for new records. With `--group`, the command commits the offset at which it stopped.
+If `--until` is a time, the command looks up the first record of each partition with that time or a later one. It stops before that
+record, even if older records follow. `--until` does not wait for new records. With `--group`, the command commits the offset at which it
+stopped.
 
 ## CSV
 
@@ -184,7 +185,8 @@ A timestamp in the input can have an offset such as `+02:00`, unless it is a loc
 ### Schema lookup
 
 * A record names its schema in the five bytes before the data, or with an ID or GUID in the header `__key_schema_id` or `__value_schema_id`.
-  `produce` refuses to encode a key or value if the record has the corresponding header. Copy these records with `consume --raw`.
+  `produce` refuses to encode a key or value if the record has the corresponding header. Copy these records with
+  `consume -J --raw | produce -J`.
 * `consume -J` prints a decoded value as JSON, and adds `value_schema_type` and either `value_schema_id` or `value_schema_guid`. The fields
   for a decoded key start with `key_`.
 * Each context of a registry has its own IDs. When `consume` looks up an ID, it also sends the subject `TOPIC-key` or `TOPIC-value`, so that
@@ -195,7 +197,7 @@ A timestamp in the input can have an offset such as `+02:00`, unless it is a loc
 
 * Data that does not match its schema is printed undecoded. So is Avro or Protobuf data that is nested deeper than 64 levels or would give
   too much JSON. The limit for the JSON is 256 times the size of the data, but at least 64 KiB and at most 32 MiB. With a registry,
-  `consume` warns once for each affected schema, up to ten times.
+  `consume` prints one warning for each of the first ten affected schemas.
 * If the registry does not respond within 5 seconds, the command exits with 1. After the HTTP status 429 or 503, the command retries up to
   three times.
 * If the registry denies access to a schema (403), `consume` continues and prints the records of that schema undecoded.
@@ -227,8 +229,8 @@ alone may not give the same bytes, `consume -J` adds the following fields. The f
 **If you remove private data from the JSON, remove `value_original_base64` too.** Without `-J`, `consume` does not print this field.
 
 If `--schema` selects a schema other than the one in `value_schema_id`, `produce` converts the records and warns once. To copy a topic with
-several schemas, use `consume --raw`. A number that does not fit its field is refused; only floats and doubles are rounded. An Avro
-timestamp is truncated to the precision of its field. A Protobuf message that lacks a required field is refused.
+several schemas, use `consume -J --raw | produce -J`. A number that does not fit its field is refused; only floats and doubles are rounded.
+An Avro timestamp is truncated to the precision of its field. A Protobuf message that lacks a required field is refused.
 
 ## Output and exit codes
 

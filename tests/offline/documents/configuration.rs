@@ -32,8 +32,9 @@ different values, one under Klamm's key and one under Kafka's name. On a single 
 ### server.properties
 
 `--config` also accepts Kafka's `server.properties`: a file with `.properties` in its name and no sections, in UTF-8 or Latin-1. Unknown
-names are ignored with a warning. `klamm config import FILE` converts such a file to TOML. Settings that would cause a warning because
-Klamm ignores them become comments.
+names are ignored with a warning. `klamm config import FILE` converts such a file to TOML. It comments out unknown names, and those
+[settings without effect](#settings-without-effect) that would cause a warning. For a single broker, it does the same with the settings for
+clusters.
 
 ### Environment variables
 
@@ -60,7 +61,8 @@ a section with its own name in lower case, such as `internal.KafkaServer` for th
 
 ### Secrets
 
-A text value in the file, in a `KAFKA_` variable or in `--override` can refer to a secret that is stored elsewhere:
+A text value in the file, in a `KAFKA_` variable or in `--override` can refer to a secret that is stored elsewhere. In a mirror's section,
+only `brokers` and the client settings can do so.
 
 | reference | value |
 |---|---|
@@ -69,8 +71,8 @@ A text value in the file, in a `KAFKA_` variable or in `--override` can refer to
 | `${directory:PATH:FILE}` | the content of a file, such as a mounted secret |
 
 Kafka needs `config.providers` for such references, but Klamm does not. If a password's reference cannot be resolved, the broker does not
-start. The settings under `config.providers` can restrict the three providers or give them additional names. Those settings do not apply to
-keys that have no name in Kafka. References in `KLAMM_` variables are not resolved.
+start. The settings under `config.providers` can restrict the three providers or give them additional names. Keys that exist only in Klamm,
+such as `password` in `[admin]`, ignore those settings. References in `KLAMM_` variables are not resolved.
 
 ## Klamm's own keys
 
