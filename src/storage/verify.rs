@@ -3,7 +3,7 @@
 //! Invariants:
 //! * nothing is written. If there is a lock file, a shared lock keeps brokers from starting meanwhile;
 //! * a *note* is a trace of an unclean stop that the next start repairs; every other finding is a *problem*;
-//! * no damage on disk can cause a panic, or more memory use than one batch and the indexes of one segment.
+//! * no damage on disk can cause a panic, or more memory use than one batch, the indexes of one segment and the open transactions.
 //!
 //! Called by the command line. The rules follow `docs/internals/on-disk-format.md` and the checks of Kafka's `DumpLogSegments`.
 
@@ -16,6 +16,7 @@ mod partition;
 mod segment;
 #[cfg(test)]
 mod tests;
+mod transactions;
 
 pub use findings::{Finding, Severity, VerifierEvent, VerifierSummary};
 

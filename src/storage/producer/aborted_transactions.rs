@@ -55,12 +55,17 @@ impl AbortedTransaction {
     }
 }
 
-/// Reads the index file of a segment. Invalid entries are skipped: a power cut leaves zeros and partial entries.
+/// Reads the valid entries in the index file of a segment.
 pub(in crate::storage) fn read_index(directory: &Path, segment: Offset) -> Result<Vec<AbortedTransaction>, Error> {
     let path = segment::file_path(directory, segment, segment::TRANSACTION_INDEX);
     let bytes = fs::read(&path).map_err(Error::io("read", &path))?;
-    let is_valid = |entry: &AbortedTransaction| entry.first < entry.last && segment <= entry.last;
-    Ok(bytes.chunks(ENTRY_BYTES).filter_map(AbortedTransaction::decode).filter(is_valid).collect())
+    Ok(parse_index(&bytes, segment).collect())
+}
+
+/// Parses the index of a segment. Invalid entries are skipped: a power cut leaves zeros and partial entries.
+pub(in crate::storage) fn parse_index(bytes: &[u8], segment: Offset) -> impl Iterator<Item = AbortedTransaction> {
+    let is_valid = move |entry: &AbortedTransaction| entry.first < entry.last && segment <= entry.last;
+    bytes.chunks(ENTRY_BYTES).filter_map(AbortedTransaction::decode).filter(is_valid)
 }
 
 /// Writes the index file of the segment that begins at `segment` and ends before `end`. Without entries there is no file.

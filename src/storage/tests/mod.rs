@@ -122,6 +122,12 @@ impl Disk {
         found.sort();
         found
     }
+
+    /// Writes `meta.properties`, which only the verifier needs.
+    pub(super) fn format(&self) {
+        let text = "klamm.format.version=1\nversion=1\ncluster.id=4L6g3nShT-eMCtK--X86sw\nnode.id=1\n";
+        std::fs::write(self.root.path().join("meta.properties"), text).unwrap();
+    }
 }
 
 /// A batch of `count` records with values of `bytes` each. The timestamps begin at `time`.

@@ -4,6 +4,7 @@ use super::compaction::{LIMITS, clean};
 use super::*;
 use crate::record::{BatchView, EndMarker, TransactionEnd, emptied};
 use crate::storage::TransactionRole;
+use crate::storage::verify::{Finding, Severity, Verifier, VerifierEvent};
 use proptest::prelude::*;
 use std::collections::{BTreeMap, HashSet};
 
@@ -159,6 +160,21 @@ fn end(log: &Log, producer: i64, end: TransactionEnd) {
     put(log, &marker.build(NOW), TransactionRole::Marker(marker));
 }
 
+/// The offsets at which `klamm log verify` reports problems in transaction indexes.
+fn index_problems(disk: &Disk) -> Vec<Option<Offset>> {
+    disk.format();
+    let verifier = Verifier::open(disk.root.path()).unwrap();
+    let mut offsets = Vec::new();
+    verifier.verify(verifier.partitions().next().unwrap(), &mut |event| {
+        if let VerifierEvent::Found(Finding { severity: Severity::Problem, path, offset, .. }) = event
+            && path.extension().is_some_and(|ending| ending == "txnindex")
+        {
+            offsets.push(*offset);
+        }
+    });
+    offsets
+}
+
 fn run(disk: &Disk, steps: &[Step]) {
     let is_compacted = disk.config.compaction.is_some();
     let mut model = Model::default();
@@ -185,10 +201,12 @@ fn run(disk: &Disk, steps: &[Step]) {
             }
             Step::Stop => {
                 opened.0.close(&[opened.1]).unwrap();
+                assert_eq!(index_problems(disk), []);
                 opened = open_and_lead(disk);
             }
             Step::Kill => {
                 drop(opened);
+                assert_eq!(index_problems(disk), []);
                 opened = open_and_lead(disk);
             }
         }
@@ -212,9 +230,15 @@ fn a_follower_indexes_each_aborted_transaction_of_one_fetch() {
     commit_all(&mut follower.lock());
     model.compare(&follower, false);
 
-    // The repair of incomplete indexes that the changelog describes.
+    // The repair of incomplete indexes that troubleshooting.md describes.
     directory.close(&[follower]).unwrap();
-    std::fs::write(&followers.files(".txnindex")[0], []).unwrap();
+    let index = &followers.files(".txnindex")[0];
+    let entries = std::fs::read(index).unwrap();
+    std::fs::write(index, &entries[..entries.len() / 2]).unwrap();
+    assert_eq!(index_problems(&followers), [Some(Offset(5))]);
+    std::fs::remove_file(index).unwrap();
+    assert_eq!(index_problems(&followers), [Some(Offset(3)), Some(Offset(5))]);
+    std::fs::write(index, []).unwrap();
     for name in [".kafka_cleanshutdown", "recovery-point-offset-checkpoint"] {
         std::fs::remove_file(followers.root.path().join(name)).unwrap();
     }

@@ -4,6 +4,7 @@ use super::context::PartitionContext;
 use super::epochs::Epochs;
 use super::findings::{Finding, Reporter, Severity, VerifierSummary, reason};
 use super::segment::{self as one_segment, LogState, OffsetSequence};
+use super::transactions::Transactions;
 use crate::storage::cleaner::swap;
 use crate::storage::directory::last_stop::LastStop;
 use crate::storage::directory::{checkpoint_files, partition_directory};
@@ -38,7 +39,8 @@ pub(super) fn verify(context: &PartitionContext<'_>, reporter: &mut Reporter<'_>
     let (epochs, findings) = Epochs::read(context.directory, context.last_stop, recovery_point, log_start);
     findings.into_iter().for_each(|finding| reporter.report(finding));
     let tally = VerifierSummary { partitions: 1, ..VerifierSummary::default() };
-    let mut state = LogState { sequence: OffsetSequence::new(*first), epochs, tally };
+    let mut state =
+        LogState { sequence: OffsetSequence::new(*first), epochs, transactions: Transactions::default(), tally };
     for (place, base) in bases.iter().enumerate() {
         one_segment::verify(context, &mut state, *base, bases.get(place + 1).copied(), reporter);
     }

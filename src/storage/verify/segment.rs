@@ -6,9 +6,10 @@
 //!   recovery point.
 
 use super::context::PartitionContext;
-use super::entries::{Entries, IndexKind, IndexTail, exists};
+use super::entries::{Entries, IndexKind, IndexTail};
 use super::epochs::Epochs;
 use super::findings::{Finding, Reporter, Severity, VerifierSummary};
+use super::transactions::Transactions;
 use crate::record::{BatchInfo, BatchView, DECOMPRESSED_BYTES_MAX, HEADER_BYTES, Malformed};
 use crate::storage::directory::last_stop::LastStop;
 use crate::storage::recovery::scan::{CRC_START, CrcReader};
@@ -20,7 +21,7 @@ use crate::storage::valid_offset::is_valid_offset;
 use crate::system::FileExt;
 use crate::types::TimestampType;
 use crate::types::{Offset, TimestampMs};
-use std::fs::{self, File};
+use std::fs::File;
 use std::io;
 use std::path::PathBuf;
 
@@ -29,6 +30,7 @@ use std::path::PathBuf;
 pub(super) struct LogState {
     pub(super) sequence: OffsetSequence,
     pub(super) epochs: Epochs,
+    pub(super) transactions: Transactions,
     pub(super) tally: VerifierSummary,
 }
 
@@ -173,7 +175,8 @@ pub(super) fn verify(
         check.state.sequence.reset();
     }
     check.report_indexes();
-    check.check_transaction_index();
+    let severity = check.index_severity();
+    check.state.transactions.check_index(context, base, severity, check.reporter);
     check.reporter.segment_done(length);
 }
 
@@ -272,6 +275,9 @@ impl Check<'_, '_, '_> {
             self.reporter.report(Finding::problem(&self.path, fault).at(position).offset(batch.base_offset));
         }
         self.observe_in_indexes(position, batch);
+        if self.context.log_start.is_none_or(|start| start <= batch.last_offset()) {
+            self.state.transactions.observe(batch, &self.batch);
+        }
         let tally = &mut self.state.tally;
         tally.batches += 1;
         tally.records += u64::try_from(batch.record_count).unwrap_or(0);
@@ -405,22 +411,6 @@ impl Check<'_, '_, '_> {
             self.reporter.report(Finding::problem(&path, what));
         }
     }
-
-    fn check_transaction_index(&mut self) {
-        let path = segment::file_path(self.context.directory, self.base, segment::TRANSACTION_INDEX);
-        if !exists(&path) {
-            return;
-        }
-        let severity = self.index_severity();
-        match fs::read(&path) {
-            Err(error) => self.reporter.report(Finding::problem(&path, format!("could not be read: {error}"))),
-            Ok(bytes) => {
-                for (position, what) in transaction_faults(&bytes) {
-                    self.reporter.report(Finding::new(severity, &path, what).at(position));
-                }
-            }
-        }
-    }
 }
 
 const SEARCH_BYTES: usize = 256 << 10;
@@ -455,26 +445,4 @@ fn records_fault(bytes: &[u8], is_cleaned: bool) -> Result<Option<String>, Malfo
         )));
     }
     Ok(None)
-}
-
-/// Checks entries in the format of Kafka's `AbortedTxn`: version 2, producer id 8, first offset 8, last offset 8, last stable offset 8.
-fn transaction_faults(bytes: &[u8]) -> Vec<(u64, String)> {
-    const ENTRY_BYTES: usize = 34;
-    let mut faults = Vec::new();
-    let entries = bytes.chunks_exact(ENTRY_BYTES);
-    let rest_bytes = entries.remainder().len();
-    for (place, entry) in entries.enumerate() {
-        let position = (place * ENTRY_BYTES) as u64;
-        let number = |at: usize| i64::from_be_bytes(entry[at..at + 8].try_into().expect("within the entry"));
-        let (version, first, last) = (i16::from_be_bytes([entry[0], entry[1]]), number(10), number(18));
-        if version != 0 {
-            faults.push((position, format!("the entry has version {version}")));
-        } else if number(2) < 0 || first < 0 || last < first {
-            faults.push((position, "the entry is not a transaction".into()));
-        }
-    }
-    if rest_bytes > 0 {
-        faults.push(((bytes.len() - rest_bytes) as u64, format!("{rest_bytes} extra bytes after the last entry")));
-    }
-    faults
 }

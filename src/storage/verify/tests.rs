@@ -119,10 +119,8 @@ fn an_intact_log_has_no_findings_and_is_not_changed() {
     }
 }
 
-/// Writes `meta.properties`, which the tests of logs do not need.
 pub(super) fn format(disk: Disk) -> Disk {
-    let text = "klamm.format.version=1\nversion=1\ncluster.id=4L6g3nShT-eMCtK--X86sw\nnode.id=1\n";
-    fs::write(disk.root.path().join("meta.properties"), text).unwrap();
+    disk.format();
     disk
 }
 
