@@ -12,6 +12,7 @@ use super::settings::{self, ResourceType, alter, settings_of};
 use super::units::{counted, plural};
 use super::{ClusterCommand, Confirmation, FAILED, Failure, UNREACHABLE, printable, usage, with_cluster};
 use crate::client::{Cluster, Destination, Isolation, OffsetSpec, Partition, check, topic_name};
+use crate::types::is_internal;
 use crate::wire::ErrorCode;
 use clap::Subcommand;
 use create::{NewTopic, TIMEOUT_MS, create, deletion_request};
@@ -139,16 +140,7 @@ pub(super) fn run(arguments: &ClusterCommand<Command>) -> ExitCode {
             Command::Alter { topic, changes, configs } => {
                 alter(cluster, ResourceType::Topic, topic, &[&configs[..], changes].concat()).await?
             }
-            Command::AddPartitions { topic, partitions } => {
-                let wanted = CreatePartitionsTopic::default().with_name(topic_name(topic)).with_count(*partitions);
-                let request = CreatePartitionsRequest::default()
-                    .with_topics(vec![wanted.with_assignments(None)])
-                    .with_timeout_ms(TIMEOUT_MS);
-                for result in cluster.ask(Destination::Controller, |_| request).await?.results {
-                    check(result.error_code, result.error_message.as_deref(), format!("topic {topic}"))?;
-                }
-                report_done(format_args!("topic {topic} now has {}", plural(partitions, "partition")));
-            }
+            Command::AddPartitions { topic, partitions } => add_partitions(cluster, topic, *partitions).await?,
             Command::Trim { topic, before, partition, confirmation } => {
                 trim(cluster, topic, before, partition, *confirmation).await?
             }
@@ -182,6 +174,24 @@ async fn create_all(
             Err(failure) => return Err(failure),
         }
     }
+    Ok(())
+}
+
+async fn add_partitions(cluster: &mut Cluster, topic: &str, partitions: i32) -> Result<(), Failure> {
+    if is_internal(topic) {
+        let warning =
+            format!("warning: with more partitions in {topic}, most groups or transactions lose their stored state");
+        if !Confirmation::only_on_terminal().confirm(&warning, "Add them anyway?")? {
+            return Ok(());
+        }
+    }
+    let wanted = CreatePartitionsTopic::default().with_name(topic_name(topic)).with_count(partitions);
+    let request =
+        CreatePartitionsRequest::default().with_topics(vec![wanted.with_assignments(None)]).with_timeout_ms(TIMEOUT_MS);
+    for result in cluster.ask(Destination::Controller, |_| request).await?.results {
+        check(result.error_code, result.error_message.as_deref(), format!("topic {topic}"))?;
+    }
+    report_done(format_args!("topic {topic} now has {}", plural(partitions, "partition")));
     Ok(())
 }
 

@@ -3,6 +3,7 @@
 use crate::support::broker::Broker;
 use crate::support::programs::shell::Shell;
 use crate::support::programs::tasks::{has_setting, list_topics_by_size, set_values_with_units};
+use crate::support::programs::terminal::Terminal;
 
 #[test]
 fn settings_have_units_and_topics_have_sizes() {
@@ -42,6 +43,19 @@ fn aliases_and_shared_options_work_in_any_place() {
     assert!(record.contains(r#""payload":"1""#), "{record}");
     shell.output(&format!("{klamm} config get topics a; {klamm} topic rm a -y"));
     shell.fails(&format!("{klamm} -X acks=2 topic -X client.id=a list -X client.id=b"), 2, "acks=2");
+}
+
+#[test]
+fn adding_partitions_to_an_internal_topic_asks_on_a_terminal_and_warns_in_a_script() {
+    let broker = Broker::start_ours(&["offsets.topic.num.partitions=1"]);
+    let shell = Shell::new(broker.address());
+    shell.output("klamm topic create a; klamm group seek g -t a --to end -y");
+    let mut terminal = Terminal::open();
+    terminal.type_line("n");
+    shell.output(&format!("klamm topic add-partitions __consumer_offsets -p 3 <{}", terminal.path()));
+    // This would fail if the topic had three partitions.
+    let script = shell.run("klamm topic add-partitions __consumer_offsets -p 2");
+    assert!(script.succeeded && script.errors.contains("lose their stored state"), "{}", script.errors);
 }
 
 #[test]
