@@ -2,6 +2,9 @@
 
 use serde_json_path::JsonPath;
 
+/// The parser of JSONPaths is recursive, and its time grows exponentially with nested filters.
+const NESTING_MAX: usize = 16;
+
 /// A rule that masks a part of records.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Mask {
@@ -53,6 +56,9 @@ impl Mask {
             ("value", _) => MaskedField::Value,
             (_, Some(name)) if name.contains([',', ' ']) => return Err(invalid("separate rules with semicolons")),
             (_, Some(name)) if !name.is_empty() => MaskedField::Header(name.to_owned()),
+            _ if nesting(field) > NESTING_MAX => {
+                return Err(invalid(&format!("use at most {NESTING_MAX} levels of brackets and parentheses")));
+            }
             _ if field.starts_with('$') => MaskedField::Path(JsonPath::parse(field).map_err(|error| {
                 invalid(&format!("the JSONPath is invalid ({error}); separate rules with semicolons"))
             })?),
@@ -60,6 +66,26 @@ impl Mask {
         };
         Ok(Mask { topics: topics.to_owned(), field })
     }
+}
+
+/// The deepest nesting of brackets and parentheses in a JSONPath, outside its strings.
+fn nesting(path: &str) -> usize {
+    let mut bytes = path.bytes();
+    let mut quote = None;
+    let mut depth = 0_usize;
+    let mut deepest = 0;
+    while let Some(byte) = bytes.next() {
+        match (quote, byte) {
+            (Some(_), b'\\') => _ = bytes.next(),
+            (Some(open), _) if open == byte => quote = None,
+            (None, b'"' | b'\'') => quote = Some(byte),
+            (None, b'[' | b'(') => depth += 1,
+            (None, b']' | b')') => depth = depth.saturating_sub(1),
+            _ => {}
+        }
+        deepest = deepest.max(depth);
+    }
+    deepest
 }
 
 #[cfg(test)]
@@ -74,6 +100,16 @@ mod tests {
         assert_eq!(applying("orders-2"), [false, false, true, true]);
         assert_eq!(applying("payments"), [false, true, true, true]);
         assert_eq!(masks[3].field, MaskedField::Header("token".into()));
+    }
+
+    #[test]
+    fn a_deeply_nested_path_is_rejected() {
+        let parse =
+            |levels| Mask::parse_all(&format!("$[?{}@.a{}]", r"(@.b=='\')' && ".repeat(levels), ")".repeat(levels)));
+        assert!(parse(NESTING_MAX - 1).is_ok());
+        for levels in [NESTING_MAX, 5000] {
+            assert!(parse(levels).unwrap_err().contains("at most 16 levels"));
+        }
     }
 
     #[test]
