@@ -206,7 +206,9 @@ impl Pinger {
     async fn run_lane(&self, contact: &Contact, lane: u8) {
         let mut failures = 0;
         while contact.state.lock().loss != Some(Loss::Restarted) {
-            if let Ok(mut connection) = Connection::open(&contact.target.address, &self.to_controllers).await
+            // Apache Kafka can replace the controller in place, and logs an error for each ping.
+            if self.published.image().answers_pings(contact.target.id)
+                && let Ok(mut connection) = Connection::open(&contact.target.address, &self.to_controllers).await
                 && self.ping(contact, &mut connection, lane).await.is_some()
             {
                 contact.count_lane(1);
