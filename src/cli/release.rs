@@ -43,6 +43,12 @@ pub(super) fn run(arguments: &Arguments) -> ExitCode {
                 "{} {result}: {node} {node_id} of cluster {cluster_id}, {topics} topics with {partitions} partitions",
                 directory.display()
             );
+            if !is_broker_only && controller.is_empty() {
+                eprintln!(
+                    "note: if this node is a single broker, Apache Kafka needs controller.quorum.voters={node_id}@HOST:PORT. \
+                     Without it, Kafka fails to start, and deleted records can reappear"
+                );
+            }
             ExitCode::SUCCESS
         }
     }

@@ -38,6 +38,8 @@ fn release_rejects_unsuitable_directories_and_leaves_them_unchanged() {
     std::fs::write(data.join("meta.properties"), ours).expect("the file can be written");
     // As after a crash before `meta.properties` was written.
     std::fs::write(data.join("bootstrap.checkpoint"), "half").expect("the file can be written");
+    let advice = String::from_utf8(klamm("release", &data, &["--dry-run"]).stderr).unwrap();
+    assert!(advice.contains("controller.quorum.voters=1@"), "{advice}");
     assert_done("release", &data, &[], "1 topics with 2 partitions");
     assert!(std::fs::read(data.join("bootstrap.checkpoint")).expect("the file exists").len() > 100);
     for ours in ["__cluster_metadata-0", "klamm.boot", "klamm.epochs", ".ballast"] {
