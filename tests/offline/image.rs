@@ -111,5 +111,9 @@ fn kafkas_scripts_format_and_start_a_container_with_the_same_settings() {
     assert_eq!(run(&[start, generated, "--override", "a=b"]), "serve --override a=b /bitnami/kafka/data");
     std::fs::write(within(root.path(), "/etc/own.properties"), "log.dirs = elsewhere\n").unwrap();
     assert_eq!(run(&[storage, "format", "--config=/etc/own.properties"]), "format --config /etc/own.properties");
-    assert_eq!(run(&[start, "/etc/own.properties"]), "serve --config /etc/own.properties");
+    for text in ["log.dirs = a\n", "\u{feff}log.dirs=a\r\n", "log.dirs\ta", "x=1\rlog.dirs=a\r", "#\\\nlog.\\\n dirs=a"]
+    {
+        std::fs::write(within(root.path(), "/etc/own.properties"), text).unwrap();
+        assert_eq!(run(&[start, "/etc/own.properties"]), "serve --config /etc/own.properties", "{text:?}");
+    }
 }
