@@ -12,6 +12,7 @@ use super::findings::{Finding, Reporter, Severity, VerifierSummary};
 use super::transactions::Transactions;
 use crate::record::{BatchInfo, BatchView, DECOMPRESSED_BYTES_MAX, HEADER_BYTES, Malformed};
 use crate::storage::directory::last_stop::LastStop;
+use crate::storage::directory::partition_directory::CLUSTER_METADATA;
 use crate::storage::recovery::scan::{CRC_START, CrcReader};
 use crate::storage::recovery::tail::{self, Tail as End};
 use crate::storage::segment;
@@ -363,6 +364,8 @@ impl Check<'_, '_, '_> {
     /// The severity of a damaged index. The next start rebuilds the indexes of segments that it checks.
     fn index_severity(&self) -> Severity {
         match self.next_base {
+            // Apache Kafka can leave these indexes preallocated and unfinished, even after a clean stop.
+            None if self.context.directory.ends_with(CLUSTER_METADATA) => Severity::Note,
             None => self.context.severity_at(Offset(i64::MAX)),
             // A segment that ends at the recovery point is included: it may have been closed later.
             Some(next) => self.context.severity_at(next),

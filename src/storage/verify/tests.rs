@@ -119,6 +119,20 @@ fn an_intact_log_has_no_findings_and_is_not_changed() {
     }
 }
 
+#[test]
+fn the_last_indexes_of_kafkas_metadata_log_may_be_preallocated() {
+    let disk = log_after(End::Clean);
+    let root = disk.root.path();
+    fs::write(root.join("meta.properties"), "version=1\ncluster.id=4L6g3nShT-eMCtK--X86sw\nnode.id=1\n").unwrap();
+    for ending in [".index", ".timeindex"] {
+        fs::write(disk.files(ending).last().unwrap(), [0; 240]).unwrap();
+    }
+    let has_findings = |directory| findings(root).0.iter().any(|finding| finding.path.starts_with(directory));
+    assert!(has_findings("orders-0"));
+    fs::rename(root.join("orders-0"), root.join("__cluster_metadata-0")).unwrap();
+    assert!(!has_findings("__cluster_metadata-0"));
+}
+
 pub(super) fn format(disk: Disk) -> Disk {
     disk.format();
     disk
