@@ -118,9 +118,9 @@ impl BrokerConfig {
             effective = effective.merged_with(layer(texts)).map_err(Error::into_message)?;
         }
         let mut config = BrokerConfig::resolve(effective, self.native()).map_err(Error::into_message)?;
-        if config.network.connections_max == 0 && dynamic.string("max.connections").is_some() {
+        if config.network.connections_max < 2 && dynamic.string("max.connections").is_some() {
             return Err(
-                "max.connections cannot be 0 at run time, because no client could connect to change it again".into()
+                "max.connections must be at least 2 at run time: tools need two connections to change it again".into(),
             );
         }
         config.warnings.clone_from(&self.warnings);

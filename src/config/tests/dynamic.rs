@@ -115,7 +115,8 @@ fn unsupported_values_are_rejected_at_run_time() {
     for (name, value, advice) in [
         ("sasl.jaas.config", "sesame", "only when it starts"),
         ("listeners", "PLAINTEXT://127.0.0.1:1", "only when it starts"),
-        ("max.connections", "0", "no client could connect"),
+        ("max.connections", "0", "at least 2"),
+        ("max.connections", "1", "at least 2"),
         ("max.connections.per.ip", "0", "can be set to zero only if"),
         ("max.connections.per.ip.overrides", "foo", "write HOST:COUNT"),
     ] {
