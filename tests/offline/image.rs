@@ -116,4 +116,6 @@ fn kafkas_scripts_format_and_start_a_container_with_the_same_settings() {
         std::fs::write(within(root.path(), "/etc/own.properties"), text).unwrap();
         assert_eq!(run(&[start, "/etc/own.properties"]), "serve --config /etc/own.properties", "{text:?}");
     }
+    std::fs::write(within(root.path(), "/etc/own.toml"), "node.data_dir = 'a'").unwrap();
+    assert_eq!(run_with_mounts(root.path(), &[start, "/etc/own.toml"], &[], &[]).0, "serve --config /etc/own.toml");
 }
