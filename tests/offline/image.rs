@@ -116,6 +116,10 @@ fn kafkas_scripts_format_and_start_a_container_with_the_same_settings() {
         std::fs::write(within(root.path(), "/etc/own.properties"), text).unwrap();
         assert_eq!(run(&[start, "/etc/own.properties"]), "serve --config /etc/own.properties", "{text:?}");
     }
-    std::fs::write(within(root.path(), "/etc/own.toml"), "node.data_dir = 'a'").unwrap();
+    for text in ["node.data_dir = 'a'", "node = { data_dir = 'a' }", "kafka.'log.dirs' = 'a'"] {
+        std::fs::write(within(root.path(), "/etc/own.toml"), text).unwrap();
+        assert_eq!(run(&[start, "/etc/own.toml"]), "serve --config /etc/own.toml", "{text}");
+    }
+    std::fs::write(within(root.path(), "/etc/own.toml"), "[kafka.log]\ndirs = 'a'").unwrap();
     assert_eq!(run_with_mounts(root.path(), &[start, "/etc/own.toml"], &[], &[]).0, "serve --config /etc/own.toml");
 }
