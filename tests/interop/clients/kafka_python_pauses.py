@@ -4,6 +4,7 @@ import itertools
 import time
 
 from kafka import KafkaConsumer, KafkaProducer
+from kafka.errors import KafkaConnectionError
 from pauses import INTERVAL, IS_TUNED, PARTITIONS, SERVERS, TOPIC, report, run
 
 TUNED = {"request_timeout_ms": 2000, "metadata_max_age_ms": 1000}
@@ -21,8 +22,15 @@ def write() -> None:
 
 
 def read() -> None:
-    for record in KafkaConsumer(TOPIC, group_id=TOPIC, auto_offset_reset="earliest", **SETTINGS):
-        report("read", record.partition, record.value.decode(), record.offset)
+    consumer = KafkaConsumer(TOPIC, group_id=TOPIC, auto_offset_reset="earliest", **SETTINGS)
+    while True:
+        try:
+            for record in consumer:
+                report("read", record.partition, record.value.decode(), record.offset)
+        except KafkaConnectionError as error:
+            # A reader that has ended would count as a pause of the broker in all later rows.
+            report("error", repr(error))
+            time.sleep(INTERVAL)
 
 
 run(write, read)
