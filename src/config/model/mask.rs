@@ -1,5 +1,6 @@
 //! The rules of `[admin] mask`: which parts of which topics' records the console does not show.
 
+use regex::Regex;
 use serde_json_path::JsonPath;
 
 /// The parser of JSONPaths is recursive, and its time grows exponentially with nested filters.
@@ -59,13 +60,32 @@ impl Mask {
             _ if nesting(field) > NESTING_MAX => {
                 return Err(invalid(&format!("use at most {NESTING_MAX} levels of brackets and parentheses")));
             }
-            _ if field.starts_with('$') => MaskedField::Path(JsonPath::parse(field).map_err(|error| {
-                invalid(&format!("the JSONPath is invalid ({error}); separate rules with semicolons"))
-            })?),
+            _ if field.starts_with('$') => {
+                let path = JsonPath::parse(field).map_err(|error| {
+                    invalid(&format!("the JSONPath is invalid ({error}); separate rules with semicolons"))
+                })?;
+                // Such a pattern matches nothing. An error would stop a broker that started before an upgrade.
+                if has_invalid_pattern(field) { MaskedField::Value } else { MaskedField::Path(path) }
+            }
             _ => return Err(invalid("write key, value, header.NAME or a JSONPath such as $.customer.email")),
         };
         Ok(Mask { topics: topics.to_owned(), field })
     }
+}
+
+/// Whether a valid JSONPath passes an invalid regular expression to `match()` or `search()`, the only functions with two arguments.
+fn has_invalid_pattern(path: &str) -> bool {
+    let strings =
+        Regex::new(r#"(,\s*)?(?:'((?:\\.|[^'\\])*)'|"((?:\\.|[^"\\])*)")(\s*\))?"#).expect("the expression is valid");
+    let arguments = strings.captures_iter(path).filter(|found| found.get(1).is_some() && found.get(4).is_some());
+    let mut patterns = arguments.filter_map(|found| found.get(2).or(found.get(3))).map(|text| unescape(text.as_str()));
+    patterns.any(|pattern| pattern.is_none_or(|pattern| Regex::new(&format!("({pattern})")).is_err()))
+}
+
+/// The value of a string in a JSONPath, whose escapes differ from JSON's only in the quotes.
+fn unescape(text: &str) -> Option<String> {
+    let json = text.replace(r"\\", r"\u005c").replace(r"\'", "'").replace(r#"\""#, "\"").replace('"', r#"\""#);
+    serde_json::from_str(&format!("\"{json}\"")).ok()
 }
 
 /// The deepest nesting of brackets and parentheses in a JSONPath, outside its strings.
@@ -109,6 +129,19 @@ mod tests {
         assert!(parse(NESTING_MAX - 1).is_ok());
         for levels in [NESTING_MAX, 5000] {
             assert!(parse(levels).unwrap_err().contains("at most 16 levels"));
+        }
+    }
+
+    #[test]
+    fn a_path_with_an_invalid_pattern_masks_the_whole_value() {
+        let field = |filter: &str| Mask::parse(&format!("$[?{filter}]")).unwrap().field;
+        for wrong in ["match(@.a, '[')", r#"search(@.a , "(?=a)" )"#, r"@.b == '\'' && match(@.a, 'a\\')"] {
+            assert_eq!(field(wrong), MaskedField::Value, "{wrong}");
+        }
+        for right in
+            [r#"match(@.a, '\\["\'')"#, r#"match(@.a, "\\\\\"'")"#, "match('[', @.a)", "(@.a == '[')", "@['a', '[']"]
+        {
+            assert!(matches!(field(right), MaskedField::Path(_)), "{right}");
         }
     }
 
