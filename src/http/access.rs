@@ -71,7 +71,7 @@ impl Access {
             return self.check_local(headers).map(|()| Login::Operator);
         }
         let (user, given) = credentials(headers);
-        if self.config.password.as_ref().is_some_and(|password| given[..].ct_eq(password.0.as_bytes()).into()) {
+        if self.config.password.as_ref().is_some_and(|password| is_console_password(&given, &password.0)) {
             return Ok(Login::Operator);
         }
         if !has_users {
@@ -124,6 +124,12 @@ impl Access {
         let checked = tokio::task::spawn_blocking(move || scram::is_password(&image, &user, &given)).await;
         checked.unwrap_or_else(|e| std::panic::resume_unwind(e.into_panic()))
     }
+}
+
+/// A password from a file often ends in a line break, which nobody can type into a browser. So the line break is optional.
+fn is_console_password(given: &[u8], password: &str) -> bool {
+    let line = password.trim_end_matches(['\r', '\n']);
+    !given.is_empty() && bool::from(given.ct_eq(password.as_bytes()) | given.ct_eq(line.as_bytes()))
 }
 
 /// The user and the password of basic authentication. What is missing is empty.

@@ -46,6 +46,14 @@ fn a_failed_login_is_logged_without_its_password() {
 }
 
 #[test]
+fn a_login_may_omit_the_line_break_at_the_end_of_the_password() {
+    let (_broker, console) = start(r#"password = "from a file\r\n""#);
+    for (login, status) in [("me:from a file", 200), ("me:from a file\r\n", 200), ("me:from a", 401)] {
+        assert_eq!(console.log_in(login).get("/").0, status, "{login}");
+    }
+}
+
+#[test]
 fn copies_and_downloads_have_only_committed_records_and_lists_mark_the_others() {
     let cluster = new_cluster();
     let _controller = cluster.node(CONTROLLER).start();
