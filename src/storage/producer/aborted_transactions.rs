@@ -18,7 +18,7 @@ use std::fs::{self, File};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-const ENTRY_BYTES: usize = 34;
+pub(in crate::storage) const ENTRY_BYTES: usize = 34;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::storage) struct AbortedTransaction {
@@ -41,7 +41,8 @@ impl AbortedTransaction {
         entry
     }
 
-    fn decode(entry: &[u8]) -> Option<AbortedTransaction> {
+    /// `None` if the entry is incomplete or has another version.
+    pub(in crate::storage) fn decode(entry: &[u8]) -> Option<AbortedTransaction> {
         let (version, numbers) = entry.split_first_chunk::<2>()?;
         let number = |at: usize| Some(i64::from_be_bytes(*numbers.get(8 * at..)?.first_chunk()?));
         let offset = |at| number(at).map(Offset);

@@ -9,7 +9,7 @@ use super::context::PartitionContext;
 use super::entries::exists;
 use super::findings::{Finding, Reporter, Severity};
 use crate::record::{BatchInfo, BatchView, EndMarker, TransactionEnd};
-use crate::storage::producer::aborted_transactions::parse_index;
+use crate::storage::producer::aborted_transactions::{AbortedTransaction, ENTRY_BYTES, parse_index};
 use crate::storage::segment;
 use crate::types::{Offset, ProducerId};
 use std::collections::{BTreeMap, HashSet};
@@ -65,20 +65,21 @@ impl Transactions {
     }
 }
 
-/// Checks entries in the format of Kafka's `AbortedTxn`: version 2, producer id 8, first offset 8, last offset 8, last stable offset 8.
+/// The positions of malformed entries, each with its fault.
 fn entry_faults(bytes: &[u8]) -> Vec<(u64, String)> {
-    const ENTRY_BYTES: usize = 34;
     let mut faults = Vec::new();
     let entries = bytes.chunks_exact(ENTRY_BYTES);
     let rest_bytes = entries.remainder().len();
     for (place, entry) in entries.enumerate() {
         let position = (place * ENTRY_BYTES) as u64;
-        let number = |at: usize| i64::from_be_bytes(entry[at..at + 8].try_into().expect("within the entry"));
-        let (version, first, last) = (i16::from_be_bytes([entry[0], entry[1]]), number(10), number(18));
-        if version != 0 {
-            faults.push((position, format!("the entry has version {version}")));
-        } else if number(2) < 0 || first < 0 || last < first {
-            faults.push((position, "the entry is not a transaction".into()));
+        match AbortedTransaction::decode(entry) {
+            None => {
+                faults.push((position, format!("the entry has version {}", i16::from_be_bytes([entry[0], entry[1]]))))
+            }
+            Some(entry) if entry.producer_id.0 < 0 || entry.first < Offset::ZERO || entry.last < entry.first => {
+                faults.push((position, "the entry is not a transaction".into()));
+            }
+            Some(_) => {}
         }
     }
     if rest_bytes > 0 {
