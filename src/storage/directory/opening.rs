@@ -63,6 +63,22 @@ impl DataDirectory {
         self.failed.lock().last_stop_of(topic_partition).unwrap_or(self.last_stop)
     }
 
+    /// Warns if the checkpoints list records of a partition that has no directory, and that this process has not removed.
+    fn warn_about_missing_directory(&self, topic_partition: &TopicPartition) {
+        let checkpoints = self.checkpoints.lock();
+        if let Some(offset) = checkpoints.high_watermarks.get(topic_partition)
+            && *offset > Offset::ZERO
+            && !checkpoints.removed.contains(topic_partition)
+        {
+            warn!(
+                topic = %topic_partition.topic,
+                partition = %topic_partition.partition,
+                %offset,
+                "the directory of this partition is missing, so its log starts empty; if its records are needed and no other replica has them, stop the broker and restore the directory"
+            );
+        }
+    }
+
     /// Opens a log, or creates it. A new log begins at `start`, if that is given.
     pub(super) fn recover_log(
         &self,
@@ -78,6 +94,9 @@ impl DataDirectory {
         let listed = partition_directory::names(&directory)?;
         let is_new = listed.is_none();
         if is_new {
+            if start.is_none() {
+                self.warn_about_missing_directory(topic_partition);
+            }
             // The checkpoints may still have lines of an earlier topic with this name.
             self.checkpoints.lock().remove_durably(disk, topic_partition, &self.path)?;
             disk.create_folder(&directory).map_err(Error::io("create", &directory))?;

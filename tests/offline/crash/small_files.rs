@@ -302,3 +302,24 @@ fn each_damaged_small_file_is_repaired_or_the_start_refused_with_a_hint() {
         assert_eq!(wrong.into_inner().expect("no thread failed"), [""; 0]);
     }
 }
+
+#[test]
+fn a_missing_partition_directory_is_logged_but_a_topic_that_is_created_again_is_not() {
+    let mut broker = Broker::start();
+    let mut client = broker.client();
+    for name in ["lost", "deleted"] {
+        let topic = Topic::create_named(&mut client, requests::topic_name(name), 1, &[]);
+        requests::produce_at(&mut client, &topic, 0, Batch::of(&["a"]).build(), 0);
+    }
+    broker.stop();
+    fs::remove_dir_all(broker.data().join("lost-0")).unwrap();
+    broker.start_again(&[]);
+    let mut client = broker.client();
+    requests::delete_topics(&mut client, "deleted");
+    Topic::create_named(&mut client, requests::topic_name("deleted"), 1, &[]);
+    broker.stop();
+    let log = broker.log();
+    let warnings: Vec<&str> =
+        log.lines().filter(|line| line.contains("directory of this partition is missing")).collect();
+    assert!(matches!(warnings[..], [line] if line.contains("topic=lost partition=0 offset=1")), "{log}");
+}
