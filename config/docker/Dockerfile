@@ -22,8 +22,10 @@ RUN cd /opt/kafka/bin && ln -s kafka-storage kafka-storage.sh && ln -s /etc/kafk
     && ln -s kafka-server-start kafka-server-start.sh
 ENV PATH=$PATH:/opt/kafka/bin
 # A new volume gets the owner of the directory at which it is mounted. These are the usual ones of other images.
+# OpenShift runs containers as another user in group 0.
 RUN set -- /var/lib/kafka/data /var/lib/kafka/metadata /bitnami/kafka/data /tmp/kafka-logs \
-    /tmp/kraft-combined-logs /tmp/kraft-broker-logs /tmp/kraft-controller-logs && mkdir -p "$@" && chown klamm "$@"
+    /tmp/kraft-combined-logs /tmp/kraft-broker-logs /tmp/kraft-controller-logs && mkdir -p "$@" && chown klamm "$@" \
+    && chmod g+w "$@"
 
 # A number, so that Kubernetes can tell that it is not root.
 USER 1000
@@ -39,6 +41,7 @@ CMD ["/etc/kafka/docker/run"]
 FROM production AS test
 USER root
 # It adds commands to configure that would format a data directory. The first line prevents that, because Klamm formats its directory itself.
+# The start script runs only the command that creates a user.
 RUN cd /etc/kafka/docker && ln -s run launch && touch bash-config && echo exit > configure && chmod +x configure
 RUN ln -s kafka /etc/confluent && ln -s /usr/bin/env /__cacert_entrypoint.sh
 RUN mkdir -p /opt/kafka && chown -R klamm /etc/kafka /var/lib/kafka && chmod 1777 /opt/kafka /usr/sbin

@@ -58,11 +58,15 @@ fn a_container_listens_on_the_advertised_ports_unless_it_has_a_mounted_configura
 }
 
 /// Runs a script of the image with these mount points, and a stand-in for `klamm` that prints its arguments and its data directory. Returns
-/// that line and the warnings, with the image's paths.
+/// that line and the warnings, with the image's paths. A mount point can end in `:TYPE`.
 fn run_with_mounts(root: &Path, words: &[&str], mounts: &[&str], variables: &[(&str, &str)]) -> (String, String) {
     write_script(root.join("klamm").to_str().unwrap(), "#!/bin/sh\necho \"$* $KAFKA_LOG_DIRS\"");
     let points = std::iter::once("/".to_owned()).chain(mounts.iter().map(|point| within(root, point)));
-    let table: String = points.map(|point| format!("1 1 8:1 / {point} rw - ext4 none rw\n")).collect();
+    let line = |point: String| {
+        let (path, kind) = point.split_once(':').unwrap_or((&point, "ext4"));
+        format!("1 1 8:1 / {} rw - {kind} none rw\n", path.replace(' ', r"\040"))
+    };
+    let table: String = points.map(line).collect();
     std::fs::create_dir_all(root.join("proc/self")).unwrap();
     std::fs::write(root.join("proc/self/mountinfo"), table).unwrap();
     let mut run = command(root, words);
@@ -87,6 +91,7 @@ fn a_container_stores_its_data_in_the_mounted_volume_or_warns() {
         ("/tmp/kafka-logs", "/tmp/kafka-logs"),
         ("/bitnami/kafka/config", OWN),
         ("/tmp", OWN),
+        ("/tmp/kafka-logs:tmpfs", OWN),
     ] {
         assert_eq!(run(&[mount], &[]), (data.into(), String::new()), "{mount}");
     }
@@ -94,10 +99,28 @@ fn a_container_stores_its_data_in_the_mounted_volume_or_warns() {
         let (_, warnings) = run(&[], &[(variable, "/tmp/kraft-combined-logs")]);
         assert!(warnings.contains("/tmp/kraft-combined-logs is not in a volume"), "{warnings}");
     }
+    assert_eq!(run(&["/mnt/disk 1"], &[("KAFKA_LOG_DIRS", "/mnt/disk 1/a")]).1, "");
+    assert!(run(&["/tmp:tmpfs"], &[("KAFKA_LOG_DIRS", "/tmp/a")]).1.contains("/tmp/a is in a tmpfs"));
+    std::fs::write(within(root.path(), "/tmp/kafka-logs/meta.properties"), "").unwrap();
+    assert_eq!(run(&["/bitnami", "/tmp/kafka-logs"], &[]).0, "/tmp/kafka-logs", "not the empty volume");
     std::fs::write(within(root.path(), "/var/lib/kafka/data/meta.properties"), "").unwrap();
     let (data, warnings) = run(&["/bitnami/kafka"], &[]);
     assert_eq!(data, OWN, "existing data wins");
     assert!(warnings.contains("the volume at /bitnami/kafka DOES NOT GET THE DATA"), "{warnings}");
+}
+
+#[test]
+fn a_container_keeps_its_data_directory_when_a_configuration_file_is_added_or_removed() {
+    let with_file = ["/opt/kafka/bin/kafka-server-start.sh", "/etc/own.properties"];
+    for (words, data) in
+        [(&with_file[..], "/var/lib/kafka/data"), (&["/etc/kafka/docker/run"], "/var/lib/kafka/data/klamm-data")]
+    {
+        let root = image_of(&["production"]);
+        std::fs::create_dir_all(within(root.path(), data)).unwrap();
+        std::fs::write(within(root.path(), &format!("{data}/meta.properties")), "").unwrap();
+        let (output, _) = run_with_mounts(root.path(), words, &["/var/lib/kafka/data"], &[]);
+        assert!(output.ends_with(data), "{output}");
+    }
 }
 
 #[test]

@@ -54,7 +54,7 @@ impl Drop for Container {
 }
 
 /// Starts the image as a module does: the command waits for a script, which the module writes. Then produces and consumes.
-fn check_image(settings: &[&[(&str, &str)]], path: &str, script: &str, shell: &[&str], awaited: &str) {
+fn check_image(settings: &[&[(&str, &str)]], path: &str, script: &str, shell: &[&str], awaited: &str) -> Container {
     let root = image();
     write_script(&within(root.path(), path), &within(root.path(), script));
     let waiting = format!("while [ ! -f {path} ]; do sleep 0.1; done; {} {path}", shell[1..].join(" "));
@@ -66,6 +66,7 @@ fn check_image(settings: &[&[(&str, &str)]], path: &str, script: &str, shell: &[
     let topic = new_topic();
     kcat(&container.0, &["-P", "-t", &topic], "one\ntwo\n");
     assert_eq!(kcat(&container.0, &["-C", "-t", &topic, "-e", "-q"], ""), "one\ntwo\n");
+    container
 }
 
 #[test]
@@ -87,6 +88,19 @@ fn testcontainers_for_node_start_the_image() {
         /etc/confluent/docker/run \n"
     );
     check_image(&[SETTINGS, KRAFT_SETTINGS], "/tmp/testcontainers_start.sh", &script, &["sh"], " ready in ");
+}
+
+#[test]
+fn testcontainers_for_node_create_their_user() {
+    let script = "#!/bin/bash\n\
+        PATH=$PATH:/opt/kafka/bin\n\
+        echo 'kafka-storage format --ignore-formatted -t $CLUSTER_ID -c /etc/kafka/kafka.properties \
+        --add-scram \"SCRAM-SHA-512=[name=ada,password=secret]\"' >> /etc/confluent/docker/configure\n\
+        /etc/confluent/docker/run \n";
+    let container =
+        check_image(&[SETTINGS, KRAFT_SETTINGS], "/tmp/testcontainers_start.sh", script, &["sh"], " ready in ");
+    let users = crate::support::broker::program().args(["user", "list", "-b", container.0.address()]).output().unwrap();
+    assert!(String::from_utf8_lossy(&users.stdout).contains("ada"), "{users:?}");
 }
 
 #[test]
