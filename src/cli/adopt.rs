@@ -22,6 +22,9 @@ pub(super) struct Arguments {
 /// Converts the directory and prints a summary.
 pub(super) fn run(arguments: &Arguments) -> ExitCode {
     let directory = &arguments.directory;
+    if !arguments.dry_run {
+        super::owner::warn_root(directory);
+    }
     let outcome = if arguments.dry_run { migration::plan(directory) } else { migration::take_over(directory) };
     match outcome {
         Err(error) => fail(FAILED, with_path(directory, error)),

@@ -96,6 +96,7 @@ pub(super) fn run(arguments: &Arguments) -> ExitCode {
         Ok(config) => config,
         Err(error) => return fail(USAGE, error),
     };
+    super::owner::warn_root(&config.data_dir);
     match format(&config, arguments) {
         Ok(result) => {
             println!("{} {result}", config.data_dir.display());

@@ -36,6 +36,7 @@ mod logging;
 mod mirror;
 mod mistakes;
 mod output;
+mod owner;
 mod produce;
 mod profile;
 mod redrive;

@@ -26,6 +26,9 @@ pub(super) struct Arguments {
 /// Converts the directory and prints a summary.
 pub(super) fn run(arguments: &Arguments) -> ExitCode {
     let Arguments { directory, controller, dry_run } = arguments;
+    if !dry_run {
+        super::owner::warn_root(directory);
+    }
     let clock = Clock::system();
     let (outcome, result) = match (controller.is_empty(), dry_run) {
         (true, true) => (migration::plan_release(directory), "can be released"),

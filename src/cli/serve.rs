@@ -105,6 +105,9 @@ pub(super) fn run(arguments: &Arguments, started: Instant) -> ExitCode {
     for warning in &config.warnings {
         warn!("{}", printable(warning));
     }
+    if let Some(warning) = super::owner::root_warning(&config.data_dir) {
+        warn!("{warning}");
+    }
     raise_descriptor_limit();
     let is_member = config.cluster.is_some() || config.controller.is_some();
     let spare = if is_member { SpareThreads::OF_CLUSTER_NODE } else { SpareThreads::default() };

@@ -31,10 +31,12 @@ use {windows as own, windows as family};
 
 // The names are listed so that `.ci/ports` can check this module alone.
 pub use calls::*;
+#[cfg(feature = "cli")]
+pub use family::owner_if_run_by_root;
 pub use family::{
     Descriptor, FileExt, REUSES_ADDRESSES, ReloadSignals, StopSignals, descriptor_limit, descriptors_before, host_name,
     lacks_buffers, lacks_descriptors, literal_path, no_descriptors, path_in_url, private_file, raise_descriptor_limit,
-    remove_file, rename, settings_directory, shell, space, sync_data, sync_folder, thread_time,
+    remove_file, rename, restrict_like, settings_directory, shell, space, sync_data, sync_folder, thread_time,
 };
 pub use own::{MEMORY_DIRECTORY, boot_id, process_usage, time_since_boot};
 #[cfg(feature = "cli")]

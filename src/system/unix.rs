@@ -2,11 +2,11 @@
 
 use super::values::{FileStatus, Space};
 use rustix::io::Errno;
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use rustix::process::{Resource, Rlimit, geteuid, getrlimit, setrlimit};
 use rustix::time::{ClockId, clock_gettime};
-use std::fs::{File, Metadata, OpenOptions};
+use std::fs::{File, Metadata, OpenOptions, Permissions};
 use std::io;
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
@@ -66,6 +66,17 @@ fn status(file: Metadata) -> FileStatus {
 /// Options for a new file that other users cannot read.
 pub fn private_file() -> OpenOptions {
     File::options().mode(0o600).clone()
+}
+
+/// Takes those rights to `copy` away from its group and from other users that they lack for `original`.
+pub fn restrict_like(copy: &Path, original: &Path) -> io::Result<()> {
+    let lacking = !original.metadata()?.mode() & 0o077;
+    std::fs::set_permissions(copy, Permissions::from_mode(copy.metadata()?.mode() & !lacking))
+}
+
+/// The ID of the user who owns `path`, if this process is root and that user is not.
+pub fn owner_if_run_by_root(path: &Path) -> Option<u32> {
+    Some(path.metadata().ok()?.uid()).filter(|owner| *owner != 0 && geteuid().is_root())
 }
 
 /// The path of an existing directory, in a form under which its entries can have any name.

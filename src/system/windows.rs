@@ -167,6 +167,15 @@ pub fn private_file() -> OpenOptions {
     File::options()
 }
 
+/// The copy inherits the rights of its folder.
+pub fn restrict_like(_: &Path, _: &Path) -> io::Result<()> {
+    Ok(())
+}
+
+pub fn owner_if_run_by_root(_: &Path) -> Option<u32> {
+    None
+}
+
 /// Without the prefix `\\?\`, the folder of a topic such as `aux.events` would be a device.
 pub fn literal_path(directory: &Path) -> PathBuf {
     directory.canonicalize().unwrap_or_else(|_| directory.into())

@@ -45,6 +45,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
             "it is not the data directory of a controller. If the node has a metadata.log.dir, use --config",
         ));
     }
+    crate::cli::owner::warn_root(path);
     let (mut directory, node_id) = lock(path, config.node_id).map_err(failed(path))?;
     directory.set_metadata_directory(config.metadata_dir.as_deref()).map_err(failed(path))?;
     let (Some(cluster_id), Some(directory_id)) = (directory.cluster_id().cloned(), directory.directory_id()) else {

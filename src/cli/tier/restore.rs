@@ -33,6 +33,7 @@ pub(in crate::cli) struct Arguments {
 
 pub(in crate::cli) fn run(arguments: &Arguments) -> ExitCode {
     crate::cli::serve::raise_descriptor_limit();
+    crate::cli::owner::warn_root(&arguments.directory);
     run_to_end(restore(arguments))
 }
 

@@ -68,7 +68,11 @@ pub fn back_up(from: &Path, to: &Path, now: SystemTime) -> Result<Backup, Error>
     if resolved(&std::path::absolute(to).map_err(Error::io("find", to))?).starts_with(resolved(from)) {
         return Err(refuse("the target is inside the source"));
     }
-    disk.create_folders(to).map_err(Error::io("create", to))?;
+    if !to.exists() {
+        disk.create_folders(to).map_err(Error::io("create", to))?;
+        // The owner of a directory can change its mode, unless the file system has no modes.
+        let _ = system::restrict_like(to, from);
+    }
     if fs::read_dir(to).map_err(Error::io("list", to))?.next().is_some() {
         return Err(refuse("the target is not empty"));
     }

@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::io;
+use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
@@ -141,11 +142,13 @@ fn copy(from: &Path, to: &Path) {
 #[test]
 fn a_backup_of_a_running_broker_has_everything_acknowledged_and_is_recognized() {
     let backup = |from: &Path, to: &Path| {
+        fs::set_permissions(from, fs::Permissions::from_mode(0o700)).unwrap();
         let output = Command::new(env!("CARGO_BIN_EXE_klamm")).arg("backup").arg(from).arg(to).output();
         let output = output.expect("the program can be started");
         let printed = String::from_utf8_lossy(&output.stdout);
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
         assert!(printed.contains(" is a backup of ") && printed.contains("3 partitions"), "{printed}");
+        assert_eq!(to.metadata().unwrap().permissions().mode() & 0o777, 0o700, "as private as the original");
     };
     let (directory, writers) = copied_while_written(&SETTINGS, backup);
     let output = expect_whole(directory, &writers);
