@@ -30,8 +30,8 @@ These commands work with clusters of Klamm and of Apache Kafka: `topic`, `produc
 const SHARED: &str = "
 `produce` and `debug` have no `-o`. After `consume`, `-o` is the position to start at, and `-J` prints JSON.
 
-An address can start with a security protocol: `-b SASL_SSL://kafka.example.com:9093` also sets `security.protocol`. A protocol from `-X`
-takes precedence. So does any protocol other than `PLAINTEXT` from a file.
+An address can start with a security protocol, as in `-b SASL_SSL://kafka.example.com:9093`. The prefix applies unless `-X` or a file sets
+`security.protocol`. In a file, `PLAINTEXT` counts as not set.
 
 `-X` accepts common settings of librdkafka, the Java clients, Confluent's serializers and Kafka Streams, and ignores those that do not apply
 to `klamm`. An unknown name is an error. To avoid repeating settings, write them to `~/.config/klamm/client.properties` (or under
@@ -46,8 +46,8 @@ sasl.username=alice
 sasl.password=…
 ```
 
-If several sources have the same setting, the later one in this list applies: `client.properties` or the selected profile, `KLAMM_BROKERS`,
-`--client-config`, `-X`, `-b`. With `--profile`, `KLAMM_BROKERS` is ignored.
+Later sources in this list override earlier ones: `client.properties` or the selected profile, `KLAMM_BROKERS`, `--client-config`, `-X`,
+`-b`. With `--profile`, `KLAMM_BROKERS` is ignored, so that the variable cannot send the profile's login to another cluster.
 
 ## Profiles for several clusters
 
@@ -61,9 +61,8 @@ export KLAMM_PROFILE=prod       # for this shell
 klamm profile use prod          # for all shells, until `klamm profile use default`
 ```
 
-If an address starts with a protocol, `profile set` stores that protocol as `security.protocol`. Unless the stored protocol is `PLAINTEXT`,
-it overrides the protocol of any address that you later use with the profile. Without `--profile`, `KLAMM_BROKERS` overrides the addresses
-of the profile.
+In this example, `profile set` stores the prefix as `security.protocol=SASL_SSL`. The profile then uses SASL_SSL even with an address that
+has another prefix. If you select a profile with `KLAMM_PROFILE` or `profile use`, `KLAMM_BROKERS` still overrides its addresses.
 
 ## Settings with units
 
@@ -91,13 +90,15 @@ Ambiguous units are rejected: `M` in a time (minutes or months), and `b` in a ra
 | `$.customer.id` | the JSONPath (RFC 9535) finds a node in the value |
 | `$.total > 100`, `$.customer.name == Ada` | the comparison is true for a node that the JSONPath finds |
 
-* `id=7` matches both the number 7 and the text 7; `id=\"7\"` matches only the text. `total > 399` also compares numbers stored as text.
+* `id=7` matches both the number 7 and the text 7; `id=\"7\"` matches only the text. `total > 399` also compares numbers stored as text, but
+  `$.total > 399` on its own does not.
 * To compare a JSON field with text that contains `and`, `or` or an operator, quote the text: `title=\"War and Peace\"`. There are no escape
   sequences.
 * A comparison with a missing JSON field is false, even with `!=`. If no record has the field, `consume` and the console report that, and
   suggest a similar name if they find one.
-* Use a JSONPath for a field with a space or a dot in its name: `$['Order ID']`. Use a JSONPath or a leading dot (`.key=a`) for a top-level
-  field named `key`, `value` or `payload`, and for the fields inside a top-level field named `header`.
+* For a field with a space or a dot in its name, use a JSONPath: `$['Order ID']`.
+* `key`, `value`, `payload` and `header.NAME` mean parts of the record. For a JSON field with such a name, add a leading dot (`.key=a`) or
+  use a JSONPath.
 
 **If a condition starts with the key, the value, a header or a JSONPath, put it in parentheses to combine comparisons:** `(key=a or key=b)`.
 Without parentheses, everything after `key=` or `$.total >` counts as one value. So `key=a or key=b` looks for the key `a or key=b`, and
@@ -106,9 +107,11 @@ Without parentheses, everything after `key=` or `$.total >` counts as one value.
 In a decoded Avro record, the value of a union can be wrapped in an object that names its branch. Conditions ignore this wrapper, so
 `$.email` also finds the field in `{\"Updated\": {\"email\": …}}`.
 
-Integers of up to 64 bits are compared exactly, even if you write them with `.0`. Other numbers are compared as doubles. A condition on a
-JSON field is refused if its integer exceeds 64 bits, or would be rounded, like `9.007199254740993e15`. The regular expression in the
-JSONPath functions `match()` and `search()` must be a constant. Conditions have
+Integers of up to 64 bits are compared exactly, even if you write them with `.0`. Other numbers are compared as doubles. Write large
+integers without an exponent: `id=9.007199254740993e15` is refused, because rounding would make it match another ID. A comparison of a JSON
+field with an integer beyond 64 bits is refused too.
+
+In the JSONPath functions `match()` and `search()`, the regular expression must be a constant. Conditions also have
 [limits](../operations/security.md#limits-for-text-from-users).
 
 ## Times
@@ -116,8 +119,9 @@ JSONPath functions `match()` and `search()` must be a constant. Conditions have
 A time such as `2026-12-24T18:30` is in UTC, unless it has an offset: `2026-12-24T18:30:00.000+02:00`. The offset must be less than 24
 hours, and the name of a time zone cannot replace it. In an option such as `--from`, a time before 1970 counts as the start of 1970.
 
-A number after `@` is milliseconds since 1970. The number is refused if it looks like a date (`20261224`), or like a time of this century in
-seconds, microseconds or nanoseconds. In an age such as `@15min`, `m` and `min` are minutes, and `M` is months.
+After `@`, you can also write an age or milliseconds since 1970. In an age such as `@15min`, `m` and `min` are minutes, and `M` is months.
+To catch a wrong unit, the command refuses a number that looks like a date (`20261224`), or like a time of this century in seconds,
+microseconds or nanoseconds.
 
 ### Read a range
 
@@ -128,9 +132,8 @@ klamm consume orders --from '2026-12-24 23:50' --until 00:10    # the next 00:10
 klamm consume orders -p 0 --from 100 --until 200                # offsets 100 to 199
 ```
 
-If `--until` is a time, the command looks up the first record of each partition with that time or a later one. It stops before that
-record, even if older records follow. `--until` does not wait for new records. With `--group`, the command commits the offset at which it
-stopped.
+`--until 10:15` stops each partition before its first record with a timestamp of 10:15 or later, even if older timestamps follow. If there
+is no such record, the command stops at the current end instead of waiting. With `--group`, it commits the offsets at which it stopped.
 
 ## CSV
 
@@ -142,9 +145,8 @@ The first row names the fields, and each further row becomes a JSON object. Cell
 empty cell is null. With an Avro or Protobuf schema, cells get the types of its fields, and a cell for a list or a nested record must
 contain JSON.
 
-The input is UTF-8, with or without a byte order mark. Empty rows are skipped, and text is not trimmed. The command stops if it finds
-another encoding, a row that does not fit the header, or a decimal comma in a numeric column. It then writes the preceding rows, names the
-cause, and exits with 2.
+The input must be UTF-8, with or without a byte order mark. Empty rows are skipped, and text is not trimmed. At an invalid row, such as one
+with too few cells or a decimal comma in a numeric column, the command writes the preceding rows, names the cause, and exits with 2.
 
 ## Schemas: Avro, Protobuf, JSON Schema
 
@@ -176,17 +178,18 @@ schema.registry.ssl.ca.location=/etc/klamm/authority.pem
 | Protobuf message | an object with the schema's field names. Fields with default values are included, and 64-bit integers are numbers |
 | Protobuf `Any` | `@type` and the fields of that type. If the schema lacks the type of one `Any`, every `Any` in that record has `type_url` and a base64 `value` instead |
 
-**Avro unions.** `produce` selects the first branch that fits the value, but prefers one that needs no rounding. To select a branch
-yourself, name it, as in `{\"long\": 1}`. `consume` prints this form if the value alone would select another branch.
+**Avro unions.** `produce` selects the first branch that fits the value, but prefers one that needs no rounding. For `[\"int\", \"long\"]`, `1`
+becomes an int; write `{\"long\": 1}` to get a long. `consume` names the branch in the same way where `produce` would otherwise select
+another.
 
 **Avro dates and timestamps.** Outside of the years 0 to 9999, `consume` prints a number instead of a string. `produce` accepts both forms.
 A timestamp in the input can have an offset such as `+02:00`, unless it is a local timestamp.
 
 ### Schema lookup
 
-* A record names its schema in the five bytes before the data, or with an ID or GUID in the header `__key_schema_id` or `__value_schema_id`.
-  `produce` refuses to encode a key or value if the record has the corresponding header. Copy these records with
-  `consume -J --raw | produce -J`.
+* A record names its schema in a five-byte prefix of the data, or with an ID or GUID in the header `__key_schema_id` or `__value_schema_id`.
+  `produce` refuses to encode a key or value that has such a header, because consumers would read the added prefix as data. Copy these
+  records with `consume -J --raw | produce -J`.
 * `consume -J` prints a decoded value as JSON, and adds `value_schema_type` and either `value_schema_id` or `value_schema_guid`. The fields
   for a decoded key start with `key_`.
 * Each context of a registry has its own IDs. When `consume` looks up an ID, it also sends the subject `TOPIC-key` or `TOPIC-value`, so that
@@ -195,9 +198,9 @@ A timestamp in the input can have an offset such as `+02:00`, unless it is a loc
 
 ### Schema errors and limits
 
-* Data that does not match its schema is printed undecoded. So is Avro or Protobuf data that is nested deeper than 64 levels or would give
-  too much JSON. The limit for the JSON is 256 times the size of the data, but at least 64 KiB and at most 32 MiB. With a registry,
-  `consume` prints one warning for each of the first ten affected schemas.
+* Data that does not match its schema is printed undecoded. With a registry, `consume` warns once per schema, for up to ten schemas.
+* Avro and Protobuf data also stays undecoded if it is nested deeper than 64 levels, or if its JSON would be too large. The limit is 256
+  times the size of the data, but at least 64 KiB and at most 32 MiB.
 * If the registry does not respond within 5 seconds, the command exits with 1. After the HTTP status 429 or 503, the command retries up to
   three times.
 * If the registry denies access to a schema (403), `consume` continues and prints the records of that schema undecoded.
@@ -217,8 +220,8 @@ define all its types. Protobuf imports are looked up in the file's directory and
 
 ### Edit decoded records and write them back
 
-`consume -J | produce -J --schema` reproduces a value byte for byte if the value starts with the ID of the selected schema. Where the JSON
-alone may not give the same bytes, `consume -J` adds the following fields. The fields for keys start with `key_`.
+In `consume -J | produce -J --schema`, a value that you do not edit keeps its exact bytes, provided that `--schema` selects the schema in
+its prefix. JSON alone cannot always preserve the bytes, so `consume -J` adds the fields below. Those for keys start with `key_`.
 
 | field | is added | `produce -J` |
 |---|---|---|
@@ -226,20 +229,27 @@ alone may not give the same bytes, `consume -J` adds the following fields. The f
 | `value_original_base64` | if encoding can give other bytes, as for a Protobuf map with several entries or an Avro array in several blocks | writes these original bytes if the selected schema decodes them to the JSON in the input |
 | `value_has_unknown_fields` | if a Protobuf record has fields that its schema lacks | refuses changed JSON or another schema, which would lose the unknown fields. To accept the loss, remove `value_has_unknown_fields` |
 
-**If you remove private data from the JSON, remove `value_original_base64` too.** Without `-J`, `consume` does not print this field.
+**If you remove private data from the output of `consume -J`, remove `value_original_base64` too:** it contains the whole original value.
 
-If `--schema` selects a schema other than the one in `value_schema_id`, `produce` converts the records and warns once. To copy a topic with
-several schemas, use `consume -J --raw | produce -J`. A number that does not fit its field is refused; only floats and doubles are rounded.
-An Avro timestamp is truncated to the precision of its field. A Protobuf message that lacks a required field is refused.
+`--schema` selects one schema for all records. `produce` converts records with another `value_schema_id` to that schema, and warns once. To
+copy a topic with several schemas unchanged, use `consume -J --raw | produce -J`.
+
+When `produce` encodes JSON, it rounds floats and doubles, and truncates Avro timestamps to the precision of their fields. It refuses other
+numbers that do not fit, and Protobuf messages that lack a required field.
 
 ## Output and exit codes
 
 Results go to standard output, messages to standard error. `-o json` prints a table as one JSON document. Commands such as `topic delete`
 and `group seek` show what they will change, and ask for confirmation. `--yes` skips the question, and `--dry-run` stops before it.
 
-On a terminal, commands print values with units (`67 GiB`, `7d`, `10 MB/s`), the sizes of topics, lag as a time, and confirmations of
-changes. Piped and JSON output has exact numbers; add the sizes of topics with `--sizes`, and the lag time with `--seconds`. On a terminal,
-control characters other than tab and newline are escaped, as in `\\u{1b}`. `consume --raw` turns this escaping off.
+| output | on a terminal | in a pipe or as JSON |
+|---|---|---|
+| numbers | with units: `67 GiB`, `7d`, `10 MB/s` | exact |
+| sizes of topics | shown | add `--sizes` |
+| lag as a time | shown | add `--seconds` |
+
+On a terminal, commands also confirm changes, and escape control characters other than tab and newline, as in `\\u{1b}`. `consume --raw`
+turns the escaping off.
 
 Without `-f`, `-J` or `--raw`, `consume` prints only values to a pipe. A terminal gets time, partition:offset, key and value, and also the
 topic if you give several topics or a pattern. In these columns, binary data is escaped and `-` stands for null. A terminal also gets a

@@ -25,16 +25,17 @@ This page is generated from the tables in `src/config`, and from `config/klamm.t
 smallest useful file. The keys of mirrors are in [mirrors.md](mirrors.md). `klamm config check FILE` lists the errors in a file with their
 line numbers.
 
-The broker does not start if a TOML file or the command line contains an unknown name. Nor does it start if one source gives a setting two
-different values, one under Klamm's key and one under Kafka's name. On a single broker, a value that needs a cluster, such as
-`default.replication.factor=3`, causes a warning.
+An unknown name in a TOML file or on the command line prevents the start. So does a conflict between Klamm's key and Kafka's name within one
+source, such as `partitions = 3` in `[topics]` and `num.partitions` set to 6 in `[kafka]`. On a single broker, `default.replication.factor`
+or `min.insync.replicas` above 1 causes only a warning.
 
 ### server.properties
 
 `--config` also accepts Kafka's `server.properties`: a file with `.properties` in its name and no sections, in UTF-8 or Latin-1. Unknown
-names are ignored with a warning. `klamm config import FILE` converts such a file to TOML. It comments out unknown names, and those
-[settings without effect](#settings-without-effect) that would cause a warning. For a single broker, it does the same with the settings for
-clusters.
+names are ignored with a warning.
+
+`klamm config import FILE` converts such a file to TOML. Lines that Klamm would ignore with a warning become comments: unknown names,
+[settings without effect](#settings-without-effect), and cluster settings in the file of a single broker.
 
 ### Environment variables
 
@@ -47,10 +48,11 @@ clusters.
 | `CLUSTER_ID` | the cluster ID of a new data directory. An existing directory keeps its ID |
 | `KAFKA_CLUSTER_ID`, `KAFKA_KRAFT_CLUSTER_ID` | as in Bitnami's image, the ID of a new cluster. A node that joins an existing cluster uses that cluster's ID instead |
 
-`KAFKA_INITIAL_CONTROLLERS` and `STORAGE_FORMAT_ARGS` name the first controllers of a new cluster. If `controller.quorum.voters` is set, it
-takes precedence over both. Otherwise, a node that is in the list uses the list as `controller.quorum.voters`, and other nodes use its
-addresses as the default of `controller.quorum.bootstrap.servers`. Directory IDs in the list are ignored. Options in `STORAGE_FORMAT_ARGS`
-that the table does not show are ignored, and all but `--ignore-formatted` cause a warning.
+The nodes listed in `KAFKA_INITIAL_CONTROLLERS` or `STORAGE_FORMAT_ARGS` form a new cluster, as if the list were `controller.quorum.voters`.
+Other nodes join them: the listed addresses are their default for `controller.quorum.bootstrap.servers`. Klamm ignores the directory IDs in
+the list, and the whole list if you set `controller.quorum.voters` yourself.
+
+`STORAGE_FORMAT_ARGS` accepts the options in the table and `--ignore-formatted`, which has no effect. Others are ignored with a warning.
 
 Unknown `KAFKA_` variables are ignored with a warning. The usual ones for Kafka's scripts, such as `KAFKA_HEAP_OPTS`, cause no warning. The
 [container image](../operations/containers.md) also accepts variables that begin with `KAFKA_CFG_`, as Bitnami's image does.
@@ -61,8 +63,8 @@ a section with its own name in lower case, such as `internal.KafkaServer` for th
 
 ### Secrets
 
-A text value in the file, in a `KAFKA_` variable or in `--override` can refer to a secret that is stored elsewhere. In a mirror's section,
-only `brokers` and the client settings can do so.
+A text value in the file, in a `KAFKA_` variable or in `--override` can refer to a secret that is stored elsewhere. References do not work
+in `KLAMM_` variables. In a mirror's section, they work only in `brokers` and the client settings.
 
 | reference | value |
 |---|---|
@@ -70,9 +72,11 @@ only `brokers` and the client settings can do so.
 | `${file:PATH:KEY}` | a value in a properties file |
 | `${directory:PATH:FILE}` | the content of a file, such as a mounted secret |
 
-Kafka needs `config.providers` for such references, but Klamm does not. If a password's reference cannot be resolved, the broker does not
-start. The settings under `config.providers` can restrict the three providers or give them additional names. Keys that exist only in Klamm,
-such as `password` in `[admin]`, ignore those settings. References in `KLAMM_` variables are not resolved.
+If a password's reference cannot be resolved, the broker does not start.
+
+Unlike in Kafka, these three providers work without `config.providers`. You can still use its settings to give a provider another name, or
+to restrict the paths and variables that it reads. These names and restrictions do not apply to keys that exist only in Klamm, such as
+`password` in `[admin]`.
 
 ## Klamm's own keys
 
