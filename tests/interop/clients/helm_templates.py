@@ -23,8 +23,8 @@ KINDS = {
 }
 
 
-def expect_refusal(message: str, values: Object, *options: str) -> None:
-    error = expect_error(CommandError, render, values, *options)
+def expect_refusal(message: str, values: Object, *options: str, release: str = "klamm") -> None:
+    error = expect_error(CommandError, lambda: render(values, *options, release=release))
     assert message in str(error), error
 
 
@@ -115,6 +115,7 @@ def unsafe_and_mistyped_values_are_refused() -> None:
     expect_refusal("replicas", {"replicas": 2})
     expect_refusal("replicaCount", {"replicaCount": 3})
     expect_refusal("at most 52", {"fullnameOverride": "a" * 53})
+    expect_refusal("no text in YAML", {"fullnameOverride": "no"})
     expect_refusal("selects the pods", {"podLabels": {"app.kubernetes.io/name": "kafka"}})
     expect_refusal("need tls.enabled", {"tls": {"secretName": "certificate"}})
     expect_refusal("need auth.enabled", {"auth": {"secretName": "users"}})
@@ -150,6 +151,10 @@ def a_founded_cluster_keeps_its_name() -> None:
         assert not of_kind(render({}, *options), "Job")
         expect_refusal("would found a second cluster", {"fullnameOverride": "kafka"}, *options)
         assert of_kind(render({}, *options, release="other"), "Job")
+        assert "ConfigMap/klamm-founded" not in render({}, *options)
+        continued = render({"fullnameOverride": "klamm"}, *options, release="other")
+    with api_server(continued["ConfigMap/klamm-founded"]) as options:
+        expect_refusal("would found a second cluster", {}, *options, release="other")
 
 
 @case

@@ -4,6 +4,9 @@
 {{- if not (regexMatch "^[a-z]([a-z0-9-]{0,50}[a-z0-9])?$" $name) -}}
   {{- fail (printf "cannot use the name %s: set fullnameOverride to at most 52 lowercase letters, digits and hyphens, with a letter first" $name) -}}
 {{- end -}}
+{{- if has $name (list "y" "n" "yes" "no" "on" "off" "true" "false" "null") -}}
+  {{- fail (printf "cannot use the name %s, which is no text in YAML: set another fullnameOverride" $name) -}}
+{{- end -}}
 {{- if hasKey (.Values.podLabels | default dict) "app.kubernetes.io/name" -}}
   {{- fail "podLabels cannot set app.kubernetes.io/name: it selects the pods" -}}
 {{- end -}}

@@ -3,8 +3,8 @@ Empty volumes look the same at the first start and after their loss, so the diff
 ConfigMap after the Job has succeeded, and `helm uninstall` does not delete the objects of hooks. files/start reads it.
 */ -}}
 {{- $name := include "klamm.name" . -}}
-{{- $isRecorded := lookup "v1" "ConfigMap" .Release.Namespace (printf "%s-founded" $name) -}}
-{{- if and .Values.foundOnce (not .Values.maintenance) (not $isRecorded) -}}
+{{- $recorded := lookup "v1" "ConfigMap" .Release.Namespace (printf "%s-founded" $name) -}}
+{{- if and .Values.foundOnce (not .Values.maintenance) (not $recorded) -}}
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -29,6 +29,9 @@ spec:
           resources:
             requests: { cpu: 10m, memory: 64Mi }
             limits: { cpu: 250m, memory: 64Mi }
+{{- end }}
+{{- /* A release with another name can continue the cluster. The check of fullnameOverride needs the current one. */}}
+{{- if and .Values.foundOnce (not .Values.maintenance) (ne (dig "data" "founded" "" $recorded) (include "klamm.founder" .)) }}
 ---
 apiVersion: v1
 kind: ConfigMap
