@@ -183,13 +183,20 @@ fn checked_plan(overview: &Overview, arguments: &Arguments) -> Result<Vec<Move>,
     let goals = Goals { drained, replicas_min, bytes_max: arguments.max_bytes.map(|size| size.0) };
     let moves = plan(overview, &goals).map_err(usage)?;
     // `min.insync.replicas` is capped by the number of replicas, and a move raises that number at its start.
-    match moves.iter().find(|one| one.bytes > 0 && overview.partitions[&one.partition].min_isr > one.from.len()) {
-        Some(Move { partition: (topic, _), from, .. }) => Err(usage(format!(
-            "topic {topic} would reject writes with acks=all while it is copied: lower its min.insync.replicas to {} first",
-            from.len()
-        ))),
-        None => Ok(moves),
-    }
+    let blocked =
+        moves.iter().filter(|one| one.bytes > 0 && overview.partitions[&one.partition].min_isr > one.from.len());
+    let topics: BTreeSet<(&str, usize)> = blocked.map(|one| (one.partition.0.as_str(), one.from.len())).collect();
+    let Some((topic, replicas)) = topics.first() else { return Ok(moves) };
+    let others: BTreeSet<&str> = topics.iter().map(|(other, _)| *other).filter(|other| other != topic).collect();
+    let more = match Vec::from_iter(others)[..] {
+        [] => String::new(),
+        [other] => format!(". The same applies to {other}"),
+        ref others => format!(". The same applies to {} more topics", others.len()),
+    };
+    Err(usage(format!(
+        "topic {topic} would reject writes with acks=all while it is copied: lower its min.insync.replicas first, with \
+         klamm config set topic {topic} min.insync.replicas={replicas}{more}"
+    )))
 }
 
 fn table(moves: &[Move]) -> Table {

@@ -137,10 +137,14 @@ def slow_one_node_grows_to_five_and_shrinks_to_three() -> None:
     with Cluster(render({"replicas": 1})) as cluster:
         cluster.install()
         orders = Orders(INSIDE)
+        Producer({**INSIDE, "transactional.id": "billing"}).init_transactions(WAIT_SECONDS)
         cluster.pods[0].execute("klamm config set broker '' min.insync.replicas=1")
         cluster.apply(render({"replicas": 3}))
         cluster.start(1, 2)
         cluster.restart(0)
+        remedy = "klamm config set topic __transaction_state min.insync.replicas=1"
+        assert remedy in cluster.pods[0].execute("! klamm cluster rebalance --replicas 3 --yes 2>&1")
+        cluster.pods[0].execute(remedy)
         cluster.pods[0].execute("klamm cluster rebalance --replicas 3 --yes && klamm config set broker '' min.insync.replicas=2")
         orders.check()
 
