@@ -82,7 +82,7 @@ struct Arguments {
     /// Use this binary of Klamm
     #[arg(long, value_name = "FILE", default_value = env!("CARGO_BIN_EXE_klamm"), hide_default_value = true)]
     binary: PathBuf,
-    /// Keep the brokers' data in this directory, which needs 20 GB
+    /// Keep the brokers' data in this directory, which needs 25 GB
     #[arg(long, value_name = "DIRECTORY", default_value = "target/tmp")]
     directory: PathBuf,
     /// Add Apache Kafka from the jars in this directory. Without it, rows with Java clients are skipped

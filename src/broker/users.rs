@@ -87,8 +87,8 @@ pub(super) fn warn_if_no_users(listener_security: &[Arc<ListenerSecurity>], imag
         if security.sasl.as_ref().is_some_and(|sasl| sasl.config.mechanisms.keys().all(is_scram)) {
             warn!(
                 listener = security.name,
-                "nobody can log in, because there are no users. Create them with kafka-configs through another listener. On a standalone \
-                 broker, you can also list them in the file [security] first_users, as NAME:PASSWORD"
+                "nobody can log in, because there are no users. Create them with klamm user set through another listener. On a single \
+                 broker or the controllers, you can also list them in the file [security] first_users, as NAME:PASSWORD"
             );
         }
     }

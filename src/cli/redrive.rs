@@ -41,17 +41,20 @@ add -X isolation.level=read_uncommitted.
 CONDITION has the same syntax as in `klamm consume`, but keys and values are not decoded with a schema.
 It can also test the headers of the dead letter, as in header.__dlq.errors.group=billing.
 
-Without --again, a run leaves out the dead letters that earlier runs have sent, even if it uses different
-conditions. The command stores its progress in the committed offsets of the group klamm-redrive. These
-offsets do not expire on Klamm; on Apache Kafka they expire after offsets.retention.minutes.
+Each run leaves out the dead letters that earlier runs have sent, whatever their conditions, and most
+of those that they reported as skipped. Add --again to include them. The command stores its progress in
+the committed offsets of the group klamm-redrive. These offsets do not expire on Klamm; on Apache Kafka
+they expire after offsets.retention.minutes.
 
 Run only one redrive of a topic at a time. If a run is interrupted, the next one may send up to 1000
 dead letters a second time.
 
-Dead letters in a leaderless partition of TOPIC are left for a later run. If a dead letter needs an
-origin or target partition that has no leader, it is left too, with all later ones in the same partition
-of TOPIC. If the original topic no longer exists, a dead letter with a copy of the record is left until
-you create the topic again or use --to. In these cases, the command sends the rest and exits with 1.
+A dead letter is left for a later run if it needs a partition without a leader: its own, its origin or
+its target. Progress is stored as an offset, so the later dead letters of its partition wait too. The
+command sends the rest and exits with 1.
+
+If the original topic was deleted, dead letters that contain a copy of the record are also left, with
+exit code 1. To send them, create the topic again or use --to.
 
 Example:
   klamm redrive payments --to orders --where '$.total > 100' --dry-run"

@@ -45,7 +45,7 @@
 //! | checkpoint-old | a recovery point from before the last compaction | accept missing offsets up to the end of the compaction |
 //! | gap-at-point | compaction left a gap between the recovery point and the next segment | continue with that segment |
 //! | checkpoint-ahead | a recovery point above the log end | offline |
-//! | first-missing | clean or killed; the leader epochs begin before the first segment and the log start | offline |
+//! | first-missing | clean or killed; the leader epochs and the requested log start are before the first segment | offline |
 //! | epochs-missing | no leader epochs although there are batches, or their file is damaged | rebuild them from the headers |
 //! | overlap | a segment begins below the end of the previous one | offline |
 //! | leftover-deleted | `.deleted` files, index files without a segment, `.tmp` files | remove them |

@@ -68,9 +68,9 @@ its start.
 The command verifies the checksum of each record batch. If a batch is damaged, the command prints the
 partition and offset, and exits with 1.
 
-If some partitions have no leader when the command starts, it reports them and reads the others. With
---exit, --until or --last, it then exits with 1, unless it has reached --count. Without those three
-options, it keeps running and reads each remaining partition once the partition has a leader.
+If a partition has no leader at the start, the command reports it and reads the others. By default, it
+adds the partition once it has a leader. With --exit, --until or --last, it leaves the partition out and
+exits with 1, unless it reaches --count.
 
 Examples:
   klamm consume orders  # all records, then new ones as they arrive

@@ -35,8 +35,9 @@ from the first offset. The lag of a share group is the number of its unfinished 
 delayed ones. Without --watch, the command exits with 1 if a leaderless partition makes the result
 incomplete.
 
-The trend is caught up, shrinking, steady, growing or stalled (no commits). For a group with lag,
-the command measures until it has seen two commits at least two seconds apart, or for about 12 seconds.
+The trend is caught up, shrinking, steady, growing or stalled (no commits). Lag rises between commits,
+so the command compares the lag right after two commits that are at least two seconds apart. It waits
+up to about 12 seconds for them.
 
 On a terminal, the table includes the lag in seconds. By default, the command then measures and prints
 the trends of running groups that are more than ten seconds behind. With --watch, the table itself

@@ -3,8 +3,7 @@
 //! Invariants:
 //! * [`BrokerConfig::parse`] accepts the result, which configures the same as the properties. Otherwise there is no result;
 //! * comments stay where they are. Settings without effect and unknown names become comments with the reason;
-//! * as in Kafka, unknown names cause a warning. An unknown name for a single listener is an error, because its author may rely on it
-//!   for security;
+//! * as in Kafka, unknown names cause a warning;
 //! * the importer reports all errors, not only the first.
 
 use super::assignment::{Assignment, Layer};

@@ -43,7 +43,7 @@ pub(super) fn write(
     let lags = groups.iter().filter_map(|group| Some(([("group", group.id.as_str())], group.time(now)?.as_secs_f64())));
     page.gauges(&name("group_max_lag_seconds"), "The age of the oldest unread record of a group", lags)?;
     let unknown = groups.iter().map(|group| ([("consumergroup", group.id.as_str())], group.unknown_partitions()));
-    let help = "Partitions not included in a group's lag, because this broker has no replica of them";
+    let help = "Partitions not included in a group's lag, for example because this broker has no in-sync replica";
     page.gauges("klamm_consumergroup_unknown_partitions", help, unknown)?;
     let uncommitted =
         groups.iter().map(|group| ([("consumergroup", group.id.as_str())], group.uncommitted_partitions()));

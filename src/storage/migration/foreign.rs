@@ -59,7 +59,8 @@ impl KafkaDirectory {
         let directory = KafkaDirectory { disk: Disk::system(), path: path.to_owned(), meta, _lock: None };
         if !directory.metadata_log_directory().is_dir() {
             return Err(cannot_adopt(
-                "it has no metadata log. Move __cluster_metadata-0 from metadata.log.dir into it",
+                "it has no metadata log. Move __cluster_metadata-0 from metadata.log.dir into it. To undo klamm release, see \
+                 docs/operations/migration.md",
             ));
         }
         Ok(directory)

@@ -26,7 +26,8 @@ pub(crate) async fn run(connection: &ConnectionOptions, output: Output) -> Resul
         settings.timeout = RESPONSE_TIMEOUT;
     }
     let survey = survey::survey(&settings).await;
-    if let Err(Error::Unreachable { address, .. }) = &survey
+    if let Err(Error::Unreachable { address, reason }) = &survey
+        && !reason.contains("certificate")
         && survey::is_listening(address).await
     {
         eprintln!(
