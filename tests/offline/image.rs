@@ -2,11 +2,36 @@
 
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
+use std::process::Command;
 
 use tempfile::TempDir;
 
 use crate::support::broker::Broker;
 use crate::support::programs::image::{command, image, image_of, within, write_script};
+
+#[test]
+fn cargo_accepts_the_files_that_the_build_stage_copies() {
+    let source = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let dockerfile = std::fs::read_to_string(source.join("config/docker/Dockerfile")).unwrap();
+    let stage = tempfile::tempdir().unwrap();
+    let steps = dockerfile.lines().take_while(|step| !step.starts_with("RUN cargo"));
+    for step in steps.filter_map(|step| step.strip_prefix("COPY ")) {
+        let (from, to) = step.rsplit_once(' ').unwrap();
+        let mut copy = Command::new("cp");
+        assert!(
+            copy.current_dir(source)
+                .arg("-R")
+                .args(from.split(' '))
+                .arg(stage.path().join(to))
+                .status()
+                .unwrap()
+                .success()
+        );
+    }
+    let mut cargo = Command::new(env!("CARGO"));
+    let output = cargo.current_dir(&stage).args(["metadata", "--no-deps", "--offline"]).output().unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+}
 
 #[test]
 fn a_container_stops_cleanly_on_a_signal() {
