@@ -91,7 +91,7 @@ Ambiguous units are rejected: `M` in a time (minutes or months), and `b` in a ra
 | `$.total > 100`, `$.customer.name == Ada` | the comparison is true for a node that the JSONPath finds |
 
 * `id=7` matches both the number 7 and the text 7; `id=\"7\"` matches only the text. `total > 399` also compares numbers stored as text, but
-  `$.total > 399` on its own does not.
+  a condition that starts with `$` does not.
 * To compare a JSON field with text that contains `and`, `or` or an operator, quote the text: `title=\"War and Peace\"`. There are no escape
   sequences.
 * A comparison with a missing JSON field is false, even with `!=`. If no record has the field, `consume` and the console report that, and
@@ -248,7 +248,7 @@ and `group seek` show what they will change, and ask for confirmation. `--yes` s
 | sizes of topics | shown | add `--sizes` |
 | lag as a time | shown | add `--seconds` |
 
-On a terminal, commands also confirm changes, and escape control characters other than tab and newline, as in `\\u{1b}`. `consume --raw`
+On a terminal, commands also report changes, and escape control characters other than tab and newline, as in `\\u{1b}`. `consume --raw`
 turns the escaping off.
 
 Without `-f`, `-J` or `--raw`, `consume` prints only values to a pipe. A terminal gets time, partition:offset, key and value, and also the

@@ -27,14 +27,14 @@ line numbers.
 
 An unknown name in a TOML file or on the command line prevents the start. So does a conflict between Klamm's key and Kafka's name within one
 source, such as `partitions = 3` in `[topics]` and `num.partitions` set to 6 in `[kafka]`. On a single broker, `default.replication.factor`
-or `min.insync.replicas` above 1 causes only a warning.
+or `min.insync.replicas` above 1 causes a warning.
 
 ### server.properties
 
 `--config` also accepts Kafka's `server.properties`: a file with `.properties` in its name and no sections, in UTF-8 or Latin-1. Unknown
 names are ignored with a warning.
 
-`klamm config import FILE` converts such a file to TOML. Lines that Klamm would ignore with a warning become comments: unknown names,
+`klamm config import FILE` converts such a file to TOML. These become comments if they would cause a warning: unknown names,
 [settings without effect](#settings-without-effect), and cluster settings in the file of a single broker.
 
 ### Environment variables
