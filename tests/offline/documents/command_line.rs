@@ -91,7 +91,7 @@ Ambiguous units are rejected: `M` in a time (minutes or months), and `b` in a ra
 | `$.total > 100`, `$.customer.name == Ada` | the comparison is true for a node that the JSONPath finds |
 
 * `id=7` matches both the number 7 and the text 7; `id=\"7\"` matches only the text. `total > 399` also compares numbers stored as text, but
-  a condition that starts with `$` does not.
+  `$.total > 399` as the whole condition does not.
 * To compare a JSON field with text that contains `and`, `or` or an operator, quote the text: `title=\"War and Peace\"`. There are no escape
   sequences.
 * A comparison with a missing JSON field is false, even with `!=`. If no record has the field, `consume` and the console report that, and
