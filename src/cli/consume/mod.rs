@@ -56,14 +56,15 @@ CONDITION compares fields of JSON values, as in 'status=paid and (total > 399 or
 also be key=TEXT, value~REGEX, header.NAME=TEXT or a JSONPath. Use != or !~ to negate a comparison. If you
 repeat --where, a record must match each one.
 
-If records of different partitions have the same timestamp, --last treats the one that is closer to the
-end of its partition as newer.
+If records of different partitions have the same timestamp, --last treats the one with fewer matching
+records after it as newer.
 
 With a schema registry, keys and values in Avro, Protobuf and JSON Schema are printed as JSON, and
 conditions apply to the JSON.
 
 With --regex, a matching topic that is created while the command waits for new records is read from
-its start.
+its start. If a topic is deleted and created again within two seconds, the command can fail or skip
+records.
 
 The command verifies the checksum of each record batch. If a batch is damaged, the command prints the
 partition and offset, and exits with 1.

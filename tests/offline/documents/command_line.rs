@@ -9,7 +9,7 @@ use clap::{Arg, Command};
 const START: &str = "\
 # Command line
 
-Generated from `klamm --help`. `klamm man --output DIRECTORY` writes manual pages, and `klamm completion SHELL` prints a completion
+The sections on single commands are generated from `klamm --help`. `klamm man --output DIRECTORY` writes manual pages, and `klamm completion SHELL` prints a completion
 script.
 
 | command | |
@@ -95,7 +95,7 @@ Ambiguous units are rejected: `M` in a time (minutes or months), and `b` in a ra
 * To compare a JSON field with text that contains `and`, `or` or an operator, quote the text: `title=\"War and Peace\"`. There are no escape
   sequences.
 * A comparison with a missing JSON field is false, even with `!=`. If no record has the field, `consume` and the console report that, and
-  suggest a similar name if they find one.
+  suggest a similar name if they find one. Neither applies inside a JSONPath filter (`[?…]`), which follows RFC 9535.
 * For a field with a space or a dot in its name, use a JSONPath: `$['Order ID']`.
 * `key`, `value`, `payload` and `header.NAME` mean parts of the record. For a JSON field with such a name, add a leading dot (`.key=a`) or
   use a JSONPath.

@@ -10,7 +10,7 @@ use std::fmt::Write;
 const START: &str = "\
 # Configuration
 
-This page is generated from the tables in `src/config`, and from `config/klamm.toml`.
+`tests/offline/documents/configuration.rs` generates this page from its own text, the tables in `src/config`, and `config/klamm.toml`.
 
 ## Sources
 
@@ -74,9 +74,9 @@ in `KLAMM_` variables. In a mirror's section, they work only in `brokers` and th
 
 If a password's reference cannot be resolved, the broker does not start.
 
-Unlike in Kafka, these three providers work without `config.providers`. You can still use its settings to give a provider another name, or
-to restrict the paths and variables that it reads. These names and restrictions do not apply to keys that exist only in Klamm, such as
-`password` in `[admin]`.
+Unlike in Kafka, these three providers work without `config.providers`. Use Kafka's settings for providers to give one another name, or
+to restrict the paths and variables that it reads. These settings do not apply to keys that exist only in Klamm, such as `password` in
+`[admin]`. If you give them with `--override`, they apply only to the command line.
 
 ## Klamm's own keys
 
