@@ -9,8 +9,8 @@ use clap::{Arg, Command};
 const START: &str = "\
 # Command line
 
-The sections on single commands are generated from `klamm --help`. `klamm man --output DIRECTORY` writes manual pages, and `klamm completion SHELL` prints a completion
-script.
+The sections on single commands are generated from `klamm --help`. `klamm man --output DIRECTORY` writes manual pages, and
+`klamm completion SHELL` prints a completion script.
 
 | command | |
 |---|---|
@@ -90,12 +90,14 @@ Ambiguous units are rejected: `M` in a time (minutes or months), and `b` in a ra
 | `$.customer.id` | the JSONPath (RFC 9535) finds a node in the value |
 | `$.total > 100`, `$.customer.name == Ada` | the comparison is true for a node that the JSONPath finds |
 
-* `id=7` matches both the number 7 and the text 7; `id=\"7\"` matches only the text. `total > 399` also compares numbers stored as text, but
-  `$.total > 399` as the whole condition does not.
+* `id=7` matches both the number 7 and the text 7; `id=\"7\"` matches only the text. `total > 399` also compares numbers stored as text.
+  If a condition starts with a JSONPath, as in `$.id == 7` or `$.total > 399`, it does not convert text to a number. In parentheses,
+  `($.total > 399)` behaves like `total > 399`.
 * To compare a JSON field with text that contains `and`, `or` or an operator, quote the text: `title=\"War and Peace\"`. There are no escape
   sequences.
 * A comparison with a missing JSON field is false, even with `!=`. If no record has the field, `consume` and the console report that, and
-  suggest a similar name if they find one. Neither applies inside a JSONPath filter (`[?…]`), which follows RFC 9535.
+  suggest a similar name if they find one. A JSONPath filter (`[?…]`) follows RFC 9535 instead: inside it, `@.total != 1` is true if `total`
+  is missing, and the missing field is not reported.
 * For a field with a space or a dot in its name, use a JSONPath: `$['Order ID']`.
 * `key`, `value`, `payload` and `header.NAME` mean parts of the record. For a JSON field with such a name, add a leading dot (`.key=a`) or
   use a JSONPath.
@@ -119,9 +121,9 @@ In the JSONPath functions `match()` and `search()`, the regular expression must 
 A time such as `2026-12-24T18:30` is in UTC, unless it has an offset: `2026-12-24T18:30:00.000+02:00`. The offset must be less than 24
 hours, and the name of a time zone cannot replace it. In an option such as `--from`, a time before 1970 counts as the start of 1970.
 
-After `@`, you can also write an age or milliseconds since 1970. In an age such as `@15min`, `m` and `min` are minutes, and `M` is months.
-To catch a wrong unit, the command refuses a number that looks like a date (`20261224`), or like a time of this century in seconds,
-microseconds or nanoseconds.
+A time in an option such as `--from` can also be `@` followed by an age (`@15min`) or by milliseconds since 1970 (`@1790000000000`). In an
+age, `m` and `min` are minutes, and `M` is months. To catch a wrong unit, the command refuses a number after `@` that looks like a date
+(`@20261224`), or like a time of this century in seconds, microseconds or nanoseconds.
 
 ### Read a range
 
@@ -190,15 +192,16 @@ A timestamp in the input can have an offset such as `+02:00`, unless it is a loc
 * A record names its schema in a five-byte prefix of the data, or with an ID or GUID in the header `__key_schema_id` or `__value_schema_id`.
   `produce` refuses to encode a key or value that has such a header, because consumers would read the added prefix as data. Copy these
   records with `consume -J --raw | produce -J`.
-* `consume -J` prints a decoded value as JSON, and adds `value_schema_type` and either `value_schema_id` or `value_schema_guid`. The fields
-  for a decoded key start with `key_`.
+* `consume -J` prints a decoded value as JSON, and adds `value_schema_type`. If the schema comes from a registry, it also adds either
+  `value_schema_id` or `value_schema_guid`. The fields for a decoded key start with `key_`.
 * Each context of a registry has its own IDs. When `consume` looks up an ID, it also sends the subject `TOPIC-key` or `TOPIC-value`, so that
   the registry can find the right context. To select a context yourself, end the URL with `/contexts/.NAME`.
 * A schema may refer to schemas that were soft-deleted. Protobuf imports below `google/type/` are built in, and need no reference.
 
 ### Schema errors and limits
 
-* Data that does not match its schema is printed undecoded. With a registry, `consume` warns once per schema, for up to ten schemas.
+* Data that does not match its schema is printed undecoded. With a registry, `consume` warns once per schema, for up to ten schemas. The
+  warning contains `is not decoded`.
 * Avro and Protobuf data also stays undecoded if it is nested deeper than 64 levels, or if its JSON would be too large. The limit is 256
   times the size of the data, but at least 64 KiB and at most 32 MiB.
 * If the registry does not respond within 5 seconds, the command exits with 1. After the HTTP status 429 or 503, the command retries up to
@@ -229,7 +232,8 @@ its prefix. JSON alone cannot always preserve the bytes, so `consume -J` adds th
 | `value_original_base64` | if encoding can give other bytes, as for a Protobuf map with several entries or an Avro array in several blocks | writes these original bytes if the selected schema decodes them to the JSON in the input |
 | `value_has_unknown_fields` | if a Protobuf record has fields that its schema lacks | refuses changed JSON or another schema, which would lose the unknown fields. To accept the loss, remove `value_has_unknown_fields` |
 
-**If you remove private data from the output of `consume -J`, remove `value_original_base64` too:** it contains the whole original value.
+**If you remove private data from the output of `consume -J`, remove `value_original_base64` and `key_original_base64` too:** they contain
+the whole original value and key.
 
 `--schema` selects one schema for all records. `produce` converts records with another `value_schema_id` to that schema, and warns once. To
 copy a topic with several schemas unchanged, use `consume -J --raw | produce -J`.
