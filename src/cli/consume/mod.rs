@@ -43,8 +43,9 @@ const LEFT_OUT: &str = "the records there are left out";
 /// Arguments of `klamm consume`.
 #[derive(Args, Clone, Debug)]
 #[command(
-    after_help = "POSITION is start, end, an offset, -10 (the last ten), or a time: 10:15, @2026-12-24T18:30, '@15min ago'.
-Times are in UTC by default. With --group, --from applies only to partitions without a committed offset.
+    after_help = "POSITION is start, end, an offset, -10 (the last ten offsets of each partition), or a time: 10:15,
+@2026-12-24T18:30, '@15min ago'. Times are in UTC by default. With --group, --from applies only to
+partitions without a committed offset.
 
 By default, the command prints only the values to a pipe or file. On a terminal, it prints time,
 partition:offset, key and value.
@@ -56,8 +57,8 @@ CONDITION compares fields of JSON values, as in 'status=paid and (total > 399 or
 also be key=TEXT, value~REGEX, header.NAME=TEXT or a JSONPath. Use != or !~ to negate a comparison. If you
 repeat --where, a record must match each one.
 
-If records of different partitions have the same timestamp, --last treats the one with fewer matching
-records after it as newer.
+If records of different partitions have the same timestamp, --last treats the record that is closer to
+the end of its partition as newer. With --where, only matching records count toward that distance.
 
 With a schema registry, keys and values in Avro, Protobuf and JSON Schema are printed as JSON, and
 conditions apply to the JSON.

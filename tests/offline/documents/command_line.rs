@@ -235,8 +235,8 @@ its prefix. JSON alone cannot always preserve the bytes, so `consume -J` adds th
 **If you remove private data from the output of `consume -J`, remove `value_original_base64` and `key_original_base64` too:** they contain
 the whole original value and key.
 
-`--schema` selects one schema for all records. `produce` converts records with another `value_schema_id` to that schema, and warns once. To
-copy a topic with several schemas unchanged, use `consume -J --raw | produce -J`.
+`--schema` selects one schema for all records. `produce` converts records with another `value_schema_id` to that schema, and warns once. The
+warning contains `converts records of schema`. To copy a topic with several schemas unchanged, use `consume -J --raw | produce -J`.
 
 When `produce` encodes JSON, it rounds floats and doubles, and truncates Avro timestamps to the precision of their fields. It refuses other
 numbers that do not fit, and Protobuf messages that lack a required field.
@@ -252,8 +252,8 @@ and `group seek` show what they will change, and ask for confirmation. `--yes` s
 | sizes of topics | shown | add `--sizes` |
 | lag as a time | shown | add `--seconds` |
 
-On a terminal, commands also report changes, and escape control characters other than tab and newline, as in `\\u{1b}`. `consume --raw`
-turns the escaping off.
+On a terminal, commands also report what they have changed, as in `created topic orders with 1 partition`. Output to a terminal has
+its control characters escaped, as in `\\u{1b}`, except for tab and newline. `consume --raw` turns the escaping off.
 
 Without `-f`, `-J` or `--raw`, `consume` prints only values to a pipe. A terminal gets time, partition:offset, key and value, and also the
 topic if you give several topics or a pattern. In these columns, binary data is escaped and `-` stands for null. A terminal also gets a
