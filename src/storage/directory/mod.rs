@@ -343,9 +343,11 @@ impl DataDirectory {
         self.last_stop == LastStop::Lost
     }
 
-    /// Whether the previous process left logs that it had not closed.
+    /// Whether the previous process left partitions that it had not closed.
     pub fn needs_recovery(&self) -> bool {
-        let is_partition = |name: &String| partition_directory::parse_directory_name(name).is_some();
+        let is_partition = |name: &String| {
+            name != partition_directory::CLUSTER_METADATA && partition_directory::parse_directory_name(name).is_some()
+        };
         !self.was_cleanly_stopped()
             && partition_directory::directories(&self.path).is_ok_and(|names| names.iter().any(is_partition))
     }

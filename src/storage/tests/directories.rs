@@ -102,6 +102,16 @@ fn a_directory_with_a_failed_log_does_not_count_as_cleanly_stopped() {
 }
 
 #[test]
+fn a_new_directory_with_only_a_metadata_log_needs_no_recovery() {
+    let root = tempfile::tempdir().unwrap();
+    let directory = DataDirectory::open(root.path(), BrokerId(1)).unwrap();
+    fs::create_dir(root.path().join("__cluster_metadata-0")).unwrap();
+    assert!(!directory.needs_recovery());
+    fs::create_dir(root.path().join("orders-0")).unwrap();
+    assert!(directory.needs_recovery());
+}
+
+#[test]
 fn damaged_checkpoints_only_cost_a_scan_of_the_log() {
     let disk = Disk::new(1000);
     let (directory, log) = disk.open();
