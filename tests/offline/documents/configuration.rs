@@ -26,16 +26,15 @@ smallest useful file. The keys of mirrors are in [mirrors.md](mirrors.md). `klam
 line numbers.
 
 An unknown name in a TOML file or on the command line prevents the start. So does a conflict between Klamm's key and Kafka's name within one
-source, such as `partitions = 3` in `[topics]` and `num.partitions` set to 6 in `[kafka]`. On a single broker, `default.replication.factor`
-or `min.insync.replicas` above 1 causes a warning.
+source, such as `partitions = 3` in `[topics]` and `num.partitions` set to 6 in `[kafka]`.
 
 ### server.properties
 
 `--config` also accepts Kafka's `server.properties`: a file with `.properties` in its name and no sections, in UTF-8 or Latin-1. Unknown
 names are ignored with a warning.
 
-`klamm config import FILE` converts such a file to TOML. These become comments if they would cause a warning: unknown names,
-[settings without effect](#settings-without-effect), and cluster settings in the file of a single broker.
+`klamm config import FILE` converts such a file to TOML. It comments out the lines that the broker would ignore with a warning, such as
+unknown names and [settings without effect](#settings-without-effect).
 
 ### Environment variables
 
@@ -49,8 +48,8 @@ names are ignored with a warning.
 | `KAFKA_CLUSTER_ID`, `KAFKA_KRAFT_CLUSTER_ID` | as in Bitnami's image, the ID of a new cluster. A node that joins an existing cluster uses that cluster's ID instead |
 
 The nodes listed in `KAFKA_INITIAL_CONTROLLERS` or `STORAGE_FORMAT_ARGS` form a new cluster, as if the list were `controller.quorum.voters`.
-Other nodes join them: the listed addresses are their default for `controller.quorum.bootstrap.servers`. Klamm ignores the directory IDs in
-the list, and the whole list if you set `controller.quorum.voters` yourself.
+Other nodes join them: the listed addresses are their default for `controller.quorum.bootstrap.servers`. The directory IDs in the list have
+no effect. If you set `controller.quorum.voters` yourself, Klamm ignores the list.
 
 `STORAGE_FORMAT_ARGS` accepts the options in the table and `--ignore-formatted`, which has no effect. Others are ignored with a warning.
 
@@ -64,7 +63,8 @@ a section with its own name in lower case, such as `internal.KafkaServer` for th
 ### Secrets
 
 A text value in the file, in a `KAFKA_` variable or in `--override` can refer to a secret that is stored elsewhere. References do not work
-in `KLAMM_` variables. In a mirror's section, they work only in `brokers` and the client settings.
+in `KLAMM_` variables, or in Klamm's own keys for sizes and durations. In a mirror's section, they work only in `brokers` and the client
+settings.
 
 | reference | value |
 |---|---|
@@ -74,9 +74,9 @@ in `KLAMM_` variables. In a mirror's section, they work only in `brokers` and th
 
 If a password's reference cannot be resolved, the broker does not start.
 
-Unlike in Kafka, these three providers work without `config.providers`. Use Kafka's settings for providers to give one another name, or
-to restrict the paths and variables that it reads. These settings do not apply to keys that exist only in Klamm, such as `password` in
-`[admin]`. If you give them with `--override`, they apply only to the command line.
+Unlike in Kafka, these three providers work without `config.providers`. You can still use Kafka's provider settings to define a provider
+under a different name, or to restrict the paths and variables that it reads. Provider settings do not affect references in keys that exist
+only in Klamm, such as `password` in `[admin]`. Provider settings given with `--override` affect only references on the command line.
 
 ## Klamm's own keys
 
@@ -150,7 +150,7 @@ const BROKER_START: &str = "
 ## Broker settings
 
 Use Kafka's names in `[kafka]`, in environment variables and with `--override NAME=VALUE`. Types and defaults are those of Kafka 4.3, unless
-the table above or a description says otherwise. A few settings do not exist in Kafka 4.3.
+the table above or a description says otherwise. The table also has a few settings that Kafka 4.3 lacks.
 
 In the column *changes*, *all brokers* marks the settings that can change at run time, either for all brokers or for one. Use
 AlterConfigs or IncrementalAlterConfigs for changes at run time, for instance with `klamm config set`. Such changes survive restarts and
@@ -163,7 +163,8 @@ take precedence over the file, the environment and the command line. A value for
 const CLUSTER_START: &str = "
 ### In a cluster
 
-These settings are for the nodes of a cluster. A single broker accepts them too.
+These settings are for the nodes of a cluster. A single broker accepts them too. Unless it has a controller listener through which other
+nodes can join, it warns if `default.replication.factor` or `min.insync.replicas` is above 1.
 
 | name | type | default | values | changes | description |
 |---|---|---|---|---|---|
