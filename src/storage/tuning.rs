@@ -12,7 +12,7 @@ pub struct Tuning {
     /// extra page cache is bounded by the preallocation, which at most doubles the file.
     pub map_from_bytes: u64,
     /// A positioned write is padded with zeros up to a multiple of this size, at most 64 KiB. Measured with ext4's large folios:
-    /// 0.65 CPU-s/GB without padding, 0.39 with 16 KiB, 0.27 with 64 KiB; 256 KiB gain nothing more.
+    /// appends of 16 KiB cost 0.39 CPU-s/GB instead of 0.65, those of 64 KiB 0.27 instead of 0.39. Padding to 256 KiB gains no more.
     pub fill_bytes: u64,
     /// Reads of fewer bytes are returned in memory, from the map or copied; larger ones are sent with `sendfile`. Measured: 8 KiB
     /// are cheaper to copy, 64 KiB are cheaper to send.

@@ -2,7 +2,7 @@
 //!
 //! * The Java programs in `tests/golden/` print the rows. Some rows need a running broker of Apache Kafka.
 //! * With `KLAMM_GOLDEN=write`, the tests write the files instead of comparing them.
-//! * Tests without a broker run if Java and Maven are installed. Those with a broker are ignored by default.
+//! * All tests need Java and Maven. Those with a broker are ignored by default.
 
 use std::path::{Path, PathBuf};
 

@@ -66,7 +66,7 @@ pub fn write(brokers: &[&Broker], topic: &Topic, value: &str) {
     }
 }
 
-/// The id in the broker's ready line.
+/// The node ID in the broker's `meta.properties`.
 pub fn id_of(broker: &Broker) -> i32 {
     let properties = std::fs::read_to_string(broker.data().join("meta.properties")).expect("a broker has the file");
     let id = properties.lines().find_map(|line| line.strip_prefix("node.id="));

@@ -1,7 +1,8 @@
 //! The log of one partition.
 //!
 //! Invariants:
-//! * there is one appender at a time ([`Log::lock`]). Readers take no lock, except briefly that of the active segment's index;
+//! * there is one appender at a time ([`Log::lock`]). Reads of local records take only the lock of the active segment's index, briefly.
+//!   A few lookups, such as that of the largest timestamp, take the append lock;
 //! * a new segment is in the list before positions inside it are published. A segment leaves the list after a log start above it
 //!   was published;
 //! * recovery point ≤ synced offset ≤ log end (see [`sync`](sync));
