@@ -155,6 +155,7 @@ the table above or a description says otherwise. The table also has a few settin
 In the column *changes*, *all brokers* marks the settings that can change at run time, either for all brokers or for one. Use
 AlterConfigs or IncrementalAlterConfigs for changes at run time, for instance with `klamm config set`. Such changes survive restarts and
 take precedence over the file, the environment and the command line. A value for one broker takes precedence over a value for all brokers.
+The [key and trust stores of a single listener](../operations/security.md#renew-a-certificate) can change at run time too.
 
 | name | type | default | values | changes | description |
 |---|---|---|---|---|---|
