@@ -27,7 +27,7 @@ pub const ROWS: &[Row] = &[Row {
         &[
             figure("until all partitions have leaders", "s", Lower, Median, &[]),
             figure("controller CPU until then", "s", Lower, Best, &[Ratio("kafka", 0.25)]),
-            figure("from the kill until others lead, including the session timeout", "s", Lower, Median, &[]),
+            figure("from the kill until others lead", "s", Lower, Median, &[]),
             figure("controller CPU until then", "s", Lower, Best, &[Ratio("kafka", 0.25)]),
             figure("anonymous memory", "MB", Lower, Median, &[Ratio("kafka", 0.25)]),
         ],
