@@ -55,8 +55,8 @@ const SYSTEM_FILES: [&str; 7] = [
 #[derive(Args, Clone, Debug)]
 #[command(
     after_help = "The archive contains Klamm's version, details of this machine, and a description of the cluster:
-its nodes, partitions, groups and settings. It also contains the local broker's metrics if that
-broker's admin listener responds. The command finds the listener in the same way as `klamm health`.
+its nodes, partitions, groups and settings. If a local broker belongs to this cluster, the command adds
+the metrics from its admin listener. It finds the listener in the same way as `klamm health`.
 
 The archive contains no records. The copy of the --config file omits passwords, keys and the values of
 unknown settings. The copy of the log omits text that looks like a secret. If the --config file can be

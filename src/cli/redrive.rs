@@ -41,20 +41,22 @@ add -X isolation.level=read_uncommitted.
 CONDITION has the same syntax as in `klamm consume`, but keys and values are not decoded with a schema.
 It can also test the headers of the dead letter, as in header.__dlq.errors.group=billing.
 
-Each run leaves out the dead letters that earlier runs have sent, whatever their conditions, and most
-of those that they reported as skipped. Add --again to include them. The command stores its progress in
-the committed offsets of the group klamm-redrive. These offsets do not expire on Klamm; on Apache Kafka
-they expire after offsets.retention.minutes.
+The command stores its progress in the committed offsets of the group klamm-redrive. Later runs leave out
+the dead letters that were already sent, even if you change --where. On Klamm, these offsets do not expire;
+on Apache Kafka, they expire after offsets.retention.minutes.
+
+Skipped dead letters usually count as sent, too. To retry one, add --again and select it with --where.
+A run with nothing to send stores no progress, so the next run reports the same skipped dead letters.
 
 Run only one redrive of a topic at a time. If a run is interrupted, the next one may send up to 1000
 dead letters a second time.
 
-A dead letter is left for a later run if it needs a partition without a leader: its own, its origin or
-its target. Progress is stored as an offset, so the later dead letters of its partition wait too. The
-command sends the rest and exits with 1.
+A dead letter is left for a later run if its own partition, the failed record's partition or the target
+partition has no leader. Progress is stored as an offset, so the later dead letters in its own partition
+wait too. The command sends the rest and exits with 1.
 
-If the original topic was deleted, dead letters that contain a copy of the record are also left, with
-exit code 1. To send them, create the topic again or use --to.
+If the original topic was deleted, dead letters that contain a copy of the record are left for a later
+run, and the command exits with 1. To send them, create the topic again or use --to.
 
 Example:
   klamm redrive payments --to orders --where '$.total > 100' --dry-run"
@@ -68,7 +70,7 @@ pub(super) struct Arguments {
     /// Send only dead letters that match this condition [repeatable]
     #[arg(long = "where", value_name = "CONDITION")]
     conditions: Vec<String>,
-    /// Also send dead letters that an earlier run has sent.
+    /// Also send dead letters that an earlier run has sent or skipped.
     #[arg(long)]
     again: bool,
     #[command(flatten)]

@@ -64,15 +64,15 @@ With a schema registry, keys and values in Avro, Protobuf and JSON Schema are pr
 conditions apply to the JSON.
 
 With --regex, a matching topic that is created while the command waits for new records is read from
-its start. If a topic is deleted and created again within two seconds, the command can fail or skip
-records.
+its start. The command checks the list of topics every two seconds. If a topic is deleted and created
+again between two checks, the command can fail or skip records.
 
 The command verifies the checksum of each record batch. If a batch is damaged, the command prints the
 partition and offset, and exits with 1.
 
 If a partition has no leader at the start, the command reports it and reads the others. By default, it
-adds the partition once it has a leader. With --exit, --until or --last, it leaves the partition out and
-exits with 1, unless it reaches --count.
+starts reading that partition once a leader is elected. With --exit, --until or --last, it leaves the
+partition out and exits with 1. If the other partitions supply --count records, the exit code is 0.
 
 Examples:
   klamm consume orders  # all records, then new ones as they arrive

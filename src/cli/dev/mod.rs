@@ -26,8 +26,8 @@ use tokio::sync::oneshot;
 /// Arguments of `klamm dev`.
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "The broker prints KLAMM_BROKERS=HOST:PORT and KLAMM_CONSOLE=URL, and with --tls also
-KLAMM_AUTHORITY=FILE. Its data is deleted when it stops. A cluster also prints KLAMM_CONTROL=URL.
-Tests send HTTP requests to that URL to stop, kill, cut off and restart nodes.")]
+KLAMM_AUTHORITY=FILE, the CA certificate. The data is deleted when the command stops. A cluster (--nodes)
+also prints KLAMM_CONTROL=URL. Tests can send HTTP requests there to stop, kill, isolate and restart nodes.")]
 pub(super) struct Arguments {
     /// Create these topics: NAME or NAME:PARTITIONS, separated by commas. With --mirror: copy topics that match these regular expressions.
     #[arg(long, value_name = "TOPICS", value_delimiter = ',')]

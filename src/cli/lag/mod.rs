@@ -32,15 +32,17 @@ const NOTABLE_SECONDS: u64 = 10;
     after_help = "Lag in seconds is the age of the first record that a group has not committed. To see it, you need
 permission to read the topic. If a consumer group has no commit for an assigned partition, lag counts
 from the first offset. The lag of a share group is the number of its unfinished records, including
-delayed ones. Without --watch, the command exits with 1 if a leaderless partition makes the result
-incomplete.
+delayed ones.
+
+The command exits with 1 if a named group does not exist. Without --watch, it also exits with 1 if a
+leaderless partition makes the result incomplete.
 
 The trend is caught up, shrinking, steady, growing or stalled (no commits). Lag rises between commits,
 so the command compares the lag right after two commits that are at least two seconds apart. It waits
 up to about 12 seconds for them.
 
-On a terminal, the table includes the lag in seconds. By default, the command then measures and prints
-the trends of running groups that are more than ten seconds behind. With --watch, the table itself
+On a terminal, the table includes the lag in seconds. Below the table, the command by default prints
+the trends of groups that have members and are more than ten seconds behind. With --watch, the table itself
 shows each group's trend over the last minute.
 
 Examples:
@@ -53,7 +55,7 @@ pub(super) struct Arguments {
     /// Show each partition of these groups, instead of a summary of all groups.
     #[arg(value_name = "GROUP")]
     groups: Vec<String>,
-    /// Exit with 1 if a named group does not exist, or if a group's lag exceeds this limit, such as 1000 or 5min.
+    /// Exit with 1 if a group's lag exceeds this limit, such as 1000 or 5min; not checked with --watch.
     #[arg(long, value_name = "LIMIT", value_parser = Limit::parse)]
     max: Option<Limit>,
     /// Add the lag in seconds, and do not wait for trends.

@@ -26,7 +26,8 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 /// Arguments of `klamm mirror promote`.
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "Stop the producers of the source cluster first. While the command waits for the copy,
-producers that switch to this cluster get a retriable error. A promotion cannot be undone.")]
+producers that switch to this cluster get a retriable error. A finished promotion cannot be undone.
+The command asks for confirmation only with --force.")]
 pub(in crate::cli) struct Arguments {
     /// Name of the mirror.
     mirror: String,

@@ -21,12 +21,15 @@ use std::time::{Duration, Instant};
 /// Arguments of `klamm topic copy`.
 #[derive(clap::Args, Clone, Debug)]
 #[command(
-    after_help = "Copies the records that exist when the command starts, with their keys, headers and timestamps. By
-default, it skips aborted records, and reads each partition only up to its first open transaction. The
-key determines the partition in the copy. Records with the same key keep their order if they come from
-the same partition. Records without a key can go to any partition. A new topic gets the settings of the
-original; with LogAppendTime, the broker replaces the timestamps. At a damaged record batch, the command
-stops with exit code 1.
+    after_help = "The command copies the records that exist when it starts, with their keys, headers and timestamps. By
+default, it skips aborted records, and reads each partition only up to its first open transaction. At a
+damaged record batch, it stops with exit code 1.
+
+The key determines the partition in the copy; records without a key can go to any partition. Records with
+the same key keep their order if they come from the same partition.
+
+A new copy gets the original's topic settings, but the cluster's default replication factor. If the copy
+uses LogAppendTime, the broker replaces the timestamps.
 
 The command appends to an existing topic, so delete an interrupted copy before you try again. If some
 partitions of the original have no leader, the command copies the others and exits with 1. Copy the

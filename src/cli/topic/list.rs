@@ -27,7 +27,7 @@ Example:
   klamm topic list --sort size"
 )]
 pub(crate) struct Arguments {
-    /// List only topics whose names match this regular expression.
+    /// List only topics whose names contain a match of this regular expression.
     #[arg(value_name = "PATTERN")]
     pattern: Option<String>,
     /// Include internal topics.

@@ -30,8 +30,8 @@ These commands work with clusters of Klamm and of Apache Kafka: `topic`, `produc
 const SHARED: &str = "
 `produce` and `debug` have no `-o`. After `consume`, `-o` is the position to start at, and `-J` prints JSON.
 
-An address can start with a security protocol, as in `-b SASL_SSL://kafka.example.com:9093`. The prefix applies unless `-X` or a file sets
-`security.protocol`. In a file, `PLAINTEXT` counts as not set.
+An address can start with a security protocol, as in `-b SASL_SSL://kafka.example.com:9093`. The setting `security.protocol`
+overrides this prefix, with one exception: `security.protocol=PLAINTEXT` in a profile or another file does not.
 
 `-X` accepts common settings of librdkafka, the Java clients, Confluent's serializers and Kafka Streams, and ignores those that do not apply
 to `klamm`. An unknown name is an error. To avoid repeating settings, write them to `~/.config/klamm/client.properties` (or under
@@ -61,8 +61,8 @@ export KLAMM_PROFILE=prod       # for this shell
 klamm profile use prod          # for all shells, until `klamm profile use default`
 ```
 
-In this example, `profile set` stores the prefix as `security.protocol=SASL_SSL`. The profile then uses SASL_SSL even with an address that
-has another prefix. If you select a profile with `KLAMM_PROFILE` or `profile use`, `KLAMM_BROKERS` still overrides its addresses.
+In this example, `profile set` also stores `security.protocol=SASL_SSL`, which it takes from the address. This setting overrides the prefix
+of any other address. If you select a profile with `KLAMM_PROFILE` or `profile use`, `KLAMM_BROKERS` still overrides its addresses.
 
 ## Settings with units
 
@@ -90,21 +90,21 @@ Ambiguous units are rejected: `M` in a time (minutes or months), and `b` in a ra
 | `$.customer.id` | the JSONPath (RFC 9535) finds a node in the value |
 | `$.total > 100`, `$.customer.name == Ada` | the comparison is true for a node that the JSONPath finds |
 
-* `id=7` matches both the number 7 and the text 7; `id=\"7\"` matches only the text. `total > 399` also compares numbers stored as text.
-  If a condition starts with a JSONPath, as in `$.id == 7` or `$.total > 399`, it does not convert text to a number. In parentheses,
-  `($.total > 399)` behaves like `total > 399`.
+* `id=7` matches both the number 7 and the text 7; `id=\"7\"` matches only the text. `total > 399` matches both `500` and `\"500\"`.
+* A condition that starts with `$` does not convert text to a number: `$.total > 399` matches `500`, but not `\"500\"`. To match both, put it
+  in parentheses: `($.total > 399)`.
 * To compare a JSON field with text that contains `and`, `or` or an operator, quote the text: `title=\"War and Peace\"`. There are no escape
   sequences.
-* A comparison with a missing JSON field is false, even with `!=`. If no record has the field, `consume` and the console report that, and
-  suggest a similar name if they find one. A JSONPath filter (`[?…]`) follows RFC 9535 instead: inside it, `@.total != 1` is true if `total`
-  is missing, and the missing field is not reported.
+* A comparison with a missing JSON field is false, even with `!=`. If no record has the field, `consume` and the web console report that,
+  and suggest a similar name if they find one.
+* Inside a JSONPath filter (`[?…]`), RFC 9535 applies: `@.total != 1` is true if `total` is missing. The missing field is not reported.
 * For a field with a space or a dot in its name, use a JSONPath: `$['Order ID']`.
 * `key`, `value`, `payload` and `header.NAME` mean parts of the record. For a JSON field with such a name, add a leading dot (`.key=a`) or
   use a JSONPath.
 
 **If a condition starts with the key, the value, a header or a JSONPath, put it in parentheses to combine comparisons:** `(key=a or key=b)`.
 Without parentheses, everything after `key=` or `$.total >` counts as one value. So `key=a or key=b` looks for the key `a or key=b`, and
-`key = a` looks for a key that starts with a space. In both cases, a hint suggests the parentheses.
+`key = a` looks for the key `a` with a space before it. In both cases, the command prints a hint that suggests parentheses.
 
 In a decoded Avro record, the value of a union can be wrapped in an object that names its branch. Conditions ignore this wrapper, so
 `$.email` also finds the field in `{\"Updated\": {\"email\": …}}`.
@@ -177,12 +177,12 @@ schema.registry.ssl.ca.location=/etc/klamm/authority.pem
 | Avro decimal | a number, or a string if it has more than 15 digits. Input that would have to be rounded is refused |
 | Avro date and timestamp | `\"2026-12-24\"`, `\"2026-12-24T18:30:00.000Z\"` (see below) |
 | bytes | base64 |
-| Protobuf message | an object with the schema's field names. Fields with default values are included, and 64-bit integers are numbers |
+| Protobuf message | an object with the schema's field names. Fields with default values are included, but unset message, `optional` and `oneof` fields are not. 64-bit integers are numbers |
 | Protobuf `Any` | `@type` and the fields of that type. If the schema lacks the type of one `Any`, every `Any` in that record has `type_url` and a base64 `value` instead |
 
 **Avro unions.** `produce` selects the first branch that fits the value, but prefers one that needs no rounding. For `[\"int\", \"long\"]`, `1`
-becomes an int; write `{\"long\": 1}` to get a long. `consume` names the branch in the same way where `produce` would otherwise select
-another.
+becomes an int; write `{\"long\": 1}` to get a long. `consume` prints this longer form if the bare value would make `produce` select
+another branch.
 
 **Avro dates and timestamps.** Outside of the years 0 to 9999, `consume` prints a number instead of a string. `produce` accepts both forms.
 A timestamp in the input can have an offset such as `+02:00`, unless it is a local timestamp.
@@ -207,7 +207,7 @@ A timestamp in the input can have an offset such as `+02:00`, unless it is a loc
 * If the registry does not respond within 5 seconds, the command exits with 1. After the HTTP status 429 or 503, the command retries up to
   three times.
 * If the registry denies access to a schema (403), `consume` continues and prints the records of that schema undecoded.
-* Protobuf schemas with `edition` are not supported, nor is a GUID before the data. Such records stay undecoded.
+* Protobuf schemas with `edition` are not supported, nor is a schema GUID in the prefix of the data. Such records stay undecoded.
 * The commands do not register schemas, validate against a JSON Schema, or send a client certificate to the registry.
 
 ### Schema files
@@ -223,8 +223,8 @@ define all its types. Protobuf imports are looked up in the file's directory and
 
 ### Edit decoded records and write them back
 
-In `consume -J | produce -J --schema`, a value that you do not edit keeps its exact bytes, provided that `--schema` selects the schema in
-its prefix. JSON alone cannot always preserve the bytes, so `consume -J` adds the fields below. Those for keys start with `key_`.
+In `consume -J | produce -J --schema`, a value that you do not edit keeps its exact bytes, provided that `--schema` selects the schema ID in
+the value's prefix. JSON alone cannot always preserve the bytes, so `consume -J` adds the fields below. Those for keys start with `key_`.
 
 | field | is added | `produce -J` |
 |---|---|---|
@@ -255,9 +255,9 @@ and `group seek` show what they will change, and ask for confirmation. `--yes` s
 On a terminal, commands also report what they have changed, as in `created topic orders with 1 partition`. Output to a terminal has
 its control characters escaped, as in `\\u{1b}`, except for tab and newline. `consume --raw` turns the escaping off.
 
-Without `-f`, `-J` or `--raw`, `consume` prints only values to a pipe. A terminal gets time, partition:offset, key and value, and also the
-topic if you give several topics or a pattern. In these columns, binary data is escaped and `-` stands for null. A terminal also gets a
-message when an open transaction holds records back.
+Without `-f`, `-J` or `--raw`, `consume` prints only values to a pipe. On a terminal, it prints time, partition:offset, key and value, and
+also the topic if you give several topics or a pattern. In these columns, binary data is escaped and `-` stands for null. On a terminal,
+`consume` also reports when an open transaction keeps it from reading further.
 
 ```text
 2026-12-24T10:00:03.120Z  0:41  order-7  {\"status\": \"paid\"}
