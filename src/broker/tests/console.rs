@@ -185,6 +185,22 @@ async fn a_damaged_batch_is_reported_and_skipped() {
 
 #[cfg(feature = "console")]
 #[tokio::test(flavor = "multi_thread")]
+async fn a_search_reports_a_partition_in_which_it_cannot_look_up_the_time() {
+    let data = tempfile::tempdir().unwrap();
+    let broker = Broker::start(config_with_admin(&data, "127.0.0.1:0")).await.unwrap();
+    create(&broker, "t", &[]).await;
+    append(&broker, "t", "first").await;
+    let search = "/topics/t/messages?from=time&at=1970-01-01+00:00:00";
+    assert!(page(&broker, search, "").await.2.contains("class=\"record\""));
+    let file = std::fs::File::options().write(true).open(log_file(&data, "t")).unwrap();
+    std::os::unix::fs::FileExt::write_all_at(&file, &[0xff; 8], crate::record::HEADER_BYTES as u64).unwrap();
+    let (_, _, shown) = page(&broker, search, "").await;
+    assert!(shown.contains("Partition 0 could not be read at offset 0: "), "{shown}");
+    broker.shutdown().await.unwrap();
+}
+
+#[cfg(feature = "console")]
+#[tokio::test(flavor = "multi_thread")]
 async fn failed_logins_are_reported() {
     let secured = Broker::builder().ephemeral().user("alice", "secret");
     let broker = secured.setting("connection.failed.authentication.delay.ms", 0).start().await.unwrap();

@@ -281,24 +281,32 @@ impl<'a> SearchRun<'a> {
         if before == self.progress { emit(SearchEvent::Idle) } else { emit(SearchEvent::Progress(self.progress)) }
     }
 
-    fn start_in(&self, partition: &AnyPartition) -> i64 {
+    fn start_in(&self, partition: &AnyPartition) -> Result<i64, Unreadable> {
         let offsets = partition.offsets();
         let start = match &self.search.start_at {
             StartAt::Oldest(from) => from.get(&partition.index()).copied().unwrap_or(0),
             StartAt::Offset(offset) => *offset,
-            StartAt::Time(at) => partition.offset_at(*at).unwrap_or(offsets.end).0,
+            StartAt::Time(at) => match partition.offset_at(*at) {
+                Ok(offset) => offset.0,
+                Err(error) => {
+                    return Err(Unreadable::new(partition, offsets.start, &error.message.trim_end_matches('.')));
+                }
+            },
             StartAt::Newest(_) | StartAt::Now => offsets.end.0,
         };
-        start.max(offsets.start.0)
+        Ok(start.max(offsets.start.0))
     }
 
     /// Searches from the start, ordered by time across partitions. Within a partition, records stay ordered by offset.
     fn forwards(&mut self, emit: EventSink<'_>) -> Result<(), Disconnected> {
-        let merged = |partition: &'a AnyPartition| {
+        let mut parts = Vec::new();
+        for partition in &self.search.partitions {
             let end = self.search.end_in(partition);
-            MergedPartition::new(PartitionRange::new(partition, self.start_in(partition), end))
-        };
-        let mut parts: Vec<MergedPartition<'a>> = self.search.partitions.iter().map(merged).collect();
+            let start = self
+                .start_in(partition)
+                .or_else(|unreadable| emit(SearchEvent::Unreadable(unreadable)).map(|()| end))?;
+            parts.push(MergedPartition::new(PartitionRange::new(partition, start, end)));
+        }
         let ahead = (BUFFERED_MAX / parts.len().max(1)).clamp(1, MATCHES_PER_READ_MAX);
         while !self.is_over()
             && let Some(first) = parts.iter_mut().filter(|part| !part.is_over()).min_by_key(|part| part.order())
@@ -374,7 +382,7 @@ impl<'a> SearchRun<'a> {
 
     /// Emits new records as they are written.
     fn follow(&mut self, emit: EventSink<'_>) -> Result<(), Disconnected> {
-        let part = |partition: &'a AnyPartition| PartitionRange::new(partition, self.start_in(partition), 0);
+        let part = |partition: &'a AnyPartition| PartitionRange::new(partition, partition.offsets().end.0, 0);
         let mut parts: Vec<PartitionRange<'a>> = self.search.partitions.iter().map(part).collect();
         while !self.is_over() {
             let mut records = Vec::new();
