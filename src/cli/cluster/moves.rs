@@ -313,7 +313,14 @@ async fn progress(cluster: &mut Cluster) -> Result<Option<String>, Error> {
     if !awaited.is_empty() {
         line += &format!("; waiting for {}", brokers(&awaited));
     }
+    let leaderless = moves.iter().filter(|one| states.get(&one.partition).is_some_and(|state| state.leader < 0));
+    let needed: BTreeSet<i32> = leaderless.flat_map(|one| one.replicas_without(&one.adding)).collect();
     for id in awaited.difference(&running) {
+        // Cancelling can fail, or lose the records that only this broker has.
+        if needed.contains(id) {
+            line += &format!("; broker {id} is down: start it, because a partition without a leader cannot move");
+            continue;
+        }
         let filter =
             if moves.iter().any(|one| one.adding.contains(id)) { format!(" --to {id}") } else { String::new() };
         line += &format!("; broker {id} is down: start it, or run `klamm cluster cancel-moves{filter}`");

@@ -187,6 +187,20 @@ fn moves_to_a_dead_broker_are_named_and_cancelled_and_the_broker_is_unregistered
 }
 
 #[test]
+fn a_drain_asks_for_the_broker_that_has_the_only_replica() {
+    let [_controller, one, mut two] = quick_cluster().start([CONTROLLER, 1, 2]);
+    create(&one, "a", &[&[2]], &[]);
+    expect_healthy(&one);
+    two.stop();
+    wait_until("the drain names the broker", || {
+        let waiting = klamm(one.address(), "cluster rebalance --drain 2 --yes", Duration::from_secs(4)).errors;
+        waiting.contains("broker 2 is down: start it, because a partition without a leader cannot move")
+    });
+    two.restart();
+    cluster(&one, "rebalance --drain 2 --yes").expect_success("drain");
+}
+
+#[test]
 fn a_broker_that_returns_during_the_question_is_not_unregistered() {
     let [_controller, one, mut two] = quick_cluster().start([CONTROLLER, 1, 2]);
     create(&one, "a", &[&[1, 2]], &[]);
