@@ -18,7 +18,9 @@ pub enum PatternError {
     Malformed(String),
     #[error("{0} has several patterns, and only the last would apply. For alternatives, use | in one pattern")]
     Repeated(String),
-    #[error("'{0}' can match no client: write a short regular expression without look-around, back references or \\Q")]
+    #[error(
+        "'{0}' can match no client: write a short regular expression without commas, look-around, back references or \\Q"
+    )]
     Unsupported(String),
     #[error("'{0}' can match no client: write a regular expression for {1}")]
     Impossible(String, &'static str),
