@@ -114,9 +114,10 @@ pub enum Error {
         /// The node ID in the metadata log.
         node_id: BrokerId,
     },
-    /// The data directory contains nothing but a damaged `meta.properties`.
+    /// Neither `meta.properties` nor the metadata log has the cluster ID.
     #[error(
-        "{} contains only a damaged meta.properties ({damage}). Delete the file to start with a new data directory",
+        "cannot determine the cluster of {}: meta.properties is unusable ({damage}). Nothing was changed. Restore that file, or delete it \
+         if the directory has no other data",
         path.display()
     )]
     UnknownOwner {
