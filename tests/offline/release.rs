@@ -9,6 +9,24 @@ use crate::support::raw::Client;
 use crate::support::requests::Topic;
 
 #[test]
+fn adopt_rejects_a_released_directory_on_which_kafka_failed_to_start() {
+    let mut broker = Broker::start_ours(&[]);
+    Topic::create(&mut Client::connect(broker.address()), 2, &[]);
+    broker.stop();
+    let data = broker.data();
+    assert_done("release", &data, &[], "1 topics with 2 partitions");
+    // Kafka has elected itself, but has not copied `bootstrap.checkpoint` to its log.
+    let log = data.join("__cluster_metadata-0");
+    let state = r#"{"clusterId":"","leaderId":1,"leaderEpoch":1,"votedId":-1,"currentVoters":[{"voterId":1}],"data_version":0}"#;
+    std::fs::create_dir(&log).unwrap();
+    std::fs::write(log.join("quorum-state"), state).unwrap();
+    std::fs::write(log.join("00000000000000000000.log"), "").unwrap();
+    let rejected = klamm("adopt", &data, &[]);
+    let errors = String::from_utf8_lossy(&rejected.stderr);
+    assert!(rejected.status.code() == Some(1) && errors.contains("its metadata log has no broker"), "{errors}");
+}
+
+#[test]
 fn release_rejects_unsuitable_directories_and_leaves_them_unchanged() {
     #[track_caller]
     fn assert_rejected(data: &Path, message: &str) {

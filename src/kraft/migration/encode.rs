@@ -8,7 +8,7 @@ use crate::metadata::records::{
 };
 use crate::metadata::{
     AddressRange, CLUSTER_FEATURES, ClusterImage, ControlRecord, ELR_VERSION, METADATA_VERSION,
-    METADATA_VERSION_ADDRESS_RANGES, METADATA_VERSION_MIN, SHARE_VERSION,
+    METADATA_VERSION_ADDRESS_RANGES, METADATA_VERSION_MIN, SHARE_VERSION, STREAMS_VERSION,
 };
 use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, PartitionEpoch, TimestampMs, TopicId};
 use kafka_protocol::messages::SnapshotHeaderRecord;
@@ -104,6 +104,8 @@ fn levels(image: &ClusterImage) -> impl Iterator<Item = MetadataRecord> {
     levels.insert(METADATA_VERSION, if has_ranges { METADATA_VERSION_ADDRESS_RANGES } else { METADATA_VERSION_MIN });
     // Kafka 4.3 and older do not start with a higher level.
     levels.entry(SHARE_VERSION).and_modify(|level| *level = (*level).min(1));
+    // Kafka 4.1 does not start with this feature.
+    levels.remove(STREAMS_VERSION);
     let records =
         levels.into_iter().map(|(name, level)| FeatureLevelRecord { name: name.into(), feature_level: level });
     records.map(MetadataRecord::FeatureLevel)
@@ -163,6 +165,18 @@ mod tests {
             (of.default_broker_configs.clone(), of.broker_configs.clone(), of.group_configs.clone())
         };
         assert_eq!(settings(&read), settings(&image));
+    }
+
+    #[test]
+    fn kafka_gets_only_levels_that_version_4_1_supports() {
+        let mut image = image(0);
+        let level = |(name, feature_level): (&str, i16)| {
+            MetadataRecord::FeatureLevel(FeatureLevelRecord { name: name.into(), feature_level })
+        };
+        image.apply(TimestampMs(6), &[(SHARE_VERSION, 2), (STREAMS_VERSION, 1)].map(level)).unwrap();
+        let read = read(&image, &bootstrap(&image, BrokerId(1), TopicId::random(), TimestampMs(1000)));
+        assert_eq!(read.features.get(SHARE_VERSION), Some(&1));
+        assert_eq!(read.features.get(STREAMS_VERSION), None);
     }
 
     #[test]

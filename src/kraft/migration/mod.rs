@@ -93,6 +93,12 @@ fn plan_of(directory: &KafkaDirectory) -> Result<Plan, Error> {
     match member::kind(directory, &replay)? {
         NodeKind::Standalone => plan::build(directory, &replay),
         NodeKind::Broker => member::plan(directory, replay.image()),
+        // The first start would set all partitions aside.
+        NodeKind::OnlyController if replay.image().brokers.is_empty() && !directory.partitions()?.is_empty() => {
+            let reason = "the directory has partitions, but its metadata log has no broker. If Apache Kafka failed to start after \
+                          `klamm release`, correct the cause and start Kafka again, or restore your backup";
+            Err(Error::Unservable(vec![reason.into()]))
+        }
         NodeKind::OnlyController => {
             Ok(Plan { metadata: Some(replay.image().clone()), ..member::plan(directory, replay.image())? })
         }
