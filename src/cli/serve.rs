@@ -13,7 +13,7 @@ use crate::config::{self, BrokerConfig, Environment, Flags};
 use crate::system::{self, ReloadSignals, ServiceState, StopSignals};
 use clap::Args;
 use std::io::{self, Write};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 use tokio::runtime::{Builder, Runtime};
@@ -63,6 +63,9 @@ pub(super) struct Arguments {
     /// Set a broker setting by its name in server.properties [repeatable]
     #[arg(long = "override", value_name = "NAME=VALUE")]
     overrides: Vec<String>,
+    /// Print the directories that the settings name, and exit. For the image's start script.
+    #[arg(long, hide = true)]
+    print_directories: bool,
 }
 
 impl Arguments {
@@ -97,6 +100,10 @@ pub(super) fn run(arguments: &Arguments, started: Instant) -> ExitCode {
         Ok(config) => config,
         Err(error) => return refuse(&error),
     };
+    if arguments.print_directories {
+        print_directories(&config);
+        return ExitCode::SUCCESS;
+    }
     // It may change the warnings.
     let config = match broker::as_formatted(config) {
         Ok(config) => config,
@@ -108,6 +115,7 @@ pub(super) fn run(arguments: &Arguments, started: Instant) -> ExitCode {
     if let Some(warning) = super::owner::root_warning(&config.data_dir) {
         warn!("{warning}");
     }
+    warn_if_nested(&config.data_dir);
     raise_descriptor_limit();
     let is_member = config.cluster.is_some() || config.controller.is_some();
     let spare = if is_member { SpareThreads::OF_CLUSTER_NODE } else { SpareThreads::default() };
@@ -117,6 +125,26 @@ pub(super) fn run(arguments: &Arguments, started: Instant) -> ExitCode {
             report_exit(&error);
             ExitCode::from(FAILED)
         }
+    }
+}
+
+fn print_directories(config: &BrokerConfig) {
+    if config.names_data_dir() {
+        println!("data {}", config.data_dir.display());
+    }
+    if let Some(directory) = &config.metadata_dir {
+        println!("metadata {}", directory.display());
+    }
+}
+
+/// A broker that starts in its data directory without naming it gets a new one inside, and seems to have lost its records.
+fn warn_if_nested(data_dir: &Path) {
+    let Ok(path) = std::path::absolute(data_dir) else { return };
+    if path.parent().is_some_and(|outer| outer.join("meta.properties").exists()) {
+        warn!(
+            path = %printable(path.display()),
+            "the data directory is inside another one; to serve the records of the outer one, set log.dirs to it"
+        );
     }
 }
 

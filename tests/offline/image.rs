@@ -85,7 +85,8 @@ fn a_container_listens_on_the_advertised_ports_unless_it_has_a_mounted_configura
 /// Runs a script of the image with these mount points, and a stand-in for `klamm` that prints its arguments and its data directory. Returns
 /// that line and the warnings, with the image's paths. A mount point can end in `:TYPE`.
 fn run_with_mounts(root: &Path, words: &[&str], mounts: &[&str], variables: &[(&str, &str)]) -> (String, String) {
-    write_script(root.join("klamm").to_str().unwrap(), "#!/bin/sh\necho \"$* $KAFKA_LOG_DIRS\"");
+    let query = format!("[ \"$2\" != --print-directories ] || exec '{}' \"$@\"", env!("CARGO_BIN_EXE_klamm"));
+    write_script(root.join("klamm").to_str().unwrap(), &format!("#!/bin/sh\n{query}\necho \"$* $KAFKA_LOG_DIRS\""));
     let points = std::iter::once("/".to_owned()).chain(mounts.iter().map(|point| within(root, point)));
     let line = |point: String| {
         let (path, kind) = point.split_once(':').unwrap_or((&point, "ext4"));
@@ -135,6 +136,29 @@ fn a_container_stores_its_data_in_the_mounted_volume_or_warns() {
 }
 
 #[test]
+fn a_container_warns_about_the_directory_that_the_broker_will_use() {
+    let root = image_of(&["production"]);
+    for (file, text) in [
+        ("/etc/own.properties", "log.dirs=/tmp/a,\nlog.dir=/var/lib/kafka/data"),
+        ("/etc/own.properties", "log.dirs=${env:DATA}"),
+        ("/etc/own.toml", "node.data_dir = '/tmp/a'"),
+    ] {
+        std::fs::write(within(root.path(), file), within(root.path(), text)).unwrap();
+        let start = ["/opt/kafka/bin/kafka-server-start.sh", file];
+        let (_, warnings) = run_with_mounts(root.path(), &start, &["/var/lib/kafka/data"], &[("DATA", "/tmp/a")]);
+        assert!(warnings.contains("/tmp/a is not in a volume"), "{text}: {warnings}");
+    }
+}
+
+#[test]
+fn a_container_does_not_print_a_password_that_was_given_as_a_file_name() {
+    let root = image_of(&["production"]);
+    let variables = [("KAFKA_SSL_KEY_CREDENTIALS", "sesame")];
+    let (_, errors) = run_with_mounts(root.path(), &["/etc/kafka/docker/run"], &[], &variables);
+    assert!(errors.contains("KAFKA_SSL_KEY_CREDENTIALS must name") && !errors.contains("sesame"), "{errors}");
+}
+
+#[test]
 fn a_container_keeps_its_data_directory_when_a_configuration_file_is_added_or_removed() {
     let with_file = ["/opt/kafka/bin/kafka-server-start.sh", "/etc/own.properties"];
     for (words, data) in
@@ -156,7 +180,7 @@ fn kafkas_scripts_format_and_start_a_container_with_the_same_settings() {
     assert_eq!(run(&[storage, "random-uuid"]).len(), 22);
     let generated = "/opt/kafka/config/server.properties";
     assert_eq!(run(&[storage, "format", "-c", generated, "-s"]), "format -s /bitnami/kafka/data");
-    assert_eq!(run(&[start, generated, "--override", "a=b"]), "serve --override a=b /bitnami/kafka/data");
+    assert_eq!(run(&[start, generated, "--override", "node.id=2"]), "serve --override node.id=2 /bitnami/kafka/data");
     std::fs::write(within(root.path(), "/etc/own.properties"), "log.dirs = elsewhere\n").unwrap();
     assert_eq!(run(&[storage, "format", "--config=/etc/own.properties"]), "format --config /etc/own.properties");
     for text in ["log.dirs = a\n", "\u{feff}log.dirs=a\r\n", "log.dirs\ta", "x=1\rlog.dirs=a\r", "#\\\nlog.\\\n dirs=a"]

@@ -107,6 +107,12 @@ impl BrokerConfig {
         self.metadata_dir.as_ref().unwrap_or(&self.data_dir).join(METADATA_FOLDER)
     }
 
+    /// Whether a setting names the data directory.
+    #[cfg(feature = "cli")]
+    pub(crate) fn names_data_dir(&self) -> bool {
+        self.settings.is_explicit("log.dirs") || self.settings.is_explicit("log.dir")
+    }
+
     /// Whether this node and others can reach each other.
     pub(crate) fn allows_other_nodes(&self) -> bool {
         self.cluster.is_some() || self.controller.is_some()
