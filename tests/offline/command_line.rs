@@ -1,7 +1,7 @@
 //! The program as users run it: output, exit codes and signals.
 
 use crate::support::broker::Broker;
-use crate::support::readiness;
+use crate::support::{readiness, wait_until};
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs::{File, Permissions};
 use std::io::{BufRead, BufReader, Read, Write};
@@ -58,6 +58,24 @@ fn an_invalid_configuration_file_exits_with_2_and_reports_the_line() {
     let missing = klamm(&["serve", "--config", folder.path().join("none").to_str().unwrap()]);
     assert_eq!(missing.status.code(), Some(2));
     assert!(errors(&missing).contains("none: "), "{}", errors(&missing));
+}
+
+#[test]
+fn an_empty_secret_for_the_console_causes_a_warning() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("klamm.toml");
+    std::fs::write(folder.path().join("secret"), "\n").unwrap();
+    std::fs::write(&file, format!("admin.password = '${{directory:{}:secret}}'", folder.path().display())).unwrap();
+    let warnings = errors(&klamm(&["config", "check", file.to_str().unwrap()]));
+    assert!(warnings.contains("the console has no password"), "{warnings}");
+}
+
+#[test]
+fn a_data_directory_inside_another_one_causes_a_warning() {
+    let folder = tempfile::tempdir().unwrap();
+    std::fs::write(folder.path().join("meta.properties"), "").unwrap();
+    let broker = Broker::start_in(folder, &[]);
+    wait_until("the broker warns", || broker.log().contains("the data directory is inside another one"));
 }
 
 #[test]

@@ -182,6 +182,11 @@ impl TomlFile<'_> {
             }
             (Some(text), None) => {
                 let set = Providers::default().resolve(&text);
+                if known.key == "password" && !text.is_empty() && set.as_ref().is_ok_and(String::is_empty) {
+                    let message =
+                        "the reference has an empty value, so the console has no password: fill in the secret".into();
+                    file.warnings.push(Warning { place: self.place(value.span(), &path), message });
+                }
                 let set = set.and_then(|text| file.native.set(known.section, known.key, &text));
                 set.map_err(|message| self.error(value.span(), &path, message))?;
             }

@@ -192,9 +192,9 @@ impl Providers {
         let fetched = match &provider.source {
             Err(reason) => Err(reason.clone()),
             Ok(ProviderKind::Variables) => self.variable(provider, key),
-            Ok(ProviderKind::File | ProviderKind::Directory) if path.as_os_str().is_empty() => {
-                Err(format!("the path is missing, as in ${{{name}:PATH:{key}}}"))
-            }
+            Ok(ProviderKind::File | ProviderKind::Directory) if path.as_os_str().is_empty() => Err(format!(
+                "it needs a path and a key, as in ${{{name}:PATH:KEY}}. For a whole file, use ${{directory:PATH:FILE}}"
+            )),
             Ok(ProviderKind::File | ProviderKind::Directory) if !provider.allows(path) => {
                 Err(format!("{PROVIDER_PREFIX}{name}.param.allowed.paths does not contain the path"))
             }
@@ -257,7 +257,7 @@ mod tests {
             (format!("${{file:{path}/secrets.properties:none}}"), "the file does not contain none"),
             (format!("${{file:{path}/none:a.b}}"), "No such file"),
             (format!("${{directory:{path}:../password}}"), "directly in the directory"),
-            ("${file:a.b}".into(), "as in ${file:PATH:a.b}"),
+            ("${file:a.b}".into(), "as in ${file:PATH:KEY}"),
             ("${env:KLAMM_NO_SUCH_VARIABLE}".into(), "KLAMM_NO_SUCH_VARIABLE is not set"),
         ] {
             let message = providers.resolve(&text).unwrap_err();
