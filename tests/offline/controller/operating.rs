@@ -192,12 +192,11 @@ fn a_drain_asks_for_the_broker_that_has_the_only_replica() {
     create(&one, "a", &[&[2]], &[]);
     expect_healthy(&one);
     two.stop();
-    wait_until("the drain names the broker", || {
-        let waiting = klamm(one.address(), "cluster rebalance --drain 2 --yes", Duration::from_secs(4)).errors;
-        waiting.contains("broker 2 is down: start it, because a partition without a leader cannot move")
-    });
+    let shell = Shell::new(one.address());
+    let running = shell.start("klamm cluster rebalance --drain 2 --yes 2>&1");
+    while !running.next_line().contains("broker 2 is down: start it, because a partition without a leader") {}
     two.restart();
-    cluster(&one, "rebalance --drain 2 --yes").expect_success("drain");
+    while !running.next_line().starts_with("done;") {}
 }
 
 #[test]
