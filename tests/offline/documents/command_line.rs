@@ -200,8 +200,8 @@ A timestamp in the input can have an offset such as `+02:00`, unless it is a loc
 
 ### Schema errors and limits
 
-* Data that does not match its schema is printed undecoded. With a registry, `consume` warns once per schema, for up to ten schemas. The
-  warning contains `is not decoded`.
+* Data that cannot be decoded with its schema is printed undecoded. With a registry, `consume` warns once per schema, for up to ten schemas.
+  The warning contains `is not decoded`.
 * Avro and Protobuf data also stays undecoded if it is nested deeper than 64 levels, or if its JSON would be too large. The limit is 256
   times the size of the data, but at least 64 KiB and at most 32 MiB.
 * If the registry does not respond within 5 seconds, the command exits with 1. After the HTTP status 429 or 503, the command retries up to
