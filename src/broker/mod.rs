@@ -112,6 +112,7 @@ impl Broker {
     /// Why the broker could not start.
     pub async fn start_with(config: BrokerConfig, clock: Clock, disk: Disk) -> Result<Broker, Error> {
         let data_dir = config.data_dir.clone();
+        let disk = disk.pinned_to([data_dir.clone()].into_iter().chain(config.metadata_dir.clone()));
         Broker::start_on(config, clock, disk.clone()).await.map_err(|error| add_hint(error, &disk, data_dir))
     }
 

@@ -2,7 +2,8 @@
 //! process.
 //!
 //! Invariants:
-//! * without a [`DiskWatcher`] and a [monitor](Disk::monitored), an operation costs two branches more than the system call;
+//! * without a [`DiskWatcher`] and a [monitor](Disk::monitored), a write costs two branches more than the system call;
+//! * a change by path fails if its pinned directory was replaced before the call. This check costs one `stat`;
 //! * a rejected change does not happen, and a change that was reported as done has happened. Replaying the reported changes in order
 //!   therefore reproduces the files;
 //! * a sync covers all changes that were reported as done before the sync was announced.
@@ -11,12 +12,13 @@
 //! ([`FileReader`](super::FileReader)).
 
 use super::disk_monitor::{DiskCondition, DiskMonitor, Operation};
+use super::pinned_directory::PinnedDirectory;
 use crate::system::{self, Space};
 use std::fmt::Debug;
 use std::fs::{self, File};
 use std::io::{self, IoSlice};
 use std::ops::Range;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -125,6 +127,7 @@ pub trait DiskWatcher: Debug + Send + Sync {
 pub struct Disk {
     watcher: Option<Arc<dyn DiskWatcher>>,
     monitor: Option<Arc<DiskMonitor>>,
+    pinned: Option<Arc<Vec<PinnedDirectory>>>,
     skips_syncs: bool,
 }
 
@@ -142,6 +145,15 @@ impl Disk {
     /// The same disk for data that ends with this process. On macOS, each sync flushes the whole drive.
     pub(crate) fn without_syncs(self) -> Disk {
         Disk { skips_syncs: true, ..self }
+    }
+
+    /// The same disk, which refuses changes below one of these paths once it leads to another directory.
+    pub(crate) fn pinned_to(self, directories: impl Iterator<Item = PathBuf>) -> Disk {
+        Disk { pinned: Some(Arc::new(directories.map(PinnedDirectory::new).collect())), ..self }
+    }
+
+    fn check_pinned(&self, path: &Path) -> io::Result<()> {
+        self.pinned.as_deref().into_iter().flatten().try_for_each(|directory| directory.check(path))
     }
 
     /// The same disk, whose operations are timed until `stop` is cancelled. `directory` must be on it.
@@ -204,6 +216,14 @@ impl Disk {
             Change::SyncFileSystem => None,
             _ => self.begin_write(),
         };
+        if let Change::CreateFile(path)
+        | Change::CreateFolder(path)
+        | Change::Rename { from: path, .. }
+        | Change::RemoveFile(path)
+        | Change::RemoveFolder(path) = change
+        {
+            self.check_pinned(path)?;
+        }
         let Some(watcher) = &self.watcher else { return act() };
         watcher.before(&change)?;
         let done = act()?;
@@ -226,6 +246,15 @@ impl Disk {
     pub fn create(&self, path: &Path) -> io::Result<File> {
         let options = || File::options().read(true).write(true).create(true).truncate(true).open(path);
         self.change(Change::CreateFile(path), options)
+    }
+
+    /// Opens an existing file for reading and writing.
+    ///
+    /// # Errors
+    /// Errors of the system.
+    pub(crate) fn open(&self, path: &Path) -> io::Result<File> {
+        self.check_pinned(path)?;
+        File::options().read(true).write(true).open(path)
     }
 
     /// Creates or replaces a file with these contents.

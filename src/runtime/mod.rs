@@ -15,6 +15,7 @@ mod loggers;
 pub(crate) mod metrics;
 mod outgoing;
 mod parallel;
+mod pinned_directory;
 pub(crate) mod polled;
 #[cfg(test)]
 pub(crate) mod simulation;

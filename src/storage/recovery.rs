@@ -86,7 +86,6 @@ use crate::types::{Offset, TopicPartition};
 use directory::{Directory, Files};
 use scan::{ActiveSegment, CheckedSegment, ScanRules};
 use state::LogPart;
-use std::fs::File;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -446,7 +445,7 @@ impl Recovery<'_> {
 
     fn set_length(&self, segment: &Segment, length: u64) -> Result<(), Error> {
         let path = segment.path(self.directory.path, segment::LOG);
-        let file = File::options().write(true).open(&path).map_err(Error::io("open", &path))?;
+        let file = self.directory.disk.open(&path).map_err(Error::io("open", &path))?;
         let cut = self.directory.disk.set_length(&file, length);
         // Sync the cut: old bytes must not come back among new batches. The checksum would not detect that in the leader epoch.
         cut.and_then(|()| self.directory.disk.sync_data(&file)).map_err(Error::io("cut", &path))?;

@@ -9,7 +9,6 @@
 use crate::runtime::Disk;
 use crate::storage::Error;
 use crate::storage::directory::disk_reserve::DiskReserve;
-use std::fs::File;
 use std::path::{Path, PathBuf};
 use tracing::{debug, warn};
 
@@ -43,7 +42,7 @@ impl StartupReserve {
         let free_bytes = self.disk.space(directory).map_or(u64::MAX, |space| space.free_bytes);
         if self.bytes > 0 && free_bytes < PART_BYTES {
             self.bytes = self.bytes.saturating_sub(PART_BYTES);
-            let file = File::options().write(true).open(&self.path);
+            let file = self.disk.open(&self.path);
             file.and_then(|file| self.disk.set_length(&file, self.bytes)).map_err(Error::io("cut", &self.path))?;
             warn!(free_bytes, left_bytes = self.bytes, "disk full; using a part of the startup reserve");
         }
@@ -55,7 +54,7 @@ impl StartupReserve {
         if self.is_refused || self.bytes >= RESERVE_BYTES || disk_reserve.free_bytes() < 2 * RESERVE_BYTES {
             return;
         }
-        let file = File::options().write(true).open(&self.path).or_else(|_| self.disk.create(&self.path));
+        let file = self.disk.open(&self.path).or_else(|_| self.disk.create(&self.path));
         match file.and_then(|file| self.disk.allocate(&file, self.bytes, RESERVE_BYTES)) {
             Ok(()) => self.bytes = RESERVE_BYTES,
             Err(error) => {

@@ -214,7 +214,7 @@ impl<'a> Appender<'a> {
     #[cold]
     fn open_for_writing(&mut self) -> Result<Arc<File>, Error> {
         let path = self.state.active.path(&self.log.directory(), segment::LOG);
-        let file = self.log.shared.own_files.open(|| File::options().read(true).write(true).open(&path));
+        let file = self.log.shared.own_files.open(|| self.log.shared.disk.open(&path));
         let file = Arc::new(file.map_err(Error::io("open", &path))?);
         self.log.shared.own_files.set(&self.state.active, file.clone());
         match &mut self.state.writer {

@@ -77,7 +77,7 @@ impl Cut {
             checkpoint::sync_directory(disk, &directory)?;
         }
         let path = segment::file_path(&directory, self.segment, segment::LOG);
-        let file = File::options().write(true).open(&path).map_err(Error::io("open", &path))?;
+        let file = disk.open(&path).map_err(Error::io("open", &path))?;
         write_zeros(disk, &file, &self.bytes).map_err(Error::io("write", &path))?;
         disk.sync_data(&file).map_err(Error::io("sync", &path))
     }

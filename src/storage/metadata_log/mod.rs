@@ -175,7 +175,7 @@ impl StoredMetadata {
         let active = match segments.last() {
             Some(base) => {
                 let path = segment::file_path(&directory, *base, segment::LOG);
-                let active = File::options().read(true).write(true).open(&path).map_err(Error::io("open", &path))?;
+                let active = disk.open(&path).map_err(Error::io("open", &path))?;
                 if valid_bytes < file_bytes {
                     let bytes = file_bytes - valid_bytes;
                     warn!(path = %path.display(), bytes, "cut off an incomplete batch of the metadata log");
@@ -287,7 +287,7 @@ impl MetadataLog {
             }
             let base = *log.segments.last().expect("a log has a segment");
             let path = segment::file_path(&log.directory, base, segment::LOG);
-            log.active = File::options().read(true).write(true).open(&path)?;
+            log.active = log.disk.open(&path)?;
             let (bytes, mut at) = (fs::read(&path)?, 0);
             while let Ok(batch) = BatchView::parse(&bytes[at..])
                 && batch.info().base_offset < to.offset

@@ -14,7 +14,7 @@ use crate::storage::log::segment_list::SegmentList;
 use crate::storage::{Error, checkpoint, segment};
 use crate::types::{Offset, ProducerId};
 use parking_lot::RwLockReadGuard;
-use std::fs::{self, File};
+use std::fs;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -145,7 +145,7 @@ impl AbortedTransactions {
                 durability.record_new_file();
                 disk.create(index)
             }
-            _ => File::options().write(true).open(index),
+            _ => disk.open(index),
         };
         let written = file.and_then(|file| disk.write_at(&file, &transaction.encode(), length));
         match written.map_err(Error::io("write", index)) {

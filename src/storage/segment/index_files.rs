@@ -8,7 +8,6 @@ use crate::storage::segment::index::{
 };
 use crate::storage::{Error, checkpoint};
 use crate::types::{Offset, TimestampMs};
-use std::fs::File;
 use std::io;
 use std::path::Path;
 use tracing::warn;
@@ -183,7 +182,7 @@ fn time_bytes(entries: &[TimeEntry]) -> Vec<u8> {
 }
 
 fn write_at(disk: &Disk, path: &Path, bytes: &[u8], position: u64) -> Result<(), Error> {
-    let file = match File::options().write(true).open(path) {
+    let file = match disk.open(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => disk.create(path),
         other => other,
     };
@@ -196,7 +195,7 @@ fn cut(disk: &Disk, path: &Path, length: u64) -> Result<(), Error> {
         Ok(found) if found.len() == length => Ok(()),
         Err(error) => Err(Error::io("inspect", path)(error)),
         Ok(_) => {
-            let file = File::options().write(true).open(path);
+            let file = disk.open(path);
             file.and_then(|file| disk.set_length(&file, length)).map_err(Error::io("cut", path))
         }
     }

@@ -15,6 +15,7 @@ use tempfile::TempDir;
 use super::{entries_of, files_in, logical_bytes, refusal, simulate_machine_crash, wait_until};
 use crate::support::batch::Batch;
 use crate::support::broker::Broker;
+use crate::support::files::directory::contents;
 use crate::support::mark_as_original;
 use crate::support::random::Random;
 use crate::support::raw::Client;
@@ -329,6 +330,26 @@ fn a_data_directory_in_use_is_rejected_and_its_broker_continues() {
     let output = refusal(&broker.data(), &[]);
     assert!(output.contains("is in use by another process"), "{output}");
     requests::produce_at(&mut client, &topic, 0, Batch::of(&["still here"]).build(), 0);
+}
+
+#[test]
+fn a_directory_that_takes_the_place_of_a_running_brokers_stays_unchanged() {
+    let create = |broker: &Broker| Topic::create_named(&mut broker.client(), requests::topic_name("t"), 1, &[]);
+    let mut other = Broker::start_ours(&[]);
+    requests::produce_at(&mut other.client(), &create(&other), 0, batch(0).build(), 0);
+    other.stop();
+    let mut broker = Broker::start_ours(&[]);
+    let topic = create(&broker);
+    // As if a volume were mounted late.
+    fs::rename(broker.data(), broker.directory().join("hidden")).unwrap();
+    fs::rename(other.data(), broker.data()).unwrap();
+    let before = contents(&broker.data());
+    let refused = requests::produce(&mut broker.client(), 9, &topic, 0, Batch::of(&["new"]).build());
+    assert_eq!(refused.error_code, ResponseError::KafkaStorageError.code());
+    requests::delete_topics(&mut broker.client(), "t");
+    broker.stop();
+    assert!(contents(&broker.data()) == before);
+    assert!(broker.log().contains("was replaced while the broker ran"), "{}", broker.log());
 }
 
 #[test]
