@@ -23,7 +23,7 @@ RUN cd /opt/kafka/bin && ln -s kafka-storage kafka-storage.sh && ln -s /etc/kafk
 ENV PATH=$PATH:/opt/kafka/bin
 # A new volume gets the owner of the directory at which it is mounted. These are the usual ones of other images.
 # OpenShift runs containers as another user in group 0.
-RUN set -- /var/lib/kafka/data /var/lib/kafka/metadata /bitnami/kafka/data /tmp/kafka-logs \
+RUN set -- /var/lib/kafka/data /var/lib/kafka/metadata /var/lib/klamm /bitnami/kafka/data /tmp/kafka-logs \
     /tmp/kraft-combined-logs /tmp/kraft-broker-logs /tmp/kraft-controller-logs && mkdir -p "$@" && chown klamm "$@" \
     && chmod g+w "$@"
 

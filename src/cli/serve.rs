@@ -115,7 +115,10 @@ pub(super) fn run(arguments: &Arguments, started: Instant) -> ExitCode {
     if let Some(warning) = super::owner::root_warning(&config.data_dir) {
         warn!("{warning}");
     }
-    warn_if_nested(&config.data_dir);
+    if let Some(other) = nested_directory(&config) {
+        let path = printable(other.display());
+        warn!(%path, "found another data directory, whose records are not served; to serve them, set log.dirs to this path");
+    }
     raise_descriptor_limit();
     let is_member = config.cluster.is_some() || config.controller.is_some();
     let spare = if is_member { SpareThreads::OF_CLUSTER_NODE } else { SpareThreads::default() };
@@ -137,15 +140,17 @@ fn print_directories(config: &BrokerConfig) {
     }
 }
 
-/// A broker that starts in its data directory without naming it gets a new one inside, and seems to have lost its records.
-fn warn_if_nested(data_dir: &Path) {
-    let Ok(path) = std::path::absolute(data_dir) else { return };
-    if path.parent().is_some_and(|outer| outer.join("meta.properties").exists()) {
-        warn!(
-            path = %printable(path.display()),
-            "the data directory is inside another one; to serve the records of the outer one, set log.dirs to it"
-        );
+/// Another data directory that contains the broker's, or is inside it. After a change of settings, that one may have the records.
+fn nested_directory(config: &BrokerConfig) -> Option<PathBuf> {
+    let own = std::path::absolute(&config.data_dir).ok()?;
+    let metadata = config.metadata_dir.as_ref().and_then(|path| std::path::absolute(path).ok());
+    let has_data = |path: &Path| path.join("meta.properties").exists();
+    let mut others = vec![own.parent()?.to_owned(), own.join("klamm-data")];
+    // A directory that is in use can have too many partitions for this search.
+    if !has_data(&own) {
+        others.extend(own.read_dir().into_iter().flatten().flatten().map(|entry| entry.path()));
     }
+    others.into_iter().find(|other| has_data(other) && Some(other) != metadata.as_ref())
 }
 
 /// Why the broker did not start, or stopped.

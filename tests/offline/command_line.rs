@@ -71,11 +71,14 @@ fn an_empty_secret_for_the_console_causes_a_warning() {
 }
 
 #[test]
-fn a_data_directory_inside_another_one_causes_a_warning() {
-    let folder = tempfile::tempdir().unwrap();
-    std::fs::write(folder.path().join("meta.properties"), "").unwrap();
-    let broker = Broker::start_in(folder, &[]);
-    wait_until("the broker warns", || broker.log().contains("the data directory is inside another one"));
+fn nested_data_directories_cause_a_warning() {
+    for other in ["", "data/monday"] {
+        let folder = tempfile::tempdir().unwrap();
+        std::fs::create_dir_all(folder.path().join(other)).unwrap();
+        std::fs::write(folder.path().join(other).join("meta.properties"), "").unwrap();
+        let broker = Broker::start_in(folder, &[]);
+        wait_until("the broker warns", || broker.log().contains("found another data directory"));
+    }
 }
 
 #[test]

@@ -115,6 +115,7 @@ fn a_container_stores_its_data_in_the_mounted_volume_or_warns() {
         ("/bitnami/kafka", "/bitnami/kafka/data"),
         ("/bitnami", "/bitnami/kafka/data"),
         ("/tmp/kafka-logs", "/tmp/kafka-logs"),
+        ("/var/lib/klamm", "/var/lib/klamm"),
         ("/bitnami/kafka/config", OWN),
         ("/tmp", OWN),
         ("/tmp/kafka-logs:tmpfs", OWN),
