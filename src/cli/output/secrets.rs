@@ -30,7 +30,8 @@ const SEARCHED_BYTES_MIN: usize = 4;
 
 static CREDENTIALS_IN_URL: LazyLock<Regex> = LazyLock::new(|| expression(r#"://([^\s"]+)@"#));
 static QUERY_IN_URL: LazyLock<Regex> = LazyLock::new(|| expression(r#"(://[^\s"?]*\?)([^\s"]+)"#));
-static OPTION_OF_LOGIN_MODULE: LazyLock<Regex> = LazyLock::new(|| expression(r#"([^\s=]+)\s*=\s*"([^"]*)""#));
+static OPTION_OF_LOGIN_MODULE: LazyLock<Regex> =
+    LazyLock::new(|| expression(r#"([^\s=]+)\s*=\s*("[^"]*"|'[^']*'|[^\s;"']+)"#));
 /// An assignment in a login module, an HTTP credential, or a private key.
 static SECRET_IN_TEXT: LazyLock<Regex> = LazyLock::new(|| {
     let assignment = r#"((?:password|secret|token|user_[\w.@-]+)\s*=\s*)(?:"[^"\n]*"|'[^'\n]*'|[^\s"']+)"#;
@@ -77,8 +78,10 @@ impl Secrets {
         if value.is_empty() || is_public(name) {
             return value.to_owned();
         }
-        let options = OPTION_OF_LOGIN_MODULE.captures_iter(value).filter(|option| &option[1] != "username");
-        self.0.extend(options.map(|option| option[2].to_owned()));
+        let options = OPTION_OF_LOGIN_MODULE
+            .captures_iter(value)
+            .filter(|option| &option[1] != "username" && !matches!(&option[2], "true" | "false"));
+        self.0.extend(options.map(|option| option[2].trim_matches(['"', '\'']).to_owned()));
         if is_secret(name) && !name.ends_with(".ms") && !name.ends_with(".enable") {
             self.0.extend(value.split_once(':').map(|(_, password)| password.to_owned()));
             self.0.push(value.to_owned());
@@ -143,9 +146,14 @@ mod tests {
     #[test]
     fn secrets_in_logs_are_found_by_name_by_value_and_by_shape() {
         let mut secrets = Secrets::default();
-        secrets.hide("sasl.jaas.config", r#"M required username="alice" user_ada="admin";"#);
+        secrets.hide(
+            "sasl.jaas.config",
+            r#"M required username="alice" user_ada="admin" user_b='open up' user_c=sesame;"#,
+        );
         for (line, expected) in [
             ("admin listener started", HIDDEN_LINE),
+            ("saw open up", HIDDEN_LINE),
+            ("saw sesame", HIDDEN_LINE),
             ("alice set retention.ms=1 topic=a", "alice set retention.ms=1 topic=a"),
             ("https://u:p/,@w@host/?apikey=x a", "https://(hidden)@host/?(hidden) a"),
             ("a -----BEGIN PRIVATE KEY-----\nMII\n-----END PRIVATE KEY----- c", "a (hidden) c"),
