@@ -39,7 +39,7 @@ Both checks work only while the failed record can be read from the original topi
 add -X isolation.level=read_uncommitted.
 
 CONDITION has the same syntax as in `klamm consume`, but keys and values are not decoded with a schema.
-It can also test the headers of the dead letter, as in header.__dlq.errors.group=billing.
+A condition on a header tests the dead letter's own headers, as in header.__dlq.errors.group=billing.
 
 The command stores its progress in the committed offsets of the group klamm-redrive. Later runs leave out
 the dead letters that were already sent, even if you change --where. On Klamm, these offsets do not expire;

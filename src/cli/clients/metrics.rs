@@ -19,7 +19,7 @@ pub(in crate::cli) enum Command {
     /// Ask clients to send their latency, errors, retries and time between polls.
     #[command(
         after_help = "The console shows the figures under Clients, and /metrics has them too. Clients that started
-before the first subscription send metrics only after their next restart.
+before the first subscription may not send metrics until you restart them.
 
 Examples:
   klamm client subscribe

@@ -72,7 +72,8 @@ partition and offset, and exits with 1.
 
 If a partition has no leader at the start, the command reports it and reads the others. By default, it
 starts reading that partition once a leader is elected. With --exit, --until or --last, it leaves the
-partition out and exits with 1. If the other partitions supply --count records, the exit code is 0.
+partition out and exits with 1. However, it exits with 0 if the other partitions have enough records to
+reach --count.
 
 Examples:
   klamm consume orders  # all records, then new ones as they arrive

@@ -25,8 +25,9 @@ pub(super) enum Command {
     /// Show the members of a group, their partitions and their lag.
     #[command(
         after_help = "For a share group, the command also shows how many records are in flight or waiting, and what holds
-up the oldest unfinished record. Only Klamm's brokers report this. The partition's leader counts
-redeliveries and dead letters in memory, so a restart or a change of leader resets these counts."
+up the oldest unfinished record. Only Klamm's brokers report this.
+The output includes counts of redeliveries and dead letters. The partition's leader keeps them in
+memory, so a restart or a change of leader resets them."
     )]
     #[command(visible_alias = "show", aliases = ["info", "get"])]
     Describe {

@@ -45,7 +45,7 @@ const SHOWN_CHARACTERS: usize = 80;
 partition, as in the Java clients.
 
 With --json, a line is an object such as {\"key\": \"a\", \"value\": \"b\"}. The output of
-`klamm consume -J` and `kcat -J` is accepted, too.
+`klamm consume -J` is accepted, too, as is that of `kcat -J` for records in UTF-8.
 
 After a temporary error, such as a missing leader, the command retries a write for up to five minutes
 (`-X delivery.timeout.ms=…`). Records keep their order within a partition. Retries create no

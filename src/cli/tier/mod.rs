@@ -32,7 +32,7 @@ pub(super) enum Command {
         #[command(flatten)]
         confirmation: Confirmation,
     },
-    /// Check a bucket against its manifests, without a broker; exit with 1 if it is damaged.
+    /// Check a bucket against its manifests, without a broker; exit with 1 if the check finds damage.
     Verify {
         /// URL of the bucket, such as s3://bucket/prefix.
         url: String,

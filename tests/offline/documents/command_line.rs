@@ -91,10 +91,10 @@ Ambiguous units are rejected: `M` in a time (minutes or months), and `b` in a ra
 | `$.total > 100`, `$.customer.name == Ada` | the comparison is true for a node that the JSONPath finds |
 
 * `id=7` matches both the number 7 and the text 7; `id=\"7\"` matches only the text. `total > 399` matches both `500` and `\"500\"`.
-* A condition that starts with `$` does not convert text to a number: `$.total > 399` matches `500`, but not `\"500\"`. To match both, put it
-  in parentheses: `($.total > 399)`.
-* To compare a JSON field with text that contains `and`, `or` or an operator, quote the text: `title=\"War and Peace\"`. There are no escape
-  sequences.
+* If a condition starts with a JSONPath and `==`, `!=`, `<`, `<=`, `>` or `>=`, text is not converted to a number: `$.total > 399` matches
+  `500`, but not `\"500\"`. To match both, put it in parentheses: `($.total > 399)`.
+* To compare a JSON field with text that contains `and`, `or` or an operator, quote the text: `title=\"War and Peace\"`. In a condition
+  without a JSONPath, quoted text has no escape sequences.
 * A comparison with a missing JSON field is false, even with `!=`. If no record has the field, `consume` and the web console report that,
   and suggest a similar name if they find one.
 * Inside a JSONPath filter (`[?…]`), RFC 9535 applies: `@.total != 1` is true if `total` is missing. The missing field is not reported.
@@ -109,9 +109,9 @@ Without parentheses, everything after `key=` or `$.total >` counts as one value.
 In a decoded Avro record, the value of a union can be wrapped in an object that names its branch. Conditions ignore this wrapper, so
 `$.email` also finds the field in `{\"Updated\": {\"email\": …}}`.
 
-Integers of up to 64 bits are compared exactly, even if you write them with `.0`. Other numbers are compared as doubles. Write large
-integers without an exponent: `id=9.007199254740993e15` is refused, because rounding would make it match another ID. A comparison of a JSON
-field with an integer beyond 64 bits is refused too.
+Integers of up to 64 bits are compared exactly, even if you write them with `.0` in the condition. Other numbers are compared as doubles.
+Write large integers without an exponent: `id=9.007199254740993e15` is refused, because rounding would make it match another ID. A
+comparison of a JSON field with an integer beyond 64 bits is refused too.
 
 In the JSONPath functions `match()` and `search()`, the regular expression must be a constant. Conditions also have
 [limits](../operations/security.md#limits-for-text-from-users).
@@ -202,8 +202,8 @@ A timestamp in the input can have an offset such as `+02:00`, unless it is a loc
 
 * Data that cannot be decoded with its schema is printed undecoded. With a registry, `consume` warns once per schema, for up to ten schemas.
   The warning contains `is not decoded`.
-* Avro and Protobuf data also stays undecoded if it is nested deeper than 64 levels, or if its JSON would be too large. The limit is 256
-  times the size of the data, but at least 64 KiB and at most 32 MiB.
+* Avro and Protobuf data also stays undecoded if it is nested deeper than 64 levels, or if its JSON would be too large. The size limit for
+  the JSON is 256 times the size of the data, but at least 64 KiB and at most 32 MiB.
 * If the registry does not respond within 5 seconds, the command exits with 1. After the HTTP status 429 or 503, the command retries up to
   three times.
 * If the registry denies access to a schema (403), `consume` continues and prints the records of that schema undecoded.
@@ -218,13 +218,15 @@ klamm consume payments --schema-file shop/payment.proto --message Refund --where
 ```
 
 With a schema file, `produce` writes plain Avro or Protobuf without a schema ID, so Confluent's deserializers cannot read the records.
-`consume` reads records with or without an ID, and ignores the ID. An Avro file must be the schema that the records were written with, and
-define all its types. Protobuf imports are looked up in the file's directory and those above it.
+`consume` first tries to decode the whole key or value. If that fails and the data starts with a schema ID, it skips the ID and tries again.
+An Avro file must be the schema that the records were written with, and define all its types. Protobuf imports are looked up in the file's
+directory and those above it.
 
 ### Edit decoded records and write them back
 
-In `consume -J | produce -J --schema`, a value that you do not edit keeps its exact bytes, provided that `--schema` selects the schema ID in
-the value's prefix. JSON alone cannot always preserve the bytes, so `consume -J` adds the fields below. Those for keys start with `key_`.
+In `consume -J | produce -J --schema`, a decoded value that you do not edit keeps its exact bytes, provided that you omit `--message` and
+that `--schema` selects the schema ID in the value's prefix. JSON alone cannot always preserve the bytes, so `consume -J` adds the fields
+below. Those for keys start with `key_`.
 
 | field | is added | `produce -J` |
 |---|---|---|
@@ -296,8 +298,8 @@ tail -f log | klamm produce logs -z zstd
 | `headers_base64` | Like `headers`, with names and values in base64. `consume` adds it if a header is not UTF-8. `produce` requires names in UTF-8. If a line also has `headers`, the two must agree. |
 
 `produce -J` also accepts the [fields for schemas](#edit-decoded-records-and-write-them-back). It ignores `topic`, `partition`, `offset`,
-`tstype` and `broker`, so it can read the output of `klamm consume -J` and `kcat -J`. An unknown field is an error. At an invalid line, the
-command writes the records before it, prints the number of the line, and exits with 2.
+`tstype` and `broker`, so it can read the output of `klamm consume -J`, and that of `kcat -J` for records in UTF-8. An unknown field is an
+error. At an invalid line, the command writes the records before it, prints the number of the line, and exits with 2.
 ";
 
 /// The text of `docs/reference/cli.md`.

@@ -21,20 +21,21 @@ const START: &str = "\
 3. environment variables
 4. the command line
 
-[config/klamm.toml](../../config/klamm.toml) shows Klamm's own keys, and [config/minimal.toml](../../config/minimal.toml) is the
-smallest useful file. The keys of mirrors are in [mirrors.md](mirrors.md). `klamm config check FILE` lists the errors in a file with their
+[config/klamm.toml](../../config/klamm.toml) shows Klamm's own keys, and [config/minimal.toml](../../config/minimal.toml) is the smallest
+useful file. The keys of mirrors are in [mirrors.md](mirrors.md). `klamm config check FILE` lists the errors in a file, most of them with
 line numbers.
 
 An unknown name in a TOML file or on the command line prevents the start. So does a conflict between Klamm's key and Kafka's name within one
-source, such as `partitions = 3` in `[topics]` and `num.partitions` set to 6 in `[kafka]`.
+source, such as `partitions = 3` in `[topics]` and `num.partitions` set to 6 in `[kafka]`. A mirror's client settings are checked later:
+with an unknown name there, the broker starts, but the mirror cannot connect.
 
 ### server.properties
 
 `--config` also accepts Kafka's `server.properties`: a file with `.properties` in its name and no sections, in UTF-8 or Latin-1. Unknown
 names are ignored with a warning.
 
-`klamm config import FILE` converts such a file to TOML. It comments out the lines that the broker would ignore with a warning, such as
-unknown names and [settings without effect](#settings-without-effect).
+`klamm config import FILE` converts such a file to TOML. It comments out unknown names, and the
+[settings without effect](#settings-without-effect) that would cause a warning.
 
 ### Environment variables
 
@@ -63,8 +64,8 @@ a section with its own name in lower case, such as `internal.KafkaServer` for th
 ### Secrets
 
 A text value in the file, in a `KAFKA_` variable or in `--override` can refer to a secret that is stored elsewhere. References do not work
-in `KLAMM_` variables, or in Klamm's own keys for sizes and durations. In a mirror's section, they work only in `brokers` and the client
-settings.
+in `KLAMM_` variables, in a listener's `name`, in `partition_metrics` or `compressed_batches`, or in Klamm's own keys for numbers, sizes and
+durations. In a mirror's section, they work only in `brokers` and the client settings.
 
 | reference | value |
 |---|---|
@@ -72,7 +73,8 @@ settings.
 | `${file:PATH:KEY}` | a value in a properties file |
 | `${directory:PATH:FILE}` | the content of a file, such as a mounted secret |
 
-If a password's reference cannot be resolved, the broker does not start.
+If a reference in one of the broker's own passwords cannot be resolved, the broker does not start. If the password is a mirror's, the broker
+starts, and the mirror logs a warning and retries.
 
 Unlike in Kafka, these three providers work without `config.providers`. You can still use Kafka's provider settings to define a provider
 under a different name, or to restrict the paths and variables that it reads. Provider settings do not affect references in keys that exist
@@ -150,7 +152,7 @@ const BROKER_START: &str = "
 ## Broker settings
 
 Use Kafka's names in `[kafka]`, in environment variables and with `--override NAME=VALUE`. Types and defaults are those of Kafka 4.3, unless
-the table above or a description says otherwise. The table also has a few settings that Kafka 4.3 lacks.
+the table above or a description says otherwise. The table below includes a few settings that Kafka 4.3 lacks.
 
 In the column *changes*, *all brokers* marks the settings that can change at run time, either for all brokers or for one. Use
 AlterConfigs or IncrementalAlterConfigs for changes at run time, for instance with `klamm config set`. Such changes survive restarts and
