@@ -71,6 +71,16 @@ fn an_empty_secret_for_the_console_causes_a_warning() {
 }
 
 #[test]
+fn recover_needs_no_certificate_for_the_console() {
+    let mut broker = Broker::start_ours(&[]);
+    broker.stop();
+    let mut recover = Command::new(env!("CARGO_BIN_EXE_klamm"));
+    recover.args(["cluster", "recover", "--data-dir"]).arg(broker.data()).env("KLAMM_ADMIN_TLS", "true");
+    let output = recover.output().unwrap();
+    assert!(output.status.success(), "{}", errors(&output));
+}
+
+#[test]
 fn nested_data_directories_cause_a_warning() {
     for other in ["", "data/monday"] {
         let folder = tempfile::tempdir().unwrap();

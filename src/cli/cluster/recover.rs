@@ -36,7 +36,10 @@ pub(crate) struct Arguments {
 
 pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     let flags = Flags { data_dir: arguments.data_dir.clone(), ..Flags::default() };
-    let config = BrokerConfig::load_in(&Environment::from_process(), arguments.config.as_deref(), &flags);
+    let mut environment = Environment::from_process();
+    // The chart's pods set this variable, but name the certificate only in the broker's own settings.
+    environment.override_native("KLAMM_ADMIN_TLS", "false");
+    let config = BrokerConfig::load_in(&environment, arguments.config.as_deref(), &flags);
     let config = config.map_err(|error| usage(error.to_string()))?;
     let path = &config.data_dir;
     let metadata_dir = config.metadata_folder();
