@@ -64,7 +64,10 @@ pub(in crate::storage) fn directories(directory: &Path) -> Result<Vec<String>, E
     let mut names = Vec::new();
     for entry in fs::read_dir(directory).map_err(Error::io("list", directory))? {
         let entry = entry.map_err(Error::io("list", directory))?;
-        if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
+        // An operator may have moved a partition to another disk, and left a link.
+        let is_partition =
+            || entry.file_name().to_str().and_then(parse_directory_name).is_some() && entry.path().is_dir();
+        if entry.file_type().is_ok_and(|kind| kind.is_dir() || (kind.is_symlink() && is_partition())) {
             names.extend(entry.file_name().into_string());
         }
     }

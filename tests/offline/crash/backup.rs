@@ -157,6 +157,26 @@ fn a_backup_of_a_running_broker_has_everything_acknowledged_and_is_recognized() 
 }
 
 #[test]
+fn a_backup_contains_a_partition_behind_a_symbolic_link() {
+    let mut broker = Broker::start_ours(&[]);
+    let topic = Topic::create(&mut broker.client(), 1, &[]);
+    broker.stop();
+    let link = broker.data().join(format!("{}-0", topic.name.as_str()));
+    let moved = broker.directory().join("moved");
+    fs::rename(&link, &moved).unwrap();
+    std::os::unix::fs::symlink(&moved, &link).unwrap();
+    broker.start_again(&[]);
+    requests::produce_at(&mut broker.client(), &topic, 0, Batch::of(&["kept"]).build(), 0);
+    let directory = tempfile::tempdir().unwrap();
+    let output =
+        broker::program().arg("backup").arg(broker.data()).arg(directory.path().join("data")).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    fs::remove_dir_all(moved).unwrap();
+    let restored = Broker::start_in(directory, &[]);
+    assert_eq!(requests::values(&requests::fetch(&mut restored.client(), 12, &topic, 0, 0)), ["kept"]);
+}
+
+#[test]
 fn a_broker_refuses_a_backup_that_failed_in_its_last_steps() {
     let mut broker = Broker::start_ours(&[]);
     Topic::create(&mut Client::connect(broker.address()), 1, &[]);
