@@ -10,7 +10,7 @@ use crate::runtime::Disk;
 use crate::system::FileStatus;
 use crate::types::TopicId;
 use serde::{Deserialize, Serialize};
-use std::fs::{self, File};
+use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
@@ -57,7 +57,7 @@ impl Lease {
     pub(super) fn write(&self, disk: &Disk, directory: &Path) -> io::Result<()> {
         let path = directory.join(FILE_NAME);
         let is_new = !path.try_exists()?;
-        let file = if is_new { disk.create(&path)? } else { File::options().read(true).write(true).open(&path)? };
+        let file = if is_new { disk.create(&path)? } else { disk.open(&path)? };
         let mut bytes = serde_json::to_vec(&Stored { inode: FileStatus::of(&file)?.number, lease: self.clone() })?;
         bytes.resize(FILE_BYTES.max(file.metadata()?.len() as usize), b' ');
         disk.write_at(&file, &bytes, 0)?;
