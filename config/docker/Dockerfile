@@ -22,10 +22,10 @@ RUN cd /opt/kafka/bin && ln -s kafka-storage kafka-storage.sh && ln -s /etc/kafk
     && ln -s kafka-server-start kafka-server-start.sh
 ENV PATH=$PATH:/opt/kafka/bin
 # A new volume gets the owner of the directory at which it is mounted. These are the usual ones of other images.
-# OpenShift runs containers as another user in group 0.
+# OpenShift runs containers as another user in group 0. Below /tmp, any user could have created the directories.
 RUN set -- /var/lib/kafka/data /var/lib/kafka/metadata /var/lib/klamm /bitnami/kafka/data /tmp/kafka-logs \
     /tmp/kraft-combined-logs /tmp/kraft-broker-logs /tmp/kraft-controller-logs && mkdir -p "$@" && chown klamm "$@" \
-    && chmod g+w "$@"
+    && chmod g+w "$@" && chmod 1777 /tmp/*-logs
 
 # A number, so that Kubernetes can tell that it is not root.
 USER 1000

@@ -145,7 +145,8 @@ fn nested_directory(config: &BrokerConfig) -> Option<PathBuf> {
     let own = std::path::absolute(&config.data_dir).ok()?;
     let metadata = config.metadata_dir.as_ref().and_then(|path| std::path::absolute(path).ok());
     let has_data = |path: &Path| path.join("meta.properties").exists();
-    let mut others = vec![own.parent()?.to_owned(), own.join("klamm-data")];
+    let mut others: Vec<_> = own.ancestors().skip(1).map(Path::to_owned).collect();
+    others.push(own.join("klamm-data"));
     // A directory that is in use can have too many partitions for this search.
     if !has_data(&own) {
         others.extend(own.read_dir().into_iter().flatten().flatten().map(|entry| entry.path()));

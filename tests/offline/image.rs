@@ -83,14 +83,15 @@ fn a_container_listens_on_the_advertised_ports_unless_it_has_a_mounted_configura
 }
 
 /// Runs a script of the image with these mount points, and a stand-in for `klamm` that prints its arguments and its data directory. Returns
-/// that line and the warnings, with the image's paths. A mount point can end in `:TYPE`.
+/// that line and the warnings, with the image's paths. A mount point can end in `:TYPE` or `:anonymous`.
 fn run_with_mounts(root: &Path, words: &[&str], mounts: &[&str], variables: &[(&str, &str)]) -> (String, String) {
     let query = format!("[ \"$2\" != --print-directories ] || exec '{}' \"$@\"", env!("CARGO_BIN_EXE_klamm"));
     write_script(root.join("klamm").to_str().unwrap(), &format!("#!/bin/sh\n{query}\necho \"$* $KAFKA_LOG_DIRS\""));
     let points = std::iter::once("/".to_owned()).chain(mounts.iter().map(|point| within(root, point)));
     let line = |point: String| {
         let (path, kind) = point.split_once(':').unwrap_or((&point, "ext4"));
-        format!("1 1 8:1 / {} rw - {kind} none rw\n", path.replace(' ', r"\040"))
+        let source = if kind == "anonymous" { format!("/volumes/{}/_data", "a".repeat(64)) } else { "/".into() };
+        format!("1 1 8:1 {source} {} rw - {kind} none rw\n", path.replace(' ', r"\040"))
     };
     let table: String = points.map(line).collect();
     std::fs::create_dir_all(root.join("proc/self")).unwrap();
@@ -107,8 +108,12 @@ fn a_container_stores_its_data_in_the_mounted_volume_or_warns() {
     const OWN: &str = "/var/lib/kafka/data";
     let root = image_of(&["production"]);
     let run = |mounts: &[&str], variables: &[(&str, &str)]| {
-        let (output, warnings) =
-            run_with_mounts(root.path(), &["/etc/kafka/docker/run"], &[&[OWN], mounts].concat(), variables);
+        let (output, warnings) = run_with_mounts(
+            root.path(),
+            &["/etc/kafka/docker/run"],
+            &[&["/var/lib/kafka/data:anonymous"], mounts].concat(),
+            variables,
+        );
         (output.replace("serve ", ""), warnings)
     };
     for (mount, data) in [
@@ -117,11 +122,14 @@ fn a_container_stores_its_data_in_the_mounted_volume_or_warns() {
         ("/tmp/kafka-logs", "/tmp/kafka-logs"),
         ("/var/lib/klamm", "/var/lib/klamm"),
         ("/bitnami/kafka/config", OWN),
-        ("/tmp", OWN),
         ("/tmp/kafka-logs:tmpfs", OWN),
     ] {
         assert_eq!(run(&[mount], &[]), (data.into(), String::new()), "{mount}");
     }
+    assert!(run(&["/tmp"], &[]).1.contains("the volume at /tmp DOES NOT GET THE DATA"));
+    let beside_own = |other| run_with_mounts(root.path(), &["/etc/kafka/docker/run"], &[OWN, other], &[]);
+    assert_eq!(beside_own("/tmp"), (format!("serve {OWN}"), String::new()));
+    assert_eq!(beside_own("/tmp/kafka-logs:anonymous").0, format!("serve {OWN}"));
     for variable in ["KAFKA_CFG_LOG_DIRS", "KAFKA_METADATA_LOG_DIR"] {
         let (_, warnings) = run(&[], &[(variable, "/tmp/kraft-combined-logs")]);
         assert!(warnings.contains("/tmp/kraft-combined-logs is not in a volume"), "{warnings}");
@@ -134,6 +142,7 @@ fn a_container_stores_its_data_in_the_mounted_volume_or_warns() {
     let (data, warnings) = run(&["/bitnami/kafka"], &[]);
     assert_eq!(data, OWN, "existing data wins");
     assert!(warnings.contains("the volume at /bitnami/kafka DOES NOT GET THE DATA"), "{warnings}");
+    assert!(run(&["/tmp/kafka-logs"], &[]).1.contains("/tmp/kafka-logs has a broker's data"));
 }
 
 #[test]
