@@ -62,6 +62,9 @@ pub fn back_up(from: &Path, to: &Path, now: SystemTime) -> Result<Backup, Error>
     let meta = MetaProperties::read(&from.join(FILE_NAME))?;
     let meta = meta.filter(|meta| meta.formatted_by == FormattedBy::Us);
     let meta = meta.ok_or_else(|| refuse("the source is not a data directory of Klamm"))?;
+    if let Some(name) = broken_link(from) {
+        return Err(refuse(&format!("the directory of {name} is a link whose target is missing")));
+    }
     let disk = Disk::system();
     // If a directory does not exist yet, its nearest existing parent counts.
     let resolved = |path: &Path| path.ancestors().find_map(|path| path.canonicalize().ok()).unwrap_or_default();
@@ -110,6 +113,14 @@ pub fn back_up(from: &Path, to: &Path, now: SystemTime) -> Result<Backup, Error>
     let (cluster_id, node_id) = (meta.cluster_id.clone(), meta.node_id);
     meta.write(&disk, &to.join(FILE_NAME))?;
     Ok(Backup { cluster_id, node_id, partitions: count, bytes })
+}
+
+/// A partition whose directory is a link that leads nowhere, as when its disk is not mounted.
+fn broken_link(directory: &Path) -> Option<TopicPartition> {
+    let links =
+        fs::read_dir(directory).ok()?.flatten().filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_symlink()));
+    let mut broken = links.filter(|link| !link.path().exists());
+    broken.find_map(|link| partition_directory::parse_directory_name(link.file_name().to_str()?))
 }
 
 struct Copying<'a> {

@@ -172,6 +172,9 @@ fn a_backup_contains_a_partition_behind_a_symbolic_link() {
         broker::program().arg("backup").arg(broker.data()).arg(directory.path().join("data")).output().unwrap();
     assert!(output.status.success(), "{output:?}");
     fs::remove_dir_all(moved).unwrap();
+    let output =
+        broker::program().arg("backup").arg(broker.data()).arg(directory.path().join("next")).output().unwrap();
+    assert!(String::from_utf8_lossy(&output.stderr).contains("a link whose target is missing"), "{output:?}");
     let restored = Broker::start_in(directory, &[]);
     assert_eq!(requests::values(&requests::fetch(&mut restored.client(), 12, &topic, 0, 0)), ["kept"]);
 }
