@@ -121,12 +121,13 @@ fn a_container_stores_its_data_in_the_mounted_volume_or_warns() {
         ("/bitnami", "/bitnami/kafka/data"),
         ("/tmp/kafka-logs", "/tmp/kafka-logs"),
         ("/var/lib/klamm", "/var/lib/klamm"),
-        ("/bitnami/kafka/config", OWN),
-        ("/tmp/kafka-logs:tmpfs", OWN),
     ] {
         assert_eq!(run(&[mount], &[]), (data.into(), String::new()), "{mount}");
     }
-    assert!(run(&["/tmp"], &[]).1.contains("the volume at /tmp DOES NOT GET THE DATA"));
+    for mount in ["/tmp", "/bitnami/kafka/config", "/tmp/kafka-logs:tmpfs", "/tmp/kafka-logs:anonymous"] {
+        let (data, warnings) = run(&[mount], &[]);
+        assert!(data == OWN && warnings.contains("is in an anonymous volume"), "{mount}: {data} {warnings}");
+    }
     let beside_own = |other| run_with_mounts(root.path(), &["/etc/kafka/docker/run"], &[OWN, other], &[]);
     assert_eq!(beside_own("/tmp"), (format!("serve {OWN}"), String::new()));
     assert_eq!(beside_own("/tmp/kafka-logs:anonymous").0, format!("serve {OWN}"));
