@@ -3,7 +3,7 @@
 //! Invariants:
 //! * heartbeats do not depend on the disk. The broker finds the active controller by following the metadata log, which it must store. So
 //!   while the disk is in trouble, a heartbeat that gets no response also goes to all configured controllers;
-//! * the last active broker never asks to be fenced for its disk, because it may still serve consumers.
+//! * the last active broker never asks to be fenced for a stuck disk, because it may still serve consumers.
 
 use super::controllers::{ControllerChannel, ControllerUnavailable};
 use super::{DiskReport, IsrExit, MembershipConfig};

@@ -237,8 +237,9 @@ below. Those for keys start with `key_`.
 **If you remove private data from the output of `consume -J`, remove `value_original_base64` and `key_original_base64` too:** they contain
 the whole original value and key.
 
-`--schema` selects one schema for all records. `produce` converts records with another `value_schema_id` to that schema, and warns once. The
-warning contains `converts records of schema`. To copy a topic with several schemas unchanged, use `consume -J --raw | produce -J`.
+`--schema` selects one schema for all records. If a record has a different `value_schema_id`, `produce` converts the record to the selected
+schema. The first conversion causes a warning that contains `converts records of schema`. To copy a topic with several schemas unchanged,
+use `consume -J --raw | produce -J`.
 
 When `produce` encodes JSON, it rounds floats and doubles, and truncates Avro timestamps to the precision of their fields. It refuses other
 numbers that do not fit, and Protobuf messages that lack a required field.

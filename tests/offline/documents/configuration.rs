@@ -63,9 +63,12 @@ a section with its own name in lower case, such as `internal.KafkaServer` for th
 
 ### Secrets
 
-A text value in the file, in a `KAFKA_` variable or in `--override` can refer to a secret that is stored elsewhere. References do not work
-in `KLAMM_` variables, in a listener's `name`, in `partition_metrics` or `compressed_batches`, or in Klamm's own keys for numbers, sizes and
-durations. In a mirror's section, they work only in `brokers` and the client settings.
+A text value in the file, in a `KAFKA_` variable or in `--override` can refer to a secret that is stored elsewhere. The limits are:
+
+* References do not work in `KLAMM_` variables.
+* In Klamm's own keys, they cannot stand for a number, size, duration, Boolean, fixed choice such as `\"strict\"`, or a listener's name.
+* If a listener's `advertised` contains a reference, the address needs a port, as in `\"${env:HOST}:9092\"`.
+* In a mirror's section, references work only in `brokers` and the client settings.
 
 | reference | value |
 |---|---|
