@@ -28,7 +28,7 @@ These commands work with clusters of Klamm and of Apache Kafka: `topic`, `produc
 ";
 
 const SHARED: &str = "
-`produce` and `debug` have no `-o`. After `consume`, `-o` is the position to start at, and `-J` prints JSON.
+`produce` and `debug` have no `-o`. When written after `consume`, `-o` is the position to start at, and `-J` prints JSON.
 
 An address can start with a security protocol, as in `-b SASL_SSL://kafka.example.com:9093`. The setting `security.protocol`
 overrides this prefix, with one exception: `security.protocol=PLAINTEXT` in a profile or another file does not.
@@ -46,8 +46,9 @@ sasl.username=alice
 sasl.password=…
 ```
 
-Later sources in this list override earlier ones: `client.properties` or the selected profile, `KLAMM_BROKERS`, `--client-config`, `-X`,
-`-b`. With `--profile`, `KLAMM_BROKERS` is ignored, so that the variable cannot send the profile's login to another cluster.
+Each of the following sources of settings overrides those before it: `client.properties` or the selected profile, `KLAMM_BROKERS`,
+`--client-config`, `-X`, `-b`. With `--profile`, `KLAMM_BROKERS` is ignored, so that the variable cannot send the profile's login to another
+cluster.
 
 ## Profiles for several clusters
 
@@ -62,12 +63,13 @@ klamm profile use prod          # for all shells, until `klamm profile use defau
 ```
 
 In this example, `profile set` also stores `security.protocol=SASL_SSL`, which it takes from the address. This setting overrides the prefix
-of any other address. If you select a profile with `KLAMM_PROFILE` or `profile use`, `KLAMM_BROKERS` still overrides its addresses.
+of any other address. If you select a profile with `KLAMM_PROFILE` or `profile use`, `KLAMM_BROKERS` still overrides the profile's
+addresses.
 
 ## Settings with units
 
-Settings of topics, brokers, groups, quotas and clients are written as `NAME=VALUE`. The command converts a value with a unit to the
-number that Kafka's protocol needs, and suggests a name if the cluster rejects a misspelled one. Files of client settings accept no units.
+Settings of topics, brokers, groups, quotas and clients are written as `NAME=VALUE`. `klamm` converts a value with a unit to the number that
+Kafka's protocol needs, and suggests a name if the cluster rejects a misspelled one. Files of client settings accept no units.
 
 | setting | values |
 |---|---|
@@ -91,8 +93,8 @@ Ambiguous units are rejected: `M` in a time (minutes or months), and `b` in a ra
 | `$.total > 100`, `$.customer.name == Ada` | the comparison is true for a node that the JSONPath finds |
 
 * `id=7` matches both the number 7 and the text 7; `id=\"7\"` matches only the text. `total > 399` matches both `500` and `\"500\"`.
-* If a condition starts with a JSONPath and `==`, `!=`, `<`, `<=`, `>` or `>=`, text is not converted to a number: `$.total > 399` matches
-  `500`, but not `\"500\"`. To match both, put it in parentheses: `($.total > 399)`.
+* If a condition starts with a JSONPath followed by `==`, `!=`, `<`, `<=`, `>` or `>=`, text is not converted to a number: `$.total > 399`
+  matches `500`, but not `\"500\"`. To match both, put the condition in parentheses: `($.total > 399)`.
 * To compare a JSON field with text that contains `and`, `or` or an operator, quote the text: `title=\"War and Peace\"`. In a condition
   without a JSONPath, quoted text has no escape sequences.
 * A comparison with a missing JSON field is false, even with `!=`. If no record has the field, `consume` and the web console report that,
@@ -102,9 +104,10 @@ Ambiguous units are rejected: `M` in a time (minutes or months), and `b` in a ra
 * `key`, `value`, `payload` and `header.NAME` mean parts of the record. For a JSON field with such a name, add a leading dot (`.key=a`) or
   use a JSONPath.
 
-**If a condition starts with the key, the value, a header or a JSONPath, put it in parentheses to combine comparisons:** `(key=a or key=b)`.
-Without parentheses, everything after `key=` or `$.total >` counts as one value. So `key=a or key=b` looks for the key `a or key=b`, and
-`key = a` looks for the key `a` with a space before it. In both cases, the command prints a hint that suggests parentheses.
+**If a condition starts with the key, the value, a header or a JSONPath, put the whole condition in parentheses to combine comparisons:**
+`(key=a or key=b)`. Without parentheses, everything after `key=` or `$.total >` counts as one value. So `key=a or key=b` looks for the key
+`a or key=b`, and `key = a` looks for the key `a` with a space before it. In both cases, the command prints a hint that suggests
+parentheses.
 
 In a decoded Avro record, the value of a union can be wrapped in an object that names its branch. Conditions ignore this wrapper, so
 `$.email` also finds the field in `{\"Updated\": {\"email\": …}}`.
@@ -134,8 +137,9 @@ klamm consume orders --from '2026-12-24 23:50' --until 00:10    # the next 00:10
 klamm consume orders -p 0 --from 100 --until 200                # offsets 100 to 199
 ```
 
-`--until 10:15` stops each partition before its first record with a timestamp of 10:15 or later, even if older timestamps follow. If there
-is no such record, the command stops at the current end instead of waiting. With `--group`, it commits the offsets at which it stopped.
+`--until 10:15` stops reading each partition before its first record with a timestamp of 10:15 or later, even if older timestamps follow. If
+there is no record at or after 10:15, the command stops at the partition's current end instead of waiting. With `--group`, it commits the
+offsets at which it stopped.
 
 ## CSV
 
@@ -152,9 +156,9 @@ with too few cells or a decimal comma in a numeric column, the command writes th
 
 ## Schemas: Avro, Protobuf, JSON Schema
 
-With the URL of a schema registry, `consume` prints keys and values in Confluent's format as JSON, and `produce --schema` encodes JSON. The
-registry can be Confluent's, Karapace or Apicurio (whose URL ends with `/apis/ccompat/v6` or `v7`). Without a registry, the default output
-on a terminal has a label such as `(Confluent format, schema 42)` in place of the data.
+With the URL of a schema registry, `consume` decodes keys and values from Confluent's format to JSON, and `produce --schema` encodes JSON
+input in Confluent's format. The registry can be Confluent's, Karapace or Apicurio (whose URL ends with `/apis/ccompat/v6` or `v7`). Without
+a registry, the default output on a terminal has a label such as `(Confluent format, schema 42)` in place of the data.
 
 ```sh
 export KLAMM_SCHEMA_REGISTRY=http://localhost:8081
@@ -185,18 +189,19 @@ becomes an int; write `{\"long\": 1}` to get a long. `consume` prints this longe
 another branch.
 
 **Avro dates and timestamps.** Outside of the years 0 to 9999, `consume` prints a number instead of a string. `produce` accepts both forms.
-A timestamp in the input can have an offset such as `+02:00`, unless it is a local timestamp.
+A timestamp in the input can have an offset such as `+02:00`, unless its Avro type is a local timestamp.
 
 ### Schema lookup
 
 * A record names its schema in a five-byte prefix of the data, or with an ID or GUID in the header `__key_schema_id` or `__value_schema_id`.
-  `produce` refuses to encode a key or value that has such a header, because consumers would read the added prefix as data. Copy these
-  records with `consume -J --raw | produce -J`.
-* `consume -J` prints a decoded value as JSON, and adds `value_schema_type`. If the schema comes from a registry, it also adds either
-  `value_schema_id` or `value_schema_guid`. The fields for a decoded key start with `key_`.
+  `produce` refuses to encode a key or value that has such a header, because encoding adds a prefix, which consumers would read as data.
+  Copy these records with `consume -J --raw | produce -J`.
+* `consume -J` prints a decoded value as JSON, and adds `value_schema_type`. If the schema comes from a registry, the command also adds
+  either `value_schema_id` or `value_schema_guid`. The fields for a decoded key start with `key_`.
 * Each context of a registry has its own IDs. When `consume` looks up an ID, it also sends the subject `TOPIC-key` or `TOPIC-value`, so that
-  the registry can find the right context. To select a context yourself, end the URL with `/contexts/.NAME`.
-* A schema may refer to schemas that were soft-deleted. Protobuf imports below `google/type/` are built in, and need no reference.
+  the registry can find the right context. To select a context yourself, end the registry's URL with `/contexts/.NAME`.
+* A schema works even if it refers to schemas that were soft-deleted. Protobuf imports below `google/type/` are built in, and need no
+  reference.
 
 ### Schema errors and limits
 
@@ -219,8 +224,8 @@ klamm consume payments --schema-file shop/payment.proto --message Refund --where
 
 With a schema file, `produce` writes plain Avro or Protobuf without a schema ID, so Confluent's deserializers cannot read the records.
 `consume` first tries to decode the whole key or value. If that fails and the data starts with a schema ID, it skips the ID and tries again.
-An Avro file must be the schema that the records were written with, and define all its types. Protobuf imports are looked up in the file's
-directory and those above it.
+An Avro schema file must contain the schema that the records were written with, and must define all its types. Protobuf imports are looked
+up in the `.proto` file's directory and those above it.
 
 ### Edit decoded records and write them back
 
@@ -242,12 +247,13 @@ schema. The first conversion causes a warning that contains `converts records of
 use `consume -J --raw | produce -J`.
 
 When `produce` encodes JSON, it rounds floats and doubles, and truncates Avro timestamps to the precision of their fields. It refuses other
-numbers that do not fit, and Protobuf messages that lack a required field.
+numbers that do not fit their fields, and Protobuf messages that lack a required field.
 
 ## Output and exit codes
 
-Results go to standard output, messages to standard error. `-o json` prints a table as one JSON document. Commands such as `topic delete`
-and `group seek` show what they will change, and ask for confirmation. `--yes` skips the question, and `--dry-run` stops before it.
+Results go to standard output, status and error messages to standard error. `-o json` prints a table as one JSON document. Commands such as
+`topic delete` and `group seek` show what they will change, and ask for confirmation. `--yes` skips the question, and `--dry-run` stops
+before it.
 
 | output | on a terminal | in a pipe or as JSON |
 |---|---|---|
@@ -267,7 +273,8 @@ also the topic if you give several topics or a pattern. In these columns, binary
 2026-12-24T10:00:04.007Z  2:17  -        \\x08\\x96\\x01
 ```
 
-The error for an unknown topic or group suggests a similar name if one exists. `produce` makes the same suggestion when it creates a topic.
+The error for an unknown topic or group suggests a similar name if one exists. When `produce` creates a topic, it likewise points out an
+existing topic with a similar name.
 
 | exit code | meaning |
 |---|---|

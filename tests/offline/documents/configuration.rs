@@ -10,7 +10,8 @@ use std::fmt::Write;
 const START: &str = "\
 # Configuration
 
-`tests/offline/documents/configuration.rs` generates this page from its own text, the tables in `src/config`, and `config/klamm.toml`.
+`tests/offline/documents/configuration.rs` generates this page from the text in that file, the tables in `src/config`, and
+`config/klamm.toml`.
 
 ## Sources
 
@@ -49,8 +50,8 @@ names are ignored with a warning.
 | `KAFKA_CLUSTER_ID`, `KAFKA_KRAFT_CLUSTER_ID` | as in Bitnami's image, the ID of a new cluster. A node that joins an existing cluster uses that cluster's ID instead |
 
 The nodes listed in `KAFKA_INITIAL_CONTROLLERS` or `STORAGE_FORMAT_ARGS` form a new cluster, as if the list were `controller.quorum.voters`.
-Other nodes join them: the listed addresses are their default for `controller.quorum.bootstrap.servers`. The directory IDs in the list have
-no effect. If you set `controller.quorum.voters` yourself, Klamm ignores the list.
+Other nodes join that cluster: they use the listed addresses as the default for `controller.quorum.bootstrap.servers`. The directory IDs in
+the list have no effect. If you set `controller.quorum.voters` yourself, Klamm ignores the list.
 
 `STORAGE_FORMAT_ARGS` accepts the options in the table and `--ignore-formatted`, which has no effect. Others are ignored with a warning.
 
@@ -58,15 +59,17 @@ Unknown `KAFKA_` variables are ignored with a warning. The usual ones for Kafka'
 [container image](../operations/containers.md) also accepts variables that begin with `KAFKA_CFG_`, as Bitnami's image does.
 
 If `KAFKA_OPTS` contains `-Djava.security.auth.login.config=FILE`, the PLAIN users in this JAAS file can log in. A listener first looks for
-a section with its own name in lower case, such as `internal.KafkaServer` for the listener `INTERNAL`. If there is none, it uses the section
-`KafkaServer`. A listener's own setting, such as `listener.name.internal.plain.sasl.jaas.config`, takes precedence over the file.
+a section prefixed with the listener's name in lower case, such as `internal.KafkaServer` for the listener `INTERNAL`. If there is none, it
+uses the section `KafkaServer`. A listener's own setting, such as `listener.name.internal.plain.sasl.jaas.config`, takes precedence over the
+file.
 
 ### Secrets
 
-A text value in the file, in a `KAFKA_` variable or in `--override` can refer to a secret that is stored elsewhere. The limits are:
+A text value in the configuration file, in a `KAFKA_` variable or in `--override` can refer to a secret that is stored elsewhere. The limits
+are:
 
 * References do not work in `KLAMM_` variables.
-* In Klamm's own keys, they cannot stand for a number, size, duration, Boolean, fixed choice such as `\"strict\"`, or a listener's name.
+* In Klamm's own keys, references cannot stand for a number, size, duration, Boolean, fixed choice such as `\"strict\"`, or a listener's name.
 * If a listener's `advertised` contains a reference, the address needs a port, as in `\"${env:HOST}:9092\"`.
 * In a mirror's section, references work only in `brokers` and the client settings.
 
@@ -79,9 +82,10 @@ A text value in the file, in a `KAFKA_` variable or in `--override` can refer to
 If a reference in one of the broker's own passwords cannot be resolved, the broker does not start. If the password is a mirror's, the broker
 starts, and the mirror logs a warning and retries.
 
-Unlike in Kafka, these three providers work without `config.providers`. You can still use Kafka's provider settings to define a provider
-under a different name, or to restrict the paths and variables that it reads. Provider settings do not affect references in keys that exist
-only in Klamm, such as `password` in `[admin]`. Provider settings given with `--override` affect only references on the command line.
+Unlike in Kafka, the providers `env`, `file` and `directory` work without `config.providers`. You can still use Kafka's provider settings to
+define a provider under a different name, or to restrict the paths and variables that it reads. Provider settings do not affect references
+in keys that exist only in Klamm, such as `password` in `[admin]`. Provider settings given with `--override` affect only references on the
+command line.
 
 ## Klamm's own keys
 
@@ -201,9 +205,9 @@ explains the settings of share groups.
 const IGNORED_START: &str = "
 ## Settings without effect
 
-Klamm accepts and ignores the following settings of Kafka, so that existing files work. DescribeConfigs returns the reason as the setting's
-documentation. At startup, the broker warns about each one in its configuration, unless the value is the default or describes what Klamm
-does anyway.
+Klamm accepts and ignores the following settings of Kafka, so that existing files work. DescribeConfigs returns the reason for ignoring a
+setting as that setting's documentation. At startup, the broker warns about each of these settings that its configuration contains, unless
+the value is the default or describes what Klamm does anyway.
 
 | settings | reason |
 |---|---|
