@@ -51,8 +51,8 @@ pub enum Error {
     Users(String),
     /// The data directory contains partitions, but no metadata.
     #[error(
-        "{} has data, but not this broker's metadata log. Nothing was changed. On a single broker, restore the complete directory \
-         {METADATA_FOLDER}, or choose another data directory. On one of several controllers, do not restore it: see \
+        "{} has data, but not this broker's metadata log. Nothing was changed. Restore the complete directory {METADATA_FOLDER} if \
+         this is a single broker, or choose another data directory. On one of several controllers, do not restore it: see \
          docs/operations/recovery.md. If the directory belongs to a cluster's broker that is no controller, set process.roles=broker and \
          controller.quorum.bootstrap.servers. If Apache Kafka wrote it, restore its meta.properties with version=1, cluster.id and \
          node.id, and run `klamm adopt`",
