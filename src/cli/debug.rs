@@ -58,10 +58,12 @@ const SYSTEM_FILES: [&str; 7] = [
 its nodes, partitions, groups and settings. If a local broker belongs to this cluster, the command adds
 the metrics from its admin listener. It finds the listener in the same way as `klamm health`.
 
-The archive contains no records. The copy of the --config file omits passwords, keys and the values of
-unknown settings. The copy of the log omits text that looks like a secret. If the --config file can be
-parsed, its passwords of at least 4 bytes are removed from the log, too. Names of hosts, topics,
-groups and users remain, so read the archive before you publish it.
+The archive contains no records. Names of hosts, topics, groups and users remain, so read the archive
+before you publish it.
+
+The copy of the --config file omits passwords, keys and the values of unknown settings. The copy of the
+log omits text that looks like a secret. If the --config file can be parsed, its passwords of at least 4
+bytes are removed from the log, too.
 
 Example:
   klamm debug report.tar.gz"

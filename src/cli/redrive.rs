@@ -28,10 +28,14 @@ timestamp. The header __dlq.redrive.timestamp keeps the timestamp from before th
 __dlq.redrive.count counts the redrives. If a dead letter has no copy of the failed record, the command
 reads the record from the original topic.
 
-The command skips a dead letter whose content is no longer available, is too large for the target
-topic, or takes too much work to search with a JSONPath. Without --to, it also skips one that does not
-name its origin. The command still sends the other dead letters, lists up to ten skipped ones, and
-exits with 1.
+The command skips a dead letter in these cases:
+
+- It has no copy of the failed record, and that record no longer exists.
+- The record is too large for the target topic.
+- A JSONPath in --where takes too much work to evaluate on the record.
+- The dead letter does not name its original topic, and you did not give --to.
+
+The command still sends the other dead letters. It lists up to ten skipped ones, and exits with 1.
 
 If the failed record belongs to an aborted transaction, its dead letter is skipped, too. If the
 transaction is still open, the dead letter and those after it in its partition are left for a later run.
@@ -45,18 +49,20 @@ The command stores its progress in the committed offsets of the group klamm-redr
 the dead letters that were already sent, even if you change --where. On Klamm, these offsets do not expire;
 on Apache Kafka, they expire after offsets.retention.minutes.
 
-Skipped dead letters usually count as sent, too. To retry one, add --again and select it with --where.
-A run with nothing to send stores no progress, so the next run reports the same skipped dead letters.
+Later runs also leave out the dead letters that were skipped. The exception is a run that sends nothing:
+it stores no progress, so the next run reports the same skipped dead letters. To retry a skipped dead
+letter, add --again and select it with --where.
 
 Run only one redrive of a topic at a time. If a run is interrupted, the next one may send up to 1000
 dead letters a second time.
 
-A dead letter is left for a later run if its own partition, the failed record's partition or the target
-partition has no leader. Progress is stored as an offset, so the later dead letters in its own partition
-wait too. The command sends the rest and exits with 1.
+To send a dead letter, the command needs a leader for the dead letter's partition, the failed record's
+partition and the target partition. If one has no leader, that dead letter and those after it in its
+partition are left for a later run. The command sends the rest and exits with 1.
 
-If the original topic was deleted, dead letters that contain a copy of the record are left for a later
-run, and the command exits with 1. To send them, create the topic again or use --to.
+If the topic where the records failed was deleted, only dead letters with a copy of the record can still
+be sent. To send them, create the topic again or use --to. Otherwise, the command leaves them for a
+later run, and exits with 1.
 
 Example:
   klamm redrive payments --to orders --where '$.total > 100' --dry-run"

@@ -49,7 +49,7 @@ enum Command {
     Quorum,
     /// Move replicas and leaders to balance disk use and load, and to spread replicas over racks.
     Rebalance(rebalance::Arguments),
-    /// Give each leaderless partition its most up-to-date running replica as leader; this can lose records.
+    /// For each leaderless partition, elect the running replica that is most up to date; this can lose records.
     Elect(elect::Arguments),
     /// Cancel partition reassignments that are in progress.
     CancelMoves(moves::CancelArguments),

@@ -47,8 +47,8 @@ const LEFT_OUT: &str = "the records there are left out";
 @2026-12-24T18:30, '@15min ago'. Times are in UTC by default. With --group, --from applies only to
 partitions without a committed offset.
 
-By default, the command prints only the values to a pipe or file. On a terminal, it prints time,
-partition:offset, key and value.
+If the output is a pipe or file, the command by default prints only the values. On a terminal, it prints
+time, partition:offset, key and value.
 
 FORMAT has the syntax of kcat: %s value, %k key, %h headers, %T timestamp, %t topic, %p partition,
 %o offset, %S value length, %R value length (4 bytes), %K key length, %% percent sign.
@@ -57,8 +57,9 @@ CONDITION compares fields of JSON values, as in 'status=paid and (total > 399 or
 also be key=TEXT, value~REGEX, header.NAME=TEXT or a JSONPath. Use != or !~ to negate a comparison. If you
 repeat --where, a record must match each one.
 
-If records of different partitions have the same timestamp, --last treats the record that is closer to
-the end of its partition as newer. With --where, only matching records count toward that distance.
+If two records in different partitions have the same timestamp, --last counts the records that follow
+each one in its partition. The one that is followed by fewer records is treated as newer. With --where,
+only matching records are counted.
 
 With a schema registry, keys and values in Avro, Protobuf and JSON Schema are printed as JSON, and
 conditions apply to the JSON.
@@ -72,8 +73,10 @@ partition and offset, and exits with 1.
 
 If a partition has no leader at the start, the command reports it and reads the others. By default, it
 starts reading that partition once a leader is elected. With --exit, --until or --last, it leaves the
-partition out and exits with 1. However, it exits with 0 if the other partitions have enough records to
-reach --count.
+partition out.
+
+If a partition was left out, the exit code is 1, unless the command has printed all the records that you
+asked for with --count.
 
 Examples:
   klamm consume orders  # all records, then new ones as they arrive

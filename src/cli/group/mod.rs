@@ -26,8 +26,9 @@ pub(super) enum Command {
     #[command(
         after_help = "For a share group, the command also shows how many records are in flight or waiting, and what holds
 up the oldest unfinished record. Only Klamm's brokers report this.
-The output includes counts of redeliveries and dead letters. The partition's leader keeps them in
-memory, so a restart or a change of leader resets them."
+
+For a share group, the output also has counts of redeliveries and dead letters. The partition's leader
+keeps them in memory, so a restart or a change of leader resets them."
     )]
     #[command(visible_alias = "show", aliases = ["info", "get"])]
     Describe {
@@ -37,9 +38,10 @@ memory, so a restart or a change of leader resets them."
     /// Reset the committed offsets of a group without members.
     #[command(
         after_help = "POSITION is start, end, an offset, -10 (ten before the end), @2026-12-24T18:30 (UTC), '@15min ago',
-or stored+10 and stored-10 (relative to the committed offset). Without --topic, the command resets all
-partitions that have a committed offset. A share group receives the records from the new position
-onward, including those that it has already acknowledged.
+or stored+10 and stored-10 (relative to the committed offset).
+
+Without --topic, the command resets all partitions that have a committed offset. A share group receives
+the records from the new position onward, including those that it has already acknowledged.
 
 Examples:
   klamm group seek billing --to start -t orders --dry-run

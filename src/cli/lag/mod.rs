@@ -37,9 +37,9 @@ delayed ones.
 The command exits with 1 if a named group does not exist. Without --watch, it also exits with 1 if a
 leaderless partition makes the result incomplete.
 
-The trend is caught up, shrinking, steady, growing or stalled (no commits). Lag rises between commits,
-so the command compares the lag right after two commits that are at least two seconds apart. It waits
-up to about 12 seconds for them.
+A group has one of five trends: `caught up`, `shrinking`, `steady`, `growing` or `stalled` (no commits).
+Lag rises between commits, so the command measures it right after a commit, and again after a commit at
+least two seconds later. It waits up to about 12 seconds for these two commits.
 
 On a terminal, the table includes the lag in seconds. Below the table, the command by default prints
 the trends of groups that have members and are more than ten seconds behind. With --watch, the table itself

@@ -32,7 +32,7 @@ pub(super) enum Command {
     Promote(promote::Arguments),
     /// Let retention and compaction continue after a forced promotion.
     Approve(Selection),
-    /// Compare stopped topics with the source again, or cancel an unfinished promotion.
+    /// Try to resume the copying of stopped topics, or cancel an unfinished promotion.
     Resume(Selection),
     /// Delete the copies of topics, so that the mirror copies them again.
     Reset(Selection),

@@ -27,7 +27,9 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "Stop the producers of the source cluster first. While the command waits for the copy,
 producers that switch to this cluster get a retriable error. A finished promotion cannot be undone.
-The command asks for confirmation only with --force.")]
+
+A normal promotion needs no confirmation. A promotion with --force can lose records that are not copied
+yet, so the command asks for confirmation first.")]
 pub(in crate::cli) struct Arguments {
     /// Name of the mirror.
     mirror: String,

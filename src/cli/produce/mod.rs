@@ -51,9 +51,9 @@ After a temporary error, such as a missing leader, the command retries a write f
 (`-X delivery.timeout.ms=…`). Records keep their order within a partition. Retries create no
 duplicates if acks is all, which is the default, and the cluster permits idempotent writes.
 
-With --schema, each value is JSON, which the command encodes in Confluent's format as Avro, Protobuf
-or JSON Schema. SCHEMA is an ID, or a subject whose latest version is used. With --schema-file, the
-command writes plain Avro or Protobuf, without an ID.
+With --schema, give each value as JSON. The command encodes it with the schema (Avro, Protobuf or JSON
+Schema), and writes it in Confluent's format. SCHEMA is an ID, or a subject whose latest version is
+used. With --schema-file, the command writes plain Avro or Protobuf, without an ID.
 
 Examples:
   echo hello | klamm produce orders  # each line is a record

@@ -20,18 +20,22 @@ const CONNECTION: &str = "
 ## Connect to a cluster
 
 These commands work with clusters of Klamm and of Apache Kafka: `topic`, `produce`, `consume`, `group`, `lag`, `redrive`, `quota`, `acl`,
-`user`, `cluster` (except `recover`), `txn`, `bench`, `debug`, `config show` and `config set`. They share the following options with
-`client`, `mirror`, `tier` and `migrate`. You can put these options before or after the name of a command or subcommand.
+`user`, `cluster` (except `recover`), `txn`, `bench`, `debug`, `config show` and `config set`.
+
+They take the options in the table below, as do the commands `client`, `mirror`, `tier` and `migrate`. You can put these options before or
+after the name of a command or subcommand.
 
 | option | |
 |---|---|
 ";
 
 const SHARED: &str = "
-`produce` and `debug` have no `-o`. When written after `consume`, `-o` is the position to start at, and `-J` prints JSON.
+`produce` and `debug` have no `-o`. In `consume`, `-o` is short for `--from`, as in `klamm consume orders -o end`. To get JSON from
+`consume`, use `-J`.
 
-An address can start with a security protocol, as in `-b SASL_SSL://kafka.example.com:9093`. The setting `security.protocol`
-overrides this prefix, with one exception: `security.protocol=PLAINTEXT` in a profile or another file does not.
+An address can start with a security protocol, as in `-b SASL_SSL://kafka.example.com:9093`. If you also set `security.protocol`, the
+command uses that setting instead. The exception is `security.protocol=PLAINTEXT` in a profile or another file: in that case, the command
+uses the protocol in the address.
 
 `-X` accepts common settings of librdkafka, the Java clients, Confluent's serializers and Kafka Streams, and ignores those that do not apply
 to `klamm`. An unknown name is an error. To avoid repeating settings, write them to `~/.config/klamm/client.properties` (or under
@@ -62,9 +66,10 @@ export KLAMM_PROFILE=prod       # for this shell
 klamm profile use prod          # for all shells, until `klamm profile use default`
 ```
 
-In this example, `profile set` also stores `security.protocol=SASL_SSL`, which it takes from the address. This setting overrides the prefix
-of any other address. If you select a profile with `KLAMM_PROFILE` or `profile use`, `KLAMM_BROKERS` still overrides the profile's
-addresses.
+In this example, the address starts with `SASL_SSL://`, so `profile set` also stores `security.protocol=SASL_SSL`. The profile then uses
+SASL_SSL even for an address that names another protocol, such as `-b PLAINTEXT://localhost:9092`.
+
+If you select a profile with `KLAMM_PROFILE` or `profile use`, the variable `KLAMM_BROKERS` overrides the profile's addresses.
 
 ## Settings with units
 
@@ -104,17 +109,21 @@ Ambiguous units are rejected: `M` in a time (minutes or months), and `b` in a ra
 * `key`, `value`, `payload` and `header.NAME` mean parts of the record. For a JSON field with such a name, add a leading dot (`.key=a`) or
   use a JSONPath.
 
-**If a condition starts with the key, the value, a header or a JSONPath, put the whole condition in parentheses to combine comparisons:**
-`(key=a or key=b)`. Without parentheses, everything after `key=` or `$.total >` counts as one value. So `key=a or key=b` looks for the key
-`a or key=b`, and `key = a` looks for the key `a` with a space before it. In both cases, the command prints a hint that suggests
-parentheses.
+**To combine comparisons, put the whole condition in parentheses:** `(key=a or key=b)`. This is required if the condition starts with the
+key, the value, a header or a JSONPath. Without parentheses, everything after `key=` or `$.total >` counts as one value, so
+`key=a or key=b` looks for the key `a or key=b`.
+
+Write `key=a` without spaces: `key = a` looks for a key that starts with a space. For this mistake, and for missing parentheses, the command
+prints a hint.
 
 In a decoded Avro record, the value of a union can be wrapped in an object that names its branch. Conditions ignore this wrapper, so
 `$.email` also finds the field in `{\"Updated\": {\"email\": …}}`.
 
 Integers of up to 64 bits are compared exactly, even if you write them with `.0` in the condition. Other numbers are compared as doubles.
-Write large integers without an exponent: `id=9.007199254740993e15` is refused, because rounding would make it match another ID. A
-comparison of a JSON field with an integer beyond 64 bits is refused too.
+You cannot compare a JSON field with an integer beyond 64 bits.
+
+Write large integers without an exponent. For example, `id=9.007199254740993e15` is refused: as a double, this number would be rounded, and
+would match another ID.
 
 In the JSONPath functions `match()` and `search()`, the regular expression must be a constant. Conditions also have
 [limits](../operations/security.md#limits-for-text-from-users).
@@ -124,9 +133,10 @@ In the JSONPath functions `match()` and `search()`, the regular expression must 
 A time such as `2026-12-24T18:30` is in UTC, unless it has an offset: `2026-12-24T18:30:00.000+02:00`. The offset must be less than 24
 hours, and the name of a time zone cannot replace it. In an option such as `--from`, a time before 1970 counts as the start of 1970.
 
-A time in an option such as `--from` can also be `@` followed by an age (`@15min`) or by milliseconds since 1970 (`@1790000000000`). In an
-age, `m` and `min` are minutes, and `M` is months. To catch a wrong unit, the command refuses a number after `@` that looks like a date
-(`@20261224`), or like a time of this century in seconds, microseconds or nanoseconds.
+In an option such as `--from`, `@15min` means 15 minutes ago. In such an age, `m` and `min` are minutes, and `M` is months.
+
+After `@`, a number without a unit means milliseconds since 1970: `@1790000000000`. To catch mistakes, the command refuses a number that
+looks like a date (`@20261224`). It also refuses one that looks like seconds (`@1790000000`), microseconds or nanoseconds since 1970.
 
 ### Read a range
 
@@ -147,9 +157,11 @@ offsets at which it stopped.
 klamm produce orders --csv --key-column id --numbers total orders.csv    # {\"id\":\"007\",\"total\":12.50}
 ```
 
-The first row names the fields, and each further row becomes a JSON object. Cells stay text, except in the columns of `--numbers`, where an
-empty cell is null. With an Avro or Protobuf schema, cells get the types of its fields, and a cell for a list or a nested record must
-contain JSON.
+The first row names the fields, and each further row becomes a JSON object. By default, each cell becomes a string. In the columns of
+`--numbers`, a cell becomes a number, or null if it is empty.
+
+With an Avro or Protobuf schema, each cell is converted to the type of its field in the schema. If that type is a list or a nested record,
+write the cell as JSON.
 
 The input must be UTF-8, with or without a byte order mark. Empty rows are skipped, and text is not trimmed. At an invalid row, such as one
 with too few cells or a decimal comma in a numeric column, the command writes the preceding rows, names the cause, and exits with 2.
@@ -193,9 +205,11 @@ A timestamp in the input can have an offset such as `+02:00`, unless its Avro ty
 
 ### Schema lookup
 
-* A record names its schema in a five-byte prefix of the data, or with an ID or GUID in the header `__key_schema_id` or `__value_schema_id`.
-  `produce` refuses to encode a key or value that has such a header, because encoding adds a prefix, which consumers would read as data.
-  Copy these records with `consume -J --raw | produce -J`.
+* A record names its schema in one of two ways: in a five-byte prefix of the key or value, or in the header `__key_schema_id` or
+  `__value_schema_id`. The header contains an ID or a GUID.
+* `produce` refuses to encode the value of a record that has the header `__value_schema_id`, and likewise for keys. Consumers that see the
+  header expect no prefix, so they would read the prefix from `produce` as data. To copy records with these headers, use
+  `consume -J --raw | produce -J`.
 * `consume -J` prints a decoded value as JSON, and adds `value_schema_type`. If the schema comes from a registry, the command also adds
   either `value_schema_id` or `value_schema_guid`. The fields for a decoded key start with `key_`.
 * Each context of a registry has its own IDs. When `consume` looks up an ID, it also sends the subject `TOPIC-key` or `TOPIC-value`, so that
@@ -223,15 +237,23 @@ klamm consume payments --schema-file shop/payment.proto --message Refund --where
 ```
 
 With a schema file, `produce` writes plain Avro or Protobuf without a schema ID, so Confluent's deserializers cannot read the records.
-`consume` first tries to decode the whole key or value. If that fails and the data starts with a schema ID, it skips the ID and tries again.
+`consume` accepts data with or without a schema ID. It first decodes from the first byte; if that fails and the data starts with an ID, it
+skips the ID and tries again.
+
 An Avro schema file must contain the schema that the records were written with, and must define all its types. Protobuf imports are looked
 up in the `.proto` file's directory and those above it.
 
 ### Edit decoded records and write them back
 
-In `consume -J | produce -J --schema`, a decoded value that you do not edit keeps its exact bytes, provided that you omit `--message` and
-that `--schema` selects the schema ID in the value's prefix. JSON alone cannot always preserve the bytes, so `consume -J` adds the fields
-below. Those for keys start with `key_`.
+You can print records with `consume -J`, edit the JSON, and write it back with `produce -J --schema`. A value that you do not edit keeps its
+exact bytes if all of these hold:
+
+* The value has a schema ID in its prefix, not in a header.
+* `--schema` selects the schema with that ID.
+* You do not use `--message`.
+
+To make this possible, `consume -J` adds the following fields where the decoded value is not enough to rebuild the bytes. The fields for
+keys start with `key_` instead of `value_`.
 
 | field | is added | `produce -J` |
 |---|---|---|
@@ -264,14 +286,16 @@ before it.
 On a terminal, commands also report what they have changed, as in `created topic orders with 1 partition`. Output to a terminal has
 its control characters escaped, as in `\\u{1b}`, except for tab and newline. `consume --raw` turns the escaping off.
 
-Without `-f`, `-J` or `--raw`, `consume` prints only values to a pipe. On a terminal, it prints time, partition:offset, key and value, and
-also the topic if you give several topics or a pattern. In these columns, binary data is escaped and `-` stands for null. On a terminal,
-`consume` also reports when an open transaction keeps it from reading further.
+If its output is a pipe or a file, `consume` by default prints only the values. On a terminal, it prints time, partition:offset, key and
+value, and also the topic if you give several topics or a pattern. In these columns, binary data is escaped and `-` stands for null. The
+options `-f`, `-J` and `--raw` select other formats.
 
 ```text
 2026-12-24T10:00:03.120Z  0:41  order-7  {\"status\": \"paid\"}
 2026-12-24T10:00:04.007Z  2:17  -        \\x08\\x96\\x01
 ```
+
+On a terminal, `consume` reports when an open transaction keeps it from reading further.
 
 The error for an unknown topic or group suggests a similar name if one exists. When `produce` creates a topic, it likewise points out an
 existing topic with a similar name.

@@ -26,9 +26,11 @@ const START: &str = "\
 useful file. The keys of mirrors are in [mirrors.md](mirrors.md). `klamm config check FILE` lists the errors in a file, most of them with
 line numbers.
 
-An unknown name in a TOML file or on the command line prevents the start. So does a conflict between Klamm's key and Kafka's name within one
-source, such as `partitions = 3` in `[topics]` and `num.partitions` set to 6 in `[kafka]`. A mirror's client settings are checked later:
-with an unknown name there, the broker starts, but the mirror cannot connect.
+The broker does not start if a TOML file or the command line has an unknown name. The exception is a mirror's client settings: with an
+unknown name there, the broker starts, but the mirror cannot connect.
+
+Some settings have both a key of Klamm and a name in Kafka. If the two have different values in the same source, the broker does not start.
+An example is a file with `partitions = 3` in `[topics]`, and `num.partitions` set to 6 in `[kafka]`.
 
 ### server.properties
 
@@ -82,10 +84,12 @@ are:
 If a reference in one of the broker's own passwords cannot be resolved, the broker does not start. If the password is a mirror's, the broker
 starts, and the mirror logs a warning and retries.
 
-Unlike in Kafka, the providers `env`, `file` and `directory` work without `config.providers`. You can still use Kafka's provider settings to
-define a provider under a different name, or to restrict the paths and variables that it reads. Provider settings do not affect references
-in keys that exist only in Klamm, such as `password` in `[admin]`. Provider settings given with `--override` affect only references on the
-command line.
+Unlike in Kafka, the providers `env`, `file` and `directory` work without `config.providers`. You can still use Kafka's settings
+`config.providers.NAME.…` to define a provider under a different name, or to restrict the paths and variables that it reads. If you give
+these settings with `--override`, they apply only to references on the command line.
+
+Keys that have no name in Kafka, such as `password` in `[admin]`, ignore `config.providers.NAME.…`. They always use the three built-in
+providers, without restrictions.
 
 ## Klamm's own keys
 
@@ -159,7 +163,8 @@ const BROKER_START: &str = "
 ## Broker settings
 
 Use Kafka's names in `[kafka]`, in environment variables and with `--override NAME=VALUE`. Types and defaults are those of Kafka 4.3, unless
-the table above or a description says otherwise. The table below includes a few settings that Kafka 4.3 lacks.
+a setting's description or [Differences from Kafka](#differences-from-kafka) says otherwise. A few of the settings do not exist in Kafka
+4.3.
 
 In the column *changes*, *all brokers* marks the settings that can change at run time, either for all brokers or for one. Use
 AlterConfigs or IncrementalAlterConfigs for changes at run time, for instance with `klamm config set`. Such changes survive restarts and
@@ -173,8 +178,8 @@ The [key and trust stores of a single listener](../operations/security.md#renew-
 const CLUSTER_START: &str = "
 ### In a cluster
 
-These settings are for the nodes of a cluster. A single broker accepts them too. Unless it has a controller listener through which other
-nodes can join, it warns if `default.replication.factor` or `min.insync.replicas` is above 1.
+These settings are for the nodes of a cluster. A single broker accepts them too, but warns if `default.replication.factor` or
+`min.insync.replicas` is above 1.
 
 | name | type | default | values | changes | description |
 |---|---|---|---|---|---|
@@ -205,9 +210,8 @@ explains the settings of share groups.
 const IGNORED_START: &str = "
 ## Settings without effect
 
-Klamm accepts and ignores the following settings of Kafka, so that existing files work. DescribeConfigs returns the reason for ignoring a
-setting as that setting's documentation. At startup, the broker warns about each of these settings that its configuration contains, unless
-the value is the default or describes what Klamm does anyway.
+Klamm accepts and ignores the following settings of Kafka, so that existing files work. If you set one, the broker warns at startup, unless
+the value is the default or describes what Klamm does anyway. In DescribeConfigs, the documentation of each setting says why it is ignored.
 
 | settings | reason |
 |---|---|
