@@ -30,7 +30,7 @@ reads the record from the original topic.
 
 The command skips a dead letter in these cases:
 
-- It has no copy of the failed record, and that record no longer exists.
+- The failed record no longer exists, and the dead letter has no copy of it.
 - The record is too large for the target topic.
 - A JSONPath in --where takes too much work to evaluate on the record.
 - The dead letter does not name its original topic, and you did not give --to.
@@ -49,20 +49,18 @@ The command stores its progress in the committed offsets of the group klamm-redr
 the dead letters that were already sent, even if you change --where. On Klamm, these offsets do not expire;
 on Apache Kafka, they expire after offsets.retention.minutes.
 
-Later runs also leave out the dead letters that were skipped. The exception is a run that sends nothing:
-it stores no progress, so the next run reports the same skipped dead letters. To retry a skipped dead
-letter, add --again and select it with --where.
+If a run sends at least one dead letter, later runs also leave out those that it skipped. To retry a
+skipped dead letter, add --again and select it with --where.
 
 Run only one redrive of a topic at a time. If a run is interrupted, the next one may send up to 1000
 dead letters a second time.
 
-To send a dead letter, the command needs a leader for the dead letter's partition, the failed record's
-partition and the target partition. If one has no leader, that dead letter and those after it in its
-partition are left for a later run. The command sends the rest and exits with 1.
+A dead letter is left for a later run if its own partition, the failed record's partition or the target
+partition has no leader. So are the dead letters after it in its partition. The command sends the rest
+and exits with 1.
 
-If the topic where the records failed was deleted, only dead letters with a copy of the record can still
-be sent. To send them, create the topic again or use --to. Otherwise, the command leaves them for a
-later run, and exits with 1.
+If the original topic was deleted, only dead letters with a copy of the failed record can still be sent.
+Until you create the topic again or use --to, the command leaves them for a later run and exits with 1.
 
 Example:
   klamm redrive payments --to orders --where '$.total > 100' --dry-run"

@@ -38,7 +38,7 @@ enum Command {
     /// List the nodes with their roles, lag, partitions and disk use [default subcommand]
     #[command(visible_alias = "ls", aliases = ["list", "brokers"])]
     Nodes,
-    /// Show the cluster ID, the active controller (all controllers on a terminal), and the brokers with their disk space.
+    /// Show the cluster ID, active controller, brokers and disk space; on a terminal, also list all controllers.
     #[command(alias = "describe")]
     Info,
     /// Ask the controllers and every broker what is wrong; exit with 1 if anything is.

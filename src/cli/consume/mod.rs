@@ -57,9 +57,8 @@ CONDITION compares fields of JSON values, as in 'status=paid and (total > 399 or
 also be key=TEXT, value~REGEX, header.NAME=TEXT or a JSONPath. Use != or !~ to negate a comparison. If you
 repeat --where, a record must match each one.
 
-If two records in different partitions have the same timestamp, --last counts the records that follow
-each one in its partition. The one that is followed by fewer records is treated as newer. With --where,
-only matching records are counted.
+--last merges partitions by timestamp. In a tie, the record nearer to the end of its partition counts as
+newer. With --where, only matching records count toward that distance.
 
 With a schema registry, keys and values in Avro, Protobuf and JSON Schema are printed as JSON, and
 conditions apply to the JSON.

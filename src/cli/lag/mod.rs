@@ -41,9 +41,9 @@ A group has one of five trends: `caught up`, `shrinking`, `steady`, `growing` or
 Lag rises between commits, so the command measures it right after a commit, and again after a commit at
 least two seconds later. It waits up to about 12 seconds for these two commits.
 
-On a terminal, the table includes the lag in seconds. Below the table, the command by default prints
-the trends of groups that have members and are more than ten seconds behind. With --watch, the table itself
-shows each group's trend over the last minute.
+On a terminal, the table includes the lag in seconds. If a group has members and is more than ten seconds
+behind, its trend appears below the table by default. With --watch, the table itself shows each group's
+trend over the last minute.
 
 Examples:
   klamm lag  # all groups, the largest lag first

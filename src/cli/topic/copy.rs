@@ -31,9 +31,11 @@ the same key keep their order if they come from the same partition.
 A new copy gets the original's topic settings, but the cluster's default replication factor. If the copy
 uses LogAppendTime, the broker replaces the timestamps.
 
-The command appends to an existing topic, so delete an interrupted copy before you try again. If some
-partitions of the original have no leader, the command copies the others and exits with 1. Copy the
-rest later with --only.
+If the target topic exists, the command appends to it. To avoid duplicates after an interrupted run,
+delete the target topic before you try again.
+
+If partitions of the original have no leader, the command copies the others and exits with 1. Copy the
+missing ones later with --only PARTITIONS.
 
 Example:
   klamm topic copy orders orders-v2 -p 24"

@@ -19,9 +19,10 @@ const SHORT_TIMEOUT: Duration = Duration::from_secs(2);
 #[derive(Args, Clone, Debug)]
 #[command(
     after_help = "The size counts the largest replica of each partition. The number of records is an upper bound:
-compaction and transactions leave offsets without records. On a terminal, both figures appear by
-default, and the command skips a broker that does not respond within two seconds. With --sizes or
---sort size, it waits longer.
+compaction and transactions leave offsets without records.
+
+On a terminal, both figures appear by default. They leave out a broker that does not respond within two
+seconds. With --sizes or --sort size, the command waits longer.
 
 Example:
   klamm topic list --sort size"

@@ -33,9 +33,8 @@ const SHARED: &str = "
 `produce` and `debug` have no `-o`. In `consume`, `-o` is short for `--from`, as in `klamm consume orders -o end`. To get JSON from
 `consume`, use `-J`.
 
-An address can start with a security protocol, as in `-b SASL_SSL://kafka.example.com:9093`. If you also set `security.protocol`, the
-command uses that setting instead. The exception is `security.protocol=PLAINTEXT` in a profile or another file: in that case, the command
-uses the protocol in the address.
+An address can start with a security protocol, as in `-b SASL_SSL://kafka.example.com:9093`. The command ignores this prefix if you set
+`security.protocol` with `-X`. It also ignores the prefix if your profile or `--client-config` file sets a protocol other than `PLAINTEXT`.
 
 `-X` accepts common settings of librdkafka, the Java clients, Confluent's serializers and Kafka Streams, and ignores those that do not apply
 to `klamm`. An unknown name is an error. To avoid repeating settings, write them to `~/.config/klamm/client.properties` (or under
@@ -69,12 +68,12 @@ klamm profile use prod          # for all shells, until `klamm profile use defau
 In this example, the address starts with `SASL_SSL://`, so `profile set` also stores `security.protocol=SASL_SSL`. The profile then uses
 SASL_SSL even for an address that names another protocol, such as `-b PLAINTEXT://localhost:9092`.
 
-If you select a profile with `KLAMM_PROFILE` or `profile use`, the variable `KLAMM_BROKERS` overrides the profile's addresses.
+The variable `KLAMM_BROKERS` overrides the profile's addresses, unless you select the profile with `--profile`.
 
 ## Settings with units
 
-Settings of topics, brokers, groups, quotas and clients are written as `NAME=VALUE`. `klamm` converts a value with a unit to the number that
-Kafka's protocol needs, and suggests a name if the cluster rejects a misspelled one. Files of client settings accept no units.
+Write settings of topics, brokers, groups, quotas and clients as `NAME=VALUE`. Values can have units, except in files of client settings. If
+the cluster rejects a misspelled setting, `klamm` suggests a similar name.
 
 | setting | values |
 |---|---|
@@ -98,10 +97,10 @@ Ambiguous units are rejected: `M` in a time (minutes or months), and `b` in a ra
 | `$.total > 100`, `$.customer.name == Ada` | the comparison is true for a node that the JSONPath finds |
 
 * `id=7` matches both the number 7 and the text 7; `id=\"7\"` matches only the text. `total > 399` matches both `500` and `\"500\"`.
-* If a condition starts with a JSONPath followed by `==`, `!=`, `<`, `<=`, `>` or `>=`, text is not converted to a number: `$.total > 399`
-  matches `500`, but not `\"500\"`. To match both, put the condition in parentheses: `($.total > 399)`.
-* To compare a JSON field with text that contains `and`, `or` or an operator, quote the text: `title=\"War and Peace\"`. In a condition
-  without a JSONPath, quoted text has no escape sequences.
+* A JSONPath at the start of a condition is stricter about types: `$.total > 399` matches `500`, but not `\"500\"`. This applies to `==`,
+  `!=`, `<`, `<=`, `>` and `>=`. To match both, write `total > 399` or `($.total > 399)`.
+* To compare a JSON field with text that contains `and`, `or` or an operator, quote the text: `title=\"War and Peace\"`. In this form, a
+  backslash is an ordinary character.
 * A comparison with a missing JSON field is false, even with `!=`. If no record has the field, `consume` and the web console report that,
   and suggest a similar name if they find one.
 * Inside a JSONPath filter (`[?…]`), RFC 9535 applies: `@.total != 1` is true if `total` is missing. The missing field is not reported.
@@ -109,9 +108,9 @@ Ambiguous units are rejected: `M` in a time (minutes or months), and `b` in a ra
 * `key`, `value`, `payload` and `header.NAME` mean parts of the record. For a JSON field with such a name, add a leading dot (`.key=a`) or
   use a JSONPath.
 
-**To combine comparisons, put the whole condition in parentheses:** `(key=a or key=b)`. This is required if the condition starts with the
-key, the value, a header or a JSONPath. Without parentheses, everything after `key=` or `$.total >` counts as one value, so
-`key=a or key=b` looks for the key `a or key=b`.
+**To combine comparisons, put the whole condition in parentheses:** `(key=a or key=b)`. Without them, everything after `key=` or `$.total >`
+counts as one value, so `key=a or key=b` looks for the key `a or key=b`. You can omit the parentheses if the condition starts with the name
+of a JSON field, as in `status=paid or key=a`.
 
 Write `key=a` without spaces: `key = a` looks for a key that starts with a space. For this mistake, and for missing parentheses, the command
 prints a hint.
@@ -119,8 +118,8 @@ prints a hint.
 In a decoded Avro record, the value of a union can be wrapped in an object that names its branch. Conditions ignore this wrapper, so
 `$.email` also finds the field in `{\"Updated\": {\"email\": …}}`.
 
-Integers of up to 64 bits are compared exactly, even if you write them with `.0` in the condition. Other numbers are compared as doubles.
-You cannot compare a JSON field with an integer beyond 64 bits.
+In comparisons with JSON fields, integers of up to 64 bits are exact, even if you write them with `.0`. A larger integer is refused in a
+condition, and read as a double in a record. Fractions are compared as doubles.
 
 Write large integers without an exponent. For example, `id=9.007199254740993e15` is refused: as a double, this number would be rounded, and
 would match another ID.
@@ -196,9 +195,8 @@ schema.registry.ssl.ca.location=/etc/klamm/authority.pem
 | Protobuf message | an object with the schema's field names. Fields with default values are included, but unset message, `optional` and `oneof` fields are not. 64-bit integers are numbers |
 | Protobuf `Any` | `@type` and the fields of that type. If the schema lacks the type of one `Any`, every `Any` in that record has `type_url` and a base64 `value` instead |
 
-**Avro unions.** `produce` selects the first branch that fits the value, but prefers one that needs no rounding. For `[\"int\", \"long\"]`, `1`
-becomes an int; write `{\"long\": 1}` to get a long. `consume` prints this longer form if the bare value would make `produce` select
-another branch.
+**Avro unions.** `produce` selects the first branch that fits the value, but prefers one that needs no rounding. For `[\"int\", \"long\"]`,
+`1` becomes an int; write `{\"long\": 1}` to get a long. `consume` also prints `{\"long\": 1}` where a plain `1` would lose the type.
 
 **Avro dates and timestamps.** Outside of the years 0 to 9999, `consume` prints a number instead of a string. `produce` accepts both forms.
 A timestamp in the input can have an offset such as `+02:00`, unless its Avro type is a local timestamp.
@@ -207,9 +205,8 @@ A timestamp in the input can have an offset such as `+02:00`, unless its Avro ty
 
 * A record names its schema in one of two ways: in a five-byte prefix of the key or value, or in the header `__key_schema_id` or
   `__value_schema_id`. The header contains an ID or a GUID.
-* `produce` refuses to encode the value of a record that has the header `__value_schema_id`, and likewise for keys. Consumers that see the
-  header expect no prefix, so they would read the prefix from `produce` as data. To copy records with these headers, use
-  `consume -J --raw | produce -J`.
+* When `produce` encodes with a registry's schema, it always writes the prefix. It refuses to encode a key or value whose schema is named in
+  a header, because consumers would then take the prefix for data. To copy these records, use `consume -J --raw | produce -J`.
 * `consume -J` prints a decoded value as JSON, and adds `value_schema_type`. If the schema comes from a registry, the command also adds
   either `value_schema_id` or `value_schema_guid`. The fields for a decoded key start with `key_`.
 * Each context of a registry has its own IDs. When `consume` looks up an ID, it also sends the subject `TOPIC-key` or `TOPIC-value`, so that
@@ -370,7 +367,7 @@ fn section(document: &mut String, command: &Command, level: usize) {
     let aliases: Vec<String> = command.get_all_aliases().map(|alias| format!("`{alias}`")).collect();
     if !aliases.is_empty() {
         document.pop();
-        *document += &format!(" Also: {}.\n", aliases.join(", "));
+        *document += &format!(" Aliases: {}.\n", aliases.join(", "));
     }
     if !command.has_subcommands() {
         *document += &format!("\n```text\n{usage}\n```\n");

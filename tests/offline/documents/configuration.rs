@@ -29,8 +29,8 @@ line numbers.
 The broker does not start if a TOML file or the command line has an unknown name. The exception is a mirror's client settings: with an
 unknown name there, the broker starts, but the mirror cannot connect.
 
-Some settings have both a key of Klamm and a name in Kafka. If the two have different values in the same source, the broker does not start.
-An example is a file with `partitions = 3` in `[topics]`, and `num.partitions` set to 6 in `[kafka]`.
+Some settings have two names: `partitions` in `[topics]` is Kafka's `num.partitions`. If one source gives the two names different values,
+the broker does not start.
 
 ### server.properties
 
@@ -51,9 +51,9 @@ names are ignored with a warning.
 | `CLUSTER_ID` | the cluster ID of a new data directory. An existing directory keeps its ID |
 | `KAFKA_CLUSTER_ID`, `KAFKA_KRAFT_CLUSTER_ID` | as in Bitnami's image, the ID of a new cluster. A node that joins an existing cluster uses that cluster's ID instead |
 
-The nodes listed in `KAFKA_INITIAL_CONTROLLERS` or `STORAGE_FORMAT_ARGS` form a new cluster, as if the list were `controller.quorum.voters`.
-Other nodes join that cluster: they use the listed addresses as the default for `controller.quorum.bootstrap.servers`. The directory IDs in
-the list have no effect. If you set `controller.quorum.voters` yourself, Klamm ignores the list.
+The nodes listed in `KAFKA_INITIAL_CONTROLLERS` or `STORAGE_FORMAT_ARGS` form a new cluster as its first controllers. Other nodes join that
+cluster: they use the listed addresses as the default for `controller.quorum.bootstrap.servers`. The directory IDs in the list have no
+effect. If you set `controller.quorum.voters`, Klamm ignores the list.
 
 `STORAGE_FORMAT_ARGS` accepts the options in the table and `--ignore-formatted`, which has no effect. Others are ignored with a warning.
 
@@ -81,15 +81,15 @@ are:
 | `${file:PATH:KEY}` | a value in a properties file |
 | `${directory:PATH:FILE}` | the content of a file, such as a mounted secret |
 
-If a reference in one of the broker's own passwords cannot be resolved, the broker does not start. If the password is a mirror's, the broker
-starts, and the mirror logs a warning and retries.
+If a reference in one of the broker's own passwords cannot be resolved, the broker does not start. An unresolved password of a mirror
+affects only that mirror, which logs a warning and retries.
 
 Unlike in Kafka, the providers `env`, `file` and `directory` work without `config.providers`. You can still use Kafka's settings
 `config.providers.NAME.…` to define a provider under a different name, or to restrict the paths and variables that it reads. If you give
 these settings with `--override`, they apply only to references on the command line.
 
-Keys that have no name in Kafka, such as `password` in `[admin]`, ignore `config.providers.NAME.…`. They always use the three built-in
-providers, without restrictions.
+Custom provider names and restrictions do not apply to settings that have no name in Kafka, such as `password` in `[admin]`. There, a
+reference must use `env`, `file` or `directory`, and can read any path or variable.
 
 ## Klamm's own keys
 
@@ -166,10 +166,11 @@ Use Kafka's names in `[kafka]`, in environment variables and with `--override NA
 a setting's description or [Differences from Kafka](#differences-from-kafka) says otherwise. A few of the settings do not exist in Kafka
 4.3.
 
-In the column *changes*, *all brokers* marks the settings that can change at run time, either for all brokers or for one. Use
-AlterConfigs or IncrementalAlterConfigs for changes at run time, for instance with `klamm config set`. Such changes survive restarts and
-take precedence over the file, the environment and the command line. A value for one broker takes precedence over a value for all brokers.
-The [key and trust stores of a single listener](../operations/security.md#renew-a-certificate) can change at run time too.
+Settings marked *all brokers* can change at run time, with `klamm config set`, AlterConfigs or IncrementalAlterConfigs. So can the
+[key and trust stores of a single listener](../operations/security.md#renew-a-certificate). Such changes survive restarts and take
+precedence over the file, the environment and the command line.
+
+You can also change a setting marked *all brokers* for just one broker. That value takes precedence over the value for all brokers.
 
 | name | type | default | values | changes | description |
 |---|---|---|---|---|---|
