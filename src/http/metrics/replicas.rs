@@ -43,7 +43,7 @@ fn replica_states(page: &mut Page<'_>, snapshot: &Snapshot) -> fmt::Result {
 
 fn set_aside(page: &mut Page<'_>, running: &RunningBroker) -> fmt::Result {
     let help =
-        "Records that followers on this broker have set aside, because they may be committed and the leader lacks them";
+        "Records that this broker has set aside when it truncated a follower's log or removed a reassigned replica";
     page.counter("klamm_set_aside_records", help, running.context.services.partitions.set_aside_count())?;
     let folders = running.history.lock().leftovers().truncated;
     page.gauge("klamm_set_aside_folders", "Directories with records that followers have set aside", folders)
