@@ -86,7 +86,7 @@ pub(super) struct History {
     sample_count: usize,
     last: Counters,
     leftovers: StrayFiles,
-    /// How many offsets followers had set aside when `leftovers` were counted.
+    /// How many offsets had been set aside when `leftovers` were counted.
     set_aside: u64,
 }
 

@@ -55,7 +55,7 @@ pub struct PartitionManager {
     /// Changes when a log fails or works again.
     pub(super) log_health: watch::Sender<()>,
     pub(super) background: Background,
-    /// The offsets that followers have set aside.
+    /// The offsets that were set aside at a truncation or a reassignment.
     pub(super) set_aside: Counter,
     /// Retention and compaction delete nothing: the broker was restored from a bucket, and has not claimed it.
     pub(crate) holds_retention: AtomicBool,

@@ -107,7 +107,7 @@ impl PartitionManager {
         unchanged
     }
 
-    /// The number of offsets that followers have set aside since the start.
+    /// The number of offsets that truncations and reassignments have set aside since the start.
     pub fn set_aside_count(&self) -> u64 {
         self.set_aside.get()
     }
