@@ -100,9 +100,9 @@ groups:
           description: >-
             The disk is slower than the producers, and a power failure would lose these records. Remove this rule if flush_delay is 0.
       - alert: KlammGroupFallsBehind
-        # By time, so that it works for busy and for quiet topics.
+        # By time, so that it works for busy and for quiet topics. The group klamm-redrive only stores the progress of redrives.
         expr: >-
-          kafka_consumergroup_group_max_lag_seconds > 300
+          kafka_consumergroup_group_max_lag_seconds{group!="klamm-redrive"} > 300
           and deriv(kafka_consumergroup_group_max_lag_seconds[10m]) > 0
         for: 10m
         annotations:
@@ -119,7 +119,10 @@ groups:
             The records are kept, but they count against share.partition.max.record.locks, and will stop the group. The console and the
             broker's log have the reason.
       - alert: KlammQueueLosesRecords
-        expr: increase(klamm_share_deleted_total[10m]) > 0
+        # After a restart, the series can begin above zero, which `increase` does not count.
+        expr: >-
+          increase(klamm_share_deleted_total[10m]) > 0
+          or (klamm_share_deleted_total > 0 unless klamm_share_deleted_total offset 10m)
         annotations:
           summary: "Retention deletes records of topic {{ $labels.topic }} before share group {{ $labels.group }} has finished them"
           description: Raise retention.ms and retention.bytes of the topic, or add members to the group.

@@ -45,8 +45,9 @@ tests:
   - name: groups that fall behind, and groups that do not
     interval: 1m
     input_series:
-      # Stopped on a quiet topic, steadily late, and reading with pauses.
+      # Stopped on a quiet topic, the progress of redrives, steadily late, and reading with pauses.
       - {series: 'kafka_consumergroup_group_max_lag_seconds{group="stopped"}', values: "0+60x60"}
+      - {series: 'kafka_consumergroup_group_max_lag_seconds{group="klamm-redrive"}', values: "0+60x60"}
       - {series: 'kafka_consumergroup_group_max_lag_seconds{group="late"}', values: "900x60"}
       - {series: 'kafka_consumergroup_group_max_lag_seconds{group="well"}', values: "0 5 1 3 0 4 2 5 1 0 3 5 2 0 1 4 3 5 0 2 1 0 5 3 4 1 2 0 5 3"}
     promql_expr_test:
@@ -72,12 +73,16 @@ tests:
       - {series: 'klamm_share_held{group="busy"}', values: "0 3 0 3 0 3 0 3 0 3 0 3"}
       - {series: 'klamm_share_deleted_total{group="slow"}', values: "0+5x20"}
       - {series: 'klamm_share_deleted_total{group="busy"}', values: "7x20"}
+      # The series begins with the first fetch after a restart.
+      - {series: 'klamm_share_deleted_total{group="restarted"}', values: "_x5 6x15"}
+      - {series: 'klamm_share_deleted_total{group="new"}', values: "_x5 0x15"}
     promql_expr_test:
       - eval_time: 11m
         expr: count by (alertname, group) (ALERTS{alertstate="firing"})
         exp_samples:
           - {labels: '{alertname="KlammDeadLettersHeld", group="stuck"}', value: 1}
           - {labels: '{alertname="KlammQueueLosesRecords", group="slow"}', value: 1}
+          - {labels: '{alertname="KlammQueueLosesRecords", group="restarted"}', value: 1}
 
   - name: records that were set aside before the first scrape, or were removed
     interval: 1m
