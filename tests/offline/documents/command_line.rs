@@ -97,8 +97,8 @@ Ambiguous units are rejected: `M` in a time (minutes or months), and `b` in a ra
 | `$.total > 100`, `$.customer.name == Ada` | the comparison is true for a node that the JSONPath finds |
 
 * `id=7` matches both the number 7 and the text 7; `id=\"7\"` matches only the text. `total > 399` matches both `500` and `\"500\"`.
-* A JSONPath at the start of a condition is stricter about types: `$.total > 399` matches `500`, but not `\"500\"`. This applies to `==`,
-  `!=`, `<`, `<=`, `>` and `>=`. To match both, write `total > 399` or `($.total > 399)`.
+* If the first character of a condition is `$`, then `==`, `!=`, `<`, `<=`, `>` and `>=` do not convert text to numbers. So `$.total > 399`
+  does not match `\"500\"`, but `($.total > 399)` does.
 * To compare a JSON field with text that contains `and`, `or` or an operator, quote the text: `title=\"War and Peace\"`. In this form, a
   backslash is an ordinary character.
 * A comparison with a missing JSON field is false, even with `!=`. If no record has the field, `consume` and the web console report that,
@@ -109,8 +109,8 @@ Ambiguous units are rejected: `M` in a time (minutes or months), and `b` in a ra
   use a JSONPath.
 
 **To combine comparisons, put the whole condition in parentheses:** `(key=a or key=b)`. Without them, everything after `key=` or `$.total >`
-counts as one value, so `key=a or key=b` looks for the key `a or key=b`. You can omit the parentheses if the condition starts with the name
-of a JSON field, as in `status=paid or key=a`.
+counts as one value: `key=a or key=b` looks for the key `a or key=b`. Parentheses are optional if the condition starts with a JSON field
+written without `$.`, as in `status=paid or key=a`.
 
 Write `key=a` without spaces: `key = a` looks for a key that starts with a space. For this mistake, and for missing parentheses, the command
 prints a hint.
@@ -205,8 +205,8 @@ A timestamp in the input can have an offset such as `+02:00`, unless its Avro ty
 
 * A record names its schema in one of two ways: in a five-byte prefix of the key or value, or in the header `__key_schema_id` or
   `__value_schema_id`. The header contains an ID or a GUID.
-* When `produce` encodes with a registry's schema, it always writes the prefix. It refuses to encode a key or value whose schema is named in
-  a header, because consumers would then take the prefix for data. To copy these records, use `consume -J --raw | produce -J`.
+* With a registry's schema, `produce` always writes the prefix. Consumers expect no prefix if a header names the schema, so `produce`
+  refuses to encode such a key or value. To copy these records, use `consume -J --raw | produce -J`.
 * `consume -J` prints a decoded value as JSON, and adds `value_schema_type`. If the schema comes from a registry, the command also adds
   either `value_schema_id` or `value_schema_guid`. The fields for a decoded key start with `key_`.
 * Each context of a registry has its own IDs. When `consume` looks up an ID, it also sends the subject `TOPIC-key` or `TOPIC-value`, so that
