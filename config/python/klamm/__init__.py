@@ -240,7 +240,11 @@ def _options(
     for name, value in (settings or {}).items():
         options.append(f"--override={name}={str(value).lower() if isinstance(value, bool) else value}")
     options += ["--tls"] if tls else []
-    options += [f"--sasl={name}:{password}" for name, password in (users or {}).items()]
+    for name, password in (users or {}).items():
+        # The broker would take the rest of the name as a part of the password.
+        if ":" in name:
+            raise BrokerError(f"cannot create user {name!r}: its name must not contain a colon")
+        options.append(f"--sasl={name}:{password}")
     return options
 
 

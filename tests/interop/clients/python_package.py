@@ -122,6 +122,11 @@ def test_a_failed_test_shows_the_log_of_its_broker(tmp_path: Path) -> None:
     assert shown.count("console at /") == 2, "the start of the session's broker is not part of a test"
 
 
+def test_a_colon_in_the_name_of_a_user_is_refused() -> None:
+    with pytest.raises(package.BrokerError, match="cannot create user 'a:b'"):
+        package.Broker(users={"a:b": "c"})
+
+
 def test_an_error_says_what_the_broker_said() -> None:
     with pytest.raises(package.BrokerError, match="did you mean 'num.partitions'"):
         package.Broker(settings={"num.partition": 3})
