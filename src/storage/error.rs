@@ -59,7 +59,8 @@ pub enum Error {
     },
     /// The metadata log is damaged in a way that no crash explains.
     #[error(
-        "the metadata log {} is damaged at byte {position}: {what}. Nothing was changed. Restore its complete directory from a backup",
+        "the metadata log {} is damaged at byte {position}: {what}. Nothing was changed. On a single broker, restore the complete \
+         directory __cluster_metadata-0 from a backup, and keep the partitions. In a cluster, see docs/operations/recovery.md",
         path.display()
     )]
     MetadataDamaged {
