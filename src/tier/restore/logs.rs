@@ -50,8 +50,10 @@ impl RestoredLog {
             format!("{name} has parts beyond its manifest: an upload was unfinished, or the manifest is an old version")
         });
         let has_lost = self.manifest.set_aside_end > Some(self.manifest.sweep.done);
-        more.into_iter()
-            .chain(has_lost.then(|| format!("{name} has lost records before; --set-aside restores those instead")))
+        let set_aside = has_lost.then(|| {
+            format!("{name} has lost records before; --set-aside restores those instead, and can leave out newer ones")
+        });
+        more.into_iter().chain(set_aside)
     }
 }
 
