@@ -128,7 +128,7 @@ enum Command {
     /// Check, watch and promote mirrors of other clusters.
     #[command(alias = "mirrors")]
     Mirror(ClusterCommand<mirror::Command>),
-    /// Show, flush, claim and verify the bucket for tiered topics and backups.
+    /// Manage the bucket that stores tiered topics and backups.
     Tier(ClusterCommand<tier::Command>),
     /// Inspect transactions, abort hanging ones.
     #[command(aliases = ["txns", "transaction", "transactions"])]

@@ -37,10 +37,10 @@ The command skips a dead letter in these cases:
 
 The command still sends the other dead letters. It lists up to ten skipped ones, and exits with 1.
 
-If the failed record belongs to an aborted transaction, its dead letter is skipped, too. If the
-transaction is still open, the dead letter and those after it in its partition are left for a later run.
-Both checks work only while the failed record can be read from the original topic. To turn them off,
-add -X isolation.level=read_uncommitted.
+If the failed record still exists in the original topic, the command checks its transaction. If that was
+aborted, the dead letter is skipped. If it is still open, the command stops at this dead letter, and leaves
+the rest of the dead-letter partition for a later run. To turn the check off, add
+-X isolation.level=read_uncommitted.
 
 CONDITION has the same syntax as in `klamm consume`, but keys and values are not decoded with a schema.
 A condition on a header tests the dead letter's own headers, as in header.__dlq.errors.group=billing.
@@ -49,18 +49,19 @@ The command stores its progress in the committed offsets of the group klamm-redr
 the dead letters that were already sent, even if you change --where. On Klamm, these offsets do not expire;
 on Apache Kafka, they expire after offsets.retention.minutes.
 
-If a run sends at least one dead letter, later runs also leave out those that it skipped. To retry a
-skipped dead letter, add --again and select it with --where.
+Later runs do not retry a skipped dead letter, unless the run that skipped it sent nothing at all. To
+retry one, add --again and select it with --where.
 
 Run only one redrive of a topic at a time. If a run is interrupted, the next one may send up to 1000
 dead letters a second time.
 
-A dead letter is left for a later run if its own partition, the failed record's partition or the target
-partition has no leader. So are the dead letters after it in its partition. The command sends the rest
-and exits with 1.
+To send a dead letter, the command needs up to three partitions: the dead letter's, the failed record's and
+the target. If one of them has no leader, the command leaves the rest of the dead-letter partition for a
+later run. It finishes the other dead-letter partitions, and exits with 1.
 
 If the original topic was deleted, only dead letters with a copy of the failed record can still be sent.
-Until you create the topic again or use --to, the command leaves them for a later run and exits with 1.
+They need a target, so create the topic again or use --to. Until you do, they stay for a later run, and
+the command exits with 1.
 
 Example:
   klamm redrive payments --to orders --where '$.total > 100' --dry-run"

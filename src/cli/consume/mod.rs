@@ -57,8 +57,8 @@ CONDITION compares fields of JSON values, as in 'status=paid and (total > 399 or
 also be key=TEXT, value~REGEX, header.NAME=TEXT or a JSONPath. Use != or !~ to negate a comparison. If you
 repeat --where, a record must match each one.
 
---last merges partitions by timestamp. In a tie, the record nearer to the end of its partition counts as
-newer. With --where, only matching records count toward that distance.
+--last merges partitions by timestamp. If two records have the same timestamp, the one with fewer records
+after it in its partition counts as newer. With --where, records that do not match are not counted.
 
 With a schema registry, keys and values in Avro, Protobuf and JSON Schema are printed as JSON, and
 conditions apply to the JSON.

@@ -70,7 +70,7 @@ Examples:
         #[arg(short, long = "topic", value_name = "TOPIC")]
         topics: Vec<String>,
     },
-    /// Set the committed offsets of a group without members to those in a file.
+    /// Set a group's committed offsets from a file; the group must have no members.
     #[command(
         after_help = "The file is from `klamm group export` or `kafka-consumer-groups.sh --export`. The group need not
 exist. An offset that is out of range is moved to the start or end of its partition, with a warning.
