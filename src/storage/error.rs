@@ -59,8 +59,9 @@ pub enum Error {
     },
     /// The metadata log is damaged in a way that no crash explains.
     #[error(
-        "the metadata log {} is damaged at byte {position}: {what}. Nothing was changed. On a single broker, restore the complete \
-         directory __cluster_metadata-0 from a backup, and keep the partitions. In a cluster, see docs/operations/recovery.md",
+        "the metadata log {} is damaged at byte {position}: {what}. Nothing was changed. Restore the complete directory \
+         __cluster_metadata-0 from a backup if this is a single broker, and keep the partitions. In a cluster, see \
+         docs/operations/recovery.md",
         path.display()
     )]
     MetadataDamaged {

@@ -16,8 +16,9 @@ pub enum Error {
     Replay(#[from] ReplayError),
     /// The log has a batch that no quorum of Klamm has written.
     #[error(
-        "the record batch at offset {offset} of the metadata log was not written by Klamm. On a single broker, restore the complete \
-         directory __cluster_metadata-0 from a backup, and keep the partitions. In a cluster, see docs/operations/recovery.md"
+        "the record batch at offset {offset} of the metadata log was not written by Klamm. Restore the complete directory \
+         __cluster_metadata-0 from a backup if this is a single broker, and keep the partitions. In a cluster, see \
+         docs/operations/recovery.md"
     )]
     NoEntry {
         /// The offset of the batch.
