@@ -37,8 +37,8 @@ The command skips a dead letter in these cases:
 
 The command still sends the other dead letters. It lists up to ten skipped ones, and exits with 1.
 
-If the failed record still exists in the original topic, the command checks its transaction. If that was
-aborted, the dead letter is skipped. If it is still open, the command stops at this dead letter, and leaves
+If the command can read the failed record from the original topic, it checks the record's transaction.
+After an abort, it skips the dead letter. While the transaction is open, it leaves this dead letter and
 the rest of the dead-letter partition for a later run. To turn the check off, add
 -X isolation.level=read_uncommitted.
 
@@ -49,8 +49,8 @@ The command stores its progress in the committed offsets of the group klamm-redr
 the dead letters that were already sent, even if you change --where. On Klamm, these offsets do not expire;
 on Apache Kafka, they expire after offsets.retention.minutes.
 
-Later runs do not retry a skipped dead letter, unless the run that skipped it sent nothing at all. To
-retry one, add --again and select it with --where.
+Later runs usually do not retry a skipped dead letter. To retry one, add --again and select it with
+--where. A run that sends nothing stores no progress, so the next run tries the same dead letters.
 
 Run only one redrive of a topic at a time. If a run is interrupted, the next one may send up to 1000
 dead letters a second time.

@@ -97,8 +97,8 @@ Ambiguous units are rejected: `M` in a time (minutes or months), and `b` in a ra
 | `$.total > 100`, `$.customer.name == Ada` | the comparison is true for a node that the JSONPath finds |
 
 * `id=7` matches both the number 7 and the text 7; `id=\"7\"` matches only the text. `total > 399` matches both `500` and `\"500\"`.
-* If the first character of a condition is `$`, then `==`, `!=`, `<`, `<=`, `>` and `>=` do not convert text to numbers. So `$.total > 399`
-  does not match `\"500\"`, but `($.total > 399)` does.
+* Text is not converted to a number if the condition starts with a JSONPath followed by `==`, `!=`, `<`, `<=`, `>` or `>=`. So
+  `$.total > 399` matches `500`, but not `\"500\"`. To match both, add parentheses: `($.total > 399)`.
 * To compare a JSON field with text that contains `and`, `or` or an operator, quote the text: `title=\"War and Peace\"`. In this form, a
   backslash is an ordinary character.
 * A comparison with a missing JSON field is false, even with `!=`. If no record has the field, `consume` and the web console report that,
