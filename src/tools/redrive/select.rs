@@ -42,6 +42,12 @@ impl Selection {
         self.filters.iter().filter_map(Filter::hint)
     }
 
+    /// Whether a condition on headers alone rules out a dead letter. Its origin, which may be gone, need not be read then.
+    fn excludes_by_headers(&self, letter: &RecordView<'_>) -> bool {
+        let mut on_headers = self.filters.iter().filter(|filter| filter.reads_only_headers());
+        on_headers.any(|filter| Filter::all_match(std::slice::from_ref(filter), letter) == Ok(false))
+    }
+
     /// The outcome for the content of a dead letter, and its first timestamp.
     fn outcome(
         &self,
@@ -99,7 +105,8 @@ impl Scanner<'_> {
         let Some(origin) = origin.as_ref().filter(|_| dead_letter::lacks_content(letter)) else {
             return Ok(with_content(letter, timestamp));
         };
-        if !selection.includes_sent && progress.is_sent_by_headers(offset, letter) {
+        let is_sent = !selection.includes_sent && progress.is_sent_by_headers(offset, letter);
+        if is_sent || selection.excludes_by_headers(letter) {
             return Ok(Selected::No);
         }
         self.options.check(Access::Read, &origin.partition.0)?;

@@ -92,6 +92,22 @@ fn dead_letters_of_a_deleted_topic_wait_for_it_and_block_no_others() {
 }
 
 #[test]
+fn a_condition_on_headers_excludes_a_dead_letter_whose_origin_is_gone() {
+    let broker = Broker::start_ours(&[]);
+    let shell = Shell::new(broker.address());
+    shell.output("klamm topic create jobs dlq -p 1; seq 2 | klamm produce jobs; klamm topic trim jobs --before 1 -y");
+    for offset in [0, 1] {
+        let origin = format!("-H __dlq.errors.topic=jobs -H __dlq.errors.partition=0 -H __dlq.errors.offset={offset}");
+        shell.output(&format!("echo | klamm produce dlq -Z {origin}"));
+    }
+    for condition in ["value=2", "header.__dlq.errors.offset=0", "'(header.__dlq.errors.offset=1 or value=1)'"] {
+        shell.fails(&format!("klamm redrive dlq --where {condition} --dry-run"), 1, "its record no longer exists");
+    }
+    shell.output("klamm redrive dlq --where value=2 --where header.__dlq.errors.offset=1 -y");
+    assert_eq!(shell.output("klamm consume jobs -e -f '%s '"), "2 2 ");
+}
+
+#[test]
 fn a_redrive_does_not_request_metadata_for_each_partition() {
     const PARTITIONS: u64 = 40;
     let (broker, console) = start("");
