@@ -118,6 +118,12 @@ pub(super) fn run(arguments: &Arguments) -> ExitCode {
         let mut report = Report { topic, is_incomplete: !offline.is_empty(), ..Report::default() };
         redrive.preview(None, |entry| report.add(entry)).await?;
         report.print(&arguments.output)?;
+        for origin in redrive.unchecked_topics() {
+            eprintln!(
+                "klamm: cannot check transactions without Read on topic {}: dead letters of aborted records are sent, too",
+                printable(origin)
+            );
+        }
         for target in report.targets.keys() {
             cluster.current_topic(target).await?;
         }

@@ -75,6 +75,8 @@ struct Scanner<'a> {
     admin: Admin,
     origins: Origins,
     targets: Targets,
+    /// The topics of origins that the user may not read.
+    unchecked: BTreeSet<String>,
 }
 
 /// A partition of dead letters.
@@ -116,7 +118,14 @@ impl<'a> Redrive<'a> {
             aborted: BTreeSet::new(),
             missing: BTreeSet::new(),
         });
-        let scanner = Scanner { selection, options, admin, origins: Origins::default(), targets: Targets::default() };
+        let scanner = Scanner {
+            selection,
+            options,
+            admin,
+            origins: Origins::default(),
+            targets: Targets::default(),
+            unchecked: BTreeSet::new(),
+        };
         let mut redrive = Redrive { scanner, sources: sources.collect() };
         redrive.load_progress(commits).await?;
         Ok(redrive)
@@ -147,6 +156,11 @@ impl<'a> Redrive<'a> {
             source.progress = progress;
         }
         Ok(())
+    }
+
+    /// The topics in which transactions were not checked, because the user may not read them. Aborted records from there are sent, too.
+    pub fn unchecked_topics(&self) -> &BTreeSet<String> {
+        &self.scanner.unchecked
     }
 
     /// For each partition, the offset at which the redrive ends.

@@ -20,6 +20,8 @@ struct Uncommitted {
     aborted: BTreeSet<i64>,
     /// Their outcome is not known yet.
     pending: BTreeMap<i64, Obstacle>,
+    /// The topics that the user may not read. They can have more such records.
+    unchecked: BTreeSet<String>,
 }
 
 /// The dead letters of one partition's records, with their own offsets, by the offsets of these records.
@@ -27,11 +29,16 @@ type ByOrigin<'a> = BTreeMap<i64, Vec<(i64, &'a Letter)>>;
 
 impl Scanner<'_> {
     /// Skips the dead letters of aborted records, and ends the step at the first one that must wait for its origin.
-    pub(super) async fn check_transactions(&self, source: &mut SourcePartition, step: &mut Step) -> Result<(), Error> {
+    pub(super) async fn check_transactions(
+        &mut self,
+        source: &mut SourcePartition,
+        step: &mut Step,
+    ) -> Result<(), Error> {
         if self.options.isolation == Isolation::ReadUncommitted {
             return Ok(());
         }
-        let Uncommitted { aborted, pending } = self.find_uncommitted(step).await?;
+        let Uncommitted { aborted, pending, unchecked } = self.find_uncommitted(step).await?;
+        self.unchecked.extend(unchecked);
         source.aborted.extend(aborted);
         if let Some((offset, obstacle)) = pending.into_iter().next() {
             step.wait_at(offset, obstacle);
@@ -55,29 +62,31 @@ impl Scanner<'_> {
                 .or_default()
                 .push((offset, letter));
         }
-        origins.retain(|(topic, _), _| self.options.check(Access::Read, topic).is_ok());
+        let topics = origins.keys().map(|(topic, _)| topic);
+        let unchecked = topics.filter(|topic| self.options.check(Access::Read, topic).is_err()).cloned().collect();
+        let mut found = Uncommitted { unchecked, ..Uncommitted::default() };
+        origins.retain(|(topic, _), _| !found.unchecked.contains(topic));
         let leaders = self.admin.last_leaders(origins.keys().collect()).await?;
         let mut ranges = self.admin.offset_ranges(&leaders).await.found;
-        let mut found = Uncommitted::default();
         for (partition, letters) in &origins {
             match found.add_partition(&self.admin, partition, ranges.remove(partition), letters).await {
                 Err(Error::Read { cause, .. }) if cause.is_no_leader() => {
                     found.add_pending(letters, &Obstacle::NoLeader(partition.clone()));
                 }
-                Err(Error::Read { cause, .. }) if self.is_unreadable(&cause) => {}
+                Err(Error::Read { cause, .. }) if cause.error_code() == Some(ErrorCode::UnknownTopicOrPartition) => {}
+                Err(Error::Read { cause, .. }) if self.is_denied_to_user(&cause) => {
+                    found.unchecked.insert(partition.0.clone());
+                }
+                // After other errors, another run can find the outcome.
                 added => added?,
             }
         }
         Ok(found)
     }
 
-    /// Whether the origin is missing or not permitted to the user. After other errors, another run can find the outcome.
-    fn is_unreadable(&self, error: &client::Error) -> bool {
-        match error.error_code() {
-            Some(ErrorCode::UnknownTopicOrPartition) => true,
-            Some(ErrorCode::TopicAuthorizationFailed) => self.options.guard.is_none(),
-            _ => false,
-        }
+    /// With a guard, the router has other permissions than the user.
+    fn is_denied_to_user(&self, error: &client::Error) -> bool {
+        error.error_code() == Some(ErrorCode::TopicAuthorizationFailed) && self.options.guard.is_none()
     }
 }
 

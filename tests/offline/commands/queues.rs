@@ -225,6 +225,27 @@ fn a_redrive_skips_aborted_records_and_waits_for_open_transactions() {
 }
 
 #[test]
+fn a_redrive_warns_once_of_a_topic_whose_transactions_it_may_not_check() {
+    let broker = Broker::start_ours(&[
+        "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        "allow.everyone.if.no.acl.found=true",
+    ]);
+    let shell = Shell::new(broker.address());
+    shell.output("klamm topic create open hidden writable dlq retry -p 1; echo v | klamm produce writable -p 0");
+    for topic in ["open", "hidden", "writable", "deleted", "hidden"] {
+        let origin = format!("-H __dlq.errors.topic={topic} -H __dlq.errors.partition=0 -H __dlq.errors.offset=0");
+        shell.output(&format!("echo v | klamm produce dlq {origin}"));
+    }
+    shell.output("klamm acl create --user other --topic hidden --operation all");
+    shell.output("klamm acl create --user ANONYMOUS --topic writable --operation write");
+    wait_until("the ACLs apply", || !shell.run("klamm consume writable -e").succeeded);
+    let shown = shell.output("klamm redrive dlq --to retry -y 2>&1");
+    let warnings = shown.lines().filter_map(|line| line.split_once("without Read on topic ")?.1.split(':').next());
+    assert_eq!(warnings.collect::<Vec<_>>(), ["hidden", "writable"], "{shown}");
+    assert_eq!(shell.output("klamm consume retry -e -f %s"), "vvvvv");
+}
+
+#[test]
 fn a_redrive_skips_an_aborted_record_between_damaged_batches() {
     let mut broker = Broker::start_ours(&[]);
     let shell = Shell::new(broker.address());

@@ -143,6 +143,24 @@ fn each_change_needs_the_acl_that_a_client_would_need() {
 }
 
 #[test]
+fn the_preview_of_a_redrive_warns_if_the_user_may_not_check_transactions() {
+    let (broker, operator) = start_secured("acls = true");
+    let origin = [("__dlq.errors.topic", "closed"), ("__dlq.errors.partition", "0"), ("__dlq.errors.offset", "0")];
+    topic_with(&broker, "dlq", vec![record("k", "in-closed", &origin)]);
+    for (operation, kind, name) in
+        [("Read", "Topic", "dlq"), ("Read", "Group", "klamm-redrive"), ("Write", "Topic", "closed")]
+    {
+        let fields =
+            format!("principal=ada&permission=Allow&operation={operation}&type={kind}&pattern=Literal&resource={name}");
+        operator.change("/acls", &fields);
+    }
+    for (viewer, warns) in [(&operator.log_in("ada:ada-secret"), true), (&operator, false)] {
+        let (status, page) = viewer.get("/topics/dlq/redrive");
+        assert_eq!((status, page.contains("Transactions cannot be checked")), (200, warns), "{page}");
+    }
+}
+
+#[test]
 fn one_user_gets_half_of_the_searches() {
     let (_broker, operator) = start_secured("users = \"ada,bob,olga\"");
     let [ada, bob, olga] = ["ada", "bob", "olga"].map(|user| operator.log_in(&format!("{user}:{user}-secret")));

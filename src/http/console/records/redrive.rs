@@ -59,6 +59,8 @@ struct Preview {
     #[serde(skip)]
     has_pending: bool,
     #[serde(skip)]
+    has_unchecked: bool,
+    #[serde(skip)]
     hints: Vec<String>,
 }
 
@@ -102,6 +104,7 @@ fn preview(request: &PageRequest, topic: &str) -> Result<Preview, HttpError> {
     let has_ended = request.wait(redrive.preview(Some(deadline), |entry| preview.add(request, entry)));
     preview.is_complete &= has_ended.map_err(|error| http_error(request, error))?;
     preview.until = redrive.ends();
+    preview.has_unchecked = !redrive.unchecked_topics().is_empty();
     preview.hints = conditions(query).filter_map(|text| Some(Filter::parse(text).ok()?.hint()?.to_owned())).collect();
     Ok(preview)
 }
@@ -250,6 +253,9 @@ impl Page for Preview {
                     } } }))
                 }
                 @if self.skipped > 0 { p.problem { (counted(self.skipped, "dead letter")) " cannot be sent. A redrive passes over them." } }
+                @if self.has_unchecked {
+                    p.problem { "Transactions cannot be checked without Read on the original topic. Dead letters of aborted records are sent, too." }
+                }
                 @if self.has_pending { p.note { "Some dead letters wait for an open transaction." } }
                 @if !self.is_complete { p.note { "There may be more. Repeat the redrive, or use " code { "klamm redrive" } "." } }
                 @if total > 0 && request.services().config.admin.may_write {
