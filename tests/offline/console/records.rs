@@ -80,6 +80,22 @@ fn pages_of_the_newest_records_show_each_once_whatever_their_timestamps() {
 }
 
 #[test]
+fn a_search_counts_as_left_only_what_it_has_not_reached() {
+    let (broker, console) = start("");
+    topic_with(&broker, "t", (0..5).map(|_| record("k", "v", &[])).collect());
+    for (question, end) in [
+        ("from=newest", "searched. "),
+        ("from=oldest", "searched. "),
+        ("from=time&at=1h", "searched. "),
+        ("from=offset&at=2&until=4", "searched. "),
+        ("from=oldest&limit=2", "searched, about 3 left. "),
+    ] {
+        let (_, page) = console.get(&format!("/topics/t/messages?{question}"));
+        assert!(page.contains(end), "{question}: {page}");
+    }
+}
+
+#[test]
 fn the_timeline_counts_the_records_of_each_step() {
     let (broker, console) = start("");
     let at = |timestamp| Record { timestamp, ..record("k", "v", &[]) };

@@ -200,6 +200,11 @@ impl<'a> MergedPartition<'a> {
         (self.part.partition.index(), self.found.front().map_or(self.part.next, |record| record.offset))
     }
 
+    /// The number of offsets from [`Self::position`] to the end.
+    fn left(&self) -> u64 {
+        u64::try_from(self.part.end - self.position().1).unwrap_or(0)
+    }
+
     /// The sort key that selects the next partition. At equal times, partitions without a buffered record come first, because their next
     /// record is still unknown.
     fn order(&self) -> (TimestampMs, bool) {
@@ -322,10 +327,10 @@ impl<'a> SearchRun<'a> {
                 first.time = time;
             }
             first.found = found.into();
-            let left = |part: &MergedPartition<'_>| u64::try_from(part.part.end - part.position().1).unwrap_or(0);
-            self.progress.left = parts.iter().map(left).sum();
+            self.progress.left = parts.iter().map(MergedPartition::left).sum();
             self.report_progress(emit)?;
         }
+        self.progress.left = parts.iter().map(MergedPartition::left).sum();
         let has_more = parts.iter().any(|part| !part.is_over());
         let positions = parts.iter().map(MergedPartition::position).collect();
         self.end(has_more.then_some(StartAt::Oldest(positions)), emit)
