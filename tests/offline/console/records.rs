@@ -290,6 +290,17 @@ fn a_search_and_its_download_end_before_a_time_or_an_offset() {
 }
 
 #[test]
+fn an_unknown_start_is_refused_with_the_valid_ones() {
+    let (broker, console) = start("");
+    topic_with(&broker, "t", Vec::new());
+    for path in ["messages?from=earliest", "download?format=jsonl&from=earliest"] {
+        let (status, page) = console.get(&format!("/topics/t/{path}"));
+        assert!(status == 400 && page.contains("newest, oldest, offset, time or now"), "{path}: {status} {page}");
+    }
+    assert_eq!(console.get("/topics/t/messages?from=").0, 200);
+}
+
+#[test]
 fn mistyped_names_get_hints_that_reveal_nothing_masked() {
     let (broker, console) = start("mask = \"$.card\"");
     topic_with(&broker, "orders", vec![record("k", r#"{"status": "paid", "card": {"secret": 1}}"#, &[])]);

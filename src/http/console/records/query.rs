@@ -97,7 +97,8 @@ fn start_at(query: &Fields, now: TimestampMs) -> Result<StartAt, HttpError> {
         }
         "time" => StartAt::Time(parse_time(at, now)?),
         "oldest" => StartAt::Oldest(positions(at)?),
-        _ => StartAt::Newest(positions(at)?),
+        "newest" | "" => StartAt::Newest(positions(at)?),
+        _ => return Err(HttpError::invalid("from", "Choose where to start: newest, oldest, offset, time or now.")),
     })
 }
 
