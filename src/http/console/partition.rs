@@ -104,6 +104,37 @@ impl AnyPartition {
         }
     }
 
+    /// The same partitions, each at its leader if that has a higher high watermark than the follower on this broker.
+    ///
+    /// # Errors
+    /// A follower has records above its high watermark, and its leader does not report which of them are committed.
+    pub(super) fn with_current_ends(
+        request: &PageRequest,
+        mut partitions: Vec<AnyPartition>,
+    ) -> Result<Vec<AnyPartition>, HttpError> {
+        let unconfirmed: Vec<_> =
+            partitions.iter_mut().filter(|partition| partition.has_unconfirmed_records()).collect();
+        let mut current = brokers::remote_offsets(request, unconfirmed.iter().map(|partition| &partition.name));
+        for partition in unconfirmed {
+            let offsets = current.remove(&partition.name).ok_or_else(|| unknown_end(&partition.name))?;
+            if offsets.end > partition.offsets().end {
+                partition.location = Location::Remote(Box::new(request.clone()), Mutex::new(offsets));
+            }
+        }
+        Ok(partitions)
+    }
+
+    /// Whether the replica on this broker follows a leader, and has records above its high watermark. An in-sync follower has all committed
+    /// records, so otherwise its high watermark is current.
+    fn has_unconfirmed_records(&self) -> bool {
+        let Location::Local(replica) = &self.location else { return false };
+        let leadership = replica.leadership();
+        let positions = replica.positions();
+        leadership.leader.is_some()
+            && !leadership.is_local
+            && positions.high_watermark.offset < positions.log_end.offset
+    }
+
     /// Fails if the replica on this broker may have committed records after [`Self::offsets`].
     pub(super) fn check_end(&self) -> Result<(), HttpError> {
         match &self.location {

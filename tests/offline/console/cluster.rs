@@ -5,8 +5,9 @@ use crate::support::batch::{Batch, Record};
 use crate::support::broker::Broker;
 use crate::support::cluster::{CONTROLLER, Cluster, Node};
 use crate::support::console::{Console, each};
+use crate::support::programs::shell::Shell;
 use crate::support::raw::Client;
-use crate::support::requests::{Topic, metadata_request, produce, topic_name};
+use crate::support::requests::{Topic, create_request_on, metadata_request, produce, topic_name};
 use crate::support::wait_until;
 use serde_json::{Value, json};
 
@@ -70,4 +71,38 @@ fn changes_reach_the_controller_and_findings_are_ordered_by_harm() {
     });
     controller.kill();
     wait_until("the first page reports the controller", || console.json("/")["findings"][0]["kind"] == "no_controller");
+}
+
+#[test]
+fn a_download_from_a_follower_has_all_committed_records_or_fails() {
+    let cluster = new_cluster();
+    let _controller = cluster.node(CONTROLLER).start();
+    let [(mut one, leader), (two, follower), (mut three, _)] = [1, 2, 3].map(|id| start_with_console(cluster.node(id)));
+    let request = create_request_on(&topic_name("t"), &[&[1, 2, 3]], &[("min.insync.replicas", "3")]);
+    assert_eq!(one.client().call(&request, 7).topics[0].error_code, 0);
+    let shell = Shell::new(one.address());
+    shell.output("echo first | klamm produce t");
+    let download = "/topics/t/download?format=jsonl";
+    leader.change("/topics/t/send", "value=second");
+    assert_eq!(follower.get(download).1.lines().count(), 2);
+
+    three.stop();
+    // As after a crash, the next leader starts with a high watermark before this record.
+    shell.output("echo hidden | klamm produce t -X acks=1");
+    let segment = two.data().join("t-0/00000000000000000000.log");
+    wait_until("the next leader has the record", || {
+        String::from_utf8_lossy(&std::fs::read(&segment).unwrap()).contains("hidden")
+    });
+    one.stop();
+    let (_one, follower) = start_with_console(cluster.node(1).in_directory(one.into_directory()));
+    wait_until("the follower is in sync", || {
+        let partition = &follower.json("/topics/t")["partitions"][0];
+        partition["leader"] == 2 && partition["isr"].as_array().is_some_and(|isr| isr.contains(&json!(1)))
+    });
+    let (status, refusal) = follower.get(download);
+    assert!(status == 503 && refusal.contains("is not known yet"), "{status}: {refusal}");
+
+    let _three = cluster.node(3).in_directory(three.into_directory()).start();
+    wait_until("the end is known", || follower.get(download).0 == 200);
+    assert_eq!(follower.get(download).1.lines().count(), 3);
 }

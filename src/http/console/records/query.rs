@@ -24,6 +24,10 @@ const RECORDS_MAX: usize = 1000;
 
 /// The search for one page of records.
 pub(super) fn page_search(request: &PageRequest, topic: &str, query: &Fields) -> Result<Search, HttpError> {
+    parse_search(request, topic, query, Detail::Preview)
+}
+
+fn parse_search(request: &PageRequest, topic: &str, query: &Fields, detail: Detail) -> Result<Search, HttpError> {
     let found = find(request, topic, Operation::Read)?;
     let presenter = Presenter::new(request, topic);
     // The hits of a search would reveal the content.
@@ -47,8 +51,11 @@ pub(super) fn page_search(request: &PageRequest, topic: &str, query: &Fields) ->
             .ok_or_else(|| HttpError::invalid("limit", format!("Enter a number from 1 to {}.", count(RECORDS_MAX))))?,
     };
     let columns = columns::parse(query.get("columns"))?;
+    // Before `until`, which looks up a time below the high watermarks.
+    let partitions =
+        if detail == Detail::Preview { partitions } else { AnyPartition::with_current_ends(request, partitions)? };
     let until = until(query.get("until").trim(), &start_at, &partitions, request.now())?;
-    Ok(Search { partitions, start_at, until, conditions, presenter, columns, limit, detail: Detail::Preview })
+    Ok(Search { partitions, start_at, until, conditions, presenter, columns, limit, detail })
 }
 
 /// The search for all matching records that a `read_committed` consumer gets, in the order in which they were written.
@@ -58,7 +65,7 @@ pub(super) fn whole_search(
     query: &Fields,
     detail: Detail,
 ) -> Result<Search, HttpError> {
-    let search = page_search(request, topic, query)?;
+    let search = parse_search(request, topic, query, detail)?;
     if let Some(sentence) = missing_partitions(request, topic, query, &search) {
         return Err(HttpError::new(
             StatusCode::SERVICE_UNAVAILABLE,
@@ -69,7 +76,7 @@ pub(super) fn whole_search(
         StartAt::Offset(_) | StartAt::Time(_) => search.start_at.clone(),
         StartAt::Newest(_) | StartAt::Oldest(_) | StartAt::Now => StartAt::Oldest(BTreeMap::new()),
     };
-    Ok(Search { start_at, limit: usize::MAX, detail, ..search })
+    Ok(Search { start_at, limit: usize::MAX, ..search })
 }
 
 /// A sentence on the partitions that a search should cover, but cannot.
