@@ -147,8 +147,11 @@ fn groups_are_listed_reset_and_deleted_at_their_coordinator() {
     let of_partitions = ["committed_offset", "end_offset", "client_id"];
     assert_eq!(fields(&remote["partitions"], &of_partitions), fields(&local["partitions"], &of_partitions));
     assert!(remote["group"]["lag_seconds"].as_f64() > Some(50.0), "{remote}");
-    let queue = console.json("/group?id=queue");
-    assert_eq!((&queue["partitions"][0]["in_flight"], &queue), (&json!(4), &cluster.local.json("/group?id=queue")));
+    assert_eq!(console.json("/group?id=queue")["partitions"][0]["in_flight"], 4);
+    // The pages count down the seconds of a lock, which can change between the two requests.
+    wait_until("both consoles show the same share group", || {
+        console.json("/group?id=queue") == cluster.local.json("/group?id=queue")
+    });
 
     assert_eq!(each(&console.json("/group/reset?id=idle&to=latest")["offsets"], "to"), json!([4]));
     console.change("/group/reset", "id=idle&plan=t,0,2");
