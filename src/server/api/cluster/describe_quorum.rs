@@ -51,7 +51,7 @@ pub(in crate::server) fn handle(
     let client_endpoint = image.brokers.get(&context.config.node_id).and_then(|broker| call.endpoint(broker));
     let topic = request.topics.into_iter().map(|topic| {
         let mut partition = described(quorum, &quorum_state, &members, context.clock.now());
-        partition.observers.extend(observers(context));
+        add_observers(&mut partition, observers(context));
         if call.version < 2 || client_endpoint.is_some() {
             for replica in partition.current_voters.iter_mut().chain(&mut partition.observers) {
                 replica.replica_directory_id = Uuid::nil();
@@ -113,7 +113,24 @@ fn described(quorum: &Quorum, state: &QuorumState, members: &[QuorumMember], now
         .with_observers(followers.into_iter().map(replica).collect())
 }
 
-/// The nodes that fetch the metadata log without being members of the quorum.
+/// Lists each replica once, although a node whose roles have changed has been both a member and a broker that fetches. As in Kafka's
+/// `LeaderState`, a replica is a node ID with a directory ID: an observer with a voter's ID and another directory is listed.
+fn add_observers(partition: &mut PartitionData, fetching: Vec<ReplicaState>) {
+    let key = |replica: &ReplicaState| (replica.replica_id, replica.replica_directory_id);
+    let members = partition.observers.len();
+    for observer in fetching {
+        if partition.current_voters.iter().any(|voter| key(voter) == key(&observer)) {
+            continue;
+        }
+        match partition.observers[..members].iter_mut().find(|member| key(member) == key(&observer)) {
+            Some(member) if member.last_fetch_timestamp < observer.last_fetch_timestamp => *member = observer,
+            Some(_) => {}
+            None => partition.observers.push(observer),
+        }
+    }
+}
+
+/// The nodes that have lately fetched the metadata log, which members of the quorum do not do.
 fn observers(context: &NodeContext) -> Vec<ReplicaState> {
     let observers = context.observers.list(context.clock.now()).into_iter().map(|((id, directory_id), observer)| {
         ReplicaState::default()
@@ -136,4 +153,28 @@ fn node(member: &QuorumMember, client_endpoint: Option<&Endpoint>) -> Node {
         None => member.voter.endpoints.iter().map(|at| listener(&at.name, &at.host, at.port)).collect(),
     };
     Node::default().with_node_id(BrokerId(member.id.0)).with_listeners(listeners)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn replica(id: i32, directory: u128, fetched_at: i64) -> ReplicaState {
+        ReplicaState::default()
+            .with_replica_id(BrokerId(id))
+            .with_replica_directory_id(Uuid::from_u128(directory))
+            .with_last_fetch_timestamp(fetched_at)
+    }
+
+    #[test]
+    fn each_directory_of_a_node_is_listed_once_with_its_latest_progress() {
+        let mut partition = PartitionData::default()
+            .with_current_voters(vec![replica(1, 10, 500)])
+            .with_observers(vec![replica(2, 20, 100), replica(3, 30, 500)]);
+        let former_roles = [replica(1, 10, 100), replica(2, 20, 500), replica(3, 30, 100)];
+        let new_disks = [replica(1, 11, 500), replica(3, 31, 500)];
+        add_observers(&mut partition, former_roles.into_iter().chain(new_disks.clone()).collect());
+        assert_eq!(partition.current_voters, [replica(1, 10, 500)]);
+        assert_eq!(partition.observers, [[replica(2, 20, 500), replica(3, 30, 500)], new_disks].concat());
+    }
 }
