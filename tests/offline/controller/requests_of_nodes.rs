@@ -5,8 +5,8 @@ use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
 use kafka_protocol::messages::{
-    ApiVersionsRequest, BrokerHeartbeatRequest, BrokerId, DescribeClusterRequest, DescribeQuorumRequest,
-    EnvelopeRequest, FetchRequest, UpdateFeaturesRequest,
+    ApiVersionsRequest, BrokerHeartbeatRequest, BrokerId, BrokerRegistrationRequest, DescribeClusterRequest,
+    DescribeQuorumRequest, EnvelopeRequest, FetchRequest, UpdateFeaturesRequest,
 };
 use uuid::Uuid;
 
@@ -144,6 +144,23 @@ fn requests_of_nodes_need_cluster_action() {
     assert_eq!(client.call(&BrokerHeartbeatRequest::default(), 1).error_code, refused);
     assert_eq!(client.call(&FetchRequest::default(), 18).error_code, refused);
     assert_eq!(client.call(&EnvelopeRequest::default(), 0).error_code, refused);
+}
+
+#[test]
+fn a_repeated_rejection_of_a_registration_is_logged_once() {
+    let [controller, _broker] = quick_cluster().start([CONTROLLER, 1]);
+    let mut client = Client::connect(controller.address());
+    let described = client.call(&DescribeClusterRequest::default().with_endpoint_type(OF_CONTROLLERS), 2);
+    let request = BrokerRegistrationRequest::default()
+        .with_broker_id(BrokerId(1))
+        .with_cluster_id(described.cluster_id)
+        .with_incarnation_id(Uuid::from_u128(7));
+    for _ in 0..3 {
+        assert_eq!(client.call(&request, 3).error_code, ResponseError::DuplicateBrokerRegistration.code());
+    }
+    client.call(&request.with_cluster_id(text("another")), 3);
+    wait_until("another reason is logged", || controller.log().contains("but got cluster ID another"));
+    assert_eq!(controller.log().matches("Another broker is registered").count(), 1);
 }
 
 #[test]

@@ -33,7 +33,7 @@ pub use failovers::FailoverCause;
 pub use suspicions::Link;
 
 use super::{Controller, Decided, Decision, Error, MIN_INSYNC_REPLICAS, broker, limits};
-use crate::kraft::membership::IsrExit;
+use crate::kraft::membership::{IsrExit, RepeatedErrors};
 use crate::metadata::records::MetadataRecord;
 use crate::metadata::{CLUSTER_FEATURES, ClusterImage, Feature};
 use crate::types::{BrokerEpoch, BrokerId, Offset, TimestampMs};
@@ -99,13 +99,15 @@ pub(super) struct ClusterState {
     sessions: Mutex<Sessions>,
     reported_logs: Mutex<ReportedLogs>,
     detection: Detection,
+    /// The rejections since the last registration. A broker retries until the session of its previous process has ended.
+    rejections: Mutex<RepeatedErrors>,
 }
 
 impl ClusterState {
     pub(super) fn new(settings: ClusterSettings, local: BrokerId) -> ClusterState {
         let sessions = Mutex::new(Sessions::new(settings.session_timeout, local));
         let detection = Detection::new(local, settings.session_timeout);
-        ClusterState { settings, sessions, detection, reported_logs: Mutex::default() }
+        ClusterState { settings, sessions, detection, reported_logs: Mutex::default(), rejections: Mutex::default() }
     }
 
     /// The changes of partitions that follow from changed settings. With fewer required replicas, a partition may commit records that its
@@ -154,12 +156,15 @@ impl Controller {
         match decided.await {
             Ok(Decided { reply: BrokerEpoch(epoch), end }) => {
                 self.cluster.sessions.lock().register(id, BrokerEpoch(epoch), Offset(end.0 - 1));
+                self.cluster.rejections.lock().end();
                 info!(broker = %id, broker_epoch = epoch, "registered broker");
                 BrokerRegistrationResponse::default().with_broker_epoch(epoch)
             }
             Err(error) => {
                 // Brokers retry during an election.
-                if error.code != ErrorCode::NotController {
+                if error.code != ErrorCode::NotController
+                    && self.cluster.rejections.lock().is_new(&format!("broker {id}: {}", error.code.code()))
+                {
                     info!(broker = %id, error = %error, "rejected the registration of a broker");
                 }
                 BrokerRegistrationResponse::default().with_error_code(error.code.code()).with_broker_epoch(-1)
