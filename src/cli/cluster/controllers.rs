@@ -9,6 +9,7 @@ use crate::wire::messages::add_raft_voter_request::Listener;
 use crate::wire::messages::{AddRaftVoterRequest, DescribeQuorumResponse, RemoveRaftVoterRequest};
 use kafka_protocol::messages::describe_quorum_response::{self, ReplicaState};
 use std::process::ExitCode;
+use std::sync::Once;
 
 const NOT_DESCRIBED: &str = "could not describe the metadata quorum";
 const TIMEOUT_MS: i32 = 30_000;
@@ -32,7 +33,24 @@ pub(crate) fn find(replicas: &[ReplicaState], id: i32) -> Option<&ReplicaState> 
     replicas.iter().filter(|replica| replica.replica_id.0 == id).max_by_key(|replica| replica.last_fetch_timestamp)
 }
 
-pub(crate) async fn add(cluster: &mut Cluster, id: i32) -> Result<ExitCode, Failure> {
+/// Waits for the node to catch up, for at most the client's timeout. Controllers do not: like Kafka's `AddVoterHandler`, they respond
+/// with REQUEST_TIMED_OUT at once.
+pub(crate) async fn add(cluster: &Cluster, id: i32) -> Result<ExitCode, Failure> {
+    let reported = Once::new();
+    let is_early = |failure: &Failure| {
+        let is_early =
+            matches!(failure, Failure::Client(error) if error.code() == Some(ErrorCode::RequestTimedOut.code()));
+        if is_early {
+            reported.call_once(|| eprintln!("waiting for controller {id} to catch up with the metadata log"));
+        }
+        is_early
+    };
+    cluster.router().retry(move || async move { try_add(&mut cluster.clone(), id).await }, is_early).await?;
+    println!("node {id} is a voter");
+    Ok(ExitCode::SUCCESS)
+}
+
+async fn try_add(cluster: &mut Cluster, id: i32) -> Result<(), Failure> {
     let members = members(cluster).await?;
     if find(&members.current_voters, id).is_none() {
         let observer = find(&members.observers, id).ok_or_else(|| {
@@ -43,8 +61,7 @@ pub(crate) async fn add(cluster: &mut Cluster, id: i32) -> Result<ExitCode, Fail
         // Klamm's controllers report their listeners themselves.
         add_voter(cluster, observer, Vec::new()).await?;
     }
-    println!("node {id} is a voter");
-    Ok(ExitCode::SUCCESS)
+    Ok(())
 }
 
 pub(crate) async fn remove(cluster: &mut Cluster, id: i32) -> Result<ExitCode, Failure> {

@@ -9,8 +9,8 @@ use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use crate::support::broker::Broker;
-use crate::support::cluster::CONTROLLER;
-use crate::support::nodes::quick_cluster;
+use crate::support::cluster::{CONTROLLER, Node, reserve_port};
+use crate::support::nodes::{BROKER_SETTINGS, quick_cluster};
 use crate::support::process::{Finished, run};
 use crate::support::programs::first_day;
 use crate::support::programs::shell::Shell;
@@ -184,6 +184,26 @@ fn moves_to_a_dead_broker_are_named_and_cancelled_and_the_broker_is_unregistered
     assert_eq!(cluster(&one, "unregister 2").expect_success("unregister"), "broker 2 is no longer registered\n");
     assert_eq!(cluster(&one, "unregister 2").expect_success("unregister"), "broker 2 is not registered\n");
     expect_healthy(&one);
+}
+
+#[test]
+fn add_controller_waits_for_a_broker_to_become_a_controller() {
+    let [controller, one, mut two] = quick_cluster().start([CONTROLLER, 1, 2]);
+    let shell = Shell::new(one.address());
+    shell.fails("klamm cluster add-controller 7", 2, "does not follow the metadata log");
+    shell.fails("klamm cluster add-controller 2 -X request.timeout.ms=1000", 1, "has caught up");
+
+    let running = shell.start("klamm cluster add-controller 2 2>&1");
+    assert_eq!(running.next_line(), "waiting for controller 2 to catch up with the metadata log");
+    two.stop();
+    let own = format!("127.0.0.1:{}", reserve_port());
+    let node = Node::broker(2, &format!("{},{own}", controller.address())).in_directory(two.into_directory());
+    let node = node.listen(&format!("PLAINTEXT://127.0.0.1:0,CONTROLLER://{own}"));
+    let _two = node
+        .set(BROKER_SETTINGS)
+        .set(["process.roles=broker,controller", "controller.listener.names=CONTROLLER"])
+        .start();
+    assert_eq!(running.next_line(), "node 2 is a voter");
 }
 
 #[test]
