@@ -38,6 +38,9 @@ pub(crate) struct CancelArguments {
     confirmation: Confirmation,
 }
 
+/// The replicas that partitions have when their moves are complete.
+pub(super) type Targets = BTreeMap<Partition, Vec<i32>>;
+
 /// A move in progress.
 #[derive(Clone, Debug)]
 pub(crate) struct Ongoing {
@@ -51,6 +54,11 @@ pub(crate) struct Ongoing {
 impl Ongoing {
     fn replicas_without(&self, others: &[i32]) -> Vec<i32> {
         self.replicas.iter().copied().filter(|id| !others.contains(id)).collect()
+    }
+
+    /// The partition, and its replicas after the move.
+    pub(super) fn target(&self) -> (Partition, Vec<i32>) {
+        (self.partition.clone(), self.replicas_without(&self.removing))
     }
 
     fn name(&self) -> String {
@@ -329,12 +337,17 @@ async fn progress(cluster: &mut Cluster) -> Result<Option<String>, Error> {
 }
 
 /// How many of these moves have ended without their new replicas, because they were cancelled or replaced.
-pub(super) async fn count_abandoned(cluster: &mut Cluster, moves: &[Move]) -> Result<usize, Error> {
+pub(super) async fn count_abandoned(cluster: &mut Cluster, targets: &Targets) -> Result<usize, Error> {
+    if targets.is_empty() {
+        return Ok(0);
+    }
     let deadline = Instant::now() + METADATA_DELAY_MAX;
     loop {
         let states = partition_states(cluster.metadata(None).await?.topics);
-        let is_abandoned = |one: &&Move| states.get(&one.partition).is_some_and(|state| state.replicas != one.to);
-        let count = moves.iter().filter(is_abandoned).count();
+        let is_abandoned = |(partition, target): &(&Partition, &Vec<i32>)| {
+            states.get(*partition).is_some_and(|state| state.replicas != **target)
+        };
+        let count = targets.iter().filter(is_abandoned).count();
         if count == 0 || Instant::now() >= deadline {
             return Ok(count);
         }

@@ -2,7 +2,7 @@
 //!
 //! Invariant: the command keeps no state. If it is interrupted, the moves continue, and the next run waits for them and removes the throttle.
 
-use super::moves::{self, CHANGES_PER_REQUEST};
+use super::moves::{self, CHANGES_PER_REQUEST, Targets};
 use super::{nodes, throttle};
 use crate::cli::output::{Output, Table, cells};
 use crate::cli::units::plural;
@@ -60,10 +60,14 @@ pub(crate) async fn run(cluster: &mut Cluster, arguments: &Arguments, output: Ou
 
 async fn once(cluster: &mut Cluster, arguments: &Arguments, output: Output) -> Result<ExitCode, Failure> {
     check_drained(cluster, &arguments.drain).await?;
-    if !end_earlier_moves(cluster, arguments).await? {
+    let Some(awaited) = end_earlier_moves(cluster, arguments).await? else {
         return Ok(ExitCode::SUCCESS);
-    }
+    };
     let overview = sample(cluster).await?;
+    // A new plan would start the cancelled moves again. During the sample, the brokers have had time to apply a cancellation.
+    if report_abandoned(cluster, &awaited).await? {
+        return Ok(ExitCode::from(FAILED));
+    }
     let moves = checked_plan(&overview, arguments)?;
     let mut throttled =
         throttle::throttled_topics(cluster, overview.partitions.keys().map(|(topic, _)| topic.as_str())).await?;
@@ -83,11 +87,20 @@ async fn once(cluster: &mut Cluster, arguments: &Arguments, output: Output) -> R
     moves::wait(cluster).await?;
     throttle::set(cluster, &throttled, None).await?;
     elect_preferred_leaders(cluster, &overview.partitions.keys().collect::<Vec<_>>()).await?;
-    if let count @ 1.. = moves::count_abandoned(cluster, &moves).await? {
-        eprintln!("klamm: another command has cancelled or replaced {}", plural(count, "move"));
+    let targets = moves.iter().map(|one| (one.partition.clone(), one.to.clone())).collect();
+    if report_abandoned(cluster, &targets).await? {
         return Ok(ExitCode::from(FAILED));
     }
     Ok(report_end(&overview, &moves, arguments, "done; `klamm cluster` shows the result"))
+}
+
+/// Reports ended moves that have not reached their targets. Returns whether there are any.
+async fn report_abandoned(cluster: &mut Cluster, targets: &Targets) -> Result<bool, Error> {
+    let count = moves::count_abandoned(cluster, targets).await?;
+    if count > 0 {
+        eprintln!("klamm: another command has cancelled or replaced {}", plural(count, "move"));
+    }
+    Ok(count > 0)
 }
 
 /// Prints `success`, unless the moves leave a goal open. A broker that still has replicas must not look drained.
@@ -127,8 +140,9 @@ async fn check_drained(cluster: &mut Cluster, drained: &[i32]) -> Result<(), Fai
     }
 }
 
-/// Cancels the moves to drained brokers, which may never end, and waits for the others. Returns `false` if the user declines.
-async fn end_earlier_moves(cluster: &mut Cluster, arguments: &Arguments) -> Result<bool, Failure> {
+/// Cancels the moves to drained brokers, which may never end, and waits for the others. Returns their targets, or `None` if the user
+/// declines.
+async fn end_earlier_moves(cluster: &mut Cluster, arguments: &Arguments) -> Result<Option<Targets>, Failure> {
     let is_unwanted = |one: &moves::Ongoing| one.adding.iter().any(|id| arguments.drain.contains(id));
     let (unwanted, others): (Vec<_>, Vec<_>) = moves::list(cluster).await?.into_iter().partition(is_unwanted);
     if !unwanted.is_empty()
@@ -140,13 +154,13 @@ async fn end_earlier_moves(cluster: &mut Cluster, arguments: &Arguments) -> Resu
         )));
     }
     if !unwanted.is_empty() && !moves::cancel(cluster, &unwanted, arguments.confirmation).await? {
-        return Ok(false);
+        return Ok(None);
     }
     if !others.is_empty() {
         eprintln!("waiting for earlier moves");
         moves::wait(cluster).await?;
     }
-    Ok(true)
+    Ok(Some(others.iter().map(moves::Ongoing::target).collect()))
 }
 
 /// Partitions whose preferred replica cannot lead now keep their leader.

@@ -187,6 +187,32 @@ fn moves_to_a_dead_broker_are_named_and_cancelled_and_the_broker_is_unregistered
 }
 
 #[test]
+fn a_rebalance_stops_if_the_earlier_moves_are_cancelled_and_continues_if_they_complete() {
+    let [_controller, one, mut two] = quick_cluster().start([CONTROLLER, 1, 2]);
+    create(&one, "a", &[&[1]], &[]);
+    two.stop();
+    let shell = Shell::new(one.address());
+    let wait_for_a_move = || {
+        let target = ReassignablePartition::default().with_replicas(Some(vec![BrokerId(2), BrokerId(1)]));
+        let topic = ReassignableTopic::default().with_name(topic_name("a")).with_partitions(vec![target]);
+        let moved = one.client().call(&AlterPartitionReassignmentsRequest::default().with_topics(vec![topic]), 0);
+        assert_eq!(moved.responses[0].partitions[0].error_code, 0);
+        let running = shell.start("klamm cluster rebalance --yes 2>&1; echo exit $?");
+        while !running.next_line().starts_with("partitions still moving") {}
+        running
+    };
+    let running = wait_for_a_move();
+    cluster(&one, "cancel-moves --yes").expect_success("cancel-moves");
+    let mut lines = std::iter::repeat_with(|| running.next_line()).filter(|line| !line.starts_with("partitions still"));
+    assert_eq!(lines.next().unwrap(), "klamm: another command has cancelled or replaced 1 move");
+    assert_eq!(lines.next().unwrap(), "exit 1");
+
+    let running = wait_for_a_move();
+    two.restart();
+    assert_eq!(std::iter::repeat_with(|| running.next_line()).find(|line| line.starts_with("exit")).unwrap(), "exit 0");
+}
+
+#[test]
 fn add_controller_waits_for_a_broker_to_become_a_controller() {
     let [controller, one, mut two] = quick_cluster().start([CONTROLLER, 1, 2]);
     let shell = Shell::new(one.address());
