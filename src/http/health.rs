@@ -52,7 +52,7 @@ struct Details {
     offline_partitions: Vec<String>,
     /// Listeners that refuse all clients, because their key store or trust store cannot be used.
     closed_listeners: Vec<String>,
-    /// Free space of the data directory; `None` if its file system does not respond.
+    /// Free space of the data directory; `None` if its file system does not respond, or it was replaced.
     free_bytes: Option<u64>,
     #[serde(skip)]
     is_fenced: bool,
@@ -117,7 +117,7 @@ impl Health {
             Status::Starting => "the broker is starting",
             Status::Running if self.is_only_controller() => "the controller is ready",
             Status::Running => "the broker is ready",
-            Status::Failing => "the data directory does not respond",
+            Status::Failing => "the data directory does not respond, or was replaced",
             Status::Fenced => "the broker is fenced by the controllers",
             Status::Full => "the disk is full",
             Status::Outdated => {

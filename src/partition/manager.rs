@@ -125,9 +125,13 @@ impl PartitionManager {
     /// The size and the free space of the data directory's file system.
     ///
     /// # Errors
-    /// The operating system could not determine them.
+    /// The operating system could not determine them, or the data directory or that of the metadata log was replaced. Health checks and
+    /// metrics then report a failed directory.
     pub fn space(&self) -> io::Result<Space> {
-        self.disk.space(&self.config().data_dir)
+        // First, because it fails without blocking if the disk is stuck.
+        let space = self.disk.space(&self.config().data_dir)?;
+        self.disk.check_pinned_directories()?;
+        Ok(space)
     }
 
     /// Finds a partition by topic name and number.

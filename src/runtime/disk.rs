@@ -156,6 +156,14 @@ impl Disk {
         self.pinned.as_deref().into_iter().flatten().try_for_each(|directory| directory.check(path))
     }
 
+    /// Checks that all [pinned](Disk::pinned_to) paths still lead to their directories.
+    ///
+    /// # Errors
+    /// A directory was replaced.
+    pub(crate) fn check_pinned_directories(&self) -> io::Result<()> {
+        self.pinned.as_deref().into_iter().flatten().try_for_each(PinnedDirectory::check_identity)
+    }
+
     /// The same disk, whose operations are timed until `stop` is cancelled. `directory` must be on it.
     ///
     /// # Errors
