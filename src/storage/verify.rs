@@ -2,7 +2,7 @@
 //!
 //! Invariants:
 //! * nothing is written. If there is a lock file, a shared lock keeps brokers from starting meanwhile;
-//! * a *note* is a trace of an unclean stop that the next start repairs; every other finding is a *problem*;
+//! * a *note* is a trace of an unclean stop, or another loss that the next start repairs; every other finding is a *problem*;
 //! * no damage on disk can cause a panic, or more memory use than one batch, the indexes of one segment and the open transactions.
 //!
 //! Called by the command line. The rules follow `docs/internals/on-disk-format.md` and the checks of Kafka's `DumpLogSegments`.
@@ -85,20 +85,21 @@ impl Verifier {
             high_watermarks: read(checkpoint_files::HIGH_WATERMARKS),
             cleaned: read(checkpoint_files::CLEANED),
         };
-        let (mut directories, mut metadata_log_directory) = (BTreeMap::new(), None);
+        let is_ours = meta.formatted_by == FormattedBy::Us;
+        let mut metadata_log_directory = is_ours.then(|| path.join(partition_directory::CLUSTER_METADATA));
+        let mut directories = BTreeMap::new();
         for name in partition_directory::directories(path)? {
-            if name == partition_directory::CLUSTER_METADATA && meta.formatted_by == FormattedBy::Us {
-                metadata_log_directory = Some(path.join(name));
-            } else if let Some(topic_partition) = partition_directory::parse_directory_name(&name) {
+            if !(is_ours && name == partition_directory::CLUSTER_METADATA)
+                && let Some(topic_partition) = partition_directory::parse_directory_name(&name)
+            {
                 directories.insert(topic_partition, path.join(name));
             }
         }
         let metadata_root = crate::storage::metadata_log::directory::find(path)?;
         if metadata_root != path {
             let directory = metadata_root.join(partition_directory::CLUSTER_METADATA);
-            if directory.is_dir() {
-                metadata_log_directory = Some(directory);
-            } else {
+            metadata_log_directory = directory.is_dir().then(|| directory.clone());
+            if metadata_log_directory.is_none() {
                 unreadable.push(Finding::problem(&directory, "the metadata log is missing".to_owned()));
             }
         }
@@ -147,7 +148,8 @@ impl Verifier {
         }
         self.compare_topic_ids(&mut reporter);
         if let Some(directory) = &self.metadata_log_directory {
-            metadata::verify(directory, self.last_stop, &mut reporter);
+            let if_missing = self.was_used().then(|| metadata::missing_log(&self.path, directory));
+            metadata::verify(directory, self.last_stop, if_missing, &mut reporter);
         }
         VerifierSummary { problems: reporter.finish(), ..VerifierSummary::default() }
     }
@@ -182,6 +184,11 @@ impl Verifier {
         }
         let tally = partition::verify(&context, &mut reporter);
         VerifierSummary { problems: reporter.finish(), ..tally }
+    }
+
+    /// Whether a node has run here. A directory that was only formatted has no metadata log yet.
+    fn was_used(&self) -> bool {
+        self.last_stop == LastStop::Clean || !self.directories.is_empty() || self.path.join(boot::FILE_NAME).exists()
     }
 
     /// Checks that all partitions of a topic have the same topic id.

@@ -3,15 +3,40 @@
 use super::findings::{Finding, Reporter, Severity, reason};
 use crate::storage::StoredMetadata;
 use crate::storage::directory::last_stop::LastStop;
+use crate::storage::directory::{clean_shutdown, registration};
+use crate::storage::metadata_log::position;
+use crate::types::Offset;
 use std::path::Path;
 
-pub(super) fn verify(directory: &Path, last_stop: LastStop, reporter: &mut Reporter<'_>) {
+/// The metadata log of releases up to `cc37901`, which the next start converts.
+const JSON_LOG: &str = "log";
+
+/// Reports `if_missing` if the log has no records.
+pub(super) fn verify(directory: &Path, last_stop: LastStop, if_missing: Option<Finding>, reporter: &mut Reporter<'_>) {
     let stored = match StoredMetadata::read(directory) {
         Ok(stored) => stored,
         Err(error) => return reporter.report(Finding::problem(directory, reason(&error))),
     };
+    if let Some(finding) = if_missing
+        && stored.end.offset == Offset::ZERO
+        && !directory.join(JSON_LOG).exists()
+    {
+        return reporter.report(finding);
+    }
     if let Err(error) = stored.expect_complete() {
         let severity = if last_stop == LastStop::Clean { Severity::Problem } else { Severity::Note };
         reporter.report(Finding::new(severity, directory, reason(&error)));
     }
+}
+
+/// The finding if the data directory `data` has no metadata log in `directory`. A broker of a cluster has only a copy, and the files do not
+/// show whether its node is a controller too.
+pub(super) fn missing_log(data: &Path, directory: &Path) -> Finding {
+    let is_in_cluster = clean_shutdown::broker_epoch(data).is_some()
+        || [registration::FILE_NAME, position::FILE_NAME].iter().any(|name| data.join(name).exists());
+    if is_in_cluster {
+        let what = "the metadata log is missing. A broker of a cluster copies it again, but a controller needs its own";
+        return Finding::new(Severity::Note, directory, what);
+    }
+    Finding::problem(directory, "the metadata log is missing")
 }

@@ -133,8 +133,34 @@ fn the_last_indexes_of_kafkas_metadata_log_may_be_preallocated() {
     assert!(!has_findings("__cluster_metadata-0"));
 }
 
+#[test]
+fn a_missing_metadata_log_is_a_problem_unless_the_directory_is_new_or_of_a_cluster() {
+    let disk = format(log_after(End::Clean));
+    let root = disk.root.path();
+    let metadata = root.join("__cluster_metadata-0");
+    let missing = [Finding::problem(Path::new("__cluster_metadata-0"), "the metadata log is missing")];
+    fs::remove_file(metadata.join("00000000000000000000.log")).unwrap();
+    assert_eq!(findings(root).0, missing);
+    fs::write(metadata.join("log"), "").unwrap();
+    assert_eq!(findings(root).0, [], "the format of earlier releases");
+    fs::remove_dir_all(&metadata).unwrap();
+    assert_eq!(findings(root).0, missing);
+
+    clean_shutdown::write(&crate::runtime::Disk::system(), root, 7).unwrap();
+    let (found, tally) = findings(root);
+    assert_eq!((found.len(), tally.problems), (1, 0), "a broker of a cluster has an epoch");
+
+    let new = Disk::new(500);
+    new.format();
+    assert_eq!(findings(new.root.path()).0, []);
+}
+
+/// Adds `meta.properties` and a metadata log.
 pub(super) fn format(disk: Disk) -> Disk {
     disk.format();
+    let metadata = disk.root.path().join("__cluster_metadata-0");
+    fs::create_dir_all(&metadata).unwrap();
+    fs::write(metadata.join("00000000000000000000.log"), batch_at(NOW.0, 1, 10)).unwrap();
     disk
 }
 
