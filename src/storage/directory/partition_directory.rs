@@ -75,6 +75,12 @@ pub(in crate::storage) fn directories(directory: &Path) -> Result<Vec<String>, E
     Ok(names)
 }
 
+/// The directories and links of deleted partitions.
+pub(super) fn deleted(directory: &Path) -> Result<Vec<PathBuf>, Error> {
+    let names = sorted_names(directory)?.into_iter().filter(|name| name.ends_with(DELETE));
+    Ok(names.map(|name| directory.join(name)).filter(|path| path.is_symlink() || path.is_dir()).collect())
+}
+
 /// The names of all files in a directory, in no order; `None` if there is no directory.
 pub(in crate::storage) fn names(directory: &Path) -> Result<Option<Vec<String>>, Error> {
     match fs::read_dir(directory) {

@@ -7,7 +7,7 @@ use crate::storage::log::Log;
 use crate::storage::{Error, checkpoint};
 use crate::system;
 use crate::types::{TimestampMs, TopicId, TopicPartition};
-use std::io::ErrorKind;
+use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use tracing::{info, warn};
 use uuid::Uuid;
@@ -136,7 +136,7 @@ impl DataDirectory {
         let (due, mut next) = self.removals.take_due(now);
         let mut result = Ok(());
         for path in due {
-            match self.shared.disk.remove_folder(&path) {
+            match delete_directory(self.disk(), &path) {
                 // On Windows, a file may keep its name until its last reader has closed it.
                 Err(error) if error.kind() == ErrorKind::DirectoryNotEmpty => {
                     let again = TimestampMs(now.0.saturating_add(RETRY_MS));
@@ -150,10 +150,9 @@ impl DataDirectory {
     }
 
     pub(super) fn remove_leftovers(&self) -> Result<(), Error> {
-        for name in partition_directory::directories(&self.path)?.iter().filter(|name| name.ends_with(DELETE)) {
-            let path = self.path.join(name);
+        for path in partition_directory::deleted(&self.path)? {
             info!(path = %path.display(), "removing the directory of a deleted partition");
-            self.shared.disk.remove_folder(&path).map_err(Error::io("remove", &path))?;
+            delete_directory(self.disk(), &path).map_err(Error::io("remove", &path))?;
         }
         Ok(())
     }
@@ -182,6 +181,19 @@ impl DataDirectory {
         let topic = &topic[..topic.len().min(FILE_NAME_BYTES_MAX - tail.len())];
         self.path.join(format!("{topic}{tail}"))
     }
+}
+
+/// Deletes the directory of a removed partition. Of a symbolic link, only the link is deleted: a copy of the data directory may share its
+/// target.
+fn delete_directory(disk: &Disk, path: &Path) -> io::Result<()> {
+    let Ok(target) = path.read_link() else { return disk.remove_folder(path) };
+    disk.remove_file(path)?;
+    warn!(
+        // A relative target begins in the link's directory.
+        path = %path.parent().unwrap_or(path).join(target).display(),
+        "removed the symbolic link of a deleted partition, and kept its files. Delete them unless another data directory uses them"
+    );
+    Ok(())
 }
 
 /// Windows renames no directory while a reader has one of its files open, but it moves such files. The records go first, from the newest,

@@ -89,6 +89,30 @@ fn the_directory_of_a_removed_log_is_deleted_when_the_directory_is_opened() {
     assert_eq!(directories(), 0);
 }
 
+#[cfg(unix)]
+#[test]
+fn the_link_of_a_removed_log_is_deleted_and_its_target_is_kept() {
+    for is_restarted in [false, true] {
+        let (disk, other) = (Disk::new(1 << 20), tempfile::tempdir().unwrap());
+        let (directory, log) = disk.open();
+        append(&log, &[batch(1, 10)]);
+        directory.close(&[log]).unwrap();
+        let target = other.path().join("moved");
+        fs::rename(disk.directory(), &target).unwrap();
+        std::os::unix::fs::symlink(&target, disk.directory()).unwrap();
+        let (directory, log) = disk.open();
+        directory.remove_log(&log).unwrap();
+        if is_restarted {
+            drop((directory, log));
+            disk.open_directory();
+        } else {
+            assert_eq!(directory.delete_due(TimestampMs(i64::MAX)).unwrap(), None);
+        }
+        assert!(!fs::read_dir(disk.root.path()).unwrap().any(|entry| entry.unwrap().path().is_symlink()));
+        assert!(target.join("00000000000000000000.log").metadata().unwrap().len() > 0);
+    }
+}
+
 #[test]
 fn a_directory_with_a_failed_log_does_not_count_as_cleanly_stopped() {
     let disk = Disk::new(1 << 20);
