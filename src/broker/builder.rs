@@ -194,6 +194,16 @@ impl Builder {
         let disk = if self.is_ephemeral { Disk::system().without_syncs() } else { Disk::system() };
         let mut broker = Broker::start_with(config, Clock::system(), disk).await?;
         broker.temporary = data;
+        if let Err(error) = self.prepare(&mut broker, authority).await {
+            // A dropped broker still writes files, even while its directory is being removed. The first error explains more.
+            let _ = broker.shutdown().await;
+            return Err(error);
+        }
+        Ok(broker)
+    }
+
+    /// Gives a running broker its certificate authority, users and topics.
+    async fn prepare(self, broker: &mut Broker, authority: Option<String>) -> Result<(), BuildError> {
         if let Some(authority) = authority {
             let path = broker.config.data_dir.join("authority.pem");
             std::fs::write(&path, authority).map_err(BuildError::NoPlace)?;
@@ -213,7 +223,7 @@ impl Builder {
         if let Some(services) = &broker.services.broker {
             services.mirrors.wait_for_topics().await;
         }
-        Ok(broker)
+        Ok(())
     }
 
     /// Adds the settings for [`tls`](Builder::tls) and [`user`](Builder::user). Returns the certificate authority that clients must trust,
@@ -268,4 +278,18 @@ async fn restore(url: String, config: &BrokerConfig) -> Result<(), restore::Erro
     };
     on_blocking_pool(run).await?.losses.iter().for_each(|error| warn!(%error, "the copy of the bucket is incomplete"));
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_start_that_fails_on_a_topic_shuts_the_broker_down() {
+        let data = tempfile::tempdir().unwrap();
+        let mut builder = Broker::builder().listen("127.0.0.1:0").data_dir(data.path().display().to_string());
+        builder.flags.admin_listen = Some(String::new());
+        assert!(matches!(builder.topic("a", 0).start().await, Err(BuildError::Topic { .. })));
+        assert!(data.path().join(".kafka_cleanshutdown").exists());
+    }
 }
