@@ -63,7 +63,7 @@ pub(super) async fn run(cluster: &Cluster, arguments: &Arguments, output: Output
     if !arguments.force && !pending.is_empty() {
         let changes: Vec<_> = pending.iter().map(|topic| (topic.clone(), new_state(MirrorState::Promoting))).collect();
         cluster.admin().alter_all_topics(&changes).await?;
-        if !wait_until_complete(cluster, arguments, &pending).await {
+        if !wait_until_complete(cluster, arguments, &pending).await? {
             eprintln!(
                 "klamm: nothing was promoted. Run the command again, add --force, or cancel it with `klamm mirror resume`"
             );
@@ -100,8 +100,7 @@ fn confirm(arguments: &Arguments, status: &MirrorStatus, pending: &[&TopicReport
     let topics: Vec<&TopicReport> = pending.iter().copied().chain(missing).collect();
     let is_blocked = |topic: &TopicReport| !topic.state.is_copying() || retention_risk(topic).is_some();
     if let Some(topic) = topics.iter().find(|topic| !arguments.force && is_blocked(topic)) {
-        let reason = obstacle(topic).unwrap_or_default();
-        return Err(usage(format!("cannot promote {}: {reason}. To promote other topics, name them", topic.name)));
+        return Err(usage(refusal(topic)));
     }
     let line = |topic: &&TopicReport| {
         format!("{}: {}", topic.name, obstacle(topic).as_deref().unwrap_or("complete at the last contact"))
@@ -112,6 +111,14 @@ fn confirm(arguments: &Arguments, status: &MirrorStatus, pending: &[&TopicReport
             .confirm(&topics.iter().map(line).collect::<Vec<_>>().join("\n"), "Promote them as they are?");
     }
     Ok(true)
+}
+
+fn refusal(topic: &TopicReport) -> String {
+    format!(
+        "cannot promote {}: {}. To promote other topics, name them",
+        topic.name,
+        obstacle(topic).unwrap_or_default()
+    )
 }
 
 /// The change that promotes a topic.
@@ -134,11 +141,18 @@ fn retention_risk(topic: &TopicReport) -> Option<String> {
     topic.problem.clone().or(skipped).filter(|_| topic.state != TopicState::Promoted)
 }
 
-async fn wait_until_complete(cluster: &Cluster, arguments: &Arguments, topics: &[String]) -> bool {
+/// Returns `false` after the timeout, and fails as soon as a topic stops.
+async fn wait_until_complete(cluster: &Cluster, arguments: &Arguments, topics: &[String]) -> Result<bool, Failure> {
     let began = Instant::now();
     let mut complete_since = None;
     let is_after = |age_ms: i64, moment: Instant| u128::from(age_ms.unsigned_abs()) < moment.elapsed().as_millis();
-    wait(cluster, arguments, |status| {
+    let mut stopped = None;
+    let has_ended = wait(cluster, arguments, |status| {
+        let mut reports = topics.iter().filter_map(|name| status.topics.get(name));
+        stopped = reports.find(|topic| topic.state == TopicState::Stopped).map(refusal);
+        if stopped.is_some() {
+            return None;
+        }
         let incomplete = topics.iter().find_map(|name| {
             let Some(topic) = status.topics.get(name) else { return Some(format!("{name} was deleted")) };
             if topic.state == TopicState::Copying {
@@ -163,7 +177,14 @@ async fn wait_until_complete(cluster: &Cluster, arguments: &Arguments, topics: &
         };
         Some(status.problems.keys().fold(awaited, |text, problem| format!("{text}; {problem}")))
     })
-    .await
+    .await;
+    let Some(refusal) = stopped else { return Ok(has_ended) };
+    if topics.len() > 1 {
+        eprintln!(
+            "klamm: nothing was promoted. To cancel the promotion of the other topics, name them in `klamm mirror resume`"
+        );
+    }
+    Err(usage(refusal))
 }
 
 /// Waits until `reason` returns none, and shows it meanwhile. Returns `false` after the timeout.

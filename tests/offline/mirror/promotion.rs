@@ -77,6 +77,25 @@ fn an_open_transaction_prevents_a_promotion_unless_it_is_forced() {
 }
 
 #[test]
+fn a_waiting_promotion_fails_as_soon_as_a_topic_stops() {
+    let pair = Pair::start("klamm topic create orders other", "");
+    // The open transaction keeps the command waiting.
+    abort_commit_and_begin(&mut pair.source.client(), &orders());
+    pair.wait_until_equal(0);
+    wait_for_row(&pair.here, "topics", &json!({"topic": "other", "lag": 0}));
+    let promotion =
+        pair.here.start("klamm mirror promote prod --timeout 20s 2>&1 | grep -v waiting:; echo ${PIPESTATUS[0]}");
+    wait_for_row(&pair.here, "topics", &json!({"topic": "other", "state": "promoting"}));
+    pair.there.output("klamm topic delete other -y; klamm topic create other");
+    for expected in ["nothing was promoted", "cannot promote other: "] {
+        let line = promotion.next_line();
+        assert!(line.contains(expected), "{line}");
+    }
+    assert_eq!(promotion.next_line(), "2");
+    wait_for_row(&pair.here, "topics", &json!({"topic": "orders", "state": "promoting"}));
+}
+
+#[test]
 fn without_its_source_a_promotion_needs_force() {
     let mut pair = Pair::start("seq 3 | klamm produce orders", "");
     wait_for_output(&pair.here, "klamm mirror promote prod --dry-run 2>&1", "orders: complete");
