@@ -71,6 +71,7 @@ pub(super) struct LinkState {
 pub(super) struct TopicFindings {
     pub(super) problem: Option<String>,
     pub(super) skipped_settings: Vec<String>,
+    pub(super) is_source_compacted: bool,
     /// When the last round began that has copied the settings.
     pub(super) settings_copied_at: Option<TimestampMs>,
     pub(super) late_records: i64,

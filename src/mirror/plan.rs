@@ -15,6 +15,8 @@ pub(super) type Configs = BTreeMap<String, String>;
 const EPOCH_DISTANCE: i32 = 1_000_000;
 /// With a shorter `delete.retention.ms`, no consumer can rely on tombstones, and every failover would stop the topic.
 const TOMBSTONE_TIME_MIN: Duration = Duration::from_secs(5 * 60);
+/// For how long a tiered copy, which has no compaction of its own, may be behind a compacted source.
+pub(super) const UNCOMPACTED_UNSYNCED_MS_MAX: i64 = 300_000;
 
 /// The prefixes of the settings that depend on a cluster's brokers and disks.
 const OF_CLUSTER: [&str; 9] = [
@@ -52,6 +54,8 @@ pub(super) struct WantedSettings {
     pub(super) skipped: Vec<String>,
     /// How far back a new copy begins. A compacted source is copied whole.
     pub(super) since: Option<Duration>,
+    /// Whether the source's topic is compacted. The copy may exclude that setting.
+    pub(super) is_source_compacted: bool,
 }
 
 /// The settings of a topic without overrides on this broker.
@@ -65,7 +69,11 @@ pub(super) fn wanted_settings(mirror: &MirrorConfig, source: &[TopicSetting], de
     let source = with_current_names(source);
     let is_compacted =
         source.iter().any(|setting| setting.name == "cleanup.policy" && setting.value.contains("compact"));
-    let mut wanted = WantedSettings { since: mirror.since.filter(|_| !is_compacted), ..WantedSettings::default() };
+    let mut wanted = WantedSettings {
+        since: mirror.since.filter(|_| !is_compacted),
+        is_source_compacted: is_compacted,
+        ..WantedSettings::default()
+    };
     for TopicSetting { name, value, is_override } in source.iter().filter(|setting| is_copied(mirror, &setting.name)) {
         let differs = WITH_DEFAULTS.contains(&name.as_str()) && defaults.get(name) != Some(value);
         if *is_override || differs || LIMITS.contains(&name.as_str()) {

@@ -93,7 +93,7 @@ impl Planner {
         self.findings.retain(|name, _| source.image.topics.contains_key(name));
         let copied = self.copy_topics(&source, &topics).await;
         let stopped = self.stop_absent_topics(&source, &topics).await;
-        let renewed = stored_times::renew_synced(&link, &topics).await;
+        let renewed = stored_times::renew_synced(&link, &topics, &self.findings).await;
         let begun = stored_times::remove_starts(&link, &topics).await;
         self.count_late_records(&source, &topics).await;
         link.record_result(Duty::Topics, copied.and(stopped).and(renewed).and(begun));
@@ -127,7 +127,9 @@ impl Planner {
                     continue;
                 }
             };
-            self.findings.entry(name.clone()).or_default().skipped_settings = wanted.skipped;
+            let findings = self.findings.entry(name.clone()).or_default();
+            findings.skipped_settings = wanted.skipped;
+            findings.is_source_compacted = wanted.is_source_compacted;
             let Some(local) = topics.get(&name) else {
                 wanted.configs.extend(plan::first_state(&link.config, &source.image, original, link.local.now()));
                 wanted.configs.extend([plan::start(wanted.since, began)]);

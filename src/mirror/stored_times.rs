@@ -1,6 +1,6 @@
 //! Updates the times in the settings of mirrored topics from the progress of all leaders. The planner calls it in each round.
 
-use super::link::Link;
+use super::link::{Link, TopicFindings};
 use super::local::LocalTopic;
 use super::report::TopicReport;
 use super::{plan, status};
@@ -12,15 +12,25 @@ use std::collections::BTreeMap;
 /// A partition that cannot begin keeps its topic new for this long. It is copied whole afterwards.
 const BEGIN_MS_MAX: i64 = 30_000;
 
-/// Stores when compacted topics were last complete, for their next leaders.
-pub(super) async fn renew_synced(link: &Link, topics: &BTreeMap<String, LocalTopic>) -> Result<(), Error> {
+/// Stores when compacted topics, and tiered copies of such topics, were last complete, for their next leaders.
+pub(super) async fn renew_synced(
+    link: &Link,
+    topics: &BTreeMap<String, LocalTopic>,
+    findings: &BTreeMap<String, TopicFindings>,
+) -> Result<(), Error> {
     let local = &link.local;
     let now = local.now();
     let mut due = Vec::new();
     for (name, LocalTopic { topic, mirrored }) in topics.iter().filter(|(_, one)| one.mirrored.state.is_copying()) {
-        let config = LogConfig::resolve(&topic.configs, &local.partitions.config());
-        let Some(compaction) = config.ok().and_then(|config| config.compaction) else { continue };
-        let next = mirrored.synced_at.0.saturating_add(plan::unsynced_ms_max(&compaction) / 4);
+        let Ok(config) = LogConfig::resolve(&topic.configs, &local.partitions.config()) else { continue };
+        // Not for all tiered copies: with a backup, each change uploads a snapshot of the metadata.
+        let is_source_compacted = findings.get(name).is_some_and(|found| found.is_source_compacted);
+        let unsynced_ms_max = match &config.compaction {
+            Some(compaction) => plan::unsynced_ms_max(compaction),
+            None if is_source_compacted && config.tiering.is_enabled() => plan::UNCOMPACTED_UNSYNCED_MS_MAX,
+            None => continue,
+        };
+        let next = mirrored.synced_at.0.saturating_add(unsynced_ms_max / 4);
         due.extend((next <= now.0).then_some((name, next)));
     }
     if due.is_empty() {

@@ -6,7 +6,7 @@
 
 use crate::config::Mirrored;
 use crate::mirror::batches::{Batches, are_same};
-use crate::mirror::plan::{milliseconds, unsynced_ms_max};
+use crate::mirror::plan::{UNCOMPACTED_UNSYNCED_MS_MAX, milliseconds, unsynced_ms_max};
 use crate::mirror::problem::{Problem, StopCause};
 use crate::mirror::report::Progress;
 use crate::mirror::source::SourceLeader;
@@ -21,8 +21,6 @@ use std::ops::Range;
 use std::sync::Arc;
 use tokio::time::Instant;
 use uuid::Uuid;
-
-const UNCOMPACTED_UNSYNCED_MS_MAX: i64 = 300_000;
 
 /// Large enough for a link with a long round trip.
 const FETCH_BYTES_MAX: i32 = 2 << 20;

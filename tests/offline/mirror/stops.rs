@@ -3,7 +3,7 @@
 use super::pair::{Pair, log, orders, source, wait_for, wait_for_output, wait_for_row};
 use crate::support::batch::Batch;
 use crate::support::console::Console;
-use crate::support::requests::set;
+use crate::support::requests::{Topic, set, topic_name};
 use crate::support::tiered::flush;
 use crate::support::transactions::abort_commit_and_begin;
 use serde_json::json;
@@ -84,6 +84,28 @@ fn a_compacted_topic_that_was_behind_for_too_long_stops_until_it_is_resumed() {
     assert_eq!(log(&pair.target, 0, 0), before);
     pair.here.output("klamm mirror resume prod -y");
     wait_for_output(&pair.here, "klamm consume orders --exit", "1\n3\n4\n");
+}
+
+/// Otherwise, its next leader would count it as behind since its creation.
+#[test]
+fn a_tiered_copy_stores_when_it_last_caught_up_if_its_source_is_compacted() {
+    const SYNCED_AT: &str = "mirror.synced.timestamp";
+    let bucket = tempfile::tempdir().unwrap();
+    let keys = format!("exclude_settings = 'cleanup.policy'\n[tier]\nurl = 'file://{}'", bucket.path().display());
+    let pair = Pair::start("klamm topic create plain; klamm topic create orders cleanup.policy=compact", &keys);
+    let plain = Topic { name: topic_name("plain"), ..orders() };
+    for topic in [&plain, &orders()] {
+        wait_for_row(&pair.here, "topics", &json!({"topic": topic.name.as_str(), "lag": 0}));
+        set(&mut pair.target.client(), topic, "remote.storage.enable", Some("true"));
+        set(&mut pair.target.client(), topic, SYNCED_AT, Some("1"));
+    }
+    // DescribeConfigs omits the setting, so this counts its records. The first two are from the creation and from above.
+    let metadata = pair.target.data().join(format!("__cluster_metadata-0/{:020}.log", 0));
+    let changes = |topic: &str| {
+        String::from_utf8_lossy(&std::fs::read(&metadata).unwrap()).matches(&format!("{topic}\x18{SYNCED_AT}")).count()
+    };
+    wait_for(|| changes("orders"), |count| *count > 2);
+    assert_eq!(changes("plain"), 2);
 }
 
 #[test]
