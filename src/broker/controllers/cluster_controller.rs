@@ -29,7 +29,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(100);
 pub(in crate::broker) struct ClusterController {
     others: Arc<OtherControllers>,
     registration: BrokerRegistration,
-    /// The users to create when this controller becomes active.
+    /// The users to create if this controller is the first active one since its start. At a failover, a missing user may be a deleted one.
     first_users: Vec<(String, Password)>,
     /// Present if the metadata log is from a backup, and this controller has not been active since.
     restored: Option<RestoreMark>,
@@ -95,13 +95,12 @@ impl ClusterController {
                 drop(spawn_blocking(move || mark.remove()));
             }
             users::create(controller, self.first_users.clone()).await?;
+            self.first_users.clear();
             controller.controller_registration(self.request(controller)).await
         } else {
+            users::skip(&controller.image(), &std::mem::take(&mut self.first_users));
             self.others.ask(&leader.voter.address(), self.request(controller)).await.map_err(Error::Cluster)?
         };
-        // A later election must not bring back users that were deleted meanwhile.
-        let image = controller.image();
-        self.first_users.retain(|(name, _)| !image.scram_users.contains_key(name));
         match response.error_code {
             0 => Ok(()),
             code => Err(Error::Cluster(format!("the active controller returned {}", name_of(code)))),
