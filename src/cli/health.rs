@@ -45,6 +45,13 @@ pub(super) fn run(arguments: &Arguments) -> ExitCode {
             println!("{}", printable(sentence.trim_end()));
             if is_ready { ExitCode::SUCCESS } else { ExitCode::from(FAILED) }
         }
+        Err(error) if !has_tls && error.kind() == io::ErrorKind::InvalidData => fail(
+            FAILED,
+            format_args!(
+                "could not reach a broker at {address}: the response is not HTTP, so the listener may use TLS. If the broker has \
+                 `tls = true` under [admin], run `klamm health --config FILE` with its configuration file"
+            ),
+        ),
         Err(error) => fail(FAILED, format_args!("could not reach a broker at {address}: {error}")),
     }
 }
