@@ -10,7 +10,8 @@ use std::process::ExitCode;
 
 const HINT_WITHOUT_CLUSTER: &str =
     "set the address with -b HOST:PORT or KLAMM_BROKERS, or start a temporary broker with `klamm dev`";
-pub(super) const HINT_WITH_CLUSTER: &str = "the bootstrap server responded, so this broker is down or advertises a wrong address: try again, or run `klamm cluster health`";
+pub(super) const HINT_WITH_CLUSTER: &str = "the bootstrap server responded, so this broker is down, advertises a wrong address, or is at a \
+    connection limit (max.connections.per.ip, max.connections): try again, or run `klamm cluster health`";
 
 /// Why a command failed.
 #[derive(Debug, thiserror::Error)]

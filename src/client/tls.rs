@@ -47,7 +47,9 @@ pub(super) fn explain(error: &std::io::Error) -> String {
             CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. },
         )) => ": connect by a name that the certificate contains",
         Some(Error::InvalidMessage(_)) => ": this listener may not use TLS (security.protocol)",
-        None if error.to_string() == "tls handshake eof" => ": this listener may not use TLS (security.protocol)",
+        None if error.to_string() == "tls handshake eof" => {
+            ": this listener may not use TLS (security.protocol), or this client's address may have reached max.connections.per.ip"
+        }
         Some(Error::AlertReceived(
             Alert::CertificateRequired
             | Alert::BadCertificate

@@ -1,7 +1,10 @@
 //! Commands whose peers fail: the leader of a partition does not respond, or the reader of their output is gone.
 
 use crate::support::broker::Broker;
+use crate::support::certificates::NodeCertificates;
+use crate::support::cluster::Node;
 use crate::support::programs::shell::Shell;
+use crate::support::wait_until;
 use std::net::TcpListener;
 use std::time::{Duration, Instant};
 
@@ -36,4 +39,31 @@ fn a_hanging_broker_does_not_block_the_list_of_topics() {
     for expected in ["no numbers of records from broker 1: could not reach", "no size of 1 topic", "a 1 1 - -\n"] {
         assert!(shown.contains(expected), "{shown}");
     }
+}
+
+#[test]
+fn a_connection_that_is_closed_at_once_names_the_connection_limit() {
+    let broker = Node::new(1).set(["max.connections.per.ip=1"]).start();
+    let finished = Shell::new(broker.address()).run("klamm config set broker '' max.connections.per.ip=");
+    assert_eq!(finished.code, Some(3), "{}", finished.errors);
+    for expected in ["may have reached max.connections.per.ip", "is at a connection limit"] {
+        assert!(finished.errors.contains(expected), "{}", finished.errors);
+    }
+}
+
+#[test]
+fn health_explains_an_admin_listener_with_tls() {
+    let certificates = NodeCertificates::new();
+    let toml = "[admin]\ntls = true\n";
+    let broker = Node::new(1).with_console().with_toml(toml).set(certificates.settings()).start();
+    let shell = Shell::new(broker.address());
+    let health = format!("KLAMM_ADMIN_LISTEN={} klamm health", broker.console());
+    shell.fails(
+        &health,
+        1,
+        "may use TLS. If the broker has `tls = true` under [admin], run `klamm health --config FILE`",
+    );
+    shell.write("klamm.toml", toml);
+    // On a busy machine, the first handshake can exceed the command's timeout.
+    wait_until("the broker is ready", || shell.run(&format!("{health} --config klamm.toml")).code == Some(0));
 }
