@@ -64,7 +64,9 @@ impl Session {
             self.cut(&mut next, agreed_end).await?;
         }
         if next != found || is_foreign {
-            next.complete_at = None;
+            // An idle partition has no upload that would set it.
+            let now = self.cx.now();
+            next.complete_at = self.committed_end().filter(|end| *end <= next.end).map(|_| now);
         }
         next.sequence = found.sequence;
         self.write(next, condition).await

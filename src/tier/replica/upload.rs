@@ -55,7 +55,7 @@ type Upload = tokio::task::JoinHandle<Result<(), crate::remote::Error>>;
 impl Session {
     pub(super) async fn upload_due(&mut self, occasion: Occasion) -> Result<(), Failure> {
         let now = self.cx.now();
-        let committed = self.partition.latest(Bound::HighWatermark, Replica::Leader, None).ok().map(|end| end.offset);
+        let committed = self.committed_end();
         let target = self.upload_end(occasion).await?;
         let before = self.manifest();
         let log_start = self.log().log_start();
@@ -90,6 +90,11 @@ impl Session {
             self.complete_at = Some(now);
         }
         Ok(())
+    }
+
+    /// The high watermark; `None` while that of a new leader may be too low.
+    pub(super) fn committed_end(&self) -> Option<Offset> {
+        self.partition.latest(Bound::HighWatermark, Replica::Leader, None).ok().map(|end| end.offset)
     }
 
     /// The end of the records that should be in the bucket now.

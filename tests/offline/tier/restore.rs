@@ -60,7 +60,7 @@ fn a_restored_broker_has_the_records_settings_and_offsets() {
     let report: Value = serde_json::from_str(&restored.expect_success("klamm restore")).unwrap();
     for (name, offsets) in [("tiered", 5), ("plain", 3), ("empty", 0)] {
         let row = report["topics"].as_array().unwrap().iter().find(|row| row["topic"] == name).unwrap();
-        assert!(row["offsets"] == offsets && (offsets == 0 || row["complete_until"].is_string()), "{row}");
+        assert!(row["offsets"] == offsets && row["complete_until"].is_string(), "{row}");
     }
     let broker = bucket.backup_node().in_directory(directory).start();
     let mut client = broker.client();
@@ -75,6 +75,28 @@ fn a_restored_broker_has_the_records_settings_and_offsets() {
     write(&mut client, &plain, 0, 5..7);
     assert_eq!(consume(&broker, &ahead, "plain"), [5, 6]);
     assert!(contents(&bucket.path()) == before);
+}
+
+#[test]
+fn a_restore_prints_until_when_a_partition_is_complete_that_had_no_upload_since_a_claim() {
+    let bucket = Bucket::new();
+    let broker = bucket.backup_node().start();
+    create(&broker, "empty", &[]);
+    let plain = create(&broker, "plain", &[]);
+    write(&mut broker.client(), &plain, 0, 0..2);
+    flush(&broker);
+    drop(broker);
+    // A sweep would delete the displaced manifest of the empty partition.
+    let broker = bucket.restored_node().env("KLAMM_TIER_DELETE_DELAY", "1d").start();
+    for _ in 0..2 {
+        claim(&broker);
+        flush(&broker);
+    }
+
+    let (_directory, restored) = bucket.restore(&["--before-claim", "-o", "json"]);
+    let report: Value = serde_json::from_str(&restored.expect_success("klamm restore")).unwrap();
+    let rows = report["topics"].as_array().unwrap();
+    assert!(rows.len() == 2 && rows.iter().all(|row| row["complete_until"].is_string()), "{report}");
 }
 
 #[test]
