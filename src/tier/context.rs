@@ -91,6 +91,7 @@ pub(super) struct Compared {
     pub(super) diverging: i64,
     pub(super) expiring: i64,
     pub(super) has_set_aside: bool,
+    pub(super) is_given_up: bool,
 }
 
 pub(super) fn key_of(partition: &Partition) -> Key {
@@ -225,6 +226,7 @@ impl Context {
             positions.high_watermark.bytes.saturating_sub(compared.end_bytes).min(report.local_bytes);
         report.diverging = compared.diverging;
         report.set_aside = compared.has_set_aside.into();
+        report.given_up = compared.is_given_up.into();
         report.expiring = compared.expiring;
         if self.config.backup && compared.access.generation().is_some() {
             let has_all = partition

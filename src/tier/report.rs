@@ -51,6 +51,9 @@ pub struct TopicReport {
     pub expiring: i64,
     /// The partitions whose leader has lost records that the bucket still has.
     pub set_aside: usize,
+    /// Those of them whose set-aside manifests and lists of kept parts were deleted. A listing can be incomplete while a bucket is copied,
+    /// so this must not permit a deletion.
+    pub given_up: usize,
     pub problem: Option<String>,
 }
 
@@ -140,6 +143,7 @@ impl TopicReport {
         self.lag_ms = self.lag_ms.max(other.lag_ms);
         self.diverging += other.diverging;
         self.set_aside += other.set_aside;
+        self.given_up += other.given_up;
         self.expiring += other.expiring;
         self.problem = self.problem.take().or(other.problem);
     }

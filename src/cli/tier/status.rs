@@ -26,7 +26,7 @@ pub(super) async fn print(cluster: &Cluster, output: Output) -> Result<ExitCode,
     let mut problems = Table::new(&["broker", "problem"]);
     report.problems.iter().for_each(|(broker, problem)| problems.row(cells![*broker, &**problem]));
     output.print_all(&[("bucket", bucket), ("topics", topics(&report)), ("problems", problems)])?;
-    for (name, _) in report.topics.iter().filter(|(_, topic)| topic.set_aside > 0) {
+    for (name, _) in report.topics.iter().filter(|(_, topic)| topic.set_aside > topic.given_up) {
         eprintln!("klamm: the bucket has records of {} that were set aside; see klamm tier verify", printable(name));
     }
     let has_cause = !report.problems.is_empty() || report.topics.values().any(|topic| report.cause(topic).is_some());

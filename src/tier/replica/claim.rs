@@ -18,6 +18,7 @@ use tracing::warn;
 impl Session {
     pub(super) async fn claim(&mut self) -> Result<(), Failure> {
         self.claimed = None;
+        self.is_given_up = None;
         let (found, condition) = self.read_or_create().await?;
         let (mut next, mut agreed_end) = self.best_match(&found).await?;
         if agreed_end == next.end && self.is_thinner_archive(&next).await? {

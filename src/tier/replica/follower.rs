@@ -41,7 +41,7 @@ impl Session {
     }
 
     /// Follows the owner of the bucket, and finds out what a claim would change.
-    async fn observe(&self) -> Result<(), Failure> {
+    async fn observe(&mut self) -> Result<(), Failure> {
         let current = match self.folder().manifest().await? {
             Some((manifest, _)) => manifest,
             None if self.log().has_offloaded() => return Err(self.folder().missing_manifest().into()),
@@ -62,7 +62,9 @@ impl Session {
             self.due_end(retention).await?
         };
         let expiring = start.min(current.end).0.saturating_sub(current.log_start.0).max(0);
-        self.record_comparison(&current, self.agreed_end(&current).await?, expiring).await
+        let end = self.agreed_end(&current).await?;
+        self.is_given_up = None;
+        self.record_comparison(&current, end, expiring).await
     }
 
     async fn offload_as_follower(&mut self, occasion: Occasion) -> Result<(), Failure> {

@@ -130,7 +130,8 @@ impl Session {
         // A flush may have begun meanwhile.
         self.check_manifest().await?;
         if self.claimed.is_some() {
-            self.record_comparison(&self.manifest(), self.manifest().end, 0).await?;
+            let manifest = self.manifest();
+            self.record_comparison(&manifest, manifest.end, 0).await?;
         }
         result
     }
@@ -144,6 +145,7 @@ impl Session {
                 self.claimed = found.map(|(_, version)| (own, version));
             }
             self.checked = now;
+            self.is_given_up = None;
         }
         Ok(())
     }
@@ -186,11 +188,15 @@ impl Session {
 
     /// Publishes the figures of a leader whose log agrees with a manifest up to an offset.
     pub(super) async fn record_comparison(
-        &self,
+        &mut self,
         manifest: &Manifest,
         end: Offset,
         expiring: i64,
     ) -> Result<(), Failure> {
+        let has_set_aside = manifest.set_aside_end > Some(manifest.log_start);
+        if has_set_aside && self.is_given_up.is_none() {
+            self.is_given_up = Some(self.lists_lost_records().await.is_ok_and(|is_listed| !is_listed));
+        }
         let committed = self.partition.positions().high_watermark;
         let pending_bytes = if committed.offset <= end { 0 } else { self.committed_bytes_from(end).await? };
         let compared = Compared {
@@ -204,10 +210,18 @@ impl Session {
             complete_at: self.complete_at.or(manifest.complete_at),
             diverging: manifest.end.0 - end.0,
             expiring,
-            has_set_aside: manifest.set_aside_end > Some(manifest.log_start),
+            has_set_aside,
+            is_given_up: has_set_aside && self.is_given_up == Some(true),
         };
         self.update_status(|status| status.compared = Some(compared));
         Ok(())
+    }
+
+    /// Whether the bucket has a set-aside manifest or a list of kept parts.
+    async fn lists_lost_records(&self) -> Result<bool, Failure> {
+        let listed = self.folder().list().await?;
+        Ok(!self.folder().read_set_aside(&listed).await?.is_empty()
+            || !self.folder().read_kept(&listed).await?.is_empty())
     }
 
     fn record(&mut self, result: Result<(), Failure>) {

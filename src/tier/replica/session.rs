@@ -32,6 +32,8 @@ pub(in crate::tier) struct Session {
     pub(super) compared_parts: parking_lot::Mutex<std::collections::HashMap<(String, u32), bool>>,
     /// The number of flushes and the round at which a leader has last found its manifest in the bucket.
     pub(super) checked: (i64, i64),
+    /// Whether the operator has deleted all set-aside manifests and lists of kept parts; `None` until the next listing.
+    pub(super) is_given_up: Option<bool>,
     pub(super) done_round: Option<i64>,
     pub(super) is_changed: bool,
     /// The last job has left records for the next one, so that other partitions get their turn.
@@ -71,6 +73,7 @@ impl Session {
             uncompacted_from: None,
             compared_parts: parking_lot::Mutex::default(),
             checked: (0, 0),
+            is_given_up: None,
             done_round: None,
             is_changed: false,
             has_more: false,

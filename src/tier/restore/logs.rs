@@ -41,6 +41,8 @@ pub(super) struct RestoredLog {
     pub(super) is_whole: bool,
     /// The bucket has parts beyond the manifest.
     pub(super) has_more: bool,
+    /// [`State::SetAside`] would restore records that the partition has lost.
+    has_set_aside: bool,
 }
 
 impl RestoredLog {
@@ -49,8 +51,7 @@ impl RestoredLog {
         let more = self.has_more.then(|| {
             format!("{name} has parts beyond its manifest: an upload was unfinished, or the manifest is an old version")
         });
-        let has_lost = self.manifest.set_aside_end > Some(self.manifest.sweep.done);
-        let set_aside = has_lost.then(|| {
+        let set_aside = self.has_set_aside.then(|| {
             format!("{name} has lost records before; --set-aside restores those instead, and can leave out newer ones")
         });
         more.into_iter().chain(set_aside)
@@ -75,7 +76,15 @@ impl Restoring<'_> {
         log.lock().set_high_watermark(manifest.end)?;
         log.advance_log_start(manifest.log_start)?;
         let has_more = self.folder.has_parts_beyond(manifest.end).await?;
-        Ok(RestoredLog { log: Arc::new(log), manifest, has_more, is_whole })
+        let has_lost = manifest.set_aside_end > Some(manifest.sweep.done);
+        // It is only a hint, so a damaged set-aside manifest must not fail the restore.
+        let has_set_aside = has_lost && !matches!(self.last_set_aside().await, Ok(None));
+        Ok(RestoredLog { log: Arc::new(log), manifest, is_whole, has_more, has_set_aside })
+    }
+
+    async fn last_set_aside(&self) -> Result<Option<Manifest>, Error> {
+        let others = self.folder.read_set_aside(&self.folder.list().await?).await?;
+        Ok(others.into_iter().map(|(_, other)| other).max_by_key(|other| other.sequence))
     }
 
     async fn manifest(&self) -> Result<Manifest, Error> {
@@ -85,10 +94,7 @@ impl Restoring<'_> {
                 Some(self.folder.displaced(self.generation).await?)
             }
             State::Current | State::BeforeClaim(_) => None,
-            State::SetAside => {
-                let others = self.folder.read_set_aside(&self.folder.list().await?).await?;
-                others.into_iter().map(|(_, other)| other).max_by_key(|other| other.sequence)
-            }
+            State::SetAside => self.last_set_aside().await?,
         };
         let Some(mut last) = earlier else { return Ok(current) };
         if current.sweep.done.min(last.end) > last.log_start {

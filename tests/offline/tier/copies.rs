@@ -4,7 +4,7 @@ use std::fs;
 
 use tempfile::TempDir;
 
-use super::bucket::Bucket;
+use super::bucket::{Bucket, put};
 use super::{
     assert_log, claim, consume, create, create_offloaded, offset, shell, wait_for_problem, wait_until_healthy,
     write_and_offload,
@@ -146,4 +146,37 @@ fn klamm_dev_serves_a_backup_and_never_writes_to_it() {
     assert!(!shell.run("klamm tier flush --wait 500ms").succeeded);
     assert!(dev.stop().0.success());
     assert!(contents(&bucket.path()) == before);
+}
+
+#[test]
+fn set_aside_records_are_reported_only_while_their_manifest_exists() {
+    let bucket = Bucket::new();
+    let mut original = bucket.backup_node().start();
+    let topic = create(&original, "plain", &[]);
+    write(&mut original.client(), &topic, 0, 0..2);
+    flush(&original);
+    let directory = stop_and_copy(&mut original);
+    original.restart();
+    write(&mut original.client(), &topic, 0, 2..4);
+    flush(&original);
+    drop(original);
+    let copy = bucket.backup_node().in_directory(directory).start();
+    wait_for_problem(&copy, "only reads");
+    claim(&copy);
+    let are_reported = || {
+        flush(&copy);
+        let (_directory, restored) = bucket.restore(&[]);
+        assert_eq!(restored.code, Some(0), "{}", restored.errors);
+        [shell(&copy).run("klamm tier status").errors.contains("set aside"), restored.errors.contains("--set-aside")]
+    };
+    assert_eq!(are_reported(), [true; 2]);
+
+    let name = bucket.objects(&topic).into_iter().find(|name| name.ends_with(".set-aside.json")).unwrap();
+    let path = bucket.folder(&topic).join(name);
+    let manifest = fs::read(&path).unwrap();
+    fs::remove_file(&path).unwrap();
+    assert_eq!(are_reported(), [false; 2]);
+    assert_eq!(bucket.manifest(&topic)["set_aside_end"], 4, "mirrors rely on it");
+    put(&path, &manifest);
+    assert_eq!(are_reported(), [true; 2]);
 }
