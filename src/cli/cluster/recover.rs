@@ -18,13 +18,15 @@ use std::process::ExitCode;
 
 /// How many partitions of each kind the preview names.
 const LISTED_MAX: usize = 20;
+const AFTER_RESTORE: &str =
+    "A partition has no leader until all its replicas run. If a broker does not return, use `klamm cluster elect`.";
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Arguments {
     /// Recover the controller with this data directory.
     #[arg(long, value_name = "DIRECTORY", required_unless_present = "config")]
     data_dir: Option<String>,
-    /// Find the data directory in this configuration file, klamm.toml or server.properties.
+    /// Read the directories from this file, klamm.toml or server.properties; --data-dir takes precedence.
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
     /// Continue from a restored metadata log, even if this node is already the only voter.
@@ -45,14 +47,17 @@ pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     let metadata_dir = config.metadata_folder();
     if !matches!(Quorum::find(&metadata_dir).map_err(failed(path))?, Found::Log(_)) {
         return Err(failed(path)(
-            "it is not the data directory of a controller. If the node has a metadata.log.dir, use --config",
+            "it is not the data directory of a controller. If the node has a metadata.log.dir, add --config",
         ));
     }
     crate::cli::owner::warn_root(path);
     let (mut directory, node_id) = lock(path, config.node_id).map_err(failed(path))?;
     directory.set_metadata_directory(config.metadata_dir.as_deref()).map_err(failed(path))?;
     let (Some(cluster_id), Some(directory_id)) = (directory.cluster_id().cloned(), directory.directory_id()) else {
-        return Err(failed(path)("meta.properties is missing or damaged; start the node once, which restores it"));
+        return Err(failed(path)(
+            "meta.properties is missing or damaged. If this is not the node's data directory, name that with --data-dir. Otherwise, \
+             start the node once, which restores the file",
+        ));
     };
     let identity = QuorumConfig { node_id, cluster_id, directory_id: directory_id.0, disk: Disk::system() };
     let is_only_voter = Quorum::read_voters(&metadata_dir, &identity).is_ok_and(|voters| voters == [node_id]);
@@ -60,11 +65,17 @@ pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
         println!("node {node_id} is the only voter already. If its metadata log comes from a backup, add --restored");
         return Ok(ExitCode::SUCCESS);
     }
-    let recovery = Recovery::read(&metadata_dir, identity).map_err(failed(path))?;
+    let mut recovery = Recovery::read(&metadata_dir, identity).map_err(failed(path))?;
+    if arguments.restored {
+        recovery.mark_restored();
+    }
     if is_only_voter {
         return continue_restored(recovery, arguments, path);
     }
-    let preview = preview(node_id, &recovery.other_voters(), &recovery.losses());
+    let mut preview = preview(node_id, &recovery.other_voters(), &recovery.losses());
+    if arguments.restored {
+        preview = format!("{preview}\n{AFTER_RESTORE}");
+    }
     if arguments.confirmation.confirm(&preview, "Are the other voters lost permanently?")? {
         recovery.apply(Clock::system().now()).map_err(failed(path))?;
         println!(
@@ -80,7 +91,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
 fn continue_restored(recovery: Recovery, arguments: &Arguments, path: &Path) -> Result<ExitCode, Failure> {
     let preview = format!(
         "This gives up the changes of topics, settings, ACLs and users after offset {} of the metadata log, where this copy ends.\n\
-         Brokers with newer metadata stop until you remove it (docs/operations/recovery.md).",
+         Brokers with newer metadata stop until you remove it (docs/operations/recovery.md).\n{AFTER_RESTORE}",
         recovery.losses().log_end
     );
     if arguments.confirmation.confirm(&preview, "Is the newer metadata log lost permanently?")? {

@@ -4,6 +4,7 @@
 //! * the log is only extended, and all its entries take effect: the lost majority may have committed any of them;
 //! * the new entries have an epoch that the former voters have not reached, so brokers with newer metadata detect its loss;
 //! * partitions skip leader epochs too. Otherwise a replica that returns could have other records at the same offset and epoch;
+//! * after a restore, no partition with several replicas has an ISR or eligible leader replicas: any of them may have fallen behind since;
 //! * voters are removed one at a time, because brokers of Apache Kafka accept no other change;
 //! * `quorum-state` has the time of the recovery before the log changes. It keeps the former voters out (`peers/identity.rs`);
 //! * each member skips another number of epochs and producer ids. If two are recovered, neither takes the other's records for its own;
@@ -14,7 +15,7 @@ use super::engine::{Entry, Membership, Proposal, Voter, node_id};
 use super::error::Error;
 use super::store::batches::{log_id, to_batch};
 use super::store::files::{OpenedFiles, read_files_unchecked};
-use crate::metadata::records::MetadataRecord;
+use crate::metadata::records::{MetadataRecord, PartitionRecord};
 use crate::metadata::{ClusterImage, PartitionRegistration};
 use crate::record::{BatchBuilder, BatchView};
 use crate::storage::{self, LogOrigin, RecoveryPoint};
@@ -33,6 +34,8 @@ pub struct Recovery {
     config: QuorumConfig,
     /// Its state has all entries applied.
     files: OpenedFiles,
+    /// Whether the cluster has continued beyond the end of this log.
+    is_restored: bool,
 }
 
 /// What a recovery may lose if the other voters never return.
@@ -64,7 +67,12 @@ impl Recovery {
         if let Some(id) = files.state.klamm.as_ref().and_then(|owner| owner.voter_directory) {
             config.directory_id = id.0;
         }
-        Ok(Recovery { directory: directory.to_owned(), config, files })
+        Ok(Recovery { directory: directory.to_owned(), config, files, is_restored: false })
+    }
+
+    /// Declares the log outdated. Each partition then waits for all its replicas, and the best log is elected.
+    pub(crate) fn mark_restored(&mut self) {
+        self.is_restored = true;
     }
 
     /// The voters that the recovery removes.
@@ -100,6 +108,7 @@ impl Recovery {
     pub fn apply(self, now: TimestampMs) -> Result<(), Error> {
         let changes = self.voter_changes()?;
         let skips = self.skips();
+        let skipping_records = self.skipping_records(skips);
         let (image, own) = (self.image().clone(), self.config.node_id);
         let OpenedFiles { stored, mut state, .. } = self.files;
         let epoch = state.leader_epoch.max(image.position.epoch.0).saturating_add(SKIPPED_EPOCHS.saturating_mul(skips));
@@ -122,7 +131,7 @@ impl Recovery {
             appended.map_err(|source| storage::Error::Io { operation: "write", path: self.directory.clone(), source })
         };
         let mut end = append(EntryPayload::Blank)?;
-        for records in skipping_records(&image, own, skips).chunks(BATCH_RECORDS_MAX) {
+        for records in skipping_records.chunks(BATCH_RECORDS_MAX) {
             let mut batch = BatchBuilder::new(end);
             for record in records {
                 batch.append(now, None, Some(&record.encode(image.metadata_version())), &[]);
@@ -144,6 +153,26 @@ impl Recovery {
         let members = self.files.snapshot.membership.membership();
         let before = members.nodes().filter(|(id, _)| node_id(**id) < self.config.node_id).count();
         i32::try_from(before + 1).expect("a quorum has few members")
+    }
+
+    /// The records that skip the producer ids and the epochs of partitions that the lost voters may have used.
+    fn skipping_records(&self, skips: i32) -> Vec<MetadataRecord> {
+        let image = self.image();
+        let epochs = SKIPPED_EPOCHS.saturating_mul(skips);
+        let mut records = vec![image.skip_producer_ids(self.config.node_id, skips)];
+        for topic in image.topics() {
+            for (index, partition) in (0..).map(PartitionIndex).zip(&topic.partitions) {
+                let mut record = partition.to_record(topic.id, index);
+                record.leader_epoch.0 = record.leader_epoch.0.saturating_add(epochs);
+                record.partition_epoch.0 = record.partition_epoch.0.saturating_add(epochs);
+                // The log of an only replica is not compared, so it could not be elected again.
+                if self.is_restored && record.replicas.len() > 1 {
+                    clear_complete_replicas(&mut record);
+                }
+                records.push(record.into());
+            }
+        }
+        records
     }
 
     /// The voters with this node, and then without one other after the other.
@@ -168,17 +197,10 @@ pub(super) fn find_divergence(origin: &LogOrigin, position: OffsetAndEpoch) -> O
     (position.offset > shared.offset || position.epoch > shared.epoch).then_some(shared)
 }
 
-/// The records that skip the producer ids and the epochs of partitions that the lost voters may have used.
-fn skipping_records(image: &ClusterImage, broker_id: BrokerId, skips: i32) -> Vec<MetadataRecord> {
-    let epochs = SKIPPED_EPOCHS.saturating_mul(skips);
-    let mut records = vec![image.skip_producer_ids(broker_id, skips)];
-    for topic in image.topics() {
-        for (index, partition) in (0..).map(PartitionIndex).zip(&topic.partitions) {
-            let mut record = partition.to_record(topic.id, index);
-            record.leader_epoch.0 = record.leader_epoch.0.saturating_add(epochs);
-            record.partition_epoch.0 = record.partition_epoch.0.saturating_add(epochs);
-            records.push(record.into());
-        }
-    }
-    records
+/// Leaves no replica that could be elected without a comparison of all logs.
+fn clear_complete_replicas(record: &mut PartitionRecord) {
+    record.leader = None;
+    record.isr.clear();
+    record.eligible_leader_replicas = None;
+    record.last_known_elr = None;
 }

@@ -88,6 +88,47 @@ fn the_only_voter_skips_leader_epochs_each_time_that_it_is_declared_restored() {
 }
 
 #[test]
+fn after_a_restore_a_replica_that_was_in_sync_waits_for_the_others() {
+    let site = new_site();
+    let ([one, two, three], topic) = found(&site);
+    let data = three.data();
+    let outdated = three.into_directory();
+    write(&[&one, &two], &topic, "second");
+    let [one, two] = [one, two].map(Broker::into_directory);
+    for directory in [&one, &two] {
+        std::fs::remove_dir_all(directory.path().join(METADATA)).unwrap();
+    }
+    klamm(&["cluster", "recover", "--restored", "--yes", "--data-dir", text(&data)]).expect_success("recover");
+
+    let [three] = start_in(&site, [(3, outdated)]);
+    wait_until("the partitions wait", || three.log().contains("partitions stay without a leader"));
+    assert!(partitions(&mut three.client(), &topic).iter().all(|one| one.leader_id.0 == -1));
+    let [one, two] = start_in(&site, [(1, one), (2, two)]);
+    expect_records(&[&one, &two, &three], &topic, &["first", "second"]);
+}
+
+#[test]
+fn a_data_directory_can_be_named_beside_a_file_with_the_metadata_directory() {
+    let metadata = empty();
+    let setting = format!("metadata.log.dir={}", text(metadata.path()));
+    let controller = start_controller(empty(), "127.0.0.1:0", &[&setting]);
+    let data = controller.data();
+    let directory = controller.into_directory();
+    let file = directory.path().join("recover.properties");
+    std::fs::write(&file, setting).unwrap();
+    let recover = |more: &[&str]| {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_klamm"));
+        command.current_dir(directory.path()).args(["cluster", "recover", "--restored", "--yes"]).args(more);
+        run(&mut command, b"", COMMAND_TIMEOUT)
+    };
+    for (given, hint) in [(["--data-dir", text(&data)], "add --config"), (["--config", text(&file)], "--data-dir")] {
+        let refused = recover(&given);
+        assert!(refused.code == Some(1) && refused.errors.contains(hint), "{}", refused.errors);
+    }
+    recover(&["--config", text(&file), "--data-dir", text(&data)]).expect_success("recover");
+}
+
+#[test]
 fn a_cluster_continues_from_one_survivor_and_a_former_voter_stops() {
     let site = new_site();
     let ([one, two, three], topic) = found(&site);
