@@ -46,17 +46,6 @@ pub(super) async fn create_on_broker(context: &NodeContext, users: Vec<(String, 
     create_missing(context.controller(), context.image(), users).await
 }
 
-/// Logs the missing users that a controller does not create, because it started while another one was active.
-pub(super) fn skip(image: &ClusterImage, users: &[(String, Password)]) {
-    for (user, _) in users.iter().filter(|(name, _)| !image.scram_users.contains_key(name)) {
-        info!(
-            user,
-            "skipping a user in [security] first_users: another controller is active. If the user stays missing, create it with \
-             klamm user set, or stop all controllers and start them again"
-        );
-    }
-}
-
 async fn create_missing(
     controller: Result<&Controller, controller::Error>,
     image: Arc<ClusterImage>,

@@ -29,7 +29,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(100);
 pub(in crate::broker) struct ClusterController {
     others: Arc<OtherControllers>,
     registration: BrokerRegistration,
-    /// The users to create if this controller is the first active one since its start. At a failover, a missing user may be a deleted one.
+    /// The users to create when this controller becomes active.
     first_users: Vec<(String, Password)>,
     /// Present if the metadata log is from a backup, and this controller has not been active since.
     restored: Option<RestoreMark>,
@@ -60,6 +60,7 @@ impl ClusterController {
         self.restored = RestoreMark::open(&opened.directory);
         let controller = opened.controller.clone();
         let mut leaders = controller.quorum().subscribe_leader();
+        let mut images = controller.quorum().subscribe();
         let mut registered_with = controller.quorum().leader().filter(|leader| leader.id == self.registration.id);
         if let Some(leader) = &registered_with {
             self.register(&controller, leader).await?;
@@ -68,8 +69,15 @@ impl ClusterController {
         supervisor.fail_with(async move {
             loop {
                 let is_new = |leader: &Option<Leader>| leader.is_some() && *leader != registered_with;
-                let leader = leaders.wait_for(is_new).await.ok().and_then(|leader| leader.clone());
-                let leader = leader.expect("the quorum holds the sender");
+                let new_leader = async { leaders.wait_for(is_new).await.ok().and_then(|leader| leader.clone()) };
+                let awaits_users = registered_with.is_some() && !self.first_users.is_empty();
+                let leader = tokio::select! {
+                    leader = new_leader => leader.expect("the quorum holds the sender"),
+                    Ok(()) = images.changed(), if awaits_users => {
+                        self.drop_created_users(&controller);
+                        continue;
+                    }
+                };
                 match self.register(&controller, &leader).await {
                     Ok(()) => registered_with = Some(leader),
                     Err(Error::Controller(error @ controller::Error::UnsupportedFeature { .. })) => {
@@ -95,16 +103,21 @@ impl ClusterController {
                 drop(spawn_blocking(move || mark.remove()));
             }
             users::create(controller, self.first_users.clone()).await?;
-            self.first_users.clear();
             controller.controller_registration(self.request(controller)).await
         } else {
-            users::skip(&controller.image(), &std::mem::take(&mut self.first_users));
             self.others.ask(&leader.voter.address(), self.request(controller)).await.map_err(Error::Cluster)?
         };
+        self.drop_created_users(controller);
         match response.error_code {
             0 => Ok(()),
             code => Err(Error::Cluster(format!("the active controller returned {}", name_of(code)))),
         }
+    }
+
+    /// Removes the first users that exist, so that a later election does not bring them back after a deletion.
+    fn drop_created_users(&mut self, controller: &Controller) {
+        let image = controller.image();
+        self.first_users.retain(|(name, _)| !image.scram_users.contains_key(name));
     }
 
     fn request(&self, controller: &Controller) -> ControllerRegistrationRequest {

@@ -7,9 +7,10 @@ use rustix::process::Signal;
 
 use super::replicas::metrics;
 use crate::support::broker::Broker;
-use crate::support::cluster::{CONTROLLER, Cluster, reserve_address};
+use crate::support::cluster::{CONTROLLER, Cluster, Node, concurrently, reserve_address};
 use crate::support::console::Console;
 use crate::support::nodes::{partitions, replicated, wait_until_in_sync, write};
+use crate::support::programs::shell::Shell;
 use crate::support::requests::Topic;
 use crate::support::wait_until;
 
@@ -98,6 +99,32 @@ fn the_successor_of_a_dead_controller_fences_its_broker() {
     wait_until_left(lost as i32 + 1, &nodes[(lost + 1) % 3], &topic);
     nodes[lost].restart();
     wait_until_in_sync(&nodes[lost], &topic, 3);
+}
+
+#[test]
+fn a_rolling_restart_creates_a_new_first_user_but_not_a_deleted_one() {
+    let users = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&users, "alice:alice-secret").unwrap();
+    let toml = format!("[security]\nfirst_users = {:?}", users.path());
+    let cluster = Cluster::combined().on_controllers([LONG_SESSION]);
+    let mut nodes = concurrently([1, 2, 3].map(|id| cluster.node(id).with_toml(&toml)), Node::start);
+    let list = |node: &Broker| Shell::new(node.address()).output("klamm user list");
+    wait_until("alice is created", || nodes.iter().all(|node| list(node).contains("SCRAM-SHA-512")));
+    let topic = replicated(&[&nodes[0]], 3);
+    wait_until_in_sync(&nodes[0], &topic, 3);
+    Shell::new(nodes[0].address()).output("klamm user delete alice --yes");
+    std::fs::write(&users, "bob:bob-secret").unwrap();
+
+    // The first successor has read the old file.
+    let first = active(&nodes);
+    for lost in [first, (first + 1) % 3, (first + 2) % 3] {
+        nodes[lost].kill();
+        wait_until_left(lost as i32 + 1, &nodes[(lost + 1) % 3], &topic);
+        nodes[lost].restart();
+        wait_until_in_sync(&nodes[lost], &topic, 3);
+    }
+    wait_until("bob is created", || list(&nodes[0]).contains("bob"));
+    assert!(!list(&nodes[0]).contains("alice"));
 }
 
 #[test]
