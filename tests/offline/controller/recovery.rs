@@ -91,8 +91,12 @@ fn the_only_voter_skips_leader_epochs_each_time_that_it_is_declared_restored() {
 fn after_a_restore_a_replica_that_was_in_sync_waits_for_the_others() {
     let site = new_site();
     let ([one, two, three], topic) = found(&site);
+    // By this setting in its metadata, node 3 stays eligible when it leaves the ISR.
+    set(&mut three.client(), &topic, "min.insync.replicas", Some("3"));
     let data = three.data();
     let outdated = three.into_directory();
+    wait_until_in_sync(&one, &topic, 2);
+    set(&mut one.client(), &topic, "min.insync.replicas", Some("2"));
     write(&[&one, &two], &topic, "second");
     let [one, two] = [one, two].map(Broker::into_directory);
     for directory in [&one, &two] {

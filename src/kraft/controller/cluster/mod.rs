@@ -99,15 +99,15 @@ pub(super) struct ClusterState {
     sessions: Mutex<Sessions>,
     reported_logs: Mutex<ReportedLogs>,
     detection: Detection,
-    /// The rejections since the last registration. A broker retries until the session of its previous process has ended.
-    rejections: Mutex<RepeatedErrors>,
+    /// The brokers rejected as duplicates since the last registration. They retry until the session of their previous process has ended.
+    duplicates: Mutex<RepeatedErrors>,
 }
 
 impl ClusterState {
     pub(super) fn new(settings: ClusterSettings, local: BrokerId) -> ClusterState {
         let sessions = Mutex::new(Sessions::new(settings.session_timeout, local));
         let detection = Detection::new(local, settings.session_timeout);
-        ClusterState { settings, sessions, detection, reported_logs: Mutex::default(), rejections: Mutex::default() }
+        ClusterState { settings, sessions, detection, reported_logs: Mutex::default(), duplicates: Mutex::default() }
     }
 
     /// The changes of partitions that follow from changed settings. With fewer required replicas, a partition may commit records that its
@@ -156,15 +156,15 @@ impl Controller {
         match decided.await {
             Ok(Decided { reply: BrokerEpoch(epoch), end }) => {
                 self.cluster.sessions.lock().register(id, BrokerEpoch(epoch), Offset(end.0 - 1));
-                self.cluster.rejections.lock().end();
+                self.cluster.duplicates.lock().end();
                 info!(broker = %id, broker_epoch = epoch, "registered broker");
                 BrokerRegistrationResponse::default().with_broker_epoch(epoch)
             }
             Err(error) => {
+                let is_duplicate = error.code == ErrorCode::DuplicateBrokerRegistration;
+                let is_repeated = is_duplicate && !self.cluster.duplicates.lock().is_new(&id);
                 // Brokers retry during an election.
-                if error.code != ErrorCode::NotController
-                    && self.cluster.rejections.lock().is_new(&format!("broker {id}: {}", error.code.code()))
-                {
+                if error.code != ErrorCode::NotController && !is_repeated {
                     info!(broker = %id, error = %error, "rejected the registration of a broker");
                 }
                 BrokerRegistrationResponse::default().with_error_code(error.code.code()).with_broker_epoch(-1)
