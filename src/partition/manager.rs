@@ -125,12 +125,14 @@ impl PartitionManager {
     /// The size and the free space of the data directory's file system.
     ///
     /// # Errors
-    /// The operating system could not determine them, or the data directory or that of the metadata log was replaced. Health checks and
-    /// metrics then report a failed directory.
+    /// The operating system could not determine them, or the data directory was replaced. Health checks and metrics then report a failed
+    /// directory.
     pub fn space(&self) -> io::Result<Space> {
+        let config = self.config();
         // First, because it fails without blocking if the disk is stuck.
-        let space = self.disk.space(&self.config().data_dir)?;
-        self.disk.check_pinned_directories()?;
+        let space = self.disk.space(&config.data_dir)?;
+        // Not the metadata directory: a request must not block on that disk.
+        self.disk.check_directory(&config.data_dir)?;
         Ok(space)
     }
 

@@ -156,12 +156,13 @@ impl Disk {
         self.pinned.as_deref().into_iter().flatten().try_for_each(|directory| directory.check(path))
     }
 
-    /// Checks that all [pinned](Disk::pinned_to) paths still lead to their directories.
+    /// Checks that a [pinned](Disk::pinned_to) path still leads to its directory. Blocks while that directory's disk hangs.
     ///
     /// # Errors
-    /// A directory was replaced.
-    pub(crate) fn check_pinned_directories(&self) -> io::Result<()> {
-        self.pinned.as_deref().into_iter().flatten().try_for_each(PinnedDirectory::check_identity)
+    /// The directory was replaced.
+    pub(crate) fn check_directory(&self, path: &Path) -> io::Result<()> {
+        let _running = self.begin_write();
+        self.check_pinned(path)
     }
 
     /// The same disk, whose operations are timed until `stop` is cancelled. `directory` must be on it.

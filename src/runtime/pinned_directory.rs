@@ -29,14 +29,9 @@ impl PinnedDirectory {
     /// # Errors
     /// The path is in this directory, and the directory was replaced.
     pub(super) fn check(&self, changed: &Path) -> io::Result<()> {
-        if changed.starts_with(&self.path) { self.check_identity() } else { Ok(()) }
-    }
-
-    /// Checks that the path still leads to the same directory.
-    ///
-    /// # Errors
-    /// The directory was replaced.
-    pub(super) fn check_identity(&self) -> io::Result<()> {
+        if !changed.starts_with(&self.path) {
+            return Ok(());
+        }
         // The dot triggers an automatic mount. If the directory is missing, the change creates it or reports the error.
         let Ok(status) = FileStatus::at(&self.path.join(".")) else { return Ok(()) };
         let current = (status.device, status.number);
@@ -48,7 +43,7 @@ impl PinnedDirectory {
         if !was_replaced {
             error!(
                 path = %self.path.display(),
-                "directory was replaced while the broker ran, for example by a mount. The broker's records are in the original \
+                "directory was replaced while the broker ran, for example by a mount. The broker's files are in the original \
                  directory. Stop the broker, put the right directory at this path, and start the broker again"
             );
         }

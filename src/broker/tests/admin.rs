@@ -142,21 +142,17 @@ async fn health_checks_report_whether_the_broker_is_ready() {
 
 #[cfg(unix)]
 #[tokio::test(flavor = "multi_thread")]
-async fn health_checks_fail_while_the_data_or_metadata_directory_is_replaced() {
-    let [data, metadata, aside] = [(); 3].map(|()| tempfile::tempdir().unwrap());
-    let mut config = config_with_admin(&data, "127.0.0.1:0");
-    config.metadata_dir = Some(metadata.path().to_owned());
-    let broker = Broker::start(config).await.unwrap();
+async fn health_checks_fail_while_the_data_directory_is_replaced() {
+    let [data, aside] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let broker = Broker::start(config_with_admin(&data, "127.0.0.1:0")).await.unwrap();
     let hidden = aside.path().join("hidden");
-    for path in [data.path(), metadata.path()] {
-        std::fs::rename(path, &hidden).unwrap();
-        std::fs::create_dir(path).unwrap();
-        let (code, _, body) = get(&broker, "/readyz", "*/*").await;
-        assert_eq!((code, body.as_str()), (503, "the data directory does not respond, or was replaced\n"));
-        assert!(get(&broker, "/healthz", "*/*").await.2.contains(r#""status":"failing""#));
-        std::fs::rename(&hidden, path).unwrap();
-        assert_eq!(get(&broker, "/readyz", "*/*").await.0, 200);
-    }
+    std::fs::rename(data.path(), &hidden).unwrap();
+    std::fs::create_dir(data.path()).unwrap();
+    let (code, _, body) = get(&broker, "/readyz", "*/*").await;
+    assert_eq!((code, body.as_str()), (503, "the data directory does not respond, or was replaced\n"));
+    assert!(get(&broker, "/healthz", "*/*").await.2.contains(r#""status":"failing""#));
+    std::fs::rename(&hidden, data.path()).unwrap();
+    assert_eq!(get(&broker, "/readyz", "*/*").await.0, 200);
     broker.shutdown().await.unwrap();
 }
 
