@@ -186,13 +186,17 @@ impl DataDirectory {
 /// Deletes the directory of a removed partition. Of a symbolic link, only the link is deleted: a copy of the data directory may share its
 /// target.
 fn delete_directory(disk: &Disk, path: &Path) -> io::Result<()> {
-    let Ok(target) = path.read_link() else { return disk.remove_folder(path) };
+    if !path.is_symlink() {
+        return disk.remove_folder(path);
+    }
+    let target = path.canonicalize();
     disk.remove_file(path)?;
-    warn!(
-        // A relative target begins in the link's directory.
-        path = %path.parent().unwrap_or(path).join(target).display(),
-        "removed the symbolic link of a deleted partition, and kept its files. Delete them unless another data directory uses them"
-    );
+    if let Ok(target) = target {
+        warn!(
+            path = %target.display(),
+            "removed the symbolic link of a deleted partition, and kept its files. Delete them unless another data directory uses them"
+        );
+    }
     Ok(())
 }
 
