@@ -30,6 +30,10 @@ fn parse(text: &str) -> Result<Vec<(String, Password)>, (usize, String)> {
         if name.trim().is_empty() || password.trim().is_empty() {
             return Err((index + 1, "enter NAME:PASSWORD on one line".into()));
         }
+        // Responses could not name a longer one.
+        if name.trim().len() > i16::MAX as usize {
+            return Err((index + 1, format!("use a name of at most {} bytes", i16::MAX)));
+        }
         let password = Providers::default().resolve(password.trim()).map_err(|reason| (index + 1, reason))?;
         Ok((name.trim().to_owned(), Password(password)))
     };
@@ -193,6 +197,8 @@ mod tests {
             let (line, reason) = parse(text).unwrap_err();
             assert!(line == 2 && !reason.contains("sesame"), "{line}: {reason}");
         }
+        assert!(parse(&format!("{}:b", "a".repeat(32_767))).is_ok());
+        assert!(parse(&format!("{}:b", "a".repeat(32_768))).is_err_and(|(_, reason)| reason.contains("32767 bytes")));
     }
 
     #[test]
