@@ -112,8 +112,8 @@ fn report(diagnosis: &Diagnosis, output: Output) -> String {
     steps.dedup();
     if !with(Impact::NoLeader).is_empty() {
         steps.push(
-            "A partition gets a leader when a replica with all its records returns. If none will, run `klamm cluster elect`: it \
-             shows the replicas' logs and what would be lost, and elects the best one."
+            "A partition gets a leader when a replica that is known to have all its records returns, or when all its replicas run. If \
+             neither will happen, run `klamm cluster elect`: it shows the replicas' logs and what would be lost, and elects the best one."
                 .into(),
         );
     }
