@@ -12,6 +12,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use uuid::Uuid;
 
+/// The setting of a topic, or the default of the cluster, that lets a replica outside the ISR become the leader.
+pub(crate) const UNCLEAN_ELECTION: &str = "unclean.leader.election.enable";
+
 /// A topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Topic {

@@ -18,8 +18,6 @@ use std::process::ExitCode;
 
 /// How many partitions of each kind the preview names.
 const LISTED_MAX: usize = 20;
-const AFTER_RESTORE: &str =
-    "A partition has no leader until all its replicas run. If a broker does not return, use `klamm cluster elect`.";
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Arguments {
@@ -74,7 +72,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     }
     let mut preview = preview(node_id, &recovery.other_voters(), &recovery.losses());
     if arguments.restored {
-        preview = format!("{preview}\n{AFTER_RESTORE}");
+        preview = format!("{preview}\n{}", after_restore(&recovery));
     }
     if arguments.confirmation.confirm(&preview, "Are the other voters lost permanently?")? {
         recovery.apply(Clock::system().now()).map_err(failed(path))?;
@@ -87,12 +85,31 @@ pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     Ok(ExitCode::SUCCESS)
 }
 
+/// How partitions get their leaders after `--restored`.
+fn after_restore(recovery: &Recovery) -> String {
+    const SETTING: &str = "unclean.leader.election.enable";
+    let mut lines = vec![format!(
+        "A partition has no leader until all its replicas run. If a broker does not return, use `klamm cluster elect`.\n\
+         If the controllers' configuration files enable {SETTING}, remove it until all partitions have leaders."
+    )];
+    let topics = recovery.unclean_topics();
+    if !topics.is_empty() {
+        lines.push("This turns unclean elections off. When all partitions have leaders, turn them on again:".into());
+    }
+    for topic in topics {
+        let resource = topic.map_or("broker ''".into(), |topic| format!("topic {topic}"));
+        lines.push(format!("  klamm config set {resource} {SETTING}=true"));
+    }
+    lines.join("\n")
+}
+
 /// Skips the leader epochs and producer ids that the lost part of the log may have given out, and that the partitions still contain.
 fn continue_restored(recovery: Recovery, arguments: &Arguments, path: &Path) -> Result<ExitCode, Failure> {
     let preview = format!(
         "This gives up the changes of topics, settings, ACLs and users after offset {} of the metadata log, where this copy ends.\n\
-         Brokers with newer metadata stop until you remove it (docs/operations/recovery.md).\n{AFTER_RESTORE}",
-        recovery.losses().log_end
+         Brokers with newer metadata stop until you remove it (docs/operations/recovery.md).\n{}",
+        recovery.losses().log_end,
+        after_restore(&recovery)
     );
     if arguments.confirmation.confirm(&preview, "Is the newer metadata log lost permanently?")? {
         recovery.apply(Clock::system().now()).map_err(failed(path))?;

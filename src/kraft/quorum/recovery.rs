@@ -4,7 +4,8 @@
 //! * the log is only extended, and all its entries take effect: the lost majority may have committed any of them;
 //! * the new entries have an epoch that the former voters have not reached, so brokers with newer metadata detect its loss;
 //! * partitions skip leader epochs too. Otherwise a replica that returns could have other records at the same offset and epoch;
-//! * after a restore, no partition with several replicas has an ISR or eligible leader replicas: any of them may have fallen behind since;
+//! * after a restore, no partition with several replicas has an ISR or eligible leader replicas: any of them may have fallen behind since.
+//!   Unclean elections are off, because they would choose the restored node, which is ready first;
 //! * voters are removed one at a time, because brokers of Apache Kafka accept no other change;
 //! * `quorum-state` has the time of the recovery before the log changes. It keeps the former voters out (`peers/identity.rs`);
 //! * each member skips another number of epochs and producer ids. If two are recovered, neither takes the other's records for its own;
@@ -15,8 +16,8 @@ use super::engine::{Entry, Membership, Proposal, Voter, node_id};
 use super::error::Error;
 use super::store::batches::{log_id, to_batch};
 use super::store::files::{OpenedFiles, read_files_unchecked};
-use crate::metadata::records::{MetadataRecord, PartitionRecord};
-use crate::metadata::{ClusterImage, PartitionRegistration};
+use crate::metadata::records::{ConfigRecord, MetadataRecord, PartitionRecord, resource_type};
+use crate::metadata::{ClusterImage, PartitionRegistration, UNCLEAN_ELECTION};
 use crate::record::{BatchBuilder, BatchView};
 use crate::storage::{self, LogOrigin, RecoveryPoint};
 use crate::types::{BrokerId, LeaderEpoch, Offset, OffsetAndEpoch, PartitionIndex, TimestampMs};
@@ -75,6 +76,16 @@ impl Recovery {
         self.is_restored = true;
     }
 
+    /// The topics for which a restore turns unclean elections off. `None` stands for the default of the cluster.
+    pub(crate) fn unclean_topics(&self) -> Vec<Option<&str>> {
+        let image = self.image();
+        let topics = image.topics().map(|topic| (Some(topic.name.as_str()), &topic.configs));
+        let allowing = [(None, &image.default_broker_configs)].into_iter().chain(topics).filter(|(_, configs)| {
+            self.is_restored && configs.get(UNCLEAN_ELECTION).is_some_and(|value| value.eq_ignore_ascii_case("true"))
+        });
+        allowing.map(|(topic, _)| topic).collect()
+    }
+
     /// The voters that the recovery removes.
     pub fn other_voters(&self) -> Vec<BrokerId> {
         self.files.voters.iter().copied().filter(|id| *id != self.config.node_id).collect()
@@ -108,7 +119,8 @@ impl Recovery {
     pub fn apply(self, now: TimestampMs) -> Result<(), Error> {
         let changes = self.voter_changes()?;
         let skips = self.skips();
-        let skipping_records = self.skipping_records(skips);
+        let settings = self.unclean_topics().into_iter().map(forbid_unclean_elections);
+        let all_records: Vec<_> = settings.chain(self.skipping_records(skips)).collect();
         let (image, own) = (self.image().clone(), self.config.node_id);
         let OpenedFiles { stored, mut state, .. } = self.files;
         let epoch = state.leader_epoch.max(image.position.epoch.0).saturating_add(SKIPPED_EPOCHS.saturating_mul(skips));
@@ -131,7 +143,7 @@ impl Recovery {
             appended.map_err(|source| storage::Error::Io { operation: "write", path: self.directory.clone(), source })
         };
         let mut end = append(EntryPayload::Blank)?;
-        for records in skipping_records.chunks(BATCH_RECORDS_MAX) {
+        for records in all_records.chunks(BATCH_RECORDS_MAX) {
             let mut batch = BatchBuilder::new(end);
             for record in records {
                 batch.append(now, None, Some(&record.encode(image.metadata_version())), &[]);
@@ -195,6 +207,17 @@ pub(super) fn find_divergence(origin: &LogOrigin, position: OffsetAndEpoch) -> O
     let point = origin.recoveries.iter().find(|point| position.epoch.0 < point.next_epoch)?;
     let shared = OffsetAndEpoch { offset: point.end, epoch: LeaderEpoch(point.last_epoch) };
     (position.offset > shared.offset || position.epoch > shared.epoch).then_some(shared)
+}
+
+/// The record for a topic, or for the default of the cluster.
+fn forbid_unclean_elections(topic: Option<&str>) -> MetadataRecord {
+    let record = ConfigRecord {
+        resource_type: if topic.is_some() { resource_type::TOPIC } else { resource_type::BROKER },
+        resource_name: topic.unwrap_or_default().into(),
+        name: UNCLEAN_ELECTION.into(),
+        value: Some("false".into()),
+    };
+    record.into()
 }
 
 /// Leaves no replica that could be elected without a comparison of all logs.

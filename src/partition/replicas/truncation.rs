@@ -4,7 +4,7 @@
 //!
 //! Source: `LogManager.truncateTo`, `LogManager.truncateFullyAndStartAt`.
 
-use crate::metadata::PartitionRegistration;
+use crate::metadata::{PartitionRegistration, UNCLEAN_ELECTION};
 use crate::partition::hosted::Partition;
 use crate::partition::hosted_topics::{HostedPartition, HostedTopic, HostedTopics};
 use crate::partition::manager::PartitionManager;
@@ -14,8 +14,6 @@ use crate::types::{LeaderEpoch, TopicId, TopicPartition};
 use std::collections::HashMap;
 use std::sync::Arc;
 use tracing::{info, warn};
-
-const UNCLEAN: &str = "unclean.leader.election.enable";
 
 /// A truncation that the response of a leader calls for.
 #[derive(Clone, Debug)]
@@ -119,8 +117,8 @@ impl PartitionManager {
         let leader_start = one.partition.start_after_truncation(end, leader_start);
         let config = self.config();
         let of_topic =
-            hosted.topic_by_id(one.partition.topic_id()).and_then(|topic| topic.metadata.configs.get(UNCLEAN));
-        let setting = of_topic.or_else(|| config.dynamic().defaults.get(UNCLEAN));
+            hosted.topic_by_id(one.partition.topic_id()).and_then(|topic| topic.metadata.configs.get(UNCLEAN_ELECTION));
+        let setting = of_topic.or_else(|| config.dynamic().defaults.get(UNCLEAN_ELECTION));
         let may_be_unclean = setting.is_some_and(|value| value.eq_ignore_ascii_case("true"));
         let is_next_leader = one.partition.log().epoch_at(end).is_some_and(|written| written.0 == one.epoch.0 - 1);
         // The epochs of copied records say nothing about the elections here.

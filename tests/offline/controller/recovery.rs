@@ -14,6 +14,7 @@ use crate::support::nodes::{
     wait_until_in_sync, write,
 };
 use crate::support::process::{Finished, run};
+use crate::support::programs::shell::Shell;
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, fetch, new_producer, set, values};
 use crate::support::wait_until;
@@ -89,8 +90,24 @@ fn the_only_voter_skips_leader_epochs_each_time_that_it_is_declared_restored() {
 
 #[test]
 fn after_a_restore_a_replica_that_was_in_sync_waits_for_the_others() {
+    restore_an_outdated_node(&[]);
+}
+
+#[test]
+fn a_restore_turns_unclean_elections_off_and_says_how_to_turn_them_on() {
+    restore_an_outdated_node(&["broker ''", "topic TOPIC"]);
+}
+
+/// Unclean elections are allowed for each of `resources`, as `klamm config set` names them.
+fn restore_an_outdated_node(resources: &[&str]) {
     let site = new_site();
     let ([one, two, three], topic) = found(&site);
+    let resources = resources.iter().map(|resource| resource.replace("TOPIC", &topic.name));
+    let commands: Vec<_> =
+        resources.map(|resource| format!("klamm config set {resource} unclean.leader.election.enable=true")).collect();
+    for command in &commands {
+        Shell::new(three.address()).output(command);
+    }
     // By this setting in its metadata, node 3 stays eligible when it leaves the ISR.
     set(&mut three.client(), &topic, "min.insync.replicas", Some("3"));
     let data = three.data();
@@ -102,7 +119,10 @@ fn after_a_restore_a_replica_that_was_in_sync_waits_for_the_others() {
     for directory in [&one, &two] {
         std::fs::remove_dir_all(directory.path().join(METADATA)).unwrap();
     }
-    klamm(&["cluster", "recover", "--restored", "--yes", "--data-dir", text(&data)]).expect_success("recover");
+    let recovered = klamm(&["cluster", "recover", "--restored", "--yes", "--data-dir", text(&data)]);
+    let printed = recovered.errors.clone() + &recovered.expect_success("recover");
+    let advised: Vec<_> = printed.lines().map(str::trim).filter(|line| line.starts_with("klamm config set")).collect();
+    assert_eq!(advised, commands);
 
     let [three] = start_in(&site, [(3, outdated)]);
     wait_until("the partitions wait", || three.log().contains("partitions stay without a leader"));

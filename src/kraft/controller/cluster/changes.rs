@@ -8,11 +8,11 @@ use super::ClusterSettings;
 use super::partition_change::{Conditions, Election, PartitionChange};
 use crate::kraft::controller::{Decision, MIN_INSYNC_REPLICAS};
 use crate::metadata::records::MetadataRecord;
-use crate::metadata::{Broker, ClusterImage, ELR_VERSION, PartitionRegistration, Topic, directory_id};
+use crate::metadata::{
+    Broker, ClusterImage, ELR_VERSION, PartitionRegistration, Topic, UNCLEAN_ELECTION, directory_id,
+};
 use crate::types::{BrokerId, PartitionIndex, TopicId};
 use std::collections::HashMap;
-
-const UNCLEAN_ELECTION: &str = "unclean.leader.election.enable";
 
 /// A change of a broker that is not in the image yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
