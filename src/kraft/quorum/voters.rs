@@ -101,10 +101,13 @@ impl Node {
         if u64::try_from(node.0).is_ok_and(|id| is_voter(members.membership(), id)) {
             return Err(VoterError::Duplicate(node));
         }
-        match find(members.membership(), node, directory) {
-            Some((id, voter)) if self.is_caught_up(voter) => self.promote(id).await,
-            Some(_) | None => Err(VoterError::NotCaughtUp(node)),
-        }
+        let found = find(members.membership(), node, directory).filter(|(_, voter)| self.is_caught_up(voter));
+        let (id, voter) = found.ok_or(VoterError::NotCaughtUp(node))?;
+        // A node that has just stopped still counts as caught up, and the new quorum may have no majority without it.
+        let has_stored = |index| self.peers.contact(voter, self.vote().leader_id.term).matched >= Some(index);
+        let probe = self.write_probe(has_stored, VoterError::NotCaughtUp(node));
+        self.while_active(probe).await.ok_or(VoterError::NotLeader)??;
+        self.promote(id).await
     }
 
     /// Removes a voter. If it is running, it continues as an observer.
@@ -192,8 +195,8 @@ impl Node {
         }
     }
 
-    /// Writes an entry without effect, and waits until a majority of the other voters has stored it. One that has just stopped, or whose
-    /// disk hangs, still counts as responding, and the removal could be neither committed nor undone without it.
+    /// Waits until a majority of the other voters has stored a new entry. One that has just stopped, or whose disk hangs, still counts as
+    /// responding, and the removal could be neither committed nor undone without it.
     async fn confirm_removal(&self, members: &Membership, id: u64) -> Result<(), VoterError> {
         let elected_at = *self.role.elected_at.lock();
         match self.check_removal(members, id) {
@@ -201,11 +204,16 @@ impl Node {
             Err(VoterError::NoMajority(_)) if self.is_recent(elected_at) => {}
             checked => checked?,
         }
+        self.write_probe(|index| self.has_majority_at(members, id, index), VoterError::NoMajority(node_id(id))).await
+    }
+
+    /// Writes an entry without effect, and waits until `is_stored` holds for its index.
+    async fn write_probe(&self, is_stored: impl Fn(u64) -> bool, on_timeout: VoterError) -> Result<(), VoterError> {
         let written = self.raft.client_write(void_proposal()).await.map_err(|_| VoterError::NotLeader)?.log_id.index;
         let deadline = Instant::now() + self.peers.settings.timeout;
-        while !self.has_majority_at(members, id, written) {
+        while !is_stored(written) {
             if Instant::now() >= deadline {
-                return Err(VoterError::NoMajority(node_id(id)));
+                return Err(on_timeout);
             }
             sleep(self.peers.settings.retry_pause()).await;
         }

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use crate::support::broker::Broker;
 use crate::support::cluster::{CONTROLLER, Node, reserve_port};
-use crate::support::nodes::{BROKER_SETTINGS, quick_cluster};
+use crate::support::nodes::{BROKER_SETTINGS, id_of, quick_cluster};
 use crate::support::process::{Finished, run};
 use crate::support::programs::first_day;
 use crate::support::programs::shell::Shell;
@@ -214,22 +214,35 @@ fn a_rebalance_stops_if_the_earlier_moves_are_cancelled_and_continues_if_they_co
 
 #[test]
 fn add_controller_waits_for_a_broker_to_become_a_controller() {
-    let [controller, one, mut two] = quick_cluster().start([CONTROLLER, 1, 2]);
+    let [controller, one, two] = quick_cluster().start([CONTROLLER, 1, 2]);
     let shell = Shell::new(one.address());
     shell.fails("klamm cluster add-controller 7", 2, "does not follow the metadata log");
     shell.fails("klamm cluster add-controller 2 -X request.timeout.ms=1000", 1, "has caught up");
 
     let running = shell.start("klamm cluster add-controller 2 2>&1");
     assert_eq!(running.next_line(), "waiting for controller 2 to catch up with the metadata log");
-    two.stop();
-    let own = format!("127.0.0.1:{}", reserve_port());
-    let node = Node::broker(2, &format!("{},{own}", controller.address())).in_directory(two.into_directory());
-    let node = node.listen(&format!("PLAINTEXT://127.0.0.1:0,CONTROLLER://{own}"));
-    let _two = node
-        .set(BROKER_SETTINGS)
-        .set(["process.roles=broker,controller", "controller.listener.names=CONTROLLER"])
-        .start();
+    let _two = restart_as_observer(two, &controller);
     assert_eq!(running.next_line(), "node 2 is a voter");
+}
+
+#[test]
+fn a_node_that_has_just_died_does_not_become_a_voter() {
+    let [controller, one, two] = quick_cluster().start([CONTROLLER, 1, 2]);
+    let mut two = restart_as_observer(two, &controller);
+    create(&two, "before", &[&[2]], &[]);
+    two.kill();
+    Shell::new(one.address()).fails("klamm cluster add-controller 2 -X request.timeout.ms=5000", 1, "has caught up");
+    create(&one, "after", &[&[1]], &[]);
+}
+
+/// Gives a broker the role of a controller too.
+fn restart_as_observer(mut broker: Broker, controller: &Broker) -> Broker {
+    let id = id_of(&broker);
+    broker.stop();
+    let own = format!("127.0.0.1:{}", reserve_port());
+    let node = Node::broker(id, &format!("{},{own}", controller.address())).in_directory(broker.into_directory());
+    let node = node.listen(&format!("PLAINTEXT://127.0.0.1:0,CONTROLLER://{own}"));
+    node.set(BROKER_SETTINGS).set(["process.roles=broker,controller", "controller.listener.names=CONTROLLER"]).start()
 }
 
 #[test]
