@@ -128,12 +128,7 @@ impl PartitionManager {
     /// The operating system could not determine them, or the data directory was replaced. Health checks and metrics then report a failed
     /// directory.
     pub fn space(&self) -> io::Result<Space> {
-        let config = self.config();
-        // First, because it fails without blocking if the disk is stuck.
-        let space = self.disk.space(&config.data_dir)?;
-        // Not the metadata directory: a request must not block on that disk.
-        self.disk.check_directory(&config.data_dir)?;
-        Ok(space)
+        self.disk.directory_space(&self.config().data_dir)
     }
 
     /// Finds a partition by topic name and number.

@@ -11,6 +11,7 @@
 //! Reads change nothing, and tests damage files directly. Reads that may wait for the disk are reported nevertheless
 //! ([`FileReader`](super::FileReader)).
 
+use super::blocking::leave_worker;
 use super::disk_monitor::{DiskCondition, DiskMonitor, Operation};
 use super::pinned_directory::PinnedDirectory;
 use crate::system::{self, Space};
@@ -156,13 +157,17 @@ impl Disk {
         self.pinned.as_deref().into_iter().flatten().try_for_each(|directory| directory.check(path))
     }
 
-    /// Checks that a [pinned](Disk::pinned_to) path still leads to its directory. Blocks while that directory's disk hangs.
+    /// The [space](Disk::space) of a [pinned](Disk::pinned_to) directory. If its disk hangs, the other tasks of this thread continue.
     ///
     /// # Errors
-    /// The directory was replaced.
-    pub(crate) fn check_directory(&self, path: &Path) -> io::Result<()> {
-        let _running = self.begin_write();
-        self.check_pinned(path)
+    /// Those of `space`, or the directory was replaced.
+    pub(crate) fn directory_space(&self, path: &Path) -> io::Result<Space> {
+        leave_worker(|| {
+            // First, because it fails without blocking if the disk is stuck.
+            let space = self.space(path)?;
+            let _running = self.begin_write();
+            self.check_pinned(path).map(|()| space)
+        })
     }
 
     /// The same disk, whose operations are timed until `stop` is cancelled. `directory` must be on it.

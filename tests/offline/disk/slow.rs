@@ -1,13 +1,14 @@
-//! A disk on which each write to one partition takes 50 ms: only the producers of this partition wait.
+//! On a slow disk, only the requests that need the slow operation wait.
 //!
-//! The test compares no times, which depend on the machine's load. It holds one of the writes until other requests have their responses.
+//! The tests compare no times, which depend on the machine's load. They hold an operation until other requests have their responses.
 
 use std::io;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use klamm::internal::runtime::{Change, Disk, DiskWatcher};
+use kafka_protocol::messages::DescribeLogDirsRequest;
+use klamm::internal::runtime::{Change, Disk, DiskWatcher, Space};
 
 use super::broker::{InProcess, config};
 use crate::support::StopOnDrop;
@@ -83,6 +84,48 @@ fn writes_that_take_50_ms_delay_neither_metadata_nor_fetches_of_other_partitions
             assert_eq!(fetch(&mut client, 12, &quick, 0, 0).high_watermark, 1);
         }
         assert!(watcher.is_holding.load(Ordering::SeqCst), "the write has not ended");
+        watcher.must_hold.store(false, Ordering::SeqCst);
+    });
+    broker.stop();
+}
+
+/// Holds the queries for free space.
+#[derive(Debug, Default)]
+struct Hanging {
+    must_hold: AtomicBool,
+    held: AtomicUsize,
+}
+
+impl DiskWatcher for Hanging {
+    fn before(&self, _: &Change<'_>) -> io::Result<()> {
+        Ok(())
+    }
+
+    fn space(&self) -> Option<Space> {
+        if self.must_hold.load(Ordering::SeqCst) {
+            self.held.fetch_add(1, Ordering::SeqCst);
+            wait_until("another request has its response", || !self.must_hold.load(Ordering::SeqCst));
+        }
+        None
+    }
+}
+
+#[test]
+fn queries_for_the_space_of_a_hanging_disk_delay_no_other_request() {
+    let root = tempfile::tempdir_in(super::memory_directory()).expect("a temporary directory can be made");
+    let watcher = Arc::new(Hanging::default());
+    let broker = InProcess::start(config(root.path(), &[]), Disk::watched(watcher.clone()));
+    let mut client = Client::connect(broker.address());
+    watcher.must_hold.store(true, Ordering::SeqCst);
+    std::thread::scope(|scope| {
+        let describe = || Client::connect(broker.address()).call(&DescribeLogDirsRequest::default(), 4);
+        let queries = [(); PRODUCERS].map(|()| scope.spawn(describe));
+        // Once the disk counts as stuck, a query fails at once.
+        wait_until("all queries have arrived", || {
+            watcher.held.load(Ordering::SeqCst) + queries.iter().filter(|query| query.is_finished()).count()
+                >= PRODUCERS
+        });
+        assert_eq!(client.call(&metadata_request(&[]), 12).brokers.len(), 1);
         watcher.must_hold.store(false, Ordering::SeqCst);
     });
     broker.stop();
