@@ -87,18 +87,23 @@ pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
 
 /// How partitions get their leaders after `--restored`.
 fn after_restore(recovery: &Recovery) -> String {
-    const SETTING: &str = "unclean.leader.election.enable";
-    let mut lines = vec![format!(
-        "A partition has no leader until all its replicas run. If a broker does not return, use `klamm cluster elect`.\n\
-         If the controllers' configuration files enable {SETTING}, remove it until all partitions have leaders."
-    )];
-    let topics = recovery.unclean_topics();
-    if !topics.is_empty() {
-        lines.push("This turns unclean elections off. When all partitions have leaders, turn them on again:".into());
+    let waiting =
+        "A partition has no leader until all its replicas run. If a broker does not return, use `klamm cluster elect`.";
+    let mut lines = vec![waiting.to_owned()];
+    let settings = recovery.unclean_settings();
+    if !settings.is_empty() {
+        lines.push("This turns unclean elections off. Save these commands, which undo that, and run them when all partitions have leaders:".into());
     }
-    for topic in topics {
-        let resource = topic.map_or("broker ''".into(), |topic| format!("topic {topic}"));
-        lines.push(format!("  klamm config set {resource} {SETTING}=true"));
+    for (topic, value) in settings {
+        let resource = match topic {
+            None => "broker ''".into(),
+            Some(topic) if topic.starts_with('-') => format!("topic -- {topic}"),
+            Some(topic) => format!("topic {topic}"),
+        };
+        lines.push(format!(
+            "  klamm config set {resource} unclean.leader.election.enable={}",
+            value.unwrap_or_default()
+        ));
     }
     lines.join("\n")
 }

@@ -76,14 +76,17 @@ impl Recovery {
         self.is_restored = true;
     }
 
-    /// The topics for which a restore turns unclean elections off. `None` stands for the default of the cluster.
-    pub(crate) fn unclean_topics(&self) -> Vec<Option<&str>> {
+    /// Where a restore turns unclean elections off: a topic, or `None` for the default of the cluster, with the value that it has now.
+    /// A default without a value is included, because the controllers' own settings then apply.
+    pub(crate) fn unclean_settings(&self) -> Vec<(Option<&str>, Option<&str>)> {
         let image = self.image();
         let topics = image.topics().map(|topic| (Some(topic.name.as_str()), &topic.configs));
-        let allowing = [(None, &image.default_broker_configs)].into_iter().chain(topics).filter(|(_, configs)| {
-            self.is_restored && configs.get(UNCLEAN_ELECTION).is_some_and(|value| value.eq_ignore_ascii_case("true"))
-        });
-        allowing.map(|(topic, _)| topic).collect()
+        let all = [(None, &image.default_broker_configs)].into_iter().chain(topics);
+        let values = all.map(|(topic, configs)| (topic, configs.get(UNCLEAN_ELECTION).map(String::as_str)));
+        let may_allow = |(topic, value): &(Option<&str>, Option<&str>)| {
+            self.is_restored && value.map_or(topic.is_none(), |value| value.eq_ignore_ascii_case("true"))
+        };
+        values.filter(may_allow).collect()
     }
 
     /// The voters that the recovery removes.
@@ -119,7 +122,7 @@ impl Recovery {
     pub fn apply(self, now: TimestampMs) -> Result<(), Error> {
         let changes = self.voter_changes()?;
         let skips = self.skips();
-        let settings = self.unclean_topics().into_iter().map(forbid_unclean_elections);
+        let settings = self.unclean_settings().into_iter().map(|(topic, _)| forbid_unclean_elections(topic));
         let all_records: Vec<_> = settings.chain(self.skipping_records(skips)).collect();
         let (image, own) = (self.image().clone(), self.config.node_id);
         let OpenedFiles { stored, mut state, .. } = self.files;

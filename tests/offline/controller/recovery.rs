@@ -90,26 +90,30 @@ fn the_only_voter_skips_leader_epochs_each_time_that_it_is_declared_restored() {
 
 #[test]
 fn after_a_restore_a_replica_that_was_in_sync_waits_for_the_others() {
-    restore_an_outdated_node(&[]);
+    restore_an_outdated_node(&new_site(), &[NO_DEFAULT]);
 }
 
 #[test]
 fn a_restore_turns_unclean_elections_off_and_says_how_to_turn_them_on() {
-    restore_an_outdated_node(&["broker ''", "topic TOPIC"]);
+    let allowing = ["broker '' unclean.leader.election.enable=true", "topic TOPIC unclean.leader.election.enable=true"];
+    restore_an_outdated_node(&new_site(), &allowing);
 }
 
-/// Unclean elections are allowed for each of `resources`, as `klamm config set` names them.
-fn restore_an_outdated_node(resources: &[&str]) {
-    let site = new_site();
-    let ([one, two, three], topic) = found(&site);
-    let resources = resources.iter().map(|resource| resource.replace("TOPIC", &topic.name));
-    let commands: Vec<_> =
-        resources.map(|resource| format!("klamm config set {resource} unclean.leader.election.enable=true")).collect();
+#[test]
+fn a_restore_overrides_unclean_elections_in_the_settings_of_the_nodes() {
+    restore_an_outdated_node(&new_site().on_all(["unclean.leader.election.enable=true"]), &[NO_DEFAULT]);
+}
+
+const NO_DEFAULT: &str = "broker '' unclean.leader.election.enable=";
+
+/// The `settings` are arguments of `klamm config set`. They apply before the recovery, which must print them.
+fn restore_an_outdated_node(site: &Cluster, settings: &[&str]) {
+    let ([one, two, three], topic) = found(site);
+    let command = |setting: &&str| format!("klamm config set {}", setting.replace("TOPIC", &topic.name));
+    let commands: Vec<_> = settings.iter().map(command).collect();
     for command in &commands {
         Shell::new(three.address()).output(command);
     }
-    // By this setting in its metadata, node 3 stays eligible when it leaves the ISR.
-    set(&mut three.client(), &topic, "min.insync.replicas", Some("3"));
     let data = three.data();
     let outdated = three.into_directory();
     wait_until_in_sync(&one, &topic, 2);
@@ -124,10 +128,10 @@ fn restore_an_outdated_node(resources: &[&str]) {
     let advised: Vec<_> = printed.lines().map(str::trim).filter(|line| line.starts_with("klamm config set")).collect();
     assert_eq!(advised, commands);
 
-    let [three] = start_in(&site, [(3, outdated)]);
+    let [three] = start_in(site, [(3, outdated)]);
     wait_until("the partitions wait", || three.log().contains("partitions stay without a leader"));
     assert!(partitions(&mut three.client(), &topic).iter().all(|one| one.leader_id.0 == -1));
-    let [one, two] = start_in(&site, [(1, one), (2, two)]);
+    let [one, two] = start_in(site, [(1, one), (2, two)]);
     expect_records(&[&one, &two, &three], &topic, &["first", "second"]);
 }
 
