@@ -42,7 +42,8 @@ pub(super) enum Problem {
     #[error("the source has no leader for the partition; waiting for one")]
     NoLeader,
     #[error(
-        "the source has the leader epoch {0}, which is lower than before. If it was restored from a backup, promote or reset the topic"
+        "the source has the leader epoch {0}, which is lower than before. If it was restored from a backup, promote or reset the topic. \
+         If this cluster's metadata was restored after a promotion, promote with --force: a reset would delete the newer records"
     )]
     OldEpoch(LeaderEpoch),
     #[error("the mirror's `topics` no longer include it. Promote or delete the topic")]
