@@ -57,6 +57,8 @@ pub struct PartitionManager {
     pub(super) background: Background,
     /// The offsets that were set aside at a truncation or a reassignment.
     pub(super) set_aside: Counter,
+    /// Held during a query for the [space](PartitionManager::space). No other lock is taken meanwhile.
+    pub(super) space_query: Mutex<()>,
     /// Retention and compaction delete nothing: the broker was restored from a bucket, and has not claimed it.
     pub(crate) holds_retention: AtomicBool,
     /// By mirror and topic.
@@ -91,6 +93,7 @@ impl PartitionManager {
             applied: watch::Sender::new(Offset::ZERO),
             background,
             set_aside: Counter::default(),
+            space_query: Mutex::default(),
             holds_retention: AtomicBool::new(false),
             confirmed_settings: Mutex::default(),
         }
@@ -128,7 +131,7 @@ impl PartitionManager {
     /// The operating system could not determine them, or the data directory was replaced. Health checks and metrics then report a failed
     /// directory.
     pub fn space(&self) -> io::Result<Space> {
-        self.disk.directory_space(&self.config().data_dir)
+        self.disk.directory_space(&self.config().data_dir, &self.space_query)
     }
 
     /// Finds a partition by topic name and number.

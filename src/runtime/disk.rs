@@ -15,12 +15,14 @@ use super::blocking::leave_worker;
 use super::disk_monitor::{DiskCondition, DiskMonitor, Operation};
 use super::pinned_directory::PinnedDirectory;
 use crate::system::{self, Space};
+use parking_lot::Mutex;
 use std::fmt::Debug;
 use std::fs::{self, File};
 use std::io::{self, IoSlice};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -158,11 +160,15 @@ impl Disk {
     }
 
     /// The [space](Disk::space) of a [pinned](Disk::pinned_to) directory. If its disk hangs, the other tasks of this thread continue.
+    /// Callers take turns with the lock `turn`, so that only one thread stays blocked.
     ///
     /// # Errors
-    /// Those of `space`, or the directory was replaced.
-    pub(crate) fn directory_space(&self, path: &Path) -> io::Result<Space> {
+    /// Those of `space`, the directory was replaced, or an earlier query hangs.
+    pub(crate) fn directory_space(&self, path: &Path, turn: &Mutex<()>) -> io::Result<Space> {
+        const WAIT_MAX: Duration = Duration::from_secs(2);
         leave_worker(|| {
+            let _turn =
+                turn.try_lock_for(if self.is_stuck() { Duration::ZERO } else { WAIT_MAX }).ok_or_else(no_response)?;
             // First, because it fails without blocking if the disk is stuck.
             let space = self.space(path)?;
             let _running = self.begin_write();
@@ -451,7 +457,7 @@ impl Disk {
     /// Errors of the system, or the disk is stuck.
     pub fn space(&self, path: &Path) -> io::Result<Space> {
         if self.is_stuck() {
-            return Err(io::Error::new(io::ErrorKind::TimedOut, "the disk does not respond"));
+            return Err(no_response());
         }
         let _running = self.begin_write();
         if let Some(space) = self.watcher.as_ref().and_then(|watcher| watcher.space()) {
@@ -469,6 +475,10 @@ pub fn is_disk_full(error: &io::Error) -> bool {
 /// Whether an error means that the file system does not support allocation.
 pub fn cannot_allocate(error: &io::Error) -> bool {
     error.kind() == io::ErrorKind::Unsupported
+}
+
+fn no_response() -> io::Error {
+    io::Error::new(io::ErrorKind::TimedOut, "the disk does not respond")
 }
 
 fn write_slices(file: &File, slices: &mut [IoSlice<'_>], mut position: u64) -> io::Result<()> {

@@ -3,10 +3,11 @@
 //! The tests compare no times, which depend on the machine's load. They hold an operation until other requests have their responses.
 
 use std::io;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use kafka_protocol::ResponseError;
 use kafka_protocol::messages::DescribeLogDirsRequest;
 use klamm::internal::runtime::{Change, Disk, DiskWatcher, Space};
 
@@ -93,7 +94,6 @@ fn writes_that_take_50_ms_delay_neither_metadata_nor_fetches_of_other_partitions
 #[derive(Debug, Default)]
 struct Hanging {
     must_hold: AtomicBool,
-    held: AtomicUsize,
 }
 
 impl DiskWatcher for Hanging {
@@ -103,7 +103,6 @@ impl DiskWatcher for Hanging {
 
     fn space(&self) -> Option<Space> {
         if self.must_hold.load(Ordering::SeqCst) {
-            self.held.fetch_add(1, Ordering::SeqCst);
             wait_until("another request has its response", || !self.must_hold.load(Ordering::SeqCst));
         }
         None
@@ -120,13 +119,13 @@ fn queries_for_the_space_of_a_hanging_disk_delay_no_other_request() {
     std::thread::scope(|scope| {
         let describe = || Client::connect(broker.address()).call(&DescribeLogDirsRequest::default(), 4);
         let queries = [(); PRODUCERS].map(|()| scope.spawn(describe));
-        // Once the disk counts as stuck, a query fails at once.
-        wait_until("all queries have arrived", || {
-            watcher.held.load(Ordering::SeqCst) + queries.iter().filter(|query| query.is_finished()).count()
-                >= PRODUCERS
-        });
+        wait_until("only one query still waits", || queries.iter().filter(|query| !query.is_finished()).count() == 1);
         assert_eq!(client.call(&metadata_request(&[]), 12).brokers.len(), 1);
         watcher.must_hold.store(false, Ordering::SeqCst);
+        let mut codes = queries.map(|query| query.join().unwrap().results[0].error_code);
+        codes.sort_unstable();
+        assert_eq!(codes[0], 0);
+        assert_eq!(codes[1..], [ResponseError::KafkaStorageError.code(); PRODUCERS - 1]);
     });
     broker.stop();
 }
