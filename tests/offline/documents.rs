@@ -68,6 +68,7 @@ const NOT_SETTINGS: &[&str] = &[
     "max.poll.interval.ms",
     "klamm.tiered",
     "max.poll.records",
+    "message.timestamp.difference.max.ms",
     "meta.properties",
     "metadata.version",
     "partition.metadata",
