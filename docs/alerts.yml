@@ -80,7 +80,7 @@ groups:
       - alert: KlammDiskGone
         expr: kafka_log_logmanager_offlinelogdirectorycount > 0
         annotations:
-          summary: "The data directory of {{ $labels.instance }} does not respond"
+          summary: "The data directory of {{ $labels.instance }} does not respond, or was replaced"
           description: Check the disk and its mount, then restart the broker.
       - alert: KlammDiskRunsFull
         # Less than 10 GB and less than a tenth of the volume; or less than a quarter, which will be used up within a day.
