@@ -72,7 +72,7 @@ impl Recovery {
     }
 
     /// Declares the log outdated. Each partition then waits for all its replicas, and the best log is elected.
-    pub(crate) fn mark_restored(&mut self) {
+    pub fn mark_restored(&mut self) {
         self.is_restored = true;
     }
 
