@@ -14,7 +14,7 @@
 use super::blocking::leave_worker;
 use super::disk_monitor::{DiskCondition, DiskMonitor, Operation};
 use super::pinned_directory::PinnedDirectory;
-use crate::system::{self, Space};
+use crate::system::{self, FileExt, Space};
 use parking_lot::Mutex;
 use std::fmt::Debug;
 use std::fs::{self, File};
@@ -323,6 +323,21 @@ impl Disk {
         self.write_slices_at(file, &mut [IoSlice::new(bytes)], position)
     }
 
+    /// Writes a part of a file over itself. After a failed sync, only this makes the kernel try these pages again.
+    ///
+    /// # Errors
+    /// Errors of the system.
+    pub(crate) fn write_again(&self, file: &File, part: Range<u64>) -> io::Result<()> {
+        const BLOCK_BYTES: u64 = 256 << 10;
+        let mut block = Vec::new();
+        for position in part.clone().step_by(BLOCK_BYTES as usize) {
+            block.resize(BLOCK_BYTES.min(part.end - position) as usize, 0);
+            file.read_exact_at(&mut block, position)?;
+            self.write_at(file, &block, position)?;
+        }
+        Ok(())
+    }
+
     /// Writes slices one after the other, starting at a position. No slice may be empty.
     ///
     /// # Errors
@@ -582,7 +597,7 @@ mod tests {
         let mut slices: Vec<IoSlice<'_>> = pieces.iter().map(|piece| IoSlice::new(piece)).collect();
         Disk::system().write_slices_at(&file, &mut slices, 7).unwrap();
         let mut found = vec![0; 12_000];
-        std::os::unix::fs::FileExt::read_exact_at(&file, &mut found, 7).unwrap();
+        file.read_exact_at(&mut found, 7).unwrap();
         assert_eq!(found, pieces.concat());
     }
 

@@ -67,6 +67,14 @@ pub(super) fn sync_file(disk: &Disk, path: &Path) -> Result<(), Error> {
     disk.sync_data(&file).map_err(Error::io("sync", path))
 }
 
+/// Writes a file over itself, if it exists, so that the next sync covers it even if an earlier one has failed.
+pub(super) fn rewrite_file(disk: &Disk, path: &Path) -> Result<(), Error> {
+    match disk.open(path).and_then(|file| disk.write_again(&file, 0..file.metadata()?.len())) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        other => other.map_err(Error::io("write", path)),
+    }
+}
+
 /// Makes creations, renames and removals in a directory durable.
 pub(super) fn sync_directory(disk: &Disk, path: &Path) -> Result<(), Error> {
     disk.sync_folder(path).map_err(Error::io("sync", path))
@@ -112,6 +120,23 @@ pub(super) fn read_text(path: &Path) -> Result<Option<String>, Error> {
             Err(_) => Err(Error::Corrupt { path: path.to_owned(), what: "it is not valid UTF-8".into() }),
         },
     }
+}
+
+/// Appends a line with the checksum of all lines, for Klamm's own files.
+pub(super) fn with_checksum(mut text: String) -> String {
+    text.push_str(&checksum_line(&text));
+    text
+}
+
+/// The text that [`with_checksum`] was given; `None` if the bytes were changed or cut.
+pub(super) fn without_checksum(bytes: &[u8]) -> Option<&str> {
+    let whole = str::from_utf8(bytes).ok()?;
+    let (text, line) = whole.split_at(whole.rfind("crc32c ")?);
+    (line == checksum_line(text)).then_some(text)
+}
+
+fn checksum_line(text: &str) -> String {
+    format!("crc32c {:08x}\n", crc32c::crc32c(text.as_bytes()))
 }
 
 /// The text of a checkpoint file.

@@ -104,7 +104,10 @@ async fn everything_is_there_after_a_restart() {
     assert_eq!(*quorum.image(), expected, "the same in a new leader epoch");
     create(&quorum, [11]).await;
     assert_eq!(names(&quorum), 11);
-    assert_eq!(files(directory.path()), ["00000000000000000000.log", "partition.metadata", "quorum-state"]);
+    assert_eq!(
+        files(directory.path()),
+        ["00000000000000000000.log", "klamm.synced", "partition.metadata", "quorum-state"]
+    );
 }
 
 #[tokio::test]

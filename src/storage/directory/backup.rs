@@ -19,7 +19,7 @@ use crate::storage::directory::boot::{self, BootRecord};
 use crate::storage::directory::checkpoint_files::{self, CheckpointFiles};
 use crate::storage::directory::partition_directory::{self, CLUSTER_METADATA};
 use crate::storage::directory::properties::{FILE_NAME, FormattedBy, MetaProperties};
-use crate::storage::metadata_log::directory;
+use crate::storage::metadata_log::{directory, synced_end};
 use crate::storage::recovery::tail::{self, Tail};
 use crate::storage::segment::headers::{Fault, Headers};
 use crate::storage::{Error, segment};
@@ -34,8 +34,8 @@ use std::time::{Duration, SystemTime};
 const TRIES_MAX: u32 = 1000;
 const PAUSE: Duration = Duration::from_millis(5);
 
-/// Files that belong to neither a log nor the metadata log.
-const LEFT_OUT: [&str; 4] = [segment::DELETED, segment::LOST, ".tmp", ".lock"];
+/// Files that belong to neither a log nor the metadata log, and one that changes in place and could be ahead of the copy.
+const LEFT_OUT: [&str; 5] = [segment::DELETED, segment::LOST, ".tmp", ".lock", synced_end::FILE_NAME];
 
 /// The directory of the metadata log until the copy is complete.
 const UNFINISHED_METADATA: &str = "unfinished-backup";

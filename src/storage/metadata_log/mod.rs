@@ -2,7 +2,8 @@
 //!
 //! Invariants:
 //! * a synced append is one write and one `fdatasync`, and completes before the next one begins, so a crash can damage only the last batch.
-//!   An invalid batch at the end is cut off. If a valid one follows it, the log is damaged and cannot be opened;
+//!   An invalid batch at the end is cut off. If a valid one follows it, or it was [synced](synced_end), the log cannot be opened;
+//! * batches that are not known to be synced are written again when the log is opened: they may be only in the page cache;
 //! * reading changes nothing, so that a start that fails elsewhere leaves the log as it was;
 //! * after a failed write or sync, nothing more is written. A full disk is detected before an append ([`MetadataLog::reserve`]);
 //! * a segment is deleted only if the newest snapshot contains its records. Segments below the snapshot may be missing.
@@ -15,11 +16,13 @@ pub(super) mod position;
 pub(super) mod quorum_state;
 pub(super) mod restore_mark;
 pub(super) mod snapshots;
+pub(super) mod synced_end;
 
 use crate::record::BatchView;
 use crate::runtime::{Disk, cannot_allocate, is_disk_full};
 use crate::storage::directory::partition_directory::{self, METADATA};
 use crate::storage::metadata_log::snapshots::MetadataSnapshots;
+use crate::storage::metadata_log::synced_end::SyncedEndFile;
 use crate::storage::{Error, checkpoint, segment};
 use crate::types::{LeaderEpoch, Offset, OffsetAndEpoch, TopicId};
 use std::fs::{self, File};
@@ -46,6 +49,9 @@ pub struct StoredMetadata {
     /// The position after the last valid batch.
     pub end: OffsetAndEpoch,
     segments: Vec<Offset>,
+    /// The offset up to which the log is certainly on disk, and its position in the last segment.
+    synced_end: Offset,
+    synced_bytes: u64,
     /// The length of the valid part of the last segment, and that of its file.
     valid_bytes: u64,
     file_bytes: u64,
@@ -63,6 +69,7 @@ pub struct MetadataLog {
     /// Blocks are reserved up to this position of the active segment.
     reserved_to: u64,
     end: OffsetAndEpoch,
+    synced_end: SyncedEndFile,
     is_broken: bool,
 }
 
@@ -82,6 +89,8 @@ impl StoredMetadata {
     /// The log is damaged, or cannot be read.
     pub fn read(directory: &Path) -> Result<StoredMetadata, Error> {
         let names = partition_directory::names(directory)?.unwrap_or_default();
+        // First, because a running node may append.
+        let synced_end = synced_end::read(directory)?;
         let snapshot = snapshots::newest(directory, &names)?;
         let begin = snapshot.as_ref().map_or(BEGINNING, |(end, _)| *end);
         let mut segments: Vec<_> =
@@ -99,6 +108,8 @@ impl StoredMetadata {
             batches: Vec::new(),
             end: begin,
             segments: Vec::new(),
+            synced_end,
+            synced_bytes: 0,
             valid_bytes: 0,
             file_bytes: 0,
         };
@@ -110,6 +121,14 @@ impl StoredMetadata {
                 return Err(Error::MetadataDamaged { path, position: 0, what });
             }
             next = stored.read_segment(&path, *base, place + 1 == segments.len())?;
+        }
+        if stored.end.offset < synced_end {
+            let what = format!(
+                "it ends at offset {}, but it had reached offset {synced_end} according to {}",
+                stored.end.offset,
+                synced_end::FILE_NAME
+            );
+            return Err(Error::MetadataDamaged { path: directory.to_owned(), position: stored.valid_bytes, what });
         }
         // Segments that end before the snapshot are left over from a log that it has replaced.
         if next >= begin.offset {
@@ -145,6 +164,7 @@ impl StoredMetadata {
     fn read_segment(&mut self, path: &Path, base: Offset, is_last: bool) -> Result<Offset, Error> {
         let bytes = fs::read(path).map_err(Error::io("read", path))?;
         let (mut at, mut next) = (0, base);
+        self.synced_bytes = 0;
         while let Some(batch) = valid_batch(&bytes[at..], next) {
             let end = OffsetAndEpoch { offset: batch.info().next_offset(), epoch: batch.info().leader_epoch };
             if end.offset > self.end.offset {
@@ -152,6 +172,9 @@ impl StoredMetadata {
                 self.end = end;
             }
             (at, next) = (at + batch.bytes().len(), end.offset);
+            if next <= self.synced_end {
+                self.synced_bytes = at as u64;
+            }
         }
         if at < bytes.len() && (!is_last || has_batch_after(&bytes[at..], next)) {
             let what = "it has an invalid record batch, followed by valid ones".into();
@@ -166,7 +189,9 @@ impl StoredMetadata {
     /// # Errors
     /// The files cannot be changed.
     pub fn open(self, disk: Disk) -> Result<(MetadataLog, MetadataSnapshots), Error> {
-        let StoredMetadata { directory, snapshot, end, mut segments, mut valid_bytes, file_bytes, .. } = self;
+        let StoredMetadata {
+            directory, snapshot, end, mut segments, synced_bytes, mut valid_bytes, file_bytes, ..
+        } = self;
         disk.create_folders(&directory).map_err(Error::io("create", &directory))?;
         remove_temporary(&disk, &directory)?;
         if !directory.join(METADATA).exists() {
@@ -176,6 +201,7 @@ impl StoredMetadata {
             Some(base) => {
                 let path = segment::file_path(&directory, *base, segment::LOG);
                 let active = disk.open(&path).map_err(Error::io("open", &path))?;
+                disk.write_again(&active, synced_bytes..valid_bytes).map_err(Error::io("write", &path))?;
                 if valid_bytes < file_bytes {
                     let bytes = file_bytes - valid_bytes;
                     warn!(path = %path.display(), bytes, "cut off an incomplete batch of the metadata log");
@@ -191,8 +217,17 @@ impl StoredMetadata {
             }
         };
         let snapshots = MetadataSnapshots::open(disk.clone(), &directory, snapshot.map(|(end, _)| end))?;
-        let (active_bytes, reserved_to, is_broken) = (valid_bytes, 0, false);
-        let log = MetadataLog { disk, directory, segments, active, active_bytes, reserved_to, end, is_broken };
+        let log = MetadataLog {
+            disk,
+            directory,
+            segments,
+            active,
+            active_bytes: valid_bytes,
+            reserved_to: 0,
+            end,
+            synced_end: SyncedEndFile::default(),
+            is_broken: false,
+        };
         log.remove_foreign_segments()?;
         Ok((log, snapshots))
     }
@@ -270,7 +305,11 @@ impl MetadataLog {
     /// # Errors
     /// As [`append`](MetadataLog::append).
     pub fn sync(&mut self) -> io::Result<()> {
-        self.change(|log| log.disk.sync_data(&log.active))
+        self.change(|log| log.disk.sync_data(&log.active))?;
+        if let Err(error) = self.synced_end.write(&self.disk, &self.directory, self.end.offset) {
+            warn!(%error, "could not record the end of the metadata log");
+        }
+        Ok(())
     }
 
     /// Removes all batches from the one that begins at `to.offset`.
@@ -279,6 +318,7 @@ impl MetadataLog {
     /// As [`append`](MetadataLog::append).
     pub fn truncate(&mut self, to: OffsetAndEpoch) -> io::Result<()> {
         self.change(|log| {
+            log.synced_end.remove(&log.disk, &log.directory)?;
             while log.segments.len() > 1 && log.segments.last().is_some_and(|base| *base > to.offset) {
                 let base = log.segments.pop().expect("there are several");
                 log.disk.remove_file(&segment::file_path(&log.directory, base, segment::LOG))?;
@@ -334,6 +374,7 @@ impl MetadataLog {
     /// # Errors
     /// A file cannot be created or removed.
     pub fn restart(&mut self, snapshot: OffsetAndEpoch) -> Result<(), Error> {
+        self.synced_end.remove(&self.disk, &self.directory).map_err(Error::io("change", &self.directory))?;
         self.active = create_segment(&self.disk, &self.directory, snapshot.offset)?;
         self.segments = vec![snapshot.offset];
         (self.active_bytes, self.reserved_to, self.end, self.is_broken) = (0, 0, snapshot, false);

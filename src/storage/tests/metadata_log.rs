@@ -32,6 +32,11 @@ fn append(log: &mut MetadataLog, batches: usize) {
     }
 }
 
+/// Makes the log look as if its batches had not been synced.
+fn forget_syncs(directory: &Path) {
+    fs::remove_file(directory.join("klamm.synced")).unwrap();
+}
+
 fn logs(directory: &Path) -> Vec<String> {
     let names = fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap());
     let mut names: Vec<_> = names.filter(|name| name.ends_with(".log")).collect();
@@ -48,6 +53,7 @@ fn a_log_cut_at_any_byte_keeps_every_whole_batch_and_continues() {
     let size = whole.len() / 3;
     for cut in 0..=whole.len() {
         fs::write(&path, &whole[..cut]).unwrap();
+        forget_syncs(directory.path());
         let kept = cut / size;
         assert_eq!(StoredMetadata::read(directory.path()).unwrap().batches, whole[..kept * size], "cut at {cut}");
         let mut log = open(directory.path()).0;
@@ -58,9 +64,24 @@ fn a_log_cut_at_any_byte_keeps_every_whole_batch_and_continues() {
 }
 
 #[test]
-fn damage_before_valid_batches_is_an_error_and_at_the_end_it_is_cut_off() {
+fn a_synced_batch_that_is_damaged_or_cut_off_is_an_error() {
     let directory = tempfile::tempdir().unwrap();
     append(&mut open(directory.path()).0, 3);
+    let path = directory.path().join(LOG);
+    let whole = fs::read(&path).unwrap();
+    let mut flipped = whole.clone();
+    flipped[whole.len() - 5] ^= 1;
+    for damaged in (0..whole.len()).map(|cut| &whole[..cut]).chain([&flipped[..]]) {
+        fs::write(&path, damaged).unwrap();
+        assert!(matches!(StoredMetadata::read(directory.path()), Err(Error::MetadataDamaged { .. })));
+    }
+}
+
+#[test]
+fn damage_before_valid_batches_is_an_error_and_at_the_unsynced_end_it_is_cut_off() {
+    let directory = tempfile::tempdir().unwrap();
+    append(&mut open(directory.path()).0, 3);
+    forget_syncs(directory.path());
     let path = directory.path().join(LOG);
     let whole = fs::read(&path).unwrap();
     let size = whole.len() / 3;

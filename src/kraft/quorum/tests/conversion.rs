@@ -42,7 +42,7 @@ async fn the_old_files_stay_until_the_next_clean_stop() {
         create(&quorum, [1]).await;
         quorum.shutdown().await;
         let left = files(directory.path());
-        assert!(!has("vote") && !has("log.converted") && left.len() == 4, "{left:?}");
+        assert!(!has("vote") && !has("log.converted") && left.len() == 5, "{left:?}");
         let quorum = Quorum::open(directory.path(), config).await.unwrap();
         check(&quorum.image(), release);
         assert!(quorum.image().topic("topic-1").is_some());
