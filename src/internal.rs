@@ -47,14 +47,14 @@ pub mod security {
 
 pub mod storage {
     pub use crate::storage::{
-        AppendError, Bound, DataDirectory, Error, LeaderBatch, Log, Minimum, Outcome, Position, Slice, TransactionRole,
-        Tuning, evict_directory_from_page_cache,
+        AppendError, Bound, DataDirectory, Error, LeaderBatch, Log, MetadataLog, Minimum, Outcome, Position, Slice,
+        StoredMetadata, TransactionRole, Tuning, Verifier, evict_directory_from_page_cache,
     };
 }
 
 pub mod types {
     pub use crate::types::{
-        BrokerId, ClusterId, LeaderEpoch, Offset, PartitionIndex, ProducerEpoch, ProducerId, Sequence,
+        BrokerId, ClusterId, LeaderEpoch, Offset, OffsetAndEpoch, PartitionIndex, ProducerEpoch, ProducerId, Sequence,
         TargetCompression, TimestampMs, TimestampType, TopicId, TopicName, TopicPartition,
     };
 }

@@ -85,7 +85,7 @@ impl Partition {
         match &synced {
             Ok(SyncNeed::Due) => self.request_sync(),
             Ok(SyncNeed::NotDue) => {}
-            Err(error) if error.lacks_descriptors() => self.background.flushes.request_retry(self),
+            Err(error) if error.can_repeat_sync() => self.background.flushes.request_retry(self),
             Err(_) => self.wake_all(),
         }
         synced.map(drop)

@@ -203,6 +203,9 @@ pub enum Error {
         /// The topic id of the partition.
         expected: TopicId,
     },
+    /// The records that recovery has found must be written again before they are synced, and the disk is too full for that.
+    #[error("could not sync the recovered records of {0}: the disk is full")]
+    NoSpaceToSync(TopicPartition),
     /// The log failed earlier, or was closed. It stays offline until the process ends.
     #[error("the log of {0} is offline")]
     Offline(TopicPartition),
@@ -223,6 +226,11 @@ impl Error {
     /// True if the process or the system has too many open files, which says nothing about the disk.
     pub fn lacks_descriptors(&self) -> bool {
         matches!(self, Error::Io { source, .. } if system::lacks_descriptors(source))
+    }
+
+    /// True if a sync has failed before it began, so that a later one can still succeed.
+    pub fn can_repeat_sync(&self) -> bool {
+        self.lacks_descriptors() || matches!(self, Error::NoSpaceToSync(_))
     }
 
     /// True if data was not in memory and the read must not wait for the disk.

@@ -12,6 +12,16 @@ use crate::types::{Offset, TopicId, TopicPartition};
 use std::sync::Arc;
 use tracing::warn;
 
+/// Which process has last written the files of a log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Source {
+    EarlierProcess,
+    /// It has truncated or prepared them. A new log begins at `start`, if that is given.
+    ThisProcess {
+        start: Option<Offset>,
+    },
+}
+
 impl DataDirectory {
     /// After a crash with many [`partitions`](DataDirectory::partitions), syncs their directories, topic ids and leader epochs together.
     /// Otherwise the first sync of each log does that. To be called before they are opened.
@@ -36,7 +46,7 @@ impl DataDirectory {
         clock: &Clock,
     ) -> Result<Log, Error> {
         let last_stop = self.last_stop_of(topic_partition);
-        let opened = self.recover_log(topic_partition, topic_id, config.into(), clock, last_stop, None);
+        let opened = self.recover_log(topic_partition, topic_id, config.into(), clock, Source::EarlierProcess);
         match &opened {
             Ok(log) => {
                 self.failed.lock().mark_opened(topic_partition);
@@ -79,16 +89,19 @@ impl DataDirectory {
         }
     }
 
-    /// Opens a log, or creates it. A new log begins at `start`, if that is given.
+    /// Opens a log, or creates it.
     pub(super) fn recover_log(
         &self,
         topic_partition: &TopicPartition,
         topic_id: TopicId,
         config: Arc<LogConfig>,
         clock: &Clock,
-        last_stop: LastStop,
-        start: Option<Offset>,
+        source: Source,
     ) -> Result<Log, Error> {
+        let (last_stop, start) = match source {
+            Source::EarlierProcess => (self.last_stop_of(topic_partition), None),
+            Source::ThisProcess { start } => (LastStop::Killed, start),
+        };
         let disk = &self.shared.disk;
         let directory = self.path.join(topic_partition.to_string());
         let listed = partition_directory::names(&directory)?;
@@ -154,6 +167,9 @@ impl DataDirectory {
             log.durability.record_new_file();
         } else if is_new || last_stop != LastStop::Clean {
             log.durability.record_new_directory();
+        }
+        if source == Source::EarlierProcess && last_stop != LastStop::Clean {
+            log.durability.set_unproven_end(log.positions().log_end.bytes);
         }
         if !is_new && last_stop != LastStop::Clean && checkpoints.recovery_point.is_none() {
             // The whole log was checked, and missing offsets were accepted. With a recovery point, the next start can do better.

@@ -5,7 +5,7 @@
 use super::{DataDirectory, Truncated};
 use crate::config::LogConfig;
 use crate::runtime::Clock;
-use crate::storage::directory::last_stop::LastStop;
+use crate::storage::directory::opening::Source;
 use crate::storage::directory::partition_directory;
 use crate::storage::log::{Log, epochs, tiered};
 use crate::storage::producer::replay::ProducerReplay;
@@ -51,7 +51,7 @@ impl DataDirectory {
         disk.create(&path(segment::LOG)).map_err(Error::io("create", &path(segment::LOG)))?;
         checkpoint::sync_directory(disk, &directory)?;
         checkpoint::sync_directory(disk, &self.path)?;
-        let log = self.recover_log(name, topic_id, config, clock, LastStop::Killed, None)?;
+        let log = self.recover_log(name, topic_id, config, clock, Source::ThisProcess { start: None })?;
         log.flush_and_move_recovery_point()?;
         Ok(log)
     }

@@ -12,7 +12,7 @@
 use super::removals::complete_files;
 use super::{DataDirectory, PROGRESS_INTERVAL};
 use crate::runtime::{Clock, Parallel, in_parallel};
-use crate::storage::directory::last_stop::LastStop;
+use crate::storage::directory::opening::Source;
 use crate::storage::directory::partition_directory::{self, TRUNCATED, UNCOMMITTED};
 use crate::storage::log::Log;
 use crate::storage::log::cut::Cut;
@@ -181,6 +181,8 @@ impl DataDirectory {
             complete_files(log)?;
         }
         let (_removals, _syncs) = (log.segments.lock_removals(), log.durability.lock());
+        // The new log continues with the files of this one.
+        log.prepare_sync()?;
         let cut = Cut::find(log, end)?;
         // Before any record is removed: recovery expects all records that a checkpoint covers.
         self.checkpoints.lock().lower(self.disk(), &[(log.topic_partition(), cut.end)], &self.path)?;
@@ -216,7 +218,7 @@ impl DataDirectory {
 
     fn reopen(&self, old: &Log, start: Option<Offset>, clock: &Clock) -> Result<Log, Error> {
         let config = Arc::clone(&old.config());
-        self.recover_log(old.topic_partition(), old.topic_id(), config, clock, LastStop::Killed, start)
+        self.recover_log(old.topic_partition(), old.topic_id(), config, clock, Source::ThisProcess { start })
     }
 }
 

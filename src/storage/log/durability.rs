@@ -10,6 +10,7 @@ use crate::storage::log::positions::Position;
 use crate::storage::segment::index_files::SavedIndex;
 use crate::types::{Offset, TimestampMs};
 use parking_lot::{Mutex, MutexGuard};
+use std::ops::Range;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 
 #[derive(Debug)]
@@ -18,6 +19,8 @@ pub(in crate::storage) struct Durability {
     recovery_point: AtomicI64,
     /// The bytes appended below the recovery point, counted as in [`Position`].
     recovery_point_bytes: AtomicU64,
+    /// The end of the bytes that may be only in the page cache, see [`unproven`](super::unproven).
+    unproven_end: AtomicU64,
     /// The disk was full when the recovery point was to move. Set so that the log says so only once.
     is_recovery_point_stuck: AtomicBool,
     /// The part of the active segment's index that is on disk. Locked while a sync runs.
@@ -44,6 +47,7 @@ impl Durability {
             synced: AtomicI64::new(recovery_point.offset.0),
             recovery_point: AtomicI64::new(recovery_point.offset.0),
             recovery_point_bytes: AtomicU64::new(recovery_point.bytes),
+            unproven_end: AtomicU64::new(0),
             is_recovery_point_stuck: AtomicBool::new(false),
             saved_index: Mutex::new(saved_index),
             snapshots: Mutex::new(snapshots),
@@ -72,6 +76,19 @@ impl Durability {
 
     pub(super) fn recovery_point_bytes(&self) -> u64 {
         self.recovery_point_bytes.load(Ordering::Acquire)
+    }
+
+    /// The bytes above the recovery point that must be written again before a sync.
+    pub(super) fn unproven_bytes(&self) -> Option<Range<u64>> {
+        Some(self.recovery_point_bytes()..self.unproven_end.load(Ordering::Relaxed)).filter(|bytes| !bytes.is_empty())
+    }
+
+    pub(in crate::storage) fn set_unproven_end(&self, bytes: u64) {
+        self.unproven_end.store(bytes, Ordering::Relaxed);
+    }
+
+    pub(super) fn is_recovery_point_stuck(&self) -> bool {
+        self.is_recovery_point_stuck.load(Ordering::Relaxed)
     }
 
     pub(in crate::storage) fn last_sync(&self) -> TimestampMs {

@@ -30,6 +30,7 @@ pub(super) mod segment_limits;
 pub(super) mod segment_list;
 mod sync;
 pub(super) mod tiered;
+mod unproven;
 
 use crate::config::LogConfig;
 use crate::runtime::{Clock, DiskMutex, DiskRwLock};

@@ -43,10 +43,10 @@ impl Log {
     /// continue. Returns the synced position.
     ///
     /// # Errors
-    /// The log is offline, or the disk failed, which takes it offline. After a lack of file descriptors, the call can be repeated.
+    /// The log is offline, or the disk failed, which takes it offline. If [`Error::can_repeat_sync`], the log stays online.
     pub fn flush(&self) -> Result<Position, Error> {
         let mut saved = self.durability.lock();
-        self.check_online()?;
+        self.prepare_sync()?;
         let began = self.clock.steady();
         let log_end = self.positions().log_end;
         let is_far = log_end.bytes - self.durability.recovery_point_bytes() >= self.shared.tuning.recovery_bytes_max;
@@ -64,7 +64,7 @@ impl Log {
     /// As `flush`.
     pub fn flush_and_move_recovery_point(&self) -> Result<Position, Error> {
         let mut saved = self.durability.lock();
-        self.check_online()?;
+        self.prepare_sync()?;
         self.move_recovery_point(&mut saved)
     }
 
@@ -94,6 +94,7 @@ impl Log {
         if has_moved || self.is_offline() || !self.shared.file_system.contains(&self.directory()) {
             return None;
         }
+        self.prepare_sync().ok()?;
         let began = self.clock.steady();
         let state = self.copy_recovery_state(&saved);
         self.write_recovery_state(&state).ok()?;
@@ -146,9 +147,15 @@ impl Log {
         Ok(position)
     }
 
-    /// Takes the log offline, unless a file could not even be opened: the kernel has then dropped no data.
+    /// To be called under the lock of [`Durability`](super::durability::Durability), before anything is synced.
+    pub(in crate::storage) fn prepare_sync(&self) -> Result<(), Error> {
+        self.check_online()?;
+        self.rewrite_unproven().inspect_err(|error| self.fail_sync(error))
+    }
+
+    /// Takes the log offline, unless the sync has not begun: the kernel has then dropped no data.
     fn fail_sync(&self, error: &Error) {
-        if !error.lacks_descriptors() {
+        if !error.can_repeat_sync() {
             self.take_offline(error);
         }
     }
@@ -171,6 +178,10 @@ impl Log {
     fn write_recovery_state(&self, state: &RecoveryState) -> Result<(), Error> {
         let (disk, directory) = (&self.shared.disk, self.directory());
         self.aborted.save(disk, &directory, &self.segments)?;
+        if self.durability.is_recovery_point_stuck() {
+            // It may have been a sync that found the disk full.
+            self.rewrite_index_files()?;
+        }
         let path = |ending| state.active.path(&directory, ending);
         let snapshot_path = segment::file_path(&directory, state.position.offset, segment::SNAPSHOT);
         state.unsaved.append(disk, &path(segment::INDEX), &path(segment::TIME_INDEX))?;
@@ -230,7 +241,7 @@ impl Log {
     }
 
     /// `false` if retention has deleted the segment, or the cleaner has replaced it.
-    fn has_segment(&self, segment: &Segment) -> bool {
+    pub(super) fn has_segment(&self, segment: &Segment) -> bool {
         segment.base_offset >= self.first_base_offset() && !segment.is_replaced()
     }
 
@@ -322,7 +333,11 @@ impl Log {
     pub(in crate::storage) fn close(&self) -> Result<bool, Error> {
         // Wait for the cleaner, which renames files.
         let _removals = self.segments.lock_removals();
-        let saved = *self.durability.lock();
+        let saved = {
+            let saved = self.durability.lock();
+            self.prepare_sync()?;
+            *saved
+        };
         let mut appender = self.lock();
         self.check_online()?;
         let (disk, directory) = (&self.shared.disk, self.directory());

@@ -56,9 +56,7 @@ impl Files {
             offsets(segment::TRANSACTION_INDEX).filter(|base| bases.binary_search(base).is_ok()).collect();
         for name in names {
             let is_leftover = [segment::DELETED, swap::CLEANED, ".tmp"].iter().any(|end| name.ends_with(end));
-            let indexed = [segment::INDEX, segment::TIME_INDEX, segment::TRANSACTION_INDEX]
-                .iter()
-                .find_map(|ending| segment::parse_file_name(name, ending));
+            let indexed = segment::INDEX_ENDINGS.iter().find_map(|ending| segment::parse_file_name(name, ending));
             if is_leftover || indexed.is_some_and(|base| bases.binary_search(&base).is_err()) {
                 checkpoint::remove(disk, &directory.join(name))?;
             }

@@ -14,6 +14,7 @@ use crate::types::{Offset, TimestampMs};
 use bytes::BytesMut;
 use std::fs::File;
 use std::io;
+use std::ops::Range;
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -82,6 +83,20 @@ pub(in crate::storage) fn check(
         rules.bytes.fetch_add(size, Ordering::Relaxed);
     };
     Ok(CheckedSegment { active: ActiveSegment { index, progress, first_timestamp, end }, fault })
+}
+
+/// Checks that a part of a file still consists of whole batches with the right checksums.
+pub(in crate::storage) fn expect_intact(file: &File, path: &Path, part: Range<u64>) -> Result<(), Error> {
+    let mut headers = Headers::new(file, None, part.start, part.end);
+    let mut bytes = CrcReader::new(file, part.end);
+    while let Some((position, batch)) = headers.next().map_err(|fault| fault.at(path))? {
+        let end = position + u64::from(batch.size_bytes);
+        if bytes.crc(position + CRC_START, end).map_err(Error::io("read", path))? != batch.crc {
+            let what = format!("the batch at offset {} has a wrong checksum", batch.base_offset);
+            return Err(Fault::Broken { position, what }.at(path));
+        }
+    }
+    Ok(())
 }
 
 /// The position in a batch from which on the CRC covers its bytes.

@@ -44,6 +44,8 @@ pub(super) const TIME_INDEX: &str = "timeindex";
 pub(super) const SNAPSHOT: &str = "snapshot";
 /// The aborted transactions.
 pub(super) const TRANSACTION_INDEX: &str = "txnindex";
+/// The files that can be derived from a segment's batches.
+pub(super) const INDEX_ENDINGS: [&str; 3] = [INDEX, TIME_INDEX, TRANSACTION_INDEX];
 /// All files of a segment.
 pub(super) const ENDINGS: [&str; 5] = [LOG, INDEX, TIME_INDEX, TRANSACTION_INDEX, SNAPSHOT];
 /// Appended to the name of a file that no longer belongs to the log.

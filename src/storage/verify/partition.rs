@@ -82,9 +82,7 @@ fn check_stray_files(context: &PartitionContext<'_>, names: &[String], bases: &[
     }
     for name in names {
         let path = context.directory.join(name);
-        let base = [segment::INDEX, segment::TIME_INDEX, segment::TRANSACTION_INDEX]
-            .iter()
-            .find_map(|ending| segment::parse_file_name(name, ending));
+        let base = segment::INDEX_ENDINGS.iter().find_map(|ending| segment::parse_file_name(name, ending));
         if base.is_some_and(|base| bases.binary_search(&base).is_err()) {
             let what = "the log file of this segment is missing";
             reporter.report(Finding::new(Severity::after_stop(context.last_stop), &path, what));

@@ -3,10 +3,11 @@
 //! A killed process loses nothing that it passed to the kernel, but its last write may be incomplete. A power failure can lose everything
 //! that no sync covers, completely or in part: pages of a file reach the disk in any order and any version, torn at sectors; the file has
 //! any of its previous lengths; and a directory has the names after any number of its last changes. Common file systems guarantee more than
-//! that.
+//! that. After a failed sync, Linux takes the pages for written, so a power failure also loses those that were not written again.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fs;
+use std::ops::Range;
 use std::path::Path;
 
 use super::recorder::{Event, Id, ROOT};
@@ -59,6 +60,7 @@ impl Tree {
         let mut of_folder: BTreeMap<Id, Vec<(usize, &Event)>> = BTreeMap::new();
         let mut of_file: BTreeMap<Id, Vec<(usize, &Event)>> = BTreeMap::new();
         let mut is_folder: HashMap<Id, bool> = HashMap::from([(ROOT, true)]);
+        let mut failed: Vec<(Id, Range<usize>)> = Vec::new();
         for (at, event) in events.iter().enumerate() {
             match event {
                 Event::Create { folder, id, is_folder: folder_made, .. } => {
@@ -75,6 +77,7 @@ impl Tree {
                     let covered = synced.entry(*id).or_default();
                     *covered = (*covered).max(*covers);
                 }
+                Event::FailedSync { id } => failed.push((*id, synced.get(id).copied().unwrap_or(0)..at)),
             }
         }
         let mut tree = Tree::default();
@@ -97,8 +100,12 @@ impl Tree {
         }
         for (id, changes) in &of_file {
             let durable = split(id, changes);
-            let changes: Vec<&Event> = changes.iter().map(|(_, change)| *change).collect();
-            tree.files.insert(*id, bytes_left(&changes, durable, random));
+            let all: Vec<&Event> = changes.iter().map(|(_, change)| *change).collect();
+            let mut bytes = bytes_left(&all, durable, random);
+            for (_, unwritten) in failed.iter().filter(|(file, _)| file == id && crash == Crash::PowerCut) {
+                undo_failed_pages(&mut bytes, &changes[..durable], unwritten);
+            }
+            tree.files.insert(*id, bytes);
         }
         tree
     }
@@ -133,7 +140,9 @@ fn name(names: &mut BTreeMap<String, Id>, change: &Event) {
             names.insert(to.clone(), id);
         }
         Event::Remove { name, .. } => drop(names.remove(name)),
-        Event::Write { .. } | Event::SetLength { .. } | Event::Sync { .. } => unreachable!("not a change of names"),
+        Event::Write { .. } | Event::SetLength { .. } | Event::Sync { .. } | Event::FailedSync { .. } => {
+            unreachable!("not a change of names")
+        }
     }
 }
 
@@ -170,11 +179,37 @@ fn bytes_left(changes: &[&Event], durable: usize, random: &mut Random) -> Vec<u8
     left
 }
 
+/// Gives their old contents to the pages that only the `unwritten` events have changed.
+fn undo_failed_pages(bytes: &mut [u8], changes: &[(usize, &Event)], unwritten: &Range<usize>) {
+    let mut old = Vec::new();
+    let mut lost = BTreeSet::new();
+    for (at, change) in changes {
+        match change {
+            _ if *at < unwritten.start => apply(&mut old, change),
+            Event::Write { position, bytes, .. } => {
+                let pages = position / PAGE_BYTES..(position + bytes.len()).div_ceil(PAGE_BYTES);
+                if *at < unwritten.end { lost.extend(pages) } else { lost.retain(|page| !pages.contains(page)) }
+            }
+            Event::SetLength { length, .. } => lost.retain(|page| page * PAGE_BYTES < *length),
+            _ => {}
+        }
+    }
+    set_length(&mut old, bytes.len());
+    for start in lost.into_iter().map(|page| page * PAGE_BYTES).filter(|start| *start < old.len()) {
+        let page = start..old.len().min(start + PAGE_BYTES);
+        bytes[page.clone()].copy_from_slice(&old[page]);
+    }
+}
+
 fn apply(bytes: &mut Vec<u8>, change: &Event) {
     match change {
         Event::Write { position, bytes: written, .. } => write(bytes, *position, written),
         Event::SetLength { length, .. } => set_length(bytes, *length),
-        Event::Create { .. } | Event::Rename { .. } | Event::Remove { .. } | Event::Sync { .. } => {
+        Event::Create { .. }
+        | Event::Rename { .. }
+        | Event::Remove { .. }
+        | Event::Sync { .. }
+        | Event::FailedSync { .. } => {
             unreachable!("not a change of contents")
         }
     }

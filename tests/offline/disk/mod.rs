@@ -11,6 +11,7 @@ mod cleaning;
 mod cluster;
 mod cold;
 mod commits;
+mod failed_syncs;
 mod failpoints;
 mod failures;
 mod image;

@@ -87,7 +87,8 @@ impl<'a> CrashCheck<'a> {
 }
 
 impl CrashCheck<'_> {
-    fn check(&self, events: &[Event], random: &mut Random) {
+    /// Makes an image of the crash and checks it.
+    pub fn check(&self, events: &[Event], random: &mut Random) {
         let result = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| self.run(events, random)));
         if let Err(panic) = result {
             println!("KLAMM_TEST_POINT={}: {:?} after {:?}", self.at, self.crash, last(events, self.at));

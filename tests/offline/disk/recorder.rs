@@ -44,6 +44,10 @@ pub enum Event {
         id: Id,
         covers: usize,
     },
+    /// The unsynced pages of a file stay readable, but no later sync covers them unless they are written again.
+    FailedSync {
+        id: Id,
+    },
     /// Both names are in `folder`.
     Rename {
         folder: Id,
@@ -93,6 +97,13 @@ impl Recorder {
     /// The number of events so far.
     pub fn count(&self) -> usize {
         self.state.lock().expect("no test panicked").events.len()
+    }
+
+    /// Records that the write-back of a file has failed.
+    pub fn record_failed_sync(&self, file: &File) {
+        let mut state = self.state.lock().expect("no test panicked");
+        let id = state.file(file);
+        state.events.push(Event::FailedSync { id });
     }
 
     /// Takes all events. Call it after the last write.

@@ -153,6 +153,8 @@ pub enum DiskErrors {
     Unexpected,
     /// Failed operations are retried later, and offline logs are left alone.
     Expected,
+    /// Only syncs fail. If that takes a log offline, the process is killed and started again.
+    Restarted,
 }
 
 /// The open logs, and the history of all logs.
@@ -216,7 +218,7 @@ impl Workload {
         match result {
             Ok(done) => Some(done),
             Err(refused) => {
-                assert_eq!(self.disks, DiskErrors::Expected, "{refused}");
+                assert_ne!(self.disks, DiskErrors::Unexpected, "{refused}");
                 None
             }
         }
@@ -226,6 +228,10 @@ impl Workload {
         self.clock.advance(Duration::from_millis(1 + self.random.below(20_u64)));
         if self.directory.is_none() {
             return self.open();
+        }
+        if self.disks == DiskErrors::Restarted && self.histories.iter().any(|history| history.is_offline) {
+            self.histories.iter_mut().for_each(|history| history.is_offline = false);
+            return self.reopen(Stop::Kill);
         }
         match self.random.below(100_u64) {
             0..54 => self.append(),

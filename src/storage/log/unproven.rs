@@ -1,0 +1,81 @@
+//! Writes again what recovery has found above the recovery point, because it may be only in the page cache.
+//!
+//! If a write-back fails, Linux keeps the pages, marks them as clean, and reports the error once. A later process reads them like stored
+//! ones, and its syncs succeed without writing them. No file can record such a failure reliably: the process may die during the sync.
+//!
+//! Invariant: after an unclean stop, neither the synced offset nor the recovery point moves before these bytes were written again.
+//!
+//! Called by [`sync`](super::sync) under its lock, so that the first sync pays for this, and not the start.
+
+use crate::storage::directory::partition_directory;
+use crate::storage::log::segment_list::index_of;
+use crate::storage::log::{Log, epochs};
+use crate::storage::recovery::scan;
+use crate::storage::segment::{self, Segment};
+use crate::storage::{Error, checkpoint};
+use std::ops::Range;
+
+impl Log {
+    /// Makes the unproven bytes dirty, so that the next sync writes them. Does nothing after its first success.
+    ///
+    /// # Errors
+    /// The files cannot be written, or the kernel has meanwhile dropped pages that the disk lacks.
+    pub(in crate::storage) fn rewrite_unproven(&self) -> Result<(), Error> {
+        let Some(bytes) = self.durability.unproven_bytes() else { return Ok(()) };
+        match self.rewrite_segments(bytes).and_then(|()| self.rewrite_small_files()) {
+            Ok(()) => {
+                self.durability.set_unproven_end(0);
+                Ok(())
+            }
+            // A file system that copies on write needs space even for this.
+            Err(error) if error.is_disk_full() => Err(Error::NoSpaceToSync(self.topic_partition.clone())),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Writes the index files above the recovery point again. They are synced before it moves.
+    pub(super) fn rewrite_index_files(&self) -> Result<(), Error> {
+        let (directory, segments) = (self.directory(), self.segments.load_full());
+        let first = index_of(&segments, self.recovery_point().plus(-1));
+        for segment in &segments[first..] {
+            for ending in segment::INDEX_ENDINGS {
+                checkpoint::rewrite_file(&self.shared.disk, &segment.path(&directory, ending))?;
+            }
+        }
+        Ok(())
+    }
+
+    fn rewrite_segments(&self, bytes: Range<u64>) -> Result<(), Error> {
+        let segments = self.segments.load_full();
+        for segment in &segments[index_of(&segments, self.recovery_point())..] {
+            let part = bytes.start.saturating_sub(segment.base_bytes)..segment.end_below(bytes.end);
+            match self.rewrite_batches(segment, part) {
+                Err(error) if error.is_not_found() && !self.has_segment(segment) => {}
+                other => other?,
+            }
+        }
+        Ok(())
+    }
+
+    fn rewrite_batches(&self, segment: &Segment, part: Range<u64>) -> Result<(), Error> {
+        if part.is_empty() {
+            return Ok(());
+        }
+        let path = segment.path(&self.directory(), segment::LOG);
+        let file = self.shared.disk.open(&path).map_err(Error::io("open", &path))?;
+        self.shared.disk.write_again(&file, part.clone()).map_err(Error::io("write", &path))?;
+        // Afterwards, because the kernel can drop a clean page at any time.
+        scan::expect_intact(&file, &path, part)
+    }
+
+    fn rewrite_small_files(&self) -> Result<(), Error> {
+        self.rewrite_index_files()?;
+        // A recovery point that has passed the start of the latest epoch proves both files. If they are lost all the same, recovery writes them again.
+        if self.epochs.read().latest().is_none_or(|latest| latest.start >= self.recovery_point()) {
+            for name in [partition_directory::METADATA, epochs::FILE_NAME] {
+                checkpoint::rewrite_file(&self.shared.disk, &self.directory().join(name))?;
+            }
+        }
+        Ok(())
+    }
+}
