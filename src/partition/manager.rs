@@ -176,7 +176,7 @@ impl PartitionManager {
                 let partition = topic.partition(found.topic_partition.partition);
                 partition.is_some_and(|partition| !partition.replicas.contains(&self.local))
             };
-            if known.is_none_or(|topic| found.topic_id.is_some_and(|id| id != topic.id) || is_reassigned(topic)) {
+            if known.is_none_or(|topic| !found.belongs_to(topic.id) || is_reassigned(topic)) {
                 directory.rename_stray_partition(&found)?;
             }
         }

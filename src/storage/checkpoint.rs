@@ -14,6 +14,8 @@ use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
 const VERSION: i64 = 0;
+/// Begins the line with a checksum. Kafka and earlier versions read it as that of an unknown partition, and drop it.
+const CHECKSUM_ENTRY: &str = "__klamm_checksum -1 ";
 
 /// Replaces a file durably: writes a temporary file, syncs and renames it, then syncs the directory.
 pub(super) fn replace(disk: &Disk, path: &Path, contents: &[u8]) -> Result<(), Error> {
@@ -171,17 +173,43 @@ pub(super) fn read_lines(path: &Path) -> Result<Vec<String>, Error> {
     Ok(entries)
 }
 
+/// The lines of a checkpoint file with offsets.
+pub(super) type Offsets = BTreeMap<TopicPartition, Offset>;
+
+/// Whether a file with offsets has a line with their checksum.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Protection {
+    /// Only a file with entries has the line.
+    Checksum,
+    None,
+}
+
 /// Writes lines of topic, partition and offset, sorted.
-pub(super) fn write_offsets(disk: &Disk, path: &Path, offsets: &BTreeMap<TopicPartition, Offset>) -> Result<(), Error> {
-    let mut text = format!("{VERSION}\n{}\n", offsets.len()).into_bytes();
-    for (TopicPartition { topic, partition }, offset) in offsets {
-        writeln!(text, "{topic} {partition} {offset}").expect("a vector accepts all bytes");
-    }
+pub(super) fn write_offsets(disk: &Disk, path: &Path, offsets: &Offsets, protection: Protection) -> Result<(), Error> {
+    let lines = offset_lines(offsets);
+    let mut text = if protection == Protection::Checksum && !offsets.is_empty() {
+        format!("{VERSION}\n{}\n{CHECKSUM_ENTRY}{}\n", offsets.len() + 1, crc32c::crc32c(&lines)).into_bytes()
+    } else {
+        format!("{VERSION}\n{}\n", offsets.len()).into_bytes()
+    };
+    text.extend_from_slice(&lines);
     replace(disk, path, &text)
 }
 
+fn offset_lines(offsets: &Offsets) -> Vec<u8> {
+    let mut lines = Vec::new();
+    for (TopicPartition { topic, partition }, offset) in offsets {
+        writeln!(lines, "{topic} {partition} {offset}").expect("a vector accepts all bytes");
+    }
+    lines
+}
+
 /// Reads a file that [`write_offsets`] or Kafka wrote.
-pub(super) fn read_offsets(path: &Path) -> Result<BTreeMap<TopicPartition, Offset>, Error> {
+///
+/// # Errors
+/// As [`read_lines`], or a line is malformed, or the checksum is wrong.
+pub(super) fn read_offsets(path: &Path) -> Result<(Offsets, Protection), Error> {
+    let corrupt = |what: String| Error::Corrupt { path: path.to_owned(), what };
     let parse = |line: &str| {
         let mut words = line.split(' ');
         let topic = TopicName::new(words.next()?).ok()?;
@@ -189,10 +217,23 @@ pub(super) fn read_offsets(path: &Path) -> Result<BTreeMap<TopicPartition, Offse
         let offset = words.next()?.parse().ok().map(Offset).filter(|offset| is_valid_offset(*offset))?;
         words.next().is_none().then_some((TopicPartition { topic, partition }, offset))
     };
-    let parsed = read_lines(path)?.into_iter().map(|line| {
-        parse(&line).ok_or_else(|| Error::Corrupt { path: path.to_owned(), what: format!("unexpected line '{line}'") })
-    });
-    parsed.collect()
+    let mut offsets = Offsets::new();
+    let mut checksum = None;
+    for line in read_lines(path)? {
+        if let Some(number) = line.strip_prefix(CHECKSUM_ENTRY) {
+            checksum = Some(number.to_owned());
+        } else {
+            let (name, offset) = parse(&line).ok_or_else(|| corrupt(format!("unexpected line '{line}'")))?;
+            offsets.insert(name, offset);
+        }
+    }
+    match checksum {
+        None => Ok((offsets, Protection::None)),
+        Some(found) if found == crc32c::crc32c(&offset_lines(&offsets)).to_string() => {
+            Ok((offsets, Protection::Checksum))
+        }
+        Some(_) => Err(corrupt("wrong checksum".into())),
+    }
 }
 
 #[cfg(test)]
@@ -216,14 +257,18 @@ mod tests {
     fn offsets_are_written_as_kafka_writes_them_and_come_back() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("recovery-point-offset-checkpoint");
-        assert!(read_offsets(&path).unwrap().is_empty());
+        assert!(read_offsets(&path).unwrap().0.is_empty());
         fs::write(&path, "").unwrap();
-        assert!(read_offsets(&path).unwrap().is_empty(), "as Kafka leaves it before the first entry");
+        assert!(read_offsets(&path).unwrap().0.is_empty(), "as Kafka leaves it before the first entry");
         let topic_partition = TopicPartition { topic: TopicName::new("orders").unwrap(), partition: PartitionIndex(3) };
         let offsets = BTreeMap::from([(topic_partition, Offset(42))]);
-        write_offsets(&Disk::system(), &path, &offsets).unwrap();
+        write_offsets(&Disk::system(), &path, &offsets, Protection::None).unwrap();
         assert_eq!(fs::read_to_string(&path).unwrap(), "0\n1\norders 3 42\n");
-        assert_eq!(read_offsets(&path).unwrap(), offsets);
+        assert_eq!(read_offsets(&path).unwrap(), (offsets.clone(), Protection::None));
+        write_offsets(&Disk::system(), &path, &offsets, Protection::Checksum).unwrap();
+        assert_eq!(read_offsets(&path).unwrap(), (offsets, Protection::Checksum));
+        fs::write(&path, fs::read_to_string(&path).unwrap().replace("3 42", "3 43")).unwrap();
+        assert!(matches!(read_offsets(&path), Err(Error::Corrupt { .. })));
     }
 
     #[test]

@@ -21,6 +21,7 @@
 //! | what concerns all logs together | `directory/mod.rs` |
 
 mod checkpoint;
+mod checksums;
 mod cleaner;
 mod deletions;
 mod directory;

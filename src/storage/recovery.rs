@@ -63,6 +63,7 @@
 
 mod aborted;
 mod directory;
+mod epochs;
 mod finish;
 pub(super) mod scan;
 pub(super) mod set_aside;
@@ -72,6 +73,7 @@ pub(super) mod tail;
 
 use crate::config::LogConfig;
 use crate::runtime::Disk;
+use crate::storage::checksums::{self, Checksums};
 use crate::storage::directory::last_stop::LastStop;
 use crate::storage::log::Recovered;
 use crate::storage::log::epochs::LeaderEpochs;
@@ -83,9 +85,10 @@ use crate::storage::segment::index_files::IndexFiles;
 use crate::storage::segment::{self, Segment};
 use crate::storage::{Error, checkpoint, epochs_mark};
 use crate::types::{Offset, TopicPartition};
+use aborted::Aborted;
 use directory::{Directory, Files};
 use scan::{ActiveSegment, CheckedSegment, ScanRules};
-use state::LogPart;
+use state::{BatchPlace, LogPart};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -102,6 +105,8 @@ pub(super) struct LogCheckpoints {
     /// `None` if the file is missing.
     pub(super) recovery_point: Option<Offset>,
     pub(super) log_start: Option<Offset>,
+    /// The file of log starts is missing or damaged.
+    pub(super) lacks_log_start: bool,
     pub(super) high_watermark: Option<Offset>,
     pub(super) cleaned: Option<Offset>,
 }
@@ -126,10 +131,9 @@ pub(super) struct Opening<'a> {
 impl Opening<'_> {
     /// For a log that was copied at another time than the checkpoints: they only show whether it is compacted.
     pub(super) fn without_checkpoints(self) -> Self {
-        let LogCheckpoints { log_start, cleaned, .. } = self.checkpoints;
-        let is_compacted = self.config.compaction.is_some() || cleaned.is_some();
+        let is_compacted = self.config.compaction.is_some() || self.checkpoints.cleaned.is_some();
         let recovery_point = if is_compacted { None } else { Some(Offset::ZERO) };
-        Opening { checkpoints: LogCheckpoints { recovery_point, log_start, high_watermark: None, cleaned }, ..self }
+        Opening { checkpoints: LogCheckpoints { recovery_point, high_watermark: None, ..self.checkpoints }, ..self }
     }
 }
 
@@ -138,7 +142,7 @@ impl Opening<'_> {
 /// # Errors
 /// [`Error::Damaged`] and [`Error::Corrupt`], after which nothing was changed; [`Error::SegmentsMissing`]; or a file cannot be accessed.
 pub(super) fn recover(opening: Opening<'_>) -> Result<Recovered, Error> {
-    let Opening { disk, topic_partition, directory, names, config, last_stop, checkpoints, checked_bytes, .. } =
+    let Opening { disk, topic_partition, directory, names, config, last_stop, mut checkpoints, checked_bytes, .. } =
         opening;
     let interval_bytes = config.index_interval_bytes;
     let gaps_below = match checkpoints.recovery_point {
@@ -147,15 +151,21 @@ pub(super) fn recover(opening: Opening<'_>) -> Result<Recovered, Error> {
     };
     let is_compacted = config.compaction.is_some() || checkpoints.cleaned.is_some();
     let was_refused = names.iter().any(|name| name == epochs_mark::FILE_NAME);
+    let mut files = Files::select(names, disk, directory)?;
+    if checkpoints.lacks_log_start {
+        let oldest_record = files.bases.first().map_or(Offset::ZERO, |base| files.tiered_start.min(*base));
+        checkpoints.log_start = epochs::oldest_start(directory)?.filter(|start| *start > oldest_record);
+    }
+    let has_checksums = names.iter().any(|name| name == checksums::FILE_NAME);
+    let checksums = if has_checksums { Checksums::read(directory)?.unwrap_or_default() } else { Checksums::default() };
     let recovery = Recovery {
         topic_partition,
-        directory: Directory { disk, path: directory, interval_bytes },
+        directory: Directory { disk, path: directory, interval_bytes, checksums: &checksums },
         last_stop,
         epochs_show_start: was_refused || (opening.has_current_epochs && last_stop != LastStop::Lost),
         checkpoints,
         rules: ScanRules { gaps_below, is_compacted, interval_bytes, bytes: checked_bytes },
     };
-    let mut files = Files::select(names, disk, directory)?;
     if files.bases.is_empty() {
         let base = checkpoints.log_start.unwrap_or(Offset::ZERO);
         recovery.directory.create_segment(base)?;
@@ -187,7 +197,7 @@ struct LogContents {
     /// The index files of the active segment, if they were read completely.
     index_files: Option<IndexFiles>,
     producers: Producers,
-    aborted: Vec<AbortedTransaction>,
+    aborted: Aborted,
     epochs: LeaderEpochs,
     /// The index of the segment with the recovery point, and the position in it.
     recovery_place: (usize, u64),
@@ -199,7 +209,9 @@ impl Recovery<'_> {
         for base in &files.bases {
             let path = segment::file_path(self.directory.path, *base, segment::LOG);
             let length = path.metadata().map_err(Error::io("inspect", &path))?.len();
-            segments.push(Arc::new(Segment::closed(*base, 0, length)));
+            let segment = Segment::closed(*base, 0, length);
+            segment.set_checksums(self.directory.checksums.of_segment(*base));
+            segments.push(Arc::new(segment));
         }
         let clean = match self.last_stop {
             LastStop::Clean => self.read_clean_segment(segments.last().expect("there is at least one"))?,
@@ -222,6 +234,11 @@ impl Recovery<'_> {
         }
     }
 
+    /// The log start according to the checkpoint, including the records that only a bucket has.
+    fn log_start(&self, files: &Files) -> Offset {
+        files.bases[0].min(files.tiered_start).max(self.checkpoints.log_start.unwrap_or(Offset::ZERO))
+    }
+
     /// Reads the state of a log after a clean stop.
     fn read_clean_log(
         &self,
@@ -236,11 +253,11 @@ impl Recovery<'_> {
             position: active.end,
             end: active.progress.next_offset,
         };
-        let (epochs, producers) = (whole.epochs()?, whole.producers(&files.snapshots)?);
+        let (epochs, producers) = (whole.epochs(self.log_start(files))?, whole.producers(&files.snapshots)?);
         let last = segments.last().expect("there is at least one");
         self.check_complete(last, active.end, active.progress.next_offset)?;
         let recovery_place = (segments.len() - 1, active.end);
-        let aborted = aborted::read_below(&self.directory, files, active.progress.next_offset)?;
+        let aborted = whole.aborted(files)?;
         Ok(LogContents { segments, active, index_files: Some(index_files), producers, aborted, epochs, recovery_place })
     }
 
@@ -261,10 +278,14 @@ impl Recovery<'_> {
             position: synced.position,
             end: synced.progress.next_offset,
         };
-        let (mut epochs, mut producers) = (below.epochs()?, below.producers(&files.snapshots)?);
+        let (mut epochs, mut producers) = (below.epochs(self.log_start(files))?, below.producers(&files.snapshots)?);
+        if self.checkpoints.recovery_point.is_some() {
+            // No checksum covers the later epochs, but their batches are read now.
+            epochs.truncate_from_end(below.end);
+        }
         let recovery_place = (place, synced.position);
-        let mut aborted = aborted::read_below(&self.directory, files, synced.progress.next_offset)?;
-        let transactions = (&mut producers, &mut aborted);
+        let mut aborted = below.aborted(files)?;
+        let transactions = (&mut producers, &mut aborted.entries);
         let active = self.check_segments(place, synced, &mut segments, transactions, &mut epochs)?;
         Ok(LogContents { segments, active, index_files: None, producers, aborted, epochs, recovery_place })
     }
@@ -273,7 +294,10 @@ impl Recovery<'_> {
     fn read_clean_segment(&self, segment: &Segment) -> Result<Option<(ActiveSegment, IndexFiles)>, Error> {
         let Directory { path: directory, interval_bytes, .. } = self.directory;
         let file = self.directory.open_log_file(segment.base_offset)?;
-        let index_files = self.directory.read_index_files(segment.base_offset, segment.end())?;
+        let index_files = segment.index_files(directory, segment.end())?;
+        if index_files.is_damaged {
+            warn!(path = %segment.path(directory, segment::INDEX).display(), "rebuilding missing or damaged index files");
+        }
         let (index, progress) = match segment.complete_index(index_files.usable(), &file, directory, interval_bytes) {
             Ok(loaded) => loaded,
             Err(Error::Corrupt { path, what }) => {
@@ -296,16 +320,15 @@ impl Recovery<'_> {
         (producers, aborted): (&mut Producers, &mut Vec<AbortedTransaction>),
         epochs: &mut LeaderEpochs,
     ) -> Result<ActiveSegment, Error> {
-        let mut epochs_changed = false;
         let active = loop {
             let segment = segments[place].clone();
             let file = self.directory.open_log_file(segment.base_offset)?;
             let path = segment.path(self.directory.path, segment::LOG);
             let checked = scan::check(&segment, &file, &path, synced, &self.rules, |position, batch| {
-                aborted::add_if_aborted(aborted, producers, (&file, &path), position, batch)?;
+                aborted::add_if_aborted(aborted, producers, BatchPlace { file: &file, path: &path, position }, batch)?;
                 producers.replay(batch);
                 if epochs.latest().is_none_or(|last| batch.leader_epoch > last.epoch) {
-                    epochs_changed |= epochs.assign_in_memory(batch.leader_epoch, batch.base_offset);
+                    epochs.assign_in_memory(batch.leader_epoch, batch.base_offset);
                 }
                 Ok(())
             })?;
@@ -322,9 +345,7 @@ impl Recovery<'_> {
             place += 1;
             synced = SyncedPart::empty(segments[place].base_offset);
         };
-        if epochs_changed {
-            epochs.save()?;
-        }
+        epochs.save_additions()?;
         Ok(active)
     }
 

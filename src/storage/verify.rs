@@ -74,7 +74,7 @@ impl Verifier {
         let path = &*system::literal_path(path);
         let mut unreadable = Vec::new();
         let mut read = |name: &str| {
-            checkpoint::read_offsets(&path.join(name)).unwrap_or_else(|error| {
+            checkpoint::read_offsets(&path.join(name)).map(|(offsets, _)| offsets).unwrap_or_else(|error| {
                 unreadable.push(Finding::problem(Path::new(name), reason(&error)));
                 BTreeMap::new()
             })

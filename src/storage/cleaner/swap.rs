@@ -25,6 +25,7 @@ use std::collections::BTreeSet;
 use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use tracing::warn;
 
 /// Appended to the names of files that the cleaner is writing.
 pub(in crate::storage) const CLEANED: &str = ".cleaned";
@@ -112,6 +113,10 @@ impl Log {
             let next_base_bytes = self.segments.load()[replaced.end].base_bytes;
             let segment = Segment::compacted(new.base_offset, next_base_bytes, new.bytes, &new.progress);
             self.segments.replace(replaced, segment);
+        }
+        let extended = self.segments.load()[at].extend_checksums(&directory);
+        if let Err(error) = extended.and_then(|()| self.save_checksums(self.recovery_point())) {
+            warn!(%error, "could not save the checksums of a compacted segment; its indexes may be rebuilt after a crash");
         }
         drop((syncs, removals));
         // The old file is deleted. Evict its pages now; otherwise the thread that closes it last waits while the kernel frees them.

@@ -16,7 +16,7 @@
 
 use crate::runtime::Disk;
 use crate::storage::directory::boot::{self, BootRecord};
-use crate::storage::directory::checkpoint_files::{self, CheckpointFiles};
+use crate::storage::directory::checkpoint_files::{self, CheckpointFiles, LogStartsFile};
 use crate::storage::directory::partition_directory::{self, CLUSTER_METADATA};
 use crate::storage::directory::properties::{FILE_NAME, FormattedBy, MetaProperties};
 use crate::storage::metadata_log::{directory, synced_end};
@@ -151,6 +151,9 @@ impl Copying<'_> {
             let now = checkpoints.now(from)?;
             if now.recovery_points.is_some() {
                 copied.recovery_points.get_or_insert_default();
+            }
+            if now.log_starts_file == LogStartsFile::Lost {
+                copied.log_starts_file = LogStartsFile::Lost;
             }
             copied.remove(partition);
             copied.copy_lines(partition, now);

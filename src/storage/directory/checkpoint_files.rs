@@ -1,14 +1,20 @@
 //! The checkpoints of all logs in a directory: recovery points, log starts, high watermarks, and how far each log was compacted.
 //!
-//! Invariants: a file is replaced durably, and only if its contents change. As in Kafka, a file that cannot be read counts as missing; logs
-//! are then read from the start. Source: Kafka's `LogManager.checkpointLogRecoveryOffsets`.
+//! Invariants:
+//! * a file is replaced durably, and only if its contents change;
+//! * as in Kafka, a file that is damaged counts as missing; logs are then read from the start, or compacted from the start;
+//! * the file of log starts exists before that of recovery points has a checksum. So its loss is noticed, and the log starts are then
+//!   taken from the leader epochs.
+//!
+//! Source: Kafka's `LogManager.checkpointLogRecoveryOffsets`.
 
 use crate::runtime::Disk;
+use crate::storage::checkpoint::{Offsets, Protection};
 use crate::storage::log::Log;
 use crate::storage::recovery::LogCheckpoints;
 use crate::storage::{Error, checkpoint};
 use crate::types::{Offset, TopicPartition};
-use std::collections::{BTreeMap, HashSet};
+use std::collections::HashSet;
 use std::path::Path;
 use tracing::warn;
 
@@ -17,8 +23,6 @@ pub(in crate::storage) const LOG_STARTS: &str = "log-start-offset-checkpoint";
 pub(in crate::storage) const HIGH_WATERMARKS: &str = "replication-offset-checkpoint";
 pub(in crate::storage) const CLEANED: &str = "cleaner-offset-checkpoint";
 const UNCONFIRMED: &str = "klamm.unconfirmed";
-
-type Offsets = BTreeMap<TopicPartition, Offset>;
 
 /// The offset of one partition in each file; `None` if it has no line there.
 #[derive(Clone, Copy, Debug, Default)]
@@ -55,12 +59,26 @@ impl Lines {
     }
 }
 
+/// The state of the file of log starts.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(in crate::storage) enum LogStartsFile {
+    /// It was never needed.
+    #[default]
+    Unwritten,
+    Written,
+    /// It is missing or damaged.
+    Lost,
+}
+
 /// The contents of the checkpoint files.
 #[derive(Clone, Debug, Default)]
 pub(in crate::storage) struct CheckpointFiles {
     /// `None` if the file is missing or empty. If only the line of a log is missing, its recovery point is 0.
     pub(in crate::storage) recovery_points: Option<Offsets>,
     pub(in crate::storage) log_starts: Offsets,
+    pub(in crate::storage) log_starts_file: LogStartsFile,
+    /// A file has no checksum yet, or is damaged, so all of them are written at the next checkpoint.
+    is_outdated: bool,
     pub(in crate::storage) high_watermarks: Offsets,
     /// Only compacted logs have a line.
     pub(in crate::storage) cleaned: Offsets,
@@ -72,16 +90,43 @@ pub(in crate::storage) struct CheckpointFiles {
 
 impl CheckpointFiles {
     pub(in crate::storage) fn read(directory: &Path) -> Result<CheckpointFiles, Error> {
-        let recovery_points = directory.join(RECOVERY_POINTS);
-        let is_written = recovery_points.metadata().is_ok_and(|metadata| metadata.len() > 0);
+        let mut is_outdated = false;
+        let mut read = |name: &str| -> Result<Option<(Offsets, Protection)>, Error> {
+            let path = directory.join(name);
+            if !path.metadata().is_ok_and(|metadata| metadata.len() > 0) {
+                return Ok(None);
+            }
+            let found = read_unless_damaged(&path)?;
+            let is_current =
+                |(offsets, found): &(Offsets, Protection)| offsets.is_empty() || *found == protection(name);
+            is_outdated |= !found.as_ref().is_some_and(is_current);
+            Ok(found)
+        };
+        let offsets = |found: Option<(Offsets, Protection)>| found.map(|(offsets, _)| offsets);
+        let recovery_points = read(RECOVERY_POINTS)?;
+        let log_starts = offsets(read(LOG_STARTS)?);
+        let had_log_starts = matches!(recovery_points, Some((_, Protection::Checksum)))
+            || directory.join(LOG_STARTS).metadata().is_ok_and(|metadata| metadata.len() > 0);
+        let log_starts_file = match log_starts {
+            Some(_) => LogStartsFile::Written,
+            None if had_log_starts => LogStartsFile::Lost,
+            None => LogStartsFile::Unwritten,
+        };
         Ok(CheckpointFiles {
-            recovery_points: if is_written { read(&recovery_points)? } else { None },
-            log_starts: read(&directory.join(LOG_STARTS))?.unwrap_or_default(),
-            high_watermarks: read(&directory.join(HIGH_WATERMARKS))?.unwrap_or_default(),
-            cleaned: read(&directory.join(CLEANED))?.unwrap_or_default(),
-            unconfirmed: read(&directory.join(UNCONFIRMED))?.unwrap_or_default(),
+            recovery_points: offsets(recovery_points),
+            log_starts: log_starts.unwrap_or_default(),
+            log_starts_file,
+            high_watermarks: offsets(read(HIGH_WATERMARKS)?).unwrap_or_default(),
+            cleaned: offsets(read(CLEANED)?).unwrap_or_default(),
+            unconfirmed: offsets(read(UNCONFIRMED)?).unwrap_or_default(),
             removed: HashSet::new(),
+            is_outdated: is_outdated || log_starts_file == LogStartsFile::Lost,
         })
+    }
+
+    /// Whether it is enough to write the lines that change.
+    pub(super) fn is_complete(&self) -> bool {
+        self.recovery_points.is_some() && !self.is_outdated
     }
 
     /// Files with only these lines.
@@ -95,7 +140,7 @@ impl CheckpointFiles {
             high_watermarks: file(|lines| lines.high_watermark),
             cleaned: file(|lines| lines.cleaned),
             unconfirmed: file(|lines| lines.unconfirmed),
-            removed: HashSet::new(),
+            ..CheckpointFiles::default()
         }
     }
 
@@ -106,12 +151,20 @@ impl CheckpointFiles {
         now: CheckpointFiles,
         directory: &Path,
     ) -> Result<(), Error> {
-        if self.recovery_points != now.recovery_points
+        let has_partitions = now.recovery_points.as_ref().is_some_and(|points| !points.is_empty());
+        if has_partitions
+            && self.log_starts_file == LogStartsFile::Unwritten
+            && now.log_starts_file != LogStartsFile::Lost
+        {
+            self.create_log_starts(disk, directory)?;
+        }
+        if (self.is_outdated || self.recovery_points != now.recovery_points)
             && let Some(offsets) = now.recovery_points
         {
-            checkpoint::write_offsets(disk, &directory.join(RECOVERY_POINTS), &offsets)?;
+            write(disk, directory, RECOVERY_POINTS, &offsets)?;
             self.recovery_points = Some(offsets);
         }
+        let has_lost_starts = self.log_starts_file == LogStartsFile::Lost;
         let files = [
             (HIGH_WATERMARKS, &mut self.high_watermarks, now.high_watermarks),
             (LOG_STARTS, &mut self.log_starts, now.log_starts),
@@ -119,12 +172,24 @@ impl CheckpointFiles {
             (UNCONFIRMED, &mut self.unconfirmed, now.unconfirmed),
         ];
         for (name, known, now) in files {
-            if *known != now {
-                checkpoint::write_offsets(disk, &directory.join(name), &now)?;
+            let is_outdated =
+                self.is_outdated && (directory.join(name).exists() || (name == LOG_STARTS && has_lost_starts));
+            if is_outdated || *known != now {
+                write(disk, directory, name, &now)?;
                 *known = now;
             }
         }
+        if has_lost_starts {
+            self.log_starts_file = LogStartsFile::Written;
+        }
+        self.is_outdated = false;
         self.removed.clear();
+        Ok(())
+    }
+
+    fn create_log_starts(&mut self, disk: &Disk, directory: &Path) -> Result<(), Error> {
+        write(disk, directory, LOG_STARTS, &self.log_starts)?;
+        self.log_starts_file = LogStartsFile::Written;
         Ok(())
     }
 
@@ -133,6 +198,7 @@ impl CheckpointFiles {
         LogCheckpoints {
             recovery_point: self.recovery_points.as_ref().map(|points| of(points).unwrap_or(Offset::ZERO)),
             log_start: of(&self.log_starts),
+            lacks_log_start: self.log_starts_file == LogStartsFile::Lost,
             high_watermark: of(&self.high_watermarks),
             cleaned: of(&self.cleaned),
         }
@@ -201,10 +267,15 @@ impl CheckpointFiles {
         directory: &Path,
         changed: &[(&TopicPartition, Lines)],
     ) -> Result<(), Error> {
+        if self.log_starts_file == LogStartsFile::Unwritten
+            && changed.iter().any(|(_, lines)| lines.recovery_point.is_some())
+        {
+            self.create_log_starts(disk, directory)?;
+        }
         let write = |file: &str, offsets: &mut Offsets, line: fn(&Lines) -> Option<Offset>| {
             let removed = self.removed.iter().map(|name| (name, None));
             let changed = changed.iter().map(|(name, lines)| (*name, line(lines)));
-            change_file(disk, &directory.join(file), offsets, removed.chain(changed))
+            change_file(disk, (directory, file), offsets, removed.chain(changed))
         };
         if let Some(recovery_points) = &mut self.recovery_points {
             write(RECOVERY_POINTS, recovery_points, |lines| lines.recovery_point)?;
@@ -235,7 +306,7 @@ impl CheckpointFiles {
 /// Sets or removes lines, and writes the file if that changes it. After an error, `offsets` is as before.
 fn change_file<'a>(
     disk: &Disk,
-    path: &Path,
+    (directory, file): (&Path, &str),
     offsets: &mut Offsets,
     lines: impl Iterator<Item = (&'a TopicPartition, Option<Offset>)>,
 ) -> Result<(), Error> {
@@ -249,7 +320,7 @@ fn change_file<'a>(
     if replaced.is_empty() {
         return Ok(());
     }
-    let written = checkpoint::write_offsets(disk, path, offsets);
+    let written = write(disk, directory, file, offsets);
     if written.is_err() {
         replaced.into_iter().rev().for_each(|(name, before)| _ = set_line(offsets, name, before));
     }
@@ -264,8 +335,18 @@ fn set_line(offsets: &mut Offsets, name: &TopicPartition, line: Option<Offset>) 
     }
 }
 
+fn write(disk: &Disk, directory: &Path, name: &str, offsets: &Offsets) -> Result<(), Error> {
+    checkpoint::write_offsets(disk, &directory.join(name), offsets, protection(name))
+}
+
+/// Earlier versions expect a directory for each line of the high watermarks. A wrong one changes no record: a single broker commits its
+/// whole log, and a log that ends below it stays offline.
+fn protection(name: &str) -> Protection {
+    if name == HIGH_WATERMARKS { Protection::None } else { Protection::Checksum }
+}
+
 /// `None` if the file is damaged.
-fn read(path: &Path) -> Result<Option<Offsets>, Error> {
+fn read_unless_damaged(path: &Path) -> Result<Option<(Offsets, Protection)>, Error> {
     match checkpoint::read_offsets(path) {
         Err(Error::Corrupt { path, what }) => {
             warn!(path = %path.display(), error = what, "ignoring a damaged checkpoint file");

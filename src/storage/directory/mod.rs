@@ -37,7 +37,7 @@ pub use truncation::{Truncated, Truncation};
 use crate::runtime::{Disk, Parallel, in_parallel};
 use crate::storage::deletions::PendingDeletions;
 use crate::storage::directory::boot::{BootRecord, Origin};
-use crate::storage::directory::checkpoint_files::{CheckpointFiles, HIGH_WATERMARKS, Lines};
+use crate::storage::directory::checkpoint_files::{CheckpointFiles, HIGH_WATERMARKS, Lines, LogStartsFile};
 use crate::storage::directory::disk_reserve::DiskReserve;
 use crate::storage::directory::failed_partitions::FailedPartitions;
 use crate::storage::directory::last_stop::LastStop;
@@ -178,6 +178,10 @@ impl DataDirectory {
             return Err(Error::FormattedByKafka { path: path.into() });
         }
         let checkpoints = CheckpointFiles::read(path)?;
+        if checkpoints.log_starts_file == LogStartsFile::Lost {
+            let path = path.join(checkpoint_files::LOG_STARTS);
+            warn!(path = %path.display(), "log start offsets are missing or damaged; taking them from the leader epochs");
+        }
         let (boot_id, boot) = (system::boot_id(), BootRecord::read(&path.join(boot::FILE_NAME))?);
         let last_stop = match &boot {
             _ if clean_shutdown::exists(path) => LastStop::Clean,
@@ -429,7 +433,7 @@ impl DataDirectory {
         if !self.has_opened_logs.swap(true, Ordering::Relaxed) {
             self.mark_epochs_current(&logs())?;
         }
-        if written.as_ref() == Some(&now) && self.checkpoints.lock().recovery_points.is_some() {
+        if written.as_ref() == Some(&now) && self.checkpoints.lock().is_complete() {
             return Ok(());
         }
         // The old checkpoints may cover records that were lost with the machine, which a start on this boot would not accept.
@@ -495,14 +499,14 @@ impl DataDirectory {
         Ok(())
     }
 
-    /// As [`checkpoint`](Self::checkpoint), if only these logs have `changed` since the last one. Needs `all` logs only if the file of
-    /// recovery points is missing.
+    /// As [`checkpoint`](Self::checkpoint), if only these logs have `changed` since the last one. Needs `all` logs only if a file
+    /// is missing or outdated.
     ///
     /// # Errors
     /// A file cannot be replaced, and keeps its old contents.
     pub fn checkpoint_changed(&self, changed: &[&Log], all: impl FnOnce() -> Vec<Arc<Log>>) -> Result<(), Error> {
         let mut checkpoints = self.checkpoints.lock();
-        if checkpoints.recovery_points.is_none() {
+        if !checkpoints.is_complete() {
             drop(checkpoints);
             return self.checkpoint(&all());
         }

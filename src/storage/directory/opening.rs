@@ -124,6 +124,10 @@ impl DataDirectory {
         match found_id {
             None => partition_directory::write_topic_id(disk, &directory, topic_id)?,
             Some(found) if found == topic_id => {}
+            Some(found) if partition_directory::means(found, topic_id) => {
+                warn!(path = %directory.display(), "correcting a damaged topic id");
+                partition_directory::write_topic_id(disk, &directory, topic_id)?;
+            }
             Some(found) => return Err(Error::OtherTopic { path: directory, found, expected: topic_id }),
         }
         let mut checkpoints = self.checkpoints.lock().for_partition(topic_partition);
@@ -173,7 +177,10 @@ impl DataDirectory {
         }
         if !is_new && last_stop != LastStop::Clean && checkpoints.recovery_point.is_none() {
             // The whole log was checked, and missing offsets were accepted. With a recovery point, the next start can do better.
-            log.flush_and_move_recovery_point()?;
+            match log.flush_and_move_recovery_point() {
+                Ok(_) | Err(Error::NoSpaceToSync(_)) => {}
+                Err(error) => return Err(error),
+            }
         }
         if let Some(high_watermark) = checkpoints.high_watermark
             && let Err(error) = log.lock().set_high_watermark(high_watermark)

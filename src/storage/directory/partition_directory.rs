@@ -37,6 +37,11 @@ pub struct FoundPartition {
 }
 
 impl FoundPartition {
+    /// Whether the directory holds the records of this topic. One without a topic id belongs to the topic of its name.
+    pub fn belongs_to(&self, topic_id: TopicId) -> bool {
+        self.topic_id.is_none_or(|found| means(found, topic_id))
+    }
+
     /// Whether its log may have offloaded records.
     pub fn is_tiered(&self) -> bool {
         self.path.join(crate::storage::log::tiered::FILE_NAME).exists()
@@ -107,6 +112,13 @@ pub(in crate::storage) fn parse_directory_name(name: &str) -> Option<TopicPartit
     let parsed = TopicPartition { topic: TopicName::new(topic).ok()?, partition: PartitionIndex(partition) };
     // Rejects `topic-007` and `topic-+7`.
     (parsed.to_string() == name).then_some(parsed)
+}
+
+/// Whether the id in a directory is this topic's. The file has no checksum, but ids are random: one that differs in a single character
+/// is damaged.
+pub(super) fn means(found: TopicId, topic_id: TopicId) -> bool {
+    let differences = || found.to_string().bytes().zip(topic_id.to_string().bytes()).filter(|(a, b)| a != b).count();
+    found == topic_id || differences() == 1
 }
 
 /// The topic id in a partition's directory. A damaged file counts as missing: the metadata identifies the directory by its name.

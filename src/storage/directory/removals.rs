@@ -93,7 +93,8 @@ impl DataDirectory {
         self.checkpoints.lock().removed.insert(topic_partition.clone());
         let directory = self.path.join(topic_partition.to_string());
         let is_own = directory.exists()
-            && partition_directory::known_topic_id(&directory)?.is_none_or(|found| found == topic_id);
+            && partition_directory::known_topic_id(&directory)?
+                .is_none_or(|found| partition_directory::means(found, topic_id));
         Ok(is_own.then_some(directory))
     }
 

@@ -82,6 +82,11 @@ impl LeaderEpochs {
         if self.entries == self.saved { Ok(()) } else { self.save() }
     }
 
+    /// Replaces the file if it lacks an entry. One that it has in addition is an epoch without records.
+    pub(in crate::storage) fn save_additions(&mut self) -> Result<(), Error> {
+        if self.saved.starts_with(&self.entries) { Ok(()) } else { self.save() }
+    }
+
     /// Whether a follower can append a batch of `epoch` at `log_end` without a change here or in the file.
     pub(in crate::storage) fn covers(&self, epoch: LeaderEpoch, log_end: Offset) -> bool {
         let latest = self.entries.last();

@@ -54,7 +54,7 @@ use arc_swap::{ArcSwap, Guard};
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, Ordering};
 use std::time::Duration;
 use tracing::error;
 
@@ -75,6 +75,8 @@ pub struct Log {
     pub(super) state: DiskMutex<AppendState>,
     pub(super) durability: Durability,
     pub(super) aborted: AbortedTransactions,
+    /// The [fingerprint](crate::storage::checksums::Checksums::fingerprint) of `klamm.checksums`.
+    saved_checksums: AtomicU32,
     /// Files of segments that left the log.
     pub(super) deletions: PendingDeletions,
     offline: AtomicBool,
@@ -139,6 +141,8 @@ pub(super) struct Recovered {
     /// The producer snapshots that are not at the start of a segment.
     pub(super) snapshots: Vec<Offset>,
     pub(super) aborted: AbortedTransactions,
+    /// The fingerprint of `klamm.checksums`.
+    pub(super) saved_checksums: u32,
 }
 
 impl Log {
@@ -180,6 +184,7 @@ impl Log {
             state: DiskMutex::new(state),
             durability,
             aborted: recovered.aborted,
+            saved_checksums: AtomicU32::new(recovered.saved_checksums),
             deletions: PendingDeletions::default(),
             offline: AtomicBool::new(false),
             failed: AtomicBool::new(false),

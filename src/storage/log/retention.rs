@@ -101,6 +101,8 @@ impl Log {
         }
         self.requested_start.fetch_max(to.0, Ordering::Release);
         appender.raise_log_start(to, last_stable)?;
+        // The start may have moved only within the records in a bucket.
+        self.epochs.write().truncate_from_start(self.log_start()).inspect_err(|error| self.take_offline(error))?;
         Ok(self.log_start())
     }
 

@@ -10,6 +10,7 @@
 //! The state to write with the recovery point is copied under the append lock, and written without it. Everything here blocks.
 //! Source: Kafka's `UnifiedLog.flush`. Kafka moves the recovery point with each sync, and recovery reads its segment from the start.
 
+use crate::storage::checksums::Checksums;
 use crate::storage::directory::partition_directory;
 use crate::storage::log::segment_list::index_of;
 use crate::storage::log::{Log, epochs};
@@ -21,6 +22,7 @@ use crate::types::{Offset, TimestampMs, TopicPartition};
 use std::fs::File;
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use tracing::warn;
 
 /// Everything that recovery needs to start at a position, copied while nothing was appended.
@@ -187,6 +189,25 @@ impl Log {
         state.unsaved.append(disk, &path(segment::INDEX), &path(segment::TIME_INDEX))?;
         disk.write_file(&snapshot_path, &state.producers).map_err(Error::io("write", &snapshot_path))?;
         self.durability.add_snapshot(state.position.offset);
+        self.extend_checksums()?;
+        self.save_checksums(state.position.offset)
+    }
+
+    /// Extends the checksums of the segments that have changed since the recovery point.
+    fn extend_checksums(&self) -> Result<(), Error> {
+        let (directory, segments) = (self.directory(), self.segments.load_full());
+        let first = index_of(&segments, self.recovery_point().plus(-1));
+        segments[first..].iter().try_for_each(|segment| segment.extend_checksums(&directory))
+    }
+
+    /// Writes `klamm.checksums` if it has changed, with the leader epochs below `end`. Needs the lock of syncs, or a closed log.
+    pub(in crate::storage) fn save_checksums(&self, end: Offset) -> Result<(), Error> {
+        let checksums = Checksums::for_log(&self.segments.load(), self.epochs.read().entries(), end);
+        let fingerprint = checksums.fingerprint();
+        if self.saved_checksums.load(Ordering::Relaxed) != fingerprint {
+            checksums.write(&self.shared.disk, &self.directory())?;
+            self.saved_checksums.store(fingerprint, Ordering::Relaxed);
+        }
         Ok(())
     }
 
@@ -364,7 +385,13 @@ impl Log {
                 .inspect_err(|error| self.take_offline(error))?;
         }
         self.retire();
-        Ok(changed)
+        let is_new = self.saved_checksums.load(Ordering::Relaxed) == Checksums::default().fingerprint();
+        let extended = if changed || (is_new && log_end > Offset::ZERO) { self.extend_checksums() } else { Ok(()) };
+        match extended.and_then(|()| self.save_checksums(log_end)) {
+            // The older checksums are still right.
+            Err(error) if error.is_disk_full() => Ok(changed),
+            other => other.map(|()| changed),
+        }
     }
 
     /// Moves the recovery point to the log end after [`close`](Self::close) and a sync of the file system. Returns `false` if the log still

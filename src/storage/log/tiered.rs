@@ -19,6 +19,7 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use std::path::Path;
 use std::sync::atomic::Ordering;
 use std::time::UNIX_EPOCH;
+use tracing::warn;
 
 pub(in crate::storage) const FILE_NAME: &str = "klamm.tiered";
 /// The tiered start of a log without the file.
@@ -27,7 +28,17 @@ pub(in crate::storage) const NOT_TIERED: Offset = Offset(i64::MAX);
 /// Reads the file. A damaged one counts as 0, which the leader corrects from the bucket.
 pub(in crate::storage) fn read_start(directory: &Path) -> Result<Offset, Error> {
     let contents = checkpoint::read_or_empty(&directory.join(FILE_NAME))?;
-    Ok(Offset(String::from_utf8_lossy(&contents).lines().next().and_then(|line| line.parse().ok()).unwrap_or(0)))
+    let start = intact(&contents).and_then(|text| text.lines().next()?.parse().ok());
+    if start.is_none() {
+        warn!(path = %directory.join(FILE_NAME).display(), "ignoring a damaged log start; the bucket has the right one");
+    }
+    Ok(Offset(start.unwrap_or(0)))
+}
+
+/// The lines of the file, unless it is damaged. Earlier versions wrote them without a checksum, whose line has the only space.
+fn intact(contents: &[u8]) -> Option<&str> {
+    let is_old = |text: &&str| text.ends_with('\n') && !text.contains(' ');
+    checkpoint::without_checksum(contents).or_else(|| str::from_utf8(contents).ok().filter(is_old))
 }
 
 pub(in crate::storage) fn write_start(
@@ -37,7 +48,11 @@ pub(in crate::storage) fn write_start(
     last: Option<BatchInfo>,
 ) -> Result<(), Error> {
     let header = last.map(|batch| BASE64_STANDARD.encode(batch.to_header())).unwrap_or_default();
-    checkpoint::replace(disk, &directory.join(FILE_NAME), format!("{start}\n{header}\n").as_bytes())
+    checkpoint::replace(
+        disk,
+        &directory.join(FILE_NAME),
+        checkpoint::with_checksum(format!("{start}\n{header}\n")).as_bytes(),
+    )
 }
 
 impl Log {
@@ -200,7 +215,8 @@ impl Log {
     /// The header of the last offloaded batch, or of one near it; `None` if that is unknown. Blocks on the disk.
     pub fn offloaded_batch(&self) -> Option<BatchInfo> {
         let text = self.has_offloaded().then(|| std::fs::read_to_string(self.directory().join(FILE_NAME)).ok())??;
-        let batch = BatchInfo::parse_header(&BASE64_STANDARD.decode(text.lines().nth(1)?).ok()?).ok()?;
+        let batch =
+            BatchInfo::parse_header(&BASE64_STANDARD.decode(intact(text.as_bytes())?.lines().nth(1)?).ok()?).ok()?;
         (batch.next_offset() > self.log_start()).then_some(batch)
     }
 

@@ -56,13 +56,6 @@ impl AbortedTransaction {
     }
 }
 
-/// Reads the valid entries in the index file of a segment.
-pub(in crate::storage) fn read_index(directory: &Path, segment: Offset) -> Result<Vec<AbortedTransaction>, Error> {
-    let path = segment::file_path(directory, segment, segment::TRANSACTION_INDEX);
-    let bytes = fs::read(&path).map_err(Error::io("read", &path))?;
-    Ok(parse_index(&bytes, segment).collect())
-}
-
 /// Parses the index of a segment. Invalid entries are skipped: a power cut leaves zeros and partial entries.
 pub(in crate::storage) fn parse_index(bytes: &[u8], segment: Offset) -> impl Iterator<Item = AbortedTransaction> {
     let is_valid = move |entry: &AbortedTransaction| entry.first < entry.last && segment <= entry.last;
@@ -172,6 +165,7 @@ impl AbortedTransactions {
         for (i, segment) in segments.iter().enumerate() {
             let end = segments.get(i + 1).map(|next| next.base_offset);
             write_index(disk, directory, (segment.base_offset, end), &entries)?;
+            segment.correct_aborted_checksum(directory)?;
         }
         self.has_unsaved.store(false, Ordering::Relaxed);
         Ok(())
@@ -192,7 +186,6 @@ mod tests {
 
     #[test]
     fn an_entry_has_kafkas_bytes_and_a_partial_entry_is_skipped() {
-        let directory = tempfile::tempdir().unwrap();
         let entry = AbortedTransaction {
             producer_id: ProducerId(7),
             first: Offset(10),
@@ -202,7 +195,6 @@ mod tests {
         let mut bytes = [entry.encode(), entry.encode()].concat();
         assert_eq!(bytes[..ENTRY_BYTES], [&[0, 0][..], &[7_i64, 10, 20, 12].map(i64::to_be_bytes).concat()].concat());
         bytes.extend([0; ENTRY_BYTES + 3]);
-        fs::write(directory.path().join("00000000000000000005.txnindex"), bytes).unwrap();
-        assert_eq!(read_index(directory.path(), Offset(5)).unwrap(), [entry, entry]);
+        assert_eq!(parse_index(&bytes, Offset(5)).collect::<Vec<_>>(), [entry, entry]);
     }
 }

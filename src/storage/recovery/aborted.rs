@@ -1,41 +1,79 @@
 //! Restores the aborted transactions of a log: from the index files below the recovery point, from the markers in the log above it. The
 //! index files are then completed.
+//!
+//! An index file that does not match its checksum is rebuilt from the markers of its segment.
 
 use super::directory::{Directory, Files};
+use super::state::{BatchPlace, LogPart};
 use crate::record::{BatchInfo, BatchView, EndMarker, TransactionEnd};
-use crate::storage::Error;
-use crate::storage::producer::aborted_transactions::{AbortedTransaction, read_index, write_index};
+use crate::storage::checksums::{IndexChecksums, Prefix};
+use crate::storage::producer::aborted_transactions::{AbortedTransaction, parse_index, write_index};
 use crate::storage::producer::producers::Producers;
-use crate::storage::segment::Segment;
+use crate::storage::segment::{self, Segment};
+use crate::storage::{Error, checkpoint};
 use crate::system::FileExt;
 use crate::types::{Offset, ProducerId};
-use std::fs::File;
-use std::path::Path;
+use std::ops::Range;
 use std::sync::Arc;
+use tracing::warn;
 
-/// Reads the transactions whose markers lie below `end` from the index files.
-pub(super) fn read_below(
-    directory: &Directory<'_>,
-    files: &Files,
-    end: Offset,
-) -> Result<Vec<AbortedTransaction>, Error> {
-    let mut aborted = Vec::new();
-    for base in &files.transaction_indexes {
-        aborted.extend(read_index(directory.path, *base)?);
+/// The aborted transactions of a log.
+#[derive(Debug, Default)]
+pub(super) struct Aborted {
+    /// In the order of their markers.
+    pub(super) entries: Vec<AbortedTransaction>,
+    /// The first segment whose index file is damaged.
+    pub(super) first_damaged: Option<usize>,
+}
+
+impl LogPart<'_> {
+    /// The transactions whose markers lie in this part.
+    pub(super) fn aborted(&self, files: &Files) -> Result<Aborted, Error> {
+        let mut aborted = Aborted::default();
+        for (place, segment) in self.segments.iter().enumerate() {
+            let base = segment.base_offset;
+            let path = || segment.path(self.directory.path, segment::TRANSACTION_INDEX);
+            let has_file = files.transaction_indexes.binary_search(&base).is_ok();
+            let contents = if has_file { checkpoint::read_or_empty(&path())? } else { Vec::new() };
+            let checksums = segment.checksums();
+            let next = self.segments.get(place + 1);
+            if checksums.aborted.matches(&contents) {
+                aborted.entries.extend(parse_index(&contents, base).filter(|entry| entry.last < self.end));
+                if next.is_some() {
+                    segment.set_checksums(IndexChecksums { aborted: Prefix::of(&contents), ..checksums });
+                }
+            } else {
+                warn!(path = %path().display(), "rebuilding a missing or damaged index of aborted transactions");
+                aborted.first_damaged.get_or_insert(place);
+                self.add_markers(&mut aborted.entries, base..next.map_or(self.end, |next| next.base_offset), files)?;
+            }
+        }
+        // After an interrupted compaction, a transaction may be in two files.
+        aborted.entries.sort_unstable_by_key(|entry| entry.last);
+        aborted.entries.dedup_by_key(|entry| entry.last);
+        Ok(aborted)
     }
-    aborted.retain(|entry| entry.last < end);
-    // After an interrupted compaction, a transaction may be in two files.
-    aborted.sort_unstable_by_key(|entry| entry.last);
-    aborted.dedup_by_key(|entry| entry.last);
-    Ok(aborted)
+
+    fn add_markers(
+        &self,
+        aborted: &mut Vec<AbortedTransaction>,
+        offsets: Range<Offset>,
+        files: &Files,
+    ) -> Result<(), Error> {
+        let mut producers = self.producers_at(offsets.start, &files.snapshots)?;
+        self.read_headers(offsets, |batch, place| {
+            add_if_aborted(aborted, &producers, place, batch)?;
+            producers.replay(batch);
+            Ok(())
+        })
+    }
 }
 
 /// Adds a transaction if `batch` is its abort marker. `producers` is the state before this batch.
 pub(super) fn add_if_aborted(
     aborted: &mut Vec<AbortedTransaction>,
     producers: &Producers,
-    (file, path): (&File, &Path),
-    position: u64,
+    BatchPlace { file, path, position }: BatchPlace<'_>,
     batch: &BatchInfo,
 ) -> Result<(), Error> {
     if !batch.attributes.is_control() {
@@ -70,7 +108,8 @@ pub(super) fn write(
     aborted: &[AbortedTransaction],
 ) -> Result<bool, Error> {
     let mut is_saved = true;
-    if aborted.is_empty() && files.transaction_indexes.is_empty() {
+    let has_checksum = |segment: &Arc<Segment>| segment.checksums().aborted != Prefix::default();
+    if aborted.is_empty() && files.transaction_indexes.is_empty() && !segments.iter().any(has_checksum) {
         return Ok(is_saved);
     }
     for (i, segment) in segments.iter().enumerate() {
@@ -78,7 +117,7 @@ pub(super) fn write(
         match write_index(directory.disk, directory.path, (segment.base_offset, end), aborted) {
             // Some of the markers may lie below the recovery point, where the next recovery would not look for them.
             Err(error) if error.is_disk_full() => is_saved = false,
-            other => other?,
+            other => other.and_then(|()| segment.correct_aborted_checksum(directory.path))?,
         }
     }
     Ok(is_saved)

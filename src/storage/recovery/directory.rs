@@ -1,9 +1,9 @@
 //! The directory of a partition during recovery, and the files in it.
 
 use crate::runtime::Disk;
+use crate::storage::checksums::Checksums;
 use crate::storage::cleaner::swap;
 use crate::storage::log::tiered;
-use crate::storage::segment::index_files::IndexFiles;
 use crate::storage::{Error, checkpoint, segment};
 use crate::types::Offset;
 use std::collections::BTreeSet;
@@ -14,6 +14,7 @@ pub(super) struct Directory<'a> {
     pub(super) disk: &'a Disk,
     pub(super) path: &'a Path,
     pub(super) interval_bytes: u32,
+    pub(super) checksums: &'a Checksums,
 }
 
 impl Directory<'_> {
@@ -26,11 +27,6 @@ impl Directory<'_> {
         let path: PathBuf = segment::file_path(self.path, base, segment::LOG);
         File::open(&path).map_err(Error::io("open", &path))
     }
-
-    pub(super) fn read_index_files(&self, base: Offset, size: u64) -> Result<IndexFiles, Error> {
-        let path = |ending| segment::file_path(self.path, base, ending);
-        IndexFiles::read(&path(segment::INDEX), &path(segment::TIME_INDEX), size)
-    }
 }
 
 /// The files that matter for recovery, by offset.
@@ -38,7 +34,7 @@ pub(super) struct Files {
     /// The base offsets of the segments, sorted.
     pub(super) bases: Vec<Offset>,
     pub(super) snapshots: BTreeSet<Offset>,
-    /// The base offsets of the segments with an index of aborted transactions.
+    /// The base offsets of the segments with an index of aborted transactions, sorted.
     pub(super) transaction_indexes: Vec<Offset>,
     pub(super) tiered_start: Offset,
 }
@@ -52,8 +48,9 @@ impl Files {
         let mut bases: Vec<Offset> = offsets(segment::LOG).collect();
         bases.sort_unstable();
         let snapshots = offsets(segment::SNAPSHOT).collect();
-        let transaction_indexes =
+        let mut transaction_indexes: Vec<Offset> =
             offsets(segment::TRANSACTION_INDEX).filter(|base| bases.binary_search(base).is_ok()).collect();
+        transaction_indexes.sort_unstable();
         for name in names {
             let is_leftover = [segment::DELETED, swap::CLEANED, ".tmp"].iter().any(|end| name.ends_with(end));
             let indexed = segment::INDEX_ENDINGS.iter().find_map(|ending| segment::parse_file_name(name, ending));

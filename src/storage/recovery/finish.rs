@@ -5,6 +5,7 @@
 
 use super::directory::Files;
 use super::{LogContents, Recovery, aborted, set_aside};
+use crate::storage::checksums::Checksums;
 use crate::storage::directory::last_stop::LastStop;
 use crate::storage::log::Recovered;
 use crate::storage::log::epochs::LeaderEpochs;
@@ -41,20 +42,25 @@ impl Recovery<'_> {
                 (self.checkpoints.recovery_point.unwrap_or(Offset::ZERO), recovery_place)
             }
         };
-        let has_unsaved =
-            self.last_stop != LastStop::Clean && !aborted::write(&self.directory, files, &segments[place..], &aborted)?;
+        // From this segment on, recovery writes the index files.
+        let first_written =
+            aborted.first_damaged.into_iter().chain((self.last_stop != LastStop::Clean).then_some(place)).min();
+        let written = &segments[first_written.unwrap_or(segments.len())..];
+        let has_unsaved = !aborted::write(&self.directory, files, written, &aborted.entries)?;
         let snapshots = self.remove_stray_snapshots(&files.snapshots, &segments, log_end, recovery_point)?;
 
         // The lengths of all segments are final now.
         let last = segments.pop().expect("there is at least one");
         let mut base_bytes = 0;
         for segment in &mut segments {
-            *segment = Arc::new(Segment::closed(segment.base_offset, base_bytes, segment.end()));
+            let placed = Segment::closed(segment.base_offset, base_bytes, segment.end());
+            placed.set_checksums(segment.checksums());
+            *segment = Arc::new(placed);
             base_bytes += segment.end();
         }
         let index_files = match index_files {
             Some(read) => read,
-            None => self.directory.read_index_files(last.base_offset, u64::MAX)?,
+            None => last.index_files(self.directory.path, u64::MAX)?,
         };
         let path = |ending| last.path(self.directory.path, ending);
         let paths = (&*path(segment::INDEX), &*path(segment::TIME_INDEX));
@@ -66,13 +72,13 @@ impl Recovery<'_> {
             // This segment may have been closed at the recovery point. Then its length is not on disk.
             closed.record_trim();
         }
-        segments.push(Arc::new(Segment::active(
-            last.base_offset,
-            base_bytes,
-            active.end,
-            active.index,
-            &active.progress,
-        )));
+        let placed = Segment::active(last.base_offset, base_bytes, active.end, active.index, &active.progress);
+        placed.set_checksums(last.checksums());
+        segments.push(Arc::new(placed));
+        if self.last_stop != LastStop::Clean || index_files.is_damaged {
+            segments[place..].iter().try_for_each(|segment| segment.correct_checksums(self.directory.path))?;
+        }
+        let saved_checksums = self.replace_wrong_checksums(&segments, &epochs, recovery_point)?;
         Ok(Recovered {
             tiered_start: files.tiered_start,
             requested_start,
@@ -89,8 +95,31 @@ impl Recovery<'_> {
             epochs,
             saved_index,
             snapshots,
-            aborted: AbortedTransactions::new(aborted, has_unsaved),
+            aborted: AbortedTransactions::new(aborted.entries, has_unsaved),
+            saved_checksums,
         })
+    }
+
+    /// Writes `klamm.checksums` if recovery has changed files that it covers, so that the next start does not take them for damaged.
+    /// Returns the fingerprint of the file.
+    fn replace_wrong_checksums(
+        &self,
+        segments: &[Arc<Segment>],
+        epochs: &LeaderEpochs,
+        end: Offset,
+    ) -> Result<u32, Error> {
+        let found = self.directory.checksums;
+        let is_changed = |segment: &Arc<Segment>| {
+            found.segments.get(&segment.base_offset).is_some_and(|checksums| *checksums != segment.checksums())
+        };
+        if !segments.iter().any(is_changed) {
+            return Ok(found.fingerprint());
+        }
+        let checksums = Checksums::for_log(segments, epochs.entries(), end);
+        match checksums.write(self.directory.disk, self.directory.path) {
+            Err(error) if error.is_disk_full() => Ok(found.fingerprint()),
+            other => other.map(|()| checksums.fingerprint()),
+        }
     }
 
     /// Refuses a log whose oldest files were removed by hand. Its later start would pass for retention, and the other replicas and a backup
@@ -143,6 +172,7 @@ impl Recovery<'_> {
             saved_index: SavedIndex { base_offset: log_start, offsets: 0, times: 0 },
             snapshots: Vec::new(),
             aborted: AbortedTransactions::new(Vec::new(), false),
+            saved_checksums: self.directory.checksums.fingerprint(),
         })
     }
 

@@ -1,20 +1,22 @@
-//! Restores the producers and the leader epochs at a position of the log, usually from their files.
+//! Restores the producers at a position of the log, usually from their files.
 //!
 //! Batch headers are read only where a file is missing or damaged, and for the last bytes before the position: a snapshot has only the last
 //! batch of each producer.
 
 use super::directory::Directory;
 use crate::record::BatchInfo;
-use crate::storage::log::epochs::{self, LeaderEpochs};
+use crate::storage::Error;
 use crate::storage::log::segment_list::index_of;
 use crate::storage::producer::producers::Producers;
 use crate::storage::producer::snapshot;
 use crate::storage::segment::headers::Headers;
 use crate::storage::segment::index::Index;
 use crate::storage::segment::{self, Segment};
-use crate::storage::{Error, checkpoint};
 use crate::types::Offset;
 use std::collections::BTreeSet;
+use std::fs::File;
+use std::ops::Range;
+use std::path::Path;
 use std::sync::Arc;
 use tracing::warn;
 
@@ -34,13 +36,30 @@ pub(super) struct LogPart<'a> {
     pub(super) end: Offset,
 }
 
+/// Where a batch is stored.
+#[derive(Clone, Copy)]
+pub(super) struct BatchPlace<'a> {
+    pub(super) file: &'a File,
+    pub(super) path: &'a Path,
+    pub(super) position: u64,
+}
+
 impl LogPart<'_> {
-    /// Restores the producers from the newest snapshot and the batches after it. Snapshots below the first segment are ignored: the markers
-    /// that ended their transactions may be deleted.
+    /// Restores the producers, with the batches that they may send again.
     pub(super) fn producers(&self, snapshots: &BTreeSet<Offset>) -> Result<Producers, Error> {
+        let mut producers = self.producers_at(self.end, snapshots)?;
+        if !producers.entries.is_empty() {
+            producers.add_earlier_batches(&self.latest_producers());
+        }
+        Ok(producers)
+    }
+
+    /// The producers below `end`, from the newest snapshot and the batches after it. Snapshots below the first segment are ignored: the
+    /// markers that ended their transactions may be deleted.
+    pub(super) fn producers_at(&self, end: Offset, snapshots: &BTreeSet<Offset>) -> Result<Producers, Error> {
         let mut from = self.segments[0].base_offset;
         let mut producers = Producers::default();
-        for snapshot in snapshots.range(from..=self.end).rev() {
+        for snapshot in snapshots.range(from..=end).rev() {
             let path = segment::file_path(self.directory.path, *snapshot, segment::SNAPSHOT);
             match snapshot::read(&path) {
                 Ok(found) => {
@@ -50,36 +69,11 @@ impl LogPart<'_> {
                 Err(error) => warn!(path = %path.display(), %error, "ignoring a damaged producer snapshot"),
             }
         }
-        self.read_headers(from, |batch| producers.replay(batch))?;
-        if !producers.entries.is_empty() {
-            producers.add_earlier_batches(&self.latest_producers());
-        }
-        Ok(producers)
-    }
-
-    /// Restores the leader epochs. If the file is damaged, or missing although there are batches, it is rebuilt from the batches. Those
-    /// after this part are checked anyway.
-    pub(super) fn epochs(&self) -> Result<LeaderEpochs, Error> {
-        let (disk, path) = (self.directory.disk, self.directory.path.join(epochs::FILE_NAME));
-        let is_empty = self.segments.iter().all(|s| s.end() == 0);
-        let mut epochs = match LeaderEpochs::open(disk, path.clone()) {
-            Ok(epochs) if epochs.latest().is_some() || is_empty => return Ok(epochs),
-            Ok(epochs) => epochs,
-            Err(Error::Corrupt { path, what }) => {
-                warn!(path = %path.display(), error = what, "rebuilding damaged leader epochs from the log");
-                checkpoint::remove(disk, &path)?;
-                LeaderEpochs::open(disk, path)?
-            }
-            Err(other) => return Err(other),
-        };
-        let mut is_found = false;
-        self.read_headers(self.segments[0].base_offset, |batch| {
-            is_found |= epochs.assign_in_memory(batch.leader_epoch, batch.base_offset)
+        self.read_headers(from..end, |batch, _| {
+            producers.replay(batch);
+            Ok(())
         })?;
-        if is_found {
-            epochs.save()?;
-        }
-        Ok(epochs)
+        Ok(producers)
     }
 
     /// The segments, each with the end of its part.
@@ -89,18 +83,23 @@ impl LogPart<'_> {
         self.segments.iter().enumerate().map(move |(place, segment)| (&**segment, end(place, segment)))
     }
 
-    /// Calls `on_batch` for the headers of all batches from an offset on.
-    fn read_headers(&self, from: Offset, mut on_batch: impl FnMut(&BatchInfo)) -> Result<(), Error> {
-        if from >= self.end {
+    /// Calls `on_batch` for the headers of the batches that begin at these offsets.
+    pub(super) fn read_headers(
+        &self,
+        offsets: Range<Offset>,
+        mut on_batch: impl FnMut(&BatchInfo, BatchPlace<'_>) -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        if offsets.is_empty() {
             return Ok(());
         }
-        for (segment, end) in self.pieces().skip(index_of(self.segments, from)) {
+        let pieces = self.pieces().skip(index_of(self.segments, offsets.start));
+        for (segment, end) in pieces.take_while(|(segment, _)| segment.base_offset < offsets.end) {
             let file = self.directory.open_log_file(segment.base_offset)?;
             let path = segment.path(self.directory.path, segment::LOG);
             let mut headers = Headers::new(&file, None, 0, end);
-            while let Some((_, batch)) = headers.next().map_err(|fault| fault.at(&path))? {
-                if batch.base_offset >= from {
-                    on_batch(&batch);
+            while let Some((position, batch)) = headers.next().map_err(|fault| fault.at(&path))? {
+                if offsets.contains(&batch.base_offset) {
+                    on_batch(&batch, BatchPlace { file: &file, path: &path, position })?;
                 }
             }
         }

@@ -3,6 +3,7 @@
 //! Invariant: files are not trusted. Reading stops at the first invalid entry, and the caller completes the index from the log.
 
 use crate::runtime::Disk;
+use crate::storage::checksums::IndexChecksums;
 use crate::storage::segment::index::{
     Index, OFFSET_ENTRY_BYTES, OffsetEntry, TIME_ENTRY_BYTES, TimeEntry, offset_entry, time_entry,
 };
@@ -45,12 +46,6 @@ impl Index {
             other => other,
         }
     }
-
-    /// Reads both files of a segment of `size` bytes. Stops at the first entry that does not rise or lies beyond the segment. A missing
-    /// file has no entries. The caller adds the missing entries from the log.
-    pub(in crate::storage) fn read(offsets: &Path, times: &Path, size: u64) -> Result<Index, Error> {
-        IndexFiles::read(offsets, times, size).map(|files| files.usable())
-    }
 }
 
 /// The contents of a segment's index files.
@@ -60,6 +55,8 @@ pub(in crate::storage) struct IndexFiles {
     pub(in crate::storage) index: Index,
     offset_bytes: u64,
     time_bytes: u64,
+    /// A file does not match its checksum.
+    pub(in crate::storage) is_damaged: bool,
 }
 
 impl IndexFiles {
@@ -73,10 +70,20 @@ impl IndexFiles {
         }
     }
 
-    /// As [`Index::read`], but keeps the valid entries of a damaged time index.
-    pub(in crate::storage) fn read(offsets: &Path, times: &Path, size: u64) -> Result<IndexFiles, Error> {
+    /// Reads both files of a segment of `size` bytes. Stops at the first entry that does not rise or lies beyond the segment. If a file
+    /// does not match its checksum, there are no entries. The caller adds the missing entries from the log.
+    pub(in crate::storage) fn read(
+        offsets: &Path,
+        times: &Path,
+        size: u64,
+        checksums: IndexChecksums,
+    ) -> Result<IndexFiles, Error> {
         let mut index = Index::default();
         let (offsets, times) = (checkpoint::read_or_empty(offsets)?, checkpoint::read_or_empty(times)?);
+        let (offset_bytes, time_bytes) = (offsets.len() as u64, times.len() as u64);
+        if !checksums.offsets.matches(&offsets) || !checksums.times.matches(&times) {
+            return Ok(IndexFiles { index, offset_bytes, time_bytes, is_damaged: true });
+        }
         for entry in offsets.chunks_exact(OFFSET_ENTRY_BYTES as usize) {
             let entry = offset_entry(entry);
             let rises = (index.offsets.last())
@@ -95,7 +102,7 @@ impl IndexFiles {
             }
             index.times.push(entry);
         }
-        Ok(IndexFiles { index, offset_bytes: offsets.len() as u64, time_bytes: times.len() as u64 })
+        Ok(IndexFiles { index, offset_bytes, time_bytes, is_damaged: false })
     }
 }
 
@@ -209,6 +216,10 @@ mod tests {
     use proptest::prelude::*;
     use std::fs;
 
+    fn read(offsets: &Path, times: &Path, size: u64) -> Index {
+        IndexFiles::read(offsets, times, size, IndexChecksums::default()).unwrap().usable()
+    }
+
     /// An index whose offsets, positions and timestamps rise by the given steps.
     fn index(steps: &[(u32, u32, i64)]) -> Index {
         let mut index = Index::default();
@@ -237,7 +248,7 @@ mod tests {
             let directory = tempfile::tempdir().unwrap();
             let (offsets, times) = (directory.path().join("i"), directory.path().join("t"));
             index.write(&Disk::system(), &offsets, &times).unwrap();
-            prop_assert_eq!(&Index::read(&offsets, &times, u64::MAX).unwrap(), &index);
+            prop_assert_eq!(&read(&offsets, &times, u64::MAX), &index);
             let (file, reader) = (IndexFile::open(&offsets).unwrap(), FileReader::default());
             for probe in probes {
                 let by_offset = index.offsets.iter().rev().find(|e| e.relative <= probe / 20);
@@ -269,10 +280,10 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let (offsets, times) = (directory.path().join("i"), directory.path().join("t"));
         index(&[(1, 10, 1), (1, 10, 1), (1, 10, 1)]).write(&Disk::system(), &offsets, &times).unwrap();
-        let read = Index::read(&offsets, &times, 30).unwrap();
-        assert_eq!((read.offsets.len(), read.times.len()), (2, 3));
+        let found = read(&offsets, &times, 30);
+        assert_eq!((found.offsets.len(), found.times.len()), (2, 3));
         fs::write(&offsets, [0, 0, 0, 2, 0, 0, 0, 2, 0, 0, 0, 2, 0, 0, 0, 9, 0]).unwrap();
-        assert_eq!(Index::read(&offsets, &times, 30).unwrap().offsets.len(), 1);
+        assert_eq!(read(&offsets, &times, 30).offsets.len(), 1);
     }
 
     #[test]

@@ -23,6 +23,7 @@ pub(super) mod writer;
 use crate::record::BatchInfo;
 use crate::runtime::{DiskRwLock, FileReader, ReadMode, not_in_memory};
 use crate::storage::Error;
+use crate::storage::checksums::IndexChecksums;
 use crate::storage::segment::file_cache::OpenSegment;
 use crate::storage::segment::index::{Index, IndexProgress};
 use crate::storage::segment::map::Map;
@@ -90,6 +91,8 @@ pub(super) struct Segment {
     kept_file: ArcSwapOption<File>,
     map: ArcSwapOption<Map>,
     index: DiskRwLock<Option<Index>>,
+    /// What the index files are known to begin with.
+    checksums: Mutex<IndexChecksums>,
     largest_timestamp: AtomicI64,
     largest_timestamp_offset: AtomicI64,
     /// The batch after the last returned slice, and its position. A consumer usually continues there.
@@ -111,6 +114,7 @@ impl Segment {
             kept_file: ArcSwapOption::empty(),
             map: ArcSwapOption::empty(),
             index: DiskRwLock::new(None),
+            checksums: Mutex::default(),
             largest_timestamp: AtomicI64::new(UNKNOWN),
             largest_timestamp_offset: AtomicI64::new(base_offset.0),
             next_batch: Mutex::new(None),

@@ -1,19 +1,51 @@
 //! The index of a segment: read from its files, and completed or rebuilt from the log.
 
 use crate::runtime::Disk;
-use crate::storage::Error;
+use crate::storage::checksums::{IndexChecksums, Prefix};
 use crate::storage::segment::closed_index::{ClosedIndex, IndexFile};
 use crate::storage::segment::headers::Headers;
 use crate::storage::segment::index::{self, Index, IndexProgress};
-use crate::storage::segment::{INDEX, LOG, Segment, TIME_INDEX};
+use crate::storage::segment::index_files::IndexFiles;
+use crate::storage::segment::{INDEX, LOG, Segment, TIME_INDEX, TRANSACTION_INDEX};
+use crate::storage::{Error, checkpoint};
 use std::fs::File;
 use std::path::Path;
 use tracing::warn;
 
 impl Segment {
-    /// Reads the index files of the segment.
+    pub(in crate::storage) fn checksums(&self) -> IndexChecksums {
+        *self.checksums.lock()
+    }
+
+    pub(in crate::storage) fn set_checksums(&self, checksums: IndexChecksums) {
+        *self.checksums.lock() = checksums;
+    }
+
+    /// Extends the checksums to the present ends of the index files.
+    pub(in crate::storage) fn extend_checksums(&self, directory: &Path) -> Result<(), Error> {
+        self.checksums().extended(directory, self.base_offset).map(|extended| self.set_checksums(extended))
+    }
+
+    /// Renews the checksums of `.index` and `.timeindex`, after these files were rewritten or cut.
+    pub(in crate::storage) fn correct_checksums(&self, directory: &Path) -> Result<(), Error> {
+        self.checksums().corrected(directory, self.base_offset).map(|corrected| self.set_checksums(corrected))
+    }
+
+    /// Renews only the checksum of `.txnindex`, after that file was written from memory.
+    pub(in crate::storage) fn correct_aborted_checksum(&self, directory: &Path) -> Result<(), Error> {
+        let contents = checkpoint::read_or_empty(&self.path(directory, TRANSACTION_INDEX))?;
+        self.checksums.lock().aborted = Prefix::of(&contents);
+        Ok(())
+    }
+
+    /// Reads the index files of the segment. Damaged ones have no entries.
     pub(in crate::storage) fn read_index_files(&self, directory: &Path) -> Result<Index, Error> {
-        Index::read(&self.path(directory, INDEX), &self.path(directory, TIME_INDEX), self.end())
+        self.index_files(directory, self.end()).map(|files| files.usable())
+    }
+
+    /// The same with the state of the files, for a segment of `size` bytes.
+    pub(in crate::storage) fn index_files(&self, directory: &Path, size: u64) -> Result<IndexFiles, Error> {
+        IndexFiles::read(&self.path(directory, INDEX), &self.path(directory, TIME_INDEX), size, self.checksums())
     }
 
     /// Adds the missing entries after the last one, from the batch headers in the log.
@@ -62,6 +94,11 @@ impl Segment {
                 Err(error) if error.is_disk_full() => return Ok(ClosedIndex::InMemory(index)),
                 other => other?,
             }
+            self.correct_checksums(directory)?;
+        }
+        if self.checksums().times == Prefix::default() {
+            // An earlier version has written the segment.
+            self.extend_checksums(directory)?;
         }
         Ok(ClosedIndex::OnDisk(IndexFile::open(&offsets)?))
     }

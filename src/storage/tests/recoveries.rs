@@ -211,6 +211,7 @@ fn leftovers_of_deleted_segments_and_snapshots_without_a_segment_are_removed() {
             "00000000000000000000.log",
             "00000000000000000000.timeindex",
             "00000000000000000005.snapshot",
+            "klamm.checksums",
             "partition.metadata"
         ]
     );

@@ -1,0 +1,59 @@
+//! Restores the leader epochs below a position of the log: from their file if it agrees with the copy in
+//! [`klamm.checksums`](crate::storage::checksums), and otherwise from the batches.
+
+use super::state::LogPart;
+use crate::storage::log::epochs::{self, EpochStart, LeaderEpochs};
+use crate::storage::{Error, checkpoint};
+use crate::types::Offset;
+use std::path::Path;
+use tracing::warn;
+
+impl LogPart<'_> {
+    /// The epochs of a log that starts at `log_start`, which is below the first segment if a bucket has the oldest records.
+    pub(super) fn epochs(&self, log_start: Offset) -> Result<LeaderEpochs, Error> {
+        let (disk, path) = (self.directory.disk, self.directory.path.join(epochs::FILE_NAME));
+        let checksums = self.directory.checksums;
+        let damage = match LeaderEpochs::open(disk, path.clone()) {
+            Ok(epochs) if !agree(epochs.entries(), &checksums.epochs, log_start..checksums.end.min(self.end)) => {
+                Some("it differs from its copy".to_owned())
+            }
+            Ok(epochs) if epochs.latest().is_some() => return Ok(epochs),
+            Ok(_) => None,
+            Err(Error::Corrupt { what, .. }) => Some(what),
+            Err(error @ Error::NewerFormat { .. }) if !checksums.epochs.is_empty() => Some(error.to_string()),
+            Err(other) => return Err(other),
+        };
+        if let Some(error) = damage {
+            warn!(path = %path.display(), error, "rebuilding damaged leader epochs from the log");
+            checkpoint::remove(disk, &path)?;
+        }
+        let mut epochs = LeaderEpochs::open(disk, path)?;
+        let local_start = self.segments[0].base_offset;
+        for offloaded in checksums.epochs.iter().filter(|entry| log_start < local_start && entry.start < local_start) {
+            epochs.assign_in_memory(offloaded.epoch, offloaded.start);
+        }
+        self.read_headers(local_start..self.end, |batch, _| {
+            epochs.assign_in_memory(batch.leader_epoch, batch.base_offset);
+            Ok(())
+        })?;
+        epochs.save_additions()?;
+        Ok(epochs)
+    }
+}
+
+/// The start of the oldest epoch in a partition's directory. It follows the log start, and so can replace a lost checkpoint.
+pub(super) fn oldest_start(directory: &Path) -> Result<Option<Offset>, Error> {
+    match epochs::read_entries(&directory.join(epochs::FILE_NAME)) {
+        Err(Error::Corrupt { .. }) => Ok(None),
+        entries => Ok(entries?.first().map(|entry| entry.start)),
+    }
+}
+
+/// Whether both lists give each of these offsets the same epoch.
+fn agree(found: &[EpochStart], copy: &[EpochStart], offsets: std::ops::Range<Offset>) -> bool {
+    let epoch_at = |entries: &[EpochStart], offset: Offset| {
+        entries[..entries.partition_point(|entry| entry.start <= offset)].last().map(|entry| entry.epoch)
+    };
+    let starts = found.iter().chain(copy).map(|entry| entry.start).chain([offsets.start]);
+    starts.filter(|start| offsets.contains(start)).all(|start| epoch_at(found, start) == epoch_at(copy, start))
+}
