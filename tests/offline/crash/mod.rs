@@ -10,6 +10,7 @@ mod bank;
 mod consumers;
 mod damage;
 mod epochs;
+mod flips;
 mod groups;
 mod kills;
 mod many_partitions;

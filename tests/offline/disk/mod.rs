@@ -14,6 +14,7 @@ mod commits;
 mod failed_syncs;
 mod failpoints;
 mod failures;
+mod flips;
 mod image;
 mod many_logs;
 mod portable;

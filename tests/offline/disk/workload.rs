@@ -206,6 +206,13 @@ impl Workload {
         self.histories
     }
 
+    /// The same, but ends with a checkpoint, as a broker does before it acknowledges a deletion of records.
+    pub fn take_steps_and_checkpoint(mut self, steps: usize) -> Vec<PartitionHistory> {
+        (0..steps).for_each(|_| self.step());
+        self.checkpoint();
+        self.histories
+    }
+
     /// Returns the result of an operation, or `None` after a tolerated error. If the error took the log offline, the workload stops using
     /// it.
     fn tolerate<T, E: Display>(&mut self, place: Option<usize>, result: Result<T, E>) -> Option<T> {

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use crate::support::batch::Batch;
 use crate::support::broker::Broker;
+use crate::support::random::Random;
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, produce_at};
 
@@ -59,4 +60,37 @@ pub fn before_power_failure() -> (Broker, Topic, PathBuf, u64) {
     let kept_bytes = logical_bytes(&log);
     produce_at(&mut client, &topic, 0, Batch::of(&["lost", "lost"]).build(), 1);
     (broker, topic, log, kept_bytes)
+}
+
+/// What can happen to one file.
+#[derive(Clone, Copy, Debug)]
+pub enum FileDamage {
+    FlippedBit(usize),
+    CutTo(usize),
+    Removal,
+}
+
+impl FileDamage {
+    /// A removal, and `count` random flips and cuts for a file of this length.
+    pub fn each_kind(length: usize, count: usize, random: &mut Random) -> Vec<FileDamage> {
+        let mut damages = vec![FileDamage::Removal];
+        for _ in (0..count).filter(|_| length > 0) {
+            damages.push(FileDamage::FlippedBit(random.below(8 * length)));
+            damages.push(FileDamage::CutTo(random.below(length)));
+        }
+        damages
+    }
+
+    pub fn apply(self, path: &Path) {
+        let mut bytes = std::fs::read(path).expect("the file can be read");
+        match self {
+            // The file may have become shorter in a copy.
+            FileDamage::FlippedBit(bit) => {
+                bytes.iter_mut().skip(bit / 8).take(1).for_each(|byte| *byte ^= 1 << (bit % 8))
+            }
+            FileDamage::CutTo(length) => bytes.truncate(length),
+            FileDamage::Removal => return std::fs::remove_file(path).expect("the file can be removed"),
+        }
+        std::fs::write(path, bytes).expect("the file can be written");
+    }
 }
