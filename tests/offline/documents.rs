@@ -54,6 +54,8 @@ const NOT_SETTINGS: &[&str] = &[
     "cluster.json",
     "manifest.json",
     "klamm.check",
+    "klamm.checksums",
+    "klamm.synced",
     "klamm.format.version",
     "klamm.ignores.case.version",
     "klamm.link.probes.version",
