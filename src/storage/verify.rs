@@ -20,7 +20,7 @@ mod transactions;
 
 pub use findings::{Finding, Severity, VerifierEvent, VerifierSummary};
 
-use crate::storage::directory::boot::{self, BootRecord};
+use crate::storage::directory::boot::{self, BootRecord, Origin};
 use crate::storage::directory::last_stop::LastStop;
 use crate::storage::directory::properties::{self, FormattedBy, MetaProperties};
 use crate::storage::directory::{checkpoint_files, clean_shutdown, lock, partition_directory};
@@ -38,6 +38,8 @@ pub struct Verifier {
     path: PathBuf,
     _lock: Option<lock::DirectoryLock>,
     last_stop: LastStop,
+    /// The directory is a backup or another copy, so no power failure explains its damage.
+    is_copy: bool,
     /// The partitions that the last process could not open, and how the last process that wrote to them ended.
     failed: BTreeMap<TopicPartition, LastStop>,
     offsets: Offsets,
@@ -109,11 +111,13 @@ impl Verifier {
             Some(written) if written.is_from_boot(system::boot_id().as_deref()) => LastStop::Killed,
             Some(_) | None => LastStop::Lost,
         };
+        let is_copy = boot.as_ref().is_some_and(|written| matches!(written.origin, Origin::Copied | Origin::Backup(_)));
         let failed = boot.map(|written| written.failed).unwrap_or_default();
         Ok(Verifier {
             path: path.to_owned(),
             _lock: lock,
             last_stop,
+            is_copy,
             failed,
             offsets,
             unreadable,
@@ -176,6 +180,9 @@ impl Verifier {
             cleaned_below: cleaned,
         };
         let mut reporter = Reporter::new(&self.path, on_event);
+        if last_stop == LastStop::Lost && !self.is_copy {
+            reporter.unsynced_from = Some(recovery_point.unwrap_or(Offset::ZERO));
+        }
         if epochs_mark::exists(directory) {
             reporter.report(Finding::problem(
                 directory,

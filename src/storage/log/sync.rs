@@ -220,7 +220,7 @@ impl Log {
         for path in [path(segment::INDEX), path(segment::TIME_INDEX), snapshot_path] {
             checkpoint::sync_file(&self.shared.disk, &path)?;
         }
-        self.sync_transaction_index(state.active.base_offset)
+        self.sync_if_present(state.active.base_offset, segment::TRANSACTION_INDEX)
     }
 
     fn sync_to(&self, position: Position, began: TimestampMs) -> Result<(), Error> {
@@ -266,10 +266,10 @@ impl Log {
         segment.base_offset >= self.first_base_offset() && !segment.is_replaced()
     }
 
-    /// Syncs the length and the indexes of the segments that were closed above the recovery point, because recovery neither trims
+    /// Syncs the length, the indexes and the final snapshots of the segments that were closed above the recovery point, because recovery neither trims
     /// nor indexes segments below it. This is necessary even if all records are synced.
     fn sync_closed_segments(&self) -> Result<(), Error> {
-        let (directory, segments) = (self.directory(), self.segments.load_full());
+        let segments = self.segments.load_full();
         // Include the previous segment: it may have been closed exactly at the recovery point.
         let first = index_of(&segments, self.recovery_point()).saturating_sub(1);
         for segment in &segments[first..segments.len() - 1] {
@@ -277,30 +277,26 @@ impl Log {
                 self.sync_segment(segment)?;
                 segment.record_last_sync();
             }
-            self.sync_transaction_index(segment.base_offset)?;
-            for ending in [segment::INDEX, segment::TIME_INDEX] {
-                match checkpoint::sync_file(&self.shared.disk, &segment.path(&directory, ending)) {
-                    // Retention has deleted the segment.
-                    Err(Error::Io { source, .. }) if source.kind() == io::ErrorKind::NotFound => {}
-                    other => other?,
-                }
-            }
+            // Retention may have deleted the segment.
+            segment::INDEX_ENDINGS.iter().try_for_each(|ending| self.sync_if_present(segment.base_offset, ending))?;
         }
-        Ok(())
+        let mut begun = segments[first + 1..].iter().filter(|segment| segment.base_offset >= self.recovery_point());
+        begun.try_for_each(|segment| self.sync_if_present(segment.base_offset, segment::SNAPSHOT))
     }
 
-    fn sync_active_index(&self) -> Result<(), Error> {
+    fn sync_final_state(&self) -> Result<(), Error> {
         let (directory, segments) = (self.directory(), self.segments.load());
         let active = segments.last().expect("a log has an active segment");
-        self.sync_transaction_index(active.base_offset)?;
+        self.sync_if_present(active.base_offset, segment::TRANSACTION_INDEX)?;
+        self.sync_if_present(self.positions().log_end.offset, segment::SNAPSHOT)?;
         checkpoint::sync_file(&self.shared.disk, &active.path(&directory, segment::INDEX))?;
         checkpoint::sync_file(&self.shared.disk, &active.path(&directory, segment::TIME_INDEX))
     }
 
-    /// Syncs the index of aborted transactions, which most segments do not have. It is needed below the log start, too: a power cut
-    /// may bring those records back.
-    fn sync_transaction_index(&self, segment: Offset) -> Result<(), Error> {
-        let path = segment::file_path(&self.directory(), segment, segment::TRANSACTION_INDEX);
+    /// Syncs a file that a segment need not have. Its aborted transactions are needed below the log start, too: a power cut may bring
+    /// those records back.
+    fn sync_if_present(&self, offset: Offset, ending: &str) -> Result<(), Error> {
+        let path = segment::file_path(&self.directory(), offset, ending);
         match checkpoint::sync_file(&self.shared.disk, &path) {
             Err(error) if error.is_not_found() => Ok(()),
             other => other,
@@ -414,7 +410,7 @@ impl Log {
         let synced = self
             .sync_segments()
             .and_then(|()| self.sync_closed_segments())
-            .and_then(|()| self.sync_active_index())
+            .and_then(|()| self.sync_final_state())
             .and_then(|()| self.sync_names())
             .and_then(|()| self.epochs.write().sync());
         synced.inspect_err(|error| self.take_offline(error))?;

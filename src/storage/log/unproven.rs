@@ -33,12 +33,12 @@ impl Log {
         }
     }
 
-    /// Writes the index files above the recovery point again. They are synced before it moves.
+    /// Writes the index files and snapshots above the recovery point again. They are synced before it moves.
     pub(super) fn rewrite_index_files(&self) -> Result<(), Error> {
         let (directory, segments) = (self.directory(), self.segments.load_full());
         let first = index_of(&segments, self.recovery_point().plus(-1));
         for segment in &segments[first..] {
-            for ending in segment::INDEX_ENDINGS {
+            for ending in segment::INDEX_ENDINGS.into_iter().chain([segment::SNAPSHOT]) {
                 checkpoint::rewrite_file(&self.shared.disk, &segment.path(&directory, ending))?;
             }
         }

@@ -13,6 +13,7 @@ use crate::storage::log::positions::Positions;
 use crate::storage::log::tiered::NOT_TIERED;
 use crate::storage::producer::aborted_transactions::AbortedTransactions;
 use crate::storage::producer::producers::Producers;
+use crate::storage::producer::snapshot;
 use crate::storage::segment::index::{Index, IndexProgress};
 use crate::storage::segment::index_files::SavedIndex;
 use crate::storage::segment::{self, Segment};
@@ -188,16 +189,20 @@ impl Recovery<'_> {
         let newest = snapshots.range(..=recovery_point).next_back();
         let mut kept = Vec::new();
         for snapshot in snapshots {
-            if segments.binary_search_by_key(snapshot, |s| s.base_offset).is_ok() && *snapshot <= log_end {
+            let path = segment::file_path(self.directory.path, *snapshot, segment::SNAPSHOT);
+            // Below a later recovery point, what the crash has left of it would look like damage.
+            let is_unsynced = self.last_stop != LastStop::Clean && *snapshot >= recovery_point;
+            let is_torn = || {
+                is_unsynced && matches!(snapshot::read(&path), Err(Error::Corrupt { .. } | Error::NewerFormat { .. }))
+            };
+            if segments.binary_search_by_key(snapshot, |s| s.base_offset).is_ok() && *snapshot <= log_end && !is_torn()
+            {
                 continue;
             }
-            if Some(snapshot) == newest {
+            if Some(snapshot) == newest && !is_torn() {
                 kept.push(*snapshot);
             } else {
-                checkpoint::remove(
-                    self.directory.disk,
-                    &segment::file_path(self.directory.path, *snapshot, segment::SNAPSHOT),
-                )?;
+                checkpoint::remove(self.directory.disk, &path)?;
             }
         }
         Ok(kept)

@@ -129,6 +129,8 @@ pub(super) fn reason(error: &Error) -> String {
 pub(super) struct Reporter<'a> {
     root: &'a Path,
     on_event: &'a mut dyn FnMut(VerifierEvent<'_>),
+    /// From this offset on, a power failure explains every finding.
+    pub(super) unsynced_from: Option<Offset>,
     problems: u64,
     /// The number of findings by file.
     found: BTreeMap<PathBuf, u64>,
@@ -136,12 +138,15 @@ pub(super) struct Reporter<'a> {
 
 impl<'a> Reporter<'a> {
     pub(super) fn new(root: &'a Path, on_event: &'a mut dyn FnMut(VerifierEvent<'_>)) -> Reporter<'a> {
-        Reporter { root, on_event, problems: 0, found: BTreeMap::new() }
+        Reporter { root, on_event, unsynced_from: None, problems: 0, found: BTreeMap::new() }
     }
 
     pub(super) fn report(&mut self, mut finding: Finding) {
         if let Ok(inside) = finding.path.strip_prefix(self.root) {
             finding.path = inside.to_owned();
+        }
+        if self.unsynced_from.is_some_and(|unsynced| finding.offset >= Some(unsynced)) {
+            finding.severity = Severity::Note;
         }
         match finding.severity {
             Severity::Problem => self.problems += 1,

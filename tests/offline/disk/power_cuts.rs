@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use klamm::internal::record::{BatchInfo, BatchView, EndMarker, TransactionEnd};
 use klamm::internal::runtime::{Clock, Disk};
-use klamm::internal::storage::{Bound, Log, Minimum, Outcome, Slice};
+use klamm::internal::storage::{Bound, Log, Minimum, Outcome, Slice, Verifier};
 use klamm::internal::types::{LeaderEpoch, Offset, ProducerId, TimestampMs};
 use tempfile::TempDir;
 
@@ -101,8 +101,10 @@ impl CrashCheck<'_> {
         let image = tempfile::tempdir_in(memory_directory()).expect("a temporary directory can be made");
         image::make(&events[..self.at], events.get(self.at), self.crash, random, image.path());
         let image = Image(Some(image));
+        verify(image.path());
         if !random.one_in(4) {
-            return self.check_image(image.path(), Disk::system());
+            self.check_image(image.path(), Disk::system());
+            return verify(image.path());
         }
         // Crash during the recovery, too.
         let recorder = Recorder::new(image.path());
@@ -114,6 +116,7 @@ impl CrashCheck<'_> {
         image::make(&events[..at], events.get(at), self.crash, random, second.path());
         let second = Image(Some(second));
         self.recovery_events.replace(last(&events, at));
+        verify(second.path());
         // The first check appended records. They may exist, but need not.
         self.check_image(second.path(), Disk::system());
     }
@@ -203,6 +206,18 @@ impl CrashCheck<'_> {
                 assert!(is_new, "{outcome:?} for the lost batch, at {end}");
             }
         }
+    }
+}
+
+/// Checks that `klamm log verify` takes nothing that a crash has left in a partition for damage.
+fn verify(image: &Path) {
+    let properties = "klamm.format.version=1\nversion=1\ncluster.id=4L6g3nShT-eMCtK--X86sw\nnode.id=1\n";
+    std::fs::write(image.join("meta.properties"), properties).expect("the image can be changed");
+    let verifier = Verifier::open(image).expect("the directory can be verified");
+    for partition in verifier.partitions() {
+        let mut events = Vec::new();
+        let summary = verifier.verify(partition, &mut |event| events.push(format!("{event:?}")));
+        assert_eq!(summary.problems, 0, "{events:#?}");
     }
 }
 
