@@ -10,7 +10,7 @@ use std::io;
 use std::path::PathBuf;
 
 /// If less space than this is free, a failed start is attributed to a full disk.
-const START_BYTES: u64 = 256 << 10;
+const START_BYTES: u64 = 512 << 10;
 
 /// Why a broker could not start or stop.
 #[derive(Debug, thiserror::Error)]

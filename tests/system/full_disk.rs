@@ -14,6 +14,7 @@ use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
 use kafka_protocol::messages::{DeleteRecordsRequest, DeleteTopicsRequest};
 use tempfile::TempDir;
 
+use crate::loop_device::LoopDevice;
 use crate::support::batch::Batch;
 use crate::support::broker::Broker;
 use crate::support::process::works;
@@ -223,4 +224,50 @@ fn a_new_data_directory_on_a_full_disk_is_rejected_with_a_hint() {
     let error = refusal(&data, &SETTINGS);
     assert!(error.contains("No space left on device"), "{error}");
     assert!(error.contains("make room on its file system"), "{error}");
+}
+
+/// Appends to a file until the file system refuses even one more block.
+fn fill_device(device: &LoopDevice, file: &mut File) {
+    for bytes in [1 << 20, 4096, 4096] {
+        let block = vec![1; bytes];
+        while file.write_all(&block).is_ok() {}
+        device.sync();
+    }
+}
+
+fn starts_eight_times_and_deletes_a_topic(file_system: &str) {
+    let device = LoopDevice::mount(file_system);
+    let mut broker = Broker::start_in(device.folder(), &SETTINGS);
+    let topic = Topic::create(&mut broker.client(), 1, &[]);
+    let end = 100;
+    for offset in 0..end {
+        assert_eq!(produce(&mut broker.client(), 9, &topic, 0, Batch::of(&[&value(offset)]).build()).error_code, 0);
+    }
+    // The second start frees what the first has preallocated.
+    broker.kill_and_restart(&SETTINGS);
+    let mut other = File::create(device.path().join("other")).expect("the disk has space");
+    for start in 0..8 {
+        broker.kill();
+        fill_device(&device, &mut other);
+        if start == 0 {
+            // XFS reports this space as free, but creates no file in it.
+            let free = rustix::fs::statvfs(device.path()).map(|found| found.f_bavail * found.f_frsize).unwrap();
+            other.set_len(other.metadata().unwrap().len() - (144_u64 << 10).saturating_sub(free)).unwrap();
+            std::io::Seek::seek(&mut other, std::io::SeekFrom::End(0)).unwrap();
+            device.sync();
+        }
+        broker.start_again(&SETTINGS);
+        assert_readable(&mut broker.client(), &topic, end);
+    }
+    assert_eq!(delete(&mut broker.client(), &topic), 0);
+}
+
+#[test]
+fn the_broker_starts_eight_times_on_a_full_xfs() {
+    starts_eight_times_and_deletes_a_topic("xfs");
+}
+
+#[test]
+fn the_broker_starts_eight_times_on_a_full_ext4() {
+    starts_eight_times_and_deletes_a_topic("ext4");
 }

@@ -10,6 +10,7 @@ mod full_disk;
 mod helm;
 mod installations;
 mod ipv6;
+mod loop_device;
 mod owners;
 mod page_cache;
 

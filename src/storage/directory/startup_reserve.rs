@@ -13,9 +13,10 @@ use std::path::{Path, PathBuf};
 use tracing::{debug, warn};
 
 pub(in crate::storage) const FILE_NAME: &str = ".ballast";
-const RESERVE_BYTES: u64 = 1 << 20;
-/// The bytes for one start. An entry of the metadata log has one or two KiB, a vote less.
-const PART_BYTES: u64 = 128 << 10;
+const RESERVE_BYTES: u64 = 8 * PART_BYTES;
+/// The free space that one start needs. It writes little: an entry of the metadata log has one or two KiB, a vote less. But XFS creates no
+/// file unless about 190 KiB are free, or 290 KiB with the largest inodes.
+const PART_BYTES: u64 = 384 << 10;
 
 #[derive(Debug)]
 pub(in crate::storage) struct StartupReserve {
@@ -102,7 +103,7 @@ mod tests {
             open().restore(&disk_reserve);
             assert_eq!(bytes(), RESERVE_BYTES.saturating_sub(start * PART_BYTES), "there is still no space");
         }
-        free.0.store(3 << 20, Ordering::Relaxed);
+        free.0.store((1 << 20) + 2 * RESERVE_BYTES, Ordering::Relaxed);
         open().restore(&disk_reserve);
         assert_eq!(bytes(), RESERVE_BYTES);
     }
