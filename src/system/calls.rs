@@ -45,6 +45,8 @@ calls! {
     fn is_cached(file: &File, position: u64, length: u64) -> io::Result<bool>;
     /// Reads some of a range into the page cache, and returns how much.
     fn bring_in(file: &File, position: u64, length: u64) -> io::Result<usize>;
+    /// Makes each fault in a map read only one page of the smallest size.
+    fn disable_read_ahead(map: &memmap2::MmapRaw) -> io::Result<()>;
     /// Allows the kernel to evict a range of a file from memory, unless it is dirty or mapped. Only a hint.
     fn evict_from_page_cache(file: &File, position: u64, length: u64);
     /// The next range at or after `position` that may have written data, in a file of this length.

@@ -123,6 +123,10 @@ fn dev_null() -> io::Result<&'static File> {
     }
 }
 
+pub(super) fn disable_read_ahead(map: &memmap2::MmapRaw) -> io::Result<()> {
+    map.advise(memmap2::Advice::Random)
+}
+
 pub(super) fn evict_from_page_cache(file: &File, position: u64, length: u64) {
     let _ = fadvise(file, position, NonZeroU64::new(length), Advice::DontNeed);
 }

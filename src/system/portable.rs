@@ -46,6 +46,10 @@ fn read_some(file: &File, position: u64, length: u64) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
+pub(super) fn disable_read_ahead(_: &memmap2::MmapRaw) -> io::Result<()> {
+    Ok(())
+}
+
 pub(super) fn evict_from_page_cache(_: &File, _: u64, _: u64) {}
 
 pub(super) fn next_stored(_: &File, position: u64, length: u64) -> io::Result<Option<Range<u64>>> {

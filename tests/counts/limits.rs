@@ -57,7 +57,7 @@ pub const SCENARIOS: &[Scenario] = &[
     scenario("produce 64 KiB, 8 in flight", |b| scenarios::produce(b, 8, 64 << 10), 20, (8.02, 9.5), (1.0, 2.0), (13.0, 15.0)),
     scenario("produce to 16 partitions", |b| scenarios::produce_to_partitions(b, 16), 100, (3.03, 3.5), (1.0, 1.4), (7.0, 7.5)),
     scenario("produce idempotently, 5 in flight", scenarios::produce_idempotently, 100, (3.03, 3.5), (1.0, 1.4), (7.0, 7.5)),
-    scenario("produce durably", scenarios::produce_durably, 100, (12.6, 15.5), (4.7, 6.5), (21.0, 22.5)),
+    scenario("produce durably", scenarios::produce_durably, 100, (13.6, 16.5), (4.7, 6.5), (21.0, 22.5)),
     scenario("commit an offset", scenarios::commit, 100, (3.03, 3.5), (1.0, 1.4), (15.0, 15.5)),
     scenario("fetch 1 MiB", scenarios::fetch, 50, (5.04, 5.5), (1.0, 1.4), (6.0, 6.5)),
     scenario("fetch on in a closed segment", scenarios::fetch_on_in_a_closed_segment, 80, (9.1, 9.6), (1.0, 1.4), (7.0, 7.5)),

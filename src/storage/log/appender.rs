@@ -19,7 +19,7 @@ use crate::storage::producer::aborted_transactions::AbortedTransaction;
 use crate::storage::producer::producers::Verdict;
 use crate::storage::producer::snapshot;
 use crate::storage::segment::index::{self, Index};
-use crate::storage::segment::writer::{Origin, Writer};
+use crate::storage::segment::writer::{Moment, Origin, Writer};
 use crate::storage::segment::{self, Segment};
 use crate::storage::{AppendError, Error, LogReadError, Position, Positions};
 use crate::types::TimestampType;
@@ -179,7 +179,7 @@ impl<'a> Appender<'a> {
         }
         let pieces = headers.chunks_exact(HEADER_BYTES).zip(accepted);
         let pieces = pieces.flat_map(|(header, batch)| [header, &batch.bytes[HEADER_BYTES..]]);
-        match writer.store(&file, pieces, bytes) {
+        match writer.store(&file, pieces, bytes, Moment { time: now, syncs: self.log.syncs() }) {
             Ok(()) => Ok(()),
             // Only on file systems without preallocation. None of these bytes was published, and `trim` cuts them off.
             Err(source) if is_disk_full(&source) && writer.trim(&file).is_ok() => {

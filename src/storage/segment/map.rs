@@ -12,6 +12,7 @@
 
 #![allow(unsafe_code)]
 
+use crate::system;
 use bytes::Bytes;
 use memmap2::{MmapOptions, MmapRaw};
 use std::fs::File;
@@ -104,6 +105,8 @@ impl MapWriter {
         let Some(permit) = Permit::take() else { return Ok(None) };
         let length = usize::try_from(length).map_err(io::Error::other)?;
         let raw = MmapOptions::new().len(length).map_raw(file)?;
+        // Read-ahead builds pages of up to 2 MiB, and a store makes a whole page dirty. Readers use the map only for bytes in memory.
+        system::disable_read_ahead(&raw)?;
         let map = Map { raw, readable: AtomicUsize::new(0), _permit: permit };
         let mut writer = MapWriter { map: Arc::new(map), allocated: 0 };
         writer.set_allocated(file, allocated)?;

@@ -1,11 +1,12 @@
-//! Writes to the end of the active segment: few bytes through its memory map, more with `pwritev`.
+//! Writes to the end of the active segment: frequent small appends through its memory map, all others with `pwritev`.
 //!
 //! Invariants:
 //! * space in the file is allocated before it is used, so that a full disk is an error here and not a signal during a store;
 //! * users' records only take disk space that the [`DiskReserve`](crate::storage::directory::disk_reserve::DiskReserve) has granted;
 //! * `end` moves only after all bytes of a write are in the file. After a failed write, the file is cut there if the disk was full;
 //!   otherwise the caller takes the log offline;
-//! * bytes are readable after [`Writer::publish`].
+//! * bytes are readable after [`Writer::publish`];
+//! * a small append makes only its own blocks dirty, unless many others share its sync: see [`Pace`].
 //!
 //! On file systems without preallocation there is no memory map, and positioned writes extend the file.
 
@@ -34,6 +35,9 @@ const LENGTH_PER_FILL: u64 = 16;
 /// The largest padding, see [`Tuning::fill_bytes`](crate::storage::Tuning::fill_bytes).
 static ZEROS: [u8; 64 << 10] = [0; 64 << 10];
 
+/// A log that has had no small append for this long is not busy, whatever happened before.
+const PAUSE_MS: u64 = 100;
+
 /// The kind of log that is written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::storage) enum Origin {
@@ -57,6 +61,7 @@ pub(in crate::storage) struct Writer {
     map: MapState,
     /// Readers have the map.
     is_map_published: bool,
+    pace: Pace,
     origin: Origin,
     shared: Arc<Shared>,
 }
@@ -69,6 +74,44 @@ enum MapState {
     Refused,
 }
 
+/// When an append happens.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::storage) struct Moment {
+    pub(in crate::storage) time: TimestampMs,
+    /// The number of syncs that the log has completed.
+    pub(in crate::storage) syncs: u64,
+}
+
+/// Counts the small appends between two syncs.
+///
+/// After a store through the map, a sync writes the whole page of the cache. That may be a large one, which a read or a large write has
+/// left at the end of the log. After `pwritev`, a sync writes only the changed blocks.
+#[derive(Debug)]
+struct Pace {
+    last: Moment,
+    appends: u32,
+    /// The interval before the last sync had enough appends, and no pause has followed it.
+    was_busy: bool,
+}
+
+impl Pace {
+    fn new() -> Pace {
+        Pace { last: Moment { time: TimestampMs(0), syncs: 0 }, appends: 0, was_busy: false }
+    }
+
+    /// Counts an append. Returns whether at least `enough` others share its sync, or have shared the previous one.
+    #[inline(always)]
+    fn record_append(&mut self, now: Moment, enough: u32) -> bool {
+        if now.syncs != self.last.syncs {
+            self.was_busy = self.appends >= enough && now.time.0.abs_diff(self.last.time.0) < PAUSE_MS;
+            self.appends = 0;
+        }
+        self.last = now;
+        self.appends = self.appends.saturating_add(1);
+        self.was_busy || self.appends > enough
+    }
+}
+
 impl Writer {
     /// Continues at `end`, which is also the length of the file.
     pub(in crate::storage) fn new(file: &Arc<File>, end: u64, origin: Origin, shared: &Arc<Shared>) -> Writer {
@@ -77,7 +120,18 @@ impl Writer {
             Allocation::Never => (None, MapState::Refused),
         };
         let (disk, file, shared) = (shared.disk.clone(), Arc::downgrade(file), shared.clone());
-        Writer { disk, file, end, allocated, filled: end, map, is_map_published: false, origin, shared }
+        Writer {
+            disk,
+            file,
+            end,
+            allocated,
+            filled: end,
+            map,
+            is_map_published: false,
+            pace: Pace::new(),
+            origin,
+            shared,
+        }
     }
 
     /// The file that the other functions need; `None` if it has been closed.
@@ -180,10 +234,12 @@ impl Writer {
         file: &File,
         pieces: impl Iterator<Item = &'a [u8]>,
         bytes: u64,
+        now: Moment,
     ) -> io::Result<()> {
         let end = self.end + bytes;
+        let is_frequent = self.is_small(bytes) && self.pace.record_append(now, self.shared.tuning.map_from_appends);
         match &mut self.map {
-            MapState::Mapped(map) if bytes < self.shared.tuning.map_below_bytes && map.reaches(end) => {
+            MapState::Mapped(map) if is_frequent && map.reaches(end) => {
                 self.disk.store_by_map(file, pieces, self.end, |position, piece| map.store(position, piece))?;
             }
             _ => self.write(file, pieces, bytes)?,
@@ -192,8 +248,12 @@ impl Writer {
         Ok(())
     }
 
+    fn is_small(&self, bytes: u64) -> bool {
+        bytes < self.shared.tuning.map_below_bytes
+    }
+
     fn write<'a>(&mut self, file: &File, pieces: impl Iterator<Item = &'a [u8]>, bytes: u64) -> io::Result<()> {
-        let zeros = IoSlice::new(self.padding_after(self.end + bytes));
+        let zeros = IoSlice::new(if self.is_small(bytes) { &[] } else { self.padding_after(self.end + bytes) });
         let mut slices = Vec::with_capacity(pieces.size_hint().1.unwrap_or(0) + 1);
         slices.extend(pieces.filter(|piece| !piece.is_empty()).map(IoSlice::new));
         let are_many = slices.len() > 2;
@@ -206,8 +266,8 @@ impl Writer {
         self.disk.write_slices_at(file, &mut slices, self.end)
     }
 
-    /// The padding to write after records that end at `end`. With zeros where the next records will go, the kernel keeps the file in few
-    /// large pages, and needs no journal to sync the next records.
+    /// The padding to write after a large append that ends at `end`. With zeros where the next records will go, the kernel keeps the file in
+    /// few large pages, and needs no journal to sync the next records.
     fn padding_after(&mut self, end: u64) -> &'static [u8] {
         let unit = self.shared.tuning.fill_bytes;
         match self.allocated {
@@ -249,5 +309,26 @@ impl Writer {
             MapState::Mapped(map) => map.set_allocated(file, self.end),
             MapState::NotYet | MapState::Refused => Ok(()),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// How many of `count` appends may use the map.
+    fn mapped(pace: &mut Pace, count: usize, time: i64, syncs: u64) -> usize {
+        (0..count).filter(|_| pace.record_append(Moment { time: TimestampMs(time), syncs }, 64)).count()
+    }
+
+    #[test]
+    fn only_appends_that_share_a_sync_with_many_others_use_the_map() {
+        let pace = &mut Pace::new();
+        assert!((0..200).all(|syncs| mapped(pace, 63, 0, syncs) == 0));
+        assert_eq!(mapped(pace, 100, 0, 200), 36);
+        assert_eq!(mapped(pace, 100, 1, 201), 100, "the log stays busy");
+        assert_eq!(mapped(pace, 10, 2, 202), 10);
+        assert_eq!(mapped(pace, 100, 3, 203), 36, "the previous sync had few appends");
+        assert_eq!(mapped(pace, 1, 103, 204), 0, "after a pause");
     }
 }

@@ -10,7 +10,7 @@ use std::process::{Command, Stdio};
 const DIRECTORY: &str = "KLAMM_TEST_KILL_DIRECTORY";
 
 fn open(path: &Path) -> (DataDirectory, Log) {
-    let tuning = Tuning { map_from_bytes: 0, ..Tuning::default() };
+    let tuning = Tuning { map_from_bytes: 0, map_from_appends: 0, ..Tuning::default() };
     let directory = DataDirectory::open_tuned(path, BrokerId(1), tuning).unwrap();
     let id = "v9iXAYD5RqGCDoGkbPpmzg".parse().unwrap();
     let config = LogConfig { segment_bytes: 200_000, ..LogConfig::default() };

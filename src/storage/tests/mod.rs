@@ -65,6 +65,7 @@ impl Disk {
     pub(super) fn mapped(segment_bytes: u32) -> Disk {
         let mut disk = Disk::new(segment_bytes);
         disk.tuning.map_from_bytes = 0;
+        disk.tuning.map_from_appends = 0;
         disk
     }
 

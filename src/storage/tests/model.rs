@@ -148,6 +148,7 @@ proptest! {
         disk.config.index_interval_bytes = interval_bytes;
         disk.config.retention = None;
         disk.tuning.map_from_bytes = map_from_bytes;
+        disk.tuning.map_from_appends = 2;
         disk.tuning.fill_bytes = fill_bytes;
         disk.tuning.open_segments_max = open_segments_max;
         disk.tuning.own_files_max = own_files_max;

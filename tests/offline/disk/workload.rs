@@ -51,6 +51,7 @@ pub fn tuning() -> Tuning {
     Tuning {
         map_from_bytes: 1_000,
         map_below_bytes: 700,
+        map_from_appends: 1,
         fill_bytes: 100,
         recovery_bytes_max: 15_000,
         ..Tuning::default()
