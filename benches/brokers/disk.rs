@@ -1,4 +1,5 @@
-//! Producers during disk activity: a consumer reads records that are not in the page cache, or segments are deleted.
+//! Producers during disk activity: a consumer reads records that are not in the page cache, or segments are deleted. Also the bytes that
+//! slow producers cause the disk to write.
 //!
 //! The same acknowledgements are measured alone and with this activity in one run. The run fails if the activity did not take place:
 //! records must be read from the disk, and files must be deleted within the measured time.
@@ -14,11 +15,12 @@ use crate::report::Bound::Value;
 use crate::report::Compared::Median;
 use crate::report::Figure;
 use crate::rows::{Bench, Row, figure, latency, row};
-use crate::wire::{BATCH_64K, RECORD_1K};
-use rustix::fs::{Advice, fadvise, fdatasync};
+use crate::wire::{BATCH_64K, RECORD_1K, RECORD_100B};
+use rustix::fs::{Advice, fadvise, fdatasync, major, minor, syncfs};
 use std::fs::File;
 use std::num::NonZeroU64;
-use std::path::PathBuf;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
@@ -35,6 +37,11 @@ const LONG_PACE: AppendSpeed = AppendSpeed { time: Duration::from_secs(12), ..PA
 /// The deletion starts after the warm-up of the acknowledgements.
 const DELETES_AFTER: Duration = Duration::from_secs(1);
 
+/// The small records in a partition before its writes are measured: enough for read-ahead to build its largest pages. It
+/// begins again with small ones when Klamm extends the file, at 32 MiB.
+const AGED_BYTES: u64 = 31_000_000;
+const SECTOR_BYTES: u64 = 512;
+
 pub const ROWS: &[Row] = &[
     row("cold-1", "acknowledgement at 5,000/s of 1 KB while 1 consumer reads from the disk", COLD, |b, p| {
         produce_during_cold_reads(b, p, 1)
@@ -49,6 +56,13 @@ pub const ROWS: &[Row] = &[
             produce_during_deletion,
         )
     },
+    row("written", "bytes that the disk writes for each byte of records of 100 bytes, 1 partition", WRITTEN, written),
+];
+
+const WRITTEN: &[Figure] = &[
+    // 32 KiB for each record.
+    figure("at 5 records/s", "bytes/byte", Lower, Median, &[Value(327.0)]),
+    figure("at 1,000 records/s", "bytes/byte", Lower, Median, &[]),
 ];
 
 const COLD: &[Figure] = &[
@@ -185,6 +199,35 @@ fn delete(peer: &Peer, topic: &str, until: Instant) -> Result<()> {
         true => Ok(()),
         false => Err("the files were not deleted within the measured time".into()),
     }
+}
+
+fn written(bench: &mut Bench, peer: &Peer) -> Result<Vec<f64>> {
+    bench.with_topic(peer, AGED_BYTES, 1, &[], |topic| {
+        let load = Load { bytes_max: AGED_BYTES, time_max: Duration::from_secs(60), ..Load::single(RECORD_1K, 1) };
+        produce::run(peer, topic, &load)?;
+        let per_byte = |per_second| {
+            // With the warm-up, this is 10 seconds.
+            let pace = AppendSpeed { content: RECORD_100B, per_second, time: Duration::from_millis(9500) };
+            std::thread::sleep(SETTLES_IN);
+            let before = bytes_written_to_device(peer.data())?;
+            latency::acknowledgements(peer, topic, &pace)?;
+            Ok((bytes_written_to_device(peer.data())? - before) as f64 / pace.bytes() as f64)
+        };
+        [5, 1000].into_iter().map(per_byte).collect()
+    })
+}
+
+/// Syncs the file system of `path`, so that a broker without syncs is counted too, and returns what its device has written for all
+/// programs. The counters of a process would not do: they count a large page in full if a part of it is dirty.
+fn bytes_written_to_device(path: &Path) -> Result<u64> {
+    let directory = File::open(path)?;
+    syncfs(&directory)?;
+    let device = directory.metadata()?.dev();
+    let counters = std::fs::read_to_string(format!("/sys/dev/block/{}:{}/stat", major(device), minor(device)))
+        .map_err(|error| format!("the row needs a --directory on a block device: {error}"))?;
+    let sectors: u64 =
+        counters.split_whitespace().nth(6).ok_or("the device does not count written sectors")?.parse()?;
+    Ok(sectors * SECTOR_BYTES)
 }
 
 fn p99(peer: &Peer, topic: &str, pace: &AppendSpeed) -> Result<f64> {
