@@ -10,7 +10,9 @@ use crate::protocol::connect;
 use crate::support::batch::Batch;
 use crate::support::broker::Broker;
 use crate::support::raw::Client;
-use crate::support::requests::{Topic, commit_request, new_group, produce, topic_name, wait_until_led};
+use crate::support::requests::{
+    Topic, commit_request, describe_settings, metadata_request, new_group, produce, topic_name, wait_until_led,
+};
 
 const GROUPS: usize = 20;
 
@@ -65,5 +67,43 @@ fn groups_keep_their_partition_when_the_offsets_topic_gets_more() {
         assert_eq!(committed(&mut client, group), 42, "{group:?}");
         assert_eq!(client.call(&commit_request(group, &topic, 43), 8).topics[0].partitions[0].error_code, 0);
         assert_eq!(committed(&mut client, group), 43, "{group:?}");
+    }
+}
+
+/// Each internal topic with the setting for its number of partitions, and its cleanup policy.
+const INTERNAL: [(&str, &str, &str); 3] = [
+    ("__consumer_offsets", "offsets.topic.num.partitions=3", "compact"),
+    ("__transaction_state", "transaction.state.log.num.partitions=3", "compact"),
+    ("__share_group_state", "share.coordinator.state.topic.num.partitions=3", "delete"),
+];
+
+/// The error code, and whether the topic is marked as internal.
+fn ask_for(client: &mut Client, name: &str, may_create: bool) -> (i16, bool) {
+    let request = metadata_request(&[&topic_name(name)]).with_allow_auto_topic_creation(may_create);
+    let found = client.call(&request, 12).topics.remove(0);
+    (found.error_code, found.is_internal)
+}
+
+#[test]
+fn metadata_creates_the_internal_topics_with_their_own_settings() {
+    let broker = Broker::start_with(&INTERNAL.map(|(_, partitions, _)| partitions));
+    let mut client = Client::connect(broker.address());
+    for (name, _, cleanup) in INTERNAL {
+        assert_eq!(ask_for(&mut client, name, false), (ResponseError::UnknownTopicOrPartition.code(), true));
+        ask_for(&mut client, name, true);
+        let name = topic_name(name);
+        assert_eq!(wait_until_led(&mut client, &name).partitions.len(), 3);
+        let described = client.call(&describe_settings(&name, &["cleanup.policy"]), 4);
+        assert_eq!(described.results[0].configs[0].value.as_deref(), Some(cleanup));
+    }
+    new_group(&mut client);
+}
+
+#[test]
+fn metadata_creates_no_internal_topic_if_automatic_creation_is_off() {
+    let broker = Broker::start_with(&["auto.create.topics.enable=false"]);
+    let mut client = Client::connect(broker.address());
+    for (name, ..) in INTERNAL {
+        assert_eq!(ask_for(&mut client, name, true), (ResponseError::UnknownTopicOrPartition.code(), true));
     }
 }

@@ -122,6 +122,20 @@ async fn find(services: &Services, call: &Call<'_>, key_type: i8, key: &str) -> 
     Ok((broker.id.0, reached.host.clone(), reached.port))
 }
 
+/// Creates the topic of a coordinator if it does not exist. Does nothing for other names.
+pub(in crate::server) async fn create_internal_topic(
+    services: &Services,
+    call: &Call<'_>,
+    name: &str,
+) -> Result<(), ErrorCode> {
+    match name {
+        OFFSETS_TOPIC => create_offsets_topic(services, call).await,
+        TRANSACTIONS_TOPIC => create_transactions_topic(services, call).await,
+        SHARE_STATE_TOPIC => create_share_state_topic(services, call).await,
+        _ => Ok(()),
+    }
+}
+
 /// Creates `__consumer_offsets` if it does not exist.
 pub(in crate::server) async fn create_offsets_topic(services: &Services, call: &Call<'_>) -> Result<(), ErrorCode> {
     let config = &services.config.groups;

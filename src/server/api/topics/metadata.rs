@@ -1,7 +1,8 @@
 //! Metadata (key 3), versions 0–13.
 //!
 //! Returns the brokers, topics and partitions. A missing topic is created if the client and `auto.create.topics.enable` allow it; the
-//! broker then responds once its partitions accept records, so that the client's first Produce request succeeds.
+//! broker then responds once its partitions accept records, so that the client's first Produce request succeeds. The same rules
+//! apply to the topics of the coordinators, which get their special settings.
 //!
 //! The response always lists this broker, even if it is fenced. librdkafka drops the addresses that a response lacks, and cannot connect
 //! again after an empty list. When another broker has just failed, `failover.rs` delays the response, and may list or omit that broker.
@@ -21,6 +22,7 @@ use crate::kraft::controller::{NewTopic, TopicError};
 use crate::metadata::{Broker, ClusterImage, Endpoint, Topic};
 use crate::security::{Operation, Resource};
 use crate::server::api::failover::{is_omitted, is_still_listed, wait_for_new_leaders};
+use crate::server::api::groups::find_coordinator::create_internal_topic;
 use crate::server::api::names::wire_name;
 use crate::server::api::{Call, Services, mutation_quota};
 use crate::types::{TopicId, TopicName, is_internal};
@@ -187,11 +189,15 @@ async fn named_topics(
         let may_create_all = absent.is_empty() || call.allows(Operation::Create, Resource::Cluster);
         let (allowed, refused): (Vec<&String>, Vec<&String>) =
             absent.into_iter().partition(|name| may_create_all || may(call, Operation::Create, name));
-        // Coordinators and mirrors create their own topics, with special settings.
-        let is_creatable = |name: &&String| {
-            !is_internal(name) && TopicName::new(name).is_ok() && !services.mirrors.expects_topic(name)
-        };
-        let wanted: Vec<String> = allowed.into_iter().filter(is_creatable).cloned().collect();
+        let (internal, ordinary): (Vec<&String>, Vec<&String>) =
+            allowed.into_iter().partition(|name| is_internal(name));
+        for name in internal {
+            // A failure is logged, and the topic stays unknown.
+            let _ = Box::pin(create_internal_topic(services, call, name)).await;
+        }
+        // Mirrors create their own topics, with special settings.
+        let is_creatable = |name: &&String| TopicName::new(name).is_ok() && !services.mirrors.expects_topic(name);
+        let wanted: Vec<String> = ordinary.into_iter().filter(is_creatable).cloned().collect();
         forbidden = refused.into_iter().cloned().collect();
         if !wanted.is_empty() {
             create(services, call, wanted).await;
@@ -205,7 +211,8 @@ async fn named_topics(
             None if TopicName::new(&name).is_err() => ErrorCode::InvalidTopicException,
             None => ErrorCode::UnknownTopicOrPartition,
         };
-        failed_topic(name, code)
+        let is_internal = is_internal(&name);
+        failed_topic(name, code).with_is_internal(is_internal)
     };
     let refused = hidden.into_iter().map(|name| failed_topic(name, unauthorized));
     seen.into_iter().map(one).chain(refused).collect()

@@ -13,7 +13,7 @@ use crate::support::acls::{self, ALL, ALLOW, DENY, Grant, LITERAL, allow_only_lo
 use crate::support::batch::Batch;
 use crate::support::broker::Broker;
 use crate::support::raw::Client;
-use crate::support::requests::{Topic, metadata_request, produce, text};
+use crate::support::requests::{Topic, metadata_request, produce, text, topic_name};
 
 const ANY: i8 = 1;
 
@@ -112,4 +112,21 @@ fn super_users_may_do_everything_and_others_only_what_an_acl_allows() {
     let acl = acl.with_principal(text("User:u")).with_host(text("*")).with_operation(ALL).with_permission_type(ALLOW);
     let created = client.call(&CreateAclsRequest::default().with_creations(vec![acl]), 3);
     assert_eq!(created.results[0].error_code, ClusterAuthorizationFailed.code());
+}
+
+#[test]
+fn metadata_creates_an_internal_topic_only_for_a_client_that_may_create_it() {
+    let broker = Broker::start_ours(acls::SETTINGS);
+    allow_only_localhost(broker.address());
+    let (mut admin, mut client) = (broker.client(), Client::connect_from(HOST.into(), broker.address()));
+    let name = topic_name("__consumer_offsets");
+    let request = metadata_request(&[&name]).with_allow_auto_topic_creation(true);
+    let allow = |operation| Grant { kind: 2, name: name.to_string(), pattern: LITERAL, operation, permission: ALLOW };
+    for (operation, is_internal) in [(acls::DESCRIBE, false), (operation::CREATE, true)] {
+        let found = client.call(&request, 12).topics.remove(0);
+        assert_eq!((found.error_code, found.is_internal), (TopicAuthorizationFailed.code(), is_internal));
+        assert_ne!(admin.call(&metadata_request(&[&name]), 12).topics[0].error_code, 0);
+        acls::create(&mut admin, HOST.into(), &[allow(operation)]);
+    }
+    assert_eq!(client.call(&request, 12).topics[0].error_code, 0);
 }
