@@ -25,6 +25,7 @@ mod error;
 pub(crate) mod initial_metadata;
 mod listeners;
 mod liveness;
+mod lost_offsets;
 mod lost_transactions;
 mod membership;
 mod metadata_updates;

@@ -68,7 +68,7 @@ impl Broker {
             authority: None,
             threads: None,
         };
-        broker.load().await;
+        broker.load().await?;
         broker.start_tasks().await?;
         broker.prepare_logins().await;
         broker.serve(listeners).await?;
@@ -77,16 +77,17 @@ impl Broker {
     }
 
     /// Loads the coordinators and the quotas.
-    async fn load(&self) {
+    async fn load(&self) -> Result<(), Error> {
         // The markers that the coordinator writes at its start may wait for a sync.
         self.supervisor.run(self.maintenance.flush_task());
         if let Some(broker) = self.starting() {
-            self.lifecycle.load(broker).await;
+            self.lifecycle.load(broker).await?;
             broker.services.shares.states().local().host();
         }
         let quotas = self.services.quotas.clone();
         let image = self.services.image();
         on_blocking_pool(move || quotas.apply(&image, metadata_updates::address_of)).await;
+        Ok(())
     }
 
     async fn start_tasks(&self) -> Result<(), Error> {

@@ -153,6 +153,11 @@ impl PartitionManager {
         applied.wait_for(|at| *at >= end).await.expect("the manager holds the sender");
     }
 
+    /// Whether the previous process stopped cleanly, with all logs online and synced.
+    pub fn was_cleanly_stopped(&self) -> bool {
+        self.directory.lock().as_ref().is_some_and(DataDirectory::was_cleanly_stopped)
+    }
+
     /// Marks the data directory as in use. Must be called once, before the first [`apply`](PartitionManager::apply).
     ///
     /// # Errors

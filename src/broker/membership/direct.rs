@@ -3,7 +3,7 @@
 //! Invariant: it has no task, timer or connection. The node sends no heartbeats, so it is never fenced or replaced.
 
 use super::{Lifecycle, StartingBroker};
-use crate::broker::{self, users};
+use crate::broker::{self, lost_offsets, users};
 use crate::client::Transport;
 use crate::config::{BrokerConfig, Password};
 use crate::kraft::controller::{
@@ -102,9 +102,18 @@ pub(in crate::broker) async fn register(
 }
 
 impl Lifecycle for DirectMembership {
-    fn load<'a>(&'a self, StartingBroker { services, .. }: StartingBroker<'a>) -> BoxFuture<'a, ()> {
-        // The broker leads all its partitions already, so it can abort the transactions that its coordinator has lost.
-        Box::pin(services.transactions.start(services.groups.host()))
+    fn load<'a>(
+        &'a self,
+        StartingBroker { services, .. }: StartingBroker<'a>,
+    ) -> BoxFuture<'a, Result<(), broker::Error>> {
+        // The broker leads all its partitions already, so it can repair what a power failure has left.
+        Box::pin(async move {
+            if !services.partitions.was_cleanly_stopped() {
+                lost_offsets::lower(services).await?;
+            }
+            services.transactions.start(services.groups.host()).await;
+            Ok(())
+        })
     }
 
     fn recover<'a>(&'a self, _: StartingBroker<'a>) -> BoxFuture<'a, Result<(), broker::Error>> {

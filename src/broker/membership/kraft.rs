@@ -1,24 +1,30 @@
 //! The membership of a broker that sends Kafka's requests to its controllers, one of which may be in its process.
 
 use super::{Lifecycle, StartingBroker, auto_topic_creation, cluster_warnings};
-use crate::broker::{self, lost_transactions};
+use crate::broker::{self, lost_offsets, lost_transactions};
 use crate::client::Transport;
 use crate::config::ClusterConfig;
 use crate::kraft::controller::{Created, Decided, Error, Membership, NewTopic, QuorumState};
 use crate::kraft::membership::{BrokerState, ClusterMembership, NewerLeaders, Requester, Suspects};
-use crate::metadata::{CLUSTER_FEATURES, Endpoint, Feature, Published};
+use crate::metadata::{CLUSTER_FEATURES, ClusterImage, Endpoint, Feature, Published};
 use crate::quota::MutationQuota;
 use crate::replication::{Replication, await_confirmation};
 use crate::server::api::Forwarder;
 use crate::types::{BrokerEpoch, LeaderEpoch};
 use crate::wire::ErrorCode;
 use bytes::Bytes;
+use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use kafka_protocol::messages::describe_quorum_response::PartitionData;
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
+use tokio::time::timeout;
+use tracing::warn;
+
+/// How long the only broker of a cluster waits for elections before it repairs losses. A damaged partition gets no leader.
+const ELECTIONS_WAIT_MAX: Duration = Duration::from_secs(5);
 
 pub(in crate::broker) struct KraftMembership {
     member: ClusterMembership,
@@ -38,6 +44,17 @@ impl KraftMembership {
         }
         self.replicate(broker).await;
         broker.supervisor.unless_failed(self.member.serve()).await.map_err(broker::Error::Cluster)
+    }
+
+    /// Waits until this broker, the only one, leads its partitions. It must be unfenced.
+    async fn wait_for_elections(&self, broker: StartingBroker<'_>) {
+        let mut images = self.member.subscribe();
+        let elections = async { images.wait_for(|image| has_all_leaders(image)).await.is_ok() };
+        if !timeout(ELECTIONS_WAIT_MAX, elections).await.unwrap_or(false) {
+            warn!("some partitions have no leader, so transactions may stay open; check with `klamm txn hanging`");
+        }
+        let end = self.member.image().position.offset;
+        broker.services.partitions.wait_applied(end).await;
     }
 
     /// Starts replication: fetches from other leaders, and serves followers of the partitions led here.
@@ -62,19 +79,34 @@ impl KraftMembership {
     }
 }
 
+fn has_all_leaders(image: &ClusterImage) -> bool {
+    image.topics().all(|topic| topic.partitions.iter().all(|partition| partition.leader.is_some()))
+}
+
 impl Lifecycle for KraftMembership {
-    fn load<'a>(&'a self, StartingBroker { services, supervisor, .. }: StartingBroker<'a>) -> BoxFuture<'a, ()> {
+    fn load<'a>(
+        &'a self,
+        StartingBroker { services, supervisor, .. }: StartingBroker<'a>,
+    ) -> BoxFuture<'a, Result<(), broker::Error>> {
         supervisor.run(await_confirmation(&self.member, &services.partitions));
         services.groups.host();
-        Box::pin(services.transactions.host())
+        Box::pin(services.transactions.host().map(Ok))
     }
 
     fn recover<'a>(&'a self, broker: StartingBroker<'a>) -> BoxFuture<'a, Result<(), broker::Error>> {
         Box::pin(async move {
-            if lost_transactions::may_exist(&self.member, &broker.services.partitions) {
+            let checks_offsets = lost_offsets::may_exist(&self.member, broker.services);
+            let checks_transactions = lost_transactions::may_exist(&self.member, &broker.services.partitions);
+            if checks_offsets || checks_transactions {
                 // No other broker sends clients here. Those that connect wait until the listeners are served.
                 self.lead(broker).await?;
-                lost_transactions::abort(&self.member, broker.services).await;
+                self.wait_for_elections(broker).await;
+            }
+            if checks_offsets {
+                lost_offsets::lower(broker.services).await?;
+            }
+            if checks_transactions {
+                lost_transactions::abort(broker.services).await;
             }
             let member = self.member.clone();
             broker.supervisor.fail_with(async move { member.failed().await });

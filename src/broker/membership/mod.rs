@@ -43,7 +43,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(500);
 /// The steps of a broker's start and stop that depend on its membership, in their order.
 pub(super) trait Lifecycle: Send + Sync {
     /// Loads the coordinators of groups and transactions. The partitions are open.
-    fn load<'a>(&'a self, broker: StartingBroker<'a>) -> BoxFuture<'a, ()>;
+    fn load<'a>(&'a self, broker: StartingBroker<'a>) -> BoxFuture<'a, Result<(), Error>>;
 
     /// Completes the recovery. The partitions follow the metadata, and the coordinators do not yet.
     fn recover<'a>(&'a self, broker: StartingBroker<'a>) -> BoxFuture<'a, Result<(), Error>>;

@@ -41,8 +41,9 @@ impl GroupCoordinator {
         group: &GroupId,
         claim: &Claim,
         committers: Committers,
-        commits: Vec<Commit>,
+        mut commits: Vec<Commit>,
     ) -> Result<Vec<Result<(), GroupError>>, GroupError> {
+        self.mark_beyond_end(&mut commits);
         let image = self.images.load_full();
         let cx = |now| ShardContext { config: &self.config, image: &image, now };
         let committed = self.runtime.update_and_replicate(group, |shard, now| {
@@ -71,11 +72,12 @@ impl GroupCoordinator {
         group: &GroupId,
         claim: &Claim,
         producer: ProducerIdAndEpoch,
-        commits: Vec<Commit>,
+        mut commits: Vec<Commit>,
         admit: impl FnOnce(&Partition) -> Result<TransactionRole, E>,
     ) -> Result<Vec<Result<(), GroupError>>, E> {
         let slot = self.runtime.loaded_slot(group).await.map_err(GroupError::from)?;
         let role = admit(&slot.partition)?;
+        self.mark_beyond_end(&mut commits);
         let image = self.images.load_full();
         let writer = Writer::Producer(producer.id, producer.epoch, role);
         let Done { value, end } = self.runtime.update_as(&slot, Some(group), writer, |shard, now| {

@@ -9,10 +9,11 @@ use super::classic::StoredGroup;
 use super::consumer::record::ConsumerGroupRecord;
 use super::share::record::{ShareGroupRecord, UntaggedHash};
 use super::streams::record::StreamsGroupRecord;
-use crate::coordinator::runtime::record_table::{UnreadTags, Versions, record_table};
+use crate::coordinator::runtime::record_table::{Versions, record_table};
 use crate::coordinator::runtime::shard::LogRecord;
 use crate::types::{GroupId, LeaderEpoch, Offset, PartitionIndex, TimestampMs, TopicName};
-use crate::wire::codec::{WithTags, conversions, layouts};
+use crate::wire::codec::{DecodeError, Field, Reader, WithTags, Writer, conversions, layouts};
+use bytes::BufMut;
 
 /// A record of `__consumer_offsets`. Without a value it is a tombstone.
 #[derive(Clone, Debug, PartialEq)]
@@ -58,6 +59,16 @@ pub struct CommittedOffset {
     pub committed_at: TimestampMs,
     /// When the offset expires, if the client set a retention time (OffsetCommit up to version 4).
     pub expires_at: Option<TimestampMs>,
+    /// The offset was beyond the log end when it was committed, so it is no sign of lost records. The coordinator sets this. It is stored
+    /// in a tagged field that Kafka ignores.
+    pub was_beyond_end: bool,
+}
+
+impl CommittedOffset {
+    /// The same commit at the end of a log that has lost records. The epoch of the last record is not known then.
+    pub(super) fn lowered_to(&self, log_end: Offset) -> CommittedOffset {
+        CommittedOffset { offset: log_end, leader_epoch: None, was_beyond_end: false, ..self.clone() }
+    }
 }
 
 /// The versions of offsets and of classic groups.
@@ -104,7 +115,27 @@ layouts! {
         metadata;
         committed_at;
         expires_at, since 1, until 1;
-        [UnreadTags];
+        was_beyond_end as BeyondEndTag;
+    }
+}
+
+/// The tagged fields of an offset. Only one is used, which has no content. As other values, an offset is valid without tagged fields.
+enum BeyondEndTag {}
+
+const BEYOND_END_TAG: u32 = 10_000;
+
+impl Field<BeyondEndTag> for bool {
+    fn read(reader: &mut Reader<'_>) -> Result<bool, DecodeError> {
+        let count = reader.tagged_field_count("an offset").unwrap_or(0);
+        let mut tags = (0..count).map_while(|_| reader.tagged_field("an offset").ok());
+        Ok(tags.any(|(tag, _)| tag == BEYOND_END_TAG))
+    }
+
+    fn write(&self, writer: &mut Writer<'_, impl BufMut>) {
+        writer.tagged_fields(u32::from(*self));
+        if *self {
+            writer.tagged_field(BEYOND_END_TAG, |_| {});
+        }
     }
 }
 
@@ -142,9 +173,13 @@ impl Record {
     }
 }
 
-/// Only version 1 has an expiry time.
+/// Only version 1 has an expiry time, and only version 4 has tagged fields.
 fn offset_version(committed: Option<&CommittedOffset>) -> i16 {
-    if committed.is_some_and(|committed| committed.expires_at.is_some()) { 1 } else { 3 }
+    match committed {
+        Some(committed) if committed.expires_at.is_some() => 1,
+        Some(committed) if committed.was_beyond_end => 4,
+        Some(_) | None => 3,
+    }
 }
 
 #[cfg(test)]

@@ -29,6 +29,7 @@ use tokio::time::Instant;
 
 mod commits;
 mod consumer_groups;
+pub(super) mod lost;
 mod members;
 pub(crate) mod mirrored;
 mod share_groups;

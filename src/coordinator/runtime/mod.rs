@@ -213,6 +213,20 @@ impl<S: Shard> Runtime<S> {
         new.into_iter().filter(|slot| slot.is_loading.load(Ordering::Acquire)).map(|slot| self.load(slot)).collect()
     }
 
+    /// Like [`host`](Runtime::host), but waits until all shards are loaded or have failed, including those of earlier calls.
+    pub(super) async fn host_and_load(self: &Arc<Self>) {
+        for (_, loading) in self.host() {
+            loading.await.unwrap_or_else(|e| std::panic::resume_unwind(e.into_panic()));
+        }
+        loop {
+            let changed = self.slots_changed.notified();
+            if !self.slots().iter().flatten().any(|slot| slot.is_loading.load(Ordering::Acquire)) {
+                return;
+            }
+            changed.await;
+        }
+    }
+
     fn load(self: &Arc<Self>, slot: Arc<Slot<S>>) -> Loading<S> {
         let runtime = self.clone();
         let filled = slot.clone();

@@ -269,6 +269,35 @@ fn the_only_broker_of_a_cluster_aborts_a_transaction_that_its_coordinator_has_lo
     assert_eq!(requests::committed_values(&fetched), ["committed"]);
 }
 
+#[test]
+fn the_only_broker_of_a_cluster_lowers_an_offset_that_lies_beyond_lost_records() {
+    let start = |directory: TempDir| {
+        let settings = ["controller.listener.names=CONTROLLER", "offsets.topic.num.partitions=1"];
+        let mut command = broker::command(&directory.path().join("data"), &settings);
+        command.args(["--listen", "CONTROLLER://127.0.0.1:0"]);
+        Broker::start_by(directory, command).0
+    };
+    let (original, directory) = (start(tempfile::tempdir().unwrap()), tempfile::tempdir().unwrap());
+    let mut client = original.client();
+    let (topic, group) = (Topic::create(&mut client, 1, &[]), requests::new_group(&mut client));
+    let [earlier, later] = [(1, "data"), (2, "later")].map(|(end, name)| {
+        requests::produce_at(&mut client, &topic, 0, Batch::of(&["a"]).build(), end - 1);
+        let committed = client.call(&requests::commit_request(&group, &topic, end), 8);
+        assert_eq!(committed.topics[0].partitions[0].error_code, 0);
+        let (mut backup, target) = (Command::new(env!("CARGO_BIN_EXE_klamm")), directory.path().join(name));
+        assert!(backup.arg("backup").arg(original.data()).arg(&target).output().unwrap().status.success());
+        target.join("__consumer_offsets-0")
+    });
+    fs::remove_dir_all(&earlier).unwrap();
+    fs::rename(later, earlier).unwrap();
+    drop(original);
+
+    let restored = start(directory);
+    let fetched = restored.client().call(&OffsetFetchRequest::default().with_group_id(group).with_topics(None), 7);
+    assert_eq!(fetched.topics[0].partitions[0].committed_offset, 1);
+    assert!(restored.log().contains("committed offset was beyond lost records"), "{}", restored.log());
+}
+
 /// A start after a power failure can be stopped before it has aborted anything. The next one follows a clean stop.
 #[test]
 fn the_only_broker_of_a_cluster_aborts_an_unknown_transaction_also_after_a_clean_stop() {

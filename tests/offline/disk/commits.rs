@@ -19,7 +19,7 @@ const GROUPS: [&str; 3] = ["a", "b", "c"];
 const SETTINGS: [&str; 2] = ["offsets.topic.num.partitions=2", "log.flush.offset.checkpoint.interval.ms=100"];
 
 /// The committed offset of a group, or −1.
-fn committed(client: &mut Client, group: &str, topic: &Topic) -> i64 {
+pub fn committed(client: &mut Client, group: &str, topic: &Topic) -> i64 {
     let of = OffsetFetchRequestTopic::default().with_name(topic.name.clone()).with_partition_indexes(vec![0]);
     let request = OffsetFetchRequest::default().with_group_id(GroupId(text(group))).with_topics(Some(vec![of]));
     let mut offset = None;

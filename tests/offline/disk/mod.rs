@@ -16,6 +16,7 @@ mod failpoints;
 mod failures;
 mod flips;
 mod image;
+mod lost_offsets;
 mod many_logs;
 mod portable;
 mod power_cuts;

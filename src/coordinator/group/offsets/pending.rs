@@ -82,6 +82,11 @@ impl PendingOffsets {
         offsets.iter().map(|(_, committed)| committed.offset).max()
     }
 
+    /// The offsets of a partition in open transactions, in log order.
+    pub(crate) fn get(&self, key: &(GroupId, TopicPartition)) -> &[(ProducerId, CommittedOffset)] {
+        self.offsets.get(key).map_or(&[], Vec::as_slice)
+    }
+
     /// The groups and partitions whose offsets an open transaction may change.
     pub(crate) fn keys(&self) -> impl Iterator<Item = &(GroupId, TopicPartition)> {
         self.offsets.keys()
@@ -105,6 +110,7 @@ mod tests {
             metadata: "".into(),
             committed_at: TimestampMs(0),
             expires_at: None,
+            was_beyond_end: false,
         }
     }
 

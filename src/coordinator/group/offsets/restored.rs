@@ -44,11 +44,7 @@ impl RestoredOffsets {
     pub fn corrections(self, end_of: impl Fn(&TopicPartition) -> Option<Offset>, now: TimestampMs) -> Vec<Vec<u8>> {
         let corrections = self.committed.into_iter().filter_map(|((group, name), (_, committed))| {
             let offset = end_of(&name).unwrap_or(Offset::ZERO);
-            let committed = Some(CommittedOffset {
-                offset,
-                leader_epoch: None,
-                ..committed.filter(|committed| committed.offset > offset)?
-            });
+            let committed = Some(committed.filter(|committed| committed.offset > offset)?.lowered_to(offset));
             let record = Record::Offset { group, topic: name.topic, partition: name.partition, committed };
             let mut batch = BatchBuilder::new(Offset::ZERO);
             batch.append(now, Some(&record.key()), record.value().as_deref(), &[]);

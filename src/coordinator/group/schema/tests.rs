@@ -11,7 +11,14 @@ use std::time::Duration;
 
 fn committed(expires_at: Option<TimestampMs>) -> CommittedOffset {
     let leader_epoch = expires_at.is_none().then_some(LeaderEpoch(2));
-    CommittedOffset { offset: Offset(7), leader_epoch, metadata: "m".into(), committed_at: TimestampMs(9), expires_at }
+    CommittedOffset {
+        offset: Offset(7),
+        leader_epoch,
+        metadata: "m".into(),
+        committed_at: TimestampMs(9),
+        expires_at,
+        was_beyond_end: false,
+    }
 }
 
 fn offset_record(committed: Option<CommittedOffset>) -> Record {
@@ -67,6 +74,16 @@ fn all_known_versions_of_values_are_read() {
         [&[0, 4], &7i64.to_be_bytes()[..], &2i32.to_be_bytes(), &[2, b'm'], &9i64.to_be_bytes(), &[1, 0, 16], &[5; 16]];
     assert_eq!(read(&flexible.concat()), committed(None));
     assert!(Record::read(&key, Some(&[0, 5])).is_err());
+}
+
+#[test]
+fn an_offset_beyond_the_log_end_has_an_empty_tagged_field() {
+    let committed = Some(CommittedOffset { was_beyond_end: true, ..committed(None) });
+    let topic = TopicName::new("t").unwrap();
+    let record = Record::Offset { group: "g".into(), topic, partition: PartitionIndex(0), committed };
+    let value = record.value().unwrap();
+    assert!(value.starts_with(&[0, 4]) && value.ends_with(&[1, 0x90, 0x4e, 0]), "{value:?}");
+    assert_eq!(Record::read(&record.key(), Some(&value)), Ok(Some(record)));
 }
 
 #[test]

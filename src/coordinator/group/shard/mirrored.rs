@@ -26,7 +26,14 @@ impl CommittedOffset {
     /// An offset that a mirror copies.
     pub fn copied(offset: Offset, metadata: &str, now: TimestampMs) -> CommittedOffset {
         let expires_at = Some(TimestampMs(now.0 + RETENTION_MS));
-        CommittedOffset { offset, leader_epoch: None, metadata: metadata.into(), committed_at: now, expires_at }
+        CommittedOffset {
+            offset,
+            leader_epoch: None,
+            metadata: metadata.into(),
+            committed_at: now,
+            expires_at,
+            was_beyond_end: false,
+        }
     }
 
     /// Whether a mirror has stored it.

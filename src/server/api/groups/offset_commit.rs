@@ -71,5 +71,6 @@ fn committed(partition: &Partition<'_>, now: TimestampMs, expires_at: Option<Tim
         metadata: partition.metadata.unwrap_or_default().into(),
         committed_at: now,
         expires_at,
+        was_beyond_end: false,
     }
 }

@@ -137,5 +137,6 @@ fn committed(partition: &TxnOffsetCommitRequestPartition, now: TimestampMs) -> C
         metadata: partition.committed_metadata.as_deref().unwrap_or_default().into(),
         committed_at: now,
         expires_at: None,
+        was_beyond_end: false,
     }
 }

@@ -1,0 +1,117 @@
+//! Lowers committed offsets that lie beyond records which a power failure or a failed disk has taken.
+//!
+//! A commit can reach the disk before the records that the group has read. The log then gives their offsets to new records, which the
+//! group would skip.
+//!
+//! Invariants:
+//! * An offset that is beyond the log end, and was not when it was committed, proves a loss. So the check needs no knowledge of how
+//!   earlier processes have ended, and can be repeated after any crash.
+//! * The corrections are on disk before a log gets a new record.
+//!
+//! Called by `broker`, at the start of a broker that has the only replica of all partitions.
+
+use super::shard::lost::Correction;
+use super::shard::{Commit, Groups};
+use crate::coordinator::runtime::journal::Writer;
+use crate::coordinator::runtime::{ShardLog, Slot};
+use crate::coordinator::{GroupCoordinator, Unavailable};
+use crate::partition::{Partition, TransactionRole};
+use crate::runtime::on_blocking_pool;
+use crate::types::{Offset, PartitionIndex, ProducerId, TopicName, TopicPartition};
+use futures_util::future::join_all;
+use std::io;
+use std::sync::Arc;
+use tracing::warn;
+
+/// The number of corrections in one append, which must fit into a segment.
+const RECORDS_PER_APPEND: usize = 100;
+
+/// Why offsets could not be lowered.
+#[derive(Debug, thiserror::Error)]
+pub enum LostOffsetsError {
+    /// The corrections could not be appended.
+    #[error("groups have committed offsets beyond lost records, and the corrections could not be written: {0}")]
+    Append(#[from] Unavailable),
+    /// The corrections could not be synced.
+    #[error("groups have committed offsets beyond lost records, and the corrections could not be synced: {0}")]
+    Sync(io::Error),
+}
+
+impl GroupCoordinator {
+    /// Loads the groups, and durably lowers their offsets to the ends of logs that have lost records. Call it before any client is served,
+    /// and before any transaction is completed.
+    ///
+    /// # Errors
+    /// Groups would skip the next records, so the broker must not serve clients.
+    pub async fn lower_lost_offsets(self: &Arc<Self>) -> Result<(), LostOffsetsError> {
+        self.runtime.host_and_load().await;
+        let slots: Vec<_> = self.runtime.slots().iter().flatten().cloned().collect();
+        let lowering = slots.into_iter().map(|slot| {
+            let coordinator = self.clone();
+            on_blocking_pool(move || coordinator.lower_in_shard(&slot))
+        });
+        join_all(lowering).await.into_iter().collect()
+    }
+
+    /// Marks the commits that lie beyond the end of a log that this broker leads.
+    pub(super) fn mark_beyond_end(&self, commits: &mut [Commit]) {
+        let hosted = self.runtime.partitions().hosted();
+        for Commit { topic, partition, committed } in commits {
+            let found = hosted.topic(topic.as_str()).and_then(|topic| topic.partition(*partition).ok());
+            let is_beyond = |found: &Arc<Partition>| {
+                committed.offset > found.positions().log_end.offset && found.leadership().is_local
+            };
+            // The record of an offset with an expiry time has no room for the mark.
+            committed.was_beyond_end = committed.expires_at.is_none() && found.is_some_and(is_beyond);
+        }
+    }
+
+    /// Blocks on the disk.
+    fn lower_in_shard(&self, slot: &Slot<Groups>) -> Result<(), LostOffsetsError> {
+        let log_end = |topic: &TopicName, index| self.log_end(topic, index);
+        // A shard that could not be loaded serves no offsets.
+        let Ok(corrections) = slot.read(|shard, _| shard.corrections(log_end)) else { return Ok(()) };
+        if corrections.is_empty() {
+            // A process that was killed during its start may have left its corrections unsynced. A failure takes the shard offline.
+            let _ = slot.partition.sync();
+            return Ok(());
+        }
+        self.runtime.run(slot, None, |shard, log, _| append(&slot.partition, shard, log, &corrections))?.value?;
+        slot.partition.sync().map_err(|error| LostOffsetsError::Sync(io::Error::other(error)))?;
+        for Correction { group, partition, before, after, .. } in corrections {
+            let TopicPartition { topic, partition } = partition;
+            if after.offset < before {
+                warn!(
+                    %group, %topic, %partition, offset = %before, log_end = %after.offset,
+                    "committed offset was beyond lost records; lowered it to the log end"
+                );
+            }
+        }
+        Ok(())
+    }
+
+    fn log_end(&self, topic: &TopicName, index: PartitionIndex) -> Option<Offset> {
+        Some(self.runtime.partitions().find(topic.as_str(), index).ok()?.positions().log_end.offset)
+    }
+}
+
+fn append(
+    partition: &Partition,
+    shard: &mut Groups,
+    log: &ShardLog<'_>,
+    corrections: &[Correction],
+) -> Result<(), Unavailable> {
+    let producers = partition.producers();
+    let in_transaction = |id: ProducerId| {
+        let producer = producers.iter().find(|producer| producer.id == id && producer.transaction_start.is_some())?;
+        Some(Writer::Producer(id, producer.epoch, TransactionRole::Records))
+    };
+    for run in corrections.chunk_by(|a, b| a.producer == b.producer) {
+        // If the partition has no open transaction of the producer, no marker can commit its offsets.
+        let Some(writer) = run[0].producer.map_or(Some(Writer::Coordinator), in_transaction) else { continue };
+        for chunk in run.chunks(RECORDS_PER_APPEND) {
+            log.append_and_apply(shard, chunk.iter().map(Correction::record).collect(), writer)?;
+        }
+    }
+    Ok(())
+}

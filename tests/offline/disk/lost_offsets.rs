@@ -1,0 +1,225 @@
+//! Power failures that take records, but not the commits of the groups that have read them. The groups must get all later records, also if
+//! a second crash follows during or after the restart.
+
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+
+use kafka_protocol::messages::txn_offset_commit_request::{
+    TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
+};
+use kafka_protocol::messages::{AddOffsetsToTxnRequest, GroupId, TransactionalId, TxnOffsetCommitRequest};
+use klamm::broker::Broker;
+use klamm::internal::runtime::{Change, Clock, Disk, DiskWatcher};
+use tempfile::TempDir;
+
+use super::broker::{InProcess, config};
+use super::commits::{commit, commit_request, committed};
+use super::image::{self, Crash};
+use super::recorder::{Event, Recorder};
+use super::{memory_directory, path_of, rounds};
+use crate::support::batch::Batch;
+use crate::support::random::{Random, seed};
+use crate::support::raw::Client;
+use crate::support::requests::{Topic, fetch, new_group, produce, set, text, values};
+use crate::support::transactions::{Transactor, find_coordinator, init};
+use crate::support::wait_until;
+
+const POINTS: usize = 60;
+const RECORDS: i64 = 30;
+const SETTINGS: [&str; 3] = [
+    "offsets.topic.num.partitions=2",
+    "transaction.state.log.num.partitions=1",
+    "log.flush.offset.checkpoint.interval.ms=3600000",
+];
+/// An offset that no record ever had.
+const FAR_AHEAD: i64 = 1000;
+/// Errors of a coordinator that is loading or still ending the previous transaction.
+const RETRIABLE: [i16; 2] = [14, 51];
+
+fn directory() -> TempDir {
+    tempfile::tempdir_in(memory_directory()).expect("a temporary directory can be made")
+}
+
+/// Starts a broker without background syncs, so that most power failures take records.
+fn start(path: &Path, disk: Disk, settings: &[&str]) -> (InProcess, Client) {
+    let mut config = config(path, &[&SETTINGS, settings].concat());
+    config.storage.flush_delay = None;
+    let broker = InProcess::start(config, disk);
+    let client = Client::connect(broker.address());
+    (broker, client)
+}
+
+/// Repeats a request until its error is final, and returns that.
+fn retry(mut call: impl FnMut() -> i16) -> i16 {
+    let mut code = 0;
+    wait_until("the coordinator responds", || {
+        code = call();
+        !RETRIABLE.contains(&code)
+    });
+    code
+}
+
+/// What the clients have done: for each record, all groups have committed the offset after it.
+struct History {
+    topic: Topic,
+    producer: Transactor,
+    /// For each record, the number of events when all its commits were acknowledged. The transaction is still open then.
+    acknowledged: Vec<usize>,
+    /// For each record, the number of events before the producer began to commit its transaction.
+    ending: Vec<usize>,
+}
+
+fn commit_in_transaction(client: &mut Client, producer: &Transactor, topic: &Topic, offset: i64) {
+    let group = GroupId(text("transactional"));
+    let add = AddOffsetsToTxnRequest::default()
+        .with_transactional_id(producer.name.clone())
+        .with_producer_id(producer.id)
+        .with_producer_epoch(producer.epoch)
+        .with_group_id(group.clone());
+    assert_eq!(retry(|| client.call(&add, 3).error_code), 0);
+    let partition = TxnOffsetCommitRequestPartition::default().with_committed_offset(offset);
+    let topic = TxnOffsetCommitRequestTopic::default().with_name(topic.name.clone()).with_partitions(vec![partition]);
+    let request = TxnOffsetCommitRequest::default()
+        .with_transactional_id(producer.name.clone())
+        .with_producer_id(producer.id)
+        .with_producer_epoch(producer.epoch)
+        .with_group_id(group)
+        .with_topics(vec![topic]);
+    assert_eq!(retry(|| client.call(&request, 3).topics[0].partitions[0].error_code), 0);
+}
+
+fn run_workload() -> (History, Vec<Event>) {
+    let root = directory();
+    let recorder = Recorder::new(root.path());
+    // Only this broker syncs each commit. The later ones have no such setting when they correct offsets.
+    let (broker, mut client) = start(root.path(), recorder.disk(), &["log.flush.interval.messages=1"]);
+    let client = &mut client;
+    let topic = Topic::create(client, 1, &[("flush.messages", "1000000")]);
+    let name = TransactionalId(text("copier"));
+    new_group(client);
+    assert_eq!(client.call(&find_coordinator(&name), 3).error_code, 0);
+    let begun = client.call(&init(&name, 600_000), 4);
+    assert_eq!(begun.error_code, 0);
+    let producer = Transactor { name, id: begun.producer_id, epoch: begun.producer_epoch };
+    commit(client, "far-ahead", &topic, FAR_AHEAD);
+    let (mut acknowledged, mut ending) = (Vec::new(), Vec::new());
+    for offset in 1..=RECORDS {
+        assert_eq!(produce(client, 9, &topic, 0, Batch::of(&["old"]).build()).error_code, 0);
+        commit(client, "plain", &topic, offset);
+        let mut request = commit_request("with-epoch", &topic, offset);
+        request.topics[0].partitions[0].committed_leader_epoch = 0;
+        assert_eq!(client.call(&request, 7).topics[0].partitions[0].error_code, 0);
+        commit_in_transaction(client, &producer, &topic, offset);
+        acknowledged.push(recorder.count());
+        // More events while the transaction is open.
+        (0..3).for_each(|_| commit(client, "plain", &topic, offset));
+        ending.push(recorder.count());
+        assert_eq!(retry(|| client.call(&producer.end(true), 3).error_code), 0);
+    }
+    let end = recorder.count();
+    broker.stop();
+    let mut events = recorder.take();
+    events.truncate(end);
+    (History { topic, producer, acknowledged, ending }, events)
+}
+
+/// Restarts a broker, which gets new records and syncs them. Returns what a second crash leaves.
+fn crash_again(history: &History, path: &Path, random: &mut Random) -> TempDir {
+    let recorder = Recorder::new(path);
+    let first = recorder.count();
+    let (broker, mut client) = start(path, recorder.disk(), &[]);
+    set(&mut client, &history.topic, "flush.messages", Some("1"));
+    let new = Batch::of(&["new"; RECORDS as usize]).build();
+    assert_eq!(produce(&mut client, 9, &history.topic, 0, new).error_code, 0);
+    let last = recorder.count();
+    broker.stop();
+    let events = recorder.take();
+    let at = if random.one_in(2) { last } else { first + random.below(last + 1 - first) };
+    let crash = if random.one_in(3) { Crash::Kill } else { Crash::PowerCut };
+    let image = directory();
+    image::make(&events[..at], events.get(at), crash, random, image.path());
+    image
+}
+
+/// Checks the offsets after a power failure at event `at`. Returns whether it has taken records that the groups had read.
+fn check(history: &History, at: usize, path: &Path, random: &mut Random) -> bool {
+    let History { topic, producer, .. } = history;
+    let (broker, mut client) = start(path, Disk::system(), &[]);
+    let client = &mut client;
+    let left = values(&fetch(client, 12, topic, 0, 0)).iter().filter(|value| *value == "old").count() as i64;
+    let before = |events: &[usize]| events.iter().filter(|since| **since <= at).count() as i64;
+    let acknowledged = before(&history.acknowledged);
+    let expected = acknowledged.min(left)..=left;
+    for group in ["plain", "with-epoch"] {
+        let found = committed(client, group, topic);
+        assert!(expected.contains(&found), "group {group} is at {found}, not in {expected:?}");
+    }
+    assert_eq!(committed(client, "far-ahead", topic), FAR_AHEAD);
+    let found = committed(client, "transactional", topic);
+    assert!(found <= left.min(before(&history.ending)), "{found} is pending, or beyond {left}");
+    let is_commit = random.one_in(2);
+    let is_open = acknowledged > before(&history.ending);
+    let code = retry(|| client.call(&producer.end(is_commit), 3).error_code);
+    assert!(code == 0 || !is_open, "the open transaction cannot end: {code}");
+    // The coordinator responds to a repeated request when the markers are written.
+    retry(|| client.call(&producer.end(is_commit), 3).error_code);
+    let ended = committed(client, "transactional", topic);
+    assert!(ended <= left, "{ended} is beyond {left}");
+    if is_open {
+        assert_eq!(ended, if is_commit { acknowledged.min(left) } else { found });
+    }
+    broker.stop();
+    left < acknowledged
+}
+
+#[test]
+fn no_committed_offset_lies_beyond_records_that_a_power_failure_took() {
+    let seed = seed();
+    let (history, events) = run_workload();
+    let first = history.acknowledged[0];
+    let mut losses = 0;
+    for attempt in 0..rounds(1) * POINTS {
+        let random = &mut Random::new(seed, attempt as u64);
+        let at = first + random.below(events.len() + 1 - first);
+        println!("crash {attempt} after event {at}");
+        let mut image = directory();
+        image::make(&events[..at], events.get(at), Crash::PowerCut, random, image.path());
+        if random.one_in(2) {
+            image = crash_again(&history, image.path(), random);
+        }
+        losses += usize::from(check(&history, at, image.path(), random));
+    }
+    assert!(losses > 0, "no power failure took records");
+}
+
+/// A disk without space for offsets.
+#[derive(Debug)]
+struct NoRoomForOffsets;
+
+impl DiskWatcher for NoRoomForOffsets {
+    fn before(&self, change: &Change<'_>) -> io::Result<()> {
+        let Change::Allocate { file, .. } = change else { return Ok(()) };
+        let is_offsets = path_of(file)?.to_string_lossy().contains("__consumer_offsets");
+        if is_offsets { Err(io::ErrorKind::StorageFull.into()) } else { Ok(()) }
+    }
+}
+
+#[test]
+fn a_broker_that_cannot_lower_offsets_refuses_to_start_and_the_next_start_lowers_them() {
+    let random = &mut Random::new(seed(), 0);
+    let (history, events) = run_workload();
+    let image = directory();
+    image::make(&events, None, Crash::PowerCut, random, image.path());
+    let segment = image.path().join(format!("{}-0/{:020}.log", history.topic.name.as_str(), 0));
+    if segment.exists() {
+        std::fs::write(segment, []).expect("the segment can be emptied");
+    }
+    let runtime = tokio::runtime::Runtime::new().expect("a runtime can be created");
+    let disk = Disk::watched(Arc::new(NoRoomForOffsets));
+    let started = runtime.block_on(Broker::start_with(config(image.path(), &SETTINGS), Clock::system(), disk));
+    let error = started.err().expect("the broker does not start").to_string();
+    assert!(error.contains("offsets beyond lost records"), "{error}");
+    drop(runtime);
+    assert!(check(&history, events.len(), image.path(), random));
+}
