@@ -43,6 +43,11 @@ impl Attributes {
         Compression::from_id(id).ok_or(Malformed::Codec(id))
     }
 
+    /// Whether the records have a codec, which may be unknown.
+    pub fn is_compressed(self) -> bool {
+        self.0 & 0b111 != 0
+    }
+
     /// Whether the timestamps are those of the producer or of the append.
     pub fn timestamp_type(self) -> TimestampType {
         if self.0 & Self::LOG_APPEND_TIME != 0 { TimestampType::LogAppendTime } else { TimestampType::CreateTime }

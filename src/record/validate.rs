@@ -3,12 +3,13 @@
 //!
 //! Invariants: the input is exactly one batch, with a correct CRC and as many records as its header says, numbered 0, 1, 2, … The returned
 //! max timestamp is that of the records. If the producer's is wrong, it is corrected, as in Kafka ([`corrected`](super::corrected)). For a
-//! compressed batch, only the header is checked, unless [`Strictness::Full`] or a setting of the topic needs its records.
+//! compressed batch, only the header and the framing are checked, unless the header is implausible, or [`Strictness::Full`] or a setting of
+//! the topic needs its records.
 //!
 //! Differences from Apache Kafka 4.3.0, found by sending it each of these batches:
 //! * an incomplete batch after the first one is INVALID_RECORD. Kafka ignores it, or returns CORRUPT_MESSAGE if it is long enough for a
 //!   header;
-//! * an unknown codec is UNSUPPORTED_COMPRESSION_TYPE, and records that cannot be decompressed are INVALID_RECORD. Kafka returns
+//! * an unknown codec is UNSUPPORTED_COMPRESSION_TYPE, and records that Java cannot decompress are INVALID_RECORD. Kafka returns
 //!   UNKNOWN_SERVER_ERROR;
 //! * offset deltas other than 0, 1, 2, … are INVALID_RECORD. Kafka stores them in an uncompressed batch and returns UNKNOWN_SERVER_ERROR
 //!   for a compressed one;
@@ -49,7 +50,7 @@ pub struct Rules<'a> {
 /// How thoroughly compressed batches are checked. All records of uncompressed ones are checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Strictness {
-    /// Only the header, unless a timestamp may be out of range.
+    /// Only the header and the framing, unless the max timestamp is implausible or a timestamp may be out of range.
     Header,
     /// All records, decompressed up to `DECOMPRESSED_BYTES_MAX`.
     Full,
@@ -277,11 +278,13 @@ fn check_records(batch: &BatchView<'_>, rules: &Rules<'_>) -> Result<Option<Time
     };
     let mut checker = RecordChecker::new(info, rules);
     check_payload(batch)?;
+    batch.check_framing().map_err(|error| invalid(error.to_string()))?;
     match (codec, rules.strictness) {
         (Compression::None, _) => checker.plain(batch.payload())?,
         (_, Strictness::Header)
             if rules.compacted.is_none()
                 && rules.record_bytes_max.is_none()
+                && (rules.timestamp_type == TimestampType::LogAppendTime || is_plausible(info))
                 && checker.bounds.hold_up_to(info.max_timestamp) =>
         {
             return Ok(None);
@@ -289,6 +292,11 @@ fn check_records(batch: &BatchView<'_>, rules: &Rules<'_>) -> Result<Option<Time
         _ => checker.compressed(batch)?,
     }
     checker.finish().map(Some)
+}
+
+/// Whether the max timestamp fits the rest of the header. Clients take the base timestamp from the first record.
+fn is_plausible(info: &BatchInfo) -> bool {
+    !info.needs_dating() && (info.record_count > 1 || info.max_timestamp == info.base_timestamp)
 }
 
 pub(super) fn check_payload(batch: &BatchView<'_>) -> Result<(), InvalidBatch> {

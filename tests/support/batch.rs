@@ -122,6 +122,15 @@ impl Batch {
     }
 }
 
+/// The batch with another max timestamp in its header, as some clients send it.
+pub fn with_max_timestamp(batch: &[u8], max_timestamp: i64) -> Bytes {
+    let mut bytes = batch.to_vec();
+    bytes[35..43].copy_from_slice(&max_timestamp.to_be_bytes());
+    let checksum = crc32c::crc32c(&bytes[21..]);
+    bytes[17..21].copy_from_slice(&checksum.to_be_bytes());
+    bytes.into()
+}
+
 const XERIAL_HEADER: &[u8] = b"\x82SNAPPY\0\0\0\0\x01\0\0\0\x01";
 
 fn compress(codec: i16, plain: Vec<u8>) -> Vec<u8> {
@@ -159,6 +168,10 @@ fn decompress(codec: i16, payload: &[u8]) -> Vec<u8> {
     match codec {
         0 => plain.extend_from_slice(payload),
         GZIP => drop(flate2::read::GzDecoder::new(payload).read_to_end(&mut plain).expect("the batch is gzip")),
+        // librdkafka sends a single block without Java's framing.
+        SNAPPY if !payload.starts_with(&XERIAL_HEADER[..8]) => {
+            plain = snap::raw::Decoder::new().decompress_vec(payload).expect("the batch is snappy");
+        }
         SNAPPY => {
             let mut blocks = payload.strip_prefix(XERIAL_HEADER).expect("the batch has Java's framing");
             while !blocks.is_empty() {
@@ -225,6 +238,8 @@ pub struct Stored {
     pub plain_records: Vec<u8>,
     /// Offset and value of each record.
     pub values: Vec<(i64, String)>,
+    /// Offset and timestamp of each record.
+    pub timestamps: Vec<(i64, i64)>,
 }
 
 /// Parses the complete batches of a record set and verifies their checksums. Ignores a partial batch at the end, as clients do.
@@ -256,7 +271,14 @@ fn read_one(mut batch: &[u8]) -> Stored {
     let count = batch.get_i32();
     let plain_records = decompress(attributes & 7, batch);
     let mut rest = &plain_records[..];
-    let values = (0..count).map(|_| read_record(&mut rest, base_offset)).collect();
+    let (mut values, mut timestamps) = (Vec::new(), Vec::new());
+    for _ in 0..count {
+        let (offset, timestamp_delta, value) = read_record(&mut rest, base_offset);
+        let is_stamped = attributes & LOG_APPEND_TIME != 0;
+        timestamps
+            .push((offset, if is_stamped { max_timestamp } else { base_timestamp.wrapping_add(timestamp_delta) }));
+        values.push((offset, value));
+    }
     assert!(rest.is_empty(), "bytes after the last record");
     Stored {
         base_offset,
@@ -271,20 +293,22 @@ fn read_one(mut batch: &[u8]) -> Stored {
         bytes,
         plain_records,
         values,
+        timestamps,
     }
 }
 
-fn read_record(from: &mut &[u8], base_offset: i64) -> (i64, String) {
+/// Returns the offset, the timestamp delta and the value.
+fn read_record(from: &mut &[u8], base_offset: i64) -> (i64, i64, String) {
     let size = usize::try_from(get_varint(from)).expect("the length of a record is positive");
     let mut record = &from[..size];
     from.advance(size);
     record.advance(1);
-    let _timestamp_delta = get_varint(&mut record);
+    let timestamp_delta = get_varint(&mut record);
     let offset = base_offset + get_varint(&mut record);
     let key = usize::try_from(get_varint(&mut record)).unwrap_or(0);
     record.advance(key);
     let value = usize::try_from(get_varint(&mut record)).unwrap_or(0);
-    (offset, String::from_utf8_lossy(&record[..value]).into_owned())
+    (offset, timestamp_delta, String::from_utf8_lossy(&record[..value]).into_owned())
 }
 
 fn get_varint(from: &mut &[u8]) -> i64 {

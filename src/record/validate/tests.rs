@@ -216,10 +216,10 @@ fn bytes_after_the_last_record_and_missing_records_are_invalid() {
 
 #[test]
 fn a_compressed_batch_is_decompressed_only_with_full_strictness() {
-    let good = three(Compression::Lz4);
-    let bytes = with_payload(&good, b"nothing that lz4 knows");
+    let good = three(Compression::Zstd);
+    let bytes = with_payload(&good, b"nothing that zstd knows");
     assert!(validate_produced(&bytes, &Rules { strictness: Strictness::Header, ..RULES }).is_ok());
-    assert_invalid_record(&bytes, "could not decompress the record batch as Lz4");
+    assert_invalid_record(&bytes, "could not decompress the record batch as Zstd");
 }
 
 #[test]
@@ -300,5 +300,42 @@ fn a_wrong_max_timestamp_is_corrected_as_kafka_does() {
         let batch = BatchView::parse(&batch).unwrap();
         assert!(batch.verify_crc());
         assert_eq!(*batch.info(), info);
+    }
+}
+
+#[test]
+fn an_implausible_max_timestamp_is_corrected_with_any_strictness() {
+    let rules = Rules { strictness: Strictness::Header, ..RULES };
+    let single = BatchBuilder::new(Offset::ZERO).compression(Compression::Gzip).append(NOW, None, None, &[]).build();
+    let several = three(Compression::Gzip);
+    for (good, sent) in [(&several[..], -1), (&several, 0), (&several, NOW.0 - 31), (&single, NOW.0 + 1)] {
+        let bytes = changed(good, |info| info.max_timestamp = TimestampMs(sent));
+        assert_eq!(corrected(&bytes, &validate_produced(&bytes, &rules).unwrap()), good, "{sent}");
+    }
+}
+
+#[test]
+fn an_lz4_frame_that_java_cannot_read_is_invalid_with_any_strictness() {
+    use std::io::Write;
+    let good = three(Compression::Lz4);
+    let frame = |builder: &mut lz4::EncoderBuilder| {
+        let mut encoder = builder.build(Vec::new()).unwrap();
+        encoder.write_all(&three(Compression::None)[HEADER_BYTES..]).unwrap();
+        encoder.finish().0
+    };
+    let mut builder = lz4::EncoderBuilder::new();
+    builder
+        .block_mode(lz4::BlockMode::Independent)
+        .content_size((three(Compression::None).len() - HEADER_BYTES) as u64);
+    let with_all_fields = frame(&mut builder);
+    let linked = frame(lz4::EncoderBuilder::new().block_mode(lz4::BlockMode::Linked));
+    let mut with_dictionary = with_all_fields.clone();
+    with_dictionary[4] |= 1;
+    for strictness in [Strictness::Header, Strictness::Full] {
+        let check = |payload: &[u8]| validate_produced(&with_payload(&good, payload), &Rules { strictness, ..RULES });
+        check(&with_all_fields).unwrap();
+        assert!(is_invalid_record(&check(&linked).unwrap_err(), "linked blocks"));
+        assert!(is_invalid_record(&check(&with_dictionary).unwrap_err(), "dictionary"));
+        assert!((1..with_all_fields.len()).all(|length| check(&with_all_fields[..length]).is_err()));
     }
 }

@@ -6,6 +6,7 @@ use crate::kraft::controller::{Controller, Link};
 use crate::kraft::membership::Requester;
 use crate::metadata::Endpoint;
 use crate::quota::ClientIdentity;
+use crate::record::Sampler;
 use crate::security::{Authorizer, Operation, Principal, Resource};
 use crate::wire::{ApiKey, ErrorCode, RequestHeader};
 use parking_lot::Mutex;
@@ -34,6 +35,8 @@ pub struct Client {
     pub activity: Activity,
     /// Whether a Produce request of the client is being handled at this moment.
     pub is_appending: AtomicBool,
+    /// Chooses the compressed batches of the client that are checked in full.
+    pub(crate) sampler: Sampler,
     /// The position in the metadata log of the last Metadata response.
     pub metadata_offset: AtomicI64,
     /// Present if the connection carries heartbeats or pings. The controller notices when it is dropped.
@@ -57,6 +60,7 @@ impl Client {
             activity: Activity::default(),
             metadata_offset: AtomicI64::new(-1),
             is_appending: AtomicBool::new(false),
+            sampler: Sampler::default(),
             link: OnceLock::new(),
             has_pinged: AtomicBool::new(false),
             presence: Presence::new(),

@@ -6,7 +6,7 @@ use kafka_protocol::messages::produce_request::PartitionProduceData;
 use kafka_protocol::messages::{ProduceRequest, TransactionalId};
 
 use crate::protocol::connect;
-use crate::support::batch::{Batch, CONTROL, LOG_APPEND_TIME, TRANSACTIONAL, ZSTD};
+use crate::support::batch::{Batch, CONTROL, LOG_APPEND_TIME, TRANSACTIONAL, ZSTD, with_max_timestamp};
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, batches, fetch, produce, produce_at, produce_request, text, values};
 
@@ -176,6 +176,26 @@ fn kip_32_log_append_time_is_returned_and_stored() {
         assert_eq!(stored.attributes & LOG_APPEND_TIME, LOG_APPEND_TIME);
         assert_eq!(stored.max_timestamp, answer.log_append_time_ms);
     }
+}
+
+#[test]
+fn a_wrong_max_timestamp_of_a_compressed_batch_is_corrected() {
+    let (broker, mut client) = connect();
+    let topic = Topic::create(&mut client, 1, &[]);
+    let batch = Batch::of(&["a", "b", "c"]).with_attributes(ZSTD);
+    let (first, newest) = (batch.records[0].timestamp, batch.records[2].timestamp);
+    // A plausible header is found among the first batches of a connection, and an implausible one at any time. Both make the broker check
+    // all later batches.
+    let mut offset = 0;
+    for sent in [vec![first; 40], [vec![newest; 20], vec![-1, first, newest + 1]].concat()] {
+        let mut client = broker.client();
+        for max_timestamp in sent {
+            produce_at(&mut client, &topic, 0, with_max_timestamp(&batch.build(), max_timestamp), offset);
+            offset += 3;
+        }
+    }
+    let stored = batches(&fetch(&mut client, 12, &topic, 0, 0));
+    assert_eq!(stored.iter().map(|batch| batch.max_timestamp).collect::<Vec<_>>(), [newest; 63]);
 }
 
 #[test]

@@ -289,17 +289,14 @@ impl<'a> Run<'a> {
         let Some(bytes) = data.records else {
             return Err(Unfit::rejected(ErrorCode::InvalidRecord, Some("The record set is null.".into())));
         };
-        let rules = Rules {
+        let mut rules = Rules {
             message_bytes_max: config.message_bytes_max,
             record_bytes_max: config.record_bytes_max,
             timestamp_type: config.timestamp_type,
             timestamp_before_max: config.timestamp_before_max,
             timestamp_after_max: config.timestamp_after_max,
             now: self.now,
-            strictness: match self.services.config.compressed_batches {
-                CompressedBatches::Header => Strictness::Header,
-                CompressedBatches::Strict => Strictness::Full,
-            },
+            strictness: Strictness::Full,
             compacted: config.compaction.map(|_| partition.topic_partition()),
         };
         match config.compression {
@@ -312,13 +309,26 @@ impl<'a> Run<'a> {
                 let (bytes, info) = record::recompress(bytes, &rules, codec).map_err(|e| invalid(&e))?;
                 self.queue(at, acks, bytes.into(), &info)
             }
-            Some(_) | None => match &record::validate_produced(bytes, &rules) {
-                Ok(info) => {
-                    check_codec(self.call.version, info)?;
-                    self.queue(at, acks, record::corrected(bytes, info), info)
+            Some(_) | None => {
+                let sampler = &self.call.client.sampler;
+                if self.services.config.compressed_batches == CompressedBatches::Header {
+                    rules.strictness = sampler.next_strictness(bytes);
                 }
-                Err(e) => Err(invalid(e)),
-            },
+                match &record::validate_produced(bytes, &rules) {
+                    Ok(info) => {
+                        check_codec(self.call.version, info)?;
+                        let bytes = record::corrected(bytes, info);
+                        if let Cow::Owned(_) = bytes {
+                            sampler.record_fault();
+                        }
+                        self.queue(at, acks, bytes, info)
+                    }
+                    Err(e) => {
+                        sampler.record_rejection(e);
+                        Err(invalid(e))
+                    }
+                }
+            }
         }
     }
 
