@@ -7,6 +7,7 @@
 //!
 //! Called by the command line. The rules follow `docs/internals/on-disk-format.md` and the checks of Kafka's `DumpLogSegments`.
 
+mod client_faults;
 mod context;
 mod entries;
 mod epochs;

@@ -56,6 +56,7 @@ const NOT_SETTINGS: &[&str] = &[
     "klamm.check",
     "klamm.checksums",
     "klamm.synced",
+    "klamm.dated",
     "klamm.format.version",
     "klamm.ignores.case.version",
     "klamm.link.probes.version",

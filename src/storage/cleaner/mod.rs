@@ -201,7 +201,7 @@ impl Log {
         if self.has_offloaded() {
             return Ok(None);
         }
-        let (segments, positions, directory) = (self.segments.load_full(), self.positions(), self.directory());
+        let (segments, positions) = (self.segments.load_full(), self.positions());
         let cleaned = self.cleaned().filter(|to| *to >= positions.log_start && *to <= positions.log_end.offset);
         let first_dirty = cleaned.unwrap_or(positions.log_start);
         let bound = positions.last_stable.offset.min(durable);
@@ -210,8 +210,7 @@ impl Log {
         for pair in segments.windows(2) {
             let next = pair[1].base_offset;
             let is_dirty = next > first_dirty;
-            if next > bound || (is_dirty && !compaction.lag_min.is_zero() && pair[0].largest(&directory)?.0 > youngest)
-            {
+            if next > bound || (is_dirty && !compaction.lag_min.is_zero() && self.largest_of(&pair[0])?.0 > youngest) {
                 break;
             }
             (count, end) = (count + 1, next);

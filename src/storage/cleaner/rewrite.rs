@@ -165,7 +165,7 @@ impl Log {
                 let info = batch.info();
                 offset = info.next_offset();
                 match rules.compact(&batch, scratch).map_err(|error| unreadable(self, segment, info, &error))? {
-                    Compacted::Whole => output.put(batch.bytes(), info)?,
+                    Compacted::Whole => output.put(batch.bytes(), &batch.dated())?,
                     Compacted::Part(bytes, info) => {
                         output.is_changed = true;
                         output.put(&bytes, &info)?;
@@ -175,7 +175,7 @@ impl Log {
                         if info.attributes.is_transactional() && !info.attributes.is_control() {
                             scratch.in_transaction.insert(info.producer_id);
                         }
-                        let (bytes, empty) = emptied(info);
+                        let (bytes, empty) = emptied(&batch.dated());
                         output.is_changed |= empty != *info;
                         output.put(&bytes, &empty)?;
                     }

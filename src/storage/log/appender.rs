@@ -309,6 +309,7 @@ impl<'a> Appender<'a> {
         self.log.shared.own_files.set(&active, file.clone());
         self.log.durability.record_new_file();
         self.log.segments.push(active.clone());
+        closed.age.record_close(self.state.progress.largest);
         closed.set_map(None);
         *closed.index().write() = None;
         let origin = self.origin();

@@ -37,7 +37,7 @@ impl Cut {
         let segment: &Segment = &segments[index_of(&segments, to)];
         let path = segment.path(&log.directory(), segment::LOG);
         let file = File::open(&path).map_err(Error::io("open", &path))?;
-        let mut headers = Headers::new(&file, None, 0, segment.end());
+        let mut headers = Headers::new(&file, None, 0, segment.end()).undated();
         let mut cut = Cut { end: segment.base_offset, segment: segment.base_offset, bytes: 0..segment.end() };
         while let Some((position, batch)) = headers.next().map_err(|fault| fault.at(&path))? {
             if batch.next_offset() > to {

@@ -62,7 +62,7 @@ impl Appender<'_> {
                 Err(Malformed::HeaderTruncated(_) | Malformed::Truncated { .. }) => return Ok(batches),
                 Err(error) => return Err(foreign(error.to_string())),
             };
-            let info = *batch.info();
+            let info = batch.dated();
             if !batch.verify_crc() {
                 return Err(foreign("the batch has a wrong checksum".into()));
             }

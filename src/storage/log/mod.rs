@@ -14,6 +14,7 @@
 //!
 //! Called by `partition`. Appends and reads run inline; [`Log::flush`] and maintenance run where blocking is allowed.
 
+mod age;
 mod append_state;
 pub(super) mod appender;
 pub(super) mod cleanable;
@@ -85,6 +86,7 @@ pub struct Log {
     cleaned: AtomicI64,
     /// The base offset of the last segment that was reported for a timestamp in the future, which stops retention by time.
     pub(super) future_segment: AtomicI64,
+    dated_from: age::DatedFrom,
     pub(super) requested_start: AtomicI64,
     /// The offset in the file of [`tiered`].
     tiered_start: AtomicI64,
@@ -190,6 +192,7 @@ impl Log {
             failed: AtomicBool::new(false),
             cleaned: AtomicI64::new(NEVER_CLEANED),
             future_segment: AtomicI64::new(-1),
+            dated_from: age::DatedFrom::default(),
             requested_start: AtomicI64::new(recovered.requested_start.0),
             saved_log_start: AtomicI64::new(recovered.requested_start.0),
             tiered_start: AtomicI64::new(recovered.tiered_start.0),

@@ -113,7 +113,7 @@ impl Log {
             let segments = self.segments.load();
             for (i, segment) in segments.iter().enumerate() {
                 let is_active = i + 1 == segments.len();
-                if !is_active && segment.largest(&directory)?.0 < at {
+                if self.largest_of(segment)?.0 < at && !is_active {
                     continue;
                 }
                 let Some(reader) = self.segment_reader(segment, positions.bound(bound).bytes, &reader)? else {
@@ -136,18 +136,17 @@ impl Log {
         if self.is_offline() {
             return Err(LogReadError::Offline);
         }
-        let directory = self.directory();
         // Load the timestamps of all segments now, to read no file under the lock.
         for segment in self.segments.load().iter() {
-            segment.largest(&directory)?;
+            self.largest_of(segment)?;
         }
         let (largest, segments, positions) = {
             // The appender changes the largest timestamp and its offset separately.
             let state = self.state.lock();
             let segments = self.segments.load_full();
-            let mut largest = (state.progress.largest, segments.len() - 1);
-            for (i, segment) in segments.iter().enumerate().rev().skip(1) {
-                let candidate = segment.largest(&directory)?;
+            let mut largest = ((TimestampMs::NONE, Offset::ZERO), 0);
+            for (i, segment) in segments.iter().enumerate().rev() {
+                let candidate = self.largest_of(segment)?;
                 if candidate.0 >= largest.0.0 {
                     largest = (candidate, i);
                 }
@@ -162,6 +161,13 @@ impl Log {
         let Some(reader) = self.segment_reader(&segments[place], bound_bytes, &reader)? else { return Ok(None) };
         let Some((position, batch)) = reader.find(last_offset)? else { return Ok(None) };
         let found = reader.record_in(position, &batch, timestamp, positions.log_start)?;
+        // ruby-kafka rounds the max timestamp up, so that no record of the batch may have it.
+        if found.is_none()
+            && let Some(newest) = reader.newest_in(position, &batch)?.filter(|newest| *newest < timestamp)
+        {
+            let later = self.offset_for_timestamp(timestamp, bound)?;
+            return later.map_or_else(|| self.offset_for_timestamp(newest, bound), |found| Ok(Some(found)));
+        }
         Ok(found.filter(|f| f.offset < positions.bound(bound).offset))
     }
 

@@ -2,6 +2,8 @@
 //!
 //! Invariants:
 //! * nothing at or above the high watermark is deleted;
+//! * a segment is deleted by age only after its batches have confirmed the age ([`age`](super::age)). They are not read under the append
+//!   lock;
 //! * the new log start is published before a segment leaves the list, and the segment leaves before its files are renamed;
 //! * slices that readers already have stay readable through their file descriptors.
 //!
@@ -19,11 +21,13 @@ use crate::types::{Offset, TimestampMs, TopicPartition};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 use tracing::{info, warn};
 
 /// The clocks of producers may be ahead by this much without a warning.
 const CLOCK_SKEW_MS_MAX: i64 = 60_000;
+/// After the age of this many bytes is confirmed, their segments are removed before more are read: the disk may be nearly full.
+const CONFIRMED_BYTES_MAX: u64 = 1 << 30;
 
 impl Log {
     /// Removes segments that are too old, exceed the size limit or lie below the log start. Their files are renamed now, and deleted
@@ -37,8 +41,57 @@ impl Log {
 
     /// The same within limits. Without them, only the segments below the log start are removed.
     pub(crate) fn delete_segments(&self, now: TimestampMs, cleanable: Option<&Cleanable>) -> Result<usize, Error> {
-        // Not while the cleaner replaces segments.
-        let _removals = self.segments.lock_removals();
+        let mut count = 0;
+        loop {
+            // Not while the cleaner replaces segments.
+            let _removals = self.segments.lock_removals();
+            self.check_online()?;
+            let confirmed = cleanable.map_or(Ok(0), |cleanable| self.confirm_expired(now, cleanable));
+            // A segment that cannot be read does not hold up the other reasons for a deletion.
+            count += self.delete_confirmed(now, cleanable)?;
+            if confirmed? < CONFIRMED_BYTES_MAX {
+                self.save_dated_from();
+                return Ok(count);
+            }
+        }
+    }
+
+    /// Confirms the age of the oldest segments that seem expired. Returns the size of those that had to be read.
+    fn confirm_expired(&self, now: TimestampMs, cleanable: &Cleanable) -> Result<u64, Error> {
+        if self.has_offloaded() {
+            return Ok(0);
+        }
+        let segments = self.segments.load_full();
+        let log_end = self.positions().log_end.offset;
+        let mut bytes = 0;
+        for (at, segment) in segments.iter().enumerate() {
+            let end = segments.get(at + 1).map_or(log_end, |next| next.base_offset);
+            let is_expired = || self.is_expired(segment, end, cleanable, now);
+            if !segment.age.is_confirmed() && is_expired()? {
+                self.confirm_age(segment)?;
+                bytes += segment.end();
+            }
+            if bytes >= CONFIRMED_BYTES_MAX || !is_expired()? {
+                break;
+            }
+        }
+        Ok(bytes)
+    }
+
+    /// Whether a segment that ends at `end` is too old, as far as its age is known.
+    fn is_expired(
+        &self,
+        segment: &Segment,
+        end: Offset,
+        cleanable: &Cleanable,
+        now: TimestampMs,
+    ) -> Result<bool, Error> {
+        let expiry = self.expiry(segment, cleanable.config.retention)?;
+        Ok(expiry.is_some_and(|expiry| now.min(cleanable.as_of) > expiry) && end <= cleanable.end)
+    }
+
+    /// Removes the segments that are due. The caller holds the lock for removals.
+    fn delete_confirmed(&self, now: TimestampMs, cleanable: Option<&Cleanable>) -> Result<usize, Error> {
         let mut appender = self.lock();
         self.check_online()?;
         if self.has_offloaded() {
@@ -48,9 +101,8 @@ impl Log {
         self.unmark_tiered()?;
         let log_end = appender.positions().log_end.offset;
         let mut count = appender.delete_while(now, "retention time", |log, segment, next_base| {
-            let Some(Cleanable { config, end, as_of }) = cleanable else { return Ok(false) };
-            let is_expired = log.expiry(segment, config.retention)?.is_some_and(|expiry| now.min(*as_of) > expiry);
-            Ok(is_expired && next_base.unwrap_or(log_end) <= *end)
+            let Some(cleanable) = cleanable.filter(|_| segment.age.is_confirmed()) else { return Ok(false) };
+            log.is_expired(segment, next_base.unwrap_or(log_end), cleanable, now)
         })?;
         if let Some(bytes_max) = cleanable.and_then(|cleanable| cleanable.config.retention_bytes) {
             let mut surplus = self.size_bytes().saturating_sub(bytes_max);
@@ -147,13 +199,7 @@ impl Log {
     /// The time after which a segment is too old.
     fn expiry(&self, segment: &Segment, retention: Option<Duration>) -> Result<Option<TimestampMs>, Error> {
         let Some(retention) = retention else { return Ok(None) };
-        let directory = self.directory();
-        let mut newest = segment.largest(&directory)?.0;
-        if newest < TimestampMs(0) {
-            let path = segment.path(&directory, segment::LOG);
-            let modified = path.metadata().and_then(|m| m.modified()).map_err(Error::io("inspect", &path))?;
-            newest = TimestampMs(milliseconds(modified.duration_since(UNIX_EPOCH).unwrap_or_default()));
-        }
+        let newest = self.retention_time(segment)?;
         self.warn_if_in_future(segment, newest);
         Ok(Some(TimestampMs(newest.0.saturating_add(milliseconds(retention)))))
     }

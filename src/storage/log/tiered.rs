@@ -12,13 +12,12 @@ use crate::record::BatchInfo;
 use crate::runtime::Disk;
 use crate::storage::log::Log;
 use crate::storage::log::segment_limits::milliseconds;
-use crate::storage::segment::{self, Segment};
+use crate::storage::segment::Segment;
 use crate::storage::{Error, LogReadError, checkpoint};
 use crate::types::{LeaderEpoch, Offset, ProducerId, TimestampMs};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use std::path::Path;
 use std::sync::atomic::Ordering;
-use std::time::UNIX_EPOCH;
 use tracing::warn;
 
 pub(in crate::storage) const FILE_NAME: &str = "klamm.tiered";
@@ -145,14 +144,8 @@ impl Log {
 
     /// A timestamp in the future must not keep a segment on the disk.
     fn newest_time(&self, segment: &Segment, now: TimestampMs) -> Result<TimestampMs, Error> {
-        let directory = self.directory();
-        let newest = segment.largest(&directory)?.0;
-        if (TimestampMs(0)..=now).contains(&newest) {
-            return Ok(newest);
-        }
-        let path = segment.path(&directory, segment::LOG);
-        let modified = path.metadata().and_then(|found| found.modified()).map_err(Error::io("inspect", &path))?;
-        Ok(TimestampMs(milliseconds(modified.duration_since(UNIX_EPOCH).unwrap_or_default())))
+        let newest = self.largest_of(segment)?.0;
+        if (TimestampMs(0)..=now).contains(&newest) { Ok(newest) } else { self.modified_time(segment) }
     }
 
     /// The end of the segments that [`offload`](Log::offload) would remove.

@@ -318,7 +318,12 @@ impl Producers {
         for (id, entry) in &mut self.entries {
             let Some(found) = replayed.entries.get(id).filter(|found| found.epoch == entry.epoch) else { continue };
             let last = |entry: &ProducerState| entry.batches.last().map(|b| (b.last_sequence, b.last_offset));
-            if last(found) == last(entry) && found.batches.len() > entry.batches.len() {
+            if last(found) != last(entry) {
+                continue;
+            }
+            // The snapshot of an earlier release has the timestamp of an undated header.
+            entry.last_timestamp = entry.last_timestamp.max(found.last_timestamp);
+            if found.batches.len() > entry.batches.len() {
                 entry.batches.clone_from(&found.batches);
             }
         }
@@ -329,11 +334,15 @@ impl Producers {
         self.entries.iter().filter_map(|(id, entry)| Some((*id, entry.transaction_start?)))
     }
 
-    /// Removes producers that wrote nothing for `age_max` and have no open transaction. Returns their number.
+    /// Removes producers that wrote nothing for `age_max` and have no open transaction. Returns their number. The age of a producer
+    /// without a timestamp counts from the first call.
     pub(in crate::storage) fn expire(&mut self, now: TimestampMs, age_max: Duration) -> usize {
         let before = self.entries.len();
         let age_max = i64::try_from(age_max.as_millis()).unwrap_or(i64::MAX);
         self.entries.retain(|_, entry| {
+            if entry.last_timestamp == TimestampMs::NONE && entry.transaction_start.is_none() {
+                entry.last_timestamp = now;
+            }
             entry.transaction_start.is_some() || now.0.saturating_sub(entry.last_timestamp.0) < age_max
         });
         before - self.entries.len()
@@ -433,6 +442,14 @@ mod tests {
         assert_eq!(producers.expire(TimestampMs(1999), Duration::from_secs(1)), 0);
         assert_eq!(producers.expire(TimestampMs(2000), Duration::from_secs(1)), 1);
         assert_eq!(check(&producers, &batch(0, 77, 1, 0)), Verdict::Append);
+    }
+
+    #[test]
+    fn a_producer_without_a_timestamp_expires_only_after_the_whole_time() {
+        let mut producers = after(&[BatchInfo { max_timestamp: TimestampMs::NONE, ..batch(0, 0, 1, 0) }]);
+        for (now, expired) in [(5000, 0), (5999, 0), (6000, 1)] {
+            assert_eq!(producers.expire(TimestampMs(now), Duration::from_secs(1)), expired);
+        }
     }
 
     #[test]

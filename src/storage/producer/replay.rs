@@ -30,7 +30,7 @@ impl ProducerReplay {
     /// Applies the next batch. Returns the first offset of the transaction that it aborts.
     pub fn apply(&mut self, batch: &BatchView<'_>) -> Result<Option<Offset>, Malformed> {
         let Some(marker) = EndMarker::read(batch)? else {
-            self.0.replay(batch.info());
+            self.0.replay(&batch.dated());
             return Ok(None);
         };
         let first = self.0.entries.get(&marker.producer_id).and_then(|entry| entry.transaction_start);

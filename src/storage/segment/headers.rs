@@ -1,9 +1,12 @@
 //! Reads consecutive batch headers in a range of a log file.
 //!
-//! Invariants: every returned batch lies completely inside the range; offsets rise; at most [`BLOCK_BYTES`] are read at once. The records
-//! are not checked: this was done when they were appended or recovered.
+//! Invariants:
+//! * every returned batch lies completely inside the range, and offsets rise;
+//! * the headers are [dated](BatchView::dated), unless the caller opts out. Only a batch that needs this is read as a whole; otherwise at
+//!   most [`BLOCK_BYTES`] are read at once;
+//! * the records are not checked: this was done when they were appended or recovered.
 
-use crate::record::{BatchInfo, HEADER_BYTES};
+use crate::record::{BatchInfo, BatchView, DECOMPRESSED_BYTES_MAX, HEADER_BYTES};
 use crate::runtime::FileReader;
 use crate::storage::Error;
 use crate::storage::segment::map::Map;
@@ -49,6 +52,7 @@ pub(in crate::storage) struct Headers<'a> {
     position: u64,
     end: u64,
     last_offset: Option<Offset>,
+    is_dating: bool,
     /// The last block that was read. Empty while all headers come from the map.
     block: BytesMut,
     block_start: u64,
@@ -66,6 +70,7 @@ impl<'a> Headers<'a> {
             position,
             end,
             last_offset: None,
+            is_dating: true,
             block: BytesMut::new(),
             block_start: 0,
         }
@@ -74,6 +79,11 @@ impl<'a> Headers<'a> {
     /// Uses another file reader, and the map only below `map_end`.
     pub(in crate::storage) fn by(self, reader: &FileReader, map_end: u64) -> Headers<'a> {
         Headers { reader: reader.clone(), map_end, ..self }
+    }
+
+    /// Returns the headers as they are stored, for callers that do not use their timestamps.
+    pub(in crate::storage) fn undated(self) -> Headers<'a> {
+        Headers { is_dating: false, ..self }
     }
 
     /// The next batch and its position; `None` at the end.
@@ -99,7 +109,36 @@ impl<'a> Headers<'a> {
         }
         self.last_offset = Some(batch.last_offset());
         self.position += u64::from(batch.size_bytes);
+        if self.is_dating && batch.needs_dating() {
+            return Ok(Some((position, self.date(position, &batch)?)));
+        }
         Ok(Some((position, batch)))
+    }
+
+    /// Dates a stored header that [`next`](Headers::next) has returned.
+    pub(super) fn date(&self, position: u64, batch: &BatchInfo) -> Result<BatchInfo, Fault> {
+        if !batch.needs_dating() {
+            return Ok(*batch);
+        }
+        let unreadable = BatchInfo { max_timestamp: batch.max_timestamp.max(batch.base_timestamp), ..*batch };
+        Ok(BatchView::parse(&self.whole(position, batch)?).map_or(unreadable, |whole| whole.dated()))
+    }
+
+    /// Whether a batch that [`next`](Headers::next) has returned is intact.
+    pub(super) fn is_intact(&self, position: u64, batch: &BatchInfo) -> bool {
+        self.whole(position, batch).is_ok_and(|bytes| BatchView::parse(&bytes).is_ok_and(|whole| whole.verify_crc()))
+    }
+
+    /// The bytes of a batch; none if it is too large to be decompressed. A damaged length may claim the rest of the file.
+    #[cold]
+    fn whole(&self, position: u64, batch: &BatchInfo) -> Result<Vec<u8>, Fault> {
+        let size = batch.size_bytes as usize;
+        if size > DECOMPRESSED_BYTES_MAX {
+            return Ok(Vec::new());
+        }
+        let mut bytes = vec![0; size];
+        self.reader.read_exact_at(self.file, &mut bytes, position).map_err(Fault::Io)?;
+        Ok(bytes)
     }
 
     fn header(&mut self, position: u64) -> Result<&[u8], Fault> {

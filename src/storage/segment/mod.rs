@@ -9,6 +9,7 @@
 //! * the files of a closed segment are opened by name, under the lock of its index. Before the names refer to another segment, the old one
 //!   opens its file and loads its index ([`Segment::keep_readable`]).
 
+pub(super) mod age;
 mod closed_index;
 pub(super) mod file_cache;
 pub(super) mod headers;
@@ -24,6 +25,7 @@ use crate::record::BatchInfo;
 use crate::runtime::{DiskRwLock, FileReader, ReadMode, not_in_memory};
 use crate::storage::Error;
 use crate::storage::checksums::IndexChecksums;
+use crate::storage::segment::age::Age;
 use crate::storage::segment::file_cache::OpenSegment;
 use crate::storage::segment::index::{Index, IndexProgress};
 use crate::storage::segment::map::Map;
@@ -95,6 +97,7 @@ pub(super) struct Segment {
     checksums: Mutex<IndexChecksums>,
     largest_timestamp: AtomicI64,
     largest_timestamp_offset: AtomicI64,
+    pub(super) age: Age,
     /// The batch after the last returned slice, and its position. A consumer usually continues there.
     next_batch: Mutex<Option<(u64, BatchInfo)>>,
 }
@@ -117,6 +120,7 @@ impl Segment {
             checksums: Mutex::default(),
             largest_timestamp: AtomicI64::new(UNKNOWN),
             largest_timestamp_offset: AtomicI64::new(base_offset.0),
+            age: Age::inherited(end),
             next_batch: Mutex::new(None),
         }
     }
@@ -125,7 +129,8 @@ impl Segment {
     pub(super) fn compacted(base_offset: Offset, next_base_bytes: u64, end: u64, progress: &IndexProgress) -> Segment {
         // A compacted segment can be larger than the old ones only by the delete horizons, and only at the start of a log.
         let base_bytes = next_base_bytes.saturating_sub(end);
-        let segment = Segment { is_compacted: true, ..Segment::closed(base_offset, base_bytes, end) };
+        let age = Age::written(progress.largest);
+        let segment = Segment { is_compacted: true, age, ..Segment::closed(base_offset, base_bytes, end) };
         segment.set_largest(progress.largest);
         segment
     }

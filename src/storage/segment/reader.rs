@@ -62,7 +62,12 @@ impl SegmentReader<'_> {
         Ok(if is_present { end } else { 0 })
     }
 
+    /// The headers as they are stored, which is enough to find offsets and positions.
     fn headers(&self, position: u64) -> Headers<'_> {
+        self.dated_headers(position).undated()
+    }
+
+    fn dated_headers(&self, position: u64) -> Headers<'_> {
         let map = self.source.map().map(Arc::as_ref);
         let map_end = match self.reader.read_mode() {
             ReadMode::Memory => self.present_end,
@@ -171,12 +176,13 @@ impl SegmentReader<'_> {
         log_start: Offset,
         directory: &Path,
     ) -> Result<Option<FoundRecord>, LogReadError> {
-        let indexed = match self.segment.index().read().as_ref() {
-            Some(index) => index.relative_before(at),
+        let in_memory = || self.segment.index().read().as_ref().map(|index| index.relative_before(at));
+        let indexed = match self.segment.age.relative_before(at).or_else(in_memory) {
+            Some(relative) => relative,
             None => self.segment.read_index_files(directory)?.relative_before(at),
         };
         let from = self.segment.base_offset.plus(indexed.into()).max(log_start);
-        let mut headers = self.headers(self.position_for(from)?);
+        let mut headers = self.dated_headers(self.position_for(from)?);
         while let Some((position, batch)) = self.next(&mut headers)? {
             if batch.max_timestamp >= at
                 && batch.last_offset() >= log_start
@@ -186,6 +192,16 @@ impl SegmentReader<'_> {
             }
         }
         Ok(None)
+    }
+
+    /// The largest timestamp of the records of a batch; `None` if they cannot be read.
+    pub(in crate::storage) fn newest_in(
+        &self,
+        position: u64,
+        batch: &BatchInfo,
+    ) -> Result<Option<TimestampMs>, LogReadError> {
+        let bytes = self.bytes(position, position + u64::from(batch.size_bytes))?;
+        Ok(BatchView::parse(&bytes).ok().and_then(|view| view.newest_timestamp()))
     }
 
     /// The first record of a batch that has a timestamp of at least `at` and an offset of at least `log_start`.

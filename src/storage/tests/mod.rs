@@ -1,5 +1,6 @@
 //! Tests of whole logs, and what they share: a directory, batches, and functions that read everything back.
 
+mod ages;
 mod compaction;
 mod concurrency;
 mod damage;

@@ -1,17 +1,52 @@
 //! Random operations, compared with a model: a list of batches.
 
 use super::*;
+use crate::record::{Compression, with_max_timestamp};
 use proptest::prelude::*;
 
 #[derive(Clone, Debug)]
 enum Step {
     /// One append with batches of these record counts and sizes.
     Append(Vec<(usize, usize)>),
+    /// A compressed batch from a leader, with two records this many milliseconds after [`NOW`].
+    Replicate([i64; 2], MaxTimestamp),
+    /// The same batch and two ordinary ones, indexed by their headers as earlier releases did, and then a restart.
+    Upgrade([i64; 2], MaxTimestamp),
     Stop,
     Kill,
     Flush,
     /// Moves the log start by this percentage of the log, and removes old segments.
     Trim(u8),
+}
+
+/// What a client writes into the header.
+#[derive(Clone, Copy, Debug)]
+enum MaxTimestamp {
+    Right,
+    Missing,
+    Zero,
+    RoundedUp,
+}
+
+impl MaxTimestamp {
+    fn any() -> impl Strategy<Value = MaxTimestamp> {
+        prop::sample::select(&[Self::Right, Self::Missing, Self::Zero, Self::RoundedUp][..])
+    }
+
+    fn batch(self, base_offset: i64, delays: [i64; 2]) -> Bytes {
+        let mut builder = BatchBuilder::new(Offset(base_offset)).compression(Compression::Zstd);
+        for delay in delays {
+            builder.append(TimestampMs(NOW.0 + delay), None, Some(b"value"), &[]);
+        }
+        let newest = NOW.0 + delays[0].max(delays[1]);
+        let sent = match self {
+            MaxTimestamp::Right => newest,
+            MaxTimestamp::Missing => -1,
+            MaxTimestamp::Zero => 0,
+            MaxTimestamp::RoundedUp => newest + 1,
+        };
+        with_max_timestamp(&builder.build(), TimestampMs(sent))
+    }
 }
 
 fn sizes() -> impl Strategy<Value = (usize, usize)> {
@@ -25,6 +60,8 @@ fn sizes() -> impl Strategy<Value = (usize, usize)> {
 fn steps() -> impl Strategy<Value = Vec<Step>> {
     let step = prop_oneof![
         20 => prop::collection::vec(sizes(), 1..6).prop_map(Step::Append),
+        4 => ([0..50_i64, 0..50], MaxTimestamp::any()).prop_map(|(delays, max)| Step::Replicate(delays, max)),
+        1 => ([0..50_i64, 0..50], MaxTimestamp::any()).prop_map(|(delays, max)| Step::Upgrade(delays, max)),
         1 => Just(Step::Stop),
         1 => Just(Step::Kill),
         1 => Just(Step::Flush),
@@ -38,12 +75,20 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
 struct Model {
     /// Base offset, next offset, bytes.
     batches: Vec<(i64, i64, usize)>,
+    /// The timestamp of each offset.
+    times: Vec<i64>,
     log_start: i64,
 }
 
 impl Model {
     fn log_end(&self) -> i64 {
         self.batches.last().map_or(0, |b| b.1)
+    }
+
+    fn add(&mut self, batch: &[u8], delays: impl IntoIterator<Item = i64>) {
+        let base = self.log_end();
+        self.times.extend(delays.into_iter().map(|delay| NOW.0 + delay));
+        self.batches.push((base, self.times.len() as i64, batch.len()));
     }
 
     /// The base offsets of the batches that a read must return, unless a segment ends before.
@@ -82,6 +127,11 @@ fn compare(log: &Log, model: &Model, limits: &[usize]) {
     }
     let end = log.read(Offset(model.log_end()), 1, Bound::LogEnd, Minimum::OneBatch).unwrap();
     assert!(end.slice.is_none());
+    for at in (NOW.0..=NOW.0 + 50).step_by(5) {
+        let expected = (model.log_start..model.log_end()).find(|offset| model.times[*offset as usize] >= at);
+        let found = log.offset_for_timestamp(TimestampMs(at), Bound::LogEnd).unwrap();
+        assert_eq!(found.map(|found| found.offset.0), expected, "at {at}");
+    }
 }
 
 fn run(disk: &Disk, steps: &[Step], limits: &[usize]) {
@@ -94,10 +144,25 @@ fn run(disk: &Disk, steps: &[Step], limits: &[usize]) {
                 let batches: Vec<Bytes> = sizes.iter().map(|(count, bytes)| batch(*count, bytes / count)).collect();
                 let outcomes = append(log, &batches);
                 for ((batch, outcome), (count, _)) in batches.iter().zip(outcomes).zip(sizes) {
-                    let base = model.log_end();
-                    assert_eq!(outcome, appended(base));
-                    model.batches.push((base, base + *count as i64, batch.len()));
+                    assert_eq!(outcome, appended(model.log_end()));
+                    model.add(batch, 0..*count as i64);
                 }
+            }
+            Step::Replicate(delays, max) => {
+                let batch = max.batch(model.log_end(), *delays);
+                let mut appender = log.lock();
+                appender.append_as_follower(&batch, NOW).unwrap();
+                commit_all(&mut appender);
+                model.add(&batch, *delays);
+            }
+            Step::Upgrade(delays, max) => {
+                let batch = max.batch(0, *delays);
+                model.add(&batch, *delays);
+                append(log, &[batch, batch_at(NOW.0, 1, 5000), batch_at(NOW.0 + 3, 1, 5000)]);
+                model.add(&batch_at(NOW.0, 1, 5000), [0]);
+                model.add(&batch_at(NOW.0, 1, 5000), [3]);
+                opened.0.close(&[opened.1]).unwrap();
+                opened = open_and_lead(disk);
             }
             Step::Flush => {
                 log.flush().unwrap();

@@ -88,9 +88,14 @@ impl Entries {
 
     /// Compares the entry for a batch with its key and expected value; `None` if the batch should have no entry.
     pub(super) fn observe(&mut self, key: u32, value: Option<i64>) {
+        self.observe_either(key, value, None);
+    }
+
+    /// As [`observe`](Entries::observe), with another value that is right too.
+    pub(super) fn observe_either(&mut self, key: u32, value: Option<i64>, other: Option<i64>) {
         self.judge_below(u64::from(key) + 1, |entry| match () {
             () if entry.key < key => EntryCheck::NoBatch,
-            () if Some(entry.value) == value => EntryCheck::Right,
+            () if [value, other].contains(&Some(entry.value)) => EntryCheck::Right,
             () => EntryCheck::Wrong(value),
         });
     }

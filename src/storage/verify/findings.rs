@@ -16,7 +16,7 @@ const SHOWN_PER_FILE_MAX: u64 = 50;
 pub enum Severity {
     /// Something is damaged or missing.
     Problem,
-    /// An unclean stop is the cause, and the next start repairs it.
+    /// No damage: for example, an unclean stop is the cause, and the next start repairs it.
     Note,
 }
 

@@ -3,8 +3,11 @@
 //! Invariants:
 //! * no field of a batch is used before its CRC is verified. After damage, the next batch is searched for byte by byte;
 //! * bytes after the last batch are no problem where an unclean stop may leave them: preallocated zeros, and an incomplete batch above the
-//!   recovery point.
+//!   recovery point;
+//! * an intact batch that a client built carelessly is no problem, as long as its records can be read. Nor is a time index that an earlier
+//!   release built from its header.
 
+use super::client_faults::ClientFaults;
 use super::context::PartitionContext;
 use super::entries::{Entries, IndexKind, IndexTail};
 use super::epochs::Epochs;
@@ -20,7 +23,6 @@ use crate::storage::segment::headers::{Fault, Headers};
 use crate::storage::segment::index;
 use crate::storage::valid_offset::is_valid_offset;
 use crate::system::FileExt;
-use crate::types::TimestampType;
 use crate::types::{Offset, TimestampMs};
 use std::fs::File;
 use std::io;
@@ -127,7 +129,9 @@ struct Check<'a, 'b, 'c> {
     batch: Vec<u8>,
     offsets: Option<Entries>,
     times: Option<Entries>,
+    /// The largest timestamp in a header.
     largest: TimestampMs,
+    client_faults: ClientFaults,
     damage: Option<Damage>,
 }
 
@@ -166,6 +170,7 @@ pub(super) fn verify(
         offsets: None,
         times: None,
         largest: TimestampMs::NONE,
+        client_faults: ClientFaults::default(),
         damage: None,
         path,
     };
@@ -175,15 +180,20 @@ pub(super) fn verify(
         check.reporter.report(Finding::problem(&check.path, format!("could not be read: {error}")));
         check.state.sequence.reset();
     }
+    check.client_faults.report(&check.path, check.reporter);
     check.report_indexes();
     let severity = check.index_severity();
     check.state.transactions.check_index(context, base, severity, check.reporter);
     check.reporter.segment_done(length);
 }
 
-impl Check<'_, '_, '_> {
+impl<'b> Check<'_, 'b, '_> {
+    fn headers(&self, position: u64) -> Headers<'b> {
+        Headers::new(self.file, None, position, self.length).undated()
+    }
+
     fn check_batches(&mut self) -> io::Result<()> {
-        let mut headers = Headers::new(self.file, None, 0, self.length);
+        let mut headers = self.headers(0);
         loop {
             let (start, what) = match headers.next() {
                 Ok(None) => break,
@@ -197,7 +207,7 @@ impl Check<'_, '_, '_> {
                 Err(Fault::Io(error)) => return Err(error),
                 Err(Fault::Broken { position, what }) => {
                     // Try again without the previous offset: `OffsetSequence` checks that the offsets rise.
-                    headers = Headers::new(self.file, None, position, self.length);
+                    headers = self.headers(position);
                     match headers.next() {
                         Ok(Some((position, batch))) => match self.checksum_fault(position, &batch)? {
                             None => {
@@ -214,7 +224,7 @@ impl Check<'_, '_, '_> {
             let offset = self.state.sequence.end();
             self.damage.get_or_insert(Damage { start, offset, what });
             match self.find_next_batch(start + 1)? {
-                Some(position) => headers = Headers::new(self.file, None, position, self.length),
+                Some(position) => headers = self.headers(position),
                 None => break,
             }
         }
@@ -305,7 +315,10 @@ impl Check<'_, '_, '_> {
             entries.observe(position, relative.map(i64::from));
         }
         if let (Some(entries), Some(relative)) = (&mut self.times, relative) {
-            entries.observe(relative, Some(self.largest.0).filter(|largest| *largest == batch.max_timestamp.0));
+            let by_header = Some(self.largest).filter(|largest| *largest == batch.max_timestamp);
+            let dated = BatchView::parse(&self.batch).ok().map(|whole| whole.dated().max_timestamp);
+            let dated = dated.filter(|dated| *dated >= self.largest);
+            entries.observe_either(relative, dated.map(|time| time.0), by_header.map(|time| time.0));
         }
     }
 
@@ -314,7 +327,7 @@ impl Check<'_, '_, '_> {
         self.batch.resize(batch.size_bytes as usize, 0);
         self.file.read_exact_at(&mut self.batch, position)?;
         let is_cleaned = self.context.cleaned_below.is_some();
-        Ok(match records_fault(&self.batch, is_cleaned) {
+        Ok(match check_records(&self.batch, is_cleaned) {
             Err(Malformed::DecompressedTooLarge(bytes)) => {
                 let what =
                     format!("the batch decompresses to more than {bytes} bytes, so its records were not checked");
@@ -323,7 +336,13 @@ impl Check<'_, '_, '_> {
                 None
             }
             Err(malformed) => Some(format!("the records cannot be read: {malformed}")),
-            Ok(fault) => fault,
+            Ok(Contents::Invalid(fault)) => Some(fault),
+            Ok(Contents::Valid { newest }) => {
+                if let Ok(whole) = BatchView::parse(&self.batch) {
+                    self.client_faults.observe(position, &whole, newest);
+                }
+                None
+            }
         })
     }
 
@@ -418,34 +437,36 @@ impl Check<'_, '_, '_> {
 
 const SEARCH_BYTES: usize = 256 << 10;
 
+/// The records of a batch that can be read.
+enum Contents {
+    /// With their largest timestamp, unless there are none.
+    Valid {
+        newest: Option<TimestampMs>,
+    },
+    Invalid(String),
+}
+
 /// Checks all records of a batch. If the batch was cleaned, some may be missing.
-fn records_fault(bytes: &[u8], is_cleaned: bool) -> Result<Option<String>, Malformed> {
+fn check_records(bytes: &[u8], is_cleaned: bool) -> Result<Contents, Malformed> {
     let view = BatchView::parse(bytes)?;
     let info = view.info();
     let mut records = view.records(DECOMPRESSED_BYTES_MAX)?;
-    let (mut count, mut last, mut largest) = (0, -1, TimestampMs(i64::MIN));
+    let (mut count, mut last, mut newest) = (0, -1, None);
     while let Some(record) = records.next_record() {
         let record = record?;
         let delta = record.offset_delta;
         let fits = if is_cleaned { delta > last && delta <= info.last_offset_delta } else { delta == last + 1 };
         if !fits {
-            return Ok(Some(format!("record {count} has offset delta {delta}, after {last}")));
+            return Ok(Contents::Invalid(format!("record {count} has offset delta {delta}, after {last}")));
         }
         (count, last) = (count + 1, delta);
-        largest = largest.max(record.timestamp(info));
+        newest = newest.max(Some(record.timestamp(info)));
     }
     if !is_cleaned && last != info.last_offset_delta {
-        return Ok(Some(format!(
+        return Ok(Contents::Invalid(format!(
             "the last offset delta is {}, but that of the last record is {last}",
             info.last_offset_delta
         )));
     }
-    let is_stamped = info.attributes.timestamp_type() == TimestampType::LogAppendTime;
-    if count > 0 && !is_stamped && largest != info.max_timestamp {
-        return Ok(Some(format!(
-            "the max timestamp is {}, but the largest of a record is {largest}",
-            info.max_timestamp
-        )));
-    }
-    Ok(None)
+    Ok(Contents::Valid { newest })
 }

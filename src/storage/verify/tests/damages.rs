@@ -290,7 +290,7 @@ fn records_that_do_not_match_their_header_are_found_despite_a_correct_checksum()
             forge(42, 0)(disk);
             change(disk, "0.timeindex", 0, |_| ());
         },
-        &[&format!("{at}the max timestamp is ")],
+        &[&format!("note: {at}the max timestamp is ")],
     );
 }
 
