@@ -40,7 +40,7 @@ impl CachedPart {
         let mut blocks: Vec<Block> = Vec::new();
         let mut length = 0;
         for batch in batches(bytes) {
-            let info = *batch.map_err(io::Error::other)?.info();
+            let info = batch.map_err(io::Error::other)?.dated();
             let earlier = blocks.pop_if(|last| length - last.bytes.start < BLOCK_BYTES);
             let start = earlier.as_ref().map_or(length, |block| block.bytes.start);
             let max_timestamp = earlier.map_or(info.max_timestamp, |block| block.max_timestamp.max(info.max_timestamp));
@@ -93,6 +93,11 @@ impl CachedPart {
             }
             start = end;
         }
+    }
+
+    /// The largest timestamp of its batches.
+    pub(super) fn max_timestamp(&self) -> TimestampMs {
+        self.blocks.iter().map(|block| block.max_timestamp).max().unwrap_or(TimestampMs::NONE)
     }
 
     /// The first record from an offset on with a timestamp of at least `at`.

@@ -215,6 +215,7 @@ impl Folder {
             start: offsets.start,
             end: offsets.end,
             has_timestamps: parts.iter().all(|part| part.max_timestamp >= TimestampMs(0)),
+            is_dated: parts.iter().all(|part| part.is_dated),
             bytes: parts.iter().map(|part| part.bytes).sum(),
             max_timestamp: parts.iter().map(|part| part.max_timestamp).max().unwrap_or(TimestampMs::NONE),
         };

@@ -75,6 +75,9 @@ pub struct Run {
     /// Whether each of its parts has one.
     #[serde(default)]
     pub has_timestamps: bool,
+    /// Whether each of its parts [is dated](Part::is_dated).
+    #[serde(default)]
+    pub is_dated: bool,
 }
 
 /// An object with whole batches.
@@ -86,6 +89,10 @@ pub struct Part {
     pub bytes: u64,
     pub crc32c: u32,
     pub max_timestamp: TimestampMs,
+    /// Whether `max_timestamp` is that of [dated](crate::record::BatchView::dated) batches. Earlier releases took it from the headers as
+    /// they were, so their parts may have later records.
+    #[serde(default)]
+    pub is_dated: bool,
     /// When its first and its last batch were first uploaded.
     pub uploaded: (TimestampMs, TimestampMs),
     /// Each with its first offset.
@@ -213,7 +220,30 @@ impl Manifest {
     }
 }
 
+impl Run {
+    /// Whether a search for `at` must look at its parts.
+    pub(super) fn may_reach(&self, at: TimestampMs) -> bool {
+        self.max_timestamp >= at || !(self.is_dated || self.has_timestamps)
+    }
+}
+
 impl Part {
+    /// The time from which retention counts. Where the timestamps are uncertain, the upload counts too: each batch was appended before it.
+    pub fn retention_time(&self) -> TimestampMs {
+        let is_certain = self.is_dated && self.max_timestamp >= TimestampMs(0);
+        if is_certain { self.max_timestamp } else { self.max_timestamp.max(self.uploaded.1) }
+    }
+
+    /// Whether it may have records from `at` on that its `max_timestamp` does not show.
+    pub(super) fn may_hide(&self, at: TimestampMs) -> bool {
+        !self.is_dated && self.uploaded.1 >= at
+    }
+
+    /// Whether a search for `at` must download it.
+    pub(super) fn may_reach(&self, at: TimestampMs) -> bool {
+        self.max_timestamp >= at || (self.max_timestamp < TimestampMs(0) && self.may_hide(at))
+    }
+
     pub fn overlaps(&self, offsets: &Range<Offset>) -> bool {
         self.start.max(offsets.start) < self.end.min(offsets.end)
     }
@@ -279,6 +309,7 @@ mod tests {
             end: Offset(end),
             bytes: 1,
             has_timestamps: true,
+            is_dated: true,
             max_timestamp: TimestampMs(0),
         };
         let check = |runs| Manifest { runs, end: Offset(9), ..empty() }.check();

@@ -49,6 +49,9 @@ struct State {
     needs_reload: bool,
     is_failing: bool,
     indexes: HashMap<String, (Arc<Vec<Part>>, Instant)>,
+    /// The largest timestamps of the undated parts that were searched. A search starts again after each download, and must not need them all
+    /// in the cache.
+    dates: HashMap<String, TimestampMs>,
     loading: HashSet<String>,
     /// The name of the object, the message, and its time.
     failure: Option<(String, String, Instant)>,
@@ -88,6 +91,8 @@ impl RemoteLog {
         let mut state = self.state.lock();
         state.is_failing = result.is_err();
         state.indexes.retain(|_, (_, used_at)| used_at.elapsed() < INDEX_IDLE_MAX);
+        let start = state.manifest.as_ref().map_or(Offset::ZERO, |(manifest, _)| manifest.start);
+        state.dates.retain(|name, _| super::folder::offsets_of(name).is_some_and(|offsets| offsets.end > start));
     }
 
     /// Why a reader was recently left waiting for records from `log_start` on.
@@ -164,12 +169,43 @@ impl RemoteLog {
         at: TimestampMs,
         offsets: Range<Offset>,
     ) -> Result<Option<FoundRecord>, Pending> {
-        let found = self.walk(offsets.clone(), at, |part| {
-            let found = self.cached(part)?.first_record_since(at, offsets.start);
-            let found = found.map_err(|error| self.fail(&part.name, &error.into()))?;
-            Ok(found.inspect(|_| self.cache.finish(&part.name)).map_or(ControlFlow::Continue(()), ControlFlow::Break))
+        let mut found = self.walk(offsets.clone(), at, |part| {
+            Ok(self.search(part, at, offsets.start)?.map_or(ControlFlow::Continue(()), ControlFlow::Break))
         })?;
+        // Undated parts before the result may end with records that are late enough. Searching all of them could download the whole log.
+        let mut end = found.map_or(offsets.end, |found| found.offset.min(offsets.end));
+        while let Some(part) = self.hiding_part_before(offsets.start..end, at)? {
+            let Some(earlier) = self.search(&part, at, offsets.start)? else { break };
+            found = Some(earlier);
+            end = part.start;
+        }
         Ok(found.filter(|found| found.offset < offsets.end))
+    }
+
+    /// The last part of a range, if it may hide records from `at` on.
+    fn hiding_part_before(self: &Arc<Self>, offsets: Range<Offset>, at: TimestampMs) -> Result<Option<Part>, Pending> {
+        let last = offsets.end.plus(-1)..offsets.end;
+        let manifest = self.manifest().ok_or(Pending)?.0;
+        if offsets.is_empty() || manifest.runs_in(&last).first().is_some_and(|run| run.is_dated) {
+            return Ok(None);
+        }
+        self.first_part(last, |part| Ok(part.may_hide(at).then(|| part.clone())))
+    }
+
+    /// The first record of a part, from an offset on, with a timestamp of at least `at`.
+    fn search(self: &Arc<Self>, part: &Part, at: TimestampMs, from: Offset) -> Result<Option<FoundRecord>, Pending> {
+        if self.state.lock().dates.get(&part.name).is_some_and(|newest| *newest < at) {
+            return Ok(None);
+        }
+        let cached = self.cached(part)?;
+        let found = cached.first_record_since(at, from).map_err(|error| self.fail(&part.name, &error.into()))?;
+        if !part.is_dated {
+            self.state.lock().dates.insert(part.name.clone(), cached.max_timestamp());
+        }
+        if found.is_some() || !part.is_dated {
+            self.cache.finish(&part.name);
+        }
+        Ok(found)
     }
 
     /// The first record with the largest timestamp in a range, if that is at least `least`. Blocks on the disk.
@@ -192,7 +228,16 @@ impl RemoteLog {
             }
             Ok(ControlFlow::<()>::Continue(()))
         })?;
-        self.first_record_since(largest, offsets)
+        if let Some(part) = self.hiding_part_before(offsets.clone(), largest)? {
+            let cached = self.cached(&part)?;
+            let found = cached.max_timestamp_from(offsets.start, largest..=cached.max_timestamp());
+            largest = found.map_err(|error| self.fail(&part.name, &error.into()))?;
+        }
+        match self.first_record_since(largest, offsets.clone())? {
+            // ruby-kafka rounds the max timestamp of a batch up.
+            None if largest > least => self.first_record_since(TimestampMs(largest.0 - 1), offsets),
+            found => Ok(found),
+        }
     }
 
     /// The parts of a run, from memory if they were used recently.
@@ -220,7 +265,7 @@ impl RemoteLog {
         self.walk(offsets, TimestampMs(i64::MIN), |part| read(part).map(ControlFlow::Break))?.ok_or(Pending)
     }
 
-    /// Visits the parts in a range that have a timestamp of at least `since`.
+    /// Visits the parts in a range that may have a timestamp of at least `since`.
     fn walk<T>(
         self: &Arc<Self>,
         offsets: Range<Offset>,
@@ -230,11 +275,11 @@ impl RemoteLog {
         let (manifest, agreed_end) =
             self.manifest().filter(|(manifest, _)| manifest.start <= offsets.start).ok_or(Pending)?;
         let agreed = offsets.start..offsets.end.min(agreed_end);
-        let runs = manifest.runs_in(&agreed).iter().filter(|run| run.max_timestamp >= since);
+        let runs = manifest.runs_in(&agreed).iter().filter(|run| run.may_reach(since));
         for run in runs.map(Some).chain([None]) {
             let index = run.map(|run| self.known_index(run).ok_or_else(|| self.load_index(run))).transpose()?;
             let parts = index.as_deref().unwrap_or(&manifest.tail).iter();
-            for part in parts.filter(|part| part.overlaps(&agreed) && part.max_timestamp >= since) {
+            for part in parts.filter(|part| part.overlaps(&agreed) && part.may_reach(since)) {
                 if let ControlFlow::Break(found) = visit(part)? {
                     return Ok(Some(found));
                 }

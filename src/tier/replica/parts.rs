@@ -48,6 +48,7 @@ impl Appending {
             bytes: bytes.len() as u64,
             crc32c: crc32c::crc32c(bytes),
             max_timestamp: TimestampMs::NONE,
+            is_dated: true,
             uploaded: (now, now),
             open: producers.open(),
             aborted: Vec::new(),
@@ -64,7 +65,7 @@ impl Appending {
                 manifest.epochs.push((info.leader_epoch, info.base_offset.max(part.end)));
             }
             has_gaps |= info.base_offset > part.end || info.record_count <= info.last_offset_delta;
-            part.max_timestamp = part.max_timestamp.max(info.max_timestamp);
+            part.max_timestamp = part.max_timestamp.max(batch.dated().max_timestamp);
             part.end = info.next_offset();
             last = Some(*info);
         }
@@ -102,6 +103,7 @@ pub(super) fn merged(parts: &[Part]) -> Part {
         whole.bytes += part.bytes;
         whole.crc32c = crc32c::crc32c_combine(whole.crc32c, part.crc32c, part.bytes as usize);
         whole.max_timestamp = whole.max_timestamp.max(part.max_timestamp);
+        whole.is_dated &= part.is_dated;
         whole.uploaded.1 = part.uploaded.1;
         whole.aborted.extend_from_slice(&part.aborted);
     }
@@ -128,6 +130,7 @@ mod tests {
                     bytes,
                     crc32c: 0,
                     max_timestamp: at,
+                    is_dated: true,
                     uploaded: (at, at),
                     open: Vec::new(),
                     aborted: Vec::new(),

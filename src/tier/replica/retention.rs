@@ -8,7 +8,7 @@ use crate::remote::{Manifest, Part, Run};
 use crate::storage::Cleanable;
 use crate::tier::context::elapsed;
 use crate::tier::failure::Failure;
-use crate::types::{Offset, TimestampMs, TopicPartition};
+use crate::types::{Offset, TopicPartition};
 use std::time::Duration;
 use tracing::info;
 
@@ -35,13 +35,11 @@ impl Session {
             return Ok(start);
         }
         let now = self.cx.local.clock.settled_for(config.retention.unwrap_or(Duration::MAX)).min(cleanable.as_of);
-        let is_expired = |part: &Part| {
-            let newest = if part.max_timestamp < TimestampMs(0) { part.uploaded.1 } else { part.max_timestamp };
-            config.retention.is_some_and(|retention| elapsed(newest, now) > retention)
-        };
+        let is_expired = |part: &Part| config.retention.is_some_and(|age| elapsed(part.retention_time(), now) > age);
         let is_run_due = |run: &Run, later_bytes| {
             let is_old = config.retention.is_some_and(|age| elapsed(run.max_timestamp, now) > age);
-            (is_old && run.has_timestamps) || config.retention_bytes.is_some_and(|bytes| later_bytes >= bytes)
+            (is_old && run.has_timestamps && run.is_dated)
+                || config.retention_bytes.is_some_and(|bytes| later_bytes >= bytes)
         };
         let runs = manifest.runs_in(&(start..manifest.end));
         let mut later_bytes = self.committed_bytes_from(manifest.end).await?;

@@ -1,5 +1,6 @@
 //! Tiering, backup and restore, with a directory as the bucket. `interop` has the tests with an S3 server.
 
+mod ages;
 mod bucket;
 mod cluster;
 mod copies;
