@@ -1,6 +1,7 @@
 //! Apache Kafka's tools that produce and consume records.
 
 use super::{BROKER_API_VERSIONS, CONSOLE_CONSUMER, CONSOLE_PRODUCER, GET_OFFSETS, TOPIC_COMMAND, new_topic, tool};
+use crate::external::audit::Audited;
 use crate::external::commands::PRODUCER_PERFORMANCE;
 use crate::external::java::Tools;
 use crate::support::broker::Broker;
@@ -15,7 +16,7 @@ fn records_in(tools: &Tools, broker: &Broker, topic: &str) -> (i64, usize) {
 #[test]
 fn kafka_broker_api_versions_finds_every_api_usable() {
     let tools = Tools::gather();
-    let broker = Broker::start();
+    let broker = Audited::start();
     let output = tool(&tools, &broker, BROKER_API_VERSIONS, &[], "").expect_success("kafka-broker-api-versions");
     assert!(output.contains(&format!("{} (id: ", broker.address())), "{output}");
     // Klamm advertises Produce from version 0 because old versions of librdkafka require it, but rejects versions below 3
@@ -33,7 +34,7 @@ fn kafka_broker_api_versions_finds_every_api_usable() {
 #[test]
 fn the_console_consumer_prints_the_lines_of_the_console_producer() {
     let tools = Tools::gather();
-    let (broker, topic) = (Broker::start(), new_topic());
+    let (broker, topic) = (Audited::start(), new_topic());
     tool(&tools, &broker, TOPIC_COMMAND, &["--create", "--topic", &topic, "--partitions", "1"], "")
         .expect_success("create");
     let keyed = ["--topic", &topic, "--reader-property", "parse.key=true", "--reader-property", "key.separator=:"];
@@ -54,7 +55,7 @@ fn the_console_consumer_prints_the_lines_of_the_console_producer() {
 #[test]
 fn the_console_consumer_reads_recompressed_records() {
     let tools = Tools::gather();
-    let broker = Broker::start();
+    let broker = Audited::start();
     let lines: String = (0..500).map(|i| format!("line {i}, and words that repeat, that repeat\n")).collect();
     for (target, codec) in
         [("uncompressed", "zstd"), ("gzip", "none"), ("snappy", "lz4"), ("lz4", "gzip"), ("zstd", "snappy")]
@@ -74,7 +75,7 @@ fn the_console_consumer_reads_recompressed_records() {
 #[test]
 fn the_console_producer_creates_a_missing_topic() {
     let tools = Tools::gather();
-    let (broker, topic) = (Broker::start(), new_topic());
+    let (broker, topic) = (Audited::start(), new_topic());
     tool(&tools, &broker, CONSOLE_PRODUCER, &["--topic", &topic], "one\ntwo\n")
         .expect_success("kafka-console-producer");
     assert_eq!(records_in(&tools, &broker, &topic), (2, 4));
@@ -83,7 +84,7 @@ fn the_console_producer_creates_a_missing_topic() {
 #[test]
 fn producer_performance_sends_everything_with_each_acks() {
     let tools = Tools::gather();
-    let broker = Broker::start();
+    let broker = Audited::start();
     for acks in ["acks=0", "acks=1", "acks=all"] {
         let topic = new_topic();
         tool(&tools, &broker, TOPIC_COMMAND, &["--create", "--topic", &topic, "--partitions", "2"], "")

@@ -1,6 +1,7 @@
 //! Apache Kafka's tools that consume in groups, and kafka-consumer-groups, which describes, resets and deletes them.
 
 use super::{CONFIG_COMMAND, CONSOLE_CONSUMER, new_topic, tool};
+use crate::external::audit::Audited;
 use crate::external::commands::CONSUMER_GROUPS;
 use crate::external::java::Tools;
 use crate::support::batch::Batch;
@@ -33,7 +34,7 @@ fn line_of(output: &str, topic: &str) -> Vec<String> {
 #[test]
 fn the_console_consumer_continues_at_the_offset_of_its_group() {
     let tools = Tools::gather();
-    let (broker, group) = (Broker::start(), new_topic());
+    let (broker, group) = (Audited::start(), new_topic());
     let topic = filled_topic(&broker, 5);
     let consume = |count: &str| {
         let arguments = ["--topic", &topic, "--group", &group, "--from-beginning", "--max-messages", count];
@@ -59,7 +60,7 @@ fn the_console_consumer_continues_at_the_offset_of_its_group() {
 #[test]
 fn the_console_consumer_reads_in_a_group_of_the_consumer_protocol() {
     let tools = Tools::gather();
-    let (broker, group) = (Broker::start_ours(&[]), new_topic());
+    let (broker, group) = (Audited(Broker::start_ours(&[])), new_topic());
     let topic = filled_topic(&broker, 5);
     let arguments = ["--topic", &topic, "--group", &group, "--from-beginning", "--max-messages", "5"];
     let protocol = ["--consumer-property", "group.protocol=consumer"];
@@ -86,7 +87,7 @@ fn the_console_consumer_reads_in_a_group_of_the_consumer_protocol() {
 #[test]
 fn consumer_performance_and_the_verifiable_consumer_read_everything() {
     let tools = Tools::gather();
-    let broker = Broker::start();
+    let broker = Audited::start();
     let topic = filled_topic(&broker, 5000);
     let arguments = ["--topic", &topic, "--num-records", "5000", "--hide-header", "--timeout", "20000"];
     let output = tool(&tools, &broker, CONSUMER_PERFORMANCE, &arguments, "").expect_success("kafka-consumer-perf-test");
@@ -104,7 +105,7 @@ fn consumer_performance_and_the_verifiable_consumer_read_everything() {
 #[test]
 fn kafka_consumer_groups_describes_resets_and_deletes() {
     let tools = Tools::gather();
-    let (broker, group) = (Broker::start(), new_topic());
+    let (broker, group) = (Audited::start(), new_topic());
     let topic = filled_topic(&broker, 10);
     let consume = ["--topic", &topic, "--group", &group, "--from-beginning", "--max-messages", "4"];
     tool(&tools, &broker, CONSOLE_CONSUMER, &consume, "").expect_success("kafka-console-consumer");

@@ -1,6 +1,7 @@
 //! kcat, with the librdkafka of the Linux distribution.
 
 use super::new_topic;
+use crate::external::audit::Audited;
 use crate::external::require;
 use crate::support::broker::Broker;
 use crate::support::process::run;
@@ -17,7 +18,7 @@ pub fn kcat(broker: &Broker, arguments: &[&str], input: &str) -> String {
 
 #[test]
 fn kcat_produces_with_keys_and_headers_and_consumes_with_a_format() {
-    let (broker, topic) = (Broker::start(), new_topic());
+    let (broker, topic) = (Audited::start(), new_topic());
     kcat(&broker, &["-P", "-t", &topic, "-p", "0", "-K", ":", "-H", "h=1", "-H", "h=2"], "a:1\nb:2\nc:3\n");
     let read =
         kcat(&broker, &["-C", "-t", &topic, "-p", "0", "-o", "beginning", "-e", "-q", "-f", "%p %o %k %s %h\n"], "");
@@ -26,7 +27,7 @@ fn kcat_produces_with_keys_and_headers_and_consumes_with_a_format() {
 
 #[test]
 fn kcat_produces_with_every_codec_and_every_acks() {
-    let broker = Broker::start();
+    let broker = Audited::start();
     let lines: String =
         (0..200).map(|i| format!("line {i}, and words that repeat, that repeat, that repeat\n")).collect();
     for codec in ["none", "gzip", "snappy", "lz4", "zstd"] {
@@ -45,7 +46,7 @@ fn kcat_reads_batches_recompressed_between_all_codecs() {
     let line = |i| format!("line {i}, and words that repeat, that repeat, that repeat\n");
     let lines: String = (0..500).map(line).collect();
     for target in ["uncompressed", "gzip", "snappy", "lz4", "zstd"] {
-        let broker = Broker::start_ours(&[&format!("compression.type={target}")]);
+        let broker = Audited(Broker::start_ours(&[&format!("compression.type={target}")]));
         for codec in ["none", "gzip", "snappy", "lz4", "zstd"] {
             let topic = new_topic();
             kcat(&broker, &["-P", "-t", &topic, "-p", "0", "-z", codec, "-X", "linger.ms=20"], &lines);
@@ -57,7 +58,7 @@ fn kcat_reads_batches_recompressed_between_all_codecs() {
 
 #[test]
 fn kcat_starts_at_offsets_relative_to_both_ends() {
-    let (broker, topic) = (Broker::start(), new_topic());
+    let (broker, topic) = (Audited::start(), new_topic());
     kcat(&broker, &["-P", "-t", &topic, "-p", "0"], "0\n1\n2\n3\n4\n");
     let from = |offset: &str| kcat(&broker, &["-C", "-t", &topic, "-p", "0", "-o", offset, "-e", "-q"], "");
     assert_eq!(from("3"), "3\n4\n");
@@ -69,7 +70,7 @@ fn kcat_starts_at_offsets_relative_to_both_ends() {
 
 #[test]
 fn kcat_queries_offsets_by_time() {
-    let (broker, topic) = (Broker::start(), new_topic());
+    let (broker, topic) = (Audited::start(), new_topic());
     kcat(&broker, &["-P", "-t", &topic, "-p", "0"], "0\n1\n2\n");
     let offset_at = |time: &str| kcat(&broker, &["-Q", "-t", &format!("{topic}:0:{time}")], "");
     // librdkafka uses -2 for the start and -1 for the end. A time after the last record returns the end, -1.
@@ -81,7 +82,7 @@ fn kcat_queries_offsets_by_time() {
 
 #[test]
 fn kcat_lists_brokers_topics_and_partitions() {
-    let (broker, topic) = (Broker::start(), new_topic());
+    let (broker, topic) = (Audited::start(), new_topic());
     kcat(&broker, &["-P", "-t", &topic, "-p", "0"], "0\n");
     let listed = kcat(&broker, &["-L", "-t", &topic], "");
     assert!(
@@ -100,7 +101,7 @@ fn kcat_lists_brokers_topics_and_partitions() {
 
 #[test]
 fn kcat_produces_idempotently() {
-    let (broker, topic) = (Broker::start(), new_topic());
+    let (broker, topic) = (Audited::start(), new_topic());
     let lines: String = (0..1000).map(|i| format!("{i}\n")).collect();
     let arguments = ["-P", "-t", &topic, "-p", "0", "-X", "enable.idempotence=true", "-X", "batch.num.messages=50"];
     kcat(&broker, &arguments, &lines);
@@ -109,7 +110,7 @@ fn kcat_produces_idempotently() {
 
 #[test]
 fn kcat_continues_at_the_committed_offset_of_its_group() {
-    let (broker, topic, group) = (Broker::start(), new_topic(), new_topic());
+    let (broker, topic, group) = (Audited::start(), new_topic(), new_topic());
     kcat(&broker, &["-P", "-t", &topic, "-p", "0"], "0\n1\n2\n");
     let balanced = |count: &str| {
         let settings = ["-X", "auto.offset.reset=earliest", "-X", "heartbeat.interval.ms=200", "-q", "-c", count];

@@ -1,6 +1,8 @@
-//! Real, unmodified clients: three versions of kafka-python, confluent-kafka, kcat, franz-go, sarama, and Apache Kafka's tools.
+//! Real, unmodified clients: three versions of kafka-python, confluent-kafka, kcat, franz-go, sarama, `@platformatic/kafka`, and
+//! Apache Kafka's tools.
 //!
 //! * Each test runs one group of cases with one client. The cases of Python clients are separate programs.
+//! * After a client that writes records, the broker's logs are searched by time and verified ([`Audited`](crate::external::audit::Audited)).
 //! * With `KLAMM_TEST_BOOTSTRAP=host:port`, the same tests run against that broker (see `docs/internals/testing.md`).
 
 mod administration;
@@ -13,6 +15,7 @@ mod go;
 mod groups;
 mod image;
 mod kcat;
+mod node;
 mod package;
 mod python;
 mod queue_examples;

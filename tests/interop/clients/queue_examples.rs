@@ -7,6 +7,7 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
+use crate::external::audit::Audited;
 use crate::external::java::{Tools, java};
 use crate::external::python::environment_folder;
 use crate::support::broker::Broker;
@@ -63,7 +64,7 @@ fn save_programs(language: &str, folder: &Path) -> Vec<&'static str> {
 
 /// Runs the commands and the programs in this language against a broker with default settings. `start` gets a program's file name.
 fn follow_page(language: &str, start: impl Fn(&str) -> Command) {
-    let broker = Broker::start_ours(&[]);
+    let broker = Audited(Broker::start_ours(&[]));
     let output_of = |command: &mut Command, what: &str| {
         run(command.env("KLAMM_BROKERS", broker.address()), b"", TIMEOUT).expect_success(what)
     };

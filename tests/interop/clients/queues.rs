@@ -6,6 +6,7 @@ use std::time::Duration;
 use kafka_protocol::messages::{GroupId, ShareGroupHeartbeatRequest};
 
 use super::CONFIG_COMMAND;
+use crate::external::audit::Audited;
 use crate::external::commands::DUMP_LOG;
 use crate::external::go;
 use crate::external::java::Tools;
@@ -54,7 +55,7 @@ fn confluent_kafka_gets_retries_dead_letters_delays_and_order_per_key() {
 #[test]
 fn java_consumes_in_share_groups() {
     let tools = Tools::gather();
-    let broker = broker();
+    let broker = Audited(broker());
     let finished = run(tools.program("ShareConsumers").arg(broker.address()), b"", PROGRAM_TIMEOUT);
     println!("{}", finished.expect_success("ShareConsumers"));
 }
@@ -62,7 +63,7 @@ fn java_consumes_in_share_groups() {
 #[test]
 fn franz_go_consumes_in_share_groups() {
     let program = go::program();
-    let broker = broker();
+    let broker = Audited(broker());
     let finished = run(Command::new(program).args([broker.address(), "queues"]), b"", PROGRAM_TIMEOUT);
     println!("{}", finished.expect_success("franz-go"));
 }
@@ -70,7 +71,7 @@ fn franz_go_consumes_in_share_groups() {
 #[test]
 fn kafkas_tools_consume_describe_reset_decode_and_delete_a_share_group() {
     let tools = Tools::gather();
-    let mut broker = broker();
+    let mut broker = Audited(broker());
     let address = broker.address().to_owned();
     let mut client = Client::connect(&address);
     let topic = Topic::create(&mut client, 1, &[]);

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::external::audit::Audited;
 use crate::external::java::Tools;
 use crate::external::worker::Worker;
 use crate::support::broker::Broker;
@@ -14,7 +15,7 @@ const JAVA_START: Duration = Duration::from_secs(90);
 fn an_application_survives_its_broker_and_kafka_streams_groups_manages_it() {
     let tools = Tools::gather_version("4.4.0");
     let short_sessions = ["group.streams.session.timeout.ms=10000", "group.streams.min.session.timeout.ms=10000"];
-    let mut broker = Broker::start_ours(&short_sessions);
+    let mut broker = Audited(Broker::start_ours(&short_sessions));
     let state = tempfile::tempdir().expect("a temporary directory can be created");
     let mut program = tools.program("StreamsLedger");
     let ledger = Worker::start(program.args([broker.address(), "ledger", "instance=state"]).current_dir(state.path()));

@@ -5,6 +5,7 @@ use std::process::{Child, Stdio};
 use std::time::Duration;
 
 use super::{CONSOLE_CONSUMER, CONSOLE_PRODUCER, TOPIC_COMMAND, new_topic, tool};
+use crate::external::audit::Audited;
 use crate::external::commands::{PRODUCER_PERFORMANCE, TRANSACTIONS};
 use crate::external::java::Tools;
 use crate::support::broker::Broker;
@@ -56,7 +57,7 @@ fn committed(client: &mut Client, topic: &Topic, partitions: i32, count: usize) 
 #[test]
 fn kafka_transactions_shows_and_ends_transactions() {
     let tools = Tools::gather();
-    let (broker, name) = (Broker::start(), new_topic());
+    let (broker, name) = (Audited::start(), new_topic());
     let desk = tools.session(&broker);
     desk.output(TOPIC_COMMAND, &["--create", "--topic", &name, "--partitions", "1"]);
     let records = ["--num-records", "500", "--record-size", "100", "--throughput", "-1"];
@@ -89,7 +90,7 @@ fn kafka_transactions_shows_and_ends_transactions() {
 fn the_message_copier_copies_each_message_once_despite_killed_copiers_and_brokers() {
     const MESSAGES: usize = 5000;
     let tools = Tools::gather();
-    let mut broker = Broker::start_ours(&[]);
+    let mut broker = Audited(Broker::start_ours(&[]));
     for name in ["in", "out"] {
         tool(&tools, &broker, TOPIC_COMMAND, &["--create", "--topic", name, "--partitions", "1"], "")
             .expect_success("kafka-topics");
@@ -142,7 +143,7 @@ fn kafka_streams_counts_and_joins_exactly_once_despite_kills() {
     const WORDS: usize = 10;
     const EACH: usize = 300;
     let tools = Tools::gather();
-    let broker = Broker::start_ours(&[]);
+    let broker = Audited(Broker::start_ours(&[]));
     let desk = tools.session(&broker);
     for name in ["words", "colours", "counts", "joined"] {
         desk.output(TOPIC_COMMAND, &["--create", "--topic", name, "--partitions", "2"]);

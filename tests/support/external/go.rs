@@ -8,13 +8,14 @@ use super::{kept, require};
 use crate::support::process::run;
 
 const BUILD_TIMEOUT: Duration = Duration::from_secs(600);
-const FILES: [&str; 10] = [
+const FILES: [&str; 11] = [
     "go.mod",
     "go.sum",
     "main.go",
     "franz.go",
     "logins.go",
     "members.go",
+    "old_sarama.go",
     "pauses.go",
     "queues.go",
     "sarama.go",

@@ -5,6 +5,7 @@
 
 pub mod apache_kafka;
 pub mod apicurio;
+pub mod audit;
 mod class_archive;
 pub mod commands;
 pub mod conda;

@@ -4,6 +4,7 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
+use super::audit::Audited;
 use super::{kept, require};
 use crate::support::broker::Broker;
 use crate::support::process::run;
@@ -20,7 +21,7 @@ pub fn run_cases(environment: &str, program: &str) {
 /// Like [`run_cases`], against the broker that `start` returns.
 pub fn run_cases_on(start: impl FnOnce() -> Broker, environment: &str, program: &str) {
     let mut command = program_in(environment, program);
-    let broker = start();
+    let broker = Audited(start());
     command.arg(broker.address());
     let finished = run(&mut command, b"", PROGRAM_TIMEOUT);
     println!("{}", finished.expect_success(&format!("{program} with {environment}")));

@@ -76,6 +76,10 @@ func main() {
 		share(ctx, address)
 		return
 	}
+	if name == "old-sarama" {
+		compressByOldSarama(ctx, address)
+		return
+	}
 	if name == "queues" {
 		useQueues(ctx, address)
 		return
