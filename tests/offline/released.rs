@@ -1,8 +1,8 @@
 //! Data directories of earlier releases: this version reads all of their data and writes to them.
 //!
-//! `tests/data/released` has one directory for each release that changed a format. That release wrote it and stopped cleanly.
-//! `aced647` has format 1 of the directory and 2 of the metadata log, `cc37901` format 3 of the metadata log, and `401efa2` format 4. To add
-//! one:
+//! `tests/data/released` has one directory for each release. That release wrote it and stopped cleanly.
+//! `aced647` has format 1 of the directory and 2 of the metadata log, `cc37901` format 3 of the metadata log, and `401efa2` format 4.
+//! `f1ea16c8` is the last one without checksums for its small files. To add one:
 //!
 //! ```sh
 //! KLAMM_TEST_RELEASE=cc37901 KLAMM_TEST_BINARY=/path/to/klamm cargo test --test offline released:: -- --ignored
@@ -185,20 +185,25 @@ fn users(client: &mut Client) -> Vec<String> {
 
 #[test]
 fn the_directory_of_the_first_release_is_complete_and_survives_restarts_and_kills() {
-    open_stop_and_kill(FIRST, 27, &[]);
+    open_stop_and_kill(FIRST, [27, 0], &[]);
 }
 
 #[test]
 fn the_directory_of_the_second_release_is_complete_and_survives_restarts_and_kills() {
-    open_stop_and_kill("cc37901", 29, &["alice"]);
+    open_stop_and_kill("cc37901", [29, 0], &["alice"]);
 }
 
 #[test]
 fn the_directory_of_the_third_release_is_complete_and_survives_restarts_and_kills() {
-    open_stop_and_kill("401efa2", 29, &["alice"]);
+    open_stop_and_kill("401efa2", [29, 0], &["alice"]);
 }
 
-fn open_stop_and_kill(release: &str, metadata_version: i16, expected_users: &[&str]) {
+#[test]
+fn the_directory_of_the_fourth_release_is_complete_and_survives_restarts_and_kills() {
+    open_stop_and_kill("f1ea16c8", [33, 1], &["alice"]);
+}
+
+fn open_stop_and_kill(release: &str, metadata_and_streams_versions: [i16; 2], expected_users: &[&str]) {
     let mut broker = start_with_copy(release);
     let log = broker.log();
     assert!(!log.contains("WARN") && !log.contains("ERROR"), "{log}");
@@ -221,6 +226,6 @@ fn open_stop_and_kill(release: &str, metadata_version: i16, expected_users: &[&s
         client = Client::connect(broker.address());
         expect_all(&mut client, more as usize + 1);
         let levels = requests::feature_levels(&mut client, ["metadata.version", "streams.version"]);
-        assert_eq!(levels, [metadata_version, 0], "the directory keeps its levels");
+        assert_eq!(levels, metadata_and_streams_versions, "the directory keeps its levels");
     }
 }
