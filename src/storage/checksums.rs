@@ -3,7 +3,6 @@
 //! Kafka's indexes and leader epochs have no checksums, and a missing `.txnindex` looks like a segment without aborted transactions.
 //!
 //! Invariants:
-//! * a checksum covers the beginning of a file, so it stays right while entries are appended;
 //! * a file that does not match is rebuilt from the batches. So an outdated checksum only costs time, and this file needs no sync;
 //! * if this file is missing or damaged, nothing is checked until it has been written again.
 //!
@@ -16,13 +15,12 @@
 
 use crate::runtime::Disk;
 use crate::storage::log::epochs::EpochStart;
-use crate::storage::segment::{self, INDEX_ENDINGS, Segment};
+use crate::storage::segment::Segment;
+use crate::storage::segment::index_checksums::{IndexChecksums, Prefix};
 use crate::storage::{Error, checkpoint};
 use crate::types::{LeaderEpoch, Offset};
 use std::collections::BTreeMap;
-use std::fmt::{self, Write};
-use std::fs::File;
-use std::io::{self, Read, Seek, SeekFrom};
+use std::fmt::Write;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -34,21 +32,6 @@ pub(super) struct Checksums {
     pub(super) end: Offset,
     pub(super) epochs: Vec<EpochStart>,
     pub(super) segments: BTreeMap<Offset, IndexChecksums>,
-}
-
-/// The checksums of a segment's three indexes.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct IndexChecksums {
-    pub(super) offsets: Prefix,
-    pub(super) times: Prefix,
-    pub(super) aborted: Prefix,
-}
-
-/// The beginning of a file. The default is empty, and matches every file.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Prefix {
-    bytes: usize,
-    crc: u32,
 }
 
 impl Checksums {
@@ -121,64 +104,5 @@ impl Checksums {
 impl Default for Checksums {
     fn default() -> Checksums {
         Checksums { end: Offset::ZERO, epochs: Vec::new(), segments: BTreeMap::new() }
-    }
-}
-
-impl IndexChecksums {
-    /// Adds the bytes that were appended to the files of a segment.
-    pub(super) fn extended(mut self, directory: &Path, base_offset: Offset) -> Result<IndexChecksums, Error> {
-        for (prefix, ending) in [&mut self.offsets, &mut self.times, &mut self.aborted].into_iter().zip(INDEX_ENDINGS) {
-            let path = segment::file_path(directory, base_offset, ending);
-            prefix.extend_from(&path).map_err(Error::io("read", &path))?;
-        }
-        Ok(self)
-    }
-
-    /// Replaces the checksums of `.index` and `.timeindex` if they no longer match, after these files were changed on purpose.
-    pub(super) fn corrected(mut self, directory: &Path, base_offset: Offset) -> Result<IndexChecksums, Error> {
-        for (prefix, ending) in [(&mut self.offsets, segment::INDEX), (&mut self.times, segment::TIME_INDEX)] {
-            if prefix.bytes == 0 {
-                continue;
-            }
-            let contents = checkpoint::read_or_empty(&segment::file_path(directory, base_offset, ending))?;
-            if !prefix.matches(&contents) {
-                *prefix = Prefix::of(&contents);
-            }
-        }
-        Ok(self)
-    }
-}
-
-impl Prefix {
-    pub(super) fn of(contents: &[u8]) -> Prefix {
-        Prefix { bytes: contents.len(), crc: crc32c::crc32c(contents) }
-    }
-
-    /// Whether the contents of a file begin like this.
-    pub(super) fn matches(self, contents: &[u8]) -> bool {
-        contents.get(..self.bytes).is_some_and(|start| Prefix::of(start) == self)
-    }
-
-    fn extend_from(&mut self, path: &Path) -> io::Result<()> {
-        let mut file = match File::open(path) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
-            other => other?,
-        };
-        let mut added = Vec::new();
-        file.seek(SeekFrom::Start(self.bytes as u64))?;
-        file.read_to_end(&mut added)?;
-        *self = Prefix { bytes: self.bytes + added.len(), crc: crc32c::crc32c_append(self.crc, &added) };
-        Ok(())
-    }
-
-    fn parse(word: &str) -> Option<Prefix> {
-        let (bytes, crc) = word.split_once(':')?;
-        Some(Prefix { bytes: bytes.parse().ok()?, crc: u32::from_str_radix(crc, 16).ok()? })
-    }
-}
-
-impl fmt::Display for Prefix {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(formatter, "{}:{:08x}", self.bytes, self.crc)
     }
 }

@@ -6,9 +6,9 @@
 use super::directory::{Directory, Files};
 use super::state::{BatchPlace, LogPart};
 use crate::record::{BatchInfo, BatchView, EndMarker, TransactionEnd};
-use crate::storage::checksums::{IndexChecksums, Prefix};
 use crate::storage::producer::aborted_transactions::{AbortedTransaction, parse_index, write_index};
 use crate::storage::producer::producers::Producers;
+use crate::storage::segment::index_checksums::{IndexChecksums, Prefix};
 use crate::storage::segment::{self, Segment};
 use crate::storage::{Error, checkpoint};
 use crate::system::FileExt;

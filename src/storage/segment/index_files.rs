@@ -3,10 +3,10 @@
 //! Invariant: files are not trusted. Reading stops at the first invalid entry, and the caller completes the index from the log.
 
 use crate::runtime::Disk;
-use crate::storage::checksums::IndexChecksums;
 use crate::storage::segment::index::{
     Index, OFFSET_ENTRY_BYTES, OffsetEntry, TIME_ENTRY_BYTES, TimeEntry, offset_entry, time_entry,
 };
+use crate::storage::segment::index_checksums::IndexChecksums;
 use crate::storage::{Error, checkpoint};
 use crate::types::{Offset, TimestampMs};
 use std::io;

@@ -1,10 +1,10 @@
 //! The index of a segment: read from its files, and completed or rebuilt from the log.
 
 use crate::runtime::Disk;
-use crate::storage::checksums::{IndexChecksums, Prefix};
 use crate::storage::segment::closed_index::{ClosedIndex, IndexFile};
 use crate::storage::segment::headers::Headers;
 use crate::storage::segment::index::{self, Index, IndexProgress};
+use crate::storage::segment::index_checksums::{IndexChecksums, Prefix};
 use crate::storage::segment::index_files::IndexFiles;
 use crate::storage::segment::{INDEX, LOG, Segment, TIME_INDEX, TRANSACTION_INDEX};
 use crate::storage::{Error, checkpoint};

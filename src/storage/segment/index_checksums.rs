@@ -1,0 +1,93 @@
+//! Checksums of a segment's index files. Each covers the beginning of its file, so it stays right while entries are appended.
+//!
+//! [`checksums`](crate::storage::checksums) stores them.
+
+use crate::storage::segment::{self, INDEX_ENDINGS};
+use crate::storage::{Error, checkpoint};
+use crate::types::Offset;
+use std::fmt;
+use std::fs::File;
+use std::io::{self, Read, Seek, SeekFrom};
+use std::path::Path;
+
+/// The checksums of a segment's three indexes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(in crate::storage) struct IndexChecksums {
+    pub(in crate::storage) offsets: Prefix,
+    pub(in crate::storage) times: Prefix,
+    pub(in crate::storage) aborted: Prefix,
+}
+
+/// The beginning of a file. The default is empty, and matches every file.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(in crate::storage) struct Prefix {
+    bytes: usize,
+    crc: u32,
+}
+
+impl IndexChecksums {
+    /// Adds the bytes that were appended to the files of a segment.
+    pub(in crate::storage) fn extended(
+        mut self,
+        directory: &Path,
+        base_offset: Offset,
+    ) -> Result<IndexChecksums, Error> {
+        for (prefix, ending) in [&mut self.offsets, &mut self.times, &mut self.aborted].into_iter().zip(INDEX_ENDINGS) {
+            let path = segment::file_path(directory, base_offset, ending);
+            prefix.extend_from(&path).map_err(Error::io("read", &path))?;
+        }
+        Ok(self)
+    }
+
+    /// Replaces the checksums of `.index` and `.timeindex` if they no longer match, after these files were changed on purpose.
+    pub(in crate::storage) fn corrected(
+        mut self,
+        directory: &Path,
+        base_offset: Offset,
+    ) -> Result<IndexChecksums, Error> {
+        for (prefix, ending) in [(&mut self.offsets, segment::INDEX), (&mut self.times, segment::TIME_INDEX)] {
+            if prefix.bytes == 0 {
+                continue;
+            }
+            let contents = checkpoint::read_or_empty(&segment::file_path(directory, base_offset, ending))?;
+            if !prefix.matches(&contents) {
+                *prefix = Prefix::of(&contents);
+            }
+        }
+        Ok(self)
+    }
+}
+
+impl Prefix {
+    pub(in crate::storage) fn of(contents: &[u8]) -> Prefix {
+        Prefix { bytes: contents.len(), crc: crc32c::crc32c(contents) }
+    }
+
+    /// Whether the contents of a file begin like this.
+    pub(in crate::storage) fn matches(self, contents: &[u8]) -> bool {
+        contents.get(..self.bytes).is_some_and(|start| Prefix::of(start) == self)
+    }
+
+    fn extend_from(&mut self, path: &Path) -> io::Result<()> {
+        let mut file = match File::open(path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+            other => other?,
+        };
+        let mut added = Vec::new();
+        file.seek(SeekFrom::Start(self.bytes as u64))?;
+        file.read_to_end(&mut added)?;
+        *self = Prefix { bytes: self.bytes + added.len(), crc: crc32c::crc32c_append(self.crc, &added) };
+        Ok(())
+    }
+
+    pub(in crate::storage) fn parse(word: &str) -> Option<Prefix> {
+        let (bytes, crc) = word.split_once(':')?;
+        Some(Prefix { bytes: bytes.parse().ok()?, crc: u32::from_str_radix(crc, 16).ok()? })
+    }
+}
+
+impl fmt::Display for Prefix {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "{}:{:08x}", self.bytes, self.crc)
+    }
+}
