@@ -279,10 +279,8 @@ impl Recovery<'_> {
             end: synced.progress.next_offset,
         };
         let (mut epochs, mut producers) = (below.epochs(self.log_start(files))?, below.producers(&files.snapshots)?);
-        if self.checkpoints.recovery_point.is_some() {
-            // No checksum covers the later epochs, but their batches are read now.
-            epochs.truncate_from_end(below.end);
-        }
+        // No checksum covers the later epochs, but their batches are read now.
+        epochs.truncate_from_end(below.end);
         let recovery_place = (place, synced.position);
         let mut aborted = below.aborted(files)?;
         let transactions = (&mut producers, &mut aborted.entries);

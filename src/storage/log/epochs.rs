@@ -118,6 +118,16 @@ impl LeaderEpochs {
         news
     }
 
+    /// Adds epochs that begin before the first entry.
+    pub(in crate::storage) fn prepend(&mut self, oldest: &[EpochStart]) -> Result<(), Error> {
+        if oldest.is_empty() {
+            return Ok(());
+        }
+        let later = std::mem::take(&mut self.entries);
+        oldest.iter().chain(&later).for_each(|entry| _ = self.assign_in_memory(entry.epoch, entry.start));
+        self.save_changes()
+    }
+
     fn insert(&mut self, entry: EpochStart) {
         while self.latest().is_some_and(|last| last.epoch >= entry.epoch || last.start >= entry.start) {
             self.entries.pop();

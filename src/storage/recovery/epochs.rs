@@ -3,6 +3,7 @@
 
 use super::state::LogPart;
 use crate::storage::log::epochs::{self, EpochStart, LeaderEpochs};
+use crate::storage::log::segment_list::index_of;
 use crate::storage::{Error, checkpoint};
 use crate::types::Offset;
 use std::path::Path;
@@ -13,7 +14,11 @@ impl LogPart<'_> {
     pub(super) fn epochs(&self, log_start: Offset) -> Result<LeaderEpochs, Error> {
         let (disk, path) = (self.directory.disk, self.directory.path.join(epochs::FILE_NAME));
         let checksums = self.directory.checksums;
-        let damage = match LeaderEpochs::open(disk, path.clone()) {
+        let mut opened = LeaderEpochs::open(disk, path.clone());
+        if let Ok(epochs) = &mut opened {
+            self.add_oldest_epochs(epochs, log_start)?;
+        }
+        let damage = match opened {
             Ok(epochs) if !agree(epochs.entries(), &checksums.epochs, log_start..checksums.end.min(self.end)) => {
                 Some("it differs from its copy".to_owned())
             }
@@ -38,6 +43,22 @@ impl LogPart<'_> {
         })?;
         epochs.save_additions()?;
         Ok(epochs)
+    }
+
+    /// Adds the epochs of the batches before the first entry. A crash can undo a deletion of records, but not that of their epochs.
+    fn add_oldest_epochs(&self, epochs: &mut LeaderEpochs, log_start: Offset) -> Result<(), Error> {
+        let from = self.segments[index_of(self.segments, log_start)].base_offset;
+        let Some(first) = epochs.entries().first().filter(|first| first.start > log_start.max(from)) else {
+            return Ok(());
+        };
+        let mut oldest: Vec<EpochStart> = Vec::new();
+        self.read_headers(from..first.start.min(self.end), |batch, _| {
+            if oldest.last().is_none_or(|last| last.epoch != batch.leader_epoch) {
+                oldest.push(EpochStart { epoch: batch.leader_epoch, start: batch.base_offset });
+            }
+            Ok(())
+        })?;
+        epochs.prepend(&oldest)
     }
 }
 

@@ -98,7 +98,10 @@ impl LogPart<'_> {
             let path = segment.path(self.directory.path, segment::LOG);
             let mut headers = Headers::new(&file, None, 0, end);
             while let Some((position, batch)) = headers.next().map_err(|fault| fault.at(&path))? {
-                if offsets.contains(&batch.base_offset) {
+                if batch.base_offset >= offsets.end {
+                    break;
+                }
+                if batch.base_offset >= offsets.start {
                     on_batch(&batch, BatchPlace { file: &file, path: &path, position })?;
                 }
             }
