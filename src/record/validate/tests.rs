@@ -336,6 +336,14 @@ fn an_lz4_frame_that_java_cannot_read_is_invalid_with_any_strictness() {
         check(&with_all_fields).unwrap();
         assert!(is_invalid_record(&check(&linked).unwrap_err(), "linked blocks"));
         assert!(is_invalid_record(&check(&with_dictionary).unwrap_err(), "dictionary"));
+        // The descriptor has 15 bytes.
+        let (descriptor, blocks) = with_all_fields.split_at(15);
+        let old_checksum = [&descriptor[..14], &[!descriptor[14]], blocks].concat();
+        assert!(is_invalid_record(&check(&old_checksum).unwrap_err(), "wrong checksum"));
+        for empty_block in [&[1, 0, 0, 0, 0][..], &[0, 0, 0, 0x80]] {
+            assert!(is_invalid_record(&check(&[descriptor, empty_block, blocks].concat()).unwrap_err(), "empty block"));
+        }
+        assert!(is_invalid_record(&check(&with_all_fields.repeat(2)).unwrap_err(), "more data"));
         assert!((1..with_all_fields.len()).all(|length| check(&with_all_fields[..length]).is_err()));
     }
 }
