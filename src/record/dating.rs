@@ -2,7 +2,7 @@
 //!
 //! Invariants:
 //! * dating never changes the bytes of a batch, and never lowers its max timestamp;
-//! * a batch with a plausible header is not decompressed.
+//! * a batch with a plausible header is decompressed only on request.
 //!
 //! sarama before 1.45.1 leaves the max timestamp at −1. Produce corrects that, but earlier releases stored compressed batches as they came,
 //! and replicas and mirrors copy those byte for byte. Code that decides by age must therefore use a [dated](BatchView::dated) header.
@@ -10,7 +10,26 @@
 use super::{BatchInfo, BatchView, DECOMPRESSED_BYTES_MAX};
 use crate::types::{TimestampMs, TimestampType};
 
+/// Live records arrive within this time after their timestamp. A header that hides a record among them is wrong by less than that.
+const DELAY_MS_MAX: i64 = 60_000;
+
+/// Whether a timestamp is too old for a record that was produced live at `written`.
+#[inline]
+pub(crate) fn is_long_before(timestamp: TimestampMs, written: TimestampMs) -> bool {
+    written.0.saturating_sub(timestamp.0) > DELAY_MS_MAX
+}
+
 impl BatchInfo {
+    /// Whether the header looks right, but a record that is recent at `written` could hide behind it. Some clients, such as the `Conn` of
+    /// kafka-go, send the time of the last record as the largest.
+    #[inline]
+    pub(crate) fn may_hide_recent_records(&self, written: TimestampMs) -> bool {
+        is_long_before(self.max_timestamp, written)
+            && self.record_count > 1
+            && self.attributes.is_compressed()
+            && self.attributes.timestamp_type() == TimestampType::CreateTime
+    }
+
     /// Whether only the records can show how old the batch is: its max timestamp is before the base timestamp, or is missing although the
     /// records are compressed.
     #[inline]
@@ -28,10 +47,12 @@ impl BatchView<'_> {
     /// The header, with the largest timestamp of the records if its own is implausible. The CRC stays that of the stored bytes.
     #[inline]
     pub(crate) fn dated(&self) -> BatchInfo {
+        if self.info().needs_dating() { self.dated_by_records() } else { *self.info() }
+    }
+
+    /// The same, even if the header is plausible.
+    pub(crate) fn dated_by_records(&self) -> BatchInfo {
         let info = *self.info();
-        if !info.needs_dating() {
-            return info;
-        }
         // If the records cannot be read, the time of the first one is the best evidence.
         let newest = self.newest_timestamp().unwrap_or(info.base_timestamp);
         BatchInfo { max_timestamp: newest.max(info.max_timestamp), ..info }

@@ -42,6 +42,7 @@ pub use batch::BatchView;
 pub use builder::BatchBuilder;
 pub use compact::{Compacted, RecordAction, compact, emptied};
 pub use compression::{Compression, DECOMPRESSED_BYTES_MAX};
+pub(crate) use dating::is_long_before;
 #[cfg(test)]
 pub(crate) use dating::with_max_timestamp;
 pub use header::{Attributes, BatchInfo, HEADER_BYTES, corrected, stamp};

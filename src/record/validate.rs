@@ -284,7 +284,7 @@ fn check_records(batch: &BatchView<'_>, rules: &Rules<'_>) -> Result<Option<Time
         (_, Strictness::Header)
             if rules.compacted.is_none()
                 && rules.record_bytes_max.is_none()
-                && (rules.timestamp_type == TimestampType::LogAppendTime || is_plausible(info))
+                && (rules.timestamp_type == TimestampType::LogAppendTime || is_plausible(info, rules.now))
                 && checker.bounds.hold_up_to(info.max_timestamp) =>
         {
             return Ok(None);
@@ -294,9 +294,10 @@ fn check_records(batch: &BatchView<'_>, rules: &Rules<'_>) -> Result<Option<Time
     checker.finish().map(Some)
 }
 
-/// Whether the max timestamp fits the rest of the header. Clients take the base timestamp from the first record.
-fn is_plausible(info: &BatchInfo) -> bool {
-    !info.needs_dating() && (info.record_count > 1 || info.max_timestamp == info.base_timestamp)
+/// Whether the max timestamp fits the rest of the header and the clock. Clients take the base timestamp from the first record.
+fn is_plausible(info: &BatchInfo, now: TimestampMs) -> bool {
+    let fits_header = !info.needs_dating() && (info.record_count > 1 || info.max_timestamp == info.base_timestamp);
+    fits_header && !info.may_hide_recent_records(now)
 }
 
 pub(super) fn check_payload(batch: &BatchView<'_>) -> Result<(), InvalidBatch> {

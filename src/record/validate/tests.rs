@@ -315,6 +315,18 @@ fn an_implausible_max_timestamp_is_corrected_with_any_strictness() {
 }
 
 #[test]
+fn a_recent_record_between_old_ones_is_found_with_any_strictness() {
+    let old = TimestampMs(NOW.0 - 61_000);
+    let mut builder = BatchBuilder::new(Offset::ZERO).compression(Compression::Gzip);
+    for time in [old, NOW, old] {
+        builder.append(time, None, None, &[]);
+    }
+    let bytes = changed(&builder.build(), |info| info.max_timestamp = old);
+    let stored = validate_produced(&bytes, &Rules { strictness: Strictness::Header, ..RULES }).unwrap();
+    assert_eq!(stored.max_timestamp, NOW);
+}
+
+#[test]
 fn an_lz4_frame_that_java_cannot_read_is_invalid_with_any_strictness() {
     use std::io::Write;
     let good = three(Compression::Lz4);

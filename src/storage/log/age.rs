@@ -15,7 +15,8 @@ use crate::storage::{Error, checkpoint};
 use crate::types::{Offset, TimestampMs, TopicPartition};
 use parking_lot::Mutex;
 use std::fs::File;
-use std::time::UNIX_EPOCH;
+use std::sync::Arc;
+use std::time::{SystemTime, UNIX_EPOCH};
 use tracing::debug;
 
 const FILE_NAME: &str = "klamm.dated";
@@ -48,7 +49,7 @@ impl Log {
     pub(super) fn modified_time(&self, segment: &Segment) -> Result<TimestampMs, Error> {
         let path = segment.path(&self.directory(), segment::LOG);
         let modified = path.metadata().and_then(|found| found.modified()).map_err(Error::io("inspect", &path))?;
-        Ok(TimestampMs(milliseconds(modified.duration_since(UNIX_EPOCH).unwrap_or_default())))
+        Ok(timestamp(modified))
     }
 
     /// Reads the batches that the segment had when the log was opened, unless that was done. Never call this under the append lock.
@@ -59,9 +60,11 @@ impl Log {
                 let _names = segment.index().read();
                 segment.own_file().map_or_else(|| File::open(&path).map(Into::into), Ok)
             };
-            let file = file.map_err(Error::io("open", &path))?;
+            let file: Arc<File> = file.map_err(Error::io("open", &path))?;
             let end = segment.age.inherited_bytes().min(segment.end());
-            Ok(Inherited::read(&file, segment.base_offset, end))
+            let is_unchecked = segment.base_offset < self.dated_from();
+            let modified = file.metadata().and_then(|found| found.modified()).map_err(Error::io("inspect", &path))?;
+            Ok(Inherited::read(&file, segment.base_offset, end, is_unchecked.then(|| timestamp(modified))))
         })
     }
 
@@ -106,6 +109,10 @@ impl Log {
             *self.dated_from.0.lock().get_or_insert(decode(&contents).unwrap_or(Offset(i64::MAX)))
         })
     }
+}
+
+fn timestamp(time: SystemTime) -> TimestampMs {
+    TimestampMs(milliseconds(time.duration_since(UNIX_EPOCH).unwrap_or_default()))
 }
 
 fn encode(from: Offset) -> String {

@@ -3,11 +3,11 @@
 //! Invariants:
 //! * the batches that this process has appended were dated then, and are not read again;
 //! * the inherited batches, which the segment had when its log was opened, are read at most once: their headers, and the records of those
-//!   that [need dating](crate::record::BatchInfo::needs_dating).
+//!   that [need dating](crate::record::BatchInfo::needs_dating) or may hide a recent record.
 //!
 //! `log::age` decides when a segment is read.
 
-use crate::record::BatchInfo;
+use crate::record::{BatchInfo, is_long_before};
 use crate::storage::Error;
 use crate::storage::segment::headers::Headers;
 use crate::storage::segment::index::{Index, IndexProgress};
@@ -101,7 +101,23 @@ impl Age {
 impl Inherited {
     /// Reads the batches below `end` in the segment that begins at `base_offset`. A failed read counts as damage, so that a bad sector does
     /// not end retention.
-    pub(in crate::storage) fn read(file: &File, base_offset: Offset, end: u64) -> Inherited {
+    ///
+    /// `written` is when an earlier release may last have appended. If all headers are much older, they may hide a recent record.
+    pub(in crate::storage) fn read(
+        file: &File,
+        base_offset: Offset,
+        end: u64,
+        written: Option<TimestampMs>,
+    ) -> Inherited {
+        let by_headers = Inherited::read_batches(file, base_offset, end, None);
+        match written.filter(|written| is_long_before(by_headers.largest.0, *written)) {
+            Some(written) => Inherited::read_batches(file, base_offset, end, Some(written)),
+            None => by_headers,
+        }
+    }
+
+    /// With `written`, also reads the records of the batches that may hide one of that time.
+    fn read_batches(file: &File, base_offset: Offset, end: u64, written: Option<TimestampMs>) -> Inherited {
         let mut headers = Headers::new(file, None, 0, end).undated();
         let mut progress = IndexProgress::new(base_offset);
         let mut times = Index::default();
@@ -113,7 +129,12 @@ impl Inherited {
                 Ok(None) => break false,
                 Err(_) => break true,
             };
-            let Ok(batch) = headers.date(position, &stored) else { break true };
+            let dated = if written.is_some_and(|written| stored.may_hide_recent_records(written)) {
+                headers.date_by_records(position, &stored)
+            } else {
+                headers.date(position, &stored)
+            };
+            let Ok(batch) = dated else { break true };
             has_early_header |= batch.max_timestamp != stored.max_timestamp;
             let before = progress.largest;
             if progress.observe(&batch, INTERVAL_BYTES) {

@@ -117,11 +117,13 @@ impl<'a> Headers<'a> {
 
     /// Dates a stored header that [`next`](Headers::next) has returned.
     pub(super) fn date(&self, position: u64, batch: &BatchInfo) -> Result<BatchInfo, Fault> {
-        if !batch.needs_dating() {
-            return Ok(*batch);
-        }
+        if batch.needs_dating() { self.date_by_records(position, batch) } else { Ok(*batch) }
+    }
+
+    /// The same, even if the header is plausible.
+    pub(super) fn date_by_records(&self, position: u64, batch: &BatchInfo) -> Result<BatchInfo, Fault> {
         let unreadable = BatchInfo { max_timestamp: batch.max_timestamp.max(batch.base_timestamp), ..*batch };
-        Ok(BatchView::parse(&self.whole(position, batch)?).map_or(unreadable, |whole| whole.dated()))
+        Ok(BatchView::parse(&self.whole(position, batch)?).map_or(unreadable, |whole| whole.dated_by_records()))
     }
 
     /// Whether a batch that [`next`](Headers::next) has returned is intact.

@@ -211,3 +211,20 @@ fn a_search_after_a_start_reads_only_the_segments_of_earlier_releases() {
     fs::write(disk.directory().join("klamm.dated"), "0 00000000\n").unwrap();
     assert_eq!(read_by_a_search(), 18, "the file is damaged");
 }
+
+#[test]
+fn a_recent_record_behind_a_plausible_old_header_is_found_and_kept() {
+    let disk = Disk::new(1 << 20);
+    let (directory, log) = open_and_lead(&disk);
+    let mut builder = BatchBuilder::new(Offset(0)).compression(Compression::Gzip);
+    for time in [OLD, NOW.0, OLD] {
+        builder.append(TimestampMs(time), None, Some(b"value"), &[]);
+    }
+    append(&log, &[with_max_timestamp(&builder.build(), TimestampMs(OLD))]);
+    directory.close(&[log]).unwrap();
+    let written = std::time::UNIX_EPOCH + Duration::from_millis(NOW.0 as u64);
+    fs::File::open(&disk.files(".log")[0]).unwrap().set_modified(written).unwrap();
+    let (_directory, log) = open_and_lead(&disk);
+    assert_eq!(log.delete_old_segments(NOW).unwrap(), 0);
+    assert_eq!(found(&log, NOW.0), Some(1));
+}
