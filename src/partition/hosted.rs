@@ -257,6 +257,11 @@ impl Partition {
         self.leadership.load_full()
     }
 
+    /// The latest leader epoch of the log, and its first offset.
+    pub fn latest_epoch_start(&self) -> Option<(LeaderEpoch, Offset)> {
+        self.log.epoch_starts().pop()
+    }
+
     /// The number of batches from producers, including rejected ones.
     pub fn produced(&self) -> &Counter {
         &self.produced

@@ -43,6 +43,7 @@ pub struct PartitionManager {
     config: watch::Sender<Arc<BrokerConfig>>,
     pub(super) clock: Clock,
     pub(super) disk: Disk,
+    may_have_lost_records: bool,
     /// `None` after [`close`](PartitionManager::close).
     pub(super) directory: Mutex<Option<DataDirectory>>,
     /// `None` on a single broker.
@@ -84,6 +85,7 @@ impl PartitionManager {
             config: watch::Sender::new(config),
             clock,
             disk: directory.disk().clone(),
+            may_have_lost_records: directory.may_lack_records() && directory.last_written().is_some(),
             log_health: directory.log_failures(),
             directory: Mutex::new(Some(directory)),
             registration: Mutex::new(None),
@@ -156,6 +158,11 @@ impl PartitionManager {
     /// Whether the previous process stopped cleanly, with all logs online and synced.
     pub fn was_cleanly_stopped(&self) -> bool {
         self.directory.lock().as_ref().is_some_and(DataDirectory::was_cleanly_stopped)
+    }
+
+    /// Whether this process has started after a power failure, or from a copy of the data directory.
+    pub fn may_have_lost_records(&self) -> bool {
+        self.may_have_lost_records
     }
 
     /// Marks the data directory as in use. Must be called once, before the first [`apply`](PartitionManager::apply).

@@ -7,9 +7,11 @@
 //! * An offset that is beyond the log end, and was not when it was committed, proves a loss. So the check needs no knowledge of how
 //!   earlier processes have ended, and can be repeated after any crash.
 //! * The corrections are on disk before a log gets a new record.
+//! * A consumer that has survived the failure cannot commit its old position again while that is beyond the log end.
 //!
 //! Called by `broker`, at the start of a broker that has the only replica of all partitions.
 
+use super::schema::CommittedOffset;
 use super::shard::lost::Correction;
 use super::shard::{Commit, Groups};
 use crate::coordinator::runtime::journal::Writer;
@@ -17,7 +19,7 @@ use crate::coordinator::runtime::{ShardLog, Slot};
 use crate::coordinator::{GroupCoordinator, Unavailable};
 use crate::partition::{Partition, TransactionRole};
 use crate::runtime::on_blocking_pool;
-use crate::types::{Offset, PartitionIndex, ProducerId, TopicName, TopicPartition};
+use crate::types::{GroupId, LeaderEpoch, Offset, PartitionIndex, ProducerId, TopicName, TopicPartition};
 use futures_util::future::join_all;
 use std::io;
 use std::sync::Arc;
@@ -53,17 +55,42 @@ impl GroupCoordinator {
         join_all(lowering).await.into_iter().collect()
     }
 
-    /// Marks the commits that lie beyond the end of a log that this broker leads.
-    pub(super) fn mark_beyond_end(&self, commits: &mut [Commit]) {
+    /// Handles the commits that lie beyond the end of a log that this broker leads: lowers those of consumers that have read lost records,
+    /// and marks the others as deliberate.
+    pub(super) fn check_beyond_end(&self, shard: &Groups, group: &GroupId, commits: &mut [Commit]) {
         let hosted = self.runtime.partitions().hosted();
         for Commit { topic, partition, committed } in commits {
-            let found = hosted.topic(topic.as_str()).and_then(|topic| topic.partition(*partition).ok());
-            let is_beyond = |found: &Arc<Partition>| {
-                committed.offset > found.positions().log_end.offset && found.leadership().is_local
+            let Some(found) = hosted.topic(topic.as_str()).and_then(|topic| topic.partition(*partition).ok()) else {
+                continue;
             };
-            // The record of an offset with an expiry time has no room for the mark.
-            committed.was_beyond_end = committed.expires_at.is_none() && found.is_some_and(is_beyond);
+            let log_end = found.positions().log_end.offset;
+            if committed.offset <= log_end || !found.leadership().is_local {
+                continue;
+            }
+            let is_only_replica = found.leadership().replicas.len() == 1;
+            match self.end_of_survivors(found, committed).filter(|_| is_only_replica) {
+                Some(end) => {
+                    // The group may have read new records meanwhile.
+                    let stored = shard.committed_offset(group, topic, *partition).filter(|stored| *stored <= log_end);
+                    let lowered = stored.map_or(end, |stored| stored.max(end));
+                    warn!(
+                        %group, %topic, %partition, offset = %committed.offset, log_end = %lowered,
+                        "a consumer has committed an offset beyond lost records; lowered it"
+                    );
+                    *committed = committed.lowered_to(lowered);
+                }
+                // The record of an offset with an expiry time has no room for the mark.
+                None => committed.was_beyond_end = committed.expires_at.is_none(),
+            }
         }
+    }
+
+    /// Where the records end that have survived, if a commit beyond the log end can stem from lost ones. Each loss begins a leader epoch.
+    /// A commit without an epoch is suspect only until the next restart.
+    fn end_of_survivors(&self, partition: &Partition, committed: &CommittedOffset) -> Option<Offset> {
+        let (epoch, start) = partition.latest_epoch_start().filter(|(epoch, _)| *epoch > LeaderEpoch(0))?;
+        let has_older_epoch = committed.leader_epoch.is_some_and(|read_in| read_in < epoch);
+        (has_older_epoch || self.runtime.partitions().may_have_lost_records()).then_some(start)
     }
 
     /// Blocks on the disk.

@@ -43,10 +43,10 @@ impl GroupCoordinator {
         committers: Committers,
         mut commits: Vec<Commit>,
     ) -> Result<Vec<Result<(), GroupError>>, GroupError> {
-        self.mark_beyond_end(&mut commits);
         let image = self.images.load_full();
         let cx = |now| ShardContext { config: &self.config, image: &image, now };
         let committed = self.runtime.update_and_replicate(group, |shard, now| {
+            self.check_beyond_end(shard, group, &mut commits);
             let is_refused = committers == Committers::Classic
                 && shard.group(group).is_some_and(|group| group.has_member_with_epoch(&claim.member_id));
             if is_refused { Err(GroupError::StaleMemberEpoch) } else { shard.commit(group, claim, commits, &cx(now)) }
@@ -77,11 +77,11 @@ impl GroupCoordinator {
     ) -> Result<Vec<Result<(), GroupError>>, E> {
         let slot = self.runtime.loaded_slot(group).await.map_err(GroupError::from)?;
         let role = admit(&slot.partition)?;
-        self.mark_beyond_end(&mut commits);
         let image = self.images.load_full();
         let writer = Writer::Producer(producer.id, producer.epoch, role);
         let Done { value, end } = self.runtime.update_as(&slot, Some(group), writer, |shard, now| {
             let cx = ShardContext { config: &self.config, image: &image, now };
+            self.check_beyond_end(shard, group, &mut commits);
             shard.commit_in_transaction(group, claim, commits, &cx)
         })?;
         self.runtime.wait_until_replicated(&slot, end).await.map_err(GroupError::from)?;

@@ -145,6 +145,7 @@ fn crash_again(history: &History, path: &Path, random: &mut Random) -> TempDir {
 /// Checks the offsets after a power failure at event `at`. Returns whether it has taken records that the groups had read.
 fn check(history: &History, at: usize, path: &Path, random: &mut Random) -> bool {
     let History { topic, producer, .. } = history;
+    let is_first_start = std::fs::read_to_string(path.join("klamm.boot")).unwrap().contains("an-earlier-boot");
     let (broker, mut client) = start(path, Disk::system(), &[]);
     let client = &mut client;
     let left = values(&fetch(client, 12, topic, 0, 0)).iter().filter(|value| *value == "old").count() as i64;
@@ -156,6 +157,18 @@ fn check(history: &History, at: usize, path: &Path, random: &mut Random) -> bool
         assert!(expected.contains(&found), "group {group} is at {found}, not in {expected:?}");
     }
     assert_eq!(committed(client, "far-ahead", topic), FAR_AHEAD);
+    // Consumers that have survived commit their old positions again.
+    let log_end = values(&fetch(client, 12, topic, 0, 0)).len() as i64;
+    if log_end == left && left < RECORDS {
+        let mut request = commit_request("with-epoch", topic, RECORDS);
+        request.topics[0].partitions[0].committed_leader_epoch = 0;
+        assert_eq!(client.call(&request, 7).topics[0].partitions[0].error_code, 0);
+        assert_eq!(committed(client, "with-epoch", topic), left);
+        if is_first_start {
+            commit(client, "plain", topic, RECORDS);
+            assert_eq!(committed(client, "plain", topic), left);
+        }
+    }
     let found = committed(client, "transactional", topic);
     assert!(found <= left.min(before(&history.ending)), "{found} is pending, or beyond {left}");
     let is_commit = random.one_in(2);

@@ -26,6 +26,15 @@ impl Correction {
 }
 
 impl Groups {
+    pub(crate) fn committed_offset(
+        &self,
+        group: &GroupId,
+        topic: &TopicName,
+        partition: PartitionIndex,
+    ) -> Option<Offset> {
+        Some(self.groups.get(group)?.offsets.get(topic.as_str(), partition)?.offset)
+    }
+
     /// The commits that lower offsets to the ends of their logs, in the order in which they must be appended. Offsets stay as they are if
     /// `log_end` returns `None`, or if they were beyond the end from the beginning.
     pub(crate) fn corrections(
