@@ -157,7 +157,11 @@ pub(super) fn recover(opening: Opening<'_>) -> Result<Recovered, Error> {
         checkpoints.log_start = epochs::oldest_start(directory)?.filter(|start| *start > oldest_record);
     }
     let has_checksums = names.iter().any(|name| name == checksums::FILE_NAME);
-    let checksums = if has_checksums { Checksums::read(directory)?.unwrap_or_default() } else { Checksums::default() };
+    let checksums = if has_checksums { Checksums::read(directory)? } else { None };
+    if has_checksums && checksums.is_none() && last_stop != LastStop::Lost {
+        warn!(path = %directory.join(checksums::FILE_NAME).display(), "ignoring damaged checksums; the indexes are taken as they are");
+    }
+    let checksums = checksums.unwrap_or_default();
     let recovery = Recovery {
         topic_partition,
         directory: Directory { disk, path: directory, interval_bytes, checksums: &checksums },

@@ -204,7 +204,8 @@ impl Log {
     pub(in crate::storage) fn save_checksums(&self, end: Offset) -> Result<(), Error> {
         let checksums = Checksums::for_log(&self.segments.load(), self.epochs.read().entries(), end);
         let fingerprint = checksums.fingerprint();
-        if self.saved_checksums.load(Ordering::Relaxed) != fingerprint {
+        // The last space belongs to the files that a start or stop cannot do without.
+        if self.saved_checksums.load(Ordering::Relaxed) != fingerprint && self.shared.disk_reserve.free_bytes() > 0 {
             checksums.write(&self.shared.disk, &self.directory())?;
             self.saved_checksums.store(fingerprint, Ordering::Relaxed);
         }
@@ -381,8 +382,7 @@ impl Log {
                 .inspect_err(|error| self.take_offline(error))?;
         }
         self.retire();
-        let is_new = self.saved_checksums.load(Ordering::Relaxed) == Checksums::default().fingerprint();
-        let extended = if changed || (is_new && log_end > Offset::ZERO) { self.extend_checksums() } else { Ok(()) };
+        let extended = if changed { self.extend_checksums() } else { Ok(()) };
         match extended.and_then(|()| self.save_checksums(log_end)) {
             // The older checksums are still right.
             Err(error) if error.is_disk_full() => Ok(changed),

@@ -39,9 +39,8 @@ impl LogPart<'_> {
             let next = self.segments.get(place + 1);
             if checksums.aborted.matches(&contents) {
                 aborted.entries.extend(parse_index(&contents, base).filter(|entry| entry.last < self.end));
-                if next.is_some() {
-                    segment.set_checksums(IndexChecksums { aborted: Prefix::of(&contents), ..checksums });
-                }
+                // An earlier version may have added entries.
+                segment.set_checksums(IndexChecksums { aborted: Prefix::of(&contents), ..checksums });
             } else {
                 warn!(path = %path().display(), "rebuilding a missing or damaged index of aborted transactions");
                 aborted.first_damaged.get_or_insert(place);

@@ -73,11 +73,15 @@ impl Recovery<'_> {
             // This segment may have been closed at the recovery point. Then its length is not on disk.
             closed.record_trim();
         }
+        let is_covered = last.checksums().cover(&index_files.index);
         let placed = Segment::active(last.base_offset, base_bytes, active.end, active.index, &active.progress);
         placed.set_checksums(last.checksums());
         segments.push(Arc::new(placed));
         if self.last_stop != LastStop::Clean || index_files.is_damaged {
             segments[place..].iter().try_for_each(|segment| segment.correct_checksums(self.directory.path))?;
+        }
+        if self.last_stop == LastStop::Clean && !is_covered {
+            segments[segments.len() - 1].extend_checksums(self.directory.path)?;
         }
         let saved_checksums = self.replace_wrong_checksums(&segments, &epochs, recovery_point)?;
         Ok(Recovered {

@@ -2,6 +2,7 @@
 //!
 //! [`checksums`](crate::storage::checksums) stores them.
 
+use crate::storage::segment::index::{Index, OFFSET_ENTRY_BYTES, TIME_ENTRY_BYTES};
 use crate::storage::segment::{self, INDEX_ENDINGS};
 use crate::storage::{Error, checkpoint};
 use crate::types::Offset;
@@ -26,6 +27,12 @@ pub(in crate::storage) struct Prefix {
 }
 
 impl IndexChecksums {
+    /// Whether the checksums reach the last entries of an index. They do not after an earlier version has written it.
+    pub(in crate::storage) fn cover(&self, index: &Index) -> bool {
+        self.offsets.bytes as u64 >= index.offsets.len() as u64 * OFFSET_ENTRY_BYTES
+            && self.times.bytes as u64 >= index.times.len() as u64 * TIME_ENTRY_BYTES
+    }
+
     /// Adds the bytes that were appended to the files of a segment.
     pub(in crate::storage) fn extended(
         mut self,

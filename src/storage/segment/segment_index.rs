@@ -96,8 +96,7 @@ impl Segment {
             }
             self.correct_checksums(directory)?;
         }
-        if self.checksums().times == Prefix::default() {
-            // An earlier version has written the segment.
+        if !self.checksums().cover(&index) {
             self.extend_checksums(directory)?;
         }
         Ok(ClosedIndex::OnDisk(IndexFile::open(&offsets)?))
