@@ -281,7 +281,7 @@ impl Log {
             // Retention may have deleted the segment.
             segment::INDEX_ENDINGS.iter().try_for_each(|ending| self.sync_if_present(segment.base_offset, ending))?;
         }
-        let mut begun = segments[first + 1..].iter().filter(|segment| segment.base_offset >= self.recovery_point());
+        let mut begun = segments[first..].iter().filter(|segment| segment.base_offset >= self.recovery_point());
         begun.try_for_each(|segment| self.sync_if_present(segment.base_offset, segment::SNAPSHOT))
     }
 

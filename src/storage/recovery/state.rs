@@ -5,13 +5,13 @@
 
 use super::directory::Directory;
 use crate::record::BatchInfo;
-use crate::storage::Error;
 use crate::storage::log::segment_list::index_of;
 use crate::storage::producer::producers::Producers;
 use crate::storage::producer::snapshot;
 use crate::storage::segment::headers::Headers;
 use crate::storage::segment::index::Index;
 use crate::storage::segment::{self, Segment};
+use crate::storage::{Error, checkpoint};
 use crate::types::Offset;
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -66,7 +66,12 @@ impl LogPart<'_> {
                     (from, producers) = (*snapshot, found);
                     break;
                 }
-                Err(error) => warn!(path = %path.display(), %error, "ignoring a damaged producer snapshot"),
+                Err(error) => {
+                    warn!(path = %path.display(), %error, "ignoring a damaged producer snapshot");
+                    if !matches!(error, Error::Io { .. }) {
+                        checkpoint::remove(self.directory.disk, &path)?;
+                    }
+                }
             }
         }
         self.read_headers(from..end, |batch, _| {
