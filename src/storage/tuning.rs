@@ -11,8 +11,8 @@ pub struct Tuning {
     /// A segment is mapped once it has this many bytes: there are many small topics, and the number of maps is limited. The
     /// extra page cache is bounded by the preallocation, which at most doubles the file.
     pub map_from_bytes: u64,
-    /// The map is used once a log gets this many small appends between two syncs. A store may make the next sync write a page of 2 MiB,
-    /// which is 32 KiB for each of 64 appends.
+    /// The map is used once a log gets this many small appends between two syncs. A store may make a sync write a page of 2 MiB,
+    /// and one burst may do so twice. For 160 appends, that is less than 32 KiB each.
     pub map_from_appends: u32,
     /// A large write is padded with zeros up to a multiple of this size, at most 64 KiB. Measured with ext4's large folios:
     /// appends of 16 KiB cost 0.39 CPU-s/GB instead of 0.65, those of 64 KiB 0.27 instead of 0.39. Padding to 256 KiB gains no more.
@@ -56,7 +56,7 @@ impl Default for Tuning {
         Tuning {
             map_below_bytes: 2 << 10,
             map_from_bytes: 64 << 10,
-            map_from_appends: 64,
+            map_from_appends: 160,
             fill_bytes: 64 << 10,
             copy_below_bytes: 16 << 10,
             open_segments_max: (descriptors / 8).min(1024),
