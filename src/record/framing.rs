@@ -61,6 +61,7 @@ fn check_lz4(payload: &[u8]) -> Result<(), FramingError> {
     if *checksum != descriptor_checksum(&frame[..2 + size.len()]) {
         return Err(FramingError::DescriptorChecksum);
     }
+    let block_bytes_max = 1 << (8 + 2 * (block_size >> 4));
     let mut rest = Some(rest);
     // Klamm's decoder takes the end of its input for the end of the frame. Java's needs the end mark.
     while let Some((word, after)) = rest.and_then(<[u8]>::split_first_chunk) {
@@ -69,6 +70,7 @@ fn check_lz4(payload: &[u8]) -> Result<(), FramingError> {
             0 if after.len() == bytes_if(LZ4_CONTENT_CHECKSUM, 4) => return Ok(()),
             // A compressed block of one byte has no contents.
             0 | 1 | LZ4_UNCOMPRESSED => return Err(FramingError::EarlyEnd),
+            word if word & !LZ4_UNCOMPRESSED > block_bytes_max => return Err(FramingError::Descriptor),
             word => rest = after.get((word & !LZ4_UNCOMPRESSED) as usize + bytes_if(LZ4_BLOCK_CHECKSUMS, 4)..),
         }
     }

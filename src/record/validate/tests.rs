@@ -355,6 +355,8 @@ fn an_lz4_frame_that_java_cannot_read_is_invalid_with_any_strictness() {
         for empty_block in [&[1, 0, 0, 0, 0][..], &[0, 0, 0, 0x80]] {
             assert!(is_invalid_record(&check(&[descriptor, empty_block, blocks].concat()).unwrap_err(), "empty block"));
         }
+        let too_large = [descriptor, &0x8001_0001_u32.to_le_bytes(), &[0; 0x1_0001 + 8]].concat();
+        assert!(is_invalid_record(&check(&too_large).unwrap_err(), "block size"));
         assert!(is_invalid_record(&check(&with_all_fields.repeat(2)).unwrap_err(), "more data"));
         assert!((1..with_all_fields.len()).all(|length| check(&with_all_fields[..length]).is_err()));
     }
