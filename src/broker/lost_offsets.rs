@@ -24,8 +24,13 @@ pub(super) fn may_exist(member: &ClusterMembership, services: &Services) -> bool
 
 /// Lowers the offsets. The broker must lead its partitions, and serve no clients yet.
 pub(super) async fn lower(services: &Services) -> Result<(), Error> {
+    let mut lowered = services.groups.lower_lost_offsets().await;
+    // On a full disk, many corrections need more than one part of the reserve. Without a start, nobody could delete a topic.
+    while lowered.is_err() && services.partitions.release_startup_reserve() {
+        lowered = services.groups.lower_lost_offsets().await;
+    }
     // A variant of its own would break programs that match on the public error.
-    services.groups.lower_lost_offsets().await.map_err(|error| {
+    lowered.map_err(|error| {
         let path = services.config.data_dir.clone();
         storage::Error::Io { operation: "start in", path, source: io::Error::other(error) }.into()
     })

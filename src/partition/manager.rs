@@ -165,6 +165,11 @@ impl PartitionManager {
         self.may_have_lost_records
     }
 
+    /// Frees another part of the startup reserve. Returns `false` if the disk is not full, or nothing is left. Blocks on the disk.
+    pub fn release_startup_reserve(&self) -> bool {
+        self.directory.lock().as_ref().is_some_and(|directory| directory.release_startup_reserve().unwrap_or(false))
+    }
+
     /// Marks the data directory as in use. Must be called once, before the first [`apply`](PartitionManager::apply).
     ///
     /// # Errors

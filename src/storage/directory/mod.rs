@@ -226,11 +226,11 @@ impl DataDirectory {
         })
     }
 
-    /// Frees a part of the startup reserve if the disk is full.
+    /// Frees a part of the startup reserve if the disk is full. Returns whether it did.
     ///
     /// # Errors
     /// The reserve file cannot be shortened.
-    pub fn release_startup_reserve(&self) -> Result<(), Error> {
+    pub fn release_startup_reserve(&self) -> Result<bool, Error> {
         self.startup_reserve.lock().release(&self.path)
     }
 
@@ -476,7 +476,7 @@ impl DataDirectory {
         };
         match save() {
             // Deleting records is the way out of a full disk.
-            Err(error) if error.is_disk_full() => self.release_startup_reserve().and_then(|()| save())?,
+            Err(error) if error.is_disk_full() => self.release_startup_reserve().and_then(|_| save())?,
             other => other?,
         }
         logs.iter().for_each(|(log, start)| log.set_saved_log_start(*start));

@@ -35,19 +35,20 @@ impl StartupReserve {
         StartupReserve { disk: disk.clone(), path, bytes, is_refused: false }
     }
 
-    /// Frees a part of the reserve if the disk is full.
+    /// Frees a part of the reserve if the disk is full. Returns whether it did.
     ///
     /// # Errors
     /// The file cannot be shortened.
-    pub(in crate::storage) fn release(&mut self, directory: &Path) -> Result<(), Error> {
+    pub(in crate::storage) fn release(&mut self, directory: &Path) -> Result<bool, Error> {
         let free_bytes = self.disk.space(directory).map_or(u64::MAX, |space| space.free_bytes);
-        if self.bytes > 0 && free_bytes < PART_BYTES {
+        let is_needed = self.bytes > 0 && free_bytes < PART_BYTES;
+        if is_needed {
             self.bytes = self.bytes.saturating_sub(PART_BYTES);
             let file = self.disk.open(&self.path);
             file.and_then(|file| self.disk.set_length(&file, self.bytes)).map_err(Error::io("cut", &self.path))?;
             warn!(free_bytes, left_bytes = self.bytes, "disk full; using a part of the startup reserve");
         }
-        Ok(())
+        Ok(is_needed)
     }
 
     /// Fills the reserve again if there is space beside the disk reserve. Blocks.
