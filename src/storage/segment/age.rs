@@ -81,6 +81,11 @@ impl Age {
         self.inherited_bytes == 0 || self.known().is_some_and(|known| known.times.is_none() && !known.is_damaged)
     }
 
+    /// Whether some header is known to be earlier than its records.
+    pub(super) fn has_early_header(&self) -> bool {
+        self.known().is_some_and(|known| known.times.is_some())
+    }
+
     /// The relative offset at which a search for `at` starts, if the time index cannot be used for it.
     pub(super) fn relative_before(&self, at: TimestampMs) -> Option<u32> {
         let known = self.known().filter(|known| known.largest.0 >= at)?;

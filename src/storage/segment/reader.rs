@@ -184,7 +184,8 @@ impl SegmentReader<'_> {
         let from = self.segment.base_offset.plus(indexed.into()).max(log_start);
         let mut headers = self.dated_headers(self.position_for(from)?);
         while let Some((position, batch)) = self.next(&mut headers)? {
-            if batch.max_timestamp >= at
+            let may_hide_records = batch.attributes.is_compressed() && self.segment.age.has_early_header();
+            if (batch.max_timestamp >= at || may_hide_records)
                 && batch.last_offset() >= log_start
                 && let Some(found) = self.record_in(position, &batch, at, log_start)?
             {
