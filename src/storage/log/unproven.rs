@@ -5,9 +5,10 @@
 //!
 //! Invariant: after an unclean stop, neither the synced offset nor the recovery point moves before these bytes were written again.
 //!
+//! `partition.metadata` is left alone: a later time of change marks a copied directory, and recovery replaces the file if it is lost.
+//!
 //! Called by [`sync`](super::sync) under its lock, so that the first sync pays for this, and not the start.
 
-use crate::storage::directory::partition_directory;
 use crate::storage::log::segment_list::index_of;
 use crate::storage::log::{Log, epochs};
 use crate::storage::recovery::scan;
@@ -70,11 +71,9 @@ impl Log {
 
     fn rewrite_small_files(&self) -> Result<(), Error> {
         self.rewrite_index_files()?;
-        // A recovery point that has passed the start of the latest epoch proves both files. If they are lost all the same, recovery writes them again.
+        // A recovery point that has passed the start of the latest epoch proves the file.
         if self.epochs.read().latest().is_none_or(|latest| latest.start >= self.recovery_point()) {
-            for name in [partition_directory::METADATA, epochs::FILE_NAME] {
-                checkpoint::rewrite_file(&self.shared.disk, &self.directory().join(name))?;
-            }
+            checkpoint::rewrite_file(&self.shared.disk, &self.directory().join(epochs::FILE_NAME))?;
         }
         Ok(())
     }
