@@ -7,7 +7,7 @@ use crate::storage::directory::last_stop::LastStop;
 use crate::storage::directory::partition_directory;
 use crate::storage::log::{Log, LogIdentity};
 use crate::storage::recovery::{self, Opening};
-use crate::storage::{Error, LogReadError};
+use crate::storage::{Error, LogReadError, checksums};
 use crate::types::{Offset, TopicId, TopicPartition};
 use std::sync::Arc;
 use tracing::warn;
@@ -180,6 +180,13 @@ impl DataDirectory {
             match log.flush_and_move_recovery_point() {
                 Ok(_) | Err(Error::NoSpaceToSync(_)) => {}
                 Err(error) => return Err(error),
+            }
+        }
+        if log.recovery_point() > Offset::ZERO && !names.iter().any(|name| name == checksums::FILE_NAME) {
+            // An earlier version has written the log, and it may stay idle.
+            match log.save_checksums(log.recovery_point()) {
+                Err(error) if error.is_disk_full() => {}
+                other => other?,
             }
         }
         if let Some(high_watermark) = checkpoints.high_watermark
