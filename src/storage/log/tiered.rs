@@ -24,14 +24,14 @@ pub(in crate::storage) const FILE_NAME: &str = "klamm.tiered";
 /// The tiered start of a log without the file.
 pub(in crate::storage) const NOT_TIERED: Offset = Offset(i64::MAX);
 
-/// Reads the file. A damaged one counts as 0, which the leader corrects from the bucket.
-pub(in crate::storage) fn read_start(directory: &Path) -> Result<Offset, Error> {
+/// Reads the file; `None` if it is damaged.
+pub(in crate::storage) fn read_start(directory: &Path) -> Result<Option<Offset>, Error> {
     let contents = checkpoint::read_or_empty(&directory.join(FILE_NAME))?;
     let start = intact(&contents).and_then(|text| text.lines().next()?.parse().ok());
     if start.is_none() {
-        warn!(path = %directory.join(FILE_NAME).display(), "ignoring a damaged log start; the bucket has the right one");
+        warn!(path = %directory.join(FILE_NAME).display(), "ignoring a damaged log start; taking it from the leader epochs");
     }
-    Ok(Offset(start.unwrap_or(0)))
+    Ok(start.map(Offset))
 }
 
 /// The lines of the file, unless it is damaged. Earlier versions wrote them without a checksum, whose line has the only space.

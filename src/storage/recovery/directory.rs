@@ -59,7 +59,11 @@ impl Files {
             }
         }
         let is_tiered = names.iter().any(|name| name == tiered::FILE_NAME);
-        let tiered_start = if is_tiered { tiered::read_start(directory)? } else { tiered::NOT_TIERED };
+        let tiered_start = match if is_tiered { tiered::read_start(directory)? } else { Some(tiered::NOT_TIERED) } {
+            Some(start) => start,
+            // If the epochs are lost too, the leader corrects this from the bucket.
+            None => super::epochs::oldest_start(directory)?.unwrap_or(Offset::ZERO),
+        };
         Ok(Files { bases, snapshots, transaction_indexes, tiered_start })
     }
 }
