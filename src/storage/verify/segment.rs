@@ -401,6 +401,8 @@ impl<'b> Check<'_, 'b, '_> {
             Ok(Some(entries)) => Some(entries),
             // While the broker runs, the index of the active segment is in memory.
             Ok(None) if self.next_base.is_none() && self.context.last_stop != LastStop::Clean => None,
+            // A segment that was empty at a kill gets its index with its first batch.
+            Ok(None) if path.with_extension("log").metadata().is_ok_and(|log| log.len() == 0) => None,
             Ok(None) => {
                 self.reporter.report(Finding::new(self.index_severity(), &path, "the file is missing"));
                 None

@@ -43,15 +43,33 @@ fn starts(disk: &Disk, place: usize) -> Vec<usize> {
 const FIRST: &str = "orders-0/00000000000000000000";
 
 #[test]
-fn a_wrong_checksum_in_the_middle_is_a_problem_after_any_stop() {
-    for end in [End::Clean, End::Killed, End::Lost] {
+fn a_wrong_checksum_in_the_middle_is_a_problem_unless_a_power_failure_explains_it() {
+    for (end, is_synced, prefix) in
+        [(End::Clean, false, ""), (End::Killed, false, ""), (End::Lost, true, ""), (End::Lost, false, "note: ")]
+    {
         let at = starts(&log_after(end), 0)[1];
+        let damage = |disk: &Disk| {
+            change(disk, "0.log", 0, |bytes| bytes[at + 70] ^= 1);
+            if is_synced {
+                write(disk, "recovery-point-offset-checkpoint", "0\n1\norders 0 3\n");
+            }
+        };
         expect(
             end,
-            |disk| change(disk, "0.log", 0, |bytes| bytes[at + 70] ^= 1),
-            &[&format!("{FIRST}.log: position {at}, offset 2: the checksum of the batch is wrong: ")],
+            damage,
+            &[&format!("{prefix}{FIRST}.log: position {at}, offset 2: the checksum of the batch is wrong: ")],
         );
     }
+}
+
+#[test]
+fn an_empty_segment_needs_no_index() {
+    let disk = Disk::new(500);
+    let (directory, log) = disk.open();
+    log.lock().assign_epoch(epoch(0)).unwrap();
+    directory.close(&[log]).unwrap();
+    disk.files("index").into_iter().for_each(|path| fs::remove_file(path).unwrap());
+    assert_eq!(findings(format(disk).root.path()).0, []);
 }
 
 #[test]

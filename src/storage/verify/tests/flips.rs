@@ -79,15 +79,18 @@ fn every_flip_in_a_log_its_indexes_and_snapshots_is_a_problem_after_a_clean_stop
 
 #[test]
 fn every_flip_in_a_log_is_found_after_an_unclean_stop() {
-    let disk = format(log_after(End::Lost));
-    let files = without_allocated_end(&disk);
-    let last = files.last().unwrap().clone();
-    flip_each(&files, |path, place, bit| {
-        let (found, tally) = findings(disk.root.path());
-        assert!(!found.is_empty(), "bit {bit} of byte {place} of {}", path.display());
-        // In the last batch, the damage looks like an incomplete write.
-        assert!(tally.problems > 0 || *path == last, "bit {bit} of byte {place} of {}: {found:?}", path.display());
-    });
+    for end in [End::Killed, End::Lost] {
+        let disk = format(log_after(end));
+        let files = without_allocated_end(&disk);
+        let last = files.last().unwrap().clone();
+        flip_each(&files, |path, place, bit| {
+            let (found, tally) = findings(disk.root.path());
+            assert!(!found.is_empty(), "bit {bit} of byte {place} of {}", path.display());
+            // In the last batch, the damage looks like an incomplete write. After a power failure it does in every unsynced one.
+            let may_be_torn = *path == last || end == End::Lost;
+            assert!(tally.problems > 0 || may_be_torn, "bit {bit} of byte {place} of {}: {found:?}", path.display());
+        });
+    }
 }
 
 #[test]
