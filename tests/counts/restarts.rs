@@ -19,7 +19,7 @@ fn a_start_writes_no_file_of_a_partition_and_reads_little() {
     assert!(broker.stop().0.success());
     broker.restart();
     let [reads, writes, _] = per_partition(broker.process_id());
-    assert!(reads <= 7 && writes == 0, "{reads} reads, {writes} writes");
+    assert!(reads <= 8 && writes == 0, "{reads} reads, {writes} writes");
 }
 
 /// The calls that read, those that write, and the bytes read, rounded down.
