@@ -7,10 +7,10 @@ use super::{Broker, Error, users};
 use crate::config::{self, BrokerConfig, Flags, MirrorConfig, Password, TierConfig};
 use crate::kraft::controller::NewTopic;
 use crate::remote::Store;
+use crate::runtime::logging::warn;
 use crate::runtime::{Clock, Disk, on_blocking_pool};
 use crate::tier::restore::{self, Restore};
 use std::io;
-use tracing::warn;
 
 /// Settings of an ephemeral broker. They avoid delays and large internal topics.
 pub(super) const EPHEMERAL: &str = r#"

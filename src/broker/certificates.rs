@@ -1,13 +1,13 @@
 //! Reloads certificates when their files or settings change, and warns before they expire.
 
 use crate::config::{BrokerConfig, TlsConfig};
+use crate::runtime::logging::{error, info, warn};
 use crate::runtime::on_blocking_pool;
 use crate::security::{ListenerSecurity, Tls, TlsError};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 use tokio::sync::watch::Receiver;
 use tokio::time::Instant;
-use tracing::{error, info, warn};
 
 /// The interval of checks for changed files.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);

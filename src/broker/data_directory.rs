@@ -4,9 +4,9 @@ use super::Error;
 use crate::config::BrokerConfig;
 use crate::kraft::quorum::{self, Quorum};
 use crate::runtime::Disk;
+use crate::runtime::logging::{info, warn};
 use crate::storage::{self, DataDirectory, MetadataOwner, QuorumStateFile};
 use crate::types::ClusterId;
-use tracing::{info, warn};
 
 /// The ID of the cluster that this node founds.
 pub(super) fn new_cluster_id(config: &BrokerConfig) -> ClusterId {

@@ -6,13 +6,13 @@ use crate::http::Admin;
 use crate::kraft::controller::BrokerRegistration;
 use crate::metadata::{Endpoint, SecurityProtocol};
 use crate::net::Listener;
+use crate::runtime::logging::{info, warn};
 use crate::security::{ListenerSecurity, TlsError};
 use crate::system::host_name;
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
-use tracing::{info, warn};
 use uuid::Uuid;
 
 /// A listener with its actual address.

@@ -14,6 +14,7 @@ use crate::config::BrokerConfig;
 use crate::http::AdminContext;
 use crate::metadata::ClusterImage;
 use crate::partition::{Maintenance, PartitionManager};
+use crate::runtime::logging::warn;
 use crate::runtime::{Clock, Disk, on_blocking_pool};
 use crate::security::Sasl;
 use crate::server::Server;
@@ -21,7 +22,6 @@ use crate::server::api::Handlers;
 use crate::storage;
 use crate::tier::{self, LocalBroker, Tier};
 use std::sync::Arc;
-use tracing::warn;
 
 impl Broker {
     pub(super) async fn start_on(config: BrokerConfig, clock: Clock, disk: Disk) -> Result<Broker, Error> {

@@ -1,10 +1,10 @@
 //! The background tasks of a node. If one ends before the node stops, the whole node fails.
 
+use crate::runtime::logging::error;
 use crate::runtime::{Task, spawn};
 use futures_util::future::BoxFuture;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
-use tracing::error;
 
 /// Runs tasks until the node stops, and keeps the first failure.
 #[derive(Default)]

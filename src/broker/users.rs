@@ -6,12 +6,12 @@ use super::Error;
 use crate::config::{BrokerConfig, ClientAuth, Listener, Password, Providers, SaslMechanism, read_text};
 use crate::kraft::controller::{self, Controller, ScramChange};
 use crate::metadata::{ClusterImage, ScramMechanism};
+use crate::runtime::logging::{info, warn};
 use crate::runtime::spawn_blocking;
 use crate::security::sasl::scram::{derive_credential, is_password};
 use crate::security::{ListenerSecurity, Principal, unmatched_acls};
 use crate::server::api::NodeContext;
 use std::sync::Arc;
-use tracing::{info, warn};
 
 /// Reads the file of initial users, if one is configured. It has a line `NAME:PASSWORD` for each user. Surrounding whitespace is ignored;
 /// lines that begin with `#` are comments.

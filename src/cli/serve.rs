@@ -10,6 +10,7 @@ use super::logging::{log_to_stderr, report_exit};
 use super::{FAILED, USAGE, printable, units};
 use crate::broker::{self, BoundListener, Broker};
 use crate::config::{self, BrokerConfig, Environment, Flags};
+use crate::runtime::logging::{info, warn};
 use crate::system::{self, ReloadSignals, ServiceState, StopSignals};
 use clap::Args;
 use std::io::{self, Write};
@@ -18,7 +19,6 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::oneshot;
-use tracing::{info, warn};
 
 /// Threads for fsync, reads from disk, and creating and deleting files.
 const BLOCKING_THREADS_MAX: usize = 24;

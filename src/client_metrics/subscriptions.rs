@@ -4,12 +4,12 @@
 
 use super::{Sender, Subscription, patterns};
 use crate::metadata::ClusterImage;
+use crate::runtime::logging::warn;
 use crate::types::TopicId;
 use regex::bytes::Regex;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
-use tracing::warn;
 
 /// The default of `interval.ms`, and the longest interval that a client gets.
 const INTERVAL_MAX: Duration = Duration::from_secs(300);

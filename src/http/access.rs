@@ -11,6 +11,7 @@ use super::error::HttpError;
 use super::viewer::{Login, Viewer};
 use crate::config::AdminConfig;
 use crate::metadata::ClusterImage;
+use crate::runtime::logging::{debug, warn};
 use crate::security::Principal;
 use crate::security::sasl::scram;
 use crate::server::LoginWarnings;
@@ -27,7 +28,6 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 use subtle::ConstantTimeEq;
-use tracing::{debug, warn};
 use uuid::Uuid;
 
 /// The delay after a wrong password, which slows down guessing.

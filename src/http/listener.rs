@@ -1,6 +1,7 @@
 //! Accepts connections to the console, metrics and health checks. Their number is limited, to leave file descriptors for Kafka clients.
 
 use super::connections::{CONNECTIONS_MAX, Connections, Peer};
+use crate::runtime::logging::debug;
 use crate::security::{ListenerSecurity, Tls};
 use axum::extract::connect_info::Connected;
 use axum::serve::{IncomingStream, Listener};
@@ -19,7 +20,6 @@ use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 use tokio_util::either::Either;
 use tokio_util::sync::{DropGuard, WaitForCancellationFutureOwned};
-use tracing::debug;
 
 /// Connections that have made room for others, but are not closed yet.
 const CLOSING_MAX: usize = 16;

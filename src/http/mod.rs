@@ -31,6 +31,7 @@ use crate::config::AdminConfig;
 use crate::kraft::controller::{Controller, QuorumState};
 use crate::kraft::membership::BrokerState;
 use crate::partition::Maintenance;
+use crate::runtime::logging::warn;
 use crate::security::ListenerSecurity;
 use crate::server::Server;
 use crate::server::api::Handlers;
@@ -58,7 +59,6 @@ use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use tokio_util::sync::{CancellationToken, DropGuard};
-use tracing::warn;
 #[cfg(not(feature = "console"))]
 use without_console as console;
 

@@ -4,9 +4,9 @@
 //! which the broker does not grant. The [access rules](super::access) of the console apply as well.
 
 use super::State;
+use crate::runtime::logging::info;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
-use tracing::info;
 
 const HEADER: &str = "x-requested-by";
 

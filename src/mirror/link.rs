@@ -7,6 +7,7 @@ use super::source::{SourceImage, client_settings};
 use crate::client::admin::SettingChanges;
 use crate::client::{Cluster, Error};
 use crate::config::{MirrorConfig, MirrorState, Mirrored};
+use crate::runtime::logging::{error, info, warn};
 use crate::runtime::on_blocking_pool;
 use crate::types::{TimestampMs, TopicId};
 use parking_lot::Mutex;
@@ -15,7 +16,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Notify, watch};
 use tokio::time::{sleep, timeout};
-use tracing::{error, info, warn};
 
 /// The least time between two requests for the source's metadata.
 const REFRESH_PAUSE: Duration = Duration::from_millis(100);

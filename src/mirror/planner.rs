@@ -15,6 +15,7 @@ use crate::client::admin::SettingChanges;
 use crate::client::{Destination, Error, Partition, check, topic_name};
 use crate::config::{MirrorState, Mirrored};
 use crate::kraft::controller::NewTopic;
+use crate::runtime::logging::{info, warn};
 use crate::types::TopicId;
 use crate::wire::ErrorCode;
 use bytes::Bytes;
@@ -24,7 +25,6 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
-use tracing::{info, warn};
 
 /// The existing topics whose settings a round compares. The others follow in the next rounds.
 const COMPARED_TOPICS_MAX: usize = 500;

@@ -6,12 +6,12 @@ use super::local::LocalCluster;
 use crate::metadata::ClusterImage;
 use crate::partition::{MarkerError, Partition, TopicCursor};
 use crate::record::{EndMarker, TransactionEnd};
+use crate::runtime::logging::warn;
 use crate::runtime::on_blocking_pool;
 use crate::types::{TimestampMs, TopicPartition};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
-use tracing::warn;
 
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 

@@ -7,6 +7,7 @@
 //!   loopback).
 
 use crate::runtime::are_descriptors_scarce;
+use crate::runtime::logging::{info, warn};
 use crate::system;
 use socket2::{Domain, Protocol, SockRef, Socket, Type};
 use std::io;
@@ -14,7 +15,6 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
-use tracing::{info, warn};
 
 /// The pause before accepting again when the process is out of file descriptors.
 const EXHAUSTED_PAUSE: Duration = Duration::from_millis(100);

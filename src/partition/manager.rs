@@ -19,6 +19,7 @@ use super::topic_cursor::{ChangedTopics, Plan, TopicCursor, TopicVersions};
 use super::{Error, LookupError};
 use crate::config::{BrokerConfig, DynamicSettings, LogConfig};
 use crate::metadata::{self, ClusterImage};
+use crate::runtime::logging::{error, warn};
 use crate::runtime::metrics::Counter;
 use crate::runtime::{Clock, Disk, Space};
 use crate::storage::{self, DataDirectory, FoundPartition, RegistrationFile};
@@ -30,7 +31,6 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use tokio::sync::watch;
-use tracing::{error, warn};
 
 /// For each topic of a mirror: when its settings were last equal to the source's. Only the timestamp counts a machine's sleep.
 pub(super) type ConfirmedSettings = HashMap<String, (tokio::time::Instant, crate::types::TimestampMs)>;

@@ -7,13 +7,13 @@ use super::hosted_topics::{HostedPartition, HostedTopic, HostedTopics};
 use super::manager::PartitionManager;
 use crate::config::LogConfig;
 use crate::metadata;
+use crate::runtime::logging::{error, info, warn};
 use crate::runtime::{Parallel, in_parallel};
 use crate::storage::{self, DataDirectory};
 use crate::types::{BrokerId, Offset, PartitionIndex, TopicId, TopicPartition};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use tracing::{error, info, warn};
 
 /// Opening fewer empty logs than this is faster than starting a thread for them.
 const LOGS_PER_THREAD_MIN: usize = 16;

@@ -7,9 +7,9 @@
 use super::hosted_topics::{HostedPartition, HostedTopic, HostedTopics};
 use super::manager::PartitionManager;
 use crate::config::LogConfig;
+use crate::runtime::logging::{debug, error};
 use crate::storage::RegistrationFile;
 use crate::types::TopicId;
-use tracing::{debug, error};
 use uuid::Uuid;
 
 impl PartitionManager {

@@ -7,13 +7,13 @@ use super::session::Key;
 use super::{Replication, key};
 use crate::kraft::membership::{DiskReport, IsrExit};
 use crate::partition::LogHealth;
+use crate::runtime::logging::warn;
 use crate::runtime::on_blocking_pool;
 use crate::types::{LeaderEpoch, PartitionIndex};
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
-use tracing::warn;
 
 /// How often the free space is checked.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);

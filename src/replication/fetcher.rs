@@ -17,6 +17,7 @@ use super::{FetcherId, Replication};
 use crate::client::{Connection, Error, check};
 use crate::kraft::membership::RepeatedErrors;
 use crate::partition::{FetchState, HostedTopic, Partition, TopicCursor};
+use crate::runtime::logging::{debug, warn};
 use crate::types::{LeaderEpoch, Offset, PartitionIndex};
 use crate::wire::ErrorCode;
 use kafka_protocol::error::ParseResponseErrorCode;
@@ -27,7 +28,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
-use tracing::{debug, warn};
 
 /// How long a leader may take for a response, beyond the wait that the fetch allows, before the fetcher reconnects.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);

@@ -4,6 +4,7 @@ use super::Replication;
 use crate::kraft::membership::{ControllerUnavailable, RepeatedErrors};
 use crate::metadata::ClusterImage;
 use crate::partition::{IsrChange, IsrChangeResult, IsrCriteria, Partition};
+use crate::runtime::logging::{debug, info, warn};
 use crate::types::{PartitionIndex, TopicId, TopicPartition};
 use crate::wire::{ErrorCode, name_of};
 use kafka_protocol::error::ParseResponseErrorCode;
@@ -14,7 +15,6 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use tokio::sync::watch;
 use tokio::time::{Duration, sleep, sleep_until};
-use tracing::{debug, info, warn};
 
 const INTERVAL_MIN: Duration = Duration::from_millis(100);
 /// The pause before changes with an unknown result are proposed again.

@@ -12,6 +12,7 @@ use crate::client::{Error, LeaderlessPartition};
 use crate::kraft::membership::RepeatedErrors;
 use crate::metadata::{Broker, ClusterImage};
 use crate::partition::{PartitionManager, TopicCursor};
+use crate::runtime::logging::warn;
 use crate::runtime::on_blocking_pool;
 use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, TopicPartition};
 use crate::wire::ErrorCode;
@@ -21,7 +22,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
-use tracing::warn;
 
 /// How long another broker may take to describe its logs.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);

@@ -17,6 +17,7 @@ use super::{Replication, key};
 use crate::kraft::membership::{IsrExit, Silence};
 use crate::metadata::{Broker, ClusterImage};
 use crate::partition::Remedy;
+use crate::runtime::logging::warn;
 use crate::types::{BrokerEpoch, BrokerId};
 use coordinators::CoordinatorMoves;
 use kafka_protocol::messages::describe_quorum_response::PartitionData as QuorumDescription;
@@ -27,7 +28,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
-use tracing::warn;
 
 const ROUND_PAUSE: Duration = Duration::from_millis(250);
 const CONTROLLER_TIMEOUT: Duration = Duration::from_millis(500);

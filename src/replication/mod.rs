@@ -31,6 +31,7 @@ use crate::config::ClusterConfig;
 use crate::kraft::membership::{ClusterMembership, RepeatedErrors};
 use crate::partition::{HostedTopic, Partition, PartitionManager, TopicCursor};
 use crate::quota::ReplicationTraffic;
+use crate::runtime::logging::warn;
 use crate::runtime::{Task, on_blocking_pool};
 use crate::types::{BrokerId, LeaderEpoch, Offset};
 use fetcher::Fetcher;
@@ -39,7 +40,6 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinHandle;
-use tracing::warn;
 
 /// The replication tasks of this broker.
 #[derive(Debug)]

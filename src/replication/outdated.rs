@@ -9,6 +9,7 @@ use super::Replication;
 use crate::kraft::membership::{BrokerState, ClusterMembership, NewerLeaders};
 use crate::partition::PartitionManager;
 use crate::runtime::DiskCondition;
+use crate::runtime::logging::{debug, info, warn};
 use crate::types::{BrokerId, Offset, TopicPartition};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
@@ -16,7 +17,6 @@ use kafka_protocol::messages::MetadataRequest;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
-use tracing::{debug, info, warn};
 
 const ROUND_PAUSE: Duration = Duration::from_millis(500);
 /// Each response has all partitions of the cluster, so the pause grows by this much for each of them.

@@ -6,6 +6,7 @@ use super::{Replication, leader_offsets};
 use crate::client::{Error, check};
 use crate::kraft::membership::RepeatedErrors;
 use crate::partition::Partition;
+use crate::runtime::logging::warn;
 use crate::runtime::on_blocking_pool;
 use crate::types::{BrokerId, LeaderEpoch};
 use crate::wire::ErrorCode;
@@ -14,7 +15,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
-use tracing::warn;
 
 const ROUND_PAUSE: Duration = Duration::from_secs(1);
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);

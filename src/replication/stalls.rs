@@ -6,13 +6,13 @@
 
 use super::session::Key;
 use crate::partition::FollowError;
+use crate::runtime::logging::warn;
 use crate::types::{BrokerId, Offset, TopicPartition};
 use crate::wire::{ErrorCode, name_of};
 use std::collections::{BTreeMap, HashMap};
 use std::mem::Discriminant;
 use std::time::Duration;
 use tokio::time::Instant;
-use tracing::warn;
 
 const GRACE: Duration = Duration::from_secs(5);
 const REPORT_INTERVAL: Duration = Duration::from_secs(5 * 60);

@@ -6,13 +6,13 @@
 //! * [`settled`](Clock::settled) is for deleting data by its age;
 //! * deadlines use tokio's clock, which tests can pause ([`timeout_at`](super::timeout_at)).
 
+use crate::runtime::logging::{info, warn};
 use crate::system::time_since_boot;
 use crate::types::TimestampMs;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
-use tracing::{info, warn};
 
 /// Smaller jumps ahead apply at once: clocks are adjusted by up to a minute from time to time, and that expires no data too early.
 const STEP_MS_MAX: i64 = 60_000;

@@ -8,6 +8,7 @@
 //! * appends never occupy the last worker thread, and no further one while a write is late.
 
 use super::blocking::leave_worker;
+use crate::runtime::logging::{error, info};
 use std::cell::Cell;
 use std::io;
 use std::sync::Arc;
@@ -17,7 +18,6 @@ use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
-use tracing::{error, info};
 
 /// The unit of the times below.
 const TICK: Duration = Duration::from_millis(100);

@@ -11,11 +11,11 @@
 //! startup and in retention.
 
 use super::{Disk, ReadMode};
+use crate::runtime::logging::debug;
 use crate::system::{self, FileExt};
 use std::fs::File;
 use std::io;
 use std::sync::Once;
-use tracing::debug;
 
 /// Reads files in a [`ReadMode`]. Cheap to clone. The default reads from the system's disk.
 #[derive(Clone, Debug, Default)]

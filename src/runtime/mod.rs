@@ -12,6 +12,7 @@ mod file_slice;
 mod locks;
 mod logger_aliases;
 mod loggers;
+pub mod logging;
 pub(crate) mod metrics;
 mod outgoing;
 mod parallel;

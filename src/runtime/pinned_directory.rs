@@ -2,12 +2,12 @@
 //!
 //! Files are opened by their paths, so the broker would otherwise overwrite that volume's segments. Called by [`Disk`](super::Disk).
 
+use crate::runtime::logging::error;
 use crate::system::FileStatus;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
-use tracing::error;
 
 /// A path, and the directory that it led to when it was first used.
 #[derive(Debug)]

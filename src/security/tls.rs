@@ -11,6 +11,7 @@ use super::principal_rules::PrincipalRules;
 use super::trust::{ClientVerifier, TrustStore};
 use super::{Principal, distinguished_name};
 use crate::config::{ClientAuth, Store, TlsConfig, TlsVersion};
+use crate::runtime::logging::warn;
 use crate::system::FileStatus;
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
@@ -22,7 +23,6 @@ use rustls::{ServerConfig, SupportedCipherSuite};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
-use tracing::warn;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
 /// Why a listener cannot use TLS.

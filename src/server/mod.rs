@@ -19,6 +19,7 @@ mod silent_brokers;
 
 use crate::config::BrokerConfig;
 use crate::net::{Budget, Listener, Stream, connected_pair};
+use crate::runtime::logging::{debug, error, warn};
 use crate::runtime::{DiskCondition, in_process};
 use crate::security::{Authorizer, ListenerSecurity};
 use crate::server::api::{Client, Handlers};
@@ -39,7 +40,6 @@ use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
-use tracing::{debug, error, warn};
 
 pub use requests::RequestStatistics;
 

@@ -15,6 +15,7 @@
 
 use super::Server;
 use crate::metadata::Topic;
+use crate::runtime::logging::info;
 use crate::server::api::{Client, Silence, Software};
 use crate::types::{BrokerId, Offset, TopicName};
 use std::collections::{BTreeSet, HashMap};
@@ -22,7 +23,6 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::time::sleep;
-use tracing::info;
 
 /// How many of a topic's leaders disconnect its clients. The second helps those that have sent their request to the silent broker.
 const TURNS: u32 = 2;

@@ -14,12 +14,12 @@ use crate::kraft::controller::NewTopic;
 use crate::metadata::Topic;
 use crate::partition::{Bound, Partition, ReadError};
 use crate::record::{BatchBuilder, Compression, DECOMPRESSED_BYTES_MAX, RecordView};
+use crate::runtime::logging::warn;
 use crate::types::{GroupId, Offset, PartitionIndex, TimestampMs, TopicPartition};
 use crate::wire::dead_letter_headers as header;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
-use tracing::warn;
 
 const ACKNOWLEDGED_WITHIN: Duration = Duration::from_secs(10);
 /// A batch of dead letters ends before it exceeds this size, or that which the topic allows.

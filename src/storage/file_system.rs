@@ -1,12 +1,12 @@
 //! Which file systems support memory maps for appends, and which can sync many logs with one call.
 
 use crate::runtime::Disk;
+use crate::runtime::logging::{info, warn};
 use crate::storage::Allocation;
 use crate::system::{self, FileStatus};
 use parking_lot::Mutex;
 use std::fs::File;
 use std::path::Path;
-use tracing::{info, warn};
 
 /// Whether to preallocate segments in a directory: `wanted`, unless the file system rules it out.
 pub(super) fn allocation_for(path: &Path, wanted: Allocation) -> Allocation {

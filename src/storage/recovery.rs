@@ -73,6 +73,7 @@ pub(super) mod tail;
 
 use crate::config::LogConfig;
 use crate::runtime::Disk;
+use crate::runtime::logging::{info, warn};
 use crate::storage::checksums::{self, Checksums};
 use crate::storage::directory::last_stop::LastStop;
 use crate::storage::log::Recovered;
@@ -94,7 +95,6 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use synced_part::SyncedPart;
 use tail::Tail;
-use tracing::{info, warn};
 
 /// A follower also leaves a gap between segments if only the end of its next batch is beyond an index. A batch has fewer than 2^25 records.
 const WIDE_GAP_MIN: i64 = (1 << 31) - (1 << 25);

@@ -9,13 +9,13 @@ use super::failure::Failure;
 use super::{portable, query};
 use crate::metadata::{ControlRecord, SnapshotWriter};
 use crate::remote::{Backup, ClusterRecord, Condition, Folder};
+use crate::runtime::logging::info;
 use crate::runtime::on_blocking_pool;
 use crate::types::{BrokerId, LeaderEpoch, Offset, TimestampMs, TopicId};
 use bytes::Bytes;
 use std::collections::HashSet;
 use std::time::Duration;
 use tokio::time::timeout;
-use tracing::info;
 use uuid::Uuid;
 
 const METADATA: &str = "metadata";

@@ -5,6 +5,7 @@
 
 use super::context::Context;
 use crate::metadata::ClusterImage;
+use crate::runtime::logging::warn;
 use crate::runtime::on_blocking_pool;
 use crate::types::TopicId;
 use parking_lot::Mutex;
@@ -12,7 +13,6 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 use tokio::sync::Notify;
-use tracing::warn;
 
 const FILE_NAME: &str = "klamm.deleted";
 

@@ -13,6 +13,7 @@ use super::failure::Failure;
 use super::lease::{Lease, Stage};
 use super::query::{self, Query, Reply};
 use crate::remote::{self, ClusterRecord, Condition, Folder};
+use crate::runtime::logging::{info, warn};
 use crate::runtime::on_blocking_pool;
 use crate::types::{BrokerId, TopicId};
 use futures_util::future::join_all;
@@ -22,7 +23,6 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
-use tracing::{info, warn};
 
 const RETRY_PAUSE_MIN: Duration = Duration::from_millis(50);
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(5);

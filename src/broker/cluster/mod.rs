@@ -17,6 +17,7 @@ use super::{Broker, BuildError, Builder, users};
 use crate::config::Password;
 use crate::metadata::ClusterImage;
 use crate::partition::Partition;
+use crate::runtime::logging::info;
 use crate::system;
 use crate::types::{BrokerId, Offset, PartitionIndex, TopicId};
 use futures_util::future::try_join_all;
@@ -30,7 +31,6 @@ use std::time::Duration;
 use tokio::sync::{Mutex, watch};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
-use tracing::info;
 
 const NODES: RangeInclusive<u16> = 2..=9;
 const WAIT_MAX: Duration = Duration::from_secs(30);

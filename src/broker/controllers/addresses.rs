@@ -11,9 +11,9 @@ use crate::broker::membership::bootstrap_address::{Plan, expect_no_other_control
 use crate::config::{BrokerConfig, ControllerConfig};
 use crate::kraft::quorum::{self, PeerSettings, VoterEndpoint};
 use crate::metadata::Endpoint;
+use crate::runtime::logging::warn;
 use std::net::IpAddr;
 use std::sync::Arc;
-use tracing::warn;
 
 /// Lets the only controller advertise its address in `controller.quorum.voters`, as each of several does, unless another one is set.
 pub(super) fn advertise_voter_address(config: &BrokerConfig, settings: &ControllerConfig, endpoints: &mut [Endpoint]) {

@@ -13,6 +13,7 @@ use crate::config::{BrokerConfig, Password};
 use crate::kraft::controller::{self, BrokerRegistration, Controller};
 use crate::kraft::quorum::{Leader, PeerSettings};
 use crate::metadata::{CLUSTER_FEATURES, PINGS};
+use crate::runtime::logging::debug;
 use crate::runtime::spawn_blocking;
 use crate::storage::RestoreMark;
 use crate::wire::api::QUORUM_MESSAGE;
@@ -21,7 +22,6 @@ use kafka_protocol::messages::ControllerRegistrationRequest;
 use kafka_protocol::messages::controller_registration_request::{Feature, Listener};
 use std::sync::Arc;
 use std::time::Duration;
-use tracing::debug;
 
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 

@@ -15,9 +15,9 @@ use crate::config::BrokerConfig;
 use crate::kraft::quorum::{self, Found, PeerSettings, Quorum, QuorumConfig};
 use crate::metadata::ClusterImage;
 use crate::runtime::Disk;
+use crate::runtime::logging::warn;
 use crate::storage::{self, DataDirectory, MetadataOwner, QuorumStateFile, StoredMetadata, Tuning};
 use crate::types::{ClusterId, METADATA_FOLDER, Offset, TopicId};
-use tracing::warn;
 
 /// A controller that has not opened its metadata log.
 pub(in crate::broker) struct Starting<'a> {

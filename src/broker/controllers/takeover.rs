@@ -6,11 +6,11 @@ use crate::config::BrokerConfig;
 use crate::kraft::controller::{Controller, Takeover};
 use crate::kraft::quorum::{PeerSettings, Quorum, QuorumConfig};
 use crate::runtime::Disk;
+use crate::runtime::logging::{info, warn};
 use crate::wire::api::TAKEOVER_MESSAGE;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
-use tracing::{info, warn};
 
 const FOLDER: &str = "klamm.takeover";
 /// Kafka's leader resigns after three seconds without a majority, so a lost leader of the temporary quorum must be replaced well before.

@@ -9,12 +9,12 @@ use crate::broker::data_directory::stored_state;
 use crate::config::{BrokerConfig, HostPort, SingleBootstrap};
 use crate::kraft::membership::RepeatedErrors;
 use crate::kraft::quorum::{Found, Quorum};
+use crate::runtime::logging::warn;
 use crate::system::host_name;
 use std::io;
 use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
-use tracing::warn;
 
 /// How long a node that has nothing to decide waits for the IP addresses of a name.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);

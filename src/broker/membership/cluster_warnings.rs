@@ -2,11 +2,11 @@
 
 use crate::config::BrokerConfig;
 use crate::metadata::{ClusterImage, Endpoint};
+use crate::runtime::logging::warn;
 use crate::types::BrokerId;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use tokio::sync::watch;
-use tracing::warn;
 
 /// Warns if the cluster's `min.insync.replicas` is not what the settings suggest.
 pub(in crate::broker) fn warn_about_min_insync_replicas(config: &BrokerConfig, image: &ClusterImage) {

@@ -16,6 +16,7 @@ use crate::metadata::{
 };
 use crate::quota::MutationQuota;
 use crate::runtime::Clock;
+use crate::runtime::logging::info;
 use crate::server::api::{ClusterAccess, ControllerRoute, describe_active_quorum};
 use crate::storage::DataDirectory;
 use crate::types::{BrokerEpoch, BrokerId, TopicId};
@@ -25,7 +26,6 @@ use kafka_protocol::messages::describe_quorum_response::PartitionData;
 use std::ops::Range;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
-use tracing::info;
 
 /// The features of a single broker. It begins without eligible leader replicas, which would store `min.insync.replicas` in the metadata and
 /// so override later changes of its configuration file.

@@ -9,6 +9,7 @@ use crate::kraft::membership::{BrokerState, ClusterMembership, NewerLeaders, Req
 use crate::metadata::{CLUSTER_FEATURES, ClusterImage, Endpoint, Feature, Published};
 use crate::quota::MutationQuota;
 use crate::replication::{Replication, await_confirmation};
+use crate::runtime::logging::warn;
 use crate::server::api::Forwarder;
 use crate::types::{BrokerEpoch, LeaderEpoch};
 use crate::wire::ErrorCode;
@@ -21,7 +22,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::time::timeout;
-use tracing::warn;
 
 /// How long the only broker of a cluster waits for elections before it repairs losses. A damaged partition gets no leader.
 const ELECTIONS_WAIT_MAX: Duration = Duration::from_secs(5);

@@ -24,6 +24,7 @@ use crate::kraft::membership::{
 use crate::kraft::quorum::{self, Quorum, QuorumConfig};
 use crate::metadata::Replay;
 use crate::runtime::Disk;
+use crate::runtime::logging::{debug, info, warn};
 use crate::server::Server;
 use crate::server::api::Services;
 use crate::storage::{self, DataDirectory, MetadataOwner, Registration, StoredMetadata};
@@ -34,7 +35,6 @@ use futures_util::future::BoxFuture;
 use std::collections::HashSet;
 use std::time::Duration;
 use tokio::time::sleep;
-use tracing::{debug, info, warn};
 
 /// The timeout of requests to a controller.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);

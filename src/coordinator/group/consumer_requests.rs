@@ -10,8 +10,8 @@ use super::modern::HeartbeatReply;
 use super::shard::Groups;
 use crate::config::MigrationPolicy;
 use crate::coordinator::{DetailedGroupError, GroupCoordinator, GroupError};
+use crate::runtime::logging::info;
 use crate::types::{GroupId, MemberEpoch, MemberId};
-use tracing::info;
 
 impl GroupCoordinator {
     /// Handles a ConsumerGroupHeartbeat. `may_see` says which topics the client may describe.

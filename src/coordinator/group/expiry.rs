@@ -6,9 +6,9 @@ use crate::coordinator::runtime::Done;
 use crate::coordinator::runtime::grace::GracePeriod;
 use crate::coordinator::runtime::shard::Shard as _;
 use crate::coordinator::runtime::timers::Wake;
+use crate::runtime::logging::{info, warn};
 use std::sync::Arc;
 use tokio::time::Instant;
-use tracing::{info, warn};
 
 impl GroupCoordinator {
     /// Removes members whose sessions have ended, and continues rebalances after their timeouts. Never returns.

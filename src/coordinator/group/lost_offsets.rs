@@ -18,12 +18,12 @@ use crate::coordinator::runtime::journal::Writer;
 use crate::coordinator::runtime::{ShardLog, Slot};
 use crate::coordinator::{GroupCoordinator, Unavailable};
 use crate::partition::{Partition, TransactionRole};
+use crate::runtime::logging::warn;
 use crate::runtime::on_blocking_pool;
 use crate::types::{GroupId, LeaderEpoch, Offset, PartitionIndex, ProducerId, TopicName, TopicPartition};
 use futures_util::future::join_all;
 use std::io;
 use std::sync::Arc;
-use tracing::warn;
 
 /// The number of corrections in one append, which must fit into a segment.
 const RECORDS_PER_APPEND: usize = 100;

@@ -17,12 +17,12 @@ use crate::coordinator::runtime::result::CoordinatorResult;
 use crate::coordinator::share::{ShareKey, ShareState, StateError, StateStore};
 use crate::coordinator::{DetailedGroupError, GroupCoordinator, GroupError, Unavailable};
 use crate::metadata::ClusterImage;
+use crate::runtime::logging::warn;
 use crate::types::{GroupId, MemberEpoch, Offset, PartitionIndex, TopicId};
 use futures_util::{StreamExt, stream};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::sync::MutexGuard;
-use tracing::warn;
 
 /// The heartbeat interval of a member that waits for the states of its partitions.
 const INTERVAL_WHILE_INITIALIZING: Duration = Duration::from_millis(500);

@@ -5,8 +5,8 @@ use super::classic::ClassicGroupContext;
 use super::shard::Groups;
 use super::streams::{DescribedStreamsGroup, StreamsHeartbeat, StreamsReply};
 use crate::coordinator::{DetailedGroupError, GroupCoordinator};
+use crate::runtime::logging::warn;
 use crate::types::{GroupId, TopicPartition};
-use tracing::warn;
 
 impl GroupCoordinator {
     /// Handles a StreamsGroupHeartbeat.

@@ -4,11 +4,11 @@ use super::shard::Groups;
 use crate::coordinator::{GroupCoordinator, GroupError, Unavailable};
 use crate::metadata::ClusterImage;
 use crate::runtime::Task;
+use crate::runtime::logging::warn;
 use crate::types::{Offset, TopicId, TopicName, TopicPartition};
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use tokio::sync::watch;
-use tracing::warn;
 
 impl GroupCoordinator {
     /// The background tasks, which follow the metadata and expire members and offsets.

@@ -11,10 +11,10 @@ use crate::partition::{
     ReadError, ReadOutcome, Replica, TransactionRole,
 };
 use crate::record::{BatchBuilder, BatchInfo, BatchView, DECOMPRESSED_BYTES_MAX, EndMarker, Malformed};
+use crate::runtime::logging::warn;
 use crate::types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs, TopicPartition};
 use std::io;
 use std::sync::Arc;
-use tracing::warn;
 
 /// A batch ends when its records exceed this size.
 const BATCH_BYTES: usize = 512 << 10;

@@ -29,6 +29,7 @@ pub(super) mod timers;
 use crate::metadata::ClusterImage;
 use crate::partition::{Acks, Bound, Partition, PartitionManager, ProducerError, Unacknowledged};
 use crate::record::EndMarker;
+use crate::runtime::logging::{error, info};
 use crate::runtime::{Clock, DiskMutex, Task};
 use crate::types::{BrokerId, LeaderEpoch, Offset, PartitionIndex, TopicPartition};
 use arc_swap::{ArcSwap, Guard};
@@ -44,7 +45,6 @@ use timers::Timers;
 use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout_at};
-use tracing::{error, info};
 
 /// How long a request waits for its shard to be loaded. A client that is sent away pauses for up to a second.
 const LOAD_WAIT_MAX: Duration = Duration::from_millis(500);

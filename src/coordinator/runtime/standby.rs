@@ -8,6 +8,7 @@
 use super::journal::{self, Replayed};
 use super::shard::{Now, Shard};
 use crate::partition::{Bound, Partition, PartitionManager};
+use crate::runtime::logging::debug;
 use crate::runtime::on_blocking_pool;
 use crate::types::{LeaderEpoch, PartitionIndex, TopicPartition};
 use parking_lot::Mutex;
@@ -15,7 +16,6 @@ use std::collections::HashMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
-use tracing::debug;
 
 /// How often the new records are applied.
 const ROUND_PAUSE: Duration = Duration::from_millis(500);

@@ -25,13 +25,13 @@ use super::runtime::{Done, Runtime, Slot};
 use crate::config::ShareGroupsConfig;
 use crate::metadata::ClusterImage;
 use crate::partition::{PartitionManager, ReadError};
+use crate::runtime::logging::warn;
 use crate::runtime::{Clock, Task};
 use crate::types::{LeaderEpoch, Offset, PartitionIndex, TopicPartition};
 use arc_swap::ArcSwap;
 use shard::ShareStates;
 use std::sync::Arc;
 use tokio::sync::watch;
-use tracing::warn;
 
 /// The states of share partitions that this broker coordinates.
 #[derive(Debug)]

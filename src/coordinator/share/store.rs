@@ -11,6 +11,7 @@ use super::{ShareCoordinator, ShareKey, ShareState, StateError, state_range};
 use crate::client::{Destination, Router, text};
 use crate::coordinator::runtime::retries::Retries;
 use crate::coordinator::runtime::shard::Unavailable;
+use crate::runtime::logging::debug;
 use crate::types::{BrokerId, LeaderEpoch, Offset, PartitionIndex, SHARE_STATE_TOPIC};
 use crate::wire::messages::{
     delete_share_group_state_request as delete, initialize_share_group_state_request as initialize,
@@ -20,7 +21,6 @@ use crate::wire::messages::{
 use kafka_protocol::protocol::Request;
 use std::sync::Arc;
 use tokio::time::Instant;
-use tracing::debug;
 
 /// The states of all share partitions in the cluster.
 #[derive(Clone, Debug)]

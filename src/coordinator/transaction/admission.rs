@@ -16,6 +16,7 @@ use crate::client::{self, Destination, text, topic_name};
 use crate::coordinator::Unavailable;
 use crate::coordinator::runtime::retries::Retries;
 use crate::partition::{Partition, TransactionRole};
+use crate::runtime::logging::{error, warn};
 use crate::types::{BrokerId, PartitionIndex, TRANSACTIONS_TOPIC, TopicName, TopicPartition, TransactionalId};
 use crate::wire::ErrorCode;
 use kafka_protocol::error::ParseResponseErrorCode;
@@ -25,7 +26,6 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
-use tracing::{error, warn};
 
 /// The first version of AddPartitionsToTxn that brokers send.
 const VERSION_BROKERS: i16 = 4;

@@ -5,10 +5,10 @@ use super::{TransactionCoordinator, TransactionError, result};
 use crate::coordinator::runtime::Done;
 use crate::coordinator::runtime::result::CoordinatorResult;
 use crate::coordinator::runtime::timers::Wake;
+use crate::runtime::logging::info;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
-use tracing::info;
 
 /// The pause after an abort could not be appended, for example for lack of replicas.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);

@@ -12,13 +12,13 @@ use crate::coordinator::runtime::retries::Retries;
 use crate::coordinator::runtime::shard::Now;
 use crate::partition::{Acks, LookupError, MarkerError, Partition};
 use crate::record::{EndMarker, TransactionEnd};
+use crate::runtime::logging::warn;
 use crate::types::{LeaderEpoch, OFFSETS_TOPIC, Offset, TopicPartition, TransactionalId};
 use futures_util::future::join_all;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
-use tracing::warn;
 
 const STUCK_PAUSE: Duration = Duration::from_millis(500);
 

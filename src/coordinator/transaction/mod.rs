@@ -40,6 +40,7 @@ use crate::config::TransactionsConfig;
 use crate::metadata::ClusterImage;
 use crate::partition::PartitionManager;
 use crate::record::TransactionEnd;
+use crate::runtime::logging::warn;
 use crate::runtime::{Clock, Task};
 use crate::types::{PartitionIndex, ProducerId, TopicPartition, TransactionalId};
 use futures_util::future::BoxFuture;
@@ -52,7 +53,6 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout};
-use tracing::warn;
 
 /// How long the reply to a request that ends a transaction waits for the markers.
 const MARKERS_WAIT_MAX: Duration = Duration::from_secs(1);

@@ -9,13 +9,13 @@
 use super::{ProducerIdAndEpoch, Transaction, TransactionCoordinator, TransactionError, TransactionState};
 use crate::partition::ActiveProducer;
 use crate::record::{EndMarker, TransactionEnd};
+use crate::runtime::logging::warn;
 use crate::types::{OFFSETS_TOPIC, ProducerEpoch, ProducerId, TopicPartition, TransactionalId};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
-use tracing::warn;
 
 /// How long the start waits, in all, for transactions that were being completed. One with an offline partition does not end.
 const COMPLETION_WAIT_MAX: Duration = Duration::from_secs(5);

@@ -12,13 +12,13 @@ use super::submission::Submission;
 use crate::client::Destination;
 use crate::client::admin::{OPEN_STATES, Transaction};
 use crate::http::error::HttpError;
+use crate::runtime::logging::info;
 use crate::security::{Operation, Resource};
 use crate::types::{TRANSACTIONS_TOPIC, TimestampMs};
 use axum::response::Response;
 use maud::{Markup, html};
 use serde::Serialize;
 use std::time::Duration;
-use tracing::info;
 
 /// Partitions that are named for each transaction.
 const NAMED_MAX: usize = 3;

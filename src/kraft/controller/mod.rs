@@ -58,6 +58,7 @@ use crate::metadata::records::{LeaderRecoveryState, MetadataRecord, NewLeader, N
 use crate::metadata::{Acl, ClusterImage};
 use crate::quota::MutationQuota;
 use crate::runtime::Clock;
+use crate::runtime::logging::warn;
 use crate::types::{BrokerEpoch, BrokerId, Offset, PartitionIndex, TimestampMs, TopicId};
 use cluster::ClusterState;
 use std::collections::{BTreeMap, HashSet};
@@ -65,7 +66,6 @@ use std::net::IpAddr;
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use tracing::warn;
 use uuid::Uuid;
 
 const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";

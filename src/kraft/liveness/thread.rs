@@ -1,10 +1,10 @@
 //! The thread on which a process sends and answers pings.
 
+use crate::runtime::logging::warn;
 use std::sync::OnceLock;
 use tokio::runtime::{Builder, Handle};
 use tokio::task::AbortHandle;
 use tokio_util::sync::CancellationToken;
-use tracing::warn;
 use uuid::Uuid;
 
 /// The thread for signs of life, and the identity of the process. The thread ends when this is dropped.

@@ -14,6 +14,7 @@ use super::{DiskReport, MembershipConfig, RepeatedErrors, join_errors};
 use crate::client::text;
 use crate::metadata::{BUCKET, CLUSTER_FEATURES, IGNORES_CASE, LINK_PROBES, LOG_REPORTS, MIRRORS, RECORD_SELECTION};
 use crate::metadata::{Broker, Published};
+use crate::runtime::logging::{debug, info, warn};
 use crate::types::{BrokerEpoch, Offset};
 use crate::wire::{ErrorCode, name_of, replica_logs};
 use kafka_protocol::messages::broker_registration_request::{Feature, Listener};
@@ -22,7 +23,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
-use tracing::{debug, info, warn};
 
 /// How long to wait for the response to one request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(4);

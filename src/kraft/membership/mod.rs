@@ -44,6 +44,7 @@ pub use suspects::{Silence, Suspects, VERDICT_WAIT_MAX};
 
 use crate::client::{Connections, Settings};
 use crate::metadata::{ClusterImage, Endpoint, Published, Replay};
+use crate::runtime::logging::warn;
 use crate::types::{BrokerEpoch, BrokerId, ClusterId, Offset, OffsetAndEpoch};
 use crate::wire::replica_logs::{RetainedRecords, RetainedTopics};
 use arc_swap::ArcSwap;
@@ -55,7 +56,6 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, timeout};
-use tracing::warn;
 use uuid::Uuid;
 
 /// How long to wait until a controller has handled a request.

@@ -19,6 +19,7 @@ use super::tail::Tail;
 use super::{RepeatedErrors, StoredLog, join_errors};
 use crate::client::{Connection, Error, Settings, address, check};
 use crate::metadata::{ClusterImage, Published, Replay};
+use crate::runtime::logging::{debug, error, info, warn};
 use crate::types::{BrokerId, LeaderEpoch, Offset, OffsetAndEpoch, TimestampMs};
 use crate::wire::{ErrorCode, founding};
 use error::{FetchFailure, ObserverError};
@@ -28,7 +29,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
-use tracing::{debug, error, info, warn};
 
 /// How long to wait for a response before trying another controller (`controller.quorum.fetch.timeout.ms`).
 const FETCH_TIMEOUT: Duration = Duration::from_secs(2);

@@ -8,6 +8,7 @@
 
 use super::RepeatedErrors;
 use crate::metadata::{Replay, SnapshotWriter};
+use crate::runtime::logging::{debug, warn};
 use crate::runtime::{Disk, on_blocking_pool, with_awaited_syncs};
 use crate::storage::{self, MetadataLog, MetadataOwner, MetadataSnapshots, QuorumStateFile, StoredMetadata};
 use crate::types::{OffsetAndEpoch, TimestampMs};
@@ -15,7 +16,6 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use std::path::Path;
 use std::sync::Arc;
-use tracing::{debug, warn};
 
 /// A snapshot replaces the log when it has this size (`metadata.log.max.record.bytes.between.snapshots`).
 const LOG_BYTES_MAX: u64 = 20 << 20;

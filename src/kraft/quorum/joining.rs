@@ -12,12 +12,12 @@ use super::peers::discovery::{NO_FOUNDER, SILENT_BOOTSTRAP, Waiting, ask_all, ch
 use super::peers::messages::{Joined, Request, Status};
 use super::settings::FailureKind;
 use crate::runtime::Clock;
+use crate::runtime::logging::{info, warn};
 use crate::storage::LogOrigin;
 use crate::types::BrokerId;
 use futures_util::StreamExt;
 use std::collections::BTreeMap;
 use tokio::time::sleep;
-use tracing::{info, warn};
 
 impl Node {
     /// Joins the quorum, and again whenever no leader sends the log: this node may have been removed. Also joins again if the

@@ -511,7 +511,7 @@ impl Quorum {
         // If the thread has already ended, there is nothing to stop.
         let _ = stop.send(());
         if !ended.await {
-            tracing::error!("the thread of the metadata quorum panicked during shutdown");
+            crate::runtime::logging::error!("the thread of the metadata quorum panicked during shutdown");
         }
     }
 }

@@ -12,6 +12,7 @@ use super::peers::network::Peers;
 use super::store::committed_log::CommittedLog;
 use super::supervision::Failure;
 use crate::metadata::Published;
+use crate::runtime::logging::{info, warn};
 use crate::storage::MetadataSnapshots;
 use crate::types::{BrokerId, LeaderEpoch, Offset};
 use parking_lot::Mutex;
@@ -20,7 +21,6 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
-use tracing::{info, warn};
 
 /// The active controller.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -78,7 +78,7 @@ impl Start {
         }
         failure.expect_end();
         if let Err(error) = node.raft.shutdown().await {
-            tracing::error!(%error, "the metadata quorum did not stop cleanly");
+            crate::runtime::logging::error!(%error, "the metadata quorum did not stop cleanly");
         }
     }
 
@@ -135,7 +135,7 @@ impl Start {
         node.failure.expect_end();
         save_log_end(node);
         if let Err(error) = json_log::remove_converted(&self.path, &self.config) {
-            tracing::warn!(%error, "could not remove the old files of the converted metadata log");
+            crate::runtime::logging::warn!(%error, "could not remove the old files of the converted metadata log");
         }
     }
 }
@@ -160,7 +160,7 @@ async fn lead_if_alone(node: &Node) -> Result<(), Error> {
 
 fn save_log_end(node: &Node) {
     if let Err(error) = node.peers.log.save_log_end() {
-        tracing::warn!(%error, "could not save the end of the metadata log; the next start cannot detect whether it is complete");
+        crate::runtime::logging::warn!(%error, "could not save the end of the metadata log; the next start cannot detect whether it is complete");
     }
 }
 

@@ -11,6 +11,7 @@ use super::error::VoterError;
 use super::node::{Node, is_voter};
 use super::peers::messages::{Joined, Request};
 use super::store::batches::void_proposal;
+use crate::runtime::logging::info;
 use crate::types::{BrokerId, TopicId};
 use openraft::ChangeMembers;
 use openraft::error::{ClientWriteError, RaftError};
@@ -18,7 +19,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::sync::MutexGuard;
 use tokio::time::{Instant, sleep};
-use tracing::info;
 use uuid::Uuid;
 
 /// A silent observer is removed after this time, as in Kafka. It joins again when it returns.

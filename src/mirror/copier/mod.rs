@@ -15,6 +15,7 @@ use super::problem::Problem;
 use super::report::Progress;
 use crate::client::Connection;
 use crate::replication::Key;
+use crate::runtime::logging::warn;
 use crate::runtime::on_blocking_pool;
 use crate::types::{TimestampMs, TopicId, TopicPartition};
 use futures_util::StreamExt;
@@ -28,7 +29,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
-use tracing::warn;
 
 /// How long the source may hold a fetch, and how often the progress is published.
 const TICK: Duration = Duration::from_millis(500);

@@ -9,6 +9,7 @@ use crate::config::BrokerConfig;
 use crate::mirror::problem::{Problem, StopCause};
 use crate::partition::{FollowerTruncation, Truncation};
 use crate::replication::Key;
+use crate::runtime::logging::warn;
 use crate::runtime::on_blocking_pool;
 use crate::types::{Offset, PartitionIndex, TimestampMs, TopicPartition};
 use crate::wire::ErrorCode;
@@ -16,7 +17,6 @@ use kafka_protocol::error::ParseResponseErrorCode;
 use kafka_protocol::messages::FetchResponse;
 use std::time::Duration;
 use tokio::time::Instant;
-use tracing::warn;
 
 const FIRST_RETRY_PAUSE: Duration = Duration::from_millis(100);
 const RETRY_PAUSE: Duration = Duration::from_secs(2);

@@ -12,13 +12,13 @@ use super::Maintenance;
 use super::compaction_state::{Claim, Key, key};
 use crate::partition::chores::Chore;
 use crate::partition::hosted::Partition;
+use crate::runtime::logging::{info, warn};
 use crate::storage::{self, CompactionBacklog};
 use crate::types::{Offset, TopicPartition};
 use std::cmp::Reverse;
 use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Instant;
-use tracing::{info, warn};
 
 /// A thread takes further logs into its group until they have this size together.
 const GROUP_BYTES_MIN: u64 = 64 << 20;

@@ -1,12 +1,12 @@
 //! The compacted logs that must not be cleaned now: other threads clean them, or an earlier attempt has failed.
 
 use crate::partition::hosted::Partition;
+use crate::runtime::logging::{error, warn};
 use crate::storage;
 use crate::types::{PartitionIndex, TopicId, TopicPartition};
 use parking_lot::Mutex;
 use std::collections::HashSet;
 use std::sync::Arc;
-use tracing::{error, warn};
 
 /// The identity of a log.
 pub(in crate::partition) type Key = (TopicId, PartitionIndex);

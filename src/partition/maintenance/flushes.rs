@@ -8,6 +8,7 @@
 //! Appends request syncs, and so does the search for old records. [`Maintenance::flush_due`](crate::partition::Maintenance::flush_due) performs them
 //! on the blocking pool.
 
+use crate::runtime::logging::{info, warn};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,7 +16,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::Instant;
-use tracing::{info, warn};
 
 /// How many threads of the blocking pool may sync partitions.
 const THREADS_MAX: usize = 16;

@@ -14,6 +14,7 @@ use super::chores::Chore;
 use super::hosted::Partition;
 use super::manager::PartitionManager;
 use super::visits::Visits;
+use crate::runtime::logging::error;
 use crate::storage::{self, Log, evict_directory_from_page_cache};
 use crate::types::{TimestampMs, TopicPartition};
 use compaction_state::CompactionState;
@@ -21,7 +22,6 @@ use flushes::DueFlushes;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
-use tracing::error;
 
 /// Performs background work on the partitions of this broker.
 #[derive(Debug)]

@@ -6,6 +6,7 @@
 //! * tasks only end when the broker stops.
 
 use super::Maintenance;
+use crate::runtime::logging::warn;
 use crate::runtime::{Task, on_blocking_pool, spawn_blocking};
 use crate::system::lower_thread_priority;
 use futures_util::StreamExt;
@@ -14,7 +15,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, MissedTickBehavior};
-use tracing::warn;
 
 /// Some of Kafka's settings allow an interval of 0, which would keep a processor and the disk busy.
 const INTERVAL_MIN: Duration = Duration::from_millis(100);

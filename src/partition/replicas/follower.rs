@@ -21,13 +21,13 @@ use crate::partition::durability::SyncNeed;
 use crate::partition::hosted::Partition;
 use crate::partition::manager::PartitionManager;
 use crate::record::BatchView;
+use crate::runtime::logging::warn;
 #[cfg(test)]
 use crate::runtime::simulation::{PlantedFault, has_planted};
 use crate::storage::{self, ActiveProducer, AppendError, FollowError, Log, Positions, Truncation};
 use crate::types::{BrokerId, LeaderEpoch, Offset, TimestampMs, TopicPartition};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use tracing::warn;
 
 /// What a follower needs for its next fetch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -13,13 +13,13 @@ use crate::partition::ReadError;
 use crate::partition::chores::Chore;
 use crate::partition::hosted::{Partition, Read, ReadOutcome};
 use crate::partition::leadership::Leadership;
+use crate::runtime::logging::warn;
 use crate::storage::{self, Bound, Position};
 use crate::types::{BrokerId, LeaderEpoch, Offset, TopicPartition};
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
-use tracing::warn;
 
 /// A follower outside the ISR that pauses for longer is not about to join it.
 const JOINING_PAUSE_MAX: Duration = Duration::from_secs(5);

@@ -9,8 +9,8 @@
 
 use crate::partition::hosted::{Partition, Read};
 use crate::partition::leadership::Leadership;
+use crate::runtime::logging::error;
 use crate::types::{BrokerId, LeaderEpoch, TopicPartition};
-use tracing::error;
 
 impl Partition {
     /// Whether the metadata makes this broker the leader, but it serves nothing because a replica has records of a later epoch.

@@ -9,11 +9,11 @@ use crate::partition::hosted::Partition;
 use crate::partition::hosted_topics::{HostedPartition, HostedTopic, HostedTopics};
 use crate::partition::manager::PartitionManager;
 use crate::partition::opening::offline;
+use crate::runtime::logging::{info, warn};
 use crate::storage::{self, DataDirectory, Log, Seed, Truncated, Truncation};
 use crate::types::{LeaderEpoch, TopicId, TopicPartition};
 use std::collections::HashMap;
 use std::sync::Arc;
-use tracing::{info, warn};
 
 /// A truncation that the response of a leader calls for.
 #[derive(Clone, Debug)]

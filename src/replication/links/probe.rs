@@ -4,6 +4,7 @@
 
 use crate::client::{Connection, Error};
 use crate::replication::Replication;
+use crate::runtime::logging::debug;
 use crate::types::BrokerId;
 use kafka_protocol::messages::fetch_request::ReplicaState;
 use kafka_protocol::messages::{self, FetchRequest};
@@ -12,7 +13,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep_until};
-use tracing::debug;
 
 const INTERVAL: Duration = Duration::from_millis(500);
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);

@@ -2,11 +2,11 @@
 
 use crate::metadata::{ClusterImage, PartitionRegistration};
 use crate::replication::session::Key;
+use crate::runtime::logging::warn;
 use crate::types::BrokerId;
 use std::collections::{BTreeMap, HashSet};
 use std::time::Duration;
 use tokio::time::Instant;
-use tracing::warn;
 
 /// The broker that leaves ISRs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -9,6 +9,7 @@
 
 use super::jws::{Claims, Jwk, SignedToken, Unverified, parse_keys};
 use crate::config::KeySource;
+use crate::runtime::logging::{info, warn};
 use crate::security::http::http_client;
 use arc_swap::ArcSwap;
 use std::sync::{Arc, OnceLock};
@@ -16,7 +17,6 @@ use std::time::Duration;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep};
 use tokio_util::task::AbortOnDropHandle;
-use tracing::{info, warn};
 
 /// The minimum time between two fetches for unknown keys, and after a failed one.
 const PAUSE: Duration = Duration::from_secs(10);

@@ -7,6 +7,7 @@ use crate::kraft::membership::Requester;
 use crate::metadata::Endpoint;
 use crate::quota::ClientIdentity;
 use crate::record::Sampler;
+use crate::runtime::logging::debug;
 use crate::security::{Authorizer, Operation, Principal, Resource};
 use crate::wire::{ApiKey, ErrorCode, RequestHeader};
 use parking_lot::Mutex;
@@ -14,7 +15,6 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicBool, AtomicI64};
 use std::sync::{Arc, OnceLock};
 use tokio::time::Instant;
-use tracing::debug;
 
 /// The client of a connection.
 #[derive(Debug)]

@@ -64,7 +64,7 @@ async fn answer(handlers: &Handlers, call: &Call<'_>, request: &EnvelopeRequest)
     let mut out = Outgoing::default();
     // The broker mutes the client, which finds the same time in its response.
     let _pause = respond(handlers, &forwarded, body, &mut out).await.map_err(|error| {
-        tracing::debug!(api = %forwarded.api, %error, "could not handle a forwarded request");
+        crate::runtime::logging::debug!(api = %forwarded.api, %error, "could not handle a forwarded request");
         ErrorCode::UnsupportedVersion
     })?;
     // The broker repeats the request at the next controller. Only a change of the voters ends the leadership on purpose.

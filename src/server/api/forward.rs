@@ -58,7 +58,7 @@ pub async fn forward(
         }
         Err(error) => error,
     };
-    tracing::warn!(api = %call.api, ?error, "could not forward request to the controller");
+    crate::runtime::logging::warn!(api = %call.api, ?error, "could not forward request to the controller");
     // The handler has no controller here, so it changes nothing, and responds as on a controller that is not active.
     let mut response = Box::pin(handle(handlers, call, body)).await;
     if let Ok(response) = &mut response {

@@ -2,11 +2,11 @@
 
 use super::{Answered, CloseReason, Connection};
 use crate::net::Stream;
+use crate::runtime::logging::info;
 use crate::server::api::{Call, Client, respond};
 use std::future::poll_fn;
 use std::task::Poll;
 use std::time::Duration;
-use tracing::info;
 
 impl Connection {
     /// Handles EndTxn.

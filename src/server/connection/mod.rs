@@ -22,6 +22,7 @@ use super::Server;
 use super::requests::{Answered, Requests};
 use crate::net::{Budget, Expects, FrameError, Input, Sent, Stream, send, send_at_once};
 use crate::quota::QuotaKind;
+use crate::runtime::logging::{debug, info, warn};
 use crate::runtime::{Outgoing, overdue_by, polled, sleep_until, timeout_at};
 use crate::security::sasl;
 use crate::server::api::finish::finish_sending;
@@ -46,7 +47,6 @@ use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::time::{Instant, Sleep};
 use tokio_util::sync::WaitForCancellationFutureOwned;
-use tracing::{debug, info, warn};
 
 /// Produce requests that may be unanswered at a time.
 const UNANSWERED_MAX: usize = 64;

@@ -9,9 +9,9 @@
 //! * while appends are fast, the check costs one atomic load, and a run is measured with two clock readings.
 
 use crate::runtime::BlockingPermits;
+use crate::runtime::logging::info;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
-use tracing::info;
 
 /// A run of appends is slow from this time on. The kernel delays writers by 10 to 200 ms; on a busy machine, the scheduler delays
 /// a thread by 3 to 10 ms.

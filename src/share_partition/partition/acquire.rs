@@ -10,6 +10,7 @@
 use super::{SharePartition, State};
 use crate::config::ShareGroupSettings;
 use crate::partition::ReadError;
+use crate::runtime::logging::warn;
 use crate::share_partition::ShareError;
 use crate::share_partition::batches::{self, Batch, Batches, Candidates};
 use crate::share_partition::window::{AcquireMode, AcquiredRange, Candidate, Company, Demand, Window, length};
@@ -18,7 +19,6 @@ use bytes::Bytes;
 use std::ops::Range;
 use std::sync::Arc;
 use tokio::time::Instant;
-use tracing::warn;
 
 /// The most that one read takes from the log, unless a batch is larger.
 const READ_BYTES_MAX: usize = 4 << 20;

@@ -6,10 +6,10 @@ use super::{RETRY_PAUSE, SharePartition};
 use crate::config::FirstOffset;
 use crate::coordinator::share::{ShareState, StateError};
 use crate::partition::Bound;
+use crate::runtime::logging::warn;
 use crate::share_partition::window::{Window, length};
 use crate::types::{Offset, TimestampMs, TopicPartition};
 use tokio::time::sleep;
-use tracing::warn;
 
 impl SharePartition {
     /// Reads the state and creates the window. Waits for as long as the share coordinator is unavailable.

@@ -6,13 +6,13 @@ use super::{RETRY_PAUSE, SharePartition, State};
 use crate::config::DeadLetterFailure;
 use crate::coordinator::share::StateError;
 use crate::partition::{Bound, FetchWait};
+use crate::runtime::logging::{error, info, warn};
 use crate::share_partition::dead_letters::{self, DeadLetterSource};
 use crate::share_partition::window::{Window, length};
 use crate::types::TopicPartition;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
-use tracing::{error, info, warn};
 
 /// The longest pause between attempts to write dead letters.
 const DEAD_LETTER_PAUSE_MAX: Duration = Duration::from_secs(2);

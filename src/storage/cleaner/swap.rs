@@ -13,6 +13,7 @@
 //! ([`Segment::keep_readable`]). Source: Kafka's `LocalLog.replaceSegments`, `LogLoader`.
 
 use crate::runtime::Disk;
+use crate::runtime::logging::warn;
 use crate::storage::directory::partition_directory;
 use crate::storage::log::Log;
 use crate::storage::producer::aborted_transactions::write_index;
@@ -25,7 +26,6 @@ use std::collections::BTreeSet;
 use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use tracing::warn;
 
 /// Appended to the names of files that the cleaner is writing.
 pub(in crate::storage) const CLEANED: &str = ".cleaned";

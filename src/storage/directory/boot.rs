@@ -15,6 +15,7 @@
 //! | 4– | `topic partition stop` for each partition that could not be opened; `stop` is `killed` or `lost` |
 
 use crate::runtime::Disk;
+use crate::runtime::logging::{info, warn};
 use crate::storage::directory::last_stop::LastStop;
 use crate::storage::directory::original;
 use crate::storage::{Error, checkpoint};
@@ -22,7 +23,6 @@ use crate::system::FileStatus;
 use crate::types::{PartitionIndex, TopicName, TopicPartition};
 use std::collections::BTreeMap;
 use std::path::Path;
-use tracing::{info, warn};
 
 /// The name of the file.
 pub(in crate::storage) const FILE_NAME: &str = "klamm.boot";

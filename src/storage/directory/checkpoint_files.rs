@@ -9,6 +9,7 @@
 //! Source: Kafka's `LogManager.checkpointLogRecoveryOffsets`.
 
 use crate::runtime::Disk;
+use crate::runtime::logging::warn;
 use crate::storage::checkpoint::{Offsets, Protection};
 use crate::storage::log::Log;
 use crate::storage::recovery::LogCheckpoints;
@@ -16,7 +17,6 @@ use crate::storage::{Error, checkpoint};
 use crate::types::{Offset, TopicPartition};
 use std::collections::HashSet;
 use std::path::Path;
-use tracing::warn;
 
 pub(in crate::storage) const RECOVERY_POINTS: &str = "recovery-point-offset-checkpoint";
 pub(in crate::storage) const LOG_STARTS: &str = "log-start-offset-checkpoint";

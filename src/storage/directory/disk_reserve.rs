@@ -10,11 +10,11 @@
 //!
 //! Called under the append lock of a log. No other lock is taken under the one here.
 
+use crate::runtime::logging::{debug, error, info};
 use crate::runtime::{Disk, DiskMutex, Space, is_disk_full};
 use crate::types::TimestampMs;
 use std::io;
 use std::path::{Path, PathBuf};
-use tracing::{debug, error, info};
 
 const LOOK_INTERVAL_MS: i64 = 250;
 /// The pause after the operating system refused space that it had reported as free, as with quotas.

@@ -34,6 +34,7 @@ mod truncation;
 
 pub use truncation::{Truncated, Truncation};
 
+use crate::runtime::logging::{info, warn};
 use crate::runtime::{Disk, Parallel, in_parallel};
 use crate::storage::deletions::PendingDeletions;
 use crate::storage::directory::boot::{BootRecord, Origin};
@@ -67,7 +68,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, UNIX_EPOCH};
 use tokio::sync::watch;
-use tracing::{info, warn};
 
 /// A file that is written and removed to check whether the disk works.
 const CHECK: &str = "klamm.check";

@@ -3,6 +3,7 @@
 use super::DataDirectory;
 use crate::config::LogConfig;
 use crate::runtime::Clock;
+use crate::runtime::logging::warn;
 use crate::storage::directory::last_stop::LastStop;
 use crate::storage::directory::partition_directory;
 use crate::storage::log::{Log, LogIdentity};
@@ -10,7 +11,6 @@ use crate::storage::recovery::{self, Opening};
 use crate::storage::{Error, LogReadError, checksums};
 use crate::types::{Offset, TopicId, TopicPartition};
 use std::sync::Arc;
-use tracing::warn;
 
 /// Which process has last written the files of a log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

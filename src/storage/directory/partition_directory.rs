@@ -5,12 +5,12 @@
 //! Source: Kafka's `UnifiedLog.parseTopicPartitionName`, `PartitionMetadataFile`.
 
 use crate::runtime::Disk;
+use crate::runtime::logging::warn;
 use crate::storage::{Error, checkpoint};
 use crate::types::{METADATA_FOLDER, PartitionIndex, TopicId, TopicName, TopicPartition};
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
-use tracing::warn;
 
 /// The file with the topic id.
 pub(in crate::storage) const METADATA: &str = "partition.metadata";

@@ -2,6 +2,7 @@
 
 use super::DataDirectory;
 use crate::runtime::Disk;
+use crate::runtime::logging::{info, warn};
 use crate::storage::directory::partition_directory::{self, DELETE, FoundPartition, METADATA, STRAY};
 use crate::storage::log::Log;
 use crate::storage::{Error, checkpoint};
@@ -9,7 +10,6 @@ use crate::system;
 use crate::types::{TimestampMs, TopicId, TopicPartition};
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
-use tracing::{info, warn};
 use uuid::Uuid;
 
 const FILE_NAME_BYTES_MAX: usize = 255;

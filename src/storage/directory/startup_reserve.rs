@@ -7,10 +7,10 @@
 //! file grows again only if the disk reserve stays free as well.
 
 use crate::runtime::Disk;
+use crate::runtime::logging::{debug, warn};
 use crate::storage::Error;
 use crate::storage::directory::disk_reserve::DiskReserve;
 use std::path::{Path, PathBuf};
-use tracing::{debug, warn};
 
 pub(in crate::storage) const FILE_NAME: &str = ".ballast";
 const RESERVE_BYTES: u64 = 8 * PART_BYTES;

@@ -11,6 +11,7 @@
 
 use super::removals::complete_files;
 use super::{DataDirectory, PROGRESS_INTERVAL};
+use crate::runtime::logging::{info, warn};
 use crate::runtime::{Clock, Parallel, in_parallel};
 use crate::storage::directory::opening::Source;
 use crate::storage::directory::partition_directory::{self, TRUNCATED, UNCOMMITTED};
@@ -22,7 +23,6 @@ use crate::types::{Offset, TopicPartition};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use tracing::{info, warn};
 
 /// Each truncation waits for syncs, which the disk can combine.
 const TRUNCATIONS_AT_ONCE: usize = 16;

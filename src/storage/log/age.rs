@@ -7,6 +7,7 @@
 //! * the file `klamm.dated` only saves work. It has the offset from which on all time indexes were built from dated batches. If it is
 //!   missing or damaged, more segments are read.
 
+use crate::runtime::logging::debug;
 use crate::storage::log::Log;
 use crate::storage::log::segment_limits::milliseconds;
 use crate::storage::segment::age::Inherited;
@@ -17,7 +18,6 @@ use parking_lot::Mutex;
 use std::fs::File;
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
-use tracing::debug;
 
 const FILE_NAME: &str = "klamm.dated";
 /// A smaller log gets no file: reading it once after each start costs little.

@@ -11,6 +11,7 @@
 use crate::config::LogConfig;
 use crate::record::{self, HEADER_BYTES, TransactionEnd};
 use crate::runtime::is_disk_full;
+use crate::runtime::logging::debug;
 use crate::storage::log::Log;
 use crate::storage::log::append_state::{AppendState, random_jitter};
 use crate::storage::log::leader_batch::{LeaderBatch, Outcome, TransactionRole};
@@ -29,7 +30,6 @@ use std::fs::File;
 use std::io;
 use std::sync::Arc;
 use std::thread;
-use tracing::debug;
 
 /// The right to change a log. Held briefly, and never across an `await`.
 #[derive(Debug)]

@@ -10,12 +10,12 @@
 //! Source: Kafka's `LeaderEpochFileCache` (KIP-101, KIP-279, KIP-320).
 
 use crate::runtime::Disk;
+use crate::runtime::logging::warn;
 use crate::storage::Error;
 use crate::storage::{checkpoint, epochs_mark};
 use crate::types::{LeaderEpoch, Offset};
 use std::io;
 use std::path::{Path, PathBuf};
-use tracing::warn;
 
 /// The name of the file.
 pub(in crate::storage) const FILE_NAME: &str = "leader-epoch-checkpoint";

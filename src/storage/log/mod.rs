@@ -34,6 +34,7 @@ pub(super) mod tiered;
 mod unproven;
 
 use crate::config::LogConfig;
+use crate::runtime::logging::error;
 use crate::runtime::{Clock, DiskMutex, DiskRwLock};
 use crate::storage::Error;
 use crate::storage::deletions::PendingDeletions;
@@ -57,7 +58,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, Ordering};
 use std::time::Duration;
-use tracing::error;
 
 const NEVER_CLEANED: i64 = -1;
 

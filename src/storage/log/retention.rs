@@ -9,6 +9,7 @@
 //!
 //! Source: Kafka's `UnifiedLog.deleteOldSegments`. Called by a maintenance task that may block.
 
+use crate::runtime::logging::{info, warn};
 use crate::runtime::{Disk, is_disk_full};
 use crate::storage::log::Log;
 use crate::storage::log::appender::Appender;
@@ -22,7 +23,6 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
-use tracing::{info, warn};
 
 /// The clocks of producers may be ahead by this much without a warning.
 const CLOCK_SKEW_MS_MAX: i64 = 60_000;

@@ -10,6 +10,7 @@
 //! The state to write with the recovery point is copied under the append lock, and written without it. Everything here blocks.
 //! Source: Kafka's `UnifiedLog.flush`. Kafka moves the recovery point with each sync, and recovery reads its segment from the start.
 
+use crate::runtime::logging::warn;
 use crate::storage::checksums::Checksums;
 use crate::storage::directory::partition_directory;
 use crate::storage::log::segment_list::index_of;
@@ -23,7 +24,6 @@ use std::fs::File;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use tracing::warn;
 
 /// Everything that recovery needs to start at a position, copied while nothing was appended.
 struct RecoveryState {

@@ -10,6 +10,7 @@
 use crate::config::Threshold;
 use crate::record::BatchInfo;
 use crate::runtime::Disk;
+use crate::runtime::logging::warn;
 use crate::storage::log::Log;
 use crate::storage::log::segment_limits::milliseconds;
 use crate::storage::segment::Segment;
@@ -18,7 +19,6 @@ use crate::types::{LeaderEpoch, Offset, ProducerId, TimestampMs};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use std::path::Path;
 use std::sync::atomic::Ordering;
-use tracing::warn;
 
 pub(in crate::storage) const FILE_NAME: &str = "klamm.tiered";
 /// The tiered start of a log without the file.

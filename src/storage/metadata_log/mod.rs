@@ -19,6 +19,7 @@ pub(super) mod snapshots;
 pub(super) mod synced_end;
 
 use crate::record::BatchView;
+use crate::runtime::logging::warn;
 use crate::runtime::{Disk, cannot_allocate, is_disk_full};
 use crate::storage::directory::partition_directory::{self, METADATA};
 use crate::storage::metadata_log::snapshots::MetadataSnapshots;
@@ -28,7 +29,6 @@ use crate::types::{LeaderEpoch, Offset, OffsetAndEpoch, TopicId};
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
-use tracing::warn;
 use uuid::Uuid;
 
 /// Ends the names of files that were about to replace others, or to be created.

@@ -5,10 +5,10 @@
 //!
 //! It is a checkpoint file with one line: the offset of the next record, and the leader epoch of the previous record.
 
+use crate::runtime::logging::warn;
 use crate::storage::{Error, checkpoint};
 use crate::types::{LeaderEpoch, Offset, OffsetAndEpoch};
 use std::path::Path;
-use tracing::warn;
 
 /// The name of the file.
 pub(in crate::storage) const FILE_NAME: &str = "klamm.metadata";

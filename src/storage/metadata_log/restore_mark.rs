@@ -3,9 +3,9 @@
 //! `klamm.boot` shows a copy only at its first start, which may end before the first election.
 
 use crate::runtime::Disk;
+use crate::runtime::logging::warn;
 use crate::storage::{DataDirectory, checkpoint};
 use std::path::PathBuf;
-use tracing::warn;
 
 const FILE_NAME: &str = "klamm.restored";
 

@@ -6,6 +6,7 @@
 use super::directory::{Directory, Files};
 use super::state::{BatchPlace, LogPart};
 use crate::record::{BatchInfo, BatchView, EndMarker, TransactionEnd};
+use crate::runtime::logging::warn;
 use crate::storage::producer::aborted_transactions::{AbortedTransaction, parse_index, write_index};
 use crate::storage::producer::producers::Producers;
 use crate::storage::segment::index_checksums::{IndexChecksums, Prefix};
@@ -15,7 +16,6 @@ use crate::system::FileExt;
 use crate::types::{Offset, ProducerId};
 use std::ops::Range;
 use std::sync::Arc;
-use tracing::warn;
 
 /// The aborted transactions of a log.
 #[derive(Debug, Default)]

@@ -2,12 +2,12 @@
 //! [`klamm.checksums`](crate::storage::checksums), and otherwise from the batches.
 
 use super::state::LogPart;
+use crate::runtime::logging::warn;
 use crate::storage::log::epochs::{self, EpochStart, LeaderEpochs};
 use crate::storage::log::segment_list::index_of;
 use crate::storage::{Error, checkpoint};
 use crate::types::Offset;
 use std::path::Path;
-use tracing::warn;
 
 impl LogPart<'_> {
     /// The epochs of a log that starts at `log_start`, which is below the first segment if a bucket has the oldest records.

@@ -5,6 +5,7 @@
 
 use super::directory::Files;
 use super::{LogContents, Recovery, aborted, set_aside};
+use crate::runtime::logging::warn;
 use crate::storage::checksums::Checksums;
 use crate::storage::directory::last_stop::LastStop;
 use crate::storage::log::Recovered;
@@ -21,7 +22,6 @@ use crate::storage::{Error, Position, checkpoint};
 use crate::types::{LeaderEpoch, Offset, TopicPartition};
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use tracing::warn;
 
 impl Recovery<'_> {
     pub(super) fn finish(

@@ -5,6 +5,7 @@
 
 use super::directory::Directory;
 use crate::record::BatchInfo;
+use crate::runtime::logging::warn;
 use crate::storage::log::segment_list::index_of;
 use crate::storage::producer::producers::Producers;
 use crate::storage::producer::snapshot;
@@ -18,7 +19,6 @@ use std::fs::File;
 use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
-use tracing::warn;
 
 /// The number of bytes that are searched for batches that producers may send again: enough for the last five batches of three producers,
 /// all of the largest size.

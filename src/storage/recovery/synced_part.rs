@@ -7,6 +7,7 @@
 //! * if the headers do not lead to the recovery point, the log is damaged, because these records were on disk.
 
 use crate::record::BatchInfo;
+use crate::runtime::logging::warn;
 use crate::storage::Error;
 use crate::storage::segment::headers::{Fault, Headers};
 use crate::storage::segment::index::{self, Index, IndexProgress};
@@ -14,7 +15,6 @@ use crate::storage::segment::{self, Segment};
 use crate::types::{Offset, TimestampMs};
 use std::fs::File;
 use std::path::Path;
-use tracing::warn;
 
 #[derive(Clone, Debug)]
 pub(in crate::storage) struct SyncedPart {

@@ -3,6 +3,7 @@
 //! Invariant: files are not trusted. Reading stops at the first invalid entry, and the caller completes the index from the log.
 
 use crate::runtime::Disk;
+use crate::runtime::logging::warn;
 use crate::storage::segment::index::{
     Index, OFFSET_ENTRY_BYTES, OffsetEntry, TIME_ENTRY_BYTES, TimeEntry, offset_entry, time_entry,
 };
@@ -11,7 +12,6 @@ use crate::storage::{Error, checkpoint};
 use crate::types::{Offset, TimestampMs};
 use std::io;
 use std::path::Path;
-use tracing::warn;
 
 impl Index {
     /// Writes both files in place, so that entries that are already on disk stay there. Does not sync them. They must be synced before the

@@ -7,6 +7,7 @@
 //!   write-back to that descriptor too, unless it has dropped the inode from memory meanwhile.
 
 use crate::runtime::are_descriptors_scarce;
+use crate::runtime::logging::warn;
 use crate::storage::segment::Segment;
 use crate::system::lacks_descriptors;
 use parking_lot::Mutex;
@@ -14,7 +15,6 @@ use std::collections::VecDeque;
 use std::fs::File;
 use std::io;
 use std::sync::{Arc, Weak};
-use tracing::warn;
 
 /// How many files with unsynced bytes are passed over before one is closed.
 const PASSED_OVER_MAX: usize = 16;

@@ -1,6 +1,7 @@
 //! The index of a segment: read from its files, and completed or rebuilt from the log.
 
 use crate::runtime::Disk;
+use crate::runtime::logging::warn;
 use crate::storage::segment::closed_index::{ClosedIndex, IndexFile};
 use crate::storage::segment::headers::Headers;
 use crate::storage::segment::index::{self, Index, IndexProgress};
@@ -10,7 +11,6 @@ use crate::storage::segment::{INDEX, LOG, Segment, TIME_INDEX, TRANSACTION_INDEX
 use crate::storage::{Error, checkpoint};
 use std::fs::File;
 use std::path::Path;
-use tracing::warn;
 
 impl Segment {
     pub(in crate::storage) fn checksums(&self) -> IndexChecksums {

@@ -10,6 +10,7 @@
 //!
 //! On file systems without preallocation there is no memory map, and positioned writes extend the file.
 
+use crate::runtime::logging::info;
 use crate::runtime::{Disk, cannot_allocate, is_disk_full};
 use crate::storage::Allocation;
 use crate::storage::directory::disk_reserve::Grant;
@@ -20,7 +21,6 @@ use crate::types::TimestampMs;
 use std::fs::File;
 use std::io::{self, IoSlice};
 use std::sync::{Arc, Weak};
-use tracing::info;
 
 /// The first preallocation; later ones double the file.
 const CHUNK_BYTES_MIN: u64 = 64 << 10;

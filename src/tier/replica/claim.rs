@@ -9,11 +9,11 @@ use super::parts::{Appending, whole_batches};
 use super::session::Session;
 use crate::record::BatchInfo;
 use crate::remote::{Condition, Folder, Manifest, offsets_of};
+use crate::runtime::logging::warn;
 use crate::storage::ProducerReplay;
 use crate::tier::failure::Failure;
 use crate::types::{Offset, TopicPartition};
 use std::sync::Arc;
-use tracing::warn;
 
 impl Session {
     pub(super) async fn claim(&mut self) -> Result<(), Failure> {

@@ -3,13 +3,13 @@
 use super::session::{Occasion, Session};
 use crate::config::Tiering;
 use crate::remote::{Condition, Manifest};
+use crate::runtime::logging::warn;
 use crate::tier::context::Compared;
 use crate::tier::failure::Failure;
 use crate::types::{Offset, TopicPartition};
 use futures_util::future::BoxFuture;
 use std::time::Duration;
 use tokio::time::Instant;
-use tracing::warn;
 
 const CHECK_ROUNDS: u64 = 10;
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(10);

@@ -5,11 +5,11 @@
 use super::session::{Occasion, Session};
 use crate::config::{Threshold, Tiering};
 use crate::remote::{self, Manifest, Part};
+use crate::runtime::logging::warn;
 use crate::tier::failure::Failure;
 use crate::types::{Offset, TopicPartition};
 use futures_util::future::try_join_all;
 use std::ops::Range;
-use tracing::warn;
 
 const CHECKS_AT_ONCE: usize = 8;
 

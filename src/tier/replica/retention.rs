@@ -5,12 +5,12 @@
 
 use super::session::Session;
 use crate::remote::{Manifest, Part, Run};
+use crate::runtime::logging::info;
 use crate::storage::Cleanable;
 use crate::tier::context::elapsed;
 use crate::tier::failure::Failure;
 use crate::types::{Offset, TopicPartition};
 use std::time::Duration;
-use tracing::info;
 
 impl Session {
     pub(super) async fn apply_retention(&mut self) -> Result<(), Failure> {

@@ -155,5 +155,6 @@ fn fields(arguments: TokenStream) -> Vec<String> {
         let name: String = words.take_while(|word| word != "=").collect();
         (!name.starts_with('"')).then_some(name)
     });
-    names.filter(|name| !name.is_empty() && !name.contains(':')).collect()
+    // A `$` belongs to the definition of a macro.
+    names.filter(|name| !name.is_empty() && !name.contains([':', '$'])).collect()
 }

@@ -8,6 +8,7 @@
 
 use super::world::{NODES, SOURCE, TIMEOUT, World};
 use crate::net::connected_pair;
+use crate::runtime::logging::debug;
 use crate::types::BrokerId;
 use futures_util::future::BoxFuture;
 use std::io;
@@ -18,7 +19,6 @@ use tokio::net::TcpStream;
 use tokio::sync::{Mutex, mpsc};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
-use tracing::debug;
 
 pub(super) const BROKER_PORT: u16 = 9092;
 pub(super) const CONTROLLER_PORT: u16 = 9093;

@@ -7,9 +7,9 @@ use super::{
     ReplySender, SyncReply,
 };
 use crate::coordinator::GroupError;
+use crate::runtime::logging::{debug, info};
 use crate::types::MemberId;
 use std::time::Duration;
-use tracing::{debug, info};
 
 /// How long a new member may wait for others. It has no id yet, so it cannot send heartbeats.
 const NEW_MEMBER_WAIT_MAX: Duration = Duration::from_secs(5 * 60);

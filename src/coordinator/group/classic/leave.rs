@@ -2,9 +2,9 @@
 
 use super::{ClassicGroup, ClassicGroupContext, GroupState};
 use crate::coordinator::GroupError;
+use crate::runtime::logging::info;
 use crate::types::MemberId;
 use std::sync::Arc;
-use tracing::info;
 
 /// A member that leaves. An administrator removes a static member by its instance id alone.
 #[derive(Clone, Debug)]

@@ -4,11 +4,11 @@ use super::member::Member;
 use super::{ClassicGroup, ClassicGroupCompletion, ClassicGroupContext, GroupState, JoinPhase, JoinReply, SyncReply};
 use crate::coordinator::GroupError;
 use crate::coordinator::runtime::shard::Now;
+use crate::runtime::logging::{info, warn};
 use crate::types::{Generation, MemberId};
 use bytes::Bytes;
 use std::time::Duration;
 use tokio::time::Instant;
-use tracing::{info, warn};
 
 impl ClassicGroup {
     /// Starts a rebalance, or completes the current one if all members have joined.

@@ -4,10 +4,10 @@ use super::{
     ClassicGroup, ClassicGroupCompletion, ClassicGroupContext, GroupState, ReplySender, SyncReply, SyncRequest,
 };
 use crate::coordinator::GroupError;
+use crate::runtime::logging::{info, warn};
 use crate::types::MemberId;
 use bytes::Bytes;
 use std::collections::HashMap;
-use tracing::{info, warn};
 
 impl ClassicGroup {
     /// Sends a member its assignment: at once if the group is stable, otherwise when the leader has assigned partitions.

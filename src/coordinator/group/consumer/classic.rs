@@ -18,9 +18,9 @@ use crate::coordinator::group::error::{DetailedGroupError, GroupError};
 use crate::coordinator::group::modern::HeartbeatAction;
 use crate::coordinator::runtime::result::CoordinatorResult;
 use crate::metadata::ClusterImage;
+use crate::runtime::logging::info;
 use crate::types::{Generation, MemberEpoch, MemberId};
 use bytes::Bytes;
-use tracing::info;
 
 impl ConsumerGroup {
     /// Adds or updates a member that sends JoinGroup.

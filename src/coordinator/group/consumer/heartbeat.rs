@@ -19,11 +19,11 @@ use crate::coordinator::group::modern::{
     unreleased_instance_error,
 };
 use crate::coordinator::runtime::result::CoordinatorResult;
+use crate::runtime::logging::{debug, info};
 use crate::types::{MemberEpoch, MemberId, TopicId};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use tracing::{debug, info};
 use uuid::Uuid;
 
 /// The member that sends a request.

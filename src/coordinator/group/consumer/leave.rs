@@ -8,9 +8,9 @@ use super::{ConsumerGroup, ConsumerGroupContext, HeartbeatRequest};
 use crate::coordinator::group::error::{DetailedGroupError, GroupError};
 use crate::coordinator::group::modern::{GroupMetadata, HeartbeatReply, TargetMetadata, hash_topics};
 use crate::coordinator::runtime::result::CoordinatorResult;
+use crate::runtime::logging::info;
 use crate::types::{MemberEpoch, MemberId};
 use tokio::time::Instant;
-use tracing::info;
 
 impl ConsumerGroup {
     pub(super) fn leave(

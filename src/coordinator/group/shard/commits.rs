@@ -7,6 +7,7 @@ use crate::coordinator::group::error::GroupError;
 use crate::coordinator::group::offsets::{Offsets, TopicOffsets, is_expired, tombstone};
 use crate::coordinator::group::schema::{CommittedOffset, Record};
 use crate::coordinator::runtime::result::CoordinatorResult;
+use crate::runtime::logging::warn;
 use crate::types::{
     GroupId, MemberEpoch, MemberId, Offset, PartitionIndex, QUOTED_BYTES_MAX, TimestampMs, TopicName, TopicPartition,
     shortened,
@@ -14,7 +15,6 @@ use crate::types::{
 use crate::wire::dead_letter_headers::REDRIVE_GROUP;
 use std::collections::HashSet;
 use std::time::Duration;
-use tracing::warn;
 
 /// The size of the names in the records of one commit. The request has each name once, but every record repeats those of group and topic.
 const NAME_BYTES_MAX: usize = 64 << 20;

@@ -21,11 +21,11 @@ use super::modern::{ModernGroup, Partitions, RETRY_PAUSE, Variant};
 use crate::config::ShareGroupSettings;
 use crate::coordinator::runtime::shard::Now;
 use crate::metadata::ClusterImage;
+use crate::runtime::logging::info;
 use crate::types::{MemberEpoch, MemberId};
 use record::{PartitionStates, ShareAssignment, ShareGroupRecord};
 use std::sync::Arc;
 use tokio::time::Instant;
-use tracing::info;
 
 /// The protocol type of share groups.
 pub(super) const SHARE: &str = "share";

@@ -21,11 +21,11 @@ use crate::coordinator::group::modern::{
     HeartbeatAction, WAITING_HEARTBEATS, check_instance, unreleased_instance_error,
 };
 use crate::coordinator::runtime::result::CoordinatorResult;
+use crate::runtime::logging::{debug, info};
 use crate::types::MemberEpoch;
 use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::Duration;
-use tracing::{debug, info};
 
 /// The time until the next heartbeat of a member whose request creates the internal topics.
 const CREATION_INTERVAL: Duration = Duration::from_millis(100);

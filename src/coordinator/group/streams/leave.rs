@@ -8,10 +8,10 @@ use super::{StreamsGroup, StreamsGroupContext};
 use crate::coordinator::group::error::DetailedGroupError;
 use crate::coordinator::group::modern::{HeartbeatAction, TargetMetadata};
 use crate::coordinator::runtime::result::CoordinatorResult;
+use crate::runtime::logging::info;
 use crate::types::{MemberEpoch, MemberId, TimestampMs};
 use std::time::Duration;
 use tokio::time::Instant;
-use tracing::info;
 
 impl StreamsGroup {
     /// Removes a member, or marks a static one as absent. That one keeps its tasks until it returns or its session ends.

@@ -11,11 +11,11 @@ use super::topology::Topology;
 use super::{StreamsGroup, StreamsGroupContext};
 use crate::config::StreamsGroupSettings;
 use crate::coordinator::group::modern::TargetMetadata;
+use crate::runtime::logging::info;
 use crate::types::{MemberEpoch, MemberId, TimestampMs};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::time::Instant;
-use tracing::info;
 
 /// The target assignment after a heartbeat.
 pub(super) struct Target {

@@ -17,6 +17,7 @@ use crate::http::console::partition::AnyPartition;
 use crate::http::console::request::{Format, PageRequest, parse_time};
 use crate::http::console::submission::Submission;
 use crate::http::error::HttpError;
+use crate::runtime::logging::info;
 use crate::security::{Operation, Resource};
 use crate::types::{GroupKind, Offset, PartitionIndex, TopicName, TopicPartition};
 use axum::http::StatusCode;
@@ -25,7 +26,6 @@ use maud::{Markup, html};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::ops::Range;
-use tracing::info;
 
 /// Where a reset moves the offsets.
 fn parse_target(request: &PageRequest) -> Result<Position, HttpError> {

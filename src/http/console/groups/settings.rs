@@ -11,12 +11,12 @@ use crate::http::console::setting_form::{self, ResourceType};
 use crate::http::console::settings::{COLUMNS, Setting};
 use crate::http::console::submission::Submission;
 use crate::http::error::HttpError;
+use crate::runtime::logging::info;
 use crate::security::{Operation, Resource};
 use axum::response::Response;
 use maud::{Markup, html};
 use serde::Serialize;
 use std::collections::BTreeMap;
-use tracing::info;
 
 /// The other settings of groups have no effect on share groups.
 const PREFIXES: [&str; 2] = ["share.", "errors."];

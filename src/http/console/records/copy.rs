@@ -15,13 +15,13 @@ use crate::http::console::submission::Submission;
 use crate::http::console::topics;
 use crate::http::error::HttpError;
 use crate::record::partition_of;
+use crate::runtime::logging::info;
 use crate::security::Operation;
 use crate::types::PartitionIndex;
 use axum::extract::Path;
 use axum::response::Response;
 use maud::{Markup, html};
 use tokio_util::sync::CancellationToken;
-use tracing::info;
 
 /// A copy in progress. The total is logged on drop, even if the browser has disconnected.
 struct Copying {

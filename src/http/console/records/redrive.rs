@@ -22,6 +22,7 @@ use crate::http::console::request::{Format, PageRequest};
 use crate::http::console::submission::Submission;
 use crate::http::console::topics;
 use crate::http::error::HttpError;
+use crate::runtime::logging::info;
 use crate::security::{Operation, Resource};
 use crate::tools::filter::Filter;
 use crate::tools::redrive::{
@@ -34,7 +35,6 @@ use maud::{Markup, html};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
-use tracing::info;
 
 /// The dead letters of one redrive, at most.
 const LETTERS_MAX: usize = 10_000;

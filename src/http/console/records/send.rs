@@ -16,6 +16,7 @@ use crate::http::console::submission::Submission;
 use crate::http::console::topics;
 use crate::http::error::HttpError;
 use crate::record::{BatchBuilder, partition_of};
+use crate::runtime::logging::info;
 use crate::security::Operation;
 use crate::tools::schema::{self, Part, SchemaId, Selector, Tagged};
 use crate::types::{Offset, PartitionIndex, TimestampMs};
@@ -25,7 +26,6 @@ use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use maud::{Markup, html};
 use serde::Serialize;
-use tracing::info;
 
 /// Records larger than this cannot be edited in a form.
 const EDITED_BYTES_MAX: usize = 256 << 10;

@@ -13,6 +13,7 @@ use crate::http::console::request::PageRequest;
 use crate::http::console::submission::Submission;
 use crate::http::error::HttpError;
 use crate::metadata::{Acl, Operation, PatternType, Permission, ResourceType};
+use crate::runtime::logging::info;
 use crate::security::{CLUSTER_NAME, Resource, unmatched_acls};
 use axum::response::Response;
 use kafka_protocol::messages::create_acls_request::AclCreation;
@@ -23,7 +24,6 @@ use serde::Serialize;
 use std::collections::BTreeSet;
 use std::fmt::Debug;
 use std::sync::Arc;
-use tracing::info;
 
 const RESOURCE_TYPES: [ResourceType; 4] =
     [ResourceType::Topic, ResourceType::Group, ResourceType::TransactionalId, ResourceType::Cluster];

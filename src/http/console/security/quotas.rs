@@ -13,6 +13,7 @@ use crate::http::console::request::PageRequest;
 use crate::http::console::submission::Submission;
 use crate::http::error::HttpError;
 use crate::metadata::EntityName;
+use crate::runtime::logging::info;
 use crate::security::{Operation, Resource};
 use axum::response::Response;
 use bytesize::ByteSize;
@@ -21,7 +22,6 @@ use kafka_protocol::messages::alter_client_quotas_request::{EntityData, EntryDat
 use maud::{Markup, html};
 use serde::Serialize;
 use std::collections::BTreeMap;
-use tracing::info;
 
 /// The names of the quotas, and what they limit.
 const QUOTAS: [(&str, &str); 5] = [

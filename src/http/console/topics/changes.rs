@@ -14,6 +14,7 @@ use crate::http::error::HttpError;
 use crate::kraft::controller::NewTopic;
 use crate::metadata::Topic;
 use crate::partition::LookupError;
+use crate::runtime::logging::info;
 use crate::security::{Operation, Resource};
 use crate::types::{PartitionIndex, is_internal};
 use crate::wire::ErrorCode;
@@ -22,7 +23,6 @@ use axum::response::Response;
 use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use kafka_protocol::messages::{CreatePartitionsRequest, DeleteTopicsRequest};
 use std::collections::BTreeMap;
-use tracing::info;
 
 pub(super) async fn create(submission: Submission) -> Response {
     let created = try_create(&submission).await;

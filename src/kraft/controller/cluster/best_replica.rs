@@ -23,13 +23,13 @@ use super::partition_change::{Election, PartitionChange};
 use super::request_error::RequestError;
 use crate::kraft::controller::{Controller, Decision};
 use crate::metadata::{Broker, ClusterImage, PartitionRegistration, Topic};
+use crate::runtime::logging::warn;
 use crate::types::{BrokerEpoch, BrokerId, PartitionIndex, TimestampMs, TopicId};
 use crate::wire::ErrorCode;
 use crate::wire::replica_logs::{COMPARED_TAG, LogEnd, ReplicaLog};
 use bytes::Bytes;
 use kafka_protocol::messages::AlterPartitionRequest;
 use std::collections::{BTreeMap, BTreeSet};
-use tracing::warn;
 
 /// The reported logs of the partitions without a leader.
 #[derive(Debug, Default)]

@@ -14,6 +14,7 @@ use crate::client::address;
 use crate::kraft::controller::{Controller, Decided, Error, ProposeError};
 use crate::kraft::liveness::{Examinations, LANES, LATENESS_MAX, Liveness, Loss, PING_INTERVAL, Ping, Pinger, Pong};
 use crate::metadata::{Broker, ClusterImage, Endpoint};
+use crate::runtime::logging::warn;
 use crate::types::BrokerId;
 use kafka_protocol::messages::{BrokerHeartbeatRequest, BrokerRegistrationRequest};
 use parking_lot::Mutex;
@@ -22,7 +23,6 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
-use tracing::warn;
 
 /// How long the response to a ping waits while findings are urgent.
 const URGENT_PING_INTERVAL: Duration = Duration::from_millis(15);

@@ -12,10 +12,10 @@ use super::failovers::{Failover, FailoverCause};
 use super::{ClusterSettings, elections, heartbeat};
 use crate::kraft::controller::{Controller, Decided, Error, ProposeError};
 use crate::metadata::ClusterImage;
+use crate::runtime::logging::warn;
 use crate::types::{BrokerId, TimestampMs};
 use std::sync::Arc;
 use std::time::Duration;
-use tracing::warn;
 
 /// When leaders are elected next.
 struct Schedule {

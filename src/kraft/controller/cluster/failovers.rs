@@ -1,10 +1,10 @@
 //! The failovers that this controller has decided, for the log, the metrics and the timeline.
 
 use crate::metadata::records::NoOpRecord;
+use crate::runtime::logging::warn;
 use crate::types::{BrokerEpoch, BrokerId};
 use std::fmt;
 use std::time::Duration;
-use tracing::warn;
 
 /// What the controller has seen of a failed broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -36,6 +36,7 @@ use super::{Controller, Decided, Decision, Error, MIN_INSYNC_REPLICAS, broker, l
 use crate::kraft::membership::{IsrExit, RepeatedErrors};
 use crate::metadata::records::MetadataRecord;
 use crate::metadata::{CLUSTER_FEATURES, ClusterImage, Feature};
+use crate::runtime::logging::info;
 use crate::types::{BrokerEpoch, BrokerId, Offset, TimestampMs};
 use crate::wire::ErrorCode;
 use crate::wire::messages::{UnregisterControllerRequest, UnregisterControllerResponse};
@@ -57,7 +58,6 @@ use parking_lot::Mutex;
 use request_error::RequestError;
 use sessions::Sessions;
 use std::time::Duration;
-use tracing::info;
 
 /// The settings of an active controller. The default has Kafka's defaults.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -16,6 +16,7 @@ use crate::client::Settings;
 use crate::kraft::membership::{LogReader, RepeatedErrors};
 use crate::kraft::quorum::{Change, Quorum, Voter};
 use crate::metadata::records::MetadataRecord;
+use crate::runtime::logging::{info, warn};
 use crate::types::{BrokerId, LeaderEpoch, Offset, TimestampMs};
 use bytes::Bytes;
 use copy::LogCopy;
@@ -25,7 +26,6 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
-use tracing::{info, warn};
 
 /// The keys of the identity under which the group follows, and of the [`Decision`].
 const IDENTITY: &str = "identity";

@@ -3,10 +3,10 @@
 use super::Observer;
 use super::error::FetchFailure;
 use crate::client::Connection;
+use crate::runtime::logging::info;
 use crate::runtime::on_blocking_pool;
 use crate::types::{LeaderEpoch, Offset, OffsetAndEpoch};
 use kafka_protocol::messages::fetch_response::SnapshotId;
-use tracing::info;
 
 impl Observer {
     /// Replaces the image by that of a snapshot.

@@ -6,12 +6,12 @@
 
 use super::messages::Status;
 use crate::kraft::quorum::settings::{FailureKind, PeerSettings, SendFailure};
+use crate::runtime::logging::warn;
 use crate::types::{BrokerId, ClusterId};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use std::collections::BTreeSet;
 use tokio::time::{Instant, sleep};
-use tracing::warn;
 
 /// The hint for a node that has only `controller.quorum.bootstrap.servers`.
 pub(in crate::kraft::quorum) const NO_FOUNDER: &str = "this node has no metadata yet, and joins the controllers in controller.quorum.bootstrap.servers. If \

@@ -4,11 +4,11 @@
 //!
 //! Invariant: neither cluster stops the other. The later one may have been founded on purpose, and may have the records that matter.
 
+use crate::runtime::logging::error;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
-use tracing::error;
 
 /// Addresses come from messages, so their number needs a limit.
 const ADDRESSES_MAX: usize = 16;

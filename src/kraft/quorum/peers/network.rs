@@ -13,6 +13,7 @@ use crate::kraft::quorum::settings::{FailureKind, PeerSettings, SendFailure};
 use crate::kraft::quorum::store::leaders::TermLeaders;
 use crate::kraft::quorum::store::log_store::LogHandle;
 use crate::kraft::quorum::supervision::Failure;
+use crate::runtime::logging::{info, warn};
 use crate::types::{ClusterId, Offset, TopicId};
 use openraft::error::{Fatal, RPCError, RaftError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{Backoff, RPCOption, RaftNetwork, RaftNetworkFactory};
@@ -24,7 +25,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
-use tracing::{info, warn};
 use uuid::Uuid;
 
 /// Snapshots are sent in parts, because requests have a size limit.

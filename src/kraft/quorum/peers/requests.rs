@@ -12,6 +12,7 @@ use crate::kraft::quorum::error::VoterError;
 use crate::kraft::quorum::node::Node;
 use crate::kraft::quorum::settings::{DISMISSED, OTHER_FOUNDING};
 use crate::kraft::quorum::store::state_machine::snapshot_of;
+use crate::runtime::logging::error;
 use bytes::Bytes;
 use openraft::entry::RaftPayload;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest};
@@ -19,7 +20,6 @@ use serde::Serialize;
 use std::fmt::Display;
 use std::sync::atomic::Ordering;
 use tokio::time::Instant;
-use tracing::error;
 
 /// Encodes a response, or the reason for a refusal.
 pub(in crate::kraft::quorum) fn response<T: Serialize>(result: Result<T, impl Display>) -> Bytes {

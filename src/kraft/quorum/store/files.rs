@@ -73,7 +73,7 @@ pub(in crate::kraft::quorum) fn read_files_unchecked(path: &Path, config: &Quoru
 pub(in crate::kraft::quorum) fn read_state(path: &Path) -> Result<Option<QuorumStateFile>, Error> {
     match QuorumStateFile::read(path) {
         Err(error @ storage::Error::Corrupt { .. }) => {
-            tracing::warn!(%error, "ignoring the damaged state of the metadata quorum");
+            crate::runtime::logging::warn!(%error, "ignoring the damaged state of the metadata quorum");
             Ok(None)
         }
         other => Ok(other?),

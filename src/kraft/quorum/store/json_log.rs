@@ -18,6 +18,7 @@ use super::creation::create;
 use crate::kraft::quorum::QuorumConfig;
 use crate::kraft::quorum::error::Error;
 use crate::metadata::{ClusterImage, Inconsistent};
+use crate::runtime::logging::info;
 use crate::storage;
 use crate::types::{BrokerId, ClusterId, LeaderEpoch, Offset, OffsetAndEpoch};
 use records::Record;
@@ -26,7 +27,6 @@ use serde::de::{DeserializeOwned, IgnoredAny};
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
-use tracing::info;
 
 const LOG: &str = "log";
 const CONVERTED_LOG: &str = "log.converted";

@@ -16,6 +16,7 @@ use crate::kraft::quorum::error::Error;
 use crate::kraft::quorum::supervision::{Failure, Lifeline};
 use crate::record::BatchView;
 use crate::runtime::is_disk_full;
+use crate::runtime::logging::warn;
 use crate::storage::{self, LogOrigin, MetadataLog, MetadataSnapshots, QuorumStateFile};
 use crate::types::{Offset, OffsetAndEpoch};
 use openraft::storage::{LogFlushed, LogState, RaftLogStorage};
@@ -28,7 +29,6 @@ use std::ops::RangeBounds;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
-use tracing::warn;
 
 /// The pause before a write is tried again on a full disk.
 const DISK_FULL_PAUSE: Duration = Duration::from_millis(500);

@@ -17,6 +17,7 @@ use crate::kraft::quorum::engine::{
 use crate::kraft::quorum::error::Error;
 use crate::kraft::quorum::supervision::{Failure, Lifeline};
 use crate::metadata::{Published, Replay, SnapshotWriter};
+use crate::runtime::logging::warn;
 use crate::storage::{self, MetadataSnapshots};
 use crate::types::{BrokerId, OffsetAndEpoch};
 use bytes::Bytes;
@@ -24,7 +25,6 @@ use openraft::storage::RaftStateMachine;
 use openraft::{AnyError, EntryPayload, OptionalSend, RaftSnapshotBuilder};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
-use tracing::warn;
 
 /// The pause before a snapshot that found no disk space is tried again. The log grows meanwhile.
 const DISK_FULL_PAUSE: Duration = Duration::from_secs(30);

@@ -7,11 +7,11 @@
 use super::{error_code, with_sender};
 use crate::client_metrics::{Error, Push};
 use crate::record::Compression;
+use crate::runtime::logging::info;
 use crate::server::api::{Call, Services};
 use crate::wire::ErrorCode;
 use crate::wire::error::code_of;
 use kafka_protocol::messages::{PushTelemetryRequest, PushTelemetryResponse};
-use tracing::info;
 
 pub(in crate::server) fn handle(
     services: &Services,

@@ -5,12 +5,12 @@
 
 use crate::kraft::controller::{ProposeError, Quorum, QuorumMember, Voter, VoterEndpoint};
 use crate::metadata::ClusterImage;
+use crate::runtime::logging::info;
 use crate::server::api::NodeContext;
 use crate::types::BrokerId;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
-use tracing::info;
 
 /// How long the successors may take to catch up. Brokers wait five seconds for a response.
 const CATCH_UP_TIME: Duration = Duration::from_secs(3);

@@ -248,7 +248,7 @@ async fn read_snapshot(
         Ok(Some(part)) => Ok(part),
         Ok(None) => Err(ErrorCode::SnapshotNotFound),
         Err(error) => {
-            tracing::error!(%error, "could not read the metadata snapshot");
+            crate::runtime::logging::error!(%error, "could not read the metadata snapshot");
             Err(ErrorCode::UnknownServerError)
         }
     }

@@ -10,6 +10,7 @@ use super::{listener_stores, loggers};
 use crate::kraft::controller::{self, ConfigChanges, ConfigOperation, ConfiguredResource, Mode, OtherOverrides};
 use crate::metadata::ClusterImage;
 use crate::metadata::records::NoOpRecord;
+use crate::runtime::logging::info;
 use crate::security::{Operation, Resource};
 use crate::server::api::errors::{
     ApiError, CLUSTER_AUTHORIZATION_FAILED, GROUP_AUTHORIZATION_FAILED, TOPIC_AUTHORIZATION_FAILED, controller_error,
@@ -28,7 +29,6 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 use std::collections::HashMap;
-use tracing::info;
 
 pub(super) const TOPIC: i8 = 2;
 pub(in crate::server) const BROKER: i8 = 4;

@@ -14,6 +14,7 @@ use crate::config::{
     ConfigEntry, broker_entries, client_metrics_entries, default_broker_entries, group_entries, listener_entries,
     topic_entries,
 };
+use crate::runtime::logging::warn;
 use crate::security::{Operation, Resource};
 use crate::server::api::errors::{
     CLUSTER_AUTHORIZATION_FAILED, GROUP_AUTHORIZATION_FAILED, TOPIC_AUTHORIZATION_FAILED,
@@ -31,7 +32,6 @@ use kafka_protocol::messages::{DescribeConfigsRequest, DescribeConfigsResponse};
 use kafka_protocol::protocol::StrBytes;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, HashSet};
-use tracing::warn;
 
 /// The source of a logger's level (`DescribeConfigsResponse.ConfigSource`).
 const DYNAMIC_BROKER_LOGGER: i8 = 6;

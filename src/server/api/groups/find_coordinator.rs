@@ -14,6 +14,7 @@ use super::conversions::text;
 use crate::coordinator::share::ShareKey;
 use crate::kraft::controller::{Created, Decided, NewTopic, TopicError};
 use crate::quota::MutationQuota;
+use crate::runtime::logging::{info, warn};
 use crate::security::{Operation, Resource};
 use crate::server::api::failover::wait_for_new_leaders;
 use crate::server::api::{Call, Services};
@@ -22,7 +23,6 @@ use crate::wire::ErrorCode;
 use kafka_protocol::messages::find_coordinator_response::Coordinator;
 use kafka_protocol::messages::{BrokerId, FindCoordinatorRequest, FindCoordinatorResponse};
 use kafka_protocol::protocol::StrBytes;
-use tracing::{info, warn};
 
 const VERSION_SEVERAL_KEYS: i16 = 4;
 const VERSION_SHARE: i16 = 6;

@@ -10,6 +10,7 @@
 //! `Partition.deleteRecordsOnLeader` (KIP-107).
 
 use crate::partition::Partition;
+use crate::runtime::logging::{error, info};
 use crate::runtime::on_blocking_pool;
 use crate::security::{Operation, Resource};
 use crate::server::api::errors::{lookup_error, read_error, unacknowledged};
@@ -21,7 +22,6 @@ use kafka_protocol::messages::delete_records_response::{DeleteRecordsPartitionRe
 use kafka_protocol::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
 use std::sync::Arc;
 use tokio::time::Instant;
-use tracing::{error, info};
 
 const TO_HIGH_WATERMARK: i64 = -1;
 

@@ -7,6 +7,7 @@
 
 use crate::kraft::controller::{InvalidScramChange, ScramChange};
 use crate::metadata::{ScramCredential, ScramMechanism};
+use crate::runtime::logging::info;
 use crate::security::sasl::scram::{ITERATIONS_MAX, ITERATIONS_MIN, credential};
 use crate::security::{Operation, Resource};
 use crate::server::api::errors::{CLUSTER_AUTHORIZATION_FAILED, controller_error};
@@ -23,7 +24,6 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 use std::collections::{BTreeMap, HashMap};
-use tracing::info;
 
 pub(in crate::server) fn describe(
     context: &NodeContext,

@@ -7,6 +7,7 @@
 
 use super::{Refusal, check_enabled, code_and_message, group_refusal, standard, state_error};
 use crate::metadata::ClusterImage;
+use crate::runtime::logging::info;
 use crate::security::{Operation, Resource};
 use crate::server::api::groups::find_coordinator::create_share_state_topic;
 use crate::server::api::{Call, Services};
@@ -18,7 +19,6 @@ use kafka_protocol::messages::alter_share_group_offsets_response::{
 };
 use kafka_protocol::messages::{AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse};
 use std::collections::BTreeMap;
-use tracing::info;
 
 pub(in crate::server) async fn handle(
     services: &Services,

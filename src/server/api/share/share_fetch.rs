@@ -17,6 +17,7 @@ use super::acknowledgements::{
 use super::{Refusal, code_and_message};
 use crate::partition::Partition;
 use crate::quota::QuotaKind;
+use crate::runtime::logging::warn;
 use crate::server::api::groups::conversions::text;
 use crate::server::api::records::leaders::Leaders;
 use crate::server::api::response::{milliseconds, throttle_ms};
@@ -36,7 +37,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
-use tracing::warn;
 
 const WHOLE_BATCHES: i8 = 0;
 const RECORD_LIMIT: i8 = 1;

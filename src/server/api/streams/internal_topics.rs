@@ -4,10 +4,10 @@
 
 use crate::coordinator::InternalTopic;
 use crate::kraft::controller::{NewTopic, TopicError};
+use crate::runtime::logging::info;
 use crate::security::{Operation, Resource};
 use crate::server::api::{Call, Services, mutation_quota};
 use crate::types::GroupId;
-use tracing::info;
 
 /// The number of topics that an error names.
 const NAMED_TOPICS_MAX: usize = 3;

@@ -14,6 +14,7 @@ use crate::coordinator::{
     CopartitionGroup, DetailedGroupError, EndpointPartitions, HeartbeatAction, InternalTopic, StatusCode,
     StreamsHeartbeat, StreamsReply, Subtopology, TaskId, TaskOffsets, Tasks, Topology, UserEndpoint, by_subtopology,
 };
+use crate::runtime::logging::info;
 use crate::security::{Operation, Resource};
 use crate::server::api::errors::{ApiError, group_error};
 use crate::server::api::groups::conversions::{owned, text};
@@ -28,7 +29,6 @@ use crate::wire::messages::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use tracing::info;
 
 const VERSION_CLIENT_TAGS: i16 = 1;
 /// How often members report the offsets of their state. Like the next value, it is Kafka's default of an internal setting.

@@ -9,6 +9,7 @@
 
 use crate::kraft::controller::{Mode, NewPartitions, TopicError};
 use crate::mirror::query::FROM_MIRROR_TAG;
+use crate::runtime::logging::{info, warn};
 use crate::security::{Operation, Resource};
 use crate::server::api::errors::{controller_error, topic_error, topic_error_text};
 use crate::server::api::{Call, NodeContext, mutation_quota, throttle_ms};
@@ -18,7 +19,6 @@ use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use kafka_protocol::messages::create_partitions_response::CreatePartitionsTopicResult;
 use kafka_protocol::messages::{CreatePartitionsRequest, CreatePartitionsResponse, TopicName as WireName};
 use kafka_protocol::protocol::StrBytes;
-use tracing::{info, warn};
 
 /// The first version whose clients understand THROTTLING_QUOTA_EXCEEDED.
 const VERSION_STRICT_QUOTA: i16 = 3;

@@ -12,6 +12,7 @@
 
 use crate::kraft::controller::{Mode, NewTopic, TopicError};
 use crate::metadata::Topic;
+use crate::runtime::logging::info;
 use crate::security::{Operation, Resource};
 use crate::server::api::errors::{controller_error, topic_error, topic_error_text};
 use crate::server::api::{Call, NodeContext, mutation_quota, throttle_ms};
@@ -21,7 +22,6 @@ use kafka_protocol::messages::create_topics_response::{CreatableTopicConfigs, Cr
 use kafka_protocol::messages::{CreateTopicsRequest, CreateTopicsResponse, TopicName as WireName};
 use kafka_protocol::protocol::StrBytes;
 use std::sync::Arc;
-use tracing::info;
 
 /// The first version whose clients understand THROTTLING_QUOTA_EXCEEDED.
 const VERSION_STRICT_QUOTA: i16 = 6;

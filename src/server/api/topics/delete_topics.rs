@@ -11,6 +11,7 @@
 
 use crate::kraft::controller::{DeletedTopic, TopicError, TopicToDelete};
 use crate::metadata::{ClusterImage, Topic};
+use crate::runtime::logging::info;
 use crate::security::{Operation, Resource};
 use crate::server::api::errors::{TOPIC_AUTHORIZATION_FAILED, controller_error, topic_error, topic_error_text};
 use crate::server::api::names::wire_name;
@@ -20,7 +21,6 @@ use crate::wire::ErrorCode;
 use kafka_protocol::messages::delete_topics_response::DeletableTopicResult;
 use kafka_protocol::messages::{DeleteTopicsRequest, DeleteTopicsResponse};
 use kafka_protocol::protocol::StrBytes;
-use tracing::info;
 
 /// Kafka's message if `delete.topic.enable` is false.
 const DELETION_DISABLED: &str = "Topic deletion is disabled.";

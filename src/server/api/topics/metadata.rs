@@ -20,6 +20,7 @@
 use super::partition_view::{PartitionView, partitions_from};
 use crate::kraft::controller::{NewTopic, TopicError};
 use crate::metadata::{Broker, ClusterImage, Endpoint, Topic};
+use crate::runtime::logging::{info, warn};
 use crate::security::{Operation, Resource};
 use crate::server::api::failover::{is_omitted, is_still_listed, wait_for_new_leaders};
 use crate::server::api::groups::find_coordinator::create_internal_topic;
@@ -34,7 +35,6 @@ use kafka_protocol::messages::{BrokerId, MetadataRequest, MetadataResponse, Topi
 use kafka_protocol::protocol::StrBytes;
 use std::collections::{BTreeSet, HashSet};
 use std::sync::atomic::Ordering;
-use tracing::{info, warn};
 
 /// The first version whose clients understand LISTENER_NOT_FOUND.
 const VERSION_LISTENER_NOT_FOUND: i16 = 6;

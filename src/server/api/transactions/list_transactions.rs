@@ -10,6 +10,7 @@
 
 use crate::coordinator::re2j::{InvalidExpression, compile};
 use crate::coordinator::transaction::{ListedTransaction, TransactionState};
+use crate::runtime::logging::info;
 use crate::security::{Operation, Resource};
 use crate::server::api::errors::transaction_error;
 use crate::server::api::groups::conversions::text;
@@ -19,7 +20,6 @@ use kafka_protocol::messages::{
     ListTransactionsRequest, ListTransactionsResponse, ProducerId, TransactionalId, list_transactions_response,
 };
 use std::collections::HashSet;
-use tracing::info;
 
 pub(in crate::server) async fn handle(
     services: &Services,

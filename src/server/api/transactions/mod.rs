@@ -63,7 +63,7 @@ pub(super) async fn with_producer_id<T, F: Future<Output = Result<T, Transaction
 /// Allocates a producer id.
 pub(super) async fn new_producer_id(services: &Services) -> Result<ProducerId, ErrorCode> {
     services.producer_ids.next(&*services.membership).await.map_err(|error| {
-        tracing::warn!(%error, "could not allocate a producer id");
+        crate::runtime::logging::warn!(%error, "could not allocate a producer id");
         unavailable(&error)
     })
 }

@@ -370,7 +370,7 @@ impl<'a> Reader<'a> {
             Err(e) => {
                 if let ReadError::Failed(e) | ReadError::Corrupt(e) = &e {
                     let name = partition.topic_partition();
-                    tracing::warn!(topic = %name.topic, partition = name.partition.0, error = %e, "could not read from log");
+                    crate::runtime::logging::warn!(topic = %name.topic, partition = name.partition.0, error = %e, "could not read from log");
                 }
                 self.failed(at, read_error(&e), Some(partition))
             }

@@ -1,13 +1,13 @@
 //! Appends checked batches, fills in the response of their partitions, and counts failed requests.
 
 use crate::partition::{Acks, LeaderBatch, Outcome, Partition};
+use crate::runtime::logging::debug;
 use crate::server::api::errors::{append_error, producer_refusal};
 use crate::types::{Offset, TimestampMs};
 use crate::wire::ErrorCode;
 use crate::wire::produce::{self, PartitionResponse};
 use std::ptr;
 use std::sync::Arc;
-use tracing::debug;
 
 /// How many batches are appended under one lock. A request may contain a million batches for one partition.
 const BATCHES_PER_APPEND_MAX: usize = 256;

@@ -15,6 +15,7 @@ use crate::config::{CompressedBatches, LogConfig};
 use crate::coordinator::transaction::TransactionError;
 use crate::partition::{Acks, HostedTopic, HostedTopics, LeaderBatch, Partition, TransactionRole};
 use crate::record::{self, BatchInfo, Compression, InvalidBatch, Rules, Strictness};
+use crate::runtime::logging::debug;
 use crate::security::Operation;
 use crate::server::api::errors::{invalid_batch, lookup_error};
 use crate::server::api::records::leaders::find_topic;
@@ -27,7 +28,6 @@ use std::borrow::Cow;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Instant;
-use tracing::debug;
 
 /// The client id that may write to internal topics (`AdminUtils.ADMIN_CLIENT_ID`).
 const ADMIN_CLIENT: &str = "__admin_client";

@@ -15,6 +15,7 @@ use crate::coordinator::transaction::{
 };
 use crate::partition::{Partition, TransactionRole};
 use crate::record::BatchInfo;
+use crate::runtime::logging::debug;
 use crate::server::api::Call;
 use crate::server::api::errors::transaction_error;
 use crate::server::api::transactions::authorize_transactional_id;
@@ -24,7 +25,6 @@ use crate::wire::produce::{self, PartitionResponse};
 use futures_util::FutureExt;
 use std::collections::HashMap;
 use std::sync::Arc;
-use tracing::debug;
 
 /// Partitions in which a request begins a transaction.
 type Unverified = HashMap<TopicPartition, Arc<Partition>>;
