@@ -51,7 +51,7 @@ pub(super) fn start_for_controller(
     supervisor.run(controller.clone().detect_failures(liveness.clone(), pinger.clone()));
     let target_of = |leader: &Leader| Target { id: leader.id, epoch: leader.epoch.0, address: leader.voter.address() };
     supervisor.run(pinger.run(liveness, leaders, target_of));
-    #[cfg(test)]
+    #[cfg(debug_assertions)]
     if let Some(simulation) = crate::runtime::simulation::current() {
         use crate::kraft::controller::FailoverCause;
         let (controller, id) = (controller.clone(), config.node_id);

@@ -57,7 +57,7 @@ impl Stream for TlsStream<TcpStream> {
     }
 }
 
-#[cfg(test)]
+#[cfg(debug_assertions)]
 impl Stream for tokio::io::DuplexStream {
     fn socket(&self) -> Option<&TcpStream> {
         None
@@ -121,7 +121,7 @@ impl Connection {
     }
 
     async fn connect(address: &str, settings: &Settings) -> Result<Connection, Error> {
-        #[cfg(test)]
+        #[cfg(debug_assertions)]
         if let Some(simulation) = crate::runtime::simulation::current() {
             let stream = simulation.connect(&settings.client_id, address);
             return Connection::begin(Box::new(stream), address, settings).await;

@@ -25,8 +25,8 @@ pub async fn probe(client_id: &str, address: &str, limit: Duration) -> Probe {
     }
 }
 
-async fn connect(#[cfg_attr(not(test), allow(unused))] client_id: &str, address: &str) -> io::Result<()> {
-    #[cfg(test)]
+async fn connect(#[cfg_attr(not(debug_assertions), allow(unused))] client_id: &str, address: &str) -> io::Result<()> {
+    #[cfg(debug_assertions)]
     if let Some(simulation) = crate::runtime::simulation::current() {
         return simulation.probe(client_id, address).await;
     }

@@ -86,7 +86,7 @@ pub struct PartitionRegistration {
     pub placement: Arc<Placement>,
 }
 
-#[cfg(test)]
+#[cfg(debug_assertions)]
 impl PartitionRegistration {
     /// A new partition whose only replica is on this broker.
     pub fn on(broker: BrokerId) -> PartitionRegistration {

@@ -42,7 +42,7 @@ impl Listener {
             socket.set_only_v6(false)?;
         }
         socket.set_nonblocking(true)?;
-        #[cfg(test)]
+        #[cfg(debug_assertions)]
         if crate::runtime::simulation::current().is_some() {
             let unbound = TcpListener::from_std(socket.into())?;
             return Ok(Listener { socket: unbound, address, is_exhausted: AtomicBool::new(false) });
@@ -61,7 +61,7 @@ impl Listener {
 
     /// Waits for the next connection. While the process is out of file descriptors, clients wait in the backlog.
     pub async fn accept(&self) -> (TcpStream, SocketAddr) {
-        #[cfg(test)]
+        #[cfg(debug_assertions)]
         if let Some(simulation) = crate::runtime::simulation::current() {
             return simulation.accept(self.address).await;
         }

@@ -13,7 +13,7 @@ use super::chores::Chore;
 use super::hosted::{Partition, Unacknowledged};
 use super::manager::PartitionManager;
 use super::replicas::follower_state::Follower;
-#[cfg(test)]
+#[cfg(debug_assertions)]
 use crate::runtime::simulation::{PlantedFault, has_planted};
 use crate::runtime::timeout_at;
 use crate::storage::{self, LogReadError};
@@ -83,7 +83,7 @@ impl Partition {
         if self.log().is_offline() || self.log().saved_log_start() < log_start {
             return Err(Unacknowledged::Offline);
         }
-        #[cfg(test)]
+        #[cfg(debug_assertions)]
         if has_planted(PlantedFault::DeletesOnLeaderOnly) {
             return Ok(true);
         }

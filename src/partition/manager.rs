@@ -383,6 +383,18 @@ impl PartitionManager {
     }
 }
 
+#[cfg(debug_assertions)]
+impl PartitionManager {
+    /// A manager with default settings, for the tests of other crates.
+    pub(crate) fn for_test(root: &std::path::Path, local: BrokerId, clock: Clock) -> PartitionManager {
+        let mut config = BrokerConfig::default();
+        config.node_id = local;
+        let partitions = PartitionManager::new(Arc::new(config), DataDirectory::open(root, local).unwrap(), clock);
+        partitions.begin().unwrap();
+        partitions
+    }
+}
+
 /// The topic with the name of a directory. Some file systems that ignore case list all names in lower case; the topic id then decides.
 fn topic_of_directory<'a>(image: &'a ClusterImage, found: &FoundPartition) -> Option<&'a Arc<metadata::Topic>> {
     let name = found.topic_partition.topic.as_str();

@@ -108,7 +108,7 @@ impl Partition {
         Some(age_max)
     }
 
-    #[cfg(test)]
+    #[cfg(debug_assertions)]
     pub(crate) fn log_in_tests(&self) -> &storage::Log {
         &self.log
     }

@@ -15,17 +15,6 @@ const LOCAL: BrokerId = BrokerId(1);
 const NOW: TimestampMs = TimestampMs(1_795_500_000_000);
 const NEXT_YEAR: TimestampMs = TimestampMs(NOW.0 + 365 * 24 * 60 * 60_000);
 
-impl PartitionManager {
-    /// A manager with default settings, for the tests of modules that may not import `storage`.
-    pub(crate) fn for_test(root: &std::path::Path, local: BrokerId, clock: Clock) -> PartitionManager {
-        let mut config = BrokerConfig::default();
-        config.node_id = local;
-        let partitions = PartitionManager::new(Arc::new(config), DataDirectory::open(root, local).unwrap(), clock);
-        partitions.begin().unwrap();
-        partitions
-    }
-}
-
 /// The first member of the ISR leads.
 pub(super) fn registration(epoch: i32, replicas: &[i32], isr: &[i32]) -> PartitionRegistration {
     let ids = |ids: &[i32]| ids.iter().copied().map(BrokerId).collect();

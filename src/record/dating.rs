@@ -73,7 +73,7 @@ impl BatchView<'_> {
 }
 
 /// The batch with another max timestamp in its header, as a faulty client sends it.
-#[cfg(test)]
+#[cfg(debug_assertions)]
 pub(crate) fn with_max_timestamp(batch: &[u8], max_timestamp: TimestampMs) -> bytes::Bytes {
     let view = BatchView::parse(batch).unwrap();
     let mut info = BatchInfo { max_timestamp, ..*view.info() };

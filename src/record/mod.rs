@@ -43,7 +43,7 @@ pub use builder::BatchBuilder;
 pub use compact::{Compacted, RecordAction, compact, emptied};
 pub use compression::{Compression, DECOMPRESSED_BYTES_MAX};
 pub(crate) use dating::is_long_before;
-#[cfg(test)]
+#[cfg(debug_assertions)]
 pub(crate) use dating::with_max_timestamp;
 pub use header::{Attributes, BatchInfo, HEADER_BYTES, corrected, stamp};
 pub use malformed::Malformed;

@@ -52,7 +52,7 @@ impl BlockingPermit<'_> {
 
 /// Starts `work` on the pool of blocking threads. Unlike tokio's function, this one can be simulated.
 pub fn spawn_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> JoinHandle<T> {
-    #[cfg(test)]
+    #[cfg(debug_assertions)]
     if let Some(simulation) = super::simulation::current() {
         let delay = simulation.blocking_delay(std::any::type_name_of_val(&work));
         return super::task::spawn(async move {

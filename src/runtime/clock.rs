@@ -72,7 +72,7 @@ impl Clock {
     }
 
     /// A manual clock that advances with tokio's paused clock.
-    #[cfg(test)]
+    #[cfg(debug_assertions)]
     pub(crate) fn simulated() -> Clock {
         let since = Some(tokio::time::Instant::now());
         Clock::new(TimeSource::Manual { steady: AtomicI64::new(0), ahead: AtomicI64::new(0), since })

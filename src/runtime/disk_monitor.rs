@@ -96,7 +96,7 @@ impl DiskMonitor {
     ) -> io::Result<Arc<DiskMonitor>> {
         let runtime = Handle::current();
         let monitor = Arc::new(DiskMonitor::new(runtime.metrics().num_workers()));
-        #[cfg(test)]
+        #[cfg(debug_assertions)]
         if super::simulation::current().is_some() {
             return Ok(monitor);
         }

@@ -18,7 +18,7 @@ mod outgoing;
 mod parallel;
 mod pinned_directory;
 pub(crate) mod polled;
-#[cfg(test)]
+#[cfg(debug_assertions)]
 pub(crate) mod simulation;
 mod task;
 

@@ -69,7 +69,7 @@ impl Outgoing {
     const KEPT_BYTES: usize = 64 << 10;
 
     /// Appends a slice after the bytes that were appended so far.
-    #[cfg(test)]
+    #[cfg(debug_assertions)]
     pub fn splice(&mut self, slice: FileSlice) {
         self.splices.push_back(Splice { at: self.bytes.len(), slice });
     }

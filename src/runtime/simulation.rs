@@ -1,11 +1,11 @@
-//! The places at which a simulation replaces the operating system. Only unit tests have this module.
+//! The places at which a simulation replaces the operating system. Only builds with debug assertions have this module.
 //!
 //! A simulation runs whole nodes on one thread, in paused time. On that thread, connections take its network, no work goes to other
 //! threads, and new ids follow from its seed. It can freeze the tasks of a process, and plant a fault in the code to test its own checks.
 //! `broker/tests/simulation` implements it.
 
 use crate::types::BrokerId;
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, Either};
 use parking_lot::Mutex;
 use std::any::Any;
 use std::cell::RefCell;
@@ -84,7 +84,7 @@ pub(crate) struct Freezer {
 /// A task that runs only while its process is not frozen.
 pub(crate) struct InProcess<F> {
     task: Pin<Box<F>>,
-    process: Option<Arc<Freezer>>,
+    process: Arc<Freezer>,
 }
 
 impl Freezer {
@@ -104,12 +104,15 @@ impl Freezer {
 
 impl<F> InProcess<F> {
     pub(crate) fn new(task: F, process: Arc<Freezer>) -> InProcess<F> {
-        InProcess { task: Box::pin(task), process: Some(process) }
+        InProcess { task: Box::pin(task), process }
     }
 
-    /// A task of the process that is running, if there is one.
-    pub(super) fn inherit(task: F) -> InProcess<F> {
-        InProcess { task: Box::pin(task), process: PROCESS.with_borrow(Clone::clone) }
+    /// A task of the process that is running. Without one, the task stays as it is, and costs no allocation.
+    pub(super) fn inherit(task: F) -> Either<InProcess<F>, F> {
+        match PROCESS.with_borrow(Clone::clone) {
+            Some(process) => Either::Left(InProcess::new(task, process)),
+            None => Either::Right(task),
+        }
     }
 }
 
@@ -118,7 +121,6 @@ impl<F: Future> Future for InProcess<F> {
 
     fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<F::Output> {
         let InProcess { task, process } = self.get_mut();
-        let Some(process) = process else { return task.as_mut().poll(context) };
         if let Some(ready) = &mut *process.ready.lock() {
             ready.push(context.waker().clone());
             return Poll::Pending;

@@ -11,10 +11,10 @@ pub fn spawn<T: Send + 'static>(task: impl Future<Output = T> + Send + 'static) 
     tokio::spawn(in_process(task))
 }
 
-/// Prepares a task for another way to [`spawn`] it. Outside of unit tests, this does nothing.
+/// Prepares a task for another way to [`spawn`] it. Outside of a simulation, this does nothing.
 #[inline(always)]
 pub fn in_process<F: Future>(task: F) -> impl Future<Output = F::Output> {
-    #[cfg(test)]
+    #[cfg(debug_assertions)]
     let task = super::simulation::InProcess::inherit(task);
     task
 }

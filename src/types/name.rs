@@ -123,7 +123,7 @@ impl TopicId {
 
     /// A new random ID. It never starts with `-`, because Kafka's tools would take it for an option.
     pub fn random() -> TopicId {
-        #[cfg(test)]
+        #[cfg(debug_assertions)]
         if let Some(simulation) = crate::runtime::simulation::current() {
             return TopicId(simulation.new_id());
         }

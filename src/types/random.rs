@@ -29,7 +29,7 @@ impl Random {
     }
 }
 
-#[cfg(test)]
+#[cfg(debug_assertions)]
 impl Random {
     /// Returns `KLAMM_TEST_SEED` or else `default`, and prints it.
     pub(crate) fn seed_or(default: u64) -> u64 {

@@ -38,7 +38,7 @@ pub use crate::kraft::quorum::{
 };
 pub use acls::{AclFilter, DeletedAcls, PatternFilter};
 pub use broker::BrokerRegistration;
-#[cfg(test)]
+#[cfg(debug_assertions)]
 pub use cluster::FailoverCause;
 pub use cluster::{ClusterSettings, Link};
 pub use configs::{Changed, ConfigChanges, ConfigOperation, ConfiguredResource, OtherOverrides};

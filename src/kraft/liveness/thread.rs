@@ -34,7 +34,7 @@ impl Liveness {
 
     /// The runtime of the thread, which the first call starts. `None` if there is no thread, and the caller's runtime must do.
     pub fn thread(&self) -> Option<&Handle> {
-        #[cfg(test)]
+        #[cfg(debug_assertions)]
         if crate::runtime::simulation::current().is_some() {
             return None;
         }

@@ -209,7 +209,7 @@ impl ControllerChannel {
                 let active = changes.wait_for(Option::is_some).await.expect("`self` holds the sender").clone();
                 let ActiveController { id, epoch, address } = active.expect("`wait_for` returns a known controller");
                 last = format!("{address} does not respond");
-                #[cfg(test)]
+                #[cfg(debug_assertions)]
                 if let Some(delay) = crate::runtime::simulation::current().map(|one| one.request_delay(R::KEY)) {
                     sleep(delay).await;
                 }

@@ -181,7 +181,7 @@ impl Quorum {
     /// # Errors
     /// The log belongs to another cluster or node, has a newer format or is damaged, or the quorum failed.
     pub async fn open_for_cluster(path: &Path, config: QuorumConfig, peers: PeerSettings) -> Result<Quorum, Error> {
-        #[cfg(test)]
+        #[cfg(debug_assertions)]
         if let Some(simulation) = crate::runtime::simulation::current() {
             let node = config.node_id;
             let quorum = Self::open_simulated(path, config, peers, simulation.snapshot_interval(node)).await?;
@@ -244,7 +244,7 @@ impl Quorum {
     }
 
     /// As [`open_for_cluster`](Quorum::open_for_cluster), on the caller's thread and clock, with a snapshot after so many entries.
-    #[cfg(test)]
+    #[cfg(debug_assertions)]
     pub(crate) async fn open_simulated(
         path: &Path,
         config: QuorumConfig,

@@ -121,7 +121,7 @@ async fn clean_logs(maintenance: Arc<Maintenance>) {
 fn cleaner_thread(maintenance: &Arc<Maintenance>) -> Option<oneshot::Receiver<()>> {
     let (done, is_done) = oneshot::channel();
     let maintenance = maintenance.clone();
-    #[cfg(test)]
+    #[cfg(debug_assertions)]
     if crate::runtime::simulation::current().is_some() {
         spawn_blocking(move || {
             maintenance.clean_logs();

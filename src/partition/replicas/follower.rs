@@ -22,7 +22,7 @@ use crate::partition::hosted::Partition;
 use crate::partition::manager::PartitionManager;
 use crate::record::BatchView;
 use crate::runtime::logging::warn;
-#[cfg(test)]
+#[cfg(debug_assertions)]
 use crate::runtime::simulation::{PlantedFault, has_planted};
 use crate::storage::{self, ActiveProducer, AppendError, FollowError, Log, Positions, Truncation};
 use crate::types::{BrokerId, LeaderEpoch, Offset, TimestampMs, TopicPartition};
@@ -138,7 +138,7 @@ impl Partition {
             None if self.electable_in.get() == leadership.epoch || leadership.isr.contains(&local) => None,
             None => self.last_deleted_epoch(leadership.epoch),
         };
-        #[cfg(test)]
+        #[cfg(debug_assertions)]
         let last_epoch = last_epoch.filter(|_| !has_planted(PlantedFault::NeverTruncates));
         Some(FetchState {
             leader,

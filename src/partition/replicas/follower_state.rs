@@ -4,7 +4,7 @@
 
 use super::follower_fetches::FollowerFetches;
 use crate::partition::leadership::Leadership;
-#[cfg(test)]
+#[cfg(debug_assertions)]
 use crate::runtime::simulation::{PlantedFault, has_planted};
 use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionEpoch, PartitionIndex, TopicId};
 use std::ops::Range;
@@ -150,7 +150,7 @@ impl Followers {
         maximal_isr: &[BrokerId],
         is_about_to_join: impl Fn(&Follower) -> bool,
     ) -> Option<Offset> {
-        #[cfg(test)]
+        #[cfg(debug_assertions)]
         if has_planted(PlantedFault::CommitsWithOneFollower) {
             return self.known.iter().filter_map(|follower| follower.end).max().map(|end| end.min(own));
         }

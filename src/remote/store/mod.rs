@@ -232,7 +232,7 @@ impl Drop for Store {
 }
 
 fn start_threads() -> io::Result<Option<Runtime>> {
-    #[cfg(test)]
+    #[cfg(debug_assertions)]
     if crate::runtime::simulation::current().is_some() {
         return Ok(None);
     }

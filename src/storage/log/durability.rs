@@ -157,7 +157,7 @@ impl Durability {
     }
 
     /// Whether the names of all files would survive a power cut.
-    #[cfg(test)]
+    #[cfg(debug_assertions)]
     pub(in crate::storage) fn has_synced_names(&self) -> bool {
         !self.has_unsynced_files.load(Ordering::Acquire) && !self.has_unsynced_directory()
     }

@@ -435,12 +435,12 @@ impl Log {
 }
 
 /// No sync of the log begins or ends while this value lives.
-#[cfg(test)]
+#[cfg(debug_assertions)]
 pub(crate) struct HeldSyncs<'a> {
     _lock: parking_lot::MutexGuard<'a, SavedIndex>,
 }
 
-#[cfg(test)]
+#[cfg(debug_assertions)]
 impl Log {
     /// Delays all syncs.
     pub(crate) fn hold_syncs(&self) -> HeldSyncs<'_> {

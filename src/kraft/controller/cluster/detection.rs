@@ -189,7 +189,7 @@ impl Controller {
                     () = self.cluster.detection.review_due.notified() => {}
                     _ = leaders.changed() => {
                         // tokio wakes this task and the activation of the controller in an order that no seed decides.
-                        #[cfg(test)]
+                        #[cfg(debug_assertions)]
                         if crate::runtime::simulation::current().is_some() {
                             sleep(Duration::from_millis(1)).await;
                         }
@@ -290,7 +290,7 @@ impl Controller {
     }
 
     /// Lets the detector lie: this node has lost the active controller if that is `accused`, or else fails over from that broker.
-    #[cfg(test)]
+    #[cfg(debug_assertions)]
     pub(crate) async fn accuse(&self, accused: BrokerId, cause: FailoverCause) {
         self.quorum.report_dead_leader(accused);
         let incarnation = self.image().brokers.get(&accused).map(|broker| broker.incarnation);

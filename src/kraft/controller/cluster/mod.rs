@@ -28,7 +28,7 @@ mod suspicions;
 #[cfg(test)]
 mod tests;
 
-#[cfg(test)]
+#[cfg(debug_assertions)]
 pub use failovers::FailoverCause;
 pub use suspicions::Link;
 

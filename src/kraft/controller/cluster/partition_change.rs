@@ -12,7 +12,7 @@
 
 use crate::metadata::PartitionRegistration;
 use crate::metadata::records::{LeaderRecoveryState, NewLeader, PartitionChangeRecord};
-#[cfg(test)]
+#[cfg(debug_assertions)]
 use crate::runtime::simulation::{PlantedFault, has_planted};
 use crate::types::{BrokerId, PartitionIndex, TopicId};
 use std::collections::BTreeSet;
@@ -148,7 +148,7 @@ impl PartitionChange {
         if let Some(leader) = clean {
             return Elected { leader: Some(*leader), is_unclean: false };
         }
-        #[cfg(test)]
+        #[cfg(debug_assertions)]
         if has_planted(PlantedFault::ElectsOutsideIsr) {
             return Elected { leader: target.replicas.iter().copied().find(may_lead), is_unclean: true };
         }

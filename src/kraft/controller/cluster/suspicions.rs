@@ -353,7 +353,7 @@ impl Suspicions {
     }
 
     /// Reaches a verdict without evidence.
-    #[cfg(test)]
+    #[cfg(debug_assertions)]
     pub(super) fn convict(&mut self, (id, incarnation): (BrokerId, Uuid), cause: FailoverCause, now: Instant) {
         let process = self.processes.entry(id).or_insert_with(|| Process::new(incarnation, now));
         process.convict(cause);

@@ -28,7 +28,14 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 /// Snapshots are sent in parts, because requests have a size limit.
-const SNAPSHOT_PART_BYTES: usize = if cfg!(test) { 1 << 10 } else { 1 << 20 };
+fn snapshot_part_bytes() -> usize {
+    const TESTED_BYTES: usize = 1 << 10;
+    #[cfg(debug_assertions)]
+    if crate::runtime::simulation::current().is_some() {
+        return TESTED_BYTES;
+    }
+    if cfg!(test) { TESTED_BYTES } else { 1 << 20 }
+}
 
 /// How long the report of a slow disk counts. Pings repeat it.
 const SLOW_DISK_REPORT_TIME: Duration = Duration::from_secs(1);
@@ -218,8 +225,9 @@ impl Peer {
 
     async fn send_snapshot(&self, vote: Vote, snapshot: &Snapshot) -> Result<SnapshotResponse<u64>, Unreachable> {
         let size = snapshot.snapshot.len();
-        for (number, part) in snapshot.snapshot.chunks(SNAPSHOT_PART_BYTES).enumerate() {
-            let (id, position) = (snapshot.meta.snapshot_id.clone(), number * SNAPSHOT_PART_BYTES);
+        let part_bytes = snapshot_part_bytes();
+        for (number, part) in snapshot.snapshot.chunks(part_bytes).enumerate() {
+            let (id, position) = (snapshot.meta.snapshot_id.clone(), number * part_bytes);
             let request = Request::Snapshot { vote: vote.into(), id, position, size };
             let received = self.peers.send(self.member(), request, part).await;
             let received = self.record(&vote, received.and_then(|received| self.check_response(vote, received)))?;
