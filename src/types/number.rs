@@ -105,6 +105,13 @@ pub struct ProducerIdAndEpoch {
 }
 
 impl ProducerIdAndEpoch {
+    /// The same producer in another epoch.
+    pub fn at(self, epoch: i16) -> ProducerIdAndEpoch {
+        ProducerIdAndEpoch { epoch: ProducerEpoch(epoch), ..self }
+    }
+}
+
+impl ProducerIdAndEpoch {
     /// No producer.
     pub const NONE: ProducerIdAndEpoch = ProducerIdAndEpoch { id: ProducerId::NONE, epoch: ProducerEpoch::NONE };
 }

@@ -1,7 +1,7 @@
 //! `--from` and `--until` of `klamm consume`, which also accept times of day, and times without `@`.
 
 use super::columns::utc;
-use crate::cli::input::position::{Position, now};
+use crate::cli::input::position::{Position, now, parse_position};
 use crate::cli::{Failure, usage};
 use crate::client::OffsetSpec;
 use crate::types::{TimestampMs, next_time_of_day, time_of_day};
@@ -40,7 +40,7 @@ impl Bounds {
 
 fn position(text: &str, parse_time_of_day: impl Fn(&str) -> Option<TimestampMs>) -> Result<Position, Failure> {
     let Some(TimestampMs(at)) = parse_time_of_day(text.trim().trim_start_matches('@')) else {
-        return Position::parse(text).or_else(|error| Position::parse(&format!("@{text}")).map_err(|_| usage(error)));
+        return parse_position(text).or_else(|error| parse_position(&format!("@{text}")).map_err(|_| usage(error)));
     };
     if io::stderr().is_terminal() {
         eprintln!("klamm: {} is {} (UTC)", text.trim(), utc(at));

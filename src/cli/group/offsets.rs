@@ -2,7 +2,7 @@
 
 use super::offsets_file;
 use crate::cli::connection::suggestions::similar_group;
-use crate::cli::input::position::{Position, offsets_at};
+use crate::cli::input::position::{Position, offsets_at, parse_position};
 use crate::cli::input::previewed::PreviewedTopics;
 use crate::cli::output::group_lag::check_exists;
 use crate::cli::output::{Output, Table, cells, report_done};
@@ -74,7 +74,7 @@ pub(crate) async fn seek(
         return Err(usage(format!("group {group} has no committed offsets: select partitions with --topic{similar}")));
     }
     let position = match to.strip_prefix("stored").filter(|distance| !distance.is_empty()) {
-        None => Position::parse(to).map_err(usage)?,
+        None => parse_position(to).map_err(usage)?,
         Some(distance) => {
             let distance = distance.parse();
             Position::Committed(distance.map_err(|_| usage(format!("'{to}': expected stored+N or stored-N")))?)

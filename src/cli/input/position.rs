@@ -13,31 +13,29 @@ pub(crate) fn now() -> i64 {
     SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis() as i64)
 }
 
-impl Position {
-    /// Parses `start`, `end`, an offset, `-N` from the end, `@TIME`, and kcat's aliases for these.
-    ///
-    /// # Errors
-    /// The text has none of these forms.
-    pub(crate) fn parse(text: &str) -> Result<Position, String> {
-        let time = text.strip_prefix("s@").or_else(|| text.strip_prefix('@'));
-        Ok(match text.trim() {
-            "start" | "beginning" | "earliest" => Position::Spec(OffsetSpec::Start),
-            "end" | "latest" => Position::Spec(OffsetSpec::End),
-            "stored" | "committed" => Position::Committed(0),
-            // The time that stands for the end in the protocol, and in Kafka's tools.
-            _ if time.is_some_and(|time| time.trim() == "-1") => Position::Spec(OffsetSpec::End),
-            _ if time.is_some() => Position::Spec(OffsetSpec::At(parse_time(time.unwrap_or_default())?)),
-            number => match number.parse::<i64>() {
-                Ok(back) if back < 0 => Position::BeforeEnd(back.saturating_neg()),
-                Ok(offset) => Position::Offset(offset),
-                Err(_) => {
-                    return Err(format!(
-                        "invalid position '{text}': use start, end, an offset, -10 for the last ten, @2026-12-24T18:30 or '@15min ago'"
-                    ));
-                }
-            },
-        })
-    }
+/// Parses `start`, `end`, an offset, `-N` from the end, `@TIME`, and kcat's aliases for these.
+///
+/// # Errors
+/// The text has none of these forms.
+pub(crate) fn parse_position(text: &str) -> Result<Position, String> {
+    let time = text.strip_prefix("s@").or_else(|| text.strip_prefix('@'));
+    Ok(match text.trim() {
+        "start" | "beginning" | "earliest" => Position::Spec(OffsetSpec::Start),
+        "end" | "latest" => Position::Spec(OffsetSpec::End),
+        "stored" | "committed" => Position::Committed(0),
+        // The time that stands for the end in the protocol, and in Kafka's tools.
+        _ if time.is_some_and(|time| time.trim() == "-1") => Position::Spec(OffsetSpec::End),
+        _ if time.is_some() => Position::Spec(OffsetSpec::At(parse_time(time.unwrap_or_default())?)),
+        number => match number.parse::<i64>() {
+            Ok(back) if back < 0 => Position::BeforeEnd(back.saturating_neg()),
+            Ok(offset) => Position::Offset(offset),
+            Err(_) => {
+                return Err(format!(
+                    "invalid position '{text}': use start, end, an offset, -10 for the last ten, @2026-12-24T18:30 or '@15min ago'"
+                ));
+            }
+        },
+    })
 }
 
 /// Resolves a position to an offset in each partition.
@@ -105,7 +103,7 @@ mod tests {
             ("s@1798137000000000", "microseconds"),
             ("@1798137000000000000", "nanoseconds"),
         ] {
-            assert!(Position::parse(text).unwrap_err().contains(&format!("like {meaning}")), "{text}");
+            assert!(parse_position(text).unwrap_err().contains(&format!("like {meaning}")), "{text}");
         }
     }
 
@@ -124,11 +122,9 @@ mod tests {
             ("@-3", Position::Spec(OffsetSpec::At(0))),
             ("@1970-01-02", Position::Spec(OffsetSpec::At(86_400_000))),
         ] {
-            assert_eq!(Position::parse(text), Ok(position), "{text}");
+            assert_eq!(parse_position(text), Ok(position), "{text}");
         }
-        assert!(
-            matches!(Position::parse("@15min ago"), Ok(Position::Spec(OffsetSpec::At(at))) if at < now() - 899_000)
-        );
-        assert!(Position::parse("yesterday").is_err() && Position::parse("@yesterday").is_err());
+        assert!(matches!(parse_position("@15min ago"), Ok(Position::Spec(OffsetSpec::At(at))) if at < now() - 899_000));
+        assert!(parse_position("yesterday").is_err() && parse_position("@yesterday").is_err());
     }
 }

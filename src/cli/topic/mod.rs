@@ -4,7 +4,7 @@ mod copy;
 pub(super) mod create;
 mod list;
 
-use super::input::position::{Position, offsets_at};
+use super::input::position::{Position, offsets_at, parse_position};
 use super::input::previewed::PreviewedTopics;
 use super::input::subscription::pattern;
 use super::output::{Output, Table, cells, named, report_done};
@@ -276,7 +276,7 @@ async fn trim(
         .map(|index| (topic.to_owned(), index))
         .collect();
     let starts = offsets_at(cluster, &partitions, Position::Spec(OffsetSpec::Start)).await?;
-    let to = offsets_at(cluster, &partitions, Position::parse(before).map_err(usage)?).await?;
+    let to = offsets_at(cluster, &partitions, parse_position(before).map_err(usage)?).await?;
     let count = offsets_between(&starts, &to);
     let preview = format!(
         "This deletes up to {} of {topic} in {}.",

@@ -12,7 +12,7 @@ use super::streams::record::StreamsGroupRecord;
 use crate::coordinator::runtime::record_table::{Versions, record_table};
 use crate::coordinator::runtime::shard::LogRecord;
 use crate::types::{GroupId, LeaderEpoch, Offset, PartitionIndex, TimestampMs, TopicName};
-use crate::wire::codec::{DecodeError, Field, Reader, WithTags, Writer, conversions, layouts};
+use crate::wire::codec::{DecodeError, Field, Reader, WithTags, Writer, layouts};
 use bytes::BufMut;
 
 /// A record of `__consumer_offsets`. Without a value it is a tombstone.
@@ -136,17 +136,6 @@ impl Field<BeyondEndTag> for bool {
         if *self {
             writer.tagged_field(BEYOND_END_TAG, |_| {});
         }
-    }
-}
-
-conversions! {
-    Option<LeaderEpoch> => LeaderEpoch {
-        read(epoch) => (epoch != LeaderEpoch::NONE).then_some(epoch);
-        write(epoch) => epoch.unwrap_or(LeaderEpoch::NONE);
-    }
-    Option<TimestampMs> => TimestampMs {
-        read(time) => (time != TimestampMs::NONE).then_some(time);
-        write(time) => time.unwrap_or(TimestampMs::NONE);
     }
 }
 

@@ -8,7 +8,6 @@
 use crate::wire::codec::{DecodeError, Dialect, Field, Format, Plain, Reader, Writer, conversions};
 use bytes::BufMut;
 use std::sync::Arc;
-use std::time::Duration;
 
 /// The initial capacity of keys and values; most need no more.
 pub(crate) const CAPACITY_BYTES: usize = 96;
@@ -137,10 +136,5 @@ conversions! {
     Option<Arc<str>> as EmptyIsNull => Option<Arc<str>> {
         read(string) => string.filter(|string| !string.is_empty());
         write(string) => string.clone();
-    }
-    /// Milliseconds.
-    Duration => i32 {
-        read(milliseconds) => Duration::from_millis(u64::try_from(milliseconds).unwrap_or(0));
-        write(duration) => i32::try_from(duration.as_millis()).unwrap_or(i32::MAX);
     }
 }

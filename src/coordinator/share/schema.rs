@@ -10,7 +10,7 @@ use super::state::{ShareKey, ShareState, state_range};
 use crate::coordinator::runtime::record_table::{Value, Versions, record_table};
 use crate::coordinator::runtime::shard::LogRecord;
 use crate::types::{LeaderEpoch, Offset, TimestampMs};
-use crate::wire::codec::{DecodeError, Field, Format, RawTags, Reader, Writer, conversions, layouts};
+use crate::wire::codec::{DecodeError, Field, Format, RawTags, Reader, Writer, layouts};
 use bytes::Bytes;
 
 const UNKNOWN: i32 = -1;
@@ -50,13 +50,6 @@ record_table! {
 
 layouts! {
     struct ShareKey { group; topic; partition; }
-}
-
-conversions! {
-    Option<Offset> => Offset {
-        read(offset) => (offset.0 >= 0).then_some(offset);
-        write(offset) => offset.unwrap_or(Offset(-1));
-    }
 }
 
 enum Snapshot {}

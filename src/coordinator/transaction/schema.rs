@@ -5,9 +5,7 @@
 use super::state::{Transaction, TransactionProtocol, TransactionState};
 use crate::coordinator::runtime::record_table::{Versions, record_table};
 use crate::coordinator::runtime::shard::LogRecord;
-use crate::types::{
-    PartitionIndex, ProducerEpoch, ProducerId, ProducerIdAndEpoch, TopicName, TopicPartition, TransactionalId,
-};
+use crate::types::{PartitionIndex, ProducerEpoch, ProducerId, TopicName, TopicPartition, TransactionalId};
 use crate::wire::codec::{DecodeError, Field, Reader, Writer, conversions, layouts};
 use bytes::BufMut;
 use std::collections::BTreeSet;
@@ -42,8 +40,6 @@ layouts! {
         1 => next_id = ProducerId::NONE;
         2 => protocol = TransactionProtocol::V1;
     }
-
-    struct ProducerIdAndEpoch { id; epoch; }
 }
 
 conversions! {
@@ -108,6 +104,7 @@ mod tests {
     use super::*;
     use crate::coordinator::runtime::golden::Golden;
     use crate::system::thread_time;
+    use crate::types::ProducerIdAndEpoch;
     use crate::types::TimestampMs;
 
     #[test]

@@ -20,12 +20,6 @@ use crate::record::TransactionEnd;
 use crate::types::{ProducerEpoch, ProducerId, ProducerIdAndEpoch, TimestampMs, TopicPartition};
 use std::collections::BTreeSet;
 
-impl ProducerIdAndEpoch {
-    fn at(self, epoch: i16) -> ProducerIdAndEpoch {
-        ProducerIdAndEpoch { epoch: ProducerEpoch(epoch), ..self }
-    }
-}
-
 /// The transaction protocol of a client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TransactionProtocol {

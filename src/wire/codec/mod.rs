@@ -6,6 +6,7 @@
 //!
 //! Invariant: no read panics or goes beyond the available bytes, whatever a length claims.
 
+mod common_types;
 mod field;
 mod layout;
 mod reader;
