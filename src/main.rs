@@ -4,5 +4,5 @@ use std::process::ExitCode;
 use std::time::Instant;
 
 fn main() -> ExitCode {
-    klamm::cli::run(Instant::now())
+    klamm::cli::run(Instant::now(), env!("KLAMM_VERSION"))
 }

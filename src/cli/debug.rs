@@ -249,7 +249,7 @@ fn client_settings(connection: &ConnectionOptions) -> Result<Settings, Failure> 
 
 fn system(time: &str) -> String {
     let cores = std::thread::available_parallelism().map_or(0, usize::from);
-    let mut text = format!("klamm {}, {}, {cores} cores, at {time}\n", env!("KLAMM_VERSION"), std::env::consts::ARCH);
+    let mut text = format!("klamm {}, {}, {cores} cores, at {time}\n", super::version(), std::env::consts::ARCH);
     for path in SYSTEM_FILES {
         if let Ok(content) = std::fs::read_to_string(path) {
             text += &format!("\n{path}:\n{content}");

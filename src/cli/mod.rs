@@ -62,6 +62,7 @@ use std::ffi::OsString;
 use std::fmt::Display;
 use std::path::Path;
 use std::process::ExitCode;
+use std::sync::OnceLock;
 use std::time::Instant;
 use terminal::printable;
 
@@ -69,11 +70,18 @@ const FAILED: u8 = 1;
 const USAGE: u8 = 2;
 const UNREACHABLE: u8 = 3;
 
+/// The version with the commit. The program passes it in, so that a commit does not compile the command line again.
+static VERSION: OnceLock<&str> = OnceLock::new();
+
+fn version() -> &'static str {
+    VERSION.get().unwrap_or(&env!("CARGO_PKG_VERSION"))
+}
+
 /// A broker that speaks Apache Kafka's protocol, and tools for Kafka clusters.
 #[derive(Debug, Parser)]
 #[command(
     name = "klamm",
-    version = env!("KLAMM_VERSION"),
+    version = version(),
     args_conflicts_with_subcommands = true,
     after_help = "Without a command, klamm runs the broker: `klamm` is the same as `klamm serve`.
 Commands that connect to a cluster also accept -b, -X, --profile and -o before the command name.
@@ -182,7 +190,8 @@ pub fn definition() -> clap::Command {
 }
 
 /// Runs the program. `started` is the time at which the process started.
-pub fn run(started: Instant) -> ExitCode {
+pub fn run(started: Instant, version: &'static str) -> ExitCode {
+    VERSION.get_or_init(|| version);
     let (root, words): (_, Vec<OsString>) = (CommandLine::command(), std::env::args_os().collect());
     let text = |at: usize| words.get(at).and_then(|word| word.to_str());
     if text(1) == Some(completion::COMMAND) {
