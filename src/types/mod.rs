@@ -14,8 +14,6 @@ mod number;
 mod random;
 mod regex_work;
 mod similar;
-#[cfg(test)]
-pub(crate) mod test_caps;
 
 pub use batch::{TargetCompression, TimestampType};
 pub use duration::parse_duration;

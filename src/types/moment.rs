@@ -110,7 +110,7 @@ pub fn next_time_of_day(text: &str, start: TimestampMs) -> Option<TimestampMs> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::types::test_caps::{Caps, runs_of};
+    use klamm_test_kit::caps::{Caps, runs_of};
     use proptest::prelude::*;
 
     const TOKENS: &[&str] =

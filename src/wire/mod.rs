@@ -23,8 +23,6 @@ pub mod failed_links;
 pub mod fetch;
 pub mod founding;
 mod frame;
-#[cfg(test)]
-pub(crate) mod golden;
 pub mod guard;
 pub mod header;
 mod malformed;

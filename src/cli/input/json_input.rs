@@ -203,8 +203,8 @@ mod tests {
     use super::*;
     use crate::cli::output::format::{Format, PrintedRecord};
     use crate::record::{BatchBuilder, BatchView};
-    use crate::types::test_caps::{Caps, hostile_json};
     use crate::types::{Offset, TimestampMs};
+    use klamm_test_kit::caps::{Caps, hostile_json};
 
     fn parsed(line: &str) -> Result<JsonRecord, String> {
         JsonRecord::parse(line.as_bytes())

@@ -91,7 +91,7 @@ pub(super) fn assignment<'a>(subscription: &[u8], topics: impl ExactSizeIterator
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::wire::golden::{damage_checksum, hex};
+    use klamm_test_kit::golden::{damage_checksum, hex};
 
     #[test]
     fn a_subscription_is_read_from_its_golden_bytes() {

@@ -1,5 +1,5 @@
 use super::*;
-use crate::types::test_caps::{Caps, runs_of};
+use klamm_test_kit::caps::{Caps, runs_of};
 use proptest::prelude::*;
 
 const TABLE: &str = include_str!("expressions.txt");

@@ -1,7 +1,7 @@
 //! Compares stored records with golden bytes, which released versions have written.
 
 use super::shard::LogRecord;
-use crate::wire::golden::{damage_checksum, hex};
+use klamm_test_kit::golden::{damage_checksum, hex};
 use std::fmt::Debug;
 
 /// Checks records, and accumulates a checksum of how damaged copies of them are read.

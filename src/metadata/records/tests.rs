@@ -1,7 +1,7 @@
 use super::*;
 use crate::metadata::{Operation, PatternType, Permission, ResourceType, SecurityProtocol};
 use crate::record::{BatchView, DECOMPRESSED_BYTES_MAX};
-use crate::wire::golden::damage_checksum;
+use klamm_test_kit::golden::damage_checksum;
 use proptest::prelude::*;
 
 /// The log of one controller and two brokers of Apache Kafka 4.3, with 18 types of records.

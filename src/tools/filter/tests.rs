@@ -2,8 +2,8 @@
 
 use super::*;
 use crate::record::{BatchBuilder, BatchView};
-use crate::types::test_caps::{Caps, hostile_json, runs_of};
 use crate::types::{Offset, TimestampMs};
+use klamm_test_kit::caps::{Caps, hostile_json, runs_of};
 use proptest::prelude::*;
 use proptest::sample::select;
 use serde_json::Value;

@@ -167,8 +167,8 @@ impl Progress {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::types::test_caps::{Caps, hostile_json, runs_of};
     use futures_util::FutureExt;
+    use klamm_test_kit::caps::{Caps, hostile_json, runs_of};
     use proptest::prelude::*;
 
     /// Stores and loads the progress, and fits it to a log whose offsets have these epochs.

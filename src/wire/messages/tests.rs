@@ -2,9 +2,9 @@
 
 use super::field::decode;
 use crate::wire::codec::{Format, Writer};
-use crate::wire::golden::{damage_checksum, hex};
 use kafka_protocol::messages as of_crate;
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Message, StrBytes};
+use klamm_test_kit::golden::{damage_checksum, hex};
 
 /// Encodes a message, decodes and encodes it with the crate, and decodes it again.
 fn assert_same<Ours, Theirs>(message: &Ours, version: i16)

@@ -264,7 +264,7 @@ fn mask_nodes(node: &mut Value, selected: &HashSet<*const Value>) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::types::test_caps::{Caps, hostile_json};
+    use klamm_test_kit::caps::{Caps, hostile_json};
 
     const CAPS: Caps = Caps { stack_kib: 2048, memory_mib: 16 };
 

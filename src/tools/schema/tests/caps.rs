@@ -1,9 +1,9 @@
 //! Random schemas, input and records, under caps on stack, memory and time.
 
 use super::*;
-use crate::types::test_caps::{Caps, hostile_json, runs_of};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
+use klamm_test_kit::caps::{Caps, hostile_json, runs_of};
 use proptest::sample::{Index, select};
 use prost_reflect::prost::Message;
 use prost_reflect::prost_types::FileDescriptorProto;

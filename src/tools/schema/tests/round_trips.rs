@@ -3,7 +3,7 @@
 use crate::tools::schema::api::RegisteredSchema;
 use crate::tools::schema::codec::Schema;
 use crate::tools::schema::*;
-use crate::types::test_caps::Caps;
+use klamm_test_kit::caps::Caps;
 use proptest::prelude::*;
 use std::sync::LazyLock;
 

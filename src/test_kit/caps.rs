@@ -1,25 +1,25 @@
 //! Runs a parser in a test, under caps on its stack, memory and processor time.
 
-use crate::system::thread_time;
 use proptest::prelude::*;
 use proptest::sample::select;
+use rustix::time::{ClockId, clock_gettime};
 use std::time::Duration;
 
 /// For a build without optimization. Unlike elapsed time, it hardly depends on the load of the machine.
 const PROCESSOR_TIME_MAX: Duration = Duration::from_secs(5);
 
-pub(crate) struct Caps {
-    pub(crate) stack_kib: usize,
+pub struct Caps {
+    pub stack_kib: usize,
     /// At any one time.
-    pub(crate) memory_mib: u64,
+    pub memory_mib: u64,
 }
 
 impl Caps {
     /// Panics if `work` exceeds the memory or the time. If it exceeds the stack, the process aborts.
-    pub(crate) fn run(&self, work: impl FnOnce() + Send) -> allocation_counter::AllocationInfo {
+    pub fn run(&self, work: impl FnOnce() + Send) -> allocation_counter::AllocationInfo {
         let measure = || {
             let memory = allocation_counter::measure(work);
-            (memory, thread_time())
+            (memory, Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap())
         };
         let builder = std::thread::Builder::new().stack_size(self.stack_kib << 10);
         let (memory, time) = std::thread::scope(|scope| builder.spawn_scoped(scope, measure).unwrap().join().unwrap());
@@ -30,13 +30,13 @@ impl Caps {
 }
 
 /// Text of up to seven runs, each of which repeats one of `tokens` by one of `counts`.
-pub(crate) fn runs_of(tokens: &'static [&'static str], counts: &'static [usize]) -> impl Strategy<Value = String> {
+pub fn runs_of(tokens: &'static [&'static str], counts: &'static [usize]) -> impl Strategy<Value = String> {
     let run = (select(tokens), select(counts)).prop_map(|(token, count)| token.repeat(count));
     prop::collection::vec(run, 0..8).prop_map(|runs| runs.concat())
 }
 
 /// JSON that is deep, wide or has long names, and text that only starts like it.
-pub(crate) fn hostile_json() -> impl Strategy<Value = String> {
+pub fn hostile_json() -> impl Strategy<Value = String> {
     const PARTS: &[&str] = &["[", "]", "{\"a\":", "}", ",", "\"", "\\", "\\ud800", "9", "e", "-", "null"];
     const ITEMS: &[&str] = &["0,", "-0.0,", "{},", "[[]],", r#"{"a":"b"},"#, "1e300,"];
     const NAMES: &[&str] = &["a", "children", "value", "headers"];
