@@ -26,14 +26,14 @@ pub mod quota {
 }
 
 pub mod record {
-    pub use crate::record::{
+    pub use klamm_base::record::{
         BatchBuilder, BatchInfo, BatchView, Compression, EndMarker, InvalidBatch, Rules, Strictness, TransactionEnd,
         recompress, validate_produced,
     };
 }
 
 pub mod runtime {
-    pub use crate::runtime::{Change, Clock, Disk, DiskWatcher, FileReader, ReadMode, Space, not_in_memory};
+    pub use klamm_base::runtime::{Change, Clock, Disk, DiskWatcher, FileReader, ReadMode, Space, not_in_memory};
 }
 
 #[cfg(feature = "schemas")]
@@ -53,7 +53,7 @@ pub mod storage {
 }
 
 pub mod types {
-    pub use crate::types::{
+    pub use klamm_base::types::{
         BrokerId, ClusterId, LeaderEpoch, Offset, OffsetAndEpoch, PartitionIndex, ProducerEpoch, ProducerId, Sequence,
         TargetCompression, TimestampMs, TimestampType, TopicId, TopicName, TopicPartition,
     };

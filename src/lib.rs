@@ -25,16 +25,14 @@ mod mirror;
 mod net;
 mod partition;
 mod quota;
-mod record;
 mod remote;
 mod replication;
-mod runtime;
 mod security;
 mod server;
 mod share_partition;
 mod storage;
-mod system;
 mod tier;
 mod tools;
-mod types;
 mod wire;
+
+use klamm_base::{record, runtime, system, types};

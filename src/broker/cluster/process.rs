@@ -96,7 +96,7 @@ impl Drop for Process {
 
 /// A runtime whose log lines name the node.
 fn runtime(node: i32) -> io::Result<Runtime> {
-    let entered = tracing::error_span!(target: crate::log_target!(), "cluster", node);
+    let entered = tracing::error_span!(target: klamm_base::log_target!(), "cluster", node);
     let left = entered.clone();
     Builder::new_multi_thread()
         .worker_threads(WORKERS)

@@ -20,7 +20,7 @@ const LZ4_UNCOMPRESSED: u32 = 1 << 31;
 
 /// Why Java's clients cannot read a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum FramingError {
+pub enum FramingError {
     #[error("the records are not an LZ4 frame")]
     NoLz4Frame,
     #[error("the LZ4 frame has linked blocks, which Java clients cannot read")]
@@ -41,7 +41,7 @@ impl BatchView<'_> {
     /// # Errors
     /// Java's clients cannot read it.
     #[inline]
-    pub(crate) fn check_framing(&self) -> Result<(), FramingError> {
+    pub fn check_framing(&self) -> Result<(), FramingError> {
         if self.info().attributes.compression() == Ok(Compression::Lz4) { check_lz4(self.payload()) } else { Ok(()) }
     }
 }

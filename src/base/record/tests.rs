@@ -19,14 +19,14 @@ pub(super) const RULES: Rules<'static> = Rules {
     compacted: None,
 };
 
-const INPUT: &str = include_str!("../../tests/data/batches/input.txt");
-pub(super) const NONE: &[u8] = include_bytes!("../../tests/data/batches/none.log");
-const GZIP: &[u8] = include_bytes!("../../tests/data/batches/gzip.log");
-const SNAPPY: &[u8] = include_bytes!("../../tests/data/batches/snappy.log");
-const LZ4: &[u8] = include_bytes!("../../tests/data/batches/lz4.log");
-const ZSTD: &[u8] = include_bytes!("../../tests/data/batches/zstd.log");
-const APPEND_TIME: &[u8] = include_bytes!("../../tests/data/batches/append-time.log");
-const TRANSACTION: &[u8] = include_bytes!("../../tests/data/batches/transaction.log");
+const INPUT: &str = include_str!("../../../tests/data/batches/input.txt");
+pub(super) const NONE: &[u8] = include_bytes!("../../../tests/data/batches/none.log");
+const GZIP: &[u8] = include_bytes!("../../../tests/data/batches/gzip.log");
+const SNAPPY: &[u8] = include_bytes!("../../../tests/data/batches/snappy.log");
+const LZ4: &[u8] = include_bytes!("../../../tests/data/batches/lz4.log");
+const ZSTD: &[u8] = include_bytes!("../../../tests/data/batches/zstd.log");
+const APPEND_TIME: &[u8] = include_bytes!("../../../tests/data/batches/append-time.log");
+const TRANSACTION: &[u8] = include_bytes!("../../../tests/data/batches/transaction.log");
 
 pub(super) const CODECS: [Compression; 5] =
     [Compression::None, Compression::Gzip, Compression::Snappy, Compression::Lz4, Compression::Zstd];

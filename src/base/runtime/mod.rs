@@ -13,13 +13,13 @@ mod locks;
 mod logger_aliases;
 mod loggers;
 pub mod logging;
-pub(crate) mod metrics;
+pub mod metrics;
 mod outgoing;
 mod parallel;
 mod pinned_directory;
-pub(crate) mod polled;
+pub mod polled;
 #[cfg(debug_assertions)]
-pub(crate) mod simulation;
+pub mod simulation;
 mod task;
 
 pub use crate::system::Space;

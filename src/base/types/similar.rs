@@ -4,7 +4,7 @@
 const BYTES_MAX: usize = 255;
 
 /// The most similar name, if at most a third of the characters differ by more than their case. `None` if `name` itself is known.
-pub(crate) fn most_similar<'a>(name: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
+pub fn most_similar<'a>(name: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     let lower = name.to_lowercase();
     let known = known.into_iter().filter(|known| name.len().max(known.len()) <= BYTES_MAX);
     let ranked = known.map(|known| (strsim::osa_distance(&lower, &known.to_lowercase()), known != name, known));

@@ -21,7 +21,7 @@
 
 mod batch;
 mod builder;
-pub(crate) mod compact;
+pub mod compact;
 mod compression;
 mod dating;
 mod encoder;
@@ -30,7 +30,7 @@ mod header;
 mod malformed;
 mod marker;
 mod partitioner;
-pub(crate) mod recompress;
+pub mod recompress;
 mod records;
 mod rewriter;
 mod sampling;
@@ -42,16 +42,16 @@ pub use batch::BatchView;
 pub use builder::BatchBuilder;
 pub use compact::{Compacted, RecordAction, compact, emptied};
 pub use compression::{Compression, DECOMPRESSED_BYTES_MAX};
-pub(crate) use dating::is_long_before;
+pub use dating::is_long_before;
 #[cfg(debug_assertions)]
-pub(crate) use dating::with_max_timestamp;
+pub use dating::with_max_timestamp;
 pub use header::{Attributes, BatchInfo, HEADER_BYTES, corrected, stamp};
 pub use malformed::Malformed;
 pub use marker::{EndMarker, TransactionEnd};
 pub use partitioner::partition_of;
 pub use recompress::{batch_codec, must_recompress, recompress};
 pub use records::{Headers, RecordHead, RecordView, Records};
-pub(crate) use sampling::Sampler;
+pub use sampling::Sampler;
 pub use unpacked::UnpackedBatch;
 pub use validate::{InvalidBatch, Rules, Strictness, validate_produced};
 

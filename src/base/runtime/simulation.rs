@@ -25,7 +25,7 @@ thread_local! {
 }
 
 /// The surroundings of simulated nodes.
-pub(crate) trait Simulation: Send + Sync {
+pub trait Simulation: Send + Sync {
     /// Opens a connection for the node that has this client id.
     fn connect(self: Arc<Self>, client_id: &str, address: &str) -> DuplexStream;
 
@@ -61,7 +61,7 @@ pub(crate) trait Simulation: Send + Sync {
 
 /// A fault that the simulation must find.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum PlantedFault {
+pub enum PlantedFault {
     /// The high watermark waits for the fastest follower instead of the whole ISR.
     CommitsWithOneFollower,
     /// If no member of the ISR can lead, the controller elects any replica.
@@ -76,34 +76,34 @@ pub(crate) enum PlantedFault {
 
 /// Suspends the tasks of one process, as SIGSTOP does. Their timers expire meanwhile, and their sockets receive bytes.
 #[derive(Debug, Default)]
-pub(crate) struct Freezer {
+pub struct Freezer {
     /// While the process is frozen: the tasks that are ready to run.
     ready: Mutex<Option<Vec<Waker>>>,
 }
 
 /// A task that runs only while its process is not frozen.
-pub(crate) struct InProcess<F> {
+pub struct InProcess<F> {
     task: Pin<Box<F>>,
     process: Arc<Freezer>,
 }
 
 impl Freezer {
-    pub(crate) fn freeze(&self) {
+    pub fn freeze(&self) {
         self.ready.lock().get_or_insert_default();
     }
 
-    pub(crate) fn thaw(&self) {
+    pub fn thaw(&self) {
         let ready = self.ready.lock().take();
         ready.into_iter().flatten().for_each(Waker::wake);
     }
 
-    pub(crate) fn is_frozen(&self) -> bool {
+    pub fn is_frozen(&self) -> bool {
         self.ready.lock().is_some()
     }
 }
 
 impl<F> InProcess<F> {
-    pub(crate) fn new(task: F, process: Arc<Freezer>) -> InProcess<F> {
+    pub fn new(task: F, process: Arc<Freezer>) -> InProcess<F> {
         InProcess { task: Box::pin(task), process }
     }
 
@@ -133,17 +133,17 @@ impl<F: Future> Future for InProcess<F> {
 }
 
 /// The simulation that runs on this thread.
-pub(crate) fn current() -> Option<Arc<dyn Simulation>> {
+pub fn current() -> Option<Arc<dyn Simulation>> {
     CURRENT.with_borrow(Clone::clone)
 }
 
 /// Whether the simulation on this thread has planted this fault.
-pub(crate) fn has_planted(fault: PlantedFault) -> bool {
+pub fn has_planted(fault: PlantedFault) -> bool {
     current().is_some_and(|simulation| simulation.planted_fault() == Some(fault))
 }
 
 /// Begins or ends a simulation on this thread.
-pub(crate) fn set_current(simulation: Option<Arc<dyn Simulation>>) {
+pub fn set_current(simulation: Option<Arc<dyn Simulation>>) {
     CURRENT.set(simulation);
     // A task may have panicked.
     PROCESS.set(None);

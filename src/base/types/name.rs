@@ -13,7 +13,7 @@ use std::sync::Arc;
 use uuid::Uuid;
 
 /// The folder of the cluster's metadata log, which is not a partition of a topic.
-pub(crate) const METADATA_FOLDER: &str = "__cluster_metadata-0";
+pub const METADATA_FOLDER: &str = "__cluster_metadata-0";
 
 /// The internal topic that stores groups and committed offsets.
 pub const OFFSETS_TOPIC: &str = "__consumer_offsets";

@@ -157,7 +157,7 @@ pub(super) fn translate(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::path::Path;
+    use klamm_test_kit::source::top_modules;
     use tracing::Level;
     use tracing_subscriber::EnvFilter;
     use tracing_subscriber::filter::Targets;
@@ -216,8 +216,9 @@ mod tests {
     #[test]
     fn each_alias_leads_to_a_module() {
         for alias in ALIASES.iter() {
-            let path = Path::new(env!("CARGO_MANIFEST_DIR"))
-                .join(alias.current.replacen("klamm", "src", 1).replace("::", "/"));
+            let mut names = alias.current.split("::").skip(1);
+            let mut path = top_modules()[names.next().unwrap()].clone();
+            path.extend(names);
             assert!(path.is_dir() || path.with_extension("rs").is_file(), "{} has moved", alias.current);
         }
     }

@@ -16,7 +16,7 @@ const SAMPLE_INTERVAL: u64 = 256;
 
 /// The compressed batches that a connection has sent.
 #[derive(Debug, Default)]
-pub(crate) struct Sampler {
+pub struct Sampler {
     /// The batches with one record. They are counted separately, because they cannot show most faults of a header.
     single: AtomicU64,
     multiple: AtomicU64,
@@ -26,7 +26,7 @@ pub(crate) struct Sampler {
 impl Sampler {
     /// Counts a batch, and returns how thoroughly to check it.
     #[inline(always)]
-    pub(crate) fn next_strictness(&self, batch: &[u8]) -> Strictness {
+    pub fn next_strictness(&self, batch: &[u8]) -> Strictness {
         let counter = match BatchInfo::parse_header(batch) {
             Ok(info) if info.attributes.is_compressed() && info.record_count == 1 => &self.single,
             Ok(info) if info.attributes.is_compressed() => &self.multiple,
@@ -42,13 +42,13 @@ impl Sampler {
     }
 
     /// Records that a batch had a wrong header or invalid records.
-    pub(crate) fn record_fault(&self) {
+    pub fn record_fault(&self) {
         self.has_fault.store(true, Ordering::Relaxed);
     }
 
     /// Records a rejected batch. Errors that any batch is checked for, and that correct clients cause too, are no fault.
     #[cold]
-    pub(crate) fn record_rejection(&self, error: &InvalidBatch) {
+    pub fn record_rejection(&self, error: &InvalidBatch) {
         match error {
             InvalidBatch::InvalidRecord { .. }
             | InvalidBatch::InvalidTimestamp { .. }

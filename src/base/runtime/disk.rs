@@ -146,12 +146,12 @@ impl Disk {
     }
 
     /// The same disk for data that ends with this process. On macOS, each sync flushes the whole drive.
-    pub(crate) fn without_syncs(self) -> Disk {
+    pub fn without_syncs(self) -> Disk {
         Disk { skips_syncs: true, ..self }
     }
 
     /// The same disk, which refuses changes below one of these paths once it leads to another directory.
-    pub(crate) fn pinned_to(self, directories: impl Iterator<Item = PathBuf>) -> Disk {
+    pub fn pinned_to(self, directories: impl Iterator<Item = PathBuf>) -> Disk {
         Disk { pinned: Some(Arc::new(directories.map(PinnedDirectory::new).collect())), ..self }
     }
 
@@ -164,7 +164,7 @@ impl Disk {
     ///
     /// # Errors
     /// Those of `space`, the directory was replaced, or an earlier query hangs.
-    pub(crate) fn directory_space(&self, path: &Path, turn: &Mutex<()>) -> io::Result<Space> {
+    pub fn directory_space(&self, path: &Path, turn: &Mutex<()>) -> io::Result<Space> {
         const WAIT_MAX: Duration = Duration::from_secs(2);
         leave_worker(|| {
             let _turn =
@@ -272,7 +272,7 @@ impl Disk {
     ///
     /// # Errors
     /// Errors of the system.
-    pub(crate) fn open(&self, path: &Path) -> io::Result<File> {
+    pub fn open(&self, path: &Path) -> io::Result<File> {
         self.check_pinned(path)?;
         File::options().read(true).write(true).open(path)
     }
@@ -327,7 +327,7 @@ impl Disk {
     ///
     /// # Errors
     /// Errors of the system.
-    pub(crate) fn write_again(&self, file: &File, part: Range<u64>) -> io::Result<()> {
+    pub fn write_again(&self, file: &File, part: Range<u64>) -> io::Result<()> {
         const BLOCK_BYTES: u64 = 256 << 10;
         let mut block = Vec::new();
         for position in part.clone().step_by(BLOCK_BYTES as usize) {

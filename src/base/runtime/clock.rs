@@ -73,7 +73,7 @@ impl Clock {
 
     /// A manual clock that advances with tokio's paused clock.
     #[cfg(debug_assertions)]
-    pub(crate) fn simulated() -> Clock {
+    pub fn simulated() -> Clock {
         let since = Some(tokio::time::Instant::now());
         Clock::new(TimeSource::Manual { steady: AtomicI64::new(0), ahead: AtomicI64::new(0), since })
     }
@@ -102,7 +102,7 @@ impl Clock {
 
     /// As [`settled`](Clock::settled), for data that is kept for `retention`. A [late start](Clock::continue_from) is ignored for no longer
     /// than that. By then the earlier data has expired by any clock, and new data must not fill the disk.
-    pub(crate) fn settled_for(&self, retention: Duration) -> TimestampMs {
+    pub fn settled_for(&self, retention: Duration) -> TimestampMs {
         let settled = self.ignore_jump();
         let Some(LateStart { previous, at }) = *self.0.late_start.lock() else { return settled };
         let elapsed_ms = self.0.source.steady() - at;
@@ -113,7 +113,7 @@ impl Clock {
     }
 
     /// Lets [`settled`](Clock::settled) treat a long time since `previous`, the last time of the previous process, like a jump ahead.
-    pub(crate) fn continue_from(&self, previous: TimestampMs) {
+    pub fn continue_from(&self, previous: TimestampMs) {
         let pause_ms = self.now().0.saturating_sub(previous.0);
         if pause_ms > PAUSE_MS_MAX {
             info!(

@@ -15,7 +15,7 @@ const DELAY_MS_MAX: i64 = 60_000;
 
 /// Whether a timestamp is too old for a record that was produced live at `written`.
 #[inline]
-pub(crate) fn is_long_before(timestamp: TimestampMs, written: TimestampMs) -> bool {
+pub fn is_long_before(timestamp: TimestampMs, written: TimestampMs) -> bool {
     written.0.saturating_sub(timestamp.0) > DELAY_MS_MAX
 }
 
@@ -23,7 +23,7 @@ impl BatchInfo {
     /// Whether the header looks right, but a record that is recent at `written` could hide behind it. Some clients, such as the `Conn` of
     /// kafka-go, send the time of the last record as the largest.
     #[inline]
-    pub(crate) fn may_hide_recent_records(&self, written: TimestampMs) -> bool {
+    pub fn may_hide_recent_records(&self, written: TimestampMs) -> bool {
         is_long_before(self.max_timestamp, written)
             && self.record_count > 1
             && self.attributes.is_compressed()
@@ -33,7 +33,7 @@ impl BatchInfo {
     /// Whether only the records can show how old the batch is: its max timestamp is before the base timestamp, or is missing although the
     /// records are compressed.
     #[inline]
-    pub(crate) fn needs_dating(&self) -> bool {
+    pub fn needs_dating(&self) -> bool {
         let is_missing = self.max_timestamp < TimestampMs(0) && self.attributes.is_compressed();
         (self.max_timestamp < self.base_timestamp || is_missing)
             && self.record_count > 0
@@ -46,12 +46,12 @@ impl BatchInfo {
 impl BatchView<'_> {
     /// The header, with the largest timestamp of the records if its own is implausible. The CRC stays that of the stored bytes.
     #[inline]
-    pub(crate) fn dated(&self) -> BatchInfo {
+    pub fn dated(&self) -> BatchInfo {
         if self.info().needs_dating() { self.dated_by_records() } else { *self.info() }
     }
 
     /// The same, even if the header is plausible.
-    pub(crate) fn dated_by_records(&self) -> BatchInfo {
+    pub fn dated_by_records(&self) -> BatchInfo {
         let info = *self.info();
         // If the records cannot be read, the time of the first one is the best evidence.
         let newest = self.newest_timestamp().unwrap_or(info.base_timestamp);
@@ -59,7 +59,7 @@ impl BatchView<'_> {
     }
 
     /// The largest timestamp of the records; `None` if there are none, or the batch is damaged.
-    pub(crate) fn newest_timestamp(&self) -> Option<TimestampMs> {
+    pub fn newest_timestamp(&self) -> Option<TimestampMs> {
         if !self.verify_crc() {
             return None;
         }
@@ -74,7 +74,7 @@ impl BatchView<'_> {
 
 /// The batch with another max timestamp in its header, as a faulty client sends it.
 #[cfg(debug_assertions)]
-pub(crate) fn with_max_timestamp(batch: &[u8], max_timestamp: TimestampMs) -> bytes::Bytes {
+pub fn with_max_timestamp(batch: &[u8], max_timestamp: TimestampMs) -> bytes::Bytes {
     let view = BatchView::parse(batch).unwrap();
     let mut info = BatchInfo { max_timestamp, ..*view.info() };
     info.crc = super::header::crc_of(&info.to_header(), view.payload());

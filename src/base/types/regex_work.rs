@@ -8,7 +8,7 @@ use regex_syntax::ast::{self, Ast, ClassPerl, ClassSetBinaryOp, ClassSetItem, Fl
 use std::convert::Infallible;
 
 /// The highest [`class_work`] of an expression from a user: about 0.1 seconds, or 15 MB.
-pub(crate) const CLASS_WORK_MAX: usize = 25_000_000;
+pub const CLASS_WORK_MAX: usize = 25_000_000;
 const ALL_CHARACTERS: usize = char::MAX as usize + 1;
 /// More than `\w` has.
 const PERL_CHARACTERS: usize = 150_000;
@@ -16,7 +16,7 @@ const PERL_CHARACTERS: usize = 150_000;
 const TABLE_WORK: usize = 10_000;
 
 /// An upper bound for the work, in characters that are visited. It is 0 for an invalid expression, of which no class is built.
-pub(crate) fn class_work(expression: &str) -> usize {
+pub fn class_work(expression: &str) -> usize {
     let Ok(tree) = Parser::new().parse(expression) else { return 0 };
     let Ok(work) = ast::visit(&tree, Estimate::default());
     work

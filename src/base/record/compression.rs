@@ -47,7 +47,7 @@ const SNAPPY_RATIO_MAX: usize = 64 / 3 + 1;
 
 impl Compression {
     /// The codec with this number in the protocol.
-    pub(crate) fn from_id(id: u8) -> Option<Compression> {
+    pub fn from_id(id: u8) -> Option<Compression> {
         Some(match id {
             0 => Compression::None,
             1 => Compression::Gzip,
@@ -69,7 +69,7 @@ impl Compression {
     }
 
     /// Decompresses `payload` as a stream; `None` if it is not compressed.
-    pub(crate) fn open<'a>(
+    pub fn open<'a>(
         self,
         payload: &'a [u8],
         decompressed_bytes_max: usize,

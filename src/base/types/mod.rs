@@ -8,7 +8,7 @@
 mod batch;
 mod duration;
 mod group;
-pub(crate) mod moment;
+pub mod moment;
 mod name;
 mod number;
 mod random;
@@ -19,7 +19,7 @@ pub use batch::{TargetCompression, TimestampType};
 pub use duration::parse_duration;
 pub use group::{GroupId, GroupKind, MemberId, TransactionalId};
 pub use moment::{IsoTime, moment, next_time_of_day, time_of_day};
-pub(crate) use name::METADATA_FOLDER;
+pub use name::METADATA_FOLDER;
 pub use name::{
     ClusterId, InvalidTopicName, OFFSETS_TOPIC, QUOTED_BYTES_MAX, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC, TopicId,
     TopicName, TopicPartition, is_internal, shortened,
@@ -28,6 +28,6 @@ pub use number::{
     BrokerEpoch, BrokerId, Generation, LeaderEpoch, MemberEpoch, Offset, OffsetAndEpoch, PartitionEpoch,
     PartitionIndex, ProducerEpoch, ProducerId, ProducerIdAndEpoch, Sequence, TimestampMs,
 };
-pub(crate) use random::Random;
-pub(crate) use regex_work::{CLASS_WORK_MAX, class_work};
-pub(crate) use similar::most_similar;
+pub use random::Random;
+pub use regex_work::{CLASS_WORK_MAX, class_work};
+pub use similar::most_similar;

@@ -131,7 +131,7 @@ impl BatchInfo {
     }
 
     /// Encodes the header.
-    pub(crate) fn to_header(self) -> [u8; HEADER_BYTES] {
+    pub fn to_header(self) -> [u8; HEADER_BYTES] {
         let mut header = [0; HEADER_BYTES];
         let mut put = |at: usize, bytes: &[u8]| header[at..at + bytes.len()].copy_from_slice(bytes);
         put(BASE_OFFSET.start, &self.base_offset.0.to_be_bytes());
@@ -176,7 +176,7 @@ impl BatchInfo {
     /// Whether the batch begins a transaction if its producer has none open. A batch that compaction has emptied does not: its transaction
     /// has ended, and earlier releases may have removed the marker.
     #[inline]
-    pub(crate) fn can_begin_transaction(&self) -> bool {
+    pub fn can_begin_transaction(&self) -> bool {
         self.attributes.is_transactional() && !self.attributes.is_control() && self.record_count > 0
     }
 }

@@ -142,6 +142,7 @@ fn module(logger: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use klamm_test_kit::source::top_modules;
     use std::sync::Arc;
 
     fn level_of(loggers: &Loggers, name: &str) -> LevelFilter {
@@ -150,11 +151,7 @@ mod tests {
 
     #[test]
     fn each_module_of_the_broker_has_a_logger() {
-        let parts = include_str!("../lib.rs")
-            .lines()
-            .filter_map(|line| line.trim_start_matches("pub ").strip_prefix("mod ")?.strip_suffix(';'));
-        // `internal` has no code, only re-exports.
-        let parts: Vec<_> = parts.filter(|part| *part != "internal").map(|part| format!("klamm.{part}")).collect();
+        let parts: Vec<_> = top_modules().into_keys().map(|part| format!("klamm.{part}")).collect();
         for part in &parts {
             assert!(NAMES.contains(&part.as_str()), "{part} has no logger");
         }
