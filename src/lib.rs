@@ -14,7 +14,6 @@ pub mod broker;
 pub mod cli;
 mod client;
 mod client_metrics;
-mod config;
 mod coordinator;
 mod http;
 #[doc(hidden)]
@@ -36,3 +35,4 @@ mod tools;
 mod wire;
 
 use klamm_base::{record, runtime, system, types};
+use klamm_config as config;

@@ -4,9 +4,9 @@
 
 use super::DynamicConfigError;
 use super::java_pattern;
-use crate::config::tables::rows::rows;
-use crate::config::tables::setting::Setting;
-use crate::config::tables::value::Value;
+use crate::tables::rows::rows;
+use crate::tables::setting::Setting;
+use crate::tables::value::Value;
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
@@ -27,7 +27,7 @@ const MATCHED: &[&str] = &[
 ];
 
 /// The settings of a subscription, sorted by name.
-pub(in crate::config) static SETTINGS: LazyLock<Vec<Setting>> = LazyLock::new(|| rows("client-metrics"));
+pub(crate) static SETTINGS: LazyLock<Vec<Setting>> = LazyLock::new(|| rows("client-metrics"));
 
 /// Validates the settings of a subscription.
 ///

@@ -7,11 +7,11 @@
 //! * a value is normalized; a broker's synonym is shown as it was set.
 
 use super::{client_metrics, listener_stores};
-use crate::config::tables::broker_table::setting;
-use crate::config::tables::setting::{Family, Setting, Update, Visibility};
-use crate::config::tables::value::Kind;
-use crate::config::tables::{broker_table, group_table, topic_table};
-use crate::config::{BrokerConfig, dynamic};
+use crate::tables::broker_table::setting;
+use crate::tables::setting::{Family, Setting, Update, Visibility};
+use crate::tables::value::Kind;
+use crate::tables::{broker_table, group_table, topic_table};
+use crate::{BrokerConfig, dynamic};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 

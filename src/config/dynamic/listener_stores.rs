@@ -3,13 +3,13 @@
 //!
 //! Invariant: they affect only the listener, not the connections that the broker opens. So they are not part of the effective settings.
 
-use crate::config::BrokerConfig;
-use crate::config::error::{Error, Place};
-use crate::config::model::listeners::security;
-use crate::config::model::listeners::tls_config::TlsConfig;
-use crate::config::sources::assignment::{Assignment, Layer};
-use crate::config::tables::names::{self, LISTENER_PREFIX};
-use crate::config::tables::setting::Setting;
+use crate::BrokerConfig;
+use crate::error::{Error, Place};
+use crate::model::listeners::security;
+use crate::model::listeners::tls_config::TlsConfig;
+use crate::sources::assignment::{Assignment, Layer};
+use crate::tables::names::{self, LISTENER_PREFIX};
+use crate::tables::setting::Setting;
 use std::collections::BTreeMap;
 
 /// Settings that Kafka changes at run time only for single listeners (`DynamicSecurityConfigs`).

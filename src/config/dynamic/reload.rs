@@ -1,11 +1,11 @@
 //! Applies a changed configuration while the broker runs.
 
 use super::is_fixed_at_start;
-use crate::config::BrokerConfig;
-use crate::config::error::Error;
-use crate::config::sources::settings::Settings;
-use crate::config::tables::broker_table;
-use crate::config::tables::setting::Update;
+use crate::BrokerConfig;
+use crate::error::Error;
+use crate::sources::settings::Settings;
+use crate::tables::broker_table;
+use crate::tables::setting::Update;
 
 impl BrokerConfig {
     /// This configuration with all values of `read` that can change at run time, and the names of those that need a restart.
@@ -45,7 +45,7 @@ impl BrokerConfig {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::Flags;
+    use crate::Flags;
 
     #[test]
     fn a_reload_applies_dynamic_settings_and_lists_the_others() {

@@ -13,7 +13,7 @@ pub struct DynamicSettings {
 
 impl DynamicSettings {
     /// The value for `name`: this broker's own, or else the one for all brokers.
-    pub(in crate::config) fn string(&self, name: &str) -> Option<&str> {
+    pub(crate) fn string(&self, name: &str) -> Option<&str> {
         self.own.get(name).or_else(|| self.defaults.get(name)).map(String::as_str)
     }
 

@@ -2,11 +2,11 @@
 //!
 //! Source: `LogConfig.validateTopicLogConfigValues`.
 
-use crate::config::BrokerConfig;
-use crate::config::model::log::Layers;
-use crate::config::model::tier::{TierLimits, Tiering};
-use crate::config::sources::settings::Settings;
-use crate::config::tables::value::Value;
+use crate::BrokerConfig;
+use crate::model::log::Layers;
+use crate::model::tier::{TierLimits, Tiering};
+use crate::sources::settings::Settings;
+use crate::tables::value::Value;
 use std::collections::BTreeMap;
 
 /// The value of a local retention that stands for the topic's retention.
@@ -14,7 +14,7 @@ const SAME: i64 = -2;
 const UNLIMITED: i64 = -1;
 
 impl BrokerConfig {
-    pub(crate) fn tier_limits(&self) -> TierLimits {
+    pub fn tier_limits(&self) -> TierLimits {
         let rate = |name| self.effective.number(name).unsigned_abs();
         TierLimits {
             upload_bytes_per_second: rate("remote.log.manager.copy.max.bytes.per.second"),
@@ -24,7 +24,7 @@ impl BrokerConfig {
     }
 
     /// The defaults that decide which records topics keep, where they differ from those of an empty configuration.
-    pub(crate) fn retention_defaults(&self) -> Vec<(String, String)> {
+    pub fn retention_defaults(&self) -> Vec<(String, String)> {
         let names = [
             "log.cleanup.policy",
             "log.cleaner.min.compaction.lag.ms",
@@ -45,7 +45,7 @@ impl BrokerConfig {
     ///
     /// # Errors
     /// The contradiction.
-    pub(crate) fn check_tiering(&self, overrides: &BTreeMap<String, String>) -> Result<(), String> {
+    pub fn check_tiering(&self, overrides: &BTreeMap<String, String>) -> Result<(), String> {
         let layers = Layers { overrides, broker: &self.effective };
         if matches!(layers.value("cleanup.policy"), Ok(Value::List(all)) if all.iter().any(|one| one == "compact")) {
             return Err("A compacted topic cannot have remote.storage.enable=true. A backup includes it anyway.".into());
@@ -59,7 +59,7 @@ impl BrokerConfig {
                 return Err(format!("{local_name} ({local}) must not keep more than {name} ({total})."));
             }
             // A mirror changes the retention by itself.
-            let is_mirrored = overrides.contains_key(crate::config::Mirrored::NAME);
+            let is_mirrored = overrides.contains_key(crate::Mirrored::NAME);
             if Tiering::from_configs(overrides) == Tiering::Paused && !is_mirrored && local != SAME && local != total {
                 return Err(format!(
                     "With remote.log.copy.disable=true, new records stay on the disk. Set {local_name} to -2, or to the value of {name}."

@@ -4,7 +4,7 @@
 //!
 //! Source: `DefaultAutoTopicCreationManager`, `ActivationRecordsGenerator`.
 
-use crate::config::BrokerConfig;
+use crate::BrokerConfig;
 
 const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
 
@@ -73,7 +73,7 @@ impl BrokerConfig {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::Flags;
+    use crate::Flags;
 
     fn voter(overrides: &[&str]) -> BrokerConfig {
         let all = ["controller.quorum.voters=1@a:1,2@b:1,3@c:1"].iter().chain(overrides);

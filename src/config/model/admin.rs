@@ -37,7 +37,7 @@ pub struct AdminConfig {
 
 impl AdminConfig {
     /// A key that is set and only affects the pages of the console.
-    pub(crate) fn key_only_for_console(&self) -> Option<&'static str> {
+    pub fn key_only_for_console(&self) -> Option<&'static str> {
         let keys = [("mask", !self.masks.is_empty()), ("schema_registry", self.schema_registry.is_some())];
         keys.into_iter().find_map(|(key, is_set)| is_set.then_some(key))
     }

@@ -2,8 +2,8 @@
 //!
 //! Source: `StandardAuthorizer.configure`.
 
-use crate::config::error::Error;
-use crate::config::sources::settings::Settings;
+use crate::error::Error;
+use crate::sources::settings::Settings;
 
 /// Kafka's own authorizers, old and new. They enforce the same ACLs.
 const CLASSES: [&str; 3] = [
@@ -26,7 +26,7 @@ impl AuthorizerConfig {
     ///
     /// # Errors
     /// The class is not one of Kafka's own, or a super user does not have the form User:NAME.
-    pub(in crate::config) fn from_settings(settings: &Settings) -> Result<Option<AuthorizerConfig>, Error> {
+    pub(crate) fn from_settings(settings: &Settings) -> Result<Option<AuthorizerConfig>, Error> {
         let class = settings.string("authorizer.class.name").unwrap_or_default().trim();
         if class.is_empty() {
             return Ok(None);
@@ -57,9 +57,9 @@ impl AuthorizerConfig {
 
 #[cfg(test)]
 mod tests {
-    use crate::config::sources::import::import_properties;
-    use crate::config::tests::from_overrides;
-    use crate::config::{BrokerConfig, Flags};
+    use crate::sources::import::import_properties;
+    use crate::tests::from_overrides;
+    use crate::{BrokerConfig, Flags};
 
     #[test]
     fn kafkas_authorizers_enable_acls() {

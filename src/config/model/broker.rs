@@ -15,9 +15,9 @@ use super::mirror::MirrorConfig;
 use super::roles::ControllerConfig;
 use super::single_bootstrap::SingleBootstrap;
 use super::tier::TierConfig;
-use crate::config::dynamic::stored::DynamicSettings;
-use crate::config::error::Warning;
-use crate::config::sources::settings::Settings;
+use crate::dynamic::stored::DynamicSettings;
+use crate::error::Warning;
+use crate::sources::settings::Settings;
 use crate::types::{BrokerId, ClusterId, METADATA_FOLDER};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -65,15 +65,15 @@ pub struct BrokerConfig {
     /// A file with SCRAM users to create at the first start. Not a setting of Kafka's.
     pub first_users: Option<PathBuf>,
     /// The clusters whose topics this one copies. Not a setting of Kafka's.
-    pub(crate) mirrors: Vec<MirrorConfig>,
+    pub mirrors: Vec<MirrorConfig>,
     /// The bucket. Not a setting of Kafka's.
-    pub(crate) tier: TierConfig,
+    pub tier: TierConfig,
     /// The cluster to join. `None`: a single broker, or a controller.
     pub cluster: Option<ClusterConfig>,
     /// How the node controls a cluster. `None`: a broker.
     pub controller: Option<ControllerConfig>,
     /// The only bootstrap address of a node with a listener for controllers in its settings.
-    pub(crate) single_bootstrap: Option<SingleBootstrap>,
+    pub single_bootstrap: Option<SingleBootstrap>,
     /// The cluster ID for a new data directory. `None`: a generated one.
     pub cluster_id: Option<ClusterId>,
     /// The ID of a cluster that this node founds. Unlike `cluster_id`, it does not keep the node from joining a cluster with another one.
@@ -81,16 +81,16 @@ pub struct BrokerConfig {
     /// Problems that do not keep the broker from starting.
     pub warnings: Vec<Warning>,
     /// Settings from the file, the environment and the command line.
-    pub(in crate::config) settings: Settings,
+    pub(crate) settings: Settings,
     /// Settings that were changed at run time.
-    pub(in crate::config) dynamic: DynamicSettings,
+    pub(crate) dynamic: DynamicSettings,
     /// Both merged: the values that apply.
-    pub(in crate::config) effective: Settings,
+    pub(crate) effective: Settings,
 }
 
 impl BrokerConfig {
     /// The name of the listener at which brokers reach each other; the first one if none is configured for that.
-    pub(crate) fn inter_broker_listener(&self) -> &str {
+    pub fn inter_broker_listener(&self) -> &str {
         let configured = self.cluster.as_ref().map(|cluster| cluster.to_brokers.listener.as_str());
         configured.or(self.listeners.first().map(|listener| listener.name.as_str())).unwrap_or_default()
     }
@@ -108,13 +108,12 @@ impl BrokerConfig {
     }
 
     /// Whether a setting names the data directory.
-    #[cfg(feature = "cli")]
-    pub(crate) fn names_data_dir(&self) -> bool {
+    pub fn names_data_dir(&self) -> bool {
         self.settings.is_explicit("log.dirs") || self.settings.is_explicit("log.dir")
     }
 
     /// Whether this node and others can reach each other.
-    pub(crate) fn allows_other_nodes(&self) -> bool {
+    pub fn allows_other_nodes(&self) -> bool {
         self.cluster.is_some() || self.controller.is_some()
     }
 

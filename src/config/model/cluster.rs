@@ -6,8 +6,8 @@
 
 use super::listeners::listener::{self, Listener, Protocol};
 use super::listeners::outgoing::{self, OutgoingConfig};
-use crate::config::error::Error;
-use crate::config::sources::settings::Settings;
+use crate::error::Error;
+use crate::sources::settings::Settings;
 use std::time::Duration;
 
 /// The cluster that a broker joins.
@@ -56,10 +56,7 @@ pub struct ReplicasConfig {
 ///
 /// # Errors
 /// Settings that describe none of them.
-pub(in crate::config) fn from_settings(
-    settings: &Settings,
-    listeners: &[Listener],
-) -> Result<Option<ClusterConfig>, Error> {
+pub(crate) fn from_settings(settings: &Settings, listeners: &[Listener]) -> Result<Option<ClusterConfig>, Error> {
     if super::roles::is_controller(settings) {
         return Ok(None);
     }

@@ -1,7 +1,7 @@
 //! Settings of the group coordinator.
 
-use crate::config::error::Error;
-use crate::config::sources::settings::Settings;
+use crate::error::Error;
+use crate::sources::settings::Settings;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -124,7 +124,7 @@ pub struct ConsumerTimes {
 }
 
 impl GroupsConfig {
-    pub(in crate::config) fn from_settings(settings: &Settings) -> Result<GroupsConfig, Error> {
+    pub(crate) fn from_settings(settings: &Settings) -> Result<GroupsConfig, Error> {
         let protocols = settings.list("group.coordinator.rebalance.protocols");
         Ok(GroupsConfig {
             initial_rebalance_delay: settings.duration_or_zero("group.initial.rebalance.delay.ms"),

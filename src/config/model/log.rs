@@ -5,10 +5,10 @@
 use super::mirrored::Mirrored;
 use super::throttles::Throttled;
 use super::tier::{Threshold, Tiering};
-use crate::config::sources::settings::Settings;
-use crate::config::tables::setting::InvalidConfig;
-use crate::config::tables::topic_table;
-use crate::config::tables::value::Value;
+use crate::sources::settings::Settings;
+use crate::tables::setting::InvalidConfig;
+use crate::tables::topic_table;
+use crate::tables::value::Value;
 use crate::types::TargetCompression;
 use crate::types::TimestampType;
 use std::collections::BTreeMap;
@@ -89,7 +89,7 @@ pub struct LogConfig {
 }
 
 /// The largest number of milliseconds, which means "never" in Kafka.
-pub(in crate::config) const NEVER: Duration = Duration::from_millis(i64::MAX as u64);
+pub(crate) const NEVER: Duration = Duration::from_millis(i64::MAX as u64);
 
 impl Default for LogConfig {
     fn default() -> Self {
@@ -99,7 +99,7 @@ impl Default for LogConfig {
 
 impl LogConfig {
     /// The configuration of a topic without overrides.
-    pub(in crate::config) fn from_settings(settings: &Settings) -> Result<LogConfig, InvalidConfig> {
+    pub(crate) fn from_settings(settings: &Settings) -> Result<LogConfig, InvalidConfig> {
         LogConfig::from_layers(&Layers { overrides: &BTreeMap::new(), broker: settings })
     }
 
@@ -119,7 +119,7 @@ impl LogConfig {
         self.mirrored.as_deref().is_some_and(Mirrored::is_read_only)
     }
 
-    pub(in crate::config) fn from_layers(layers: &Layers<'_>) -> Result<LogConfig, InvalidConfig> {
+    pub(crate) fn from_layers(layers: &Layers<'_>) -> Result<LogConfig, InvalidConfig> {
         // An empty policy neither deletes nor compacts: all records stay.
         let Value::List(policies) = layers.value("cleanup.policy")? else { panic!("cleanup.policy is a list") };
         let has = |policy: &str| policies.iter().any(|p| p == policy);
@@ -172,13 +172,13 @@ impl LogConfig {
 }
 
 /// A topic's overrides on top of the broker's settings.
-pub(in crate::config) struct Layers<'a> {
-    pub(in crate::config) overrides: &'a BTreeMap<String, String>,
-    pub(in crate::config) broker: &'a Settings,
+pub(crate) struct Layers<'a> {
+    pub(crate) overrides: &'a BTreeMap<String, String>,
+    pub(crate) broker: &'a Settings,
 }
 
 impl Layers<'_> {
-    pub(in crate::config) fn value(&self, name: &'static str) -> Result<Value, InvalidConfig> {
+    pub(crate) fn value(&self, name: &'static str) -> Result<Value, InvalidConfig> {
         let setting = topic_table::find(name).expect("the name is in the table");
         let broker_name = setting.broker_name.expect("a topic's setting names the broker's");
         let inherited = || self.broker.effective_string(broker_name).expect("each has a default");
@@ -186,7 +186,7 @@ impl Layers<'_> {
         setting.parse(&text)
     }
 
-    pub(in crate::config) fn number(&self, name: &'static str) -> Result<i64, InvalidConfig> {
+    pub(crate) fn number(&self, name: &'static str) -> Result<i64, InvalidConfig> {
         match self.value(name)? {
             Value::Number(number) => Ok(number),
             other => panic!("{name} is not a number but {other:?}"),

@@ -38,7 +38,7 @@ impl Mask {
     ///
     /// # Errors
     /// The first invalid rule, and what to write instead.
-    pub(in crate::config) fn parse_all(text: &str) -> Result<Vec<Mask>, String> {
+    pub(crate) fn parse_all(text: &str) -> Result<Vec<Mask>, String> {
         text.split([';', '\n']).map(str::trim).filter(|rule| !rule.is_empty()).map(Mask::parse).collect()
     }
 

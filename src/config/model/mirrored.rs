@@ -61,18 +61,18 @@ impl MirrorState {
 }
 
 impl Mirrored {
-    pub(crate) const NAME: &str = "mirror.name";
-    pub(crate) const STATE: &str = "mirror.state";
-    pub(crate) const SOURCE_ID: &str = "mirror.source.id";
+    pub const NAME: &str = "mirror.name";
+    pub const STATE: &str = "mirror.state";
+    pub const SOURCE_ID: &str = "mirror.source.id";
     /// Asks the controller to give a new topic the id of the source's.
-    pub(crate) const KEEPS_ID: &str = "mirror.keep.id";
-    pub(crate) const FIRST_EPOCH: &str = "mirror.first.epoch";
-    pub(crate) const START: &str = "mirror.start.timestamp";
-    pub(crate) const SYNCED_AT: &str = "mirror.synced.timestamp";
-    pub(crate) const KEEPS_RECORDS: &str = "mirror.keep.records";
-    pub(crate) const FORCED: &str = "mirror.forced";
-    pub(crate) const STOP_CAUSE: &str = "mirror.stop.cause";
-    pub(crate) const SETTINGS: [&str; 10] = [
+    pub const KEEPS_ID: &str = "mirror.keep.id";
+    pub const FIRST_EPOCH: &str = "mirror.first.epoch";
+    pub const START: &str = "mirror.start.timestamp";
+    pub const SYNCED_AT: &str = "mirror.synced.timestamp";
+    pub const KEEPS_RECORDS: &str = "mirror.keep.records";
+    pub const FORCED: &str = "mirror.forced";
+    pub const STOP_CAUSE: &str = "mirror.stop.cause";
+    pub const SETTINGS: [&str; 10] = [
         Self::NAME,
         Self::STATE,
         Self::SOURCE_ID,

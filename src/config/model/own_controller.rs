@@ -14,8 +14,8 @@ use super::listeners::node_listeners::{ListenersFor, listeners};
 use super::listeners::tls_config::ClientAuth;
 use super::roles::{self, ControllerConfig};
 use super::voters;
-use crate::config::error::Error;
-use crate::config::sources::settings::Settings;
+use crate::error::Error;
+use crate::sources::settings::Settings;
 
 /// How to open an unprotected listener on purpose.
 const IN_PRIVATE_NETWORK: &str = "This node also joins no other one. To form a cluster in a private network, set \
@@ -25,22 +25,22 @@ const WITHOUT_OTHERS: &str = "If no other node shall join, listen on localhost";
 
 /// The settings of such a broker, besides those of a standalone one.
 #[derive(Debug)]
-pub(in crate::config) struct OwnController {
+pub(crate) struct OwnController {
     /// The listeners for other nodes.
-    pub(in crate::config) listeners: Vec<Listener>,
+    pub(crate) listeners: Vec<Listener>,
     /// How the broker reaches the others.
-    pub(in crate::config) cluster: ClusterConfig,
+    pub(crate) cluster: ClusterConfig,
     /// How the controller treats them.
-    pub(in crate::config) controller: ControllerConfig,
+    pub(crate) controller: ControllerConfig,
     /// Whether these settings take effect. Otherwise, the broker is a standalone one.
-    pub(in crate::config) is_open: bool,
+    pub(crate) is_open: bool,
 }
 
 /// The settings for other nodes, if there is a listener for them, and a warning about that listener.
 ///
 /// # Errors
 /// This node is one of several controllers, and they cannot reach each other.
-pub(in crate::config) fn read(
+pub(crate) fn read(
     settings: &Settings,
     for_clients: &[Listener],
 ) -> Result<(Option<OwnController>, Option<String>), Error> {
@@ -72,7 +72,7 @@ pub(in crate::config) fn read(
 
 impl BrokerConfig {
     /// Makes the only controller a single broker if its listener is unprotected, whatever address the settings give it.
-    pub(crate) fn close_unprotected_controller(&mut self) {
+    pub fn close_unprotected_controller(&mut self) {
         let is_unprotected =
             self.listeners.iter().any(|listener| listener.is_for_controllers && !is_protected(listener));
         if is_unprotected && self.cluster.is_some() && !voters::has_others(&self.settings) {

@@ -7,8 +7,8 @@
 use super::listeners::listener::{Listener, Protocol};
 use super::listeners::outgoing::{self, OutgoingConfig};
 use super::voters;
-use crate::config::error::Error;
-use crate::config::sources::settings::Settings;
+use crate::error::Error;
+use crate::sources::settings::Settings;
 use crate::types::BrokerId;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -47,7 +47,7 @@ impl ControllerConfig {
 }
 
 /// Whether the node is only a controller.
-pub(in crate::config) fn is_controller(settings: &Settings) -> bool {
+pub(crate) fn is_controller(settings: &Settings) -> bool {
     settings.list("process.roles") == ["controller"]
 }
 
@@ -55,10 +55,7 @@ pub(in crate::config) fn is_controller(settings: &Settings) -> bool {
 ///
 /// # Errors
 /// A listener is not for controllers, or the voters are invalid.
-pub(in crate::config) fn controller(
-    settings: &Settings,
-    listeners: &[Listener],
-) -> Result<Option<ControllerConfig>, Error> {
+pub(crate) fn controller(settings: &Settings, listeners: &[Listener]) -> Result<Option<ControllerConfig>, Error> {
     if !is_controller(settings) {
         return Ok(None);
     }
@@ -85,10 +82,7 @@ pub(in crate::config) fn controller(
 ///
 /// # Errors
 /// It cannot log in to the other controllers.
-pub(in crate::config) fn controller_config(
-    settings: &Settings,
-    listeners: &[Listener],
-) -> Result<ControllerConfig, Error> {
+pub(crate) fn controller_config(settings: &Settings, listeners: &[Listener]) -> Result<ControllerConfig, Error> {
     let names = settings.list("controller.listener.names");
     let first = names.iter().find_map(|name| listeners.iter().find(|one| one.name.eq_ignore_ascii_case(name)));
     let first = first.expect("a controller has a listener with one of these names");
@@ -119,7 +113,7 @@ pub(in crate::config) fn controller_config(
 ///
 /// # Errors
 /// The settings describe another role, or invalid voters.
-pub(in crate::config) fn check(settings: &Settings) -> Result<(), Error> {
+pub(crate) fn check(settings: &Settings) -> Result<(), Error> {
     let mut roles = settings.list("process.roles");
     roles.sort();
     if roles != ["broker", "controller"] {

@@ -1,9 +1,9 @@
 //! The settings that apply to one share group: its own, within the broker's limits, or else the broker's.
 
-use crate::config::BrokerConfig;
-use crate::config::tables::first_offset::FirstOffset;
-use crate::config::tables::group_table::text;
-use crate::config::tables::topic_table::TAKES_DEAD_LETTERS;
+use crate::BrokerConfig;
+use crate::tables::first_offset::FirstOffset;
+use crate::tables::group_table::text;
+use crate::tables::topic_table::TAKES_DEAD_LETTERS;
 use crate::types::TopicName;
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! The settings that apply to one streams group: its own, within the broker's limits, or else the broker's.
 
 use super::groups::StreamsGroupSettings;
-use crate::config::BrokerConfig;
+use crate::BrokerConfig;
 use std::collections::BTreeMap;
 use std::time::Duration;
 

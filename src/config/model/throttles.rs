@@ -19,11 +19,7 @@ pub enum Throttled {
 
 impl Throttled {
     /// Reads the topic's setting `name` for one broker: `*`, or a list of PARTITION:BROKER.
-    pub(in crate::config) fn for_broker(
-        overrides: &BTreeMap<String, String>,
-        name: &str,
-        broker: BrokerId,
-    ) -> Throttled {
+    pub(crate) fn for_broker(overrides: &BTreeMap<String, String>, name: &str, broker: BrokerId) -> Throttled {
         let text = overrides.get(name).map(|text| text.trim()).unwrap_or_default();
         if text == "*" {
             return Throttled::Everything;

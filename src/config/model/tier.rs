@@ -94,7 +94,7 @@ impl TierConfig {
         Ok(())
     }
 
-    pub(in crate::config) fn set(&mut self, key: &str, text: &str) -> Result<(), String> {
+    pub(crate) fn set(&mut self, key: &str, text: &str) -> Result<(), String> {
         let time = || {
             let time = text.parse().ok().map(Duration::from_millis);
             time.filter(|time| (INTERVAL_MIN..=TIME_MAX).contains(time)).ok_or("write a duration from 50ms to 365d")

@@ -3,10 +3,10 @@
 use super::broker::BrokerConfig;
 use super::log::{Layers, LogConfig};
 use super::throttles::Throttled;
-use crate::config::dynamic::stored::DynamicSettings;
-use crate::config::tables::setting::InvalidConfig;
-use crate::config::tables::topic_table;
-use crate::config::tables::value::Kind;
+use crate::dynamic::stored::DynamicSettings;
+use crate::tables::setting::InvalidConfig;
+use crate::tables::topic_table;
+use crate::tables::value::Kind;
 use std::collections::BTreeMap;
 
 impl LogConfig {

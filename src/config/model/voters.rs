@@ -5,14 +5,14 @@
 //! starts a single broker.
 
 use super::listeners::listener;
-use crate::config::error::Error;
-use crate::config::sources::assignment::Assignment;
-use crate::config::sources::settings::Settings;
-use crate::config::tables::broker_table::setting;
+use crate::error::Error;
+use crate::sources::assignment::Assignment;
+use crate::sources::settings::Settings;
+use crate::tables::broker_table::setting;
 use crate::types::BrokerId;
 use std::collections::BTreeMap;
 
-pub(in crate::config) const VOTERS: &str = "controller.quorum.voters";
+pub(crate) const VOTERS: &str = "controller.quorum.voters";
 
 /// Parses a list of `ID@HOST:PORT`.
 ///
@@ -30,29 +30,29 @@ pub fn parse_voters(items: &[String]) -> Result<BTreeMap<BrokerId, String>, Stri
 }
 
 /// `controller.quorum.voters`.
-pub(in crate::config) fn voters(settings: &Settings) -> Result<BTreeMap<BrokerId, String>, Error> {
+pub(crate) fn voters(settings: &Settings) -> Result<BTreeMap<BrokerId, String>, Error> {
     parse_voters(&settings.list(VOTERS)).map_err(|reason| settings.invalid(VOTERS, reason))
 }
 
 /// The addresses of other controllers in `controller.quorum.bootstrap.servers`, for a controller.
-pub(in crate::config) fn bootstrap(settings: &Settings) -> Vec<String> {
+pub(crate) fn bootstrap(settings: &Settings) -> Vec<String> {
     let list = settings.list("controller.quorum.bootstrap.servers");
     let joins = settings.only_joins || settings.boolean("controller.quorum.auto.join.enable");
     if list.len() > 1 || joins { list } else { Vec::new() }
 }
 
-pub(in crate::config) fn node_id(settings: &Settings) -> BrokerId {
+pub(crate) fn node_id(settings: &Settings) -> BrokerId {
     BrokerId(i32::try_from(settings.number("node.id")).expect("an INT"))
 }
 
 /// Whether a controller is one of several.
-pub(in crate::config) fn has_others(settings: &Settings) -> bool {
+pub(crate) fn has_others(settings: &Settings) -> bool {
     let has_other_voter = voters(settings).is_ok_and(|voters| voters.keys().any(|id| *id != node_id(settings)));
     has_other_voter || !bootstrap(settings).is_empty()
 }
 
 /// Checks the voters of a controller.
-pub(in crate::config) fn check(settings: &Settings) -> Result<(), Error> {
+pub(crate) fn check(settings: &Settings) -> Result<(), Error> {
     let voters = voters(settings)?;
     let own = node_id(settings);
     let Some(other) = voters.keys().find(|id| **id != own) else { return Ok(()) };
@@ -72,7 +72,7 @@ pub(in crate::config) fn check(settings: &Settings) -> Result<(), Error> {
 
 /// Completes the settings of one of several voters. Its own address gives it a listener. If there are three or more and they are also
 /// brokers, new topics survive the loss of one.
-pub(in crate::config) fn with_defaults(mut settings: Settings) -> Settings {
+pub(crate) fn with_defaults(mut settings: Settings) -> Settings {
     let voters = voters(&settings).unwrap_or_default();
     let roles = settings.list("process.roles");
     let has_role = |role: &str| roles.iter().any(|given| given == role);

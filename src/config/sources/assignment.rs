@@ -1,19 +1,19 @@
 //! A value that a configuration assigns to one of Kafka's settings, before the sources are merged.
 
-use crate::config::error::{Error, Place};
-use crate::config::model::listeners::sasl_config::SaslMechanism;
-use crate::config::tables::setting::{InvalidConfig, Setting};
-use crate::config::tables::value::Value;
+use crate::error::{Error, Place};
+use crate::model::listeners::sasl_config::SaslMechanism;
+use crate::tables::setting::{InvalidConfig, Setting};
+use crate::tables::value::Value;
 use std::fmt;
 
 /// A value for one setting of the broker.
 #[derive(Clone, PartialEq, Eq)]
-pub(in crate::config) struct Assignment {
-    pub(in crate::config) setting: &'static Setting,
+pub(crate) struct Assignment {
+    pub(crate) setting: &'static Setting,
     /// The part of the name before the setting's own: empty, or the prefix of a listener, mechanism or provider.
-    pub(in crate::config) scope: String,
-    pub(in crate::config) text: String,
-    pub(in crate::config) place: Place,
+    pub(crate) scope: String,
+    pub(crate) text: String,
+    pub(crate) place: Place,
 }
 
 /// Hides passwords.
@@ -25,12 +25,12 @@ impl fmt::Debug for Assignment {
 
 impl Assignment {
     /// The full name.
-    pub(in crate::config) fn name(&self) -> String {
+    pub(crate) fn name(&self) -> String {
         format!("{}{}", self.scope, self.setting.name)
     }
 
     /// Whether it applies to one mechanism of one listener.
-    pub(in crate::config) fn is_for_mechanism(&self) -> bool {
+    pub(crate) fn is_for_mechanism(&self) -> bool {
         SaslMechanism::ALL
             .iter()
             .any(|mechanism| self.scope.ends_with(&format!(".{}.", mechanism.name().to_lowercase())))
@@ -40,7 +40,7 @@ impl Assignment {
     ///
     /// # Errors
     /// The setting does not accept the text.
-    pub(in crate::config) fn value(&self) -> Result<Value, Error> {
+    pub(crate) fn value(&self) -> Result<Value, Error> {
         let refused = |error: InvalidConfig| {
             let hint = if self.is_quoted() { ": leave the quotes out" } else { "" };
             Error::At { place: self.place.clone(), message: format!("{error}{hint}") }
@@ -57,9 +57,9 @@ impl Assignment {
 
 /// The values from one source, such as the file or the command line.
 #[derive(Clone, Debug, Default)]
-pub(in crate::config) struct Layer {
+pub(crate) struct Layer {
     /// Values from Klamm's own keys and flags.
-    pub(in crate::config) typed: Vec<Assignment>,
+    pub(crate) typed: Vec<Assignment>,
     /// Values under Kafka's names.
-    pub(in crate::config) verbatim: Vec<Assignment>,
+    pub(crate) verbatim: Vec<Assignment>,
 }

@@ -14,9 +14,9 @@
 use super::assignment::{Assignment, Layer};
 use super::login_file::LoginFile;
 use super::{initial_controllers, text};
-use crate::config::error::{Error, Place, Warning};
-use crate::config::tables::names::{self, unknown_kafka_name};
-use crate::config::tables::native_table::{KEYS, Native, NativeKey};
+use crate::error::{Error, Place, Warning};
+use crate::tables::names::{self, unknown_kafka_name};
+use crate::tables::native_table::{KEYS, Native, NativeKey};
 use crate::types::ClusterId;
 
 const PREFIX: &str = "KAFKA_";
@@ -55,7 +55,7 @@ pub struct Environment {
     /// The values of [`PROPOSED_CLUSTER_IDS`].
     proposed_cluster_ids: [String; 2],
     /// The value of `KAFKA_INITIAL_CONTROLLERS`.
-    pub(in crate::config) initial_controllers: String,
+    pub(crate) initial_controllers: String,
     /// The value of `STORAGE_FORMAT_ARGS`.
     pub(super) format_arguments: String,
     /// The JVM options in `KAFKA_OPTS`.
@@ -82,14 +82,14 @@ impl Environment {
     }
 
     /// Sets a `KLAMM_*` variable.
-    pub(crate) fn override_native(&mut self, name: &str, value: &str) {
+    pub fn override_native(&mut self, name: &str, value: &str) {
         self.native.retain(|(other, _)| other != name);
         self.native.push((name.to_owned(), value.to_owned()));
         self.native.sort();
     }
 
     /// The `KAFKA_*` variables as settings, and warnings about unknown ones.
-    pub(in crate::config) fn layer(&self) -> (Layer, Vec<Warning>) {
+    pub(crate) fn layer(&self) -> (Layer, Vec<Warning>) {
         let unreadable = self.unreadable.iter().map(|variable| Warning {
             place: Place::Variable(variable.clone()),
             message: "ignored, because its value is not UTF-8".into(),
@@ -136,7 +136,7 @@ impl Environment {
     }
 
     /// The login configuration file, or an empty one with the reason why it could not be read.
-    pub(in crate::config) fn login_file(&self) -> (LoginFile, Option<Warning>) {
+    pub(crate) fn login_file(&self) -> (LoginFile, Option<Warning>) {
         match LoginFile::from_options(&self.jvm_options) {
             Ok(file) => (file, None),
             Err(warning) => (LoginFile::default(), Some(warning)),
@@ -144,7 +144,7 @@ impl Environment {
     }
 
     /// The ID for a cluster that this node founds, if one is set.
-    pub(in crate::config) fn proposed_cluster_id(&self) -> Option<ClusterId> {
+    pub(crate) fn proposed_cluster_id(&self) -> Option<ClusterId> {
         let texts = self.proposed_cluster_ids.iter().map(|text| text.trim());
         texts.filter(|text| !text.is_empty()).find_map(ClusterId::parse)
     }
@@ -153,7 +153,7 @@ impl Environment {
     ///
     /// # Errors
     /// The text cannot be stored in `meta.properties`.
-    pub(in crate::config) fn cluster_id(&self) -> Result<Option<ClusterId>, Error> {
+    pub(crate) fn cluster_id(&self) -> Result<Option<ClusterId>, Error> {
         let Some(text) = self.cluster_id.as_deref().map(str::trim).filter(|text| !text.is_empty()) else {
             return Ok(None);
         };
@@ -227,8 +227,8 @@ fn setting_name(rest: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::tests::environment;
-    use crate::config::{BrokerConfig, Flags};
+    use crate::tests::environment;
+    use crate::{BrokerConfig, Flags};
 
     #[test]
     fn underscores_become_dots_underscores_and_hyphens() {

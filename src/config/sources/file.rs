@@ -11,32 +11,32 @@
 use super::assignment::{Assignment, Layer};
 use super::references::{Providers, check_unresolved};
 use super::{mirror_keys, properties};
-use crate::config::error::{Error, Place, Warning};
-use crate::config::model::listeners::listener;
-use crate::config::model::mirror::MirrorConfig;
-use crate::config::tables::broker_table::setting;
-use crate::config::tables::names::{misplaced_name, unknown_kafka_name, unknown_name};
-use crate::config::tables::native_table::{KEYS, LISTENER_KEYS, Native, NativeKey, SECTIONS, whole_number};
-use crate::config::tables::value::Kind;
-use crate::config::tables::{broker_table, names};
+use crate::error::{Error, Place, Warning};
+use crate::model::listeners::listener;
+use crate::model::mirror::MirrorConfig;
+use crate::tables::broker_table::setting;
+use crate::tables::names::{misplaced_name, unknown_kafka_name, unknown_name};
+use crate::tables::native_table::{KEYS, LISTENER_KEYS, Native, NativeKey, SECTIONS, whole_number};
+use crate::tables::value::Kind;
+use crate::tables::{broker_table, names};
 use std::ops::Range;
 use toml::Spanned;
 use toml::de::{DeArray, DeString, DeTable, DeValue};
 
 /// The content of a file.
 #[derive(Debug, Default)]
-pub(in crate::config) struct File {
-    pub(in crate::config) layer: Layer,
-    pub(in crate::config) native: Native,
+pub(crate) struct File {
+    pub(crate) layer: Layer,
+    pub(crate) native: Native,
     /// Ignored lines.
-    pub(in crate::config) warnings: Vec<Warning>,
+    pub(crate) warnings: Vec<Warning>,
 }
 
 /// Reads a file's text; `name` is the file's name in messages.
 ///
 /// # Errors
 /// All errors in the order of the lines, at least one.
-pub(in crate::config) fn parse(name: &str, text: &str) -> Result<File, Vec<Error>> {
+pub(crate) fn parse(name: &str, text: &str) -> Result<File, Vec<Error>> {
     let source = TomlFile { name, text };
     let document = DeTable::parse(text).map_err(|error| vec![source.syntax(&error)])?;
     let mut file = File::default();

@@ -2,11 +2,11 @@
 
 use super::assignment::{Assignment, Layer};
 use super::settings::Settings;
-use crate::config::error::{Error, Place};
-use crate::config::model::listeners::listener;
-use crate::config::tables::broker_table::setting;
-use crate::config::tables::names::{self, unknown_kafka_name};
-use crate::config::tables::native_table::Native;
+use crate::error::{Error, Place};
+use crate::model::listeners::listener;
+use crate::tables::broker_table::setting;
+use crate::tables::names::{self, unknown_kafka_name};
+use crate::tables::native_table::Native;
 
 /// The configuration flags of `klamm serve`, as they were given.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -31,7 +31,7 @@ impl Flags {
     ///
     /// # Errors
     /// An unknown name, or an address without a name although there are several listeners.
-    pub(in crate::config) fn layer(&self, below: &Settings) -> Result<Layer, Error> {
+    pub(crate) fn layer(&self, below: &Settings) -> Result<Layer, Error> {
         let mut layer = Layer::default();
         for text in &self.overrides {
             layer.verbatim.push(verbatim(text)?);

@@ -12,11 +12,11 @@ use super::properties_file::read;
 use super::references::Providers;
 use super::settings::Settings;
 use super::{references, text};
-use crate::config::BrokerConfig;
-use crate::config::error::{Error, Warning};
-use crate::config::tables::native_table::Native;
-use crate::config::tables::setting::Setting;
-use crate::config::tables::value::Value;
+use crate::BrokerConfig;
+use crate::error::{Error, Warning};
+use crate::tables::native_table::Native;
+use crate::tables::setting::Setting;
+use crate::tables::value::Value;
 use std::path::Path;
 
 /// The result of an import.

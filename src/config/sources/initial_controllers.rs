@@ -4,10 +4,10 @@
 
 use super::assignment::Assignment;
 use super::settings::Settings;
-use crate::config::BrokerConfig;
-use crate::config::error::{Error, Place, Warning};
-use crate::config::model::voters::{self, VOTERS, parse_voters};
-use crate::config::tables::broker_table::setting;
+use crate::BrokerConfig;
+use crate::error::{Error, Place, Warning};
+use crate::model::voters::{self, VOTERS, parse_voters};
+use crate::tables::broker_table::setting;
 use crate::types::BrokerId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU16;
@@ -35,7 +35,7 @@ pub fn parse(items: &[String]) -> Option<BTreeMap<BrokerId, String>> {
 ///
 /// # Errors
 /// The list has another form.
-pub(in crate::config) fn apply(settings: Settings, list: &str) -> Result<Settings, Error> {
+pub(crate) fn apply(settings: Settings, list: &str) -> Result<Settings, Error> {
     apply_list(settings, list, Place::Variable(VARIABLE.into()))
 }
 
@@ -177,8 +177,8 @@ impl BrokerConfig {
 
 #[cfg(test)]
 mod tests {
-    use crate::config::tests::environment;
-    use crate::config::{BrokerConfig, Error, Flags};
+    use crate::tests::environment;
+    use crate::{BrokerConfig, Error, Flags};
 
     fn load(id: &str, roles: &str, list: &str) -> Result<BrokerConfig, Error> {
         let variables = [("KAFKA_NODE_ID", id), ("KAFKA_PROCESS_ROLES", roles), ("KAFKA_INITIAL_CONTROLLERS", list)];

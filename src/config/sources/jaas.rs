@@ -52,9 +52,7 @@ pub fn parse(text: &str) -> Result<LoginModule, &'static str> {
 ///
 /// # Errors
 /// The line, counted from 1, and what is wrong there, without parts of the text.
-pub(in crate::config) fn parse_sections(
-    text: &str,
-) -> Result<BTreeMap<String, Vec<LoginModule>>, (usize, &'static str)> {
+pub(crate) fn parse_sections(text: &str) -> Result<BTreeMap<String, Vec<LoginModule>>, (usize, &'static str)> {
     let mut tokens = Tokens { rest: text, signs: &['=', ';', '{', '}'] };
     tokens.sections().map_err(|reason| (text[..text.len() - tokens.rest.len()].matches('\n').count() + 1, reason))
 }

@@ -8,9 +8,9 @@ use super::flags::Flags;
 use super::references::Providers;
 use super::settings::Settings;
 use super::{initial_controllers, properties, properties_file, text};
-use crate::config::error::Error;
-use crate::config::model::broker::BrokerConfig;
-use crate::config::model::listeners::listener::HostPort;
+use crate::error::Error;
+use crate::model::broker::BrokerConfig;
+use crate::model::listeners::listener::HostPort;
 use std::path::Path;
 
 impl BrokerConfig {

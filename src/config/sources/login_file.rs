@@ -9,10 +9,10 @@
 use super::assignment::Assignment;
 use super::jaas::{self, LoginModule};
 use super::text;
-use crate::config::error::{Place, Warning};
-use crate::config::model::listeners::sasl_config::SaslMechanism;
-use crate::config::tables::broker_table::setting;
+use crate::error::{Place, Warning};
+use crate::model::listeners::sasl_config::SaslMechanism;
 use crate::system::path_in_url;
+use crate::tables::broker_table::setting;
 use std::collections::BTreeMap;
 use std::path::Path;
 
@@ -21,7 +21,7 @@ const SECTION: &str = "KafkaServer";
 
 /// The login modules of a file by section.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(in crate::config) struct LoginFile {
+pub(crate) struct LoginFile {
     path: String,
     sections: BTreeMap<String, Vec<LoginModule>>,
 }
@@ -51,12 +51,7 @@ impl LoginFile {
     }
 
     /// The login module for a mechanism on a listener, as the value of `sasl.jaas.config`.
-    pub(in crate::config) fn module(
-        &self,
-        listener: &str,
-        scope: &str,
-        mechanism: SaslMechanism,
-    ) -> Option<Assignment> {
+    pub(crate) fn module(&self, listener: &str, scope: &str, mechanism: SaslMechanism) -> Option<Assignment> {
         let own = self.sections.get(&format!("{}.{SECTION}", listener.to_lowercase()));
         let class = match mechanism {
             SaslMechanism::OAuthBearer => "OAuthBearerLoginModule",
@@ -71,7 +66,7 @@ impl LoginFile {
 }
 
 /// Replaces `${NAME}` with the JVM's property, and `${/}` with a slash. `${{…}}` stays as it is.
-pub(in crate::config) fn expanded(text: &str, properties: &BTreeMap<&str, &str>) -> Result<String, String> {
+pub(crate) fn expanded(text: &str, properties: &BTreeMap<&str, &str>) -> Result<String, String> {
     let mut expanded = String::new();
     let mut rest = text;
     while let Some((before, reference)) = rest.split_once("${") {
@@ -94,7 +89,7 @@ pub(in crate::config) fn expanded(text: &str, properties: &BTreeMap<&str, &str>)
 
 #[cfg(test)]
 mod tests {
-    use crate::config::{BrokerConfig, Environment, Error, Flags};
+    use crate::{BrokerConfig, Environment, Error, Flags};
     use std::collections::BTreeMap;
 
     const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required";

@@ -1,8 +1,8 @@
 //! The keys of a section `[mirror.NAME]`.
 
-use crate::config::model::mirror::{MirrorConfig, Patterns};
-use crate::config::tables::names::unknown_name;
-use crate::config::tables::native_table::{Form, key};
+use crate::model::mirror::{MirrorConfig, Patterns};
+use crate::tables::names::unknown_name;
+use crate::tables::native_table::{Form, key};
 use std::time::Duration;
 use toml::de::DeValue;
 
@@ -106,7 +106,7 @@ fn set_client(mirror: &mut MirrorConfig, name: &str, value: &DeValue<'_>) -> Res
 
 #[cfg(test)]
 mod tests {
-    use crate::config::{BrokerConfig, Flags, MirrorConfig};
+    use crate::{BrokerConfig, Flags, MirrorConfig};
 
     fn parse(keys: &str) -> Result<MirrorConfig, String> {
         let config = BrokerConfig::parse("klamm.toml", &format!("[mirror.prod]\n{keys}"), &Flags::default());

@@ -6,14 +6,14 @@
 //! * an incomplete or invalid escape stands for itself.
 
 use super::text;
-use crate::config::error::Error;
+use crate::error::Error;
 use std::path::Path;
 
 const BLANKS: [char; 3] = [' ', '\t', '\u{c}'];
 
 /// A line, including its continuation lines.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(in crate::config) enum Line<'a> {
+pub(crate) enum Line<'a> {
     Blank,
     /// The text after `#` or `!`.
     Comment(&'a str),
@@ -44,7 +44,7 @@ pub fn read(path: &Path) -> Result<Vec<Property>, Error> {
 }
 
 /// All lines of a file.
-pub(in crate::config) fn parse(text: &str) -> Vec<Line<'_>> {
+pub(crate) fn parse(text: &str) -> Vec<Line<'_>> {
     let mut lines = Vec::new();
     let mut numbered = text.lines().enumerate();
     while let Some((index, first)) = numbered.next() {

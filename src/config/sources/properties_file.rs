@@ -9,8 +9,8 @@ use super::file::File;
 use super::properties::{self, Line, Property};
 use super::references::check_unresolved;
 use super::text;
-use crate::config::error::{Error, Place, Warning};
-use crate::config::tables::names::{self, unknown_kafka_name};
+use crate::error::{Error, Place, Warning};
+use crate::tables::names::{self, unknown_kafka_name};
 
 /// Reads the text of a `server.properties`; `file` is the file's name in messages.
 ///
@@ -28,7 +28,7 @@ pub(super) fn parse_properties(file: &str, text: &str) -> Result<File, Vec<Error
 }
 
 /// Returns each line as a validated setting, or as a warning if the name is unknown.
-pub(in crate::config) fn read(file: &str, lines: &[Line<'_>]) -> Result<Vec<Result<Assignment, Warning>>, Vec<Error>> {
+pub(crate) fn read(file: &str, lines: &[Line<'_>]) -> Result<Vec<Result<Assignment, Warning>>, Vec<Error>> {
     let mut pairs = Vec::new();
     let mut wrong = Vec::new();
     for line in lines {

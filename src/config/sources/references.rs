@@ -11,9 +11,9 @@
 
 use super::assignment::{Assignment, Layer};
 use super::{properties, text};
-use crate::config::error::{Error, Warning};
-use crate::config::tables::setting::Setting;
-use crate::config::tables::value::Kind;
+use crate::error::{Error, Warning};
+use crate::tables::setting::Setting;
+use crate::tables::value::Kind;
 use regex::{Captures, Regex};
 use std::collections::BTreeMap;
 use std::path::{Component, Path, PathBuf};
@@ -34,7 +34,7 @@ static SETTINGS: &[Setting] = &[
 ];
 
 /// The provider setting with this full name, and its prefix.
-pub(in crate::config) fn find_setting(name: &str) -> Option<(String, &'static Setting)> {
+pub(crate) fn find_setting(name: &str) -> Option<(String, &'static Setting)> {
     let (_, of_provider) = name.strip_prefix(PROVIDER_PREFIX)?.split_once('.')?;
     let setting = SETTINGS.iter().find(|setting| setting.name == of_provider)?;
     Some((name[..name.len() - setting.name.len()].into(), setting))
@@ -94,12 +94,12 @@ impl Default for Providers {
 impl Providers {
     /// The default providers with other environment variables.
     #[cfg(test)]
-    pub(in crate::config) fn with_variables(variable: fn(&str) -> Option<String>) -> Providers {
+    pub(crate) fn with_variables(variable: fn(&str) -> Option<String>) -> Providers {
         Providers { variable, ..Providers::default() }
     }
 
     /// Removes the providers' settings from a layer and applies them.
-    pub(in crate::config) fn configure(&mut self, layer: &mut Layer) {
+    pub(crate) fn configure(&mut self, layer: &mut Layer) {
         for given in layer.verbatim.extract_if(.., |given| given.scope.starts_with(PROVIDER_PREFIX)) {
             self.set(&given.name(), &given.text);
         }
@@ -238,7 +238,7 @@ fn value_in_file(path: &Path, key: &str) -> Result<String, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::{BrokerConfig, Flags};
+    use crate::{BrokerConfig, Flags};
 
     const CLASSES: &str = "org.apache.kafka.common.config.provider";
 

@@ -8,30 +8,30 @@
 
 use super::assignment::{Assignment, Layer};
 use super::login_file::LoginFile;
-use crate::config::error::{Error, Given, Warning};
-use crate::config::model::listeners::listener;
-use crate::config::model::listeners::sasl_config::SaslMechanism;
-use crate::config::tables::broker_table::setting;
-use crate::config::tables::names::LISTENER_PREFIX;
-use crate::config::tables::setting::{Family, Setting};
-use crate::config::tables::value::Value;
+use crate::error::{Error, Given, Warning};
+use crate::model::listeners::listener;
+use crate::model::listeners::sasl_config::SaslMechanism;
+use crate::tables::broker_table::setting;
+use crate::tables::names::LISTENER_PREFIX;
+use crate::tables::setting::{Family, Setting};
+use crate::tables::value::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// The values that were set, by name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(in crate::config) struct Settings {
+pub(crate) struct Settings {
     common: BTreeMap<&'static str, Assignment>,
     /// Settings for single listeners, by their full names.
     for_listeners: BTreeMap<String, Assignment>,
     /// The names in `common` whose values follow from other settings.
     implied: BTreeSet<&'static str>,
     /// Whether the node is known not to be an initial controller, so that even a single bootstrap server is another node.
-    pub(in crate::config) only_joins: bool,
+    pub(crate) only_joins: bool,
     /// Whether a variable for the first start makes this node the only initial controller. It is still set after the loss of a disk.
-    pub(in crate::config) is_only_founder: bool,
+    pub(crate) is_only_founder: bool,
     /// The login modules of listeners without a `sasl.jaas.config` of their own.
-    pub(in crate::config) login_file: LoginFile,
+    pub(crate) login_file: LoginFile,
 }
 
 impl Settings {
@@ -44,7 +44,7 @@ impl Settings {
     ///
     /// # Errors
     /// An invalid value, or two different values for the same thing within the layer.
-    pub(in crate::config) fn merged_with(mut self, layer: Layer) -> Result<Settings, Error> {
+    pub(crate) fn merged_with(mut self, layer: Layer) -> Result<Settings, Error> {
         let upper = Settings::from_layer(layer)?;
         let is_silenced =
             |name: &&str| upper.common.values().any(|set| set.setting.family.names(set.setting.name).contains(name));
@@ -86,7 +86,7 @@ impl Settings {
     ///
     /// # Errors
     /// The two are set to different values.
-    pub(in crate::config) fn with_both_node_ids(mut self) -> Result<Settings, Error> {
+    pub(crate) fn with_both_node_ids(mut self) -> Result<Settings, Error> {
         let node = self.common.get("node.id");
         let broker = self.common.get("broker.id");
         if let (Some(node), Some(broker)) = (node, broker)
@@ -104,7 +104,7 @@ impl Settings {
     }
 
     /// Adds the listeners' ports to advertised addresses without one.
-    pub(in crate::config) fn with_advertised_ports(mut self) -> Settings {
+    pub(crate) fn with_advertised_ports(mut self) -> Settings {
         let listeners = self.string("listeners").unwrap_or_default().to_owned();
         if let Some(given) = self.common.get_mut("advertised.listeners") {
             given.text = listener::with_known_ports(&given.text, &listeners);
@@ -113,7 +113,7 @@ impl Settings {
     }
 
     /// A warning for each value without effect, sorted by name, unless the value describes what happens anyway.
-    pub(in crate::config) fn ignored(&self, is_ignored: impl Fn(&Setting) -> bool) -> Vec<Warning> {
+    pub(crate) fn ignored(&self, is_ignored: impl Fn(&Setting) -> bool) -> Vec<Warning> {
         let ignored = self.all().filter(|given| is_ignored(given.setting));
         let changed = ignored.filter(|given| !given.setting.changes_nothing(&given.text));
         changed
@@ -125,7 +125,7 @@ impl Settings {
     }
 
     /// A warning for each value in quotes, which are part of the value.
-    pub(in crate::config) fn quoted(&self) -> impl Iterator<Item = Warning> {
+    pub(crate) fn quoted(&self) -> impl Iterator<Item = Warning> {
         let quoted = self.all().filter(|given| given.is_quoted());
         quoted.map(|given| Warning {
             place: given.place.clone(),
@@ -138,12 +138,12 @@ impl Settings {
     }
 
     /// The settings for single listeners.
-    pub(in crate::config) fn for_listeners(&self) -> &BTreeMap<String, Assignment> {
+    pub(crate) fn for_listeners(&self) -> &BTreeMap<String, Assignment> {
         &self.for_listeners
     }
 
     /// The settings that apply to one listener, or to one mechanism on it.
-    pub(in crate::config) fn for_listener(&self, listener: &str, mechanism: Option<SaslMechanism>) -> Settings {
+    pub(crate) fn for_listener(&self, listener: &str, mechanism: Option<SaslMechanism>) -> Settings {
         let mut settings = self.clone();
         let listener_scope = format!("{LISTENER_PREFIX}{}.", listener.to_lowercase());
         let mechanism_scope = mechanism.map(|mechanism| {
@@ -160,7 +160,7 @@ impl Settings {
     }
 
     /// Sets or removes the value of `name`.
-    pub(in crate::config) fn set(&mut self, name: &'static str, given: Option<Assignment>) {
+    pub(crate) fn set(&mut self, name: &'static str, given: Option<Assignment>) {
         match given {
             Some(given) => self.common.insert(name, given),
             None => self.common.remove(name),
@@ -168,7 +168,7 @@ impl Settings {
     }
 
     /// Gives `name` a value that follows from `cause`, unless it has one.
-    pub(in crate::config) fn imply(&mut self, name: &'static str, text: &str, cause: &Assignment) {
+    pub(crate) fn imply(&mut self, name: &'static str, text: &str, cause: &Assignment) {
         if self.assigned(name).is_none() {
             self.set(name, Some(Assignment { setting: setting(name), text: text.into(), ..cause.clone() }));
             self.implied.insert(name);
@@ -176,23 +176,23 @@ impl Settings {
     }
 
     /// Whether the author of the configuration has set `name`, so that its value is neither a default nor implied.
-    pub(in crate::config) fn is_explicit(&self, name: &str) -> bool {
+    pub(crate) fn is_explicit(&self, name: &str) -> bool {
         self.common.contains_key(name) && !self.implied.contains(name)
     }
 
     /// The value that was set for `name`.
-    pub(in crate::config) fn assigned(&self, name: &str) -> Option<&Assignment> {
+    pub(crate) fn assigned(&self, name: &str) -> Option<&Assignment> {
         self.common.get(name)
     }
 
     /// The value of `name`, or else its default; `None` for Kafka's `null`.
-    pub(in crate::config) fn string(&self, name: &str) -> Option<&str> {
+    pub(crate) fn string(&self, name: &str) -> Option<&str> {
         let assigned = self.common.get(name).map(|assignment| assignment.text.as_str());
         assigned.or(setting(name).default)
     }
 
     /// The value that applies to `name` after considering its family, in the unit of the family's first setting.
-    pub(in crate::config) fn effective_string(&self, name: &str) -> Option<String> {
+    pub(crate) fn effective_string(&self, name: &str) -> Option<String> {
         let members = match setting(name).family {
             Family::Scaled(members) => members,
             Family::OrElse(other) => return self.string(name).or_else(|| self.string(other)).map(str::to_owned),
@@ -213,7 +213,7 @@ impl Settings {
         setting(name).parse(text).expect("texts are checked when they are merged, and defaults by a test")
     }
 
-    pub(in crate::config) fn number(&self, name: &str) -> i64 {
+    pub(crate) fn number(&self, name: &str) -> i64 {
         match self.value(name) {
             Value::Number(number) => number,
             other => panic!("{name} is not a number but {other:?}"),
@@ -221,45 +221,45 @@ impl Settings {
     }
 
     /// A number that the table bounds to 0 … `i32::MAX`.
-    pub(in crate::config) fn count(&self, name: &str) -> u32 {
+    pub(crate) fn count(&self, name: &str) -> u32 {
         u32::try_from(self.number(name)).expect("bounded by the table")
     }
 
     /// A number of type SHORT.
-    pub(in crate::config) fn short(&self, name: &str) -> i16 {
+    pub(crate) fn short(&self, name: &str) -> i16 {
         i16::try_from(self.number(name)).expect("a SHORT")
     }
 
     /// Milliseconds that the table bounds to at least 0.
-    pub(in crate::config) fn duration(&self, name: &str) -> Duration {
+    pub(crate) fn duration(&self, name: &str) -> Duration {
         Duration::from_millis(u64::try_from(self.number(name)).expect("bounded by the table"))
     }
 
     /// Milliseconds without a bound in the table; negative ones count as 0.
-    pub(in crate::config) fn duration_or_zero(&self, name: &str) -> Duration {
+    pub(crate) fn duration_or_zero(&self, name: &str) -> Duration {
         Duration::from_millis(u64::try_from(self.number(name)).unwrap_or(0))
     }
 
     /// Seconds that the table bounds to at least 0.
-    pub(in crate::config) fn seconds(&self, name: &str) -> Duration {
+    pub(crate) fn seconds(&self, name: &str) -> Duration {
         Duration::from_secs(u64::from(self.count(name)))
     }
 
-    pub(in crate::config) fn fraction(&self, name: &str) -> f64 {
+    pub(crate) fn fraction(&self, name: &str) -> f64 {
         match self.value(name) {
             Value::Fraction(number) => number,
             other => panic!("{name} is not a fraction but {other:?}"),
         }
     }
 
-    pub(in crate::config) fn list(&self, name: &str) -> Vec<String> {
+    pub(crate) fn list(&self, name: &str) -> Vec<String> {
         match self.value(name) {
             Value::List(items) => items,
             other => panic!("{name} is not a list but {other:?}"),
         }
     }
 
-    pub(in crate::config) fn boolean(&self, name: &str) -> bool {
+    pub(crate) fn boolean(&self, name: &str) -> bool {
         match self.value(name) {
             Value::Boolean(boolean) => boolean,
             other => panic!("{name} is not a Boolean but {other:?}"),
@@ -267,7 +267,7 @@ impl Settings {
     }
 
     /// An error about `name`, with the location of its value.
-    pub(in crate::config) fn invalid(&self, name: &'static str, message: impl Into<String>) -> Error {
+    pub(crate) fn invalid(&self, name: &'static str, message: impl Into<String>) -> Error {
         let message = message.into();
         match self.common.get(name) {
             Some(assignment) => Error::At { place: assignment.place.clone(), message },

@@ -4,7 +4,7 @@
 //! * the text has no byte order mark, and its lines end with LF or CRLF;
 //! * the error for a binary file or a wrong encoding says how to convert the file.
 
-use crate::config::error::{Error, Place};
+use crate::error::{Error, Place};
 use std::path::Path;
 
 const UTF8_MARK: &[u8] = &[0xef, 0xbb, 0xbf];
@@ -35,7 +35,7 @@ pub fn read_standard_input() -> Result<String, Error> {
 }
 
 /// The value without surrounding blanks. `ConfigDef.parseType` trims values of all types, including passwords.
-pub(in crate::config) fn trimmed(value: &str) -> &str {
+pub(crate) fn trimmed(value: &str) -> &str {
     value.trim_matches(|character| character <= ' ')
 }
 
@@ -60,7 +60,7 @@ pub(super) fn decode_toml(file: &str, bytes: Vec<u8>) -> Result<String, Error> {
 ///
 /// # Errors
 /// The file is in UTF-16, or is not a text file.
-pub(in crate::config) fn decode_properties(file: &str, bytes: Vec<u8>) -> Result<String, Error> {
+pub(crate) fn decode_properties(file: &str, bytes: Vec<u8>) -> Result<String, Error> {
     let mut text = String::new();
     // Files can mix both: a single Latin-1 byte from another editor does not change the encoding of the rest.
     for chunk in unmarked(file, bytes)?.utf8_chunks() {

@@ -10,12 +10,12 @@ use super::setting::{Family, Setting, Update};
 use std::sync::LazyLock;
 
 /// The default of `queued.max.request.bytes`. Kafka's default is no limit.
-pub(in crate::config) const REQUEST_MEMORY_BYTES: u64 = 256 << 20;
+pub(crate) const REQUEST_MEMORY_BYTES: u64 = 256 << 20;
 
 static SETTINGS: LazyLock<Vec<Setting>> = LazyLock::new(|| rows("broker"));
 
 /// Settings that exist only at run time: the limits of throttled replication (`QuotaConfig.brokerQuotaConfigs`).
-pub(in crate::config) static THROTTLES: LazyLock<Vec<Setting>> = LazyLock::new(|| rows("run-time"));
+pub(crate) static THROTTLES: LazyLock<Vec<Setting>> = LazyLock::new(|| rows("run-time"));
 
 /// All settings of the broker, sorted by name.
 pub fn all() -> &'static [Setting] {
@@ -23,18 +23,18 @@ pub fn all() -> &'static [Setting] {
 }
 
 /// The setting with this name.
-pub(in crate::config) fn find(name: &str) -> Option<&'static Setting> {
+pub(crate) fn find(name: &str) -> Option<&'static Setting> {
     SETTINGS.binary_search_by(|setting| setting.name.cmp(name)).ok().map(|index| &SETTINGS[index])
 }
 
 /// The setting with a name that the code uses.
-pub(in crate::config) fn setting(name: &str) -> &'static Setting {
+pub(crate) fn setting(name: &str) -> &'static Setting {
     find(name).expect("the name is in the table")
 }
 
 /// A setting of a topic or a group. Its default is the value of the broker's setting `broker_name`, which also provides the type,
 /// the allowed values and the documentation.
-pub(in crate::config) fn inherited(name: &'static str, broker_name: &'static str) -> Setting {
+pub(crate) fn inherited(name: &'static str, broker_name: &'static str) -> Setting {
     Setting {
         name,
         default: None,

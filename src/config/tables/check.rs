@@ -35,7 +35,7 @@ impl Check {
     ///
     /// # Errors
     /// The wrong part of the value, and what is allowed instead.
-    pub(in crate::config) fn test(self, name: &str, value: &Value) -> Result<(), (String, String)> {
+    pub(crate) fn test(self, name: &str, value: &Value) -> Result<(), (String, String)> {
         match self {
             Check::Any => Ok(()),
             Check::AtLeast(least) => at_least(least, value),

@@ -15,7 +15,7 @@ pub enum FirstOffset {
 
 impl FirstOffset {
     /// Parses a value; `None` if it is invalid.
-    pub(in crate::config) fn parse(text: &str) -> Option<FirstOffset> {
+    pub(crate) fn parse(text: &str) -> Option<FirstOffset> {
         match text {
             "latest" => Some(FirstOffset::Latest),
             "earliest" => Some(FirstOffset::Earliest),

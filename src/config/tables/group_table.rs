@@ -8,7 +8,7 @@ use super::broker_table::{self, inherited};
 use super::rows::rows;
 use super::setting::Setting;
 use super::value::Value;
-use crate::config::{BrokerConfig, ConsumerTimes};
+use crate::{BrokerConfig, ConsumerTimes};
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 use std::time::Duration;
@@ -94,14 +94,14 @@ fn parse(name: &str, text: &str) -> Result<Value, String> {
 }
 
 /// The value of a group's setting: its own if that is valid, otherwise the default in the table.
-pub(in crate::config) fn text<'a>(own: &'a BTreeMap<String, String>, name: &str) -> &'a str {
+pub(crate) fn text<'a>(own: &'a BTreeMap<String, String>, name: &str) -> &'a str {
     let chosen = own.get(name).filter(|text| parse(name, text).is_ok()).map(|text| text.trim());
     chosen.or_else(|| find(name)?.default).unwrap_or_default()
 }
 
 impl BrokerConfig {
     /// The number that a group has chosen for a setting, within the broker's limits.
-    pub(in crate::config) fn chosen_number(&self, own: &BTreeMap<String, String>, name: &str) -> Option<u64> {
+    pub(crate) fn chosen_number(&self, own: &BTreeMap<String, String>, name: &str) -> Option<u64> {
         let chosen: i64 = own.get(name)?.trim().parse().ok()?;
         u64::try_from(bounds(name, self).map_or(chosen, |(least, most)| chosen.min(most).max(least))).ok()
     }
@@ -122,7 +122,7 @@ impl BrokerConfig {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::tests::configs;
+    use crate::tests::configs;
 
     /// From Apache Kafka 4.4.0: `Admin#incrementalAlterConfigs` of a group, with one setting each.
     #[test]

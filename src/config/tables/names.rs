@@ -5,10 +5,10 @@
 use super::native_table::{KEYS, LISTENER_KEYS};
 use super::setting::{Disposition, Setting};
 use super::{broker_table, topic_table};
-use crate::config::sources::references;
+use crate::sources::references;
 
 /// The prefix of settings for a single listener.
-pub(in crate::config) const LISTENER_PREFIX: &str = "listener.name.";
+pub(crate) const LISTENER_PREFIX: &str = "listener.name.";
 
 /// The prefix of Confluent's own settings.
 const CONFLUENT_PREFIX: &str = "confluent.";
@@ -51,7 +51,7 @@ const ADDRESSES: &[&str] = &["address", "host", "listen", "port"];
 
 /// The setting with this full name, and its prefix: empty, `listener.name.NAME.` or `listener.name.NAME.MECHANISM.` in lower case, or
 /// `config.providers.NAME.`.
-pub(in crate::config) fn find(name: &str) -> Option<(String, &'static Setting)> {
+pub(crate) fn find(name: &str) -> Option<(String, &'static Setting)> {
     if let Some(setting) = broker_table::find(name) {
         return Some((String::new(), setting));
     }
@@ -102,7 +102,7 @@ fn unknown_listener_name(name: &str) -> String {
 }
 
 /// The message for a name that is not a broker setting of Kafka's.
-pub(in crate::config) fn unknown_kafka_name(name: &str) -> String {
+pub(crate) fn unknown_kafka_name(name: &str) -> String {
     if has_listener_prefix(name) {
         return unknown_listener_name(name);
     }
@@ -131,12 +131,12 @@ pub(in crate::config) fn unknown_kafka_name(name: &str) -> String {
 }
 
 /// Whether the name has the prefix of settings for a single listener.
-pub(in crate::config) fn has_listener_prefix(name: &str) -> bool {
+pub(crate) fn has_listener_prefix(name: &str) -> bool {
     name.starts_with(LISTENER_PREFIX)
 }
 
 /// The message for a known name outside its section. `None`: the name is unknown.
-pub(in crate::config) fn misplaced_name(name: &str) -> Option<String> {
+pub(crate) fn misplaced_name(name: &str) -> Option<String> {
     if ADDRESSES.contains(&name) {
         return Some(format!("'{name}' is unknown: set the address as bind = \"HOST:PORT\" in [[listener]]"));
     }

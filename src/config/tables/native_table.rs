@@ -5,29 +5,29 @@
 use super::broker_table::setting;
 use super::setting::Setting;
 use super::units;
-use crate::config::model::admin::{AdminConfig, PartitionMetrics};
-use crate::config::model::compression::CompressedBatches;
-use crate::config::model::listeners::listener::HostPort;
-use crate::config::model::listeners::password::Password;
-use crate::config::model::mask::Mask;
-use crate::config::model::mirror::MirrorConfig;
-use crate::config::model::tier::TierConfig;
+use crate::model::admin::{AdminConfig, PartitionMetrics};
+use crate::model::compression::CompressedBatches;
+use crate::model::listeners::listener::HostPort;
+use crate::model::listeners::password::Password;
+use crate::model::mask::Mask;
+use crate::model::mirror::MirrorConfig;
+use crate::model::tier::TierConfig;
 use std::path::PathBuf;
 use std::time::Duration;
 use toml::de::{DeInteger, DeValue};
 
 /// The values of keys without an equivalent in Kafka.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(in crate::config) struct Native {
-    pub(in crate::config) admin: AdminConfig,
-    pub(in crate::config) compressed_batches: CompressedBatches,
-    pub(in crate::config) reserve_bytes: u64,
-    pub(in crate::config) flush_delay: Option<Duration>,
-    pub(in crate::config) fast_failover: bool,
-    pub(in crate::config) first_users: Option<PathBuf>,
-    pub(in crate::config) admin_speaks_tls: bool,
-    pub(in crate::config) mirrors: Vec<MirrorConfig>,
-    pub(in crate::config) tier: TierConfig,
+pub(crate) struct Native {
+    pub(crate) admin: AdminConfig,
+    pub(crate) compressed_batches: CompressedBatches,
+    pub(crate) reserve_bytes: u64,
+    pub(crate) flush_delay: Option<Duration>,
+    pub(crate) fast_failover: bool,
+    pub(crate) first_users: Option<PathBuf>,
+    pub(crate) admin_speaks_tls: bool,
+    pub(crate) mirrors: Vec<MirrorConfig>,
+    pub(crate) tier: TierConfig,
 }
 
 impl Default for Native {
@@ -51,7 +51,7 @@ impl Native {
     ///
     /// # Errors
     /// What to write instead.
-    pub(in crate::config) fn set_string(&mut self, key: &NativeKey, text: &str) -> Result<(), String> {
+    pub(crate) fn set_string(&mut self, key: &NativeKey, text: &str) -> Result<(), String> {
         let value = match text.parse() {
             Ok(truth) if key.form == Form::Truth => DeValue::Boolean(truth),
             // An empty variable only means something for text keys. Others keep their defaults.
@@ -68,7 +68,7 @@ impl Native {
     ///
     /// # Errors
     /// What to write instead.
-    pub(in crate::config) fn set(&mut self, section: &str, key: &str, text: &str) -> Result<(), String> {
+    pub(crate) fn set(&mut self, section: &str, key: &str, text: &str) -> Result<(), String> {
         match (section, key) {
             ("admin", "listen") => {
                 self.admin.listen = if text.is_empty() { None } else { Some(HostPort::parse(text)?) };
@@ -126,7 +126,7 @@ impl Native {
 
 /// How a key's value is written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::config) enum Form {
+pub(crate) enum Form {
     /// A whole number.
     Number,
     /// A string. If it is empty, one of Kafka's settings counts as not set.
@@ -146,11 +146,11 @@ pub(in crate::config) enum Form {
 pub struct NativeKey {
     pub section: &'static str,
     pub key: &'static str,
-    pub(in crate::config) form: Form,
+    pub(crate) form: Form,
     name: Option<&'static str>,
 }
 
-pub(in crate::config) const fn key(section: &'static str, key: &'static str, form: Form) -> NativeKey {
+pub(crate) const fn key(section: &'static str, key: &'static str, form: Form) -> NativeKey {
     NativeKey { section, key, form, name: None }
 }
 
@@ -166,7 +166,7 @@ impl NativeKey {
     }
 
     /// Whether the value is a secret.
-    pub(in crate::config) fn is_sensitive(&self) -> bool {
+    pub(crate) fn is_sensitive(&self) -> bool {
         // A URL with a login is refused, and the message must not repeat it.
         matches!(self.key, "password" | "url")
     }
@@ -175,7 +175,7 @@ impl NativeKey {
     ///
     /// # Errors
     /// What to write instead.
-    pub(in crate::config) fn string(&self, value: &DeValue<'_>) -> Result<Option<String>, String> {
+    pub(crate) fn string(&self, value: &DeValue<'_>) -> Result<Option<String>, String> {
         let unlimited = "-1";
         match (self.form, value) {
             (Form::Number, DeValue::Integer(integer)) => whole_number(integer).map(|number| Some(number.to_string())),
@@ -214,7 +214,7 @@ impl NativeKey {
     }
 }
 
-pub(in crate::config) fn whole_number(integer: &DeInteger<'_>) -> Result<i64, String> {
+pub(crate) fn whole_number(integer: &DeInteger<'_>) -> Result<i64, String> {
     i64::from_str_radix(integer.as_str(), integer.radix()).map_err(|_| format!("{integer} is too large"))
 }
 
@@ -254,5 +254,5 @@ pub static KEYS: &[NativeKey] = &[
 pub const LISTENER_KEYS: [&str; 4] = ["name", "protocol", "bind", "advertised"];
 
 /// All sections of a file.
-pub(in crate::config) static SECTIONS: &[&str] =
+pub(crate) static SECTIONS: &[&str] =
     &["node", "listener", "topics", "storage", "tier", "cluster", "admin", "security", "validation", "mirror", "kafka"];

@@ -39,7 +39,7 @@ const FAMILIES: [Family; 5] = [
 ];
 
 /// The settings of one kind of resource, sorted by name.
-pub(in crate::config) fn rows(resource: &str) -> Vec<Setting> {
+pub(crate) fn rows(resource: &str) -> Vec<Setting> {
     let mut rows = Vec::new();
     let mut disposition = Disposition::Ignored;
     let mut heading = Vec::new();

@@ -20,7 +20,7 @@ pub enum Update {
 
 /// How other settings relate to the same value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::config) enum Family {
+pub(crate) enum Family {
     /// There are none.
     Alone,
     /// If this setting is not set, the value of the other one applies.
@@ -33,7 +33,7 @@ pub(in crate::config) enum Family {
 
 impl Family {
     /// The names of all settings in the family, including `own`.
-    pub(in crate::config) fn names(self, own: &'static str) -> Vec<&'static str> {
+    pub(crate) fn names(self, own: &'static str) -> Vec<&'static str> {
         match self {
             Family::Alone | Family::OrElse(_) => vec![own],
             Family::Scaled(members) => members.iter().map(|(name, _)| *name).collect(),
@@ -51,7 +51,7 @@ impl Family {
     }
 
     /// The factor that converts a value of `own` to the unit of the family's first setting.
-    pub(in crate::config) fn factor(self, own: &str) -> i64 {
+    pub(crate) fn factor(self, own: &str) -> i64 {
         match self {
             Family::Scaled(members) => members.iter().find(|(name, _)| *name == own).map_or(1, |(_, factor)| *factor),
             Family::Alone | Family::OrElse(_) | Family::Aliases(_) => 1,
@@ -81,7 +81,7 @@ pub struct Setting {
     pub visibility: Visibility,
     /// For a setting of a topic or a group: the broker setting with its default.
     pub broker_name: Option<&'static str>,
-    pub(in crate::config) family: Family,
+    pub(crate) family: Family,
     /// A value other than the default that describes what happens anyway, and needs no warning.
     pub(super) same_as: Option<&'static str>,
 }
@@ -112,7 +112,7 @@ pub enum Visibility {
 }
 
 impl Setting {
-    pub(in crate::config) const fn new(
+    pub(crate) const fn new(
         name: &'static str,
         kind: Kind,
         default: Option<&'static str>,
@@ -139,7 +139,7 @@ impl Setting {
     }
 
     /// Whether its values have no effect on a broker that is standalone or in a cluster.
-    pub(in crate::config) fn is_ignored(&self, in_cluster: bool) -> bool {
+    pub(crate) fn is_ignored(&self, in_cluster: bool) -> bool {
         match self.disposition {
             Disposition::Served | Disposition::Refused => false,
             Disposition::InCluster => !in_cluster,
@@ -148,7 +148,7 @@ impl Setting {
     }
 
     /// Why a value has no effect.
-    pub(in crate::config) fn why_ignored(&self) -> &'static str {
+    pub(crate) fn why_ignored(&self) -> &'static str {
         match self.disposition {
             Disposition::InCluster => "It applies in a cluster, and this is a single broker.",
             Disposition::Served | Disposition::Ignored | Disposition::Refused => self.documentation,
@@ -161,7 +161,7 @@ impl Setting {
     }
 
     /// Whether `text` is the default. An empty text counts as Kafka's `null`.
-    pub(in crate::config) fn is_default(&self, text: &str) -> bool {
+    pub(crate) fn is_default(&self, text: &str) -> bool {
         match self.default {
             Some(default) => self.kind.parse(text).is_ok_and(|value| self.kind.parse(default) == Ok(value)),
             None => text.trim().is_empty(),
@@ -169,7 +169,7 @@ impl Setting {
     }
 
     /// Whether `text` describes what happens anyway, even if the setting has no effect.
-    pub(in crate::config) fn changes_nothing(&self, text: &str) -> bool {
+    pub(crate) fn changes_nothing(&self, text: &str) -> bool {
         self.is_default(text)
             || self
                 .same_as
@@ -177,7 +177,7 @@ impl Setting {
     }
 
     /// The text as Kafka shows a parsed value: numbers without a plus sign, lists without blanks. An invalid text stays as it is.
-    pub(in crate::config) fn normalized(&self, text: &str) -> String {
+    pub(crate) fn normalized(&self, text: &str) -> String {
         match self.kind.parse(text) {
             Ok(Value::Boolean(value)) => value.to_string(),
             Ok(Value::Number(number)) => number.to_string(),
@@ -191,7 +191,7 @@ impl Setting {
     ///
     /// # Errors
     /// Kafka's message with the value, the name and what is allowed.
-    pub(in crate::config) fn parse(&self, text: &str) -> Result<Value, InvalidConfig> {
+    pub(crate) fn parse(&self, text: &str) -> Result<Value, InvalidConfig> {
         let refuse = |value: &str, reason: &str| InvalidConfig::Value {
             name: self.name,
             value: value.into(),

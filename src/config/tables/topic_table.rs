@@ -11,7 +11,7 @@ use super::setting::Setting;
 use std::sync::LazyLock;
 
 /// The setting that makes a topic a dead-letter topic (KIP-1191).
-pub(in crate::config) const TAKES_DEAD_LETTERS: &str = "errors.deadletterqueue.group.enable";
+pub(crate) const TAKES_DEAD_LETTERS: &str = "errors.deadletterqueue.group.enable";
 
 /// The settings that take effect, each with the broker's.
 const SERVED: &[(&str, &str)] = &[
@@ -58,6 +58,6 @@ pub static SETTINGS: LazyLock<Vec<Setting>> = LazyLock::new(|| {
 });
 
 /// The setting with this name.
-pub(in crate::config) fn find(name: &str) -> Option<&'static Setting> {
+pub(crate) fn find(name: &str) -> Option<&'static Setting> {
     SETTINGS.binary_search_by(|setting| setting.name.cmp(name)).ok().map(|index| &SETTINGS[index])
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 ///
 /// # Errors
 /// The text is not a duration. The message shows valid ones.
-pub(in crate::config) fn milliseconds(text: &str) -> Result<i64, String> {
+pub(crate) fn milliseconds(text: &str) -> Result<i64, String> {
     let duration: Duration = parse_duration(text).map_err(|_| {
         format!("'{text}' is not a duration: write a number and a unit, such as \"250ms\", \"12h\" or \"7d\"")
     })?;
@@ -19,7 +19,7 @@ pub(in crate::config) fn milliseconds(text: &str) -> Result<i64, String> {
 ///
 /// # Errors
 /// The text is not a size. The message shows valid ones.
-pub(in crate::config) fn bytes(text: &str) -> Result<i64, String> {
+pub(crate) fn bytes(text: &str) -> Result<i64, String> {
     let size: bytesize::ByteSize = text.parse().map_err(|_| {
         format!("'{text}' is not a size: write a number and a unit, such as \"64KiB\", \"1GiB\" or \"10MB\"")
     })?;

@@ -28,7 +28,7 @@ pub enum Kind {
 }
 
 impl Kind {
-    pub(in crate::config) const ALL: [Kind; 9] = [
+    pub(crate) const ALL: [Kind; 9] = [
         Kind::Boolean,
         Kind::String,
         Kind::Int,
@@ -60,7 +60,7 @@ impl Kind {
         }
     }
 
-    pub(in crate::config) fn parse(self, text: &str) -> Result<Value, String> {
+    pub(crate) fn parse(self, text: &str) -> Result<Value, String> {
         let trimmed = text.trim();
         match self {
             Kind::Boolean if trimmed.eq_ignore_ascii_case("true") => Ok(Value::Boolean(true)),
@@ -88,7 +88,7 @@ impl Kind {
 
 /// A parsed value.
 #[derive(Clone, Debug, PartialEq)]
-pub(in crate::config) enum Value {
+pub(crate) enum Value {
     Boolean(bool),
     Number(i64),
     Fraction(f64),

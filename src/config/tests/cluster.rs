@@ -1,8 +1,8 @@
 //! A broker of a cluster, and how it reaches the others.
 
 use super::from_overrides;
-use crate::config::model::listeners::outgoing::LoginConfig;
-use crate::config::{ClusterConfig, Protocol, Store};
+use crate::model::listeners::outgoing::LoginConfig;
+use crate::{ClusterConfig, Protocol, Store};
 
 const MEMBER: &str = "controller.quorum.voters=7@a:1";
 

@@ -1,7 +1,7 @@
 //! That DescribeConfigs shows what a running Apache Kafka shows.
 
 use super::{AFTER_KAFKA_4_3, configs, environment, from_overrides};
-use crate::config::*;
+use crate::*;
 use std::collections::BTreeMap;
 
 const KAFKA_ANSWERS: &str = include_str!("../../../tests/golden/kafka-4.3-describe-configs.tsv");

@@ -1,7 +1,7 @@
 //! That settings change at run time as Kafka's do.
 
 use super::{configs, from_overrides};
-use crate::config::*;
+use crate::*;
 use std::time::Duration;
 
 fn both(defaults: &[(&str, &str)], own: &[(&str, &str)]) -> DynamicSettings {

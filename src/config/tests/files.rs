@@ -1,8 +1,8 @@
 //! Tests of files in common encodings and formats, with common mistakes.
 
 use super::{from_file, from_overrides, warnings};
-use crate::config::sources::import::import_properties;
-use crate::config::*;
+use crate::sources::import::import_properties;
+use crate::*;
 use std::path::PathBuf;
 
 const PROPERTIES: &str = "# Größe der Segmente\nnode.id=1\nlog.dirs=/var/lib/kafka\nlog.retention.hours=240\nport=9092\n\

@@ -1,8 +1,8 @@
 //! Checks that the tables contain all of Kafka's settings, and how Klamm treats their values.
 
 use super::{AFTER_KAFKA_4_3, environment, from_overrides, warnings};
-use crate::config::sources::import::import_properties;
-use crate::config::*;
+use crate::sources::import::import_properties;
+use crate::*;
 
 const KAFKA_SETTINGS: &str = include_str!("../../../tests/golden/kafka-4.4-settings.tsv");
 

@@ -1,7 +1,7 @@
 //! Listeners with TLS and SASL.
 
 use super::*;
-use crate::config::{ClientAuth, KeySource, Password, SaslMechanism, Store};
+use crate::{ClientAuth, KeySource, Password, SaslMechanism, Store};
 
 const USERS: &str =
     "org.apache.kafka.common.security.plain.PlainLoginModule required username=\"x\" user_alice=\"se cret\";";

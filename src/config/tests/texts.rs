@@ -1,9 +1,9 @@
 //! Odd texts, which have the meaning here that they have in Kafka: `tests/golden/kafka-4.3-texts.tsv`.
 
-use crate::config::Providers;
-use crate::config::sources::jaas::{self, LoginModule};
-use crate::config::sources::properties::{self, Line};
-use crate::config::sources::{login_file, text};
+use crate::Providers;
+use crate::sources::jaas::{self, LoginModule};
+use crate::sources::properties::{self, Line};
+use crate::sources::{login_file, text};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 

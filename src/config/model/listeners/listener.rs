@@ -26,7 +26,7 @@ impl HostPort {
     ///
     /// # Errors
     /// What is wrong, with a hint.
-    pub(in crate::config) fn parse(text: &str) -> Result<HostPort, String> {
+    pub(crate) fn parse(text: &str) -> Result<HostPort, String> {
         if let Some((scheme, rest)) = text.split_once("://") {
             if scheme.contains([':', ';', ' ']) {
                 return Err(format!("'{text}' is not HOST:PORT: separate several addresses with commas"));
@@ -55,12 +55,12 @@ impl HostPort {
     }
 
     /// Whether only this machine can connect to it.
-    pub(crate) fn is_loopback(&self) -> bool {
+    pub fn is_loopback(&self) -> bool {
         self.host.eq_ignore_ascii_case("localhost")
             || self.host.parse().is_ok_and(|address: IpAddr| address.is_loopback())
     }
 
-    pub(in crate::config) fn is_wildcard(&self) -> bool {
+    pub(crate) fn is_wildcard(&self) -> bool {
         matches!(self.host.as_str(), "0.0.0.0" | "::" | "0:0:0:0:0:0:0:0")
     }
 }
@@ -154,7 +154,7 @@ struct Named {
 ///
 /// # Errors
 /// The name of the wrong setting and a message.
-pub(in crate::config) fn parse(
+pub(crate) fn parse(
     listeners: &str,
     advertised: Option<&str>,
     protocols: &str,
@@ -187,7 +187,7 @@ pub(in crate::config) fn parse(
 }
 
 /// Splits the value of `listeners` into the ones with these names, in upper or lower case, and the others.
-pub(in crate::config) fn split(listeners: &str, names: &[String]) -> (String, String) {
+pub(crate) fn split(listeners: &str, names: &[String]) -> (String, String) {
     let items = listeners.split(',').map(str::trim).filter(|item| !item.is_empty());
     let (named, others): (Vec<&str>, Vec<&str>) = items.partition(|item| {
         let name = item.split_once("://").map_or(*item, |(name, _)| name);
@@ -197,14 +197,14 @@ pub(in crate::config) fn split(listeners: &str, names: &[String]) -> (String, St
 }
 
 /// The names in the value of `listeners`, valid or not, in upper case.
-pub(in crate::config) fn names(listeners: &str) -> Vec<String> {
+pub(crate) fn names(listeners: &str) -> Vec<String> {
     let items = listeners.split(',').map(str::trim).filter(|item| !item.is_empty());
     items.filter_map(|item| item.split_once("://")).map(|(name, _)| name.to_ascii_uppercase()).collect()
 }
 
 /// The protocol map `base` with an entry for each missing one of `names`: a listener from Klamm's own keys or flags is PLAINTEXT by
 /// default. `None`: no name is missing.
-pub(in crate::config) fn protocols_for(names: &[String], base: &str) -> Option<String> {
+pub(crate) fn protocols_for(names: &[String], base: &str) -> Option<String> {
     let known = parse_protocols(base).unwrap_or_default();
     let more: Vec<String> =
         names.iter().filter(|name| !known.contains_key(*name)).map(|name| format!("{name}:PLAINTEXT")).collect();
@@ -212,7 +212,7 @@ pub(in crate::config) fn protocols_for(names: &[String], base: &str) -> Option<S
 }
 
 /// The address without the listener's name, if it begins with it as in `listeners`.
-pub(in crate::config) fn without_name(name: &str, address: String) -> String {
+pub(crate) fn without_name(name: &str, address: String) -> String {
     match address.split_once("://") {
         Some((before, rest)) if before.eq_ignore_ascii_case(name) => rest.to_owned(),
         _ => address,
@@ -220,14 +220,14 @@ pub(in crate::config) fn without_name(name: &str, address: String) -> String {
 }
 
 /// An advertised address, with port 0 (the port that is bound) if it has none.
-pub(in crate::config) fn with_port(address: &str) -> String {
+pub(crate) fn with_port(address: &str) -> String {
     let host_and_port = address.rsplit_once("://").map_or(address, |(_, rest)| rest);
     let tail = host_and_port.rsplit_once(']').map_or(host_and_port, |(_, rest)| rest);
     if tail.contains(':') { address.into() } else { format!("{address}:0") }
 }
 
 /// The value of `advertised.listeners` with the ports in `listeners` instead of 0, unless they are only known after binding.
-pub(in crate::config) fn with_known_ports(advertised: &str, listeners: &str) -> String {
+pub(crate) fn with_known_ports(advertised: &str, listeners: &str) -> String {
     let bound = parse_list(listeners).unwrap_or_default();
     let with_port = |item: &str| {
         let (name, _) = item.split_once("://")?;
@@ -295,7 +295,7 @@ fn check_advertised(bound: &[Named], advertised: &[Named]) -> Result<(), String>
 }
 
 /// The protocol of a listener in the value of `listener.security.protocol.map`; `name` is in upper case.
-pub(in crate::config) fn mapped_protocol(name: &str, map: &str) -> Option<Protocol> {
+pub(crate) fn mapped_protocol(name: &str, map: &str) -> Option<Protocol> {
     parse_protocols(map).ok()?.get(name).copied()
 }
 

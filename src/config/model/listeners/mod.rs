@@ -1,10 +1,10 @@
 //! Listeners and outgoing connections, with their settings for TLS and SASL.
 
-pub(in crate::config) mod listener;
-pub(in crate::config) mod node_listeners;
-pub(in crate::config) mod outgoing;
-pub(in crate::config) mod password;
-pub(in crate::config) mod sasl_config;
-pub(in crate::config) mod security;
-pub(in crate::config) mod tls_config;
-pub(in crate::config) mod token_source;
+pub(crate) mod listener;
+pub(crate) mod node_listeners;
+pub(crate) mod outgoing;
+pub(crate) mod password;
+pub(crate) mod sasl_config;
+pub(crate) mod security;
+pub(crate) mod tls_config;
+pub(crate) mod token_source;

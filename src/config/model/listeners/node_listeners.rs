@@ -2,12 +2,12 @@
 
 use super::listener::{self, Listener};
 use super::security;
-use crate::config::error::Error;
-use crate::config::sources::settings::Settings;
+use crate::error::Error;
+use crate::sources::settings::Settings;
 
 /// Selects listeners in the value of `listeners`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::config) enum ListenersFor {
+pub(crate) enum ListenersFor {
     /// Those that are not in `controller.listener.names`.
     Clients,
     /// Those in `controller.listener.names`.
@@ -16,7 +16,7 @@ pub(in crate::config) enum ListenersFor {
     OnlyControllers,
 }
 
-pub(in crate::config) fn listeners(settings: &Settings, selected: ListenersFor) -> Result<Vec<Listener>, Error> {
+pub(crate) fn listeners(settings: &Settings, selected: ListenersFor) -> Result<Vec<Listener>, Error> {
     let text = |name| settings.string(name).unwrap_or_default();
     let names = settings.list("controller.listener.names");
     let select = |text: &str| match selected {

@@ -12,8 +12,8 @@ use super::sasl_config::SaslMechanism;
 use super::security;
 use super::tls_config::Store;
 use super::token_source::TokenSource;
-use crate::config::error::Error;
-use crate::config::sources::settings::Settings;
+use crate::error::Error;
+use crate::sources::settings::Settings;
 
 /// How to connect to a listener of other nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,7 +34,7 @@ pub struct OutgoingConfig {
 
 impl OutgoingConfig {
     /// Whether these connections use the setting `name`.
-    pub(in crate::config) fn needs(&self, name: &str) -> bool {
+    pub(crate) fn needs(&self, name: &str) -> bool {
         (self.protocol.has_tls() && name.starts_with("ssl.")) || (self.login.is_some() && name.starts_with("sasl."))
     }
 }
@@ -56,7 +56,7 @@ pub struct LoginConfig {
 ///
 /// # Errors
 /// A certificate or the credentials are missing.
-pub(in crate::config) fn to(
+pub(crate) fn to(
     settings: &Settings,
     listener: &str,
     protocol: Protocol,

@@ -48,7 +48,7 @@ impl SaslMechanism {
     }
 
     /// Whether clients send a reusable secret, which an unencrypted connection exposes.
-    pub(in crate::config) fn sends_secret(self) -> bool {
+    pub(crate) fn sends_secret(self) -> bool {
         matches!(self, SaslMechanism::OAuthBearer | SaslMechanism::Plain)
     }
 

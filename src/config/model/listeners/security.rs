@@ -13,9 +13,9 @@ use super::password::Password;
 use super::sasl_config::{KeySource, SaslConfig, SaslMechanism, TokensConfig};
 use super::tls_config::{ClientAuth, Store, TlsConfig, TlsVersion};
 use super::token_source;
-use crate::config::error::Error;
-use crate::config::sources::jaas::{self, LoginModule};
-use crate::config::sources::settings::Settings;
+use crate::error::Error;
+use crate::sources::jaas::{self, LoginModule};
+use crate::sources::settings::Settings;
 use crate::system::path_in_url;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -25,7 +25,7 @@ use std::time::Duration;
 ///
 /// # Errors
 /// The certificate or the trust store is missing, or a value is invalid.
-pub(in crate::config) fn tls(settings: &Settings, listener: &str) -> Result<TlsConfig, Error> {
+pub(crate) fn tls(settings: &Settings, listener: &str) -> Result<TlsConfig, Error> {
     let settings = &settings.for_listener(listener, None);
     let given = settings.string("ssl.client.auth").map(str::trim);
     let client_auth = match given.filter(|_| !ignores_client_auth(settings, listener)) {
@@ -57,7 +57,7 @@ pub(in crate::config) fn tls(settings: &Settings, listener: &str) -> Result<TlsC
 
 /// Whether a listener with these settings ignores `ssl.client.auth`. On SASL_SSL only a value for the single listener applies
 /// (`ChannelBuilders.create`, KIP-684).
-pub(in crate::config) fn ignores_client_auth(settings: &Settings, listener: &str) -> bool {
+pub(crate) fn ignores_client_auth(settings: &Settings, listener: &str) -> bool {
     let protocols = settings.string("listener.security.protocol.map").unwrap_or_default();
     mapped_protocol(listener, protocols) == Some(Protocol::SaslSsl)
         && settings.assigned("ssl.client.auth").is_some_and(|given| given.scope.is_empty())
@@ -116,7 +116,7 @@ pub(super) fn store(settings: &Settings, what: &str) -> Result<Option<Store>, Er
 ///
 /// # Errors
 /// Mechanisms, users or keys are missing, or a value is invalid.
-pub(in crate::config) fn sasl(settings: &Settings, listener: &Listener) -> Result<SaslConfig, Error> {
+pub(crate) fn sasl(settings: &Settings, listener: &Listener) -> Result<SaslConfig, Error> {
     let is_open = !listener.bind.is_loopback();
     let listener = &listener.name;
     let listener_settings = &settings.for_listener(listener, None);
@@ -209,7 +209,7 @@ const JAAS: &str = "sasl.jaas.config";
 ///
 /// # Errors
 /// The value is not a login module.
-pub(in crate::config) fn login_module(settings: &Settings) -> Result<Option<LoginModule>, Error> {
+pub(crate) fn login_module(settings: &Settings) -> Result<Option<LoginModule>, Error> {
     match settings.assigned(JAAS).filter(|given| given.is_for_mechanism()) {
         None => Ok(None),
         Some(given) => jaas::parse(&given.text).map(Some).map_err(|reason| settings.invalid(JAAS, reason)),

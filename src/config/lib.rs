@@ -12,6 +12,8 @@
 //! To add a setting that takes effect, add a row to `tables/served.txt` and read it in `resolve.rs`. The path of a configuration is
 //! `sources/load.rs` (sources) → `sources/settings.rs` (merged) → `resolve.rs` (typed, as a [`BrokerConfig`]).
 
+#![forbid(unsafe_code)]
+
 mod dynamic;
 mod error;
 mod model;
@@ -21,6 +23,8 @@ mod tables;
 #[cfg(test)]
 mod tests;
 mod warnings;
+
+use klamm_base::{system, types};
 
 pub use dynamic::client_metrics::check as check_client_metrics;
 pub use dynamic::describe::{
@@ -54,7 +58,7 @@ pub use model::schema_registry::RegistryConfig;
 pub use model::share_settings::{
     DEAD_LETTER_TOPIC, DeadLetterFailure, DeadLetterSettings, RecordSelection, ShareGroupSettings,
 };
-pub(crate) use model::single_bootstrap::SingleBootstrap;
+pub use model::single_bootstrap::SingleBootstrap;
 pub use model::tier::{Threshold, TierConfig, Tiering};
 pub use model::topic::{check_topic_configs, topic_list_default};
 pub use model::voters::parse_voters;
