@@ -15,14 +15,14 @@ pub mod config {
 }
 
 pub mod metadata {
-    pub use crate::metadata::records::{AccessControlEntryRecord, ClientQuotaRecord};
-    pub use crate::metadata::{
+    pub use klamm_protocol::metadata::records::{AccessControlEntryRecord, ClientQuotaRecord};
+    pub use klamm_protocol::metadata::{
         Acl, ClusterImage, EntityName, Operation, PatternType, Permission, QuotaEntity, QuotaValue, ResourceType,
     };
 }
 
 pub mod quota {
-    pub use crate::quota::{ClientIdentity, ClientQuotas, QuotaKind, QuotaStrictness, Windows};
+    pub use klamm_protocol::quota::{ClientIdentity, ClientQuotas, QuotaKind, QuotaStrictness, Windows};
 }
 
 pub mod record {
@@ -60,5 +60,5 @@ pub mod types {
 }
 
 pub mod wire {
-    pub use crate::wire::{ApiKey, TopicRef, api, decode, fetch, guard, messages, produce, share_status};
+    pub use klamm_protocol::wire::{ApiKey, TopicRef, api, decode, fetch, guard, messages, produce, share_status};
 }

@@ -13,17 +13,14 @@ pub mod broker;
 #[doc(hidden)]
 pub mod cli;
 mod client;
-mod client_metrics;
 mod coordinator;
 mod http;
 #[doc(hidden)]
 pub mod internal;
 mod kraft;
-mod metadata;
 mod mirror;
 mod net;
 mod partition;
-mod quota;
 mod remote;
 mod replication;
 mod security;
@@ -32,7 +29,7 @@ mod share_partition;
 mod storage;
 mod tier;
 mod tools;
-mod wire;
 
 use klamm_base::{record, runtime, system, types};
 use klamm_config as config;
+use klamm_protocol::{client_metrics, metadata, quota, wire};

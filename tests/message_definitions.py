@@ -1,9 +1,9 @@
-"""Writes src/wire/definitions/ and src/wire/messages/mod.rs from the message definitions in Apache Kafka's client library.
+"""Writes src/protocol/wire/definitions/ and src/protocol/wire/messages/mod.rs from the message definitions in Apache Kafka's client library.
 
     mvn dependency:copy -Dartifact=org.apache.kafka:kafka-clients:4.4.0 -DoutputDirectory=target
     python3 tests/message_definitions.py target/kafka-clients-4.4.0.jar
 
-Run it for a new release of Apache Kafka, and after adding an API to the table in src/wire/api.rs: only those APIs are written. It keeps the
+Run it for a new release of Apache Kafka, and after adding an API to the table in src/protocol/wire/api.rs: only those APIs are written. It keeps the
 names, types and versions of fields, and needs rustfmt.
 """
 
@@ -244,11 +244,11 @@ def read(archive: str) -> Dict[str, Message]:
 
 def supported_requests() -> Set[str]:
     """The requests in the table of APIs."""
-    return set(re.findall(r"^ +\w+ = \d+, (\w+Request):", (ROOT / "src/wire/api.rs").read_text(), flags=re.M))
+    return set(re.findall(r"^ +\w+ = \d+, (\w+Request):", (ROOT / "src/protocol/wire/api.rs").read_text(), flags=re.M))
 
 
 def write(name: str, about: str, release: str, text: str) -> None:
-    path = ROOT / "src/wire" / name
+    path = ROOT / "src/protocol/wire" / name
     by = f"Written by `tests/message_definitions.py` from the definitions of Apache Kafka {release}. Do not edit."
     path.write_text(f"//! {about}\n//!\n//! {by}\n\n{text}")
     subprocess.run(["rustfmt", "--edition", "2024", "--config-path", str(ROOT), str(path)], check=True)

@@ -10,7 +10,7 @@ use uuid::Uuid;
 
 /// Reads a message field by field. The parameter `what` is the name of the field in error messages.
 #[derive(Clone, Debug)]
-pub(crate) struct Reader<'a> {
+pub struct Reader<'a> {
     bytes: &'a [u8],
     at: usize,
     format: Format,
@@ -21,11 +21,11 @@ pub(crate) struct Reader<'a> {
 
 impl<'a> Reader<'a> {
     /// A reader for a request.
-    pub(crate) fn new(bytes: &'a [u8], format: Format) -> Reader<'a> {
+    pub fn new(bytes: &'a [u8], format: Format) -> Reader<'a> {
         Reader::with_dialect(bytes, format, Dialect::Request)
     }
 
-    pub(crate) fn with_dialect(bytes: &'a [u8], format: Format, dialect: Dialect) -> Reader<'a> {
+    pub fn with_dialect(bytes: &'a [u8], format: Format, dialect: Dialect) -> Reader<'a> {
         Reader { bytes, at: 0, format, dialect, buffer: None }
     }
 
@@ -34,26 +34,26 @@ impl<'a> Reader<'a> {
         Reader { buffer: Some(buffer), ..Reader::with_dialect(buffer, format, Dialect::Message) }
     }
 
-    pub(crate) fn version(&self) -> i16 {
+    pub fn version(&self) -> i16 {
         self.format.version
     }
 
     /// Changes the format for the remaining bytes.
-    pub(crate) fn set_format(&mut self, format: Format) {
+    pub fn set_format(&mut self, format: Format) {
         self.format = format;
     }
 
     /// How many bytes were read or skipped.
-    pub(crate) fn position(&self) -> usize {
+    pub fn position(&self) -> usize {
         self.at
     }
 
-    pub(crate) fn remaining(&self) -> usize {
+    pub fn remaining(&self) -> usize {
         self.bytes.len() - self.at
     }
 
     /// The bytes that were not read.
-    pub(crate) fn rest(&self) -> &'a [u8] {
+    pub fn rest(&self) -> &'a [u8] {
         &self.bytes[self.at..]
     }
 
@@ -62,12 +62,12 @@ impl<'a> Reader<'a> {
     }
 
     /// Checks that all bytes were read.
-    pub(crate) fn end(&self) -> Result<(), Malformed> {
+    pub fn end(&self) -> Result<(), Malformed> {
         if self.remaining() == 0 { Ok(()) } else { Err(self.malformed("bytes after the message")) }
     }
 
     #[cold]
-    pub(crate) fn malformed(&self, reason: &'static str) -> Malformed {
+    pub fn malformed(&self, reason: &'static str) -> Malformed {
         Malformed::new(reason, self.at)
     }
 
@@ -77,7 +77,7 @@ impl<'a> Reader<'a> {
     }
 
     #[inline]
-    pub(crate) fn take(&mut self, length: usize, what: &'static str) -> Result<&'a [u8], Malformed> {
+    pub fn take(&mut self, length: usize, what: &'static str) -> Result<&'a [u8], Malformed> {
         if length > self.remaining() {
             return Err(self.malformed("a length exceeds the frame").within(what));
         }
@@ -93,34 +93,34 @@ impl<'a> Reader<'a> {
     }
 
     /// Converts bytes that this reader has returned. Copies them unless the buffer is shared.
-    pub(crate) fn share(&self, bytes: &[u8]) -> Bytes {
+    pub fn share(&self, bytes: &[u8]) -> Bytes {
         match self.buffer {
             Some(buffer) => buffer.slice_ref(bytes),
             None => Bytes::copy_from_slice(bytes),
         }
     }
 
-    pub(crate) fn int8(&mut self, what: &'static str) -> Result<i8, Malformed> {
+    pub fn int8(&mut self, what: &'static str) -> Result<i8, Malformed> {
         self.take_array(what).map(i8::from_be_bytes)
     }
 
     #[inline]
-    pub(crate) fn int16(&mut self, what: &'static str) -> Result<i16, Malformed> {
+    pub fn int16(&mut self, what: &'static str) -> Result<i16, Malformed> {
         self.take_array(what).map(i16::from_be_bytes)
     }
 
     #[inline]
-    pub(crate) fn int32(&mut self, what: &'static str) -> Result<i32, Malformed> {
+    pub fn int32(&mut self, what: &'static str) -> Result<i32, Malformed> {
         self.take_array(what).map(i32::from_be_bytes)
     }
 
     #[inline]
-    pub(crate) fn int64(&mut self, what: &'static str) -> Result<i64, Malformed> {
+    pub fn int64(&mut self, what: &'static str) -> Result<i64, Malformed> {
         self.take_array(what).map(i64::from_be_bytes)
     }
 
     #[inline]
-    pub(crate) fn topic_id(&mut self, what: &'static str) -> Result<TopicId, Malformed> {
+    pub fn topic_id(&mut self, what: &'static str) -> Result<TopicId, Malformed> {
         self.take_array(what).map(|bytes| TopicId(Uuid::from_bytes(bytes)))
     }
 
@@ -169,7 +169,7 @@ impl<'a> Reader<'a> {
 
     /// Reads the number of bytes or elements that follow, which may be more than there are.
     #[inline(always)]
-    pub(crate) fn nullable_length(&mut self, what: &'static str) -> Result<Option<usize>, Malformed> {
+    pub fn nullable_length(&mut self, what: &'static str) -> Result<Option<usize>, Malformed> {
         if self.format.is_flexible {
             return self.compact_length(what);
         }
@@ -179,7 +179,7 @@ impl<'a> Reader<'a> {
 
     /// Like [`nullable_length`](Reader::nullable_length), for a required field.
     #[inline(always)]
-    pub(crate) fn length(&mut self, what: &'static str) -> Result<usize, Malformed> {
+    pub fn length(&mut self, what: &'static str) -> Result<usize, Malformed> {
         match self.nullable_length(what)? {
             Some(length) => Ok(length),
             None if self.dialect == Dialect::Coordinator => Ok(0),
@@ -189,7 +189,7 @@ impl<'a> Reader<'a> {
 
     /// Reads the number of elements, and checks that the remaining bytes can hold `element_bytes_min` for each.
     #[inline(always)]
-    pub(crate) fn count(&mut self, element_bytes_min: usize, what: &'static str) -> Result<usize, Malformed> {
+    pub fn count(&mut self, element_bytes_min: usize, what: &'static str) -> Result<usize, Malformed> {
         let count = self.length(what)?;
         if count.saturating_mul(element_bytes_min) > self.remaining() {
             return Err(self.invalid_length(what));
@@ -203,7 +203,7 @@ impl<'a> Reader<'a> {
     }
 
     #[inline(always)]
-    pub(crate) fn nullable_bytes(&mut self, what: &'static str) -> Result<Option<&'a [u8]>, Malformed> {
+    pub fn nullable_bytes(&mut self, what: &'static str) -> Result<Option<&'a [u8]>, Malformed> {
         self.nullable_length(what)?.map(|length| self.take(length, what)).transpose()
     }
 
@@ -227,26 +227,26 @@ impl<'a> Reader<'a> {
     }
 
     #[inline]
-    pub(crate) fn nullable_string(&mut self, what: &'static str) -> Result<Option<&'a str>, Malformed> {
+    pub fn nullable_string(&mut self, what: &'static str) -> Result<Option<&'a str>, Malformed> {
         let Some(bytes) = self.nullable_string_bytes(what)? else {
             return Ok(None);
         };
         str::from_utf8(bytes).map(Some).map_err(|_| self.malformed("text not in UTF-8").within(what))
     }
 
-    pub(crate) fn string(&mut self, what: &'static str) -> Result<&'a str, Malformed> {
+    pub fn string(&mut self, what: &'static str) -> Result<&'a str, Malformed> {
         self.nullable_string(what)?.ok_or_else(|| self.invalid_length(what))
     }
 
     /// Reads the number of tagged fields at the end of a struct, if the version has them.
     #[inline]
-    pub(crate) fn tagged_field_count(&mut self, what: &'static str) -> Result<u32, Malformed> {
+    pub fn tagged_field_count(&mut self, what: &'static str) -> Result<u32, Malformed> {
         if self.format.is_flexible { self.unsigned_varint(what) } else { Ok(0) }
     }
 
     /// Reads a tagged field, and returns its tag and a reader for its content. Like Kafka, this does not check the order of tags.
     #[inline]
-    pub(crate) fn tagged_field(&mut self, what: &'static str) -> Result<(u32, Reader<'a>), Malformed> {
+    pub fn tagged_field(&mut self, what: &'static str) -> Result<(u32, Reader<'a>), Malformed> {
         let tag = self.unsigned_varint(what)?;
         let length = self.unsigned_varint(what)? as usize;
         let bytes = self.take(length, what)?;
@@ -254,7 +254,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads all tagged fields. `field` must read each to its end, and skip unknown ones with [`Reader::skip_rest`].
-    pub(crate) fn tagged_fields(
+    pub fn tagged_fields(
         &mut self,
         what: &'static str,
         mut field: impl FnMut(u32, &mut Reader<'a>) -> Result<(), Malformed>,
@@ -268,7 +268,7 @@ impl<'a> Reader<'a> {
     }
 
     #[inline]
-    pub(crate) fn skip_tagged_fields(&mut self, what: &'static str) -> Result<(), Malformed> {
+    pub fn skip_tagged_fields(&mut self, what: &'static str) -> Result<(), Malformed> {
         for _ in 0..self.tagged_field_count(what)? {
             self.skip_tagged_field(what)?;
         }

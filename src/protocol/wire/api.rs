@@ -156,6 +156,7 @@ impl Api {
 /// * the function in `server::api`: `sync`, `async`, or `fallible` if it is async and may close the connection. A function with `body`
 ///   decodes the request itself. For `server`, the module of `server` that handles the API. Only functions of `broker` rows
 ///   get the `Services` with the coordinators.
+#[macro_export]
 macro_rules! each_api {
     ($expand:ident) => {
         $expand! {
@@ -252,7 +253,7 @@ macro_rules! each_api {
         }
     };
 }
-pub(crate) use each_api;
+pub use each_api;
 
 macro_rules! apis {
     ($($name:ident = $code:literal, $request:ident: $min:literal..=$max:literal $(advertised from $advertised:literal)?,

@@ -5,36 +5,36 @@ use bytes::BufMut;
 
 /// Appends a message to a buffer.
 #[derive(Debug)]
-pub(crate) struct Writer<'a, B = Vec<u8>> {
+pub struct Writer<'a, B = Vec<u8>> {
     out: &'a mut B,
     format: Format,
 }
 
 impl<'a, B: BufMut> Writer<'a, B> {
-    pub(crate) fn new(out: &'a mut B, format: Format) -> Writer<'a, B> {
+    pub fn new(out: &'a mut B, format: Format) -> Writer<'a, B> {
         Writer { out, format }
     }
 
-    pub(crate) fn version(&self) -> i16 {
+    pub fn version(&self) -> i16 {
         self.format.version
     }
 
-    pub(crate) fn out(&mut self) -> &mut B {
+    pub fn out(&mut self) -> &mut B {
         self.out
     }
 
     #[inline]
-    pub(crate) fn int16(&mut self, value: i16) {
+    pub fn int16(&mut self, value: i16) {
         self.out.put_slice(&value.to_be_bytes());
     }
 
     #[inline]
-    pub(crate) fn int32(&mut self, value: i32) {
+    pub fn int32(&mut self, value: i32) {
         self.out.put_slice(&value.to_be_bytes());
     }
 
     #[inline]
-    pub(crate) fn int64(&mut self, value: i64) {
+    pub fn int64(&mut self, value: i64) {
         self.out.put_slice(&value.to_be_bytes());
     }
 
@@ -53,7 +53,7 @@ impl<'a, B: BufMut> Writer<'a, B> {
         if self.format.is_flexible { self.out.put_u8(0) } else { self.int16(-1) }
     }
 
-    pub(crate) fn nullable_string(&mut self, value: Option<&str>) {
+    pub fn nullable_string(&mut self, value: Option<&str>) {
         match value {
             Some(value) => self.string(value),
             None => self.null_string(),
@@ -62,7 +62,7 @@ impl<'a, B: BufMut> Writer<'a, B> {
 
     /// Writes a string. Truncates it to 32,767 bytes, the longest that the protocol allows.
     #[inline]
-    pub(crate) fn string(&mut self, value: &str) {
+    pub fn string(&mut self, value: &str) {
         self.whole_string(if value.len() > i16::MAX as usize { truncated(value) } else { value });
     }
 
@@ -71,7 +71,7 @@ impl<'a, B: BufMut> Writer<'a, B> {
     /// # Panics
     /// If the version is not flexible and the string has more than 32,767 bytes, which no request can contain.
     #[inline]
-    pub(crate) fn whole_string(&mut self, value: &str) {
+    pub fn whole_string(&mut self, value: &str) {
         if self.format.is_flexible {
             self.unsigned_varint(value.len() as u32 + 1);
         } else {
@@ -85,24 +85,24 @@ impl<'a, B: BufMut> Writer<'a, B> {
     /// # Panics
     /// If `length` is 2^31 or more.
     #[inline]
-    pub(crate) fn length(&mut self, length: usize) {
+    pub fn length(&mut self, length: usize) {
         self.nullable_length(Some(length));
     }
 
     /// Like [`length`](Writer::length), or null.
     #[inline]
-    pub(crate) fn nullable_length(&mut self, length: Option<usize>) {
+    pub fn nullable_length(&mut self, length: Option<usize>) {
         let length = length.map_or(-1, |length| i32::try_from(length).expect("a message is smaller than 2 GiB"));
         if self.format.is_flexible { self.unsigned_varint(length.wrapping_add(1) as u32) } else { self.int32(length) }
     }
 
-    pub(crate) fn no_tagged_fields(&mut self) {
+    pub fn no_tagged_fields(&mut self) {
         self.tagged_fields(0);
     }
 
     /// Writes the number of tagged fields, if the version has them.
     #[inline]
-    pub(crate) fn tagged_fields(&mut self, count: u32) {
+    pub fn tagged_fields(&mut self, count: u32) {
         if self.format.is_flexible {
             self.unsigned_varint(count);
         }
@@ -118,7 +118,7 @@ impl<'a, B: BufMut> Writer<'a, B> {
     }
 
     /// Writes a tagged field with the content that `write` produces, if the version has tagged fields.
-    pub(crate) fn tagged_field(&mut self, tag: u32, write: impl FnOnce(&mut Writer<'_>)) {
+    pub fn tagged_field(&mut self, tag: u32, write: impl FnOnce(&mut Writer<'_>)) {
         let mut content = Vec::new();
         write(&mut Writer::new(&mut content, self.format));
         self.raw_tagged_field(tag, &content);
@@ -137,7 +137,7 @@ impl<'a> Writer<'a> {
 
     /// Appends `N` zero bytes, which the caller fills with fields of a fixed size.
     #[inline]
-    pub(crate) fn block<const N: usize>(&mut self) -> &mut [u8; N] {
+    pub fn block<const N: usize>(&mut self) -> &mut [u8; N] {
         self.out.extend_from_slice(&[0; N]);
         self.out.last_chunk_mut().expect("N bytes were just appended")
     }
@@ -147,7 +147,7 @@ impl<'a> Writer<'a> {
 ///
 /// # Panics
 /// If the frame has 2 GiB or more.
-pub(crate) fn end_frame(out: &mut [u8], start: usize, outside_bytes: usize) {
+pub fn end_frame(out: &mut [u8], start: usize, outside_bytes: usize) {
     let length = i32::try_from(out.len() - start - 4 + outside_bytes).expect("a frame is smaller than 2 GiB");
     out[start..start + 4].copy_from_slice(&length.to_be_bytes());
 }

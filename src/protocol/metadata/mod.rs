@@ -45,7 +45,7 @@ pub use feature::{
     SupportedFeature,
 };
 pub use image::{ClusterImage, Effect, Inconsistent, topic_records};
-pub(crate) use model::UNCLEAN_ELECTION;
+pub use model::UNCLEAN_ELECTION;
 pub use model::{Broker, Endpoint, PartitionRegistration, Placement, SecurityProtocol, Topic};
 pub use published::Published;
 pub use quota::{EntityName, QuotaEntity, QuotaValue, Quotas};

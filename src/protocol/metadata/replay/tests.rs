@@ -7,7 +7,7 @@ use super::*;
 use crate::metadata::{Change, EntityName, Event, QuotaEntity, ScramMechanism, SnapshotWriter};
 use crate::record::BatchBuilder;
 
-const LOG: &[u8] = include_bytes!("../../../tests/data/kafka-4.3-cluster-metadata.log");
+const LOG: &[u8] = include_bytes!("../../../../tests/data/kafka-4.3-cluster-metadata.log");
 
 fn replay() -> Replay {
     Replay::new(ClusterId("recorded".into()))

@@ -9,16 +9,16 @@ use std::sync::Arc;
 use uuid::Uuid;
 
 /// A type with an encoding. If a type has several, a marker type `As` selects one.
-pub(crate) trait Field<As = Plain>: Sized {
+pub trait Field<As = Plain>: Sized {
     fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError>;
     fn write(&self, writer: &mut Writer<'_, impl BufMut>);
 }
 
 /// The usual encoding of a type.
-pub(crate) enum Plain {}
+pub enum Plain {}
 
 /// A field that can be null, which makes `Option<Self>` a field. The provided methods are for structs, which follow a byte of 1 or −1.
-pub(crate) trait Nullable: Field {
+pub trait Nullable: Field {
     fn read_nullable(reader: &mut Reader<'_>) -> Result<Option<Self>, DecodeError> {
         match reader.int8("a struct")? {
             1 => reader.read().map(Some),
@@ -46,7 +46,7 @@ impl<T: Nullable> Field for Option<T> {
 
 impl Reader<'_> {
     /// Reads a field in its usual encoding.
-    pub(crate) fn read<T: Field>(&mut self) -> Result<T, DecodeError> {
+    pub fn read<T: Field>(&mut self) -> Result<T, DecodeError> {
         T::read(self)
     }
 
@@ -61,11 +61,11 @@ impl Reader<'_> {
 
 impl<B: BufMut> Writer<'_, B> {
     /// Writes a field in its usual encoding.
-    pub(crate) fn write<T: Field>(&mut self, value: &T) {
+    pub fn write<T: Field>(&mut self, value: &T) {
         value.write(self);
     }
 
-    pub(crate) fn array<'e, T: Field + 'e>(&mut self, elements: impl ExactSizeIterator<Item = &'e T>) {
+    pub fn array<'e, T: Field + 'e>(&mut self, elements: impl ExactSizeIterator<Item = &'e T>) {
         self.length(elements.len());
         for element in elements {
             self.write(element);
@@ -74,6 +74,7 @@ impl<B: BufMut> Writer<'_, B> {
 }
 
 /// Implements [`Field`] for types that are encoded as another type. `read` may fail with `?`.
+#[macro_export]
 macro_rules! conversions {
     ($(
         $(#[$doc:meta])*
@@ -95,9 +96,10 @@ macro_rules! conversions {
         }
     )+};
 }
-pub(crate) use conversions;
+pub use conversions;
 
 /// Implements [`Field`] for newtypes, which are encoded like the type inside.
+#[macro_export]
 macro_rules! newtypes {
     ($($type:ty),+) => {$(
         impl $crate::wire::codec::Field for $type {
@@ -112,7 +114,7 @@ macro_rules! newtypes {
         }
     )+};
 }
-pub(crate) use newtypes;
+pub use newtypes;
 
 macro_rules! integers {
     ($($type:ty),+) => {$(
@@ -295,7 +297,7 @@ impl<K: Field + Ord, V: Field> Field for BTreeMap<K, V> {
 }
 
 /// The value is the whole content of a struct, so tagged fields follow it.
-pub(crate) enum WithTags {}
+pub enum WithTags {}
 
 impl<T: Field> Field<WithTags> for T {
     fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
@@ -311,7 +313,7 @@ impl<T: Field> Field<WithTags> for T {
 }
 
 /// An array whose elements are encoded [`WithTags`].
-pub(crate) enum Entries {}
+pub enum Entries {}
 
 impl<T: Field> Field<Entries> for Vec<T> {
     fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
@@ -326,7 +328,7 @@ impl<T: Field> Field<Entries> for Vec<T> {
 }
 
 /// All tagged fields of a struct, with their encoded content.
-pub(crate) enum RawTags {}
+pub enum RawTags {}
 
 impl Field<RawTags> for BTreeMap<i32, Bytes> {
     fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {

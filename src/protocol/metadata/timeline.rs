@@ -93,7 +93,7 @@ impl Timeline {
     }
 
     /// Whether the topic is among the last ones that were deleted.
-    pub(crate) fn has_deleted(&self, topic: TopicId) -> bool {
+    pub fn has_deleted(&self, topic: TopicId) -> bool {
         self.deleted_topics.contains(&topic)
     }
 

@@ -13,6 +13,7 @@
 /// | `0 => name = default;` | a tagged field, which is written unless it has its default. Sort them by tag |
 ///
 /// Without `= default`, the default is that of the type. Unknown tagged fields are skipped, as are bytes at the end of known ones.
+#[macro_export]
 macro_rules! layouts {
     ($(
         $(#[$doc:meta])*
@@ -87,9 +88,9 @@ macro_rules! layouts {
     (@default []) => { Default::default() };
     (@default [$default:expr]) => { $default };
 }
-pub(crate) use layouts;
+pub use layouts;
 
 /// Like `==`, but the type of `other` is inferred from `one`.
-pub(crate) fn is_equal<T: PartialEq>(one: &T, other: &T) -> bool {
+pub fn is_equal<T: PartialEq>(one: &T, other: &T) -> bool {
     one == other
 }

@@ -163,7 +163,7 @@ fn a_client_that_sends_at_full_speed_gets_its_quota_within_ten_percent() {
     }
 }
 
-const OF_KAFKA: &str = include_str!("../../tests/golden/kafka-4.3-quotas.tsv");
+const OF_KAFKA: &str = include_str!("../../../tests/golden/kafka-4.3-quotas.tsv");
 
 #[test]
 fn throttle_times_match_kafka_to_the_millisecond() {

@@ -14,7 +14,7 @@
 pub mod api;
 pub mod api_versions;
 mod assignment;
-pub(crate) mod codec;
+pub mod codec;
 pub mod console_report;
 pub mod dead_letter_headers;
 mod definitions;

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use uuid::Uuid;
 
 /// The setting of a topic, or the default of the cluster, that lets a replica outside the ISR become the leader.
-pub(crate) const UNCLEAN_ELECTION: &str = "unclean.leader.election.enable";
+pub const UNCLEAN_ELECTION: &str = "unclean.leader.election.enable";
 
 /// A topic.
 #[derive(Clone, Debug, PartialEq, Eq)]

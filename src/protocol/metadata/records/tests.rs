@@ -5,10 +5,10 @@ use klamm_test_kit::golden::damage_checksum;
 use proptest::prelude::*;
 
 /// The log of one controller and two brokers of Apache Kafka 4.3, with 18 types of records.
-const LOG: &[u8] = include_bytes!("../../../tests/data/kafka-4.3-cluster-metadata.log");
+const LOG: &[u8] = include_bytes!("../../../../tests/data/kafka-4.3-cluster-metadata.log");
 const LOG_METADATA_VERSION: i16 = 30;
 /// A sample of each record in each version, printed by `tests/data/kafka-metadata-records.java`.
-const KAFKA_SAMPLES: &str = include_str!("../../../tests/data/kafka-4.4-metadata-records.txt");
+const KAFKA_SAMPLES: &str = include_str!("../../../../tests/data/kafka-4.4-metadata-records.txt");
 /// Levels of `metadata.version`, and the versions in which Kafka writes RegisterBroker, Partition and PartitionChange there.
 const VERSIONS: &[(i16, u8, u8)] =
     &[(7, 1, 0), (8, 2, 0), (16, 2, 0), (17, 3, 1), (22, 3, 1), (23, 3, 2), (29, 3, 2), (30, 4, 2), (33, 4, 2)];

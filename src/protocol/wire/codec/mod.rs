@@ -14,17 +14,17 @@ mod reader;
 mod tests;
 mod writer;
 
-pub(crate) use field::{Entries, Field, Nullable, Plain, RawTags, WithTags, conversions, newtypes};
-pub(crate) use layout::{is_equal, layouts};
-pub(crate) use reader::Reader;
-pub(crate) use writer::{Writer, end_frame};
+pub use field::{Entries, Field, Nullable, Plain, RawTags, WithTags, conversions, newtypes};
+pub use layout::{is_equal, layouts};
+pub use reader::Reader;
+pub use writer::{Writer, end_frame};
 
 use super::Malformed;
 use crate::types::InvalidTopicName;
 
 /// The version of a message or record, and how it encodes lengths.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Format {
+pub struct Format {
     pub version: i16,
     /// Whether lengths are compact and structs end with tagged fields (KIP-482). Otherwise lengths have two or four bytes.
     pub is_flexible: bool,
@@ -32,11 +32,11 @@ pub(crate) struct Format {
 
 impl Format {
     /// Version 0 with lengths of two or four bytes.
-    pub(crate) const CLASSIC: Format = Format { version: 0, is_flexible: false };
+    pub const CLASSIC: Format = Format { version: 0, is_flexible: false };
     /// Version 0 with compact lengths.
-    pub(crate) const FLEXIBLE: Format = Format { version: 0, is_flexible: true };
+    pub const FLEXIBLE: Format = Format { version: 0, is_flexible: true };
 
-    pub(crate) const fn new(version: i16, flexible_since: i16) -> Format {
+    pub const fn new(version: i16, flexible_since: i16) -> Format {
         Format { version, is_flexible: version >= flexible_since }
     }
 }
@@ -50,7 +50,7 @@ impl Format {
 /// | null for required bytes or a required array | error | error | empty |
 /// | a varint of five bytes and more than 32 bits | error | its low 32 bits | the largest number |
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Dialect {
+pub enum Dialect {
     /// A request that nothing has checked yet.
     Request,
     /// A response, or a request that the guard has checked. Only here does an array reserve memory before its elements are read: for at
@@ -64,7 +64,7 @@ pub(crate) enum Dialect {
 
 /// Why a [`Field`] could not be read.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum DecodeError {
+pub enum DecodeError {
     #[error(transparent)]
     Malformed(#[from] Malformed),
     #[error("{0} is negative")]
