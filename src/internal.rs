@@ -46,7 +46,7 @@ pub mod security {
 }
 
 pub mod storage {
-    pub use crate::storage::{
+    pub use klamm_storage::{
         AppendError, Bound, DataDirectory, Error, LeaderBatch, Log, MetadataLog, Minimum, Outcome, Position, Slice,
         StoredMetadata, TransactionRole, Tuning, Verifier, evict_directory_from_page_cache,
     };

@@ -26,10 +26,10 @@ mod replication;
 mod security;
 mod server;
 mod share_partition;
-mod storage;
 mod tier;
 mod tools;
 
 use klamm_base::{record, runtime, system, types};
 use klamm_config as config;
 use klamm_protocol::{client_metrics, metadata, quota, wire};
+use klamm_storage as storage;

@@ -4,10 +4,10 @@
 //! Invariants: a reader finds the old file or the new one, never a part of one. A replaced file is on disk when the call returns.
 //! Source: Kafka's `CheckpointFile`, `OffsetCheckpointFile`, `LeaderEpochCheckpointFile`.
 
+use crate::Error;
 use crate::runtime::Disk;
-use crate::storage::Error;
-use crate::storage::valid_offset::is_valid_offset;
 use crate::types::{Offset, PartitionIndex, TopicName, TopicPartition};
+use crate::valid_offset::is_valid_offset;
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, Read, Write};

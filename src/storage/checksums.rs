@@ -13,12 +13,12 @@
 //! | `segment OFFSET` and three times `BYTES:CRC` | the beginnings of `.index`, `.timeindex` and `.txnindex` |
 //! | `crc32c CRC` | the checksum of the other lines |
 
+use crate::log::epochs::EpochStart;
 use crate::runtime::Disk;
-use crate::storage::log::epochs::EpochStart;
-use crate::storage::segment::Segment;
-use crate::storage::segment::index_checksums::{IndexChecksums, Prefix};
-use crate::storage::{Error, checkpoint};
+use crate::segment::Segment;
+use crate::segment::index_checksums::{IndexChecksums, Prefix};
 use crate::types::{LeaderEpoch, Offset};
+use crate::{Error, checkpoint};
 use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::path::Path;

@@ -6,7 +6,7 @@
 //! A refused log gets such a file in its own directory, and stays refused whatever happens to the other logs.
 
 use crate::runtime::Disk;
-use crate::storage::{Error, checkpoint};
+use crate::{Error, checkpoint};
 use std::path::Path;
 
 pub(super) const FILE_NAME: &str = "klamm.epochs";

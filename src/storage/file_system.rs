@@ -1,8 +1,8 @@
 //! Which file systems support memory maps for appends, and which can sync many logs with one call.
 
+use crate::Allocation;
 use crate::runtime::Disk;
 use crate::runtime::logging::{info, warn};
-use crate::storage::Allocation;
 use crate::system::{self, FileStatus};
 use parking_lot::Mutex;
 use std::fs::File;

@@ -1,11 +1,11 @@
 //! State that all logs of a data directory share.
 
+use crate::Tuning;
+use crate::directory::disk_reserve::DiskReserve;
+use crate::file_system::FileSystemSync;
 use crate::runtime::Disk;
-use crate::storage::Tuning;
-use crate::storage::directory::disk_reserve::DiskReserve;
-use crate::storage::file_system::FileSystemSync;
-use crate::storage::segment::file_cache::FileCache;
-use crate::storage::segment::own_files::OwnFiles;
+use crate::segment::file_cache::FileCache;
+use crate::segment::own_files::OwnFiles;
 use std::sync::Arc;
 use tokio::sync::watch;
 

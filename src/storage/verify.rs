@@ -21,13 +21,13 @@ mod transactions;
 
 pub use findings::{Finding, Severity, VerifierEvent, VerifierSummary};
 
-use crate::storage::directory::boot::{self, BootRecord, Origin};
-use crate::storage::directory::last_stop::LastStop;
-use crate::storage::directory::properties::{self, FormattedBy, MetaProperties};
-use crate::storage::directory::{checkpoint_files, clean_shutdown, lock, partition_directory};
-use crate::storage::{Error, checkpoint, epochs_mark};
+use crate::directory::boot::{self, BootRecord, Origin};
+use crate::directory::last_stop::LastStop;
+use crate::directory::properties::{self, FormattedBy, MetaProperties};
+use crate::directory::{checkpoint_files, clean_shutdown, lock, partition_directory};
 use crate::system;
 use crate::types::{Offset, TopicId, TopicPartition};
+use crate::{Error, checkpoint, epochs_mark};
 use context::PartitionContext;
 use findings::{Reporter, reason};
 use std::collections::{BTreeMap, HashMap};
@@ -98,7 +98,7 @@ impl Verifier {
                 directories.insert(topic_partition, path.join(name));
             }
         }
-        let metadata_root = crate::storage::metadata_log::directory::find(path)?;
+        let metadata_root = crate::metadata_log::directory::find(path)?;
         if metadata_root != path {
             let directory = metadata_root.join(partition_directory::CLUSTER_METADATA);
             metadata_log_directory = directory.is_dir().then(|| directory.clone());

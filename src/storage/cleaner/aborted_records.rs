@@ -1,7 +1,7 @@
 //! The offsets of aborted records in a log.
 
+use crate::log::Log;
 use crate::record::BatchInfo;
-use crate::storage::log::Log;
 use crate::types::{Offset, ProducerId};
 use std::collections::HashMap;
 

@@ -2,12 +2,12 @@
 //!
 //! Invariant: memory holds one block, or one batch if that is larger.
 
+use crate::Error;
+use crate::log::Log;
 use crate::record::{BatchInfo, BatchView, HEADER_BYTES, Malformed};
-use crate::storage::Error;
-use crate::storage::log::Log;
-use crate::storage::segment::headers::Headers;
-use crate::storage::segment::index::{self, Index};
-use crate::storage::segment::{self, Segment};
+use crate::segment::headers::Headers;
+use crate::segment::index::{self, Index};
+use crate::segment::{self, Segment};
 use crate::system::FileExt;
 use crate::types::Offset;
 use bytes::BytesMut;

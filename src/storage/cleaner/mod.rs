@@ -23,15 +23,15 @@ mod rewrite;
 pub(super) mod swap;
 mod throttle;
 
+use crate::Error;
 use crate::config::{CleanerLimits, Compaction};
-use crate::storage::Error;
-use crate::storage::log::Log;
-use crate::storage::log::cleanable::Cleanable;
-use crate::storage::log::segment_limits::{milliseconds, segment_bytes};
-use crate::storage::log::segment_list::index_of;
-use crate::storage::segment::headers::Headers;
-use crate::storage::segment::index;
-use crate::storage::segment::{self, Segment};
+use crate::log::Log;
+use crate::log::cleanable::Cleanable;
+use crate::log::segment_limits::{milliseconds, segment_bytes};
+use crate::log::segment_list::index_of;
+use crate::segment::headers::Headers;
+use crate::segment::index;
+use crate::segment::{self, Segment};
 use crate::types::{Offset, TimestampMs};
 use aborted_records::AbortedRecords;
 use batch_reader::BatchReader;
@@ -137,7 +137,7 @@ impl Log {
     }
 
     /// The same within limits, whose end is at most such a recovery point.
-    pub(crate) fn clean_within(
+    pub fn clean_within(
         &self,
         cleanable: &Cleanable,
         limits: &CleanerLimits,

@@ -12,25 +12,25 @@
 //! Readers continue with the old segments. Before the names change their meaning, each old segment opens its file and loads its index
 //! ([`Segment::keep_readable`]). Source: Kafka's `LocalLog.replaceSegments`, `LogLoader`.
 
+use crate::directory::partition_directory;
+use crate::log::Log;
+use crate::producer::aborted_transactions::write_index;
 use crate::runtime::Disk;
 use crate::runtime::logging::warn;
-use crate::storage::directory::partition_directory;
-use crate::storage::log::Log;
-use crate::storage::producer::aborted_transactions::write_index;
-use crate::storage::segment::headers::Headers;
-use crate::storage::segment::index::IndexProgress;
-use crate::storage::segment::{self, ENDINGS, Segment};
-use crate::storage::{Error, checkpoint, page_cache};
+use crate::segment::headers::Headers;
+use crate::segment::index::IndexProgress;
+use crate::segment::{self, ENDINGS, Segment};
 use crate::types::Offset;
+use crate::{Error, checkpoint, page_cache};
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 /// Appended to the names of files that the cleaner is writing.
-pub(in crate::storage) const CLEANED: &str = ".cleaned";
+pub(crate) const CLEANED: &str = ".cleaned";
 /// Appended to the names of complete files that are about to replace others.
-pub(in crate::storage) const SWAP: &str = ".swap";
+pub(crate) const SWAP: &str = ".swap";
 
 /// The files of a cleaned segment. The log file is renamed last, when its indexes are in place.
 const CLEANED_ENDINGS: [&str; 3] = [segment::TIME_INDEX, segment::INDEX, segment::LOG];
@@ -136,11 +136,7 @@ impl Log {
 
 /// Completes or undoes a replacement that a crash has interrupted. `names` are the files in `directory`; returns the new names if anything
 /// changed.
-pub(in crate::storage) fn finish(
-    disk: &Disk,
-    directory: &Path,
-    names: &[String],
-) -> Result<Option<Vec<String>>, Error> {
+pub(crate) fn finish(disk: &Disk, directory: &Path, names: &[String]) -> Result<Option<Vec<String>>, Error> {
     if !names.iter().any(|name| name.ends_with(SWAP)) {
         return Ok(None);
     }

@@ -1,7 +1,7 @@
 //! Limits the speed at which the cleaner reads and writes (`log.cleaner.io.max.bytes.per.second`, Kafka's `Throttler`).
 
-use crate::storage::Error;
-use crate::storage::log::Log;
+use crate::Error;
+use crate::log::Log;
 use std::thread;
 use std::time::{Duration, Instant};
 

@@ -14,17 +14,17 @@
 //! Called by the command line. A plain file copy guarantees none of this: the cleaner may move a record from a segment that was not copied
 //! yet to one that was.
 
+use crate::directory::boot::{self, BootRecord};
+use crate::directory::checkpoint_files::{self, CheckpointFiles, LogStartsFile};
+use crate::directory::partition_directory::{self, CLUSTER_METADATA};
+use crate::directory::properties::{FILE_NAME, FormattedBy, MetaProperties};
+use crate::metadata_log::{directory, synced_end};
+use crate::recovery::tail::{self, Tail};
 use crate::runtime::Disk;
-use crate::storage::directory::boot::{self, BootRecord};
-use crate::storage::directory::checkpoint_files::{self, CheckpointFiles, LogStartsFile};
-use crate::storage::directory::partition_directory::{self, CLUSTER_METADATA};
-use crate::storage::directory::properties::{FILE_NAME, FormattedBy, MetaProperties};
-use crate::storage::metadata_log::{directory, synced_end};
-use crate::storage::recovery::tail::{self, Tail};
-use crate::storage::segment::headers::{Fault, Headers};
-use crate::storage::{Error, segment};
+use crate::segment::headers::{Fault, Headers};
 use crate::system::{self, FileStatus};
 use crate::types::{BrokerId, ClusterId, IsoTime, TopicPartition};
+use crate::{Error, segment};
 use std::fs::{self, File};
 use std::io::{self, Read, Seek};
 use std::path::Path;
@@ -300,8 +300,8 @@ impl CheckpointCache {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::DataDirectory;
     use crate::record::BatchBuilder;
-    use crate::storage::DataDirectory;
     use crate::system::FileExt;
     use crate::types::{Offset, TimestampMs};
 

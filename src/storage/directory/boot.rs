@@ -14,24 +14,24 @@
 //! | 3 | the boot id from `/proc/sys/kernel/random/boot_id` and the inode number, which earlier versions omit; or `backup` and its time |
 //! | 4– | `topic partition stop` for each partition that could not be opened; `stop` is `killed` or `lost` |
 
+use crate::directory::last_stop::LastStop;
+use crate::directory::original;
 use crate::runtime::Disk;
 use crate::runtime::logging::{info, warn};
-use crate::storage::directory::last_stop::LastStop;
-use crate::storage::directory::original;
-use crate::storage::{Error, checkpoint};
 use crate::system::FileStatus;
 use crate::types::{PartitionIndex, TopicName, TopicPartition};
+use crate::{Error, checkpoint};
 use std::collections::BTreeMap;
 use std::path::Path;
 
 /// The name of the file.
-pub(in crate::storage) const FILE_NAME: &str = "klamm.boot";
+pub(crate) const FILE_NAME: &str = "klamm.boot";
 
 const BACKUP: &str = "backup";
 
 /// Where the directory was last written.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(in crate::storage) enum Origin {
+pub(crate) enum Origin {
     /// Probably here: an earlier version wrote the file.
     Unknown,
     /// Here.
@@ -44,16 +44,16 @@ pub(in crate::storage) enum Origin {
 
 /// The contents of the file.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(in crate::storage) struct BootRecord {
-    pub(in crate::storage) boot_id: String,
-    pub(in crate::storage) origin: Origin,
+pub(crate) struct BootRecord {
+    pub(crate) boot_id: String,
+    pub(crate) origin: Origin,
     /// The partitions that could not be opened, and how the last process that wrote to them ended.
-    pub(in crate::storage) failed: BTreeMap<TopicPartition, LastStop>,
+    pub(crate) failed: BTreeMap<TopicPartition, LastStop>,
 }
 
 impl BootRecord {
     /// Reads the file; `None` if it is missing or damaged.
-    pub(in crate::storage) fn read(path: &Path) -> Result<Option<BootRecord>, Error> {
+    pub(crate) fn read(path: &Path) -> Result<Option<BootRecord>, Error> {
         let lines = match checkpoint::read_lines(path) {
             Ok(lines) => lines,
             Err(error @ (Error::Corrupt { .. } | Error::NewerFormat { .. })) => {
@@ -82,7 +82,7 @@ impl BootRecord {
     }
 
     /// Whether the logs were last written here and during this boot, so that the page cache has all that was written.
-    pub(in crate::storage) fn is_from_boot(&self, boot_id: Option<&str>) -> bool {
+    pub(crate) fn is_from_boot(&self, boot_id: Option<&str>) -> bool {
         matches!(self.origin, Origin::Here | Origin::Unknown) && Some(&*self.boot_id) == boot_id
     }
 
@@ -98,7 +98,7 @@ impl BootRecord {
     }
 
     /// Replaces the file durably.
-    pub(in crate::storage) fn write(&self, disk: &Disk, path: &Path) -> Result<(), Error> {
+    pub(crate) fn write(&self, disk: &Disk, path: &Path) -> Result<(), Error> {
         checkpoint::replace_by(disk, path, |file| {
             let origin = match &self.origin {
                 Origin::Backup(time) => time.clone(),

@@ -8,20 +8,20 @@
 //!
 //! Source: Kafka's `LogManager.checkpointLogRecoveryOffsets`.
 
+use crate::checkpoint::{Offsets, Protection};
+use crate::log::Log;
+use crate::recovery::LogCheckpoints;
 use crate::runtime::Disk;
 use crate::runtime::logging::warn;
-use crate::storage::checkpoint::{Offsets, Protection};
-use crate::storage::log::Log;
-use crate::storage::recovery::LogCheckpoints;
-use crate::storage::{Error, checkpoint};
 use crate::types::{Offset, TopicPartition};
+use crate::{Error, checkpoint};
 use std::collections::HashSet;
 use std::path::Path;
 
-pub(in crate::storage) const RECOVERY_POINTS: &str = "recovery-point-offset-checkpoint";
-pub(in crate::storage) const LOG_STARTS: &str = "log-start-offset-checkpoint";
-pub(in crate::storage) const HIGH_WATERMARKS: &str = "replication-offset-checkpoint";
-pub(in crate::storage) const CLEANED: &str = "cleaner-offset-checkpoint";
+pub(crate) const RECOVERY_POINTS: &str = "recovery-point-offset-checkpoint";
+pub(crate) const LOG_STARTS: &str = "log-start-offset-checkpoint";
+pub(crate) const HIGH_WATERMARKS: &str = "replication-offset-checkpoint";
+pub(crate) const CLEANED: &str = "cleaner-offset-checkpoint";
 const UNCONFIRMED: &str = "klamm.unconfirmed";
 
 /// The offset of one partition in each file; `None` if it has no line there.
@@ -61,7 +61,7 @@ impl Lines {
 
 /// The state of the file of log starts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(in crate::storage) enum LogStartsFile {
+pub(crate) enum LogStartsFile {
     /// It was never needed.
     #[default]
     Unwritten,
@@ -72,24 +72,24 @@ pub(in crate::storage) enum LogStartsFile {
 
 /// The contents of the checkpoint files.
 #[derive(Clone, Debug, Default)]
-pub(in crate::storage) struct CheckpointFiles {
+pub(crate) struct CheckpointFiles {
     /// `None` if the file is missing or empty. If only the line of a log is missing, its recovery point is 0.
-    pub(in crate::storage) recovery_points: Option<Offsets>,
-    pub(in crate::storage) log_starts: Offsets,
-    pub(in crate::storage) log_starts_file: LogStartsFile,
+    pub(crate) recovery_points: Option<Offsets>,
+    pub(crate) log_starts: Offsets,
+    pub(crate) log_starts_file: LogStartsFile,
     /// A file has no checksum yet, or is damaged, so all of them are written at the next checkpoint.
     is_outdated: bool,
-    pub(in crate::storage) high_watermarks: Offsets,
+    pub(crate) high_watermarks: Offsets,
     /// Only compacted logs have a line.
-    pub(in crate::storage) cleaned: Offsets,
+    pub(crate) cleaned: Offsets,
     /// For logs whose high watermark may be out of date: the end of the records that may be committed.
     pub(super) unconfirmed: Offsets,
     /// The logs that were removed. The next change drops their lines, so that creating many of them again takes one write.
-    pub(in crate::storage) removed: HashSet<TopicPartition>,
+    pub(crate) removed: HashSet<TopicPartition>,
 }
 
 impl CheckpointFiles {
-    pub(in crate::storage) fn read(directory: &Path) -> Result<CheckpointFiles, Error> {
+    pub(crate) fn read(directory: &Path) -> Result<CheckpointFiles, Error> {
         let mut is_outdated = false;
         let mut read = |name: &str| -> Result<Option<(Offsets, Protection)>, Error> {
             let path = directory.join(name);
@@ -145,12 +145,7 @@ impl CheckpointFiles {
     }
 
     /// Writes the files whose contents have changed.
-    pub(in crate::storage) fn replace(
-        &mut self,
-        disk: &Disk,
-        now: CheckpointFiles,
-        directory: &Path,
-    ) -> Result<(), Error> {
+    pub(crate) fn replace(&mut self, disk: &Disk, now: CheckpointFiles, directory: &Path) -> Result<(), Error> {
         let has_partitions = now.recovery_points.as_ref().is_some_and(|points| !points.is_empty());
         if has_partitions
             && self.log_starts_file == LogStartsFile::Unwritten
@@ -193,7 +188,7 @@ impl CheckpointFiles {
         Ok(())
     }
 
-    pub(in crate::storage) fn for_partition(&self, topic_partition: &TopicPartition) -> LogCheckpoints {
+    pub(crate) fn for_partition(&self, topic_partition: &TopicPartition) -> LogCheckpoints {
         let of = |offsets: &Offsets| offsets.get(topic_partition).copied();
         LogCheckpoints {
             recovery_point: self.recovery_points.as_ref().map(|points| of(points).unwrap_or(Offset::ZERO)),
@@ -230,7 +225,7 @@ impl CheckpointFiles {
     }
 
     /// Lowers the offsets of each partition to at most its end, durably, before its log is truncated there.
-    pub(in crate::storage) fn lower(
+    pub(crate) fn lower(
         &mut self,
         disk: &Disk,
         ends: &[(&TopicPartition, Offset)],
@@ -294,7 +289,7 @@ impl CheckpointFiles {
     }
 
     /// Removes the lines of a partition in memory.
-    pub(in crate::storage) fn remove(&mut self, topic_partition: &TopicPartition) {
+    pub(crate) fn remove(&mut self, topic_partition: &TopicPartition) {
         self.recovery_points.as_mut().map(|points| points.remove(topic_partition));
         self.log_starts.remove(topic_partition);
         self.high_watermarks.remove(topic_partition);

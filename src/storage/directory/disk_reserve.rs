@@ -25,7 +25,7 @@ const RESERVE_PART_MAX: u64 = 8;
 
 /// The free space of a data directory's file system.
 #[derive(Debug)]
-pub(crate) struct DiskReserve {
+pub struct DiskReserve {
     disk: Disk,
     path: PathBuf,
     reserve_bytes: u64,
@@ -53,15 +53,15 @@ struct Shortage {
 
 /// Permission to allocate disk space.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::storage) struct Grant {
+pub(crate) struct Grant {
     /// The granted size.
-    pub(in crate::storage) bytes: u64,
+    pub(crate) bytes: u64,
     /// If the allocation succeeds, the shortage is over. The caller reports that with [`DiskReserve::record_allocation`].
     ends_shortage: bool,
 }
 
 impl DiskReserve {
-    pub(in crate::storage) fn new(disk: Disk, path: &Path, reserve_bytes: u64) -> DiskReserve {
+    pub(crate) fn new(disk: Disk, path: &Path, reserve_bytes: u64) -> DiskReserve {
         DiskReserve { disk, path: path.to_owned(), reserve_bytes, known: DiskMutex::default() }
     }
 
@@ -69,7 +69,7 @@ impl DiskReserve {
     ///
     /// # Errors
     /// There is less than `needed`. The error is the same as for a full disk.
-    pub(in crate::storage) fn request(&self, needed: u64, wanted: u64, now: TimestampMs) -> io::Result<Grant> {
+    pub(crate) fn request(&self, needed: u64, wanted: u64, now: TimestampMs) -> io::Result<Grant> {
         let mut known = self.known.lock();
         match known.shortage {
             Some(Shortage { until, .. }) if !is_past(until, now) => return Err(self.refusal()),
@@ -98,7 +98,7 @@ impl DiskReserve {
     }
 
     /// Whether there is a shortage. Begins and ends one without an append, because a replica on a full disk gets none.
-    pub(crate) fn is_short(&self, now: TimestampMs) -> bool {
+    pub fn is_short(&self, now: TimestampMs) -> bool {
         let space = self.space();
         let mut known = self.known.lock();
         let Some(free) = space.map(|space| self.beyond_reserve(space)) else { return known.shortage.is_some() };
@@ -118,19 +118,19 @@ impl DiskReserve {
     }
 
     /// Whether a shortage has begun and not ended. Does not ask the operating system.
-    pub(in crate::storage) fn has_shortage(&self) -> bool {
+    pub(crate) fn has_shortage(&self) -> bool {
         self.known.lock().shortage.is_some()
     }
 
     /// The granted space was allocated.
-    pub(in crate::storage) fn record_allocation(&self, grant: Grant) {
+    pub(crate) fn record_allocation(&self, grant: Grant) {
         if grant.ends_shortage && self.known.lock().shortage.take().is_some() {
             info!(path = %self.path.display(), "disk space available again; accepting records");
         }
     }
 
     /// The operating system refused `needed` bytes, although it had reported more free space.
-    pub(in crate::storage) fn record_rejection(&self, needed: u64, now: TimestampMs) {
+    pub(crate) fn record_rejection(&self, needed: u64, now: TimestampMs) {
         self.begin_shortage(&mut self.known.lock(), needed, now, REFUSED_INTERVAL_MS);
     }
 
@@ -160,7 +160,7 @@ impl DiskReserve {
     }
 
     /// Asks the operating system for the free space beyond the reserve.
-    pub(in crate::storage) fn free_bytes(&self) -> u64 {
+    pub(crate) fn free_bytes(&self) -> u64 {
         self.space().map_or(0, |space| self.beyond_reserve(space))
     }
 

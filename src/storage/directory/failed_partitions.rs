@@ -1,6 +1,6 @@
 //! The partitions that could not be opened. Their files and checkpoints stay unchanged, for a later start that can read them.
 
-use crate::storage::directory::last_stop::LastStop;
+use crate::directory::last_stop::LastStop;
 use crate::types::TopicPartition;
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ enum FailedIn {
 
 /// The partitions that this process or earlier ones could not open.
 #[derive(Debug, Default)]
-pub(in crate::storage) struct FailedPartitions(BTreeMap<TopicPartition, FailedIn>);
+pub(crate) struct FailedPartitions(BTreeMap<TopicPartition, FailedIn>);
 
 impl FailedPartitions {
     /// The partitions listed in `klamm.boot`.
@@ -28,7 +28,7 @@ impl FailedPartitions {
     }
 
     /// This process cannot open a partition. `last_stop` says how the process that last wrote to it had ended.
-    pub(in crate::storage) fn mark_failed(&mut self, topic_partition: &TopicPartition, last_stop: LastStop) {
+    pub(crate) fn mark_failed(&mut self, topic_partition: &TopicPartition, last_stop: LastStop) {
         self.0.insert(topic_partition.clone(), FailedIn::ThisProcess(last_stop));
     }
 
@@ -42,7 +42,7 @@ impl FailedPartitions {
     }
 
     /// The partition was deleted.
-    pub(in crate::storage) fn remove(&mut self, topic_partition: &TopicPartition) {
+    pub(crate) fn remove(&mut self, topic_partition: &TopicPartition) {
         self.0.remove(topic_partition);
     }
 

@@ -2,7 +2,7 @@
 
 /// How the previous process ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::storage) enum LastStop {
+pub(crate) enum LastStop {
     /// It stopped cleanly and closed all logs.
     Clean,
     /// It died, but the machine has not restarted since: everything that the process wrote is still there.

@@ -4,7 +4,7 @@
 //! used `flock` as well, and with other brokers in the same process. A second kind of lock on the same file would conflict with the first
 //! on NFS, where `flock` locks all bytes as the other kinds do. Source: Kafka's `FileLock`; fcntl_locking(2); flock(2), on NFS.
 
-use crate::storage::Error;
+use crate::Error;
 use crate::system::{FileLock, lock_file, unlock_file};
 use std::fs::File;
 use std::io;
@@ -16,7 +16,7 @@ const FILE_NAME: &str = ".lock";
 ///
 /// Closing the file would not: a child that another thread has forked shares the lock until it executes its program.
 #[derive(Debug)]
-pub(in crate::storage) struct DirectoryLock {
+pub(crate) struct DirectoryLock {
     file: File,
     /// The process that took the lock. A forked child that drops its copy of this value must not release it.
     process_id: u32,
@@ -32,7 +32,7 @@ impl Drop for DirectoryLock {
 }
 
 /// Locks a directory for changes, against all other processes of Klamm and Kafka.
-pub(in crate::storage) fn exclusive(directory: &Path) -> Result<DirectoryLock, Error> {
+pub(crate) fn exclusive(directory: &Path) -> Result<DirectoryLock, Error> {
     let path = directory.join(FILE_NAME);
     let file = File::options().create(true).truncate(false).write(true).open(&path);
     let file = file.map_err(Error::io("open", &path))?;
@@ -40,7 +40,7 @@ pub(in crate::storage) fn exclusive(directory: &Path) -> Result<DirectoryLock, E
 }
 
 /// Locks a directory for reading, so that no process changes it. Returns `None` if it was never locked.
-pub(in crate::storage) fn shared(directory: &Path) -> Result<Option<DirectoryLock>, Error> {
+pub(crate) fn shared(directory: &Path) -> Result<Option<DirectoryLock>, Error> {
     let path = directory.join(FILE_NAME);
     let file = match File::open(&path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),

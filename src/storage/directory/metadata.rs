@@ -1,8 +1,8 @@
 //! What a data directory stores about the metadata log: where it is, and what it begins with.
 
 use super::DataDirectory;
-use crate::storage::metadata_log::directory::{self, MetadataDirectory};
-use crate::storage::{Error, checkpoint};
+use crate::metadata_log::directory::{self, MetadataDirectory};
+use crate::{Error, checkpoint};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::path::Path;

@@ -34,32 +34,32 @@ mod truncation;
 
 pub use truncation::{Truncated, Truncation};
 
+use crate::deletions::PendingDeletions;
+use crate::directory::boot::{BootRecord, Origin};
+use crate::directory::checkpoint_files::{CheckpointFiles, HIGH_WATERMARKS, Lines, LogStartsFile};
+use crate::directory::disk_reserve::DiskReserve;
+use crate::directory::failed_partitions::FailedPartitions;
+use crate::directory::last_stop::LastStop;
+use crate::directory::partition_directory::FoundPartition;
+use crate::directory::properties::{FormattedBy, MetaProperties};
+use crate::directory::registration::Registration;
+use crate::directory::startup_reserve::StartupReserve;
+use crate::epochs_mark;
+use crate::file_system::{FileSystemSync, allocation_for};
+use crate::log::Log;
+use crate::log::segment_limits::milliseconds;
+use crate::metadata_log::directory::{self, MetadataDirectory};
+use crate::metadata_log::position;
 use crate::runtime::logging::{info, warn};
 use crate::runtime::{Disk, Parallel, in_parallel};
-use crate::storage::deletions::PendingDeletions;
-use crate::storage::directory::boot::{BootRecord, Origin};
-use crate::storage::directory::checkpoint_files::{CheckpointFiles, HIGH_WATERMARKS, Lines, LogStartsFile};
-use crate::storage::directory::disk_reserve::DiskReserve;
-use crate::storage::directory::failed_partitions::FailedPartitions;
-use crate::storage::directory::last_stop::LastStop;
-use crate::storage::directory::partition_directory::FoundPartition;
-use crate::storage::directory::properties::{FormattedBy, MetaProperties};
-use crate::storage::directory::registration::Registration;
-use crate::storage::directory::startup_reserve::StartupReserve;
-use crate::storage::epochs_mark;
-use crate::storage::file_system::{FileSystemSync, allocation_for};
-use crate::storage::log::Log;
-use crate::storage::log::segment_limits::milliseconds;
-use crate::storage::metadata_log::directory::{self, MetadataDirectory};
-use crate::storage::metadata_log::position;
-use crate::storage::segment::file_cache::FileCache;
-use crate::storage::segment::own_files::OwnFiles;
-use crate::storage::shared::Shared;
-use crate::storage::{Error, Tuning, checkpoint};
+use crate::segment::file_cache::FileCache;
+use crate::segment::own_files::OwnFiles;
+use crate::shared::Shared;
 use crate::system;
 use crate::types::{
     BrokerEpoch, BrokerId, ClusterId, LeaderEpoch, Offset, OffsetAndEpoch, TimestampMs, TopicId, TopicPartition,
 };
+use crate::{Error, Tuning, checkpoint};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::io;
@@ -267,7 +267,7 @@ impl DataDirectory {
     }
 
     /// The free space of the disk.
-    pub(crate) fn disk_reserve(&self) -> Arc<DiskReserve> {
+    pub fn disk_reserve(&self) -> Arc<DiskReserve> {
         self.shared.disk_reserve.clone()
     }
 
@@ -333,12 +333,12 @@ impl DataDirectory {
 
     /// Whether this is the first start from a backup or another copy, even of a stopped node. To be called before
     /// [`save_boot_record`](DataDirectory::save_boot_record).
-    pub(crate) fn is_restored(&self) -> bool {
+    pub fn is_restored(&self) -> bool {
         self.boot.lock().as_ref().is_some_and(|boot| matches!(boot.origin, Origin::Copied | Origin::Backup(_)))
     }
 
     /// When an earlier process last wrote a checkpoint, started or stopped; `None` if the directory is new.
-    pub(crate) fn last_written(&self) -> Option<TimestampMs> {
+    pub fn last_written(&self) -> Option<TimestampMs> {
         self.last_written
     }
 

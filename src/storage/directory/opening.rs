@@ -2,14 +2,14 @@
 
 use super::DataDirectory;
 use crate::config::LogConfig;
+use crate::directory::last_stop::LastStop;
+use crate::directory::partition_directory;
+use crate::log::{Log, LogIdentity};
+use crate::recovery::{self, Opening};
 use crate::runtime::Clock;
 use crate::runtime::logging::warn;
-use crate::storage::directory::last_stop::LastStop;
-use crate::storage::directory::partition_directory;
-use crate::storage::log::{Log, LogIdentity};
-use crate::storage::recovery::{self, Opening};
-use crate::storage::{Error, LogReadError, checksums};
 use crate::types::{Offset, TopicId, TopicPartition};
+use crate::{Error, LogReadError, checksums};
 use std::sync::Arc;
 
 /// Which process has last written the files of a log.

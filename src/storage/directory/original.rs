@@ -3,8 +3,8 @@
 //! A copy in another place has another inode number. A copy over the original may keep it, but no tool can set the time of an inode's last
 //! change (ctime). `chown` and `chmod` move that time too, so the original can be mistaken for a copy, which callers must tolerate.
 
-use crate::storage::directory::partition_directory;
-use crate::storage::segment;
+use crate::directory::partition_directory;
+use crate::segment;
 use crate::system::FileStatus;
 use std::path::Path;
 
@@ -12,7 +12,7 @@ use std::path::Path;
 const CHANGE_NANOS_MAX: i128 = 100_000_000;
 
 /// The word with which a file names itself.
-pub(in crate::storage) fn identity(file: &FileStatus) -> String {
+pub(crate) fn identity(file: &FileStatus) -> String {
     file.number.to_string()
 }
 

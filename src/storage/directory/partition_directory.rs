@@ -6,18 +6,18 @@
 
 use crate::runtime::Disk;
 use crate::runtime::logging::warn;
-use crate::storage::{Error, checkpoint};
 use crate::types::{METADATA_FOLDER, PartitionIndex, TopicId, TopicName, TopicPartition};
+use crate::{Error, checkpoint};
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
 /// The file with the topic id.
-pub(in crate::storage) const METADATA: &str = "partition.metadata";
+pub(crate) const METADATA: &str = "partition.metadata";
 /// The directory of the cluster's metadata log.
-pub(in crate::storage) const CLUSTER_METADATA: &str = METADATA_FOLDER;
+pub(crate) const CLUSTER_METADATA: &str = METADATA_FOLDER;
 /// Ends the names of directories that will be deleted.
-pub(in crate::storage) const DELETE: &str = "-delete";
+pub(crate) const DELETE: &str = "-delete";
 /// Ends the names of directories whose partition the metadata does not assign to this broker.
 pub(super) const STRAY: &str = "-stray";
 /// Ends the names of directories with records that a follower has set aside. Kafka starts only if it knows the ending of each directory.
@@ -44,12 +44,12 @@ impl FoundPartition {
 
     /// Whether its log may have offloaded records.
     pub fn is_tiered(&self) -> bool {
-        self.path.join(crate::storage::log::tiered::FILE_NAME).exists()
+        self.path.join(crate::log::tiered::FILE_NAME).exists()
     }
 }
 
 /// The partitions in a data directory.
-pub(in crate::storage) fn partitions(directory: &Path) -> Result<Vec<FoundPartition>, Error> {
+pub(crate) fn partitions(directory: &Path) -> Result<Vec<FoundPartition>, Error> {
     let mut found = Vec::new();
     for name in directories(directory)? {
         if name == CLUSTER_METADATA {
@@ -65,7 +65,7 @@ pub(in crate::storage) fn partitions(directory: &Path) -> Result<Vec<FoundPartit
 }
 
 /// The names of the subdirectories, sorted.
-pub(in crate::storage) fn directories(directory: &Path) -> Result<Vec<String>, Error> {
+pub(crate) fn directories(directory: &Path) -> Result<Vec<String>, Error> {
     let mut names = Vec::new();
     for entry in fs::read_dir(directory).map_err(Error::io("list", directory))? {
         let entry = entry.map_err(Error::io("list", directory))?;
@@ -87,7 +87,7 @@ pub(super) fn deleted(directory: &Path) -> Result<Vec<PathBuf>, Error> {
 }
 
 /// The names of all files in a directory, in no order; `None` if there is no directory.
-pub(in crate::storage) fn names(directory: &Path) -> Result<Option<Vec<String>>, Error> {
+pub(crate) fn names(directory: &Path) -> Result<Option<Vec<String>>, Error> {
     match fs::read_dir(directory) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         entries => entry_names(entries).map(Some).map_err(Error::io("list", directory)),
@@ -95,7 +95,7 @@ pub(in crate::storage) fn names(directory: &Path) -> Result<Option<Vec<String>>,
 }
 
 /// The names of all files in a directory that must exist, sorted.
-pub(in crate::storage) fn sorted_names(directory: &Path) -> Result<Vec<String>, Error> {
+pub(crate) fn sorted_names(directory: &Path) -> Result<Vec<String>, Error> {
     let mut names = entry_names(fs::read_dir(directory)).map_err(Error::io("list", directory))?;
     names.sort_unstable();
     Ok(names)
@@ -106,7 +106,7 @@ fn entry_names(entries: io::Result<fs::ReadDir>) -> io::Result<Vec<String>> {
 }
 
 /// The partition whose directory has this name.
-pub(in crate::storage) fn parse_directory_name(name: &str) -> Option<TopicPartition> {
+pub(crate) fn parse_directory_name(name: &str) -> Option<TopicPartition> {
     let (topic, partition) = name.rsplit_once('-')?;
     let partition = partition.parse().ok().filter(|p: &i32| *p >= 0)?;
     let parsed = TopicPartition { topic: TopicName::new(topic).ok()?, partition: PartitionIndex(partition) };
@@ -133,7 +133,7 @@ pub(super) fn known_topic_id(directory: &Path) -> Result<Option<TopicId>, Error>
 }
 
 /// The topic id in a partition's directory. An empty file counts as missing, because a power cut may leave one.
-pub(in crate::storage) fn read_topic_id(directory: &Path) -> Result<Option<TopicId>, Error> {
+pub(crate) fn read_topic_id(directory: &Path) -> Result<Option<TopicId>, Error> {
     let path = directory.join(METADATA);
     let Some(text) = checkpoint::read_text(&path)? else { return Ok(None) };
     let value = |key: &str| text.lines().find_map(|line| line.split_once(':').filter(|(k, _)| *k == key)).map(|l| l.1);
@@ -148,7 +148,7 @@ pub(in crate::storage) fn read_topic_id(directory: &Path) -> Result<Option<Topic
 }
 
 /// Writes the topic id, without a sync.
-pub(in crate::storage) fn write_topic_id(disk: &Disk, directory: &Path, topic_id: TopicId) -> Result<(), Error> {
+pub(crate) fn write_topic_id(disk: &Disk, directory: &Path, topic_id: TopicId) -> Result<(), Error> {
     let text = format!("version: 0\ntopic_id: {topic_id}\n");
     checkpoint::replace_unsynced(disk, &directory.join(METADATA), text.as_bytes())
 }

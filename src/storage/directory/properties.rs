@@ -5,26 +5,26 @@
 //! Source: Kafka's `MetaProperties`, version 1. Only Klamm writes the line `klamm.format.version`; Kafka ignores it.
 
 use crate::runtime::Disk;
-use crate::storage::{Error, checkpoint};
 use crate::types::{BrokerId, ClusterId, TopicId};
+use crate::{Error, checkpoint};
 use std::path::Path;
 
 /// The name of the file.
-pub(in crate::storage) const FILE_NAME: &str = "meta.properties";
+pub(crate) const FILE_NAME: &str = "meta.properties";
 const KAFKA_VERSION: i64 = 1;
 const FORMAT_VERSION: i64 = 1;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(in crate::storage) struct MetaProperties {
-    pub(in crate::storage) cluster_id: ClusterId,
-    pub(in crate::storage) node_id: BrokerId,
-    pub(in crate::storage) directory_id: Option<TopicId>,
-    pub(in crate::storage) formatted_by: FormattedBy,
+pub(crate) struct MetaProperties {
+    pub(crate) cluster_id: ClusterId,
+    pub(crate) node_id: BrokerId,
+    pub(crate) directory_id: Option<TopicId>,
+    pub(crate) formatted_by: FormattedBy,
 }
 
 /// Which software formatted the directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::storage) enum FormattedBy {
+pub(crate) enum FormattedBy {
     /// Klamm: the file has a line `klamm.format.version`.
     Us,
     /// Apache Kafka, or other software that writes its files.
@@ -33,7 +33,7 @@ pub(in crate::storage) enum FormattedBy {
 
 impl MetaProperties {
     /// Reads the file; `None` if it does not exist.
-    pub(in crate::storage) fn read(path: &Path) -> Result<Option<MetaProperties>, Error> {
+    pub(crate) fn read(path: &Path) -> Result<Option<MetaProperties>, Error> {
         let Some(text) = checkpoint::read_text(path)? else { return Ok(None) };
         let corrupt = |what: &str| Error::Corrupt { path: path.to_owned(), what: what.into() };
         let lines: Vec<(&str, String)> = (text.lines())
@@ -70,7 +70,7 @@ impl MetaProperties {
     }
 
     /// Writes the file durably.
-    pub(in crate::storage) fn write(&self, disk: &Disk, path: &Path) -> Result<(), Error> {
+    pub(crate) fn write(&self, disk: &Disk, path: &Path) -> Result<(), Error> {
         let mut text = match self.formatted_by {
             FormattedBy::Us => format!("klamm.format.version={FORMAT_VERSION}\n"),
             FormattedBy::Kafka => String::new(),

@@ -13,19 +13,19 @@
 //! | 3 | the incarnation id of the process, the inode number, and the ctime of `meta.properties` |
 //! | 4– | a topic id |
 
+use crate::directory::checkpoint_files::HIGH_WATERMARKS;
+use crate::directory::{original, partition_directory, properties};
 use crate::runtime::Disk;
-use crate::storage::directory::checkpoint_files::HIGH_WATERMARKS;
-use crate::storage::directory::{original, partition_directory, properties};
-use crate::storage::{Error, checkpoint};
 use crate::system::FileStatus;
 use crate::types::{TopicId, TopicPartition};
+use crate::{Error, checkpoint};
 use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
 use uuid::Uuid;
 
 /// The name of the file.
-pub(in crate::storage) const FILE_NAME: &str = "klamm.registration";
+pub(crate) const FILE_NAME: &str = "klamm.registration";
 
 /// The contents of the file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,10 +38,7 @@ pub struct Registration {
 
 impl Registration {
     /// Reads the file of a data directory; `None` if it proves nothing.
-    pub(in crate::storage) fn read(
-        directory: &Path,
-        is_in_checkpoint: impl Fn(&TopicPartition) -> bool,
-    ) -> Option<Registration> {
+    pub(crate) fn read(directory: &Path, is_in_checkpoint: impl Fn(&TopicPartition) -> bool) -> Option<Registration> {
         let path = directory.join(FILE_NAME);
         let lines = checkpoint::read_lines(&path).ok()?;
         let (first, topics) = lines.split_first()?;

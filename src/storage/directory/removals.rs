@@ -1,13 +1,13 @@
 //! Removes partitions from the data directory: their directories are renamed at once, and deleted later or kept.
 
 use super::DataDirectory;
+use crate::directory::partition_directory::{self, DELETE, FoundPartition, METADATA, STRAY};
+use crate::log::Log;
 use crate::runtime::Disk;
 use crate::runtime::logging::{info, warn};
-use crate::storage::directory::partition_directory::{self, DELETE, FoundPartition, METADATA, STRAY};
-use crate::storage::log::Log;
-use crate::storage::{Error, checkpoint};
 use crate::system;
 use crate::types::{TimestampMs, TopicId, TopicPartition};
+use crate::{Error, checkpoint};
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use uuid::Uuid;

@@ -4,13 +4,13 @@
 
 use super::{DataDirectory, Truncated};
 use crate::config::LogConfig;
+use crate::directory::opening::Source;
+use crate::directory::partition_directory;
+use crate::log::{Log, epochs, tiered};
+use crate::producer::replay::ProducerReplay;
 use crate::runtime::Clock;
-use crate::storage::directory::opening::Source;
-use crate::storage::directory::partition_directory;
-use crate::storage::log::{Log, epochs, tiered};
-use crate::storage::producer::replay::ProducerReplay;
-use crate::storage::{Error, checkpoint, segment};
 use crate::types::{LeaderEpoch, Offset, TopicId, TopicPartition};
+use crate::{Error, checkpoint, segment};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -29,7 +29,7 @@ pub struct Seed {
 
 impl DataDirectory {
     /// Creates the log of a partition that has no directory.
-    pub(crate) fn seed_log(
+    pub fn seed_log(
         &self,
         (name, topic_id): (&TopicPartition, TopicId),
         seed: &Seed,
@@ -57,7 +57,7 @@ impl DataDirectory {
     }
 
     /// Replaces the log of a follower, all of whose records the bucket has.
-    pub(crate) fn replace_by_seed(&self, old: &Log, seed: &Seed, clock: &Clock) -> Result<Truncated, Error> {
+    pub fn replace_by_seed(&self, old: &Log, seed: &Seed, clock: &Clock) -> Result<Truncated, Error> {
         self.remove_log(old)?;
         let log = self.seed_log((old.topic_partition(), old.topic_id()), seed, Arc::clone(&old.config()), clock)?;
         self.keep_lost_files(old, &log)?;

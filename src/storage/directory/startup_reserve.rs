@@ -6,20 +6,20 @@
 //! Invariants: each start on a full disk frees only a part of the file, because others may fill the disk again before the next start. The
 //! file grows again only if the disk reserve stays free as well.
 
+use crate::Error;
+use crate::directory::disk_reserve::DiskReserve;
 use crate::runtime::Disk;
 use crate::runtime::logging::{debug, warn};
-use crate::storage::Error;
-use crate::storage::directory::disk_reserve::DiskReserve;
 use std::path::{Path, PathBuf};
 
-pub(in crate::storage) const FILE_NAME: &str = ".ballast";
+pub(crate) const FILE_NAME: &str = ".ballast";
 const RESERVE_BYTES: u64 = 8 * PART_BYTES;
 /// The free space that one start needs. It writes little: an entry of the metadata log has one or two KiB, a vote less. But XFS creates no
 /// file unless about 190 KiB are free, or 290 KiB with the largest inodes.
 const PART_BYTES: u64 = 384 << 10;
 
 #[derive(Debug)]
-pub(in crate::storage) struct StartupReserve {
+pub(crate) struct StartupReserve {
     disk: Disk,
     path: PathBuf,
     bytes: u64,
@@ -29,7 +29,7 @@ pub(in crate::storage) struct StartupReserve {
 
 impl StartupReserve {
     /// Finds the reserve of a data directory.
-    pub(in crate::storage) fn find(disk: &Disk, directory: &Path) -> StartupReserve {
+    pub(crate) fn find(disk: &Disk, directory: &Path) -> StartupReserve {
         let path = directory.join(FILE_NAME);
         let bytes = path.metadata().map_or(0, |found| found.len());
         StartupReserve { disk: disk.clone(), path, bytes, is_refused: false }
@@ -39,7 +39,7 @@ impl StartupReserve {
     ///
     /// # Errors
     /// The file cannot be shortened.
-    pub(in crate::storage) fn release(&mut self, directory: &Path) -> Result<bool, Error> {
+    pub(crate) fn release(&mut self, directory: &Path) -> Result<bool, Error> {
         let free_bytes = self.disk.space(directory).map_or(u64::MAX, |space| space.free_bytes);
         let is_needed = self.bytes > 0 && free_bytes < PART_BYTES;
         if is_needed {
@@ -52,7 +52,7 @@ impl StartupReserve {
     }
 
     /// Fills the reserve again if there is space beside the disk reserve. Blocks.
-    pub(in crate::storage) fn restore(&mut self, disk_reserve: &DiskReserve) {
+    pub(crate) fn restore(&mut self, disk_reserve: &DiskReserve) {
         if self.is_refused || self.bytes >= RESERVE_BYTES || disk_reserve.free_bytes() < 2 * RESERVE_BYTES {
             return;
         }

@@ -1,7 +1,7 @@
 //! Counts the files and directories that were set aside in a data directory. They stay until an operator removes them.
 
-use crate::storage::directory::partition_directory::{STRAY, TRUNCATED};
-use crate::storage::segment::LOST;
+use crate::directory::partition_directory::{STRAY, TRUNCATED};
+use crate::segment::LOST;
 use std::fs;
 use std::io;
 use std::path::Path;

@@ -11,15 +11,15 @@
 
 use super::removals::complete_files;
 use super::{DataDirectory, PROGRESS_INTERVAL};
+use crate::directory::opening::Source;
+use crate::directory::partition_directory::{self, TRUNCATED, UNCOMMITTED};
+use crate::log::Log;
+use crate::log::cut::Cut;
 use crate::runtime::logging::{info, warn};
 use crate::runtime::{Clock, Parallel, in_parallel};
-use crate::storage::directory::opening::Source;
-use crate::storage::directory::partition_directory::{self, TRUNCATED, UNCOMMITTED};
-use crate::storage::log::Log;
-use crate::storage::log::cut::Cut;
-use crate::storage::segment::LOST;
-use crate::storage::{Error, checkpoint};
+use crate::segment::LOST;
 use crate::types::{Offset, TopicPartition};
+use crate::{Error, checkpoint};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

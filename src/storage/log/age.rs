@@ -7,13 +7,13 @@
 //! * the file `klamm.dated` only saves work. It has the offset from which on all time indexes were built from dated batches. If it is
 //!   missing or damaged, more segments are read.
 
+use crate::log::Log;
+use crate::log::segment_limits::milliseconds;
 use crate::runtime::logging::debug;
-use crate::storage::log::Log;
-use crate::storage::log::segment_limits::milliseconds;
-use crate::storage::segment::age::Inherited;
-use crate::storage::segment::{self, Segment};
-use crate::storage::{Error, checkpoint};
+use crate::segment::age::Inherited;
+use crate::segment::{self, Segment};
 use crate::types::{Offset, TimestampMs, TopicPartition};
+use crate::{Error, checkpoint};
 use parking_lot::Mutex;
 use std::fs::File;
 use std::sync::Arc;
@@ -29,7 +29,7 @@ pub(super) struct DatedFrom(Mutex<Option<Offset>>);
 
 impl Log {
     /// The largest timestamp of a segment, and the last offset of its batch. Blocks on the disk, but only in the first call.
-    pub(in crate::storage) fn largest_of(&self, segment: &Segment) -> Result<(TimestampMs, Offset), Error> {
+    pub(crate) fn largest_of(&self, segment: &Segment) -> Result<(TimestampMs, Offset), Error> {
         if !segment.age.is_confirmed() && segment.base_offset < self.dated_from() {
             self.confirm_age(segment)?;
         }

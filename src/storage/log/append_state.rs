@@ -1,35 +1,35 @@
 //! The part of a log that only the holder of the append lock uses.
 
 use crate::config::LogConfig;
-use crate::storage::log::positions::Positions;
-use crate::storage::log::segment_limits::{SegmentLimits, milliseconds, segment_bytes};
-use crate::storage::producer::producers::{PendingProducers, Producers};
-use crate::storage::producer::unstable_transactions::UnstableTransactions;
-use crate::storage::segment::Segment;
-use crate::storage::segment::index::IndexProgress;
-use crate::storage::segment::writer::Writer;
+use crate::log::positions::Positions;
+use crate::log::segment_limits::{SegmentLimits, milliseconds, segment_bytes};
+use crate::producer::producers::{PendingProducers, Producers};
+use crate::producer::unstable_transactions::UnstableTransactions;
+use crate::segment::Segment;
+use crate::segment::index::IndexProgress;
+use crate::segment::writer::Writer;
 use crate::types::TimestampMs;
 use std::sync::Arc;
 
 #[derive(Debug)]
-pub(in crate::storage) struct AppendState {
-    /// The settings, which [`Log::config`](crate::storage::Log::config) also returns without the lock.
-    pub(in crate::storage) config: Arc<LogConfig>,
-    pub(in crate::storage) positions: Positions,
-    pub(in crate::storage) producers: Producers,
+pub(crate) struct AppendState {
+    /// The settings, which [`Log::config`](crate::Log::config) also returns without the lock.
+    pub(crate) config: Arc<LogConfig>,
+    pub(crate) positions: Positions,
+    pub(crate) producers: Producers,
     /// Changes to the producers that take effect when the current append is stored.
-    pub(in crate::storage) pending: PendingProducers,
-    pub(in crate::storage) unstable: UnstableTransactions,
+    pub(crate) pending: PendingProducers,
+    pub(crate) unstable: UnstableTransactions,
     /// The stored headers of the batches in the current append. Kept between appends to reuse the memory.
-    pub(in crate::storage) headers: Vec<u8>,
-    pub(in crate::storage) active: Arc<Segment>,
+    pub(crate) headers: Vec<u8>,
+    pub(crate) active: Arc<Segment>,
     /// Opened by the first append.
-    pub(in crate::storage) writer: Option<Writer>,
-    pub(in crate::storage) progress: IndexProgress,
+    pub(crate) writer: Option<Writer>,
+    pub(crate) progress: IndexProgress,
     /// The largest timestamp of the active segment's first batch, from which the age of the segment counts.
-    pub(in crate::storage) first_timestamp: Option<TimestampMs>,
+    pub(crate) first_timestamp: Option<TimestampMs>,
     /// When the active segment was created, or the log was opened.
-    pub(in crate::storage) created: TimestampMs,
+    pub(crate) created: TimestampMs,
     /// This segment's share of `segment.jitter.ms`, in units of 2⁻³².
     pub(super) jitter: u32,
     /// The checkpoint may lack the current leader epoch, which has no record yet.
@@ -39,7 +39,7 @@ pub(in crate::storage) struct AppendState {
 impl AppendState {
     /// What the active segment can still take.
     #[inline(always)]
-    pub(in crate::storage) fn limits(&self, now: TimestampMs) -> SegmentLimits {
+    pub(crate) fn limits(&self, now: TimestampMs) -> SegmentLimits {
         let config = &*self.config;
         let age_max = milliseconds(config.segment_age_max);
         let jitter_max = i128::from(milliseconds(config.segment_jitter_max).min(age_max));

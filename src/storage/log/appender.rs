@@ -9,22 +9,22 @@
 //! * a disk failure takes the log offline. A full disk does not: bytes that were not published are cut off.
 
 use crate::config::LogConfig;
+use crate::log::Log;
+use crate::log::append_state::{AppendState, random_jitter};
+use crate::log::leader_batch::{LeaderBatch, Outcome, TransactionRole};
+use crate::log::segment_limits::segment_bytes;
+use crate::producer::aborted_transactions::AbortedTransaction;
+use crate::producer::producers::Verdict;
+use crate::producer::snapshot;
 use crate::record::{self, HEADER_BYTES, TransactionEnd};
 use crate::runtime::is_disk_full;
 use crate::runtime::logging::debug;
-use crate::storage::log::Log;
-use crate::storage::log::append_state::{AppendState, random_jitter};
-use crate::storage::log::leader_batch::{LeaderBatch, Outcome, TransactionRole};
-use crate::storage::log::segment_limits::segment_bytes;
-use crate::storage::producer::aborted_transactions::AbortedTransaction;
-use crate::storage::producer::producers::Verdict;
-use crate::storage::producer::snapshot;
-use crate::storage::segment::index::{self, Index};
-use crate::storage::segment::writer::{Moment, Origin, Writer};
-use crate::storage::segment::{self, Segment};
-use crate::storage::{AppendError, Error, LogReadError, Position, Positions};
+use crate::segment::index::{self, Index};
+use crate::segment::writer::{Moment, Origin, Writer};
+use crate::segment::{self, Segment};
 use crate::types::TimestampType;
 use crate::types::{LeaderEpoch, Offset, TimestampMs, TopicPartition};
+use crate::{AppendError, Error, LogReadError, Position, Positions};
 use parking_lot::MutexGuard;
 use std::fs::File;
 use std::io;
@@ -164,7 +164,7 @@ impl<'a> Appender<'a> {
     }
 
     /// Writes the batches to the file, with `headers` in place of their own.
-    pub(in crate::storage) fn store<'s, 'b: 's>(
+    pub(crate) fn store<'s, 'b: 's>(
         &mut self,
         accepted: impl Iterator<Item = &'s LeaderBatch<'b>>,
         headers: &'s [u8],
@@ -300,7 +300,7 @@ impl<'a> Appender<'a> {
 
     /// Closes the active segment and begins a new one at the log end. Nothing is synced here: [`Log::flush`] does that. If a crash
     /// damages the index or snapshot files, the next start repairs or skips them.
-    pub(in crate::storage) fn roll(&mut self, now: TimestampMs) -> Result<(), AppendError> {
+    pub(crate) fn roll(&mut self, now: TimestampMs) -> Result<(), AppendError> {
         let closed = self.state.active.clone();
         let (base_offset, base_bytes) = (self.state.positions.log_end.offset, self.state.positions.log_end.bytes);
         let file = Arc::new(self.close_and_create(base_offset).map_err(|error| self.append_error(0, error))?);
@@ -335,7 +335,7 @@ impl<'a> Appender<'a> {
     }
 
     /// Trims the active segment and writes its index files. Appends can continue afterwards.
-    pub(in crate::storage) fn close_active(&mut self) -> Result<(), Error> {
+    pub(crate) fn close_active(&mut self) -> Result<(), Error> {
         let (disk, directory) = (&self.log.shared.disk, self.log.directory());
         let active = self.state.active.clone();
         let file = self.writable_file()?;
@@ -386,7 +386,7 @@ impl<'a> Appender<'a> {
     ///
     /// # Errors
     /// The position of a transaction cannot be read from the log.
-    pub(in crate::storage) fn restore_open_transactions(&mut self) -> Result<(), LogReadError> {
+    pub(crate) fn restore_open_transactions(&mut self) -> Result<(), LogReadError> {
         let positions = self.state.positions;
         let open: Vec<_> = self.state.producers.open_transactions().collect();
         for (producer, first) in open {
@@ -455,11 +455,11 @@ impl<'a> Appender<'a> {
         self.state.positions
     }
 
-    pub(in crate::storage) fn log(&self) -> &'a Log {
+    pub(crate) fn log(&self) -> &'a Log {
         self.log
     }
 
-    pub(in crate::storage) fn state(&mut self) -> &mut AppendState {
+    pub(crate) fn state(&mut self) -> &mut AppendState {
         &mut self.state
     }
 

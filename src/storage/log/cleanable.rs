@@ -5,18 +5,18 @@ use crate::types::{Offset, TimestampMs};
 use std::sync::Arc;
 
 /// What retention and compaction may remove from a log.
-pub(crate) struct Cleanable {
+pub struct Cleanable {
     /// The settings of the round. Those of the log can change while it runs.
-    pub(crate) config: Arc<LogConfig>,
+    pub config: Arc<LogConfig>,
     /// Records from this offset on neither expire nor are compacted.
-    pub(crate) end: Offset,
+    pub end: Offset,
     /// Records do not age beyond this time.
-    pub(crate) as_of: TimestampMs,
+    pub as_of: TimestampMs,
 }
 
 impl Cleanable {
     /// All that these settings allow.
-    pub(crate) fn all(config: Arc<LogConfig>) -> Cleanable {
+    pub fn all(config: Arc<LogConfig>) -> Cleanable {
         Cleanable { config, end: Offset(i64::MAX), as_of: TimestampMs(i64::MAX) }
     }
 }

@@ -7,14 +7,14 @@
 //!
 //! Called by the data directory, which opens the log again afterwards.
 
+use crate::log::Log;
+use crate::log::segment_list::index_of;
+use crate::recovery::set_aside::copy_part;
 use crate::runtime::Disk;
-use crate::storage::log::Log;
-use crate::storage::log::segment_list::index_of;
-use crate::storage::recovery::set_aside::copy_part;
-use crate::storage::segment::headers::Headers;
-use crate::storage::segment::{self, Segment};
-use crate::storage::{Error, checkpoint};
+use crate::segment::headers::Headers;
+use crate::segment::{self, Segment};
 use crate::types::Offset;
+use crate::{Error, checkpoint};
 use std::fs::File;
 use std::io;
 use std::ops::Range;
@@ -22,9 +22,9 @@ use std::path::Path;
 
 /// Where a log is truncated.
 #[derive(Clone, Debug)]
-pub(in crate::storage) struct Cut {
+pub(crate) struct Cut {
     /// The new log end.
-    pub(in crate::storage) end: Offset,
+    pub(crate) end: Offset,
     /// The segment with the new log end, and the part of its file that is removed.
     segment: Offset,
     bytes: Range<u64>,
@@ -32,7 +32,7 @@ pub(in crate::storage) struct Cut {
 
 impl Cut {
     /// Finds the start of the batch that holds `to` or follows it. No segment may be removed or replaced while the result is used.
-    pub(in crate::storage) fn find(log: &Log, to: Offset) -> Result<Cut, Error> {
+    pub(crate) fn find(log: &Log, to: Offset) -> Result<Cut, Error> {
         let segments = log.segments.load_full();
         let segment: &Segment = &segments[index_of(&segments, to)];
         let path = segment.path(&log.directory(), segment::LOG);
@@ -50,7 +50,7 @@ impl Cut {
     }
 
     /// Copies the part of a segment that [`apply`](Cut::apply) overwrites to a segment file in `aside`.
-    pub(in crate::storage) fn copy_to(&self, disk: &Disk, log: &Log, aside: &Path) -> Result<(), Error> {
+    pub(crate) fn copy_to(&self, disk: &Disk, log: &Log, aside: &Path) -> Result<(), Error> {
         if self.bytes.is_empty() {
             return Ok(());
         }
@@ -59,7 +59,7 @@ impl Cut {
     }
 
     /// Removes everything after the new log end. Later segments are moved to `aside`, or deleted. The log must be offline.
-    pub(in crate::storage) fn apply(&self, disk: &Disk, log: &Log, aside: Option<&Path>) -> Result<(), Error> {
+    pub(crate) fn apply(&self, disk: &Disk, log: &Log, aside: Option<&Path>) -> Result<(), Error> {
         let (directory, segments) = (log.directory(), log.segments.load_full());
         let later = &segments[index_of(&segments, self.segment) + 1..];
         for segment in later.iter().rev() {

@@ -6,15 +6,15 @@
 //!
 //! This file only keeps the state; [`sync`](super::sync) does the work.
 
-use crate::storage::log::positions::Position;
-use crate::storage::segment::index_files::SavedIndex;
+use crate::log::positions::Position;
+use crate::segment::index_files::SavedIndex;
 use crate::types::{Offset, TimestampMs};
 use parking_lot::{Mutex, MutexGuard};
 use std::ops::Range;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 
 #[derive(Debug)]
-pub(in crate::storage) struct Durability {
+pub(crate) struct Durability {
     synced: AtomicI64,
     recovery_point: AtomicI64,
     /// The bytes appended below the recovery point, counted as in [`Position`].
@@ -37,7 +37,7 @@ pub(in crate::storage) struct Durability {
 }
 
 impl Durability {
-    pub(in crate::storage) fn new(
+    pub(crate) fn new(
         recovery_point: Position,
         saved_index: SavedIndex,
         snapshots: Vec<Offset>,
@@ -59,18 +59,18 @@ impl Durability {
     }
 
     /// While the guard lives, no other sync begins or ends.
-    pub(in crate::storage) fn lock(&self) -> MutexGuard<'_, SavedIndex> {
+    pub(crate) fn lock(&self) -> MutexGuard<'_, SavedIndex> {
         self.saved_index.lock()
     }
 
     /// Records below this offset are on disk.
     #[inline]
-    pub(in crate::storage) fn synced(&self) -> Offset {
+    pub(crate) fn synced(&self) -> Offset {
         Offset(self.synced.load(Ordering::Acquire))
     }
 
     /// Recovery reads nothing below this offset.
-    pub(in crate::storage) fn recovery_point(&self) -> Offset {
+    pub(crate) fn recovery_point(&self) -> Offset {
         Offset(self.recovery_point.load(Ordering::Acquire))
     }
 
@@ -83,7 +83,7 @@ impl Durability {
         Some(self.recovery_point_bytes()..self.unproven_end.load(Ordering::Relaxed)).filter(|bytes| !bytes.is_empty())
     }
 
-    pub(in crate::storage) fn set_unproven_end(&self, bytes: u64) {
+    pub(crate) fn set_unproven_end(&self, bytes: u64) {
         self.unproven_end.store(bytes, Ordering::Relaxed);
     }
 
@@ -91,11 +91,11 @@ impl Durability {
         self.is_recovery_point_stuck.load(Ordering::Relaxed)
     }
 
-    pub(in crate::storage) fn last_sync(&self) -> TimestampMs {
+    pub(crate) fn last_sync(&self) -> TimestampMs {
         TimestampMs(self.last_sync.load(Ordering::Relaxed))
     }
 
-    pub(in crate::storage) fn syncs(&self) -> u64 {
+    pub(crate) fn syncs(&self) -> u64 {
         self.syncs.load(Ordering::Relaxed)
     }
 
@@ -131,12 +131,12 @@ impl Durability {
     }
 
     /// A file was created in the log's directory. Its name is durable after the next sync.
-    pub(in crate::storage) fn record_new_file(&self) {
+    pub(crate) fn record_new_file(&self) {
         self.has_unsynced_files.store(true, Ordering::Release);
     }
 
     /// The log's directory was created, or this is unknown.
-    pub(in crate::storage) fn record_new_directory(&self) {
+    pub(crate) fn record_new_directory(&self) {
         self.record_new_file();
         self.has_unsynced_directory.store(true, Ordering::Release);
     }
@@ -158,7 +158,7 @@ impl Durability {
 
     /// Whether the names of all files would survive a power cut.
     #[cfg(debug_assertions)]
-    pub(in crate::storage) fn has_synced_names(&self) -> bool {
+    pub(crate) fn has_synced_names(&self) -> bool {
         !self.has_unsynced_files.load(Ordering::Acquire) && !self.has_unsynced_directory()
     }
 }

@@ -9,26 +9,26 @@
 //!
 //! Source: Kafka's `LeaderEpochFileCache` (KIP-101, KIP-279, KIP-320).
 
+use crate::Error;
 use crate::runtime::Disk;
 use crate::runtime::logging::warn;
-use crate::storage::Error;
-use crate::storage::{checkpoint, epochs_mark};
 use crate::types::{LeaderEpoch, Offset};
+use crate::{checkpoint, epochs_mark};
 use std::io;
 use std::path::{Path, PathBuf};
 
 /// The name of the file.
-pub(in crate::storage) const FILE_NAME: &str = "leader-epoch-checkpoint";
+pub(crate) const FILE_NAME: &str = "leader-epoch-checkpoint";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::storage) struct EpochStart {
-    pub(in crate::storage) epoch: LeaderEpoch,
-    pub(in crate::storage) start: Offset,
+pub(crate) struct EpochStart {
+    pub(crate) epoch: LeaderEpoch,
+    pub(crate) start: Offset,
 }
 
 /// The epochs, oldest first.
 #[derive(Debug)]
-pub(in crate::storage) struct LeaderEpochs {
+pub(crate) struct LeaderEpochs {
     disk: Disk,
     path: PathBuf,
     entries: Vec<EpochStart>,
@@ -39,7 +39,7 @@ pub(in crate::storage) struct LeaderEpochs {
 }
 
 /// The entries in the file, without any check of their order; none if there is no file.
-pub(in crate::storage) fn read_entries(path: &Path) -> Result<Vec<EpochStart>, Error> {
+pub(crate) fn read_entries(path: &Path) -> Result<Vec<EpochStart>, Error> {
     let parse = |line: &str| {
         let (epoch, start) = line.split_once(' ')?;
         Some(EpochStart { epoch: LeaderEpoch(epoch.parse().ok()?), start: Offset(start.parse().ok()?) })
@@ -52,7 +52,7 @@ pub(in crate::storage) fn read_entries(path: &Path) -> Result<Vec<EpochStart>, E
 
 impl LeaderEpochs {
     /// Reads the file; a missing file has no entries. As in Kafka, entries that do not rise are dropped.
-    pub(in crate::storage) fn open(disk: &Disk, path: PathBuf) -> Result<LeaderEpochs, Error> {
+    pub(crate) fn open(disk: &Disk, path: PathBuf) -> Result<LeaderEpochs, Error> {
         let saved = read_entries(&path)?;
         let (disk, entries) = (disk.clone(), Vec::with_capacity(saved.len()));
         let mut epochs = LeaderEpochs { disk, path, entries, saved, is_saved: true, is_synced: true };
@@ -62,17 +62,17 @@ impl LeaderEpochs {
         Ok(epochs)
     }
 
-    pub(in crate::storage) fn entries(&self) -> &[EpochStart] {
+    pub(crate) fn entries(&self) -> &[EpochStart] {
         &self.entries
     }
 
     /// The latest epoch.
-    pub(in crate::storage) fn latest(&self) -> Option<EpochStart> {
+    pub(crate) fn latest(&self) -> Option<EpochStart> {
         self.entries.last().copied()
     }
 
     /// Begins `epoch` at `start`, unless it is already the latest (`LeaderEpochFileCache.assign`).
-    pub(in crate::storage) fn assign(&mut self, epoch: LeaderEpoch, start: Offset) -> Result<(), Error> {
+    pub(crate) fn assign(&mut self, epoch: LeaderEpoch, start: Offset) -> Result<(), Error> {
         // After the start, the first leader of an empty log has the epoch that is already in the file.
         if self.assign_in_memory(epoch, start) { self.save_changes() } else { Ok(()) }
     }
@@ -83,18 +83,18 @@ impl LeaderEpochs {
     }
 
     /// Replaces the file if it lacks an entry. One that it has in addition is an epoch without records.
-    pub(in crate::storage) fn save_additions(&mut self) -> Result<(), Error> {
+    pub(crate) fn save_additions(&mut self) -> Result<(), Error> {
         if self.saved.starts_with(&self.entries) { Ok(()) } else { self.save() }
     }
 
     /// Whether a follower can append a batch of `epoch` at `log_end` without a change here or in the file.
-    pub(in crate::storage) fn covers(&self, epoch: LeaderEpoch, log_end: Offset) -> bool {
+    pub(crate) fn covers(&self, epoch: LeaderEpoch, log_end: Offset) -> bool {
         let latest = self.entries.last();
         latest == self.saved.last() && latest.is_some_and(|last| last.start < log_end && last.epoch >= epoch)
     }
 
     /// Prepares for a follower's batch that begins at `first`. Drops the epochs without records, which this replica began as the leader.
-    pub(in crate::storage) fn follow(&mut self, first: EpochStart, log_end: Offset) -> Result<(), Error> {
+    pub(crate) fn follow(&mut self, first: EpochStart, log_end: Offset) -> Result<(), Error> {
         self.truncate_from_end(log_end);
         if self.latest().is_none_or(|last| last.epoch < first.epoch) {
             self.assign_in_memory(first.epoch, first.start);
@@ -109,7 +109,7 @@ impl LeaderEpochs {
     }
 
     /// As [`assign`](Self::assign), but without saving the file. Returns whether anything changed.
-    pub(in crate::storage) fn assign_in_memory(&mut self, epoch: LeaderEpoch, start: Offset) -> bool {
+    pub(crate) fn assign_in_memory(&mut self, epoch: LeaderEpoch, start: Offset) -> bool {
         let differs = self.latest().is_none_or(|last| epoch != last.epoch || start < last.start);
         let news = differs && epoch >= LeaderEpoch(0);
         if news {
@@ -119,7 +119,7 @@ impl LeaderEpochs {
     }
 
     /// Adds epochs that begin before the first entry.
-    pub(in crate::storage) fn prepend(&mut self, oldest: &[EpochStart]) -> Result<(), Error> {
+    pub(crate) fn prepend(&mut self, oldest: &[EpochStart]) -> Result<(), Error> {
         if oldest.is_empty() {
             return Ok(());
         }
@@ -152,7 +152,7 @@ impl LeaderEpochs {
     }
 
     /// The epoch of the record at `offset`.
-    pub(in crate::storage) fn epoch_at(&self, offset: Offset) -> Option<LeaderEpoch> {
+    pub(crate) fn epoch_at(&self, offset: Offset) -> Option<LeaderEpoch> {
         let after = self.entries.partition_point(|e| e.start <= offset);
         after.checked_sub(1).map(|i| self.entries[i].epoch)
     }
@@ -163,7 +163,7 @@ impl LeaderEpochs {
     }
 
     /// Removes the epochs that ended at or below the new log start.
-    pub(in crate::storage) fn truncate_from_start(&mut self, log_start: Offset) -> Result<(), Error> {
+    pub(crate) fn truncate_from_start(&mut self, log_start: Offset) -> Result<(), Error> {
         let after = self.entries.partition_point(|e| e.start <= log_start);
         let Some(holds) = after.checked_sub(1) else { return Ok(()) };
         if self.entries[holds].start == log_start && holds == 0 {
@@ -180,13 +180,13 @@ impl LeaderEpochs {
 
     /// Removes the epochs that begin at or above `log_end`. The file is only updated before the next append. Until then, each opening of
     /// the log removes them again.
-    pub(in crate::storage) fn truncate_from_end(&mut self, log_end: Offset) {
+    pub(crate) fn truncate_from_end(&mut self, log_end: Offset) {
         let kept = self.entries.partition_point(|e| e.start < log_end);
         self.entries.truncate(kept);
     }
 
     /// Replaces the file. Without disk space or file descriptors, this is done later.
-    pub(in crate::storage) fn save(&mut self) -> Result<(), Error> {
+    pub(crate) fn save(&mut self) -> Result<(), Error> {
         let was_saved = std::mem::replace(&mut self.is_saved, false);
         self.is_synced = false;
         let lines = self.entries.iter().map(|e| format!("{} {}", e.epoch, e.start));
@@ -206,7 +206,7 @@ impl LeaderEpochs {
     }
 
     /// Whether the file is up to date.
-    pub(in crate::storage) fn is_saved(&self) -> bool {
+    pub(crate) fn is_saved(&self) -> bool {
         self.is_saved
     }
 
@@ -222,7 +222,7 @@ impl LeaderEpochs {
 
     /// Makes the contents and the name of the file durable, unless the disk is full. Recovery does not look for epochs in batches below the
     /// recovery point.
-    pub(in crate::storage) fn sync(&mut self) -> Result<(), Error> {
+    pub(crate) fn sync(&mut self) -> Result<(), Error> {
         if !self.is_saved {
             self.save()?;
         }

@@ -5,13 +5,13 @@
 //!
 //! Source: `UnifiedLog.appendAsFollower`.
 
+use crate::log::appender::Appender;
+use crate::log::epochs::EpochStart;
+use crate::log::leader_batch::{LeaderBatch, Outcome, TransactionRole};
 use crate::record::{BatchView, EndMarker, HEADER_BYTES, Malformed, TransactionEnd};
-use crate::storage::log::appender::Appender;
-use crate::storage::log::epochs::EpochStart;
-use crate::storage::log::leader_batch::{LeaderBatch, Outcome, TransactionRole};
-use crate::storage::segment::index;
-use crate::storage::{AppendError, Error};
+use crate::segment::index;
 use crate::types::{Offset, TimestampMs};
+use crate::{AppendError, Error};
 use std::sync::atomic::Ordering;
 
 /// Why records from the leader were not appended.

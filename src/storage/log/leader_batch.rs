@@ -1,7 +1,7 @@
 //! The batches that a leader appends, and the result for each.
 
+use crate::producer::producers::{ProducerError, Verification};
 use crate::record::{BatchInfo, EndMarker};
-use crate::storage::producer::producers::{ProducerError, Verification};
 use crate::types::{Offset, TimestampMs};
 use std::borrow::Cow;
 

@@ -33,24 +33,24 @@ mod sync;
 pub(super) mod tiered;
 mod unproven;
 
+use crate::Error;
 use crate::config::LogConfig;
+use crate::deletions::PendingDeletions;
+use crate::log::append_state::{AppendState, random_jitter};
+use crate::log::durability::Durability;
+use crate::log::epochs::LeaderEpochs;
+use crate::log::positions::{Position, Positions, Published};
+use crate::log::segment_limits::milliseconds;
+use crate::log::segment_list::SegmentList;
+use crate::producer::aborted_transactions::{AbortedTransaction, AbortedTransactions};
+use crate::producer::producers::{PendingProducers, ProducerState, Producers, Verification};
+use crate::producer::unstable_transactions::UnstableTransactions;
 use crate::runtime::logging::error;
 use crate::runtime::{Clock, DiskMutex, DiskRwLock};
-use crate::storage::Error;
-use crate::storage::deletions::PendingDeletions;
-use crate::storage::log::append_state::{AppendState, random_jitter};
-use crate::storage::log::durability::Durability;
-use crate::storage::log::epochs::LeaderEpochs;
-use crate::storage::log::positions::{Position, Positions, Published};
-use crate::storage::log::segment_limits::milliseconds;
-use crate::storage::log::segment_list::SegmentList;
-use crate::storage::producer::aborted_transactions::{AbortedTransaction, AbortedTransactions};
-use crate::storage::producer::producers::{PendingProducers, ProducerState, Producers, Verification};
-use crate::storage::producer::unstable_transactions::UnstableTransactions;
-use crate::storage::segment::index::IndexProgress;
-use crate::storage::segment::index_files::SavedIndex;
-use crate::storage::segment::{self, Segment};
-use crate::storage::shared::Shared;
+use crate::segment::index::IndexProgress;
+use crate::segment::index_files::SavedIndex;
+use crate::segment::{self, Segment};
+use crate::shared::Shared;
 use crate::types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs, TopicId, TopicPartition};
 use arc_swap::{ArcSwap, Guard};
 use std::fmt::Display;
@@ -76,7 +76,7 @@ pub struct Log {
     pub(super) state: DiskMutex<AppendState>,
     pub(super) durability: Durability,
     pub(super) aborted: AbortedTransactions,
-    /// The [fingerprint](crate::storage::checksums::Checksums::fingerprint) of `klamm.checksums`.
+    /// The [fingerprint](crate::checksums::Checksums::fingerprint) of `klamm.checksums`.
     saved_checksums: AtomicU32,
     /// Files of segments that left the log.
     pub(super) deletions: PendingDeletions,
@@ -314,7 +314,7 @@ impl Log {
     }
 
     /// The clock of the log.
-    pub(crate) fn clock(&self) -> &Clock {
+    pub fn clock(&self) -> &Clock {
         &self.clock
     }
 
@@ -436,19 +436,19 @@ impl Log {
 
 /// No sync of the log begins or ends while this value lives.
 #[cfg(debug_assertions)]
-pub(crate) struct HeldSyncs<'a> {
+pub struct HeldSyncs<'a> {
     _lock: parking_lot::MutexGuard<'a, SavedIndex>,
 }
 
 #[cfg(debug_assertions)]
 impl Log {
     /// Delays all syncs.
-    pub(crate) fn hold_syncs(&self) -> HeldSyncs<'_> {
+    pub fn hold_syncs(&self) -> HeldSyncs<'_> {
         HeldSyncs { _lock: self.durability.lock() }
     }
 
     /// Makes the next sync fail: a pipe cannot be synced.
-    pub(crate) fn break_syncs(&self) {
+    pub fn break_syncs(&self) {
         let (_, pipe) = std::io::pipe().unwrap();
         let active = self.state.lock().active.clone();
         // The writer would open a closed file again.
@@ -457,7 +457,7 @@ impl Log {
     }
 
     /// Whether the names of the log's files would survive a power cut.
-    pub(crate) fn has_synced_names(&self) -> bool {
+    pub fn has_synced_names(&self) -> bool {
         self.durability.has_synced_names()
     }
 }

@@ -25,7 +25,7 @@ pub struct Position {
 /// The beginning and the end of a log at one moment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Positions {
-    /// The first offset that can be read from the disk. A tiered log [starts earlier](crate::storage::Log::log_start).
+    /// The first offset that can be read from the disk. A tiered log [starts earlier](crate::Log::log_start).
     pub log_start: Offset,
     /// The last stable offset: `read_committed` consumers read up to here.
     pub last_stable: Position,
@@ -64,7 +64,7 @@ const SPINS: u32 = 64;
 
 /// A sequence lock around a [`Positions`]. While a write is in progress, the sequence is odd.
 #[derive(Debug)]
-pub(in crate::storage) struct Published {
+pub(crate) struct Published {
     sequence: AtomicU64,
     log_start: AtomicI64,
     last_stable: AtomicI64,
@@ -77,7 +77,7 @@ pub(in crate::storage) struct Published {
 }
 
 impl Published {
-    pub(in crate::storage) fn new(first: Positions) -> Published {
+    pub(crate) fn new(first: Positions) -> Published {
         Published {
             sequence: AtomicU64::new(0),
             log_start: AtomicI64::new(first.log_start.0),
@@ -92,7 +92,7 @@ impl Published {
     }
 
     /// Replaces the value. Only the holder of the append lock may call this.
-    pub(in crate::storage) fn store(&self, next: &Positions) {
+    pub(crate) fn store(&self, next: &Positions) {
         let ordered = next.log_start <= next.last_stable.offset
             && next.last_stable.offset <= next.high_watermark.offset
             && next.high_watermark.offset <= next.log_end.offset;
@@ -112,17 +112,17 @@ impl Published {
     }
 
     /// The last published log start offset.
-    pub(in crate::storage) fn log_start(&self) -> Offset {
+    pub(crate) fn log_start(&self) -> Offset {
         Offset(self.log_start.load(Ordering::Acquire))
     }
 
     /// The last published high watermark.
-    pub(in crate::storage) fn high_watermark(&self) -> Offset {
+    pub(crate) fn high_watermark(&self) -> Offset {
         Offset(self.high_watermark.load(Ordering::Acquire))
     }
 
     /// The last published value.
-    pub(in crate::storage) fn load(&self) -> Positions {
+    pub(crate) fn load(&self) -> Positions {
         let position = |offset: &AtomicI64, bytes: &AtomicU64| Position {
             offset: Offset(offset.load(Ordering::Relaxed)),
             bytes: bytes.load(Ordering::Relaxed),

@@ -1,7 +1,7 @@
 //! What a read of a log returns.
 
+use crate::log::positions::Positions;
 use crate::runtime::FileSlice;
-use crate::storage::log::positions::Positions;
 use crate::types::{LeaderEpoch, Offset, ProducerId, TimestampMs};
 use bytes::Bytes;
 use std::io;

@@ -10,21 +10,21 @@
 //!
 //! Reads take only two locks, both of a segment and both briefly: one for the index of the active segment, one for the cached batch.
 
+use crate::LogReadError;
+use crate::log::Log;
+use crate::log::positions::{Bound, Positions};
+use crate::log::read::{FoundRecord, LogRead, Minimum};
+use crate::log::segment_list::index_of;
 use crate::record::BatchInfo;
 use crate::runtime::{FileReader, ReadMode};
-use crate::storage::LogReadError;
-use crate::storage::log::Log;
-use crate::storage::log::positions::{Bound, Positions};
-use crate::storage::log::read::{FoundRecord, LogRead, Minimum};
-use crate::storage::log::segment_list::index_of;
-use crate::storage::segment::Segment;
-use crate::storage::segment::reader::SegmentReader;
+use crate::segment::Segment;
+use crate::segment::reader::SegmentReader;
 use crate::types::{Offset, TimestampMs};
 use std::sync::Arc;
 
 impl Log {
     /// Returns whole batches from `from` on, of at most `bytes_max` bytes unless `minimum` asks for the first batch. Waits for the
-    /// disk to find them. Small results are in memory; a [`Slice::File`](crate::storage::Slice::File) may still need the disk.
+    /// disk to find them. Small results are in memory; a [`Slice::File`](crate::Slice::File) may still need the disk.
     ///
     /// # Errors
     /// The offset is below the log start or above the log end, the log is offline, or it cannot be read.
@@ -180,7 +180,7 @@ impl Log {
     }
 
     /// The header of the batch with the offset before `end`, or of the next one in its segment.
-    pub(crate) fn batch_before(&self, end: Offset) -> Result<Option<BatchInfo>, LogReadError> {
+    pub fn batch_before(&self, end: Offset) -> Result<Option<BatchInfo>, LogReadError> {
         let positions = self.positions();
         let last = end.plus(-1);
         if last < positions.log_start {

@@ -9,16 +9,16 @@
 //!
 //! Source: Kafka's `UnifiedLog.deleteOldSegments`. Called by a maintenance task that may block.
 
+use crate::log::Log;
+use crate::log::appender::Appender;
+use crate::log::cleanable::Cleanable;
+use crate::log::segment_limits::milliseconds;
+use crate::page_cache;
 use crate::runtime::logging::{info, warn};
 use crate::runtime::{Disk, is_disk_full};
-use crate::storage::log::Log;
-use crate::storage::log::appender::Appender;
-use crate::storage::log::cleanable::Cleanable;
-use crate::storage::log::segment_limits::milliseconds;
-use crate::storage::page_cache;
-use crate::storage::segment::{self, Segment};
-use crate::storage::{Error, LogReadError, Position, checkpoint};
+use crate::segment::{self, Segment};
 use crate::types::{Offset, TimestampMs, TopicPartition};
+use crate::{Error, LogReadError, Position, checkpoint};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
@@ -40,7 +40,7 @@ impl Log {
     }
 
     /// The same within limits. Without them, only the segments below the log start are removed.
-    pub(crate) fn delete_segments(&self, now: TimestampMs, cleanable: Option<&Cleanable>) -> Result<usize, Error> {
+    pub fn delete_segments(&self, now: TimestampMs, cleanable: Option<&Cleanable>) -> Result<usize, Error> {
         let mut count = 0;
         loop {
             // Not while the cleaner replaces segments.
@@ -228,7 +228,7 @@ impl Log {
     }
 
     /// Renames the files of a segment, to be deleted later.
-    pub(in crate::storage) fn delete_files_later(&self, segment: &Segment) -> Result<(), Error> {
+    pub(crate) fn delete_files_later(&self, segment: &Segment) -> Result<(), Error> {
         self.delete_files_at(segment, self.deletion_time())
     }
 

@@ -5,7 +5,7 @@
 //! * readers take no lock; only the holder of the append lock changes the list;
 //! * segments are removed or replaced only while [`SegmentList::lock_removals`] is held as well.
 
-use crate::storage::segment::Segment;
+use crate::segment::Segment;
 use crate::types::Offset;
 use arc_swap::{ArcSwap, Guard};
 use parking_lot::{Mutex, MutexGuard};
@@ -13,34 +13,34 @@ use std::ops::Range;
 use std::sync::Arc;
 
 #[derive(Debug)]
-pub(in crate::storage) struct SegmentList {
+pub(crate) struct SegmentList {
     segments: ArcSwap<Vec<Arc<Segment>>>,
     removals: Mutex<()>,
 }
 
 impl SegmentList {
-    pub(in crate::storage) fn new(segments: Vec<Arc<Segment>>) -> SegmentList {
+    pub(crate) fn new(segments: Vec<Arc<Segment>>) -> SegmentList {
         SegmentList { segments: ArcSwap::from_pointee(segments), removals: Mutex::new(()) }
     }
 
     /// The current segments, for a short use.
     #[inline]
-    pub(in crate::storage) fn load(&self) -> Guard<Arc<Vec<Arc<Segment>>>> {
+    pub(crate) fn load(&self) -> Guard<Arc<Vec<Arc<Segment>>>> {
         self.segments.load()
     }
 
     /// The current segments, for a use that may take long.
-    pub(in crate::storage) fn load_full(&self) -> Arc<Vec<Arc<Segment>>> {
+    pub(crate) fn load_full(&self) -> Arc<Vec<Arc<Segment>>> {
         self.segments.load_full()
     }
 
     /// While the guard lives, no segment is removed or replaced. New ones may be added.
-    pub(in crate::storage) fn lock_removals(&self) -> MutexGuard<'_, ()> {
+    pub(crate) fn lock_removals(&self) -> MutexGuard<'_, ()> {
         self.removals.lock()
     }
 
     /// Adds a new active segment.
-    pub(in crate::storage) fn push(&self, active: Arc<Segment>) {
+    pub(crate) fn push(&self, active: Arc<Segment>) {
         let mut segments = Vec::clone(&self.segments.load());
         segments.push(active);
         self.segments.store(Arc::new(segments));
@@ -54,7 +54,7 @@ impl SegmentList {
     }
 
     /// Puts one segment in the place of several.
-    pub(in crate::storage) fn replace(&self, replaced: Range<usize>, segment: Segment) {
+    pub(crate) fn replace(&self, replaced: Range<usize>, segment: Segment) {
         let mut segments = Vec::clone(&self.segments.load());
         segments.splice(replaced, [Arc::new(segment)]);
         self.segments.store(Arc::new(segments));
@@ -63,6 +63,6 @@ impl SegmentList {
 
 /// The index of the segment that `offset` belongs to; 0 for offsets below the first segment.
 #[inline]
-pub(in crate::storage) fn index_of(segments: &[Arc<Segment>], offset: Offset) -> usize {
+pub(crate) fn index_of(segments: &[Arc<Segment>], offset: Offset) -> usize {
     segments.partition_point(|segment| segment.base_offset <= offset).saturating_sub(1)
 }

@@ -10,16 +10,16 @@
 //! The state to write with the recovery point is copied under the append lock, and written without it. Everything here blocks.
 //! Source: Kafka's `UnifiedLog.flush`. Kafka moves the recovery point with each sync, and recovery reads its segment from the start.
 
+use crate::checksums::Checksums;
+use crate::directory::partition_directory;
+use crate::log::segment_list::index_of;
+use crate::log::{Log, epochs};
+use crate::producer::snapshot;
 use crate::runtime::logging::warn;
-use crate::storage::checksums::Checksums;
-use crate::storage::directory::partition_directory;
-use crate::storage::log::segment_list::index_of;
-use crate::storage::log::{Log, epochs};
-use crate::storage::producer::snapshot;
-use crate::storage::segment::index_files::{SavedIndex, Unsaved};
-use crate::storage::segment::{self, Segment};
-use crate::storage::{Error, Position, checkpoint};
+use crate::segment::index_files::{SavedIndex, Unsaved};
+use crate::segment::{self, Segment};
 use crate::types::{Offset, TimestampMs, TopicPartition};
+use crate::{Error, Position, checkpoint};
 use std::fs::File;
 use std::io;
 use std::sync::Arc;
@@ -150,7 +150,7 @@ impl Log {
     }
 
     /// To be called under the lock of [`Durability`](super::durability::Durability), before anything is synced.
-    pub(in crate::storage) fn prepare_sync(&self) -> Result<(), Error> {
+    pub(crate) fn prepare_sync(&self) -> Result<(), Error> {
         self.check_online()?;
         self.rewrite_unproven().inspect_err(|error| self.fail_sync(error))
     }
@@ -201,7 +201,7 @@ impl Log {
     }
 
     /// Writes `klamm.checksums` if it has changed, with the leader epochs below `end`. Needs the lock of syncs, or a closed log.
-    pub(in crate::storage) fn save_checksums(&self, end: Offset) -> Result<(), Error> {
+    pub(crate) fn save_checksums(&self, end: Offset) -> Result<(), Error> {
         let checksums = Checksums::for_log(&self.segments.load(), self.epochs.read().entries(), end);
         let fingerprint = checksums.fingerprint();
         // The last space belongs to the files that a start or stop cannot do without.
@@ -330,7 +330,7 @@ impl Log {
 
     /// Deletes the snapshots that a checkpoint on disk has made obsolete: recovery starts at `recovery_point` or later. Snapshots at the
     /// start of a segment stay as long as the segment.
-    pub(in crate::storage) fn remove_passed_snapshots(&self, recovery_point: Offset) {
+    pub(crate) fn remove_passed_snapshots(&self, recovery_point: Offset) {
         let passed = self.durability.take_snapshots_below(recovery_point);
         if passed.is_empty() {
             return;
@@ -348,7 +348,7 @@ impl Log {
 
     /// Closes the log and writes its files as a clean start expects them: trimmed segments, complete indexes, and a producer snapshot at
     /// the log end. Does not sync them. Returns whether there was anything to write.
-    pub(in crate::storage) fn close(&self) -> Result<bool, Error> {
+    pub(crate) fn close(&self) -> Result<bool, Error> {
         // Wait for the cleaner, which renames files.
         let _removals = self.segments.lock_removals();
         let saved = {
@@ -392,7 +392,7 @@ impl Log {
 
     /// Moves the recovery point to the log end after [`close`](Self::close) and a sync of the file system. Returns `false` if the log still
     /// needs [`sync_closed_log`](Self::sync_closed_log).
-    pub(in crate::storage) fn complete_close(&self) -> bool {
+    pub(crate) fn complete_close(&self) -> bool {
         let _lock = self.durability.lock();
         let is_durable = self.epochs.read().is_saved() && self.shared.file_system.contains(&self.directory());
         if is_durable {
@@ -404,7 +404,7 @@ impl Log {
     }
 
     /// Syncs a log after [`close`](Self::close).
-    pub(in crate::storage) fn sync_closed_log(&self) -> Result<(), Error> {
+    pub(crate) fn sync_closed_log(&self) -> Result<(), Error> {
         let _lock = self.durability.lock();
         let log_end = self.positions().log_end;
         let synced = self

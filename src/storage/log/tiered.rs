@@ -8,24 +8,24 @@
 //! * the leader epochs reach back to the log start.
 
 use crate::config::Threshold;
+use crate::log::Log;
+use crate::log::segment_limits::milliseconds;
 use crate::record::BatchInfo;
 use crate::runtime::Disk;
 use crate::runtime::logging::warn;
-use crate::storage::log::Log;
-use crate::storage::log::segment_limits::milliseconds;
-use crate::storage::segment::Segment;
-use crate::storage::{Error, LogReadError, checkpoint};
+use crate::segment::Segment;
 use crate::types::{LeaderEpoch, Offset, ProducerId, TimestampMs};
+use crate::{Error, LogReadError, checkpoint};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use std::path::Path;
 use std::sync::atomic::Ordering;
 
-pub(in crate::storage) const FILE_NAME: &str = "klamm.tiered";
+pub(crate) const FILE_NAME: &str = "klamm.tiered";
 /// The tiered start of a log without the file.
-pub(in crate::storage) const NOT_TIERED: Offset = Offset(i64::MAX);
+pub(crate) const NOT_TIERED: Offset = Offset(i64::MAX);
 
 /// Reads the file; `None` if it is damaged.
-pub(in crate::storage) fn read_start(directory: &Path) -> Result<Option<Offset>, Error> {
+pub(crate) fn read_start(directory: &Path) -> Result<Option<Offset>, Error> {
     let contents = checkpoint::read_or_empty(&directory.join(FILE_NAME))?;
     let start = intact(&contents).and_then(|text| text.lines().next()?.parse().ok());
     if start.is_none() {
@@ -40,12 +40,7 @@ fn intact(contents: &[u8]) -> Option<&str> {
     checkpoint::without_checksum(contents).or_else(|| str::from_utf8(contents).ok().filter(is_old))
 }
 
-pub(in crate::storage) fn write_start(
-    disk: &Disk,
-    directory: &Path,
-    start: Offset,
-    last: Option<BatchInfo>,
-) -> Result<(), Error> {
+pub(crate) fn write_start(disk: &Disk, directory: &Path, start: Offset, last: Option<BatchInfo>) -> Result<(), Error> {
     let header = last.map(|batch| BASE64_STANDARD.encode(batch.to_header())).unwrap_or_default();
     checkpoint::replace(
         disk,

@@ -9,11 +9,11 @@
 //!
 //! Called by [`sync`](super::sync) under its lock, so that the first sync pays for this, and not the start.
 
-use crate::storage::log::segment_list::index_of;
-use crate::storage::log::{Log, epochs};
-use crate::storage::recovery::scan;
-use crate::storage::segment::{self, Segment};
-use crate::storage::{Error, checkpoint};
+use crate::log::segment_list::index_of;
+use crate::log::{Log, epochs};
+use crate::recovery::scan;
+use crate::segment::{self, Segment};
+use crate::{Error, checkpoint};
 use std::ops::Range;
 
 impl Log {
@@ -21,7 +21,7 @@ impl Log {
     ///
     /// # Errors
     /// The files cannot be written, or the kernel has meanwhile dropped pages that the disk lacks.
-    pub(in crate::storage) fn rewrite_unproven(&self) -> Result<(), Error> {
+    pub(crate) fn rewrite_unproven(&self) -> Result<(), Error> {
         let Some(bytes) = self.durability.unproven_bytes() else { return Ok(()) };
         match self.rewrite_segments(bytes).and_then(|()| self.rewrite_small_files()) {
             Ok(()) => {

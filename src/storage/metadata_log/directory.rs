@@ -6,25 +6,25 @@
 //!   empty log;
 //! * a log in the data directory itself counts, whatever that file says.
 
+use crate::directory::lock;
+use crate::directory::partition_directory::{self, CLUSTER_METADATA};
 use crate::runtime::Disk;
-use crate::storage::directory::lock;
-use crate::storage::directory::partition_directory::{self, CLUSTER_METADATA};
-use crate::storage::{Error, checkpoint};
+use crate::{Error, checkpoint};
 use std::path::{Path, PathBuf};
 
 /// The file in the data directory with the absolute path of the other directory.
-pub(in crate::storage) const FILE_NAME: &str = "klamm.metadata-directory";
+pub(crate) const FILE_NAME: &str = "klamm.metadata-directory";
 
 /// A separate directory for the metadata log, locked by this process.
 #[derive(Debug)]
-pub(in crate::storage) struct MetadataDirectory {
+pub(crate) struct MetadataDirectory {
     path: PathBuf,
     _lock: lock::DirectoryLock,
 }
 
 impl MetadataDirectory {
     /// Creates and locks the directory `path`. `None`: it is the data directory.
-    pub(in crate::storage) fn open(disk: &Disk, data: &Path, path: &Path) -> Result<Option<MetadataDirectory>, Error> {
+    pub(crate) fn open(disk: &Disk, data: &Path, path: &Path) -> Result<Option<MetadataDirectory>, Error> {
         disk.create_folders(path).map_err(Error::io("create", path))?;
         let path = path.canonicalize().map_err(Error::io("find", path))?;
         let data = data.canonicalize().map_err(Error::io("find", data))?;
@@ -46,12 +46,12 @@ impl MetadataDirectory {
 }
 
 /// The directory with the metadata log of the data directory `data`.
-pub(in crate::storage) fn find(data: &Path) -> Result<PathBuf, Error> {
+pub(crate) fn find(data: &Path) -> Result<PathBuf, Error> {
     Ok(recorded(data)?.filter(|_| !has_log(data)).unwrap_or_else(|| data.to_owned()))
 }
 
 /// Checks that the configured directory has the metadata log, if the node had one in a separate directory before.
-pub(in crate::storage) fn expect_log(data: &Path, configured: Option<&MetadataDirectory>) -> Result<(), Error> {
+pub(crate) fn expect_log(data: &Path, configured: Option<&MetadataDirectory>) -> Result<(), Error> {
     let configured = configured.map_or(data, |directory| &directory.path);
     let Some(recorded) = recorded(data)?.filter(|_| !has_log(configured)) else { return Ok(()) };
     match (has_log(&recorded), recorded.join(CLUSTER_METADATA).is_dir()) {
@@ -63,11 +63,7 @@ pub(in crate::storage) fn expect_log(data: &Path, configured: Option<&MetadataDi
 }
 
 /// Records durably where the metadata log is.
-pub(in crate::storage) fn record(
-    disk: &Disk,
-    data: &Path,
-    configured: Option<&MetadataDirectory>,
-) -> Result<(), Error> {
+pub(crate) fn record(disk: &Disk, data: &Path, configured: Option<&MetadataDirectory>) -> Result<(), Error> {
     let file = data.join(FILE_NAME);
     if recorded(data)?.as_ref() == configured.map(|directory| &directory.path) {
         return Ok(());
@@ -91,7 +87,7 @@ fn has_log(directory: &Path) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::storage::DataDirectory;
+    use crate::DataDirectory;
     use crate::types::{BrokerId, ClusterId};
     use std::fs;
 

@@ -18,14 +18,14 @@ pub(super) mod restore_mark;
 pub(super) mod snapshots;
 pub(super) mod synced_end;
 
+use crate::directory::partition_directory::{self, METADATA};
+use crate::metadata_log::snapshots::MetadataSnapshots;
+use crate::metadata_log::synced_end::SyncedEndFile;
 use crate::record::BatchView;
 use crate::runtime::logging::warn;
 use crate::runtime::{Disk, cannot_allocate, is_disk_full};
-use crate::storage::directory::partition_directory::{self, METADATA};
-use crate::storage::metadata_log::snapshots::MetadataSnapshots;
-use crate::storage::metadata_log::synced_end::SyncedEndFile;
-use crate::storage::{Error, checkpoint, segment};
 use crate::types::{LeaderEpoch, Offset, OffsetAndEpoch, TopicId};
+use crate::{Error, checkpoint, segment};
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};

@@ -6,15 +6,15 @@
 //! It is a checkpoint file with one line: the offset of the next record, and the leader epoch of the previous record.
 
 use crate::runtime::logging::warn;
-use crate::storage::{Error, checkpoint};
 use crate::types::{LeaderEpoch, Offset, OffsetAndEpoch};
+use crate::{Error, checkpoint};
 use std::path::Path;
 
 /// The name of the file.
-pub(in crate::storage) const FILE_NAME: &str = "klamm.metadata";
+pub(crate) const FILE_NAME: &str = "klamm.metadata";
 
 /// Reads the position that an earlier process left in `directory`.
-pub(in crate::storage) fn read(directory: &Path) -> Result<Option<OffsetAndEpoch>, Error> {
+pub(crate) fn read(directory: &Path) -> Result<Option<OffsetAndEpoch>, Error> {
     match checkpoint::read_lines(&directory.join(FILE_NAME)) {
         Err(error @ Error::Corrupt { .. }) => {
             warn!(%error, "ignoring a damaged position in the metadata log");

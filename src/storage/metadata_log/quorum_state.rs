@@ -5,8 +5,8 @@
 //! Invariant: the file exists before the log has its first batch. Source: `FileQuorumStateStore`, `QuorumStateData.json`.
 
 use crate::runtime::Disk;
-use crate::storage::{Error, checkpoint};
 use crate::types::{BrokerId, ClusterId, Offset, TopicId};
+use crate::{Error, checkpoint};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -4,21 +4,21 @@
 
 use crate::runtime::Disk;
 use crate::runtime::logging::warn;
-use crate::storage::{DataDirectory, checkpoint};
+use crate::{DataDirectory, checkpoint};
 use std::path::PathBuf;
 
 const FILE_NAME: &str = "klamm.restored";
 
 /// The duty of a restored controller to skip producer ids.
 #[derive(Clone, Debug)]
-pub(crate) struct RestoreMark {
+pub struct RestoreMark {
     disk: Disk,
     path: PathBuf,
 }
 
 impl RestoreMark {
     /// Marks a directory at its first start from a copy, or finds the mark of an earlier start.
-    pub(crate) fn open(directory: &DataDirectory) -> Option<RestoreMark> {
+    pub fn open(directory: &DataDirectory) -> Option<RestoreMark> {
         let mark = RestoreMark { disk: directory.disk().clone(), path: directory.path().join(FILE_NAME) };
         if !directory.is_restored() {
             return mark.path.exists().then_some(mark);
@@ -30,7 +30,7 @@ impl RestoreMark {
     }
 
     /// Removes the file. If it stays, the next start only skips producer ids again. Blocks.
-    pub(crate) fn remove(&self) {
+    pub fn remove(&self) {
         if let Err(error) = checkpoint::remove(&self.disk, &self.path) {
             warn!(%error, "could not remove the mark of a restored data directory");
         }

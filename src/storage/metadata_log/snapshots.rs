@@ -2,11 +2,11 @@
 //!
 //! Invariants: a snapshot is complete and durable before it gets its name. Only the newest one is kept.
 
+use crate::directory::partition_directory;
 use crate::runtime::Disk;
-use crate::storage::directory::partition_directory;
-use crate::storage::{Error, checkpoint};
 use crate::system::FileExt;
 use crate::types::{LeaderEpoch, Offset, OffsetAndEpoch};
+use crate::{Error, checkpoint};
 use parking_lot::Mutex;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -22,7 +22,7 @@ pub struct MetadataSnapshots {
 }
 
 impl MetadataSnapshots {
-    pub(in crate::storage) fn open(
+    pub(crate) fn open(
         disk: Disk,
         directory: &Path,
         newest: Option<OffsetAndEpoch>,
@@ -97,10 +97,7 @@ impl MetadataSnapshots {
 }
 
 /// The newest snapshot among the files with these names. One that ends at offset 0 only repeats what the log begins with.
-pub(in crate::storage) fn newest(
-    directory: &Path,
-    names: &[String],
-) -> Result<Option<(OffsetAndEpoch, Vec<u8>)>, Error> {
+pub(crate) fn newest(directory: &Path, names: &[String]) -> Result<Option<(OffsetAndEpoch, Vec<u8>)>, Error> {
     let ends = names.iter().filter_map(|name| parse_name(name)).filter(|end| end.offset > Offset::ZERO);
     ends.max_by_key(|end| (end.offset, end.epoch)).map(|end| read(directory, end)).transpose()
 }

@@ -5,13 +5,13 @@
 //! * it is not synced itself. If it is old, damaged or missing, it only proves less.
 
 use crate::runtime::Disk;
-use crate::storage::{Error, checkpoint};
 use crate::types::Offset;
+use crate::{Error, checkpoint};
 use std::fs::File;
 use std::io;
 use std::path::Path;
 
-pub(in crate::storage) const FILE_NAME: &str = "klamm.synced";
+pub(crate) const FILE_NAME: &str = "klamm.synced";
 
 /// The offset in the file; 0 if it proves nothing.
 pub(super) fn read(directory: &Path) -> Result<Offset, Error> {

@@ -8,13 +8,13 @@
 //!
 //! Source: Kafka's `MetaProperties`, `ProducerStateManager`, `Snapshots`.
 
+use crate::directory::partition_directory::{self, CLUSTER_METADATA, FoundPartition};
+use crate::directory::properties::{FILE_NAME, FormattedBy, MetaProperties};
+use crate::directory::{clean_shutdown, lock};
 use crate::record::{BatchInfo, HEADER_BYTES};
 use crate::runtime::Disk;
-use crate::storage::directory::partition_directory::{self, CLUSTER_METADATA, FoundPartition};
-use crate::storage::directory::properties::{FILE_NAME, FormattedBy, MetaProperties};
-use crate::storage::directory::{clean_shutdown, lock};
-use crate::storage::{Error, QuorumStateFile, StoredMetadata, checkpoint, segment};
 use crate::types::{BrokerId, ClusterId, LeaderEpoch, TopicId};
+use crate::{Error, QuorumStateFile, StoredMetadata, checkpoint, segment};
 use std::fs::File;
 use std::io::Read;
 use std::path::{Path, PathBuf};

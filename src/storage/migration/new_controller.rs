@@ -5,12 +5,12 @@
 //!
 //! Source: Kafka's `Formatter`, `BootstrapMetadata` (KIP-778, KIP-1170).
 
+use crate::directory::lock;
+use crate::directory::partition_directory::CLUSTER_METADATA;
+use crate::directory::properties::{FILE_NAME, FormattedBy, MetaProperties};
 use crate::runtime::Disk;
-use crate::storage::directory::lock;
-use crate::storage::directory::partition_directory::CLUSTER_METADATA;
-use crate::storage::directory::properties::{FILE_NAME, FormattedBy, MetaProperties};
-use crate::storage::{Error, checkpoint};
 use crate::types::{BrokerId, ClusterId};
+use crate::{Error, checkpoint};
 use std::path::{Path, PathBuf};
 
 /// The file with the first records, in Kafka releases before 4.4.

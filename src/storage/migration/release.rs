@@ -9,16 +9,16 @@
 //!
 //! Source: Kafka's `LogManager`, `UnifiedLog.parseTopicPartitionName`, `BootstrapDirectory`.
 
+use crate::directory::partition_directory::{self, CLUSTER_METADATA, FoundPartition};
+use crate::directory::properties::{FILE_NAME, FormattedBy, MetaProperties};
+use crate::directory::{boot, clean_shutdown, lock, registration, startup_reserve};
+use crate::epochs_mark;
+use crate::metadata_log::{directory, position};
+use crate::migration::foreign::KEPT_METADATA_DIRECTORY;
+use crate::migration::new_controller::BOOTSTRAP;
 use crate::runtime::Disk;
-use crate::storage::directory::partition_directory::{self, CLUSTER_METADATA, FoundPartition};
-use crate::storage::directory::properties::{FILE_NAME, FormattedBy, MetaProperties};
-use crate::storage::directory::{boot, clean_shutdown, lock, registration, startup_reserve};
-use crate::storage::epochs_mark;
-use crate::storage::metadata_log::{directory, position};
-use crate::storage::migration::foreign::KEPT_METADATA_DIRECTORY;
-use crate::storage::migration::new_controller::BOOTSTRAP;
-use crate::storage::{Error, checkpoint};
 use crate::types::{BrokerEpoch, BrokerId, ClusterId, TopicId};
+use crate::{Error, checkpoint};
 use std::path::{Path, PathBuf};
 use uuid::Uuid;
 

@@ -8,27 +8,27 @@
 //!
 //! Source: Kafka's `AbortedTxn`, `TransactionIndex`.
 
+use crate::log::durability::Durability;
+use crate::log::segment_list::SegmentList;
 use crate::runtime::{Disk, DiskRwLock};
-use crate::storage::log::durability::Durability;
-use crate::storage::log::segment_list::SegmentList;
-use crate::storage::{Error, checkpoint, segment};
 use crate::types::{Offset, ProducerId};
+use crate::{Error, checkpoint, segment};
 use parking_lot::RwLockReadGuard;
 use std::fs;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-pub(in crate::storage) const ENTRY_BYTES: usize = 34;
+pub(crate) const ENTRY_BYTES: usize = 34;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::storage) struct AbortedTransaction {
-    pub(in crate::storage) producer_id: ProducerId,
+pub(crate) struct AbortedTransaction {
+    pub(crate) producer_id: ProducerId,
     /// The offset of its first record.
-    pub(in crate::storage) first: Offset,
+    pub(crate) first: Offset,
     /// The offset of its marker.
-    pub(in crate::storage) last: Offset,
+    pub(crate) last: Offset,
     /// Transactions whose marker follows `last` begin here or later.
-    pub(in crate::storage) last_stable: Offset,
+    pub(crate) last_stable: Offset,
 }
 
 impl AbortedTransaction {
@@ -42,7 +42,7 @@ impl AbortedTransaction {
     }
 
     /// `None` if the entry is incomplete or has another version.
-    pub(in crate::storage) fn decode(entry: &[u8]) -> Option<AbortedTransaction> {
+    pub(crate) fn decode(entry: &[u8]) -> Option<AbortedTransaction> {
         let (version, numbers) = entry.split_first_chunk::<2>()?;
         let number = |at: usize| Some(i64::from_be_bytes(*numbers.get(8 * at..)?.first_chunk()?));
         let offset = |at| number(at).map(Offset);
@@ -57,13 +57,13 @@ impl AbortedTransaction {
 }
 
 /// Parses the index of a segment. Invalid entries are skipped: a power cut leaves zeros and partial entries.
-pub(in crate::storage) fn parse_index(bytes: &[u8], segment: Offset) -> impl Iterator<Item = AbortedTransaction> {
+pub(crate) fn parse_index(bytes: &[u8], segment: Offset) -> impl Iterator<Item = AbortedTransaction> {
     let is_valid = move |entry: &AbortedTransaction| entry.first < entry.last && segment <= entry.last;
     bytes.chunks(ENTRY_BYTES).filter_map(AbortedTransaction::decode).filter(is_valid)
 }
 
 /// Writes the index file of the segment that begins at `segment` and ends before `end`. Without entries there is no file.
-pub(in crate::storage) fn write_index(
+pub(crate) fn write_index(
     disk: &Disk,
     directory: &Path,
     (segment, end): (Offset, Option<Offset>),
@@ -83,7 +83,7 @@ pub(in crate::storage) fn write_index(
 
 /// All aborted transactions of one log.
 #[derive(Debug)]
-pub(in crate::storage) struct AbortedTransactions {
+pub(crate) struct AbortedTransactions {
     /// In the order of their markers.
     entries: DiskRwLock<Vec<AbortedTransaction>>,
     /// An index file is incomplete because disk space or file descriptors were lacking.
@@ -91,17 +91,17 @@ pub(in crate::storage) struct AbortedTransactions {
 }
 
 impl AbortedTransactions {
-    pub(in crate::storage) fn new(entries: Vec<AbortedTransaction>, has_unsaved: bool) -> AbortedTransactions {
+    pub(crate) fn new(entries: Vec<AbortedTransaction>, has_unsaved: bool) -> AbortedTransactions {
         AbortedTransactions { entries: DiskRwLock::new(entries), has_unsaved: AtomicBool::new(has_unsaved) }
     }
 
     /// The transactions in the order of their markers.
-    pub(in crate::storage) fn entries(&self) -> RwLockReadGuard<'_, Vec<AbortedTransaction>> {
+    pub(crate) fn entries(&self) -> RwLockReadGuard<'_, Vec<AbortedTransaction>> {
         self.entries.read()
     }
 
     /// The transactions with records in `from..end`: producer and first offset, sorted by the first offset.
-    pub(in crate::storage) fn between(&self, from: Offset, end: Offset) -> Vec<(ProducerId, Offset)> {
+    pub(crate) fn between(&self, from: Offset, end: Offset) -> Vec<(ProducerId, Offset)> {
         let entries = self.entries.read();
         let mut found = Vec::new();
         for entry in &entries[entries.partition_point(|entry| entry.last < from)..] {
@@ -120,7 +120,7 @@ impl AbortedTransactions {
     ///
     /// # Errors
     /// The index cannot be written, for another reason than a lack of disk space or file descriptors.
-    pub(in crate::storage) fn append(
+    pub(crate) fn append(
         &self,
         transaction: AbortedTransaction,
         index: &Path,
@@ -156,7 +156,7 @@ impl AbortedTransactions {
     ///
     /// # Errors
     /// The disk is still full, or it failed.
-    pub(in crate::storage) fn save(&self, disk: &Disk, directory: &Path, segments: &SegmentList) -> Result<(), Error> {
+    pub(crate) fn save(&self, disk: &Disk, directory: &Path, segments: &SegmentList) -> Result<(), Error> {
         if !self.has_unsaved.load(Ordering::Relaxed) {
             return Ok(());
         }
@@ -173,7 +173,7 @@ impl AbortedTransactions {
 
     /// Removes the transactions whose marker lies below the first segment. Those between the first segment and the log start
     /// stay, because a crash may bring an earlier log start back.
-    pub(in crate::storage) fn remove_below(&self, offset: Offset) {
+    pub(crate) fn remove_below(&self, offset: Offset) {
         let mut entries = self.entries.write();
         let removed = entries.partition_point(|entry| entry.last < offset);
         entries.drain(..removed);

@@ -77,7 +77,7 @@ pub struct Verification {
 
 /// What to do with a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::storage) enum Verdict {
+pub(crate) enum Verdict {
     Append,
     /// The batch is already in the log.
     Duplicate(StoredBatch),
@@ -86,30 +86,30 @@ pub(in crate::storage) enum Verdict {
 
 /// A batch of a producer in the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::storage) struct StoredBatch {
+pub(crate) struct StoredBatch {
     pub(super) base_sequence: Sequence,
-    pub(in crate::storage) last_sequence: Sequence,
-    pub(in crate::storage) base_offset: Offset,
-    pub(in crate::storage) last_offset: Offset,
-    pub(in crate::storage) timestamp: TimestampMs,
+    pub(crate) last_sequence: Sequence,
+    pub(crate) base_offset: Offset,
+    pub(crate) last_offset: Offset,
+    pub(crate) timestamp: TimestampMs,
 }
 
 /// The state of one producer.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(in crate::storage) struct ProducerState {
-    pub(in crate::storage) epoch: ProducerEpoch,
+pub(crate) struct ProducerState {
+    pub(crate) epoch: ProducerEpoch,
     /// Oldest first.
-    pub(in crate::storage) batches: Vec<StoredBatch>,
-    pub(in crate::storage) last_timestamp: TimestampMs,
+    pub(crate) batches: Vec<StoredBatch>,
+    pub(crate) last_timestamp: TimestampMs,
     /// −1 before the first marker of a transaction coordinator.
-    pub(in crate::storage) coordinator_epoch: i32,
-    pub(in crate::storage) transaction_start: Option<Offset>,
+    pub(crate) coordinator_epoch: i32,
+    pub(crate) transaction_start: Option<Offset>,
     /// The number of transactions that ended since the log was opened.
     ended: u32,
 }
 
 impl ProducerState {
-    pub(in crate::storage) fn new(epoch: ProducerEpoch) -> ProducerState {
+    pub(crate) fn new(epoch: ProducerEpoch) -> ProducerState {
         let batches = Vec::with_capacity(BATCHES_MAX);
         let last_timestamp = TimestampMs::NONE;
         ProducerState { epoch, batches, last_timestamp, coordinator_epoch: -1, transaction_start: None, ended: 0 }
@@ -195,20 +195,20 @@ impl ProducerState {
 
 /// All idempotent producers of one log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(in crate::storage) struct Producers {
-    pub(in crate::storage) entries: HashMap<ProducerId, ProducerState>,
+pub(crate) struct Producers {
+    pub(crate) entries: HashMap<ProducerId, ProducerState>,
 }
 
 /// Changes that take effect when the batches are stored.
 #[derive(Debug, Default)]
-pub(in crate::storage) struct PendingProducers {
+pub(crate) struct PendingProducers {
     entries: Vec<(ProducerId, ProducerState)>,
 }
 
 impl Producers {
     /// Checks a batch against the log and the batches in `pending`.
     #[inline(always)]
-    pub(in crate::storage) fn check(
+    pub(crate) fn check(
         &self,
         pending: &PendingProducers,
         batch: &BatchInfo,
@@ -243,7 +243,7 @@ impl Producers {
     }
 
     /// Begins the verification of a transaction. `None` if the producer has a transaction open in this epoch.
-    pub(in crate::storage) fn begin_verification(&self, id: ProducerId, epoch: ProducerEpoch) -> Option<Verification> {
+    pub(crate) fn begin_verification(&self, id: ProducerId, epoch: ProducerEpoch) -> Option<Verification> {
         let entry = self.entries.get(&id);
         let is_open = entry.is_some_and(|entry| entry.is_in_transaction(epoch));
         let ended = entry.map_or(0, |entry| entry.ended);
@@ -255,7 +255,7 @@ impl Producers {
     /// # Errors
     /// [`ProducerError::CoordinatorFenced`], or [`ProducerError::InvalidProducerEpoch`] if the marker needs a new epoch but has that of
     /// an open transaction. A repeated marker of a transaction that has ended is accepted.
-    pub(in crate::storage) fn check_marker(&self, marker: &EndMarker) -> Result<(), ProducerError> {
+    pub(crate) fn check_marker(&self, marker: &EndMarker) -> Result<(), ProducerError> {
         let (producer_id, epoch) = (marker.producer_id, marker.coordinator_epoch);
         let Some(entry) = self.entries.get(&producer_id) else { return Ok(()) };
         let current_epoch = entry.coordinator_epoch;
@@ -269,12 +269,12 @@ impl Producers {
     }
 
     /// The coordinator epoch of a producer's last marker; −1 if there was none.
-    pub(in crate::storage) fn coordinator_epoch(&self, id: ProducerId) -> i32 {
+    pub(crate) fn coordinator_epoch(&self, id: ProducerId) -> i32 {
         self.entries.get(&id).map_or(-1, |entry| entry.coordinator_epoch)
     }
 
     /// Saves the coordinator epoch of a marker that was appended.
-    pub(in crate::storage) fn record_coordinator_epoch(&mut self, marker: &EndMarker) {
+    pub(crate) fn record_coordinator_epoch(&mut self, marker: &EndMarker) {
         if let Some(entry) = self.entries.get_mut(&marker.producer_id) {
             entry.coordinator_epoch = marker.coordinator_epoch;
         }
@@ -282,7 +282,7 @@ impl Producers {
 
     /// Adds a batch to `pending`, so that later batches of the same append are checked against it.
     #[inline(always)]
-    pub(in crate::storage) fn prepare(&self, pending: &mut PendingProducers, batch: &BatchInfo) {
+    pub(crate) fn prepare(&self, pending: &mut PendingProducers, batch: &BatchInfo) {
         if !batch.is_idempotent() {
             return;
         }
@@ -298,14 +298,14 @@ impl Producers {
 
     /// Applies the pending changes after the batches were stored.
     #[inline(always)]
-    pub(in crate::storage) fn commit(&mut self, pending: &mut PendingProducers) {
+    pub(crate) fn commit(&mut self, pending: &mut PendingProducers) {
         for (id, entry) in pending.entries.drain(..) {
             self.entries.insert(id, entry);
         }
     }
 
     /// Applies a batch from the log.
-    pub(in crate::storage) fn replay(&mut self, batch: &BatchInfo) {
+    pub(crate) fn replay(&mut self, batch: &BatchInfo) {
         if batch.is_idempotent() {
             let entry =
                 self.entries.entry(batch.producer_id).or_insert_with(|| ProducerState::new(batch.producer_epoch));
@@ -314,7 +314,7 @@ impl Producers {
     }
 
     /// Adds the batches before the last one of each producer. `replayed` is the state after replaying the end of the same log.
-    pub(in crate::storage) fn add_earlier_batches(&mut self, replayed: &Producers) {
+    pub(crate) fn add_earlier_batches(&mut self, replayed: &Producers) {
         for (id, entry) in &mut self.entries {
             let Some(found) = replayed.entries.get(id).filter(|found| found.epoch == entry.epoch) else { continue };
             let last = |entry: &ProducerState| entry.batches.last().map(|b| (b.last_sequence, b.last_offset));
@@ -330,13 +330,13 @@ impl Producers {
     }
 
     /// The open transactions: producer and first offset.
-    pub(in crate::storage) fn open_transactions(&self) -> impl Iterator<Item = (ProducerId, Offset)> {
+    pub(crate) fn open_transactions(&self) -> impl Iterator<Item = (ProducerId, Offset)> {
         self.entries.iter().filter_map(|(id, entry)| Some((*id, entry.transaction_start?)))
     }
 
     /// Removes producers that wrote nothing for `age_max` and have no open transaction. Returns their number. The age of a producer
     /// without a timestamp counts from the first call.
-    pub(in crate::storage) fn expire(&mut self, now: TimestampMs, age_max: Duration) -> usize {
+    pub(crate) fn expire(&mut self, now: TimestampMs, age_max: Duration) -> usize {
         let before = self.entries.len();
         let age_max = i64::try_from(age_max.as_millis()).unwrap_or(i64::MAX);
         self.entries.retain(|_, entry| {
@@ -348,14 +348,14 @@ impl Producers {
         before - self.entries.len()
     }
 
-    pub(in crate::storage) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.entries.is_empty()
     }
 }
 
 impl PendingProducers {
     /// Discards the changes because nothing was stored.
-    pub(in crate::storage) fn clear(&mut self) {
+    pub(crate) fn clear(&mut self) {
         self.entries.clear();
     }
 }

@@ -1,16 +1,16 @@
 //! The state of producers and transactions that follows from a sequence of batches outside a log.
 
+use crate::Error;
+use crate::producer::producers::{ProducerState, Producers};
+use crate::producer::snapshot;
 use crate::record::{BatchView, EndMarker, Malformed, TransactionEnd};
-use crate::storage::Error;
-use crate::storage::producer::producers::{ProducerState, Producers};
-use crate::storage::producer::snapshot;
 use crate::types::{Offset, ProducerEpoch, ProducerId, TimestampMs};
 use std::path::Path;
 use std::time::Duration;
 
 /// The producers after the batches that were applied.
 #[derive(Clone, Debug, Default)]
-pub struct ProducerReplay(pub(in crate::storage) Producers);
+pub struct ProducerReplay(pub(crate) Producers);
 
 impl ProducerReplay {
     /// Continues after a snapshot in Kafka's format.

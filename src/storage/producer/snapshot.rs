@@ -13,11 +13,11 @@
 //! As in Kafka, only the last batch of a producer is saved. Its earlier batches are restored from the log.
 //! Source: Kafka's `ProducerStateManager.writeSnapshot`.
 
+use crate::producer::producers::{ProducerState, Producers, StoredBatch};
 use crate::runtime::Disk;
-use crate::storage::producer::producers::{ProducerState, Producers, StoredBatch};
-use crate::storage::valid_offset::is_valid_offset;
-use crate::storage::{Error, checkpoint};
 use crate::types::{Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
+use crate::valid_offset::is_valid_offset;
+use crate::{Error, checkpoint};
 use std::path::Path;
 
 const VERSION: i16 = 1;
@@ -25,7 +25,7 @@ const HEADER_BYTES: usize = 10;
 const ENTRY_BYTES: usize = 46;
 
 /// Writes a snapshot. Not synced, because appends wait for it; the CRC detects a file that a crash has cut.
-pub(in crate::storage) fn write(disk: &Disk, path: &Path, producers: &Producers) -> Result<(), Error> {
+pub(crate) fn write(disk: &Disk, path: &Path, producers: &Producers) -> Result<(), Error> {
     disk.write_file(path, &encode(producers)).map_err(Error::io("write", path)).map(drop)
 }
 
@@ -33,7 +33,7 @@ pub(in crate::storage) fn write(disk: &Disk, path: &Path, producers: &Producers)
 ///
 /// # Errors
 /// The file has a newer version, a wrong CRC or a wrong size. The caller then tries an older snapshot.
-pub(in crate::storage) fn read(path: &Path) -> Result<Producers, Error> {
+pub(crate) fn read(path: &Path) -> Result<Producers, Error> {
     decode(&checkpoint::read_file(path).map_err(Error::io("read", path))?, path)
 }
 
@@ -61,7 +61,7 @@ pub(super) fn decode(bytes: &[u8], path: &Path) -> Result<Producers, Error> {
 }
 
 /// The contents of the file.
-pub(in crate::storage) fn encode(producers: &Producers) -> Vec<u8> {
+pub(crate) fn encode(producers: &Producers) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(HEADER_BYTES + producers.entries.len() * ENTRY_BYTES);
     bytes.extend_from_slice(&VERSION.to_be_bytes());
     bytes.extend_from_slice(&[0; 4]);

@@ -5,12 +5,12 @@
 //!
 //! Source: `ongoingTxns` and `unreplicatedTxns` in Kafka's `ProducerStateManager`.
 
-use crate::storage::log::positions::Position;
+use crate::log::positions::Position;
 use crate::types::{Offset, ProducerId};
 use std::collections::{BTreeMap, HashMap, VecDeque};
 
 #[derive(Debug, Default)]
-pub(in crate::storage) struct UnstableTransactions {
+pub(crate) struct UnstableTransactions {
     /// Where each transaction begins: offset, and bytes as in [`Position`].
     starts: BTreeMap<Offset, u64>,
     /// The transactions without a marker.
@@ -22,7 +22,7 @@ pub(in crate::storage) struct UnstableTransactions {
 impl UnstableTransactions {
     /// A producer appended transactional records at `at`. This begins a transaction unless one is open.
     #[inline]
-    pub(in crate::storage) fn record_append(&mut self, producer: ProducerId, at: Position) {
+    pub(crate) fn record_append(&mut self, producer: ProducerId, at: Position) {
         self.open.entry(producer).or_insert_with(|| {
             self.starts.insert(at.offset, at.bytes);
             at.offset
@@ -31,25 +31,25 @@ impl UnstableTransactions {
 
     /// A marker was appended, and `marker_end` is the offset after it. Returns the first offset of the transaction, if the
     /// producer had one open.
-    pub(in crate::storage) fn end(&mut self, producer: ProducerId, marker_end: Offset) -> Option<Offset> {
+    pub(crate) fn end(&mut self, producer: ProducerId, marker_end: Offset) -> Option<Offset> {
         let first = self.open.remove(&producer)?;
         self.ended.push_back((marker_end, first));
         Some(first)
     }
 
     /// The first offset of the earliest transaction.
-    pub(in crate::storage) fn first(&self) -> Option<Offset> {
+    pub(crate) fn first(&self) -> Option<Offset> {
         self.starts.keys().next().copied()
     }
 
     /// The first offset of the earliest transaction without a marker.
-    pub(in crate::storage) fn first_open(&self) -> Option<Offset> {
+    pub(crate) fn first_open(&self) -> Option<Offset> {
         self.open.values().min().copied()
     }
 
     /// Removes the transactions whose marker is below the high watermark. Returns where the earliest remaining one begins.
     #[inline]
-    pub(in crate::storage) fn advance(&mut self, high_watermark: Offset) -> Option<Position> {
+    pub(crate) fn advance(&mut self, high_watermark: Offset) -> Option<Position> {
         while let Some((_, first)) = self.ended.front().filter(|(end, _)| *end <= high_watermark) {
             self.starts.remove(first);
             self.ended.pop_front();

@@ -5,15 +5,15 @@
 
 use super::directory::{Directory, Files};
 use super::state::{BatchPlace, LogPart};
+use crate::producer::aborted_transactions::{AbortedTransaction, parse_index, write_index};
+use crate::producer::producers::Producers;
 use crate::record::{BatchInfo, BatchView, EndMarker, TransactionEnd};
 use crate::runtime::logging::warn;
-use crate::storage::producer::aborted_transactions::{AbortedTransaction, parse_index, write_index};
-use crate::storage::producer::producers::Producers;
-use crate::storage::segment::index_checksums::{IndexChecksums, Prefix};
-use crate::storage::segment::{self, Segment};
-use crate::storage::{Error, checkpoint};
+use crate::segment::index_checksums::{IndexChecksums, Prefix};
+use crate::segment::{self, Segment};
 use crate::system::FileExt;
 use crate::types::{Offset, ProducerId};
+use crate::{Error, checkpoint};
 use std::ops::Range;
 use std::sync::Arc;
 

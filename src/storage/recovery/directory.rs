@@ -1,11 +1,11 @@
 //! The directory of a partition during recovery, and the files in it.
 
+use crate::checksums::Checksums;
+use crate::cleaner::swap;
+use crate::log::tiered;
 use crate::runtime::Disk;
-use crate::storage::checksums::Checksums;
-use crate::storage::cleaner::swap;
-use crate::storage::log::tiered;
-use crate::storage::{Error, checkpoint, segment};
 use crate::types::Offset;
+use crate::{Error, checkpoint, segment};
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::path::{Path, PathBuf};

@@ -1,12 +1,12 @@
 //! Restores the leader epochs below a position of the log: from their file if it agrees with the copy in
-//! [`klamm.checksums`](crate::storage::checksums), and otherwise from the batches.
+//! [`klamm.checksums`](crate::checksums), and otherwise from the batches.
 
 use super::state::LogPart;
+use crate::log::epochs::{self, EpochStart, LeaderEpochs};
+use crate::log::segment_list::index_of;
 use crate::runtime::logging::warn;
-use crate::storage::log::epochs::{self, EpochStart, LeaderEpochs};
-use crate::storage::log::segment_list::index_of;
-use crate::storage::{Error, checkpoint};
 use crate::types::Offset;
+use crate::{Error, checkpoint};
 use std::path::Path;
 
 impl LogPart<'_> {

@@ -5,21 +5,21 @@
 
 use super::directory::Files;
 use super::{LogContents, Recovery, aborted, set_aside};
+use crate::checksums::Checksums;
+use crate::directory::last_stop::LastStop;
+use crate::log::Recovered;
+use crate::log::epochs::LeaderEpochs;
+use crate::log::positions::Positions;
+use crate::log::tiered::NOT_TIERED;
+use crate::producer::aborted_transactions::AbortedTransactions;
+use crate::producer::producers::Producers;
+use crate::producer::snapshot;
 use crate::runtime::logging::warn;
-use crate::storage::checksums::Checksums;
-use crate::storage::directory::last_stop::LastStop;
-use crate::storage::log::Recovered;
-use crate::storage::log::epochs::LeaderEpochs;
-use crate::storage::log::positions::Positions;
-use crate::storage::log::tiered::NOT_TIERED;
-use crate::storage::producer::aborted_transactions::AbortedTransactions;
-use crate::storage::producer::producers::Producers;
-use crate::storage::producer::snapshot;
-use crate::storage::segment::index::{Index, IndexProgress};
-use crate::storage::segment::index_files::SavedIndex;
-use crate::storage::segment::{self, Segment};
-use crate::storage::{Error, Position, checkpoint};
+use crate::segment::index::{Index, IndexProgress};
+use crate::segment::index_files::SavedIndex;
+use crate::segment::{self, Segment};
 use crate::types::{LeaderEpoch, Offset, TopicPartition};
+use crate::{Error, Position, checkpoint};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 

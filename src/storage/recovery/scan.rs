@@ -4,11 +4,11 @@
 //! the length is. Source: Kafka's `LogSegment.recover`.
 
 use super::synced_part::SyncedPart;
+use crate::Error;
 use crate::record::BatchInfo;
-use crate::storage::Error;
-use crate::storage::segment::Segment;
-use crate::storage::segment::headers::{Fault, Headers};
-use crate::storage::segment::index::{Index, IndexProgress};
+use crate::segment::Segment;
+use crate::segment::headers::{Fault, Headers};
+use crate::segment::index::{Index, IndexProgress};
 use crate::system::FileExt;
 use crate::types::{Offset, TimestampMs};
 use bytes::BytesMut;
@@ -20,34 +20,34 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 /// The state of a segment that batches can be appended to.
 #[derive(Debug)]
-pub(in crate::storage) struct ActiveSegment {
-    pub(in crate::storage) index: Index,
-    pub(in crate::storage) progress: IndexProgress,
-    pub(in crate::storage) first_timestamp: Option<TimestampMs>,
-    pub(in crate::storage) end: u64,
+pub(crate) struct ActiveSegment {
+    pub(crate) index: Index,
+    pub(crate) progress: IndexProgress,
+    pub(crate) first_timestamp: Option<TimestampMs>,
+    pub(crate) end: u64,
 }
 
 /// A segment whose batches are valid up to `active.end`.
 #[derive(Debug)]
-pub(in crate::storage) struct CheckedSegment {
-    pub(in crate::storage) active: ActiveSegment,
+pub(crate) struct CheckedSegment {
+    pub(crate) active: ActiveSegment,
     /// Why the log ends there, if the file continues.
-    pub(in crate::storage) fault: Option<String>,
+    pub(crate) fault: Option<String>,
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(in crate::storage) struct ScanRules<'a> {
+pub(crate) struct ScanRules<'a> {
     /// Offsets below this one may be missing between two batches, because the log was compacted, or may have been.
-    pub(in crate::storage) gaps_below: Offset,
+    pub(crate) gaps_below: Offset,
     /// Whether any offsets may be missing within a segment: a follower copies the gaps that its leader's compaction has left.
-    pub(in crate::storage) is_compacted: bool,
-    pub(in crate::storage) interval_bytes: u32,
+    pub(crate) is_compacted: bool,
+    pub(crate) interval_bytes: u32,
     /// Counts the bytes that were checked.
-    pub(in crate::storage) bytes: &'a AtomicU64,
+    pub(crate) bytes: &'a AtomicU64,
 }
 
 /// Checks the batches of a segment after its synced part, and calls `on_batch` for each valid one.
-pub(in crate::storage) fn check(
+pub(crate) fn check(
     segment: &Segment,
     file: &File,
     path: &Path,
@@ -86,7 +86,7 @@ pub(in crate::storage) fn check(
 }
 
 /// Checks that a part of a file still consists of whole batches with the right checksums.
-pub(in crate::storage) fn expect_intact(file: &File, path: &Path, part: Range<u64>) -> Result<(), Error> {
+pub(crate) fn expect_intact(file: &File, path: &Path, part: Range<u64>) -> Result<(), Error> {
     let mut headers = Headers::new(file, None, part.start, part.end);
     let mut bytes = CrcReader::new(file, part.end);
     while let Some((position, batch)) = headers.next().map_err(|fault| fault.at(path))? {
@@ -100,11 +100,11 @@ pub(in crate::storage) fn expect_intact(file: &File, path: &Path, part: Range<u6
 }
 
 /// The position in a batch from which on the CRC covers its bytes.
-pub(in crate::storage) const CRC_START: u64 = 21;
+pub(crate) const CRC_START: u64 = 21;
 const READ_BYTES: u64 = 256 << 10;
 
 /// Computes CRCs in blocks, because a damaged length field may claim anything up to the end of the file.
-pub(in crate::storage) struct CrcReader<'a> {
+pub(crate) struct CrcReader<'a> {
     file: &'a File,
     end: u64,
     block: BytesMut,
@@ -112,11 +112,11 @@ pub(in crate::storage) struct CrcReader<'a> {
 }
 
 impl CrcReader<'_> {
-    pub(in crate::storage) fn new(file: &File, end: u64) -> CrcReader<'_> {
+    pub(crate) fn new(file: &File, end: u64) -> CrcReader<'_> {
         CrcReader { file, end, block: BytesMut::new(), block_start: 0 }
     }
 
-    pub(in crate::storage) fn crc(&mut self, start: u64, end: u64) -> io::Result<u32> {
+    pub(crate) fn crc(&mut self, start: u64, end: u64) -> io::Result<u32> {
         let (mut position, mut crc) = (start, 0);
         while position < end {
             let piece = self.at(position, end - position)?;

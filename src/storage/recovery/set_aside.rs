@@ -8,10 +8,10 @@
 
 use super::directory::Directory;
 use crate::runtime::Disk;
-use crate::storage::segment::{self, Segment};
-use crate::storage::{Error, checkpoint};
+use crate::segment::{self, Segment};
 use crate::system::FileExt;
 use crate::types::Offset;
+use crate::{Error, checkpoint};
 use std::fs::File;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -65,7 +65,7 @@ pub(super) fn set_segments_aside<'a>(
 }
 
 /// Copies a part of a file to a new file durably, before it is cut off.
-pub(in crate::storage) fn copy_part(disk: &Disk, from: &Path, part: Range<u64>, to: &Path) -> Result<(), Error> {
+pub(crate) fn copy_part(disk: &Disk, from: &Path, part: Range<u64>, to: &Path) -> Result<(), Error> {
     let source = File::open(from).map_err(Error::io("open", from))?;
     let copy = disk.create(to).map_err(Error::io("create", to))?;
     let mut position = part.start;

@@ -4,16 +4,16 @@
 //! batch of each producer.
 
 use super::directory::Directory;
+use crate::log::segment_list::index_of;
+use crate::producer::producers::Producers;
+use crate::producer::snapshot;
 use crate::record::BatchInfo;
 use crate::runtime::logging::warn;
-use crate::storage::log::segment_list::index_of;
-use crate::storage::producer::producers::Producers;
-use crate::storage::producer::snapshot;
-use crate::storage::segment::headers::Headers;
-use crate::storage::segment::index::Index;
-use crate::storage::segment::{self, Segment};
-use crate::storage::{Error, checkpoint};
+use crate::segment::headers::Headers;
+use crate::segment::index::Index;
+use crate::segment::{self, Segment};
 use crate::types::Offset;
+use crate::{Error, checkpoint};
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::ops::Range;

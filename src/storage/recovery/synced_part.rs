@@ -6,25 +6,25 @@
 //!   from the start of the segment;
 //! * if the headers do not lead to the recovery point, the log is damaged, because these records were on disk.
 
+use crate::Error;
 use crate::record::BatchInfo;
 use crate::runtime::logging::warn;
-use crate::storage::Error;
-use crate::storage::segment::headers::{Fault, Headers};
-use crate::storage::segment::index::{self, Index, IndexProgress};
-use crate::storage::segment::{self, Segment};
+use crate::segment::headers::{Fault, Headers};
+use crate::segment::index::{self, Index, IndexProgress};
+use crate::segment::{self, Segment};
 use crate::types::{Offset, TimestampMs};
 use std::fs::File;
 use std::path::Path;
 
 #[derive(Clone, Debug)]
-pub(in crate::storage) struct SyncedPart {
+pub(crate) struct SyncedPart {
     /// The index entries of its batches.
-    pub(in crate::storage) index: Index,
-    pub(in crate::storage) progress: IndexProgress,
+    pub(crate) index: Index,
+    pub(crate) progress: IndexProgress,
     /// The largest timestamp of the segment's first batch.
-    pub(in crate::storage) first_timestamp: Option<TimestampMs>,
+    pub(crate) first_timestamp: Option<TimestampMs>,
     /// The position of the first batch at or above the recovery point.
-    pub(in crate::storage) position: u64,
+    pub(crate) position: u64,
 }
 
 /// Why the recovery point was not found.

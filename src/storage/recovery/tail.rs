@@ -13,7 +13,7 @@ use std::ops::Range;
 
 /// The bytes after the last whole batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::storage) enum Tail {
+pub(crate) enum Tail {
     /// Nothing but zeros, as in preallocated space.
     Zeros,
     /// A part of one batch, whose write was interrupted.
@@ -34,7 +34,7 @@ const READ_BYTES: u64 = 256 << 10;
 static ZEROS: [u8; READ_BYTES as usize] = [0; READ_BYTES as usize];
 
 /// Classifies the bytes from `position` on in a file of `length` bytes. There must be no whole batch at `position`.
-pub(in crate::storage) fn inspect(file: &File, position: u64, length: u64) -> io::Result<Tail> {
+pub(crate) fn inspect(file: &File, position: u64, length: u64) -> io::Result<Tail> {
     let end = content_end(file, position, length)?;
     if end == position {
         return Ok(Tail::Zeros);

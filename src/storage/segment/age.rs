@@ -7,10 +7,10 @@
 //!
 //! `log::age` decides when a segment is read.
 
+use crate::Error;
 use crate::record::{BatchInfo, is_long_before};
-use crate::storage::Error;
-use crate::storage::segment::headers::Headers;
-use crate::storage::segment::index::{Index, IndexProgress};
+use crate::segment::headers::Headers;
+use crate::segment::index::{Index, IndexProgress};
 use crate::types::{Offset, TimestampMs};
 use parking_lot::Mutex;
 use std::fs::File;
@@ -21,7 +21,7 @@ const INTERVAL_BYTES: u32 = 1 << 20;
 
 /// What is certain about the timestamps of a segment.
 #[derive(Debug, Default)]
-pub(in crate::storage) struct Age {
+pub(crate) struct Age {
     /// The size of the inherited batches.
     inherited_bytes: u64,
     inherited: OnceLock<Box<Inherited>>,
@@ -33,11 +33,11 @@ pub(in crate::storage) struct Age {
 
 /// The timestamps of the inherited batches.
 #[derive(Debug)]
-pub(in crate::storage) struct Inherited {
+pub(crate) struct Inherited {
     /// The largest one, and the last offset of its batch.
-    pub(in crate::storage) largest: (TimestampMs, Offset),
+    pub(crate) largest: (TimestampMs, Offset),
     /// Damage hides some batches, which may be later.
-    pub(in crate::storage) is_damaged: bool,
+    pub(crate) is_damaged: bool,
     /// Replaces the time index if a header is too early: an earlier release has indexed that header.
     times: Option<Index>,
 }
@@ -54,30 +54,30 @@ impl Age {
     }
 
     /// Records the largest timestamp of the active segment before its index leaves the memory.
-    pub(in crate::storage) fn record_close(&self, largest: (TimestampMs, Offset)) {
+    pub(crate) fn record_close(&self, largest: (TimestampMs, Offset)) {
         self.at_close.get_or_init(|| largest);
     }
 
-    pub(in crate::storage) fn at_close(&self) -> Option<(TimestampMs, Offset)> {
+    pub(crate) fn at_close(&self) -> Option<(TimestampMs, Offset)> {
         self.at_close.get().copied()
     }
 
-    pub(in crate::storage) fn inherited_bytes(&self) -> u64 {
+    pub(crate) fn inherited_bytes(&self) -> u64 {
         self.inherited_bytes
     }
 
     /// The inherited batches, if they were read.
-    pub(in crate::storage) fn known(&self) -> Option<&Inherited> {
+    pub(crate) fn known(&self) -> Option<&Inherited> {
         self.inherited.get().map(Box::as_ref)
     }
 
     /// Whether no batch is left to read.
-    pub(in crate::storage) fn is_confirmed(&self) -> bool {
+    pub(crate) fn is_confirmed(&self) -> bool {
         self.inherited_bytes == 0 || self.known().is_some()
     }
 
     /// Whether it is certain that the time index was built from the right timestamps.
-    pub(in crate::storage) fn was_indexed_correctly(&self) -> bool {
+    pub(crate) fn was_indexed_correctly(&self) -> bool {
         self.inherited_bytes == 0 || self.known().is_some_and(|known| known.times.is_none() && !known.is_damaged)
     }
 
@@ -93,7 +93,7 @@ impl Age {
     }
 
     /// Calls `read` unless the age is confirmed, and keeps its result.
-    pub(in crate::storage) fn confirm(&self, read: impl FnOnce() -> Result<Inherited, Error>) -> Result<(), Error> {
+    pub(crate) fn confirm(&self, read: impl FnOnce() -> Result<Inherited, Error>) -> Result<(), Error> {
         let _reading = self.reading.lock();
         if !self.is_confirmed() {
             let inherited = read()?;
@@ -108,12 +108,7 @@ impl Inherited {
     /// not end retention.
     ///
     /// `written` is when an earlier release may last have appended. If all headers are much older, they may hide a recent record.
-    pub(in crate::storage) fn read(
-        file: &File,
-        base_offset: Offset,
-        end: u64,
-        written: Option<TimestampMs>,
-    ) -> Inherited {
+    pub(crate) fn read(file: &File, base_offset: Offset, end: u64, written: Option<TimestampMs>) -> Inherited {
         let by_headers = Inherited::read_batches(file, base_offset, end, None);
         match written.filter(|written| is_long_before(by_headers.largest.0, *written)) {
             Some(written) => Inherited::read_batches(file, base_offset, end, Some(written)),

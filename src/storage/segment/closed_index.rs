@@ -1,8 +1,8 @@
 //! The offset index of a closed segment, which is searched in its file.
 
+use crate::Error;
 use crate::runtime::FileReader;
-use crate::storage::Error;
-use crate::storage::segment::index::{Index, OFFSET_ENTRY_BYTES, OffsetEntry, offset_entry};
+use crate::segment::index::{Index, OFFSET_ENTRY_BYTES, OffsetEntry, offset_entry};
 use crate::system::FileExt;
 use std::fs::File;
 use std::io;
@@ -10,7 +10,7 @@ use std::path::Path;
 
 /// The offset index of a closed segment.
 #[derive(Debug)]
-pub(in crate::storage) enum ClosedIndex {
+pub(crate) enum ClosedIndex {
     OnDisk(IndexFile),
     /// The disk was too full for an index file.
     InMemory(Index),
@@ -26,7 +26,7 @@ impl ClosedIndex {
     }
 
     /// As [`Index::position_before`].
-    pub(in crate::storage) fn position_before(&self, position: u64, reader: &FileReader) -> io::Result<u64> {
+    pub(crate) fn position_before(&self, position: u64, reader: &FileReader) -> io::Result<u64> {
         match self {
             ClosedIndex::OnDisk(file) => file.position_before(position, reader),
             ClosedIndex::InMemory(index) => Ok(index.position_before(position)),
@@ -36,7 +36,7 @@ impl ClosedIndex {
 
 /// An offset index on disk. It is searched there, so that a thousand open segments need little memory.
 #[derive(Debug)]
-pub(in crate::storage) struct IndexFile {
+pub(crate) struct IndexFile {
     file: File,
     entries: u64,
     last: OffsetEntry,
@@ -46,7 +46,7 @@ pub(in crate::storage) struct IndexFile {
 const SEARCH_BLOCK: u64 = 64;
 
 impl IndexFile {
-    pub(in crate::storage) fn open(path: &Path) -> Result<IndexFile, Error> {
+    pub(crate) fn open(path: &Path) -> Result<IndexFile, Error> {
         let file = File::open(path).map_err(Error::io("open", path))?;
         let entries = file.metadata().map_err(Error::io("inspect", path))?.len() / OFFSET_ENTRY_BYTES;
         let mut last = [0; OFFSET_ENTRY_BYTES as usize];
@@ -62,7 +62,7 @@ impl IndexFile {
     }
 
     /// As [`Index::position_before`].
-    pub(in crate::storage) fn position_before(&self, position: u64, reader: &FileReader) -> io::Result<u64> {
+    pub(crate) fn position_before(&self, position: u64, reader: &FileReader) -> io::Result<u64> {
         self.last_position_up_to(position, |e| e.position.into(), reader)
     }
 

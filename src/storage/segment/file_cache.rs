@@ -3,9 +3,9 @@
 //! Invariants: the cache holds at most `capacity` segments, and does not grow while descriptors are scarce.
 //! A segment that a reader uses stays open after it left the cache.
 
+use crate::Error;
 use crate::runtime::are_descriptors_scarce;
-use crate::storage::Error;
-use crate::storage::segment::closed_index::ClosedIndex;
+use crate::segment::closed_index::ClosedIndex;
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::fs::File;
@@ -13,13 +13,13 @@ use std::sync::Arc;
 
 /// The log file and the offset index of a closed segment: two file descriptors.
 #[derive(Debug)]
-pub(in crate::storage) struct OpenSegment {
-    pub(in crate::storage) file: Arc<File>,
-    pub(in crate::storage) index: ClosedIndex,
+pub(crate) struct OpenSegment {
+    pub(crate) file: Arc<File>,
+    pub(crate) index: ClosedIndex,
 }
 
 #[derive(Debug)]
-pub(in crate::storage) struct FileCache {
+pub(crate) struct FileCache {
     capacity: usize,
     slots: Mutex<Slots>,
 }
@@ -32,12 +32,12 @@ struct Slots {
 }
 
 impl FileCache {
-    pub(in crate::storage) fn new(capacity: usize) -> FileCache {
+    pub(crate) fn new(capacity: usize) -> FileCache {
         FileCache { capacity: capacity.max(1), slots: Mutex::default() }
     }
 
     /// The open segment with this key.
-    pub(in crate::storage) fn get(&self, key: u64) -> Option<Arc<OpenSegment>> {
+    pub(crate) fn get(&self, key: u64) -> Option<Arc<OpenSegment>> {
         self.slots.lock().get(key)
     }
 
@@ -67,7 +67,7 @@ impl FileCache {
     }
 
     /// Removes a segment that no longer belongs to its log.
-    pub(in crate::storage) fn remove(&self, key: u64) {
+    pub(crate) fn remove(&self, key: u64) {
         let removed = self.slots.lock().open.remove(&key);
         drop(removed);
     }

@@ -6,12 +6,12 @@
 //!   most [`BLOCK_BYTES`] are read at once;
 //! * the records are not checked: this was done when they were appended or recovered.
 
+use crate::Error;
 use crate::record::{BatchInfo, BatchView, DECOMPRESSED_BYTES_MAX, HEADER_BYTES};
 use crate::runtime::FileReader;
-use crate::storage::Error;
-use crate::storage::segment::map::Map;
-use crate::storage::valid_offset::is_valid_offset;
+use crate::segment::map::Map;
 use crate::types::Offset;
+use crate::valid_offset::is_valid_offset;
 use bytes::BytesMut;
 use std::fs::File;
 use std::io;
@@ -22,7 +22,7 @@ const BLOCK_BYTES: usize = 4096;
 
 /// Why no header could be read.
 #[derive(Debug)]
-pub(in crate::storage) enum Fault {
+pub(crate) enum Fault {
     Io(io::Error),
     /// There is no whole batch at this position.
     Broken {
@@ -33,7 +33,7 @@ pub(in crate::storage) enum Fault {
 
 impl Fault {
     /// Converts the fault into an error of the file at `path`.
-    pub(in crate::storage) fn at(self, path: &Path) -> Error {
+    pub(crate) fn at(self, path: &Path) -> Error {
         match self {
             Fault::Io(source) => Error::io("read", path)(source),
             Fault::Broken { position, what } => {
@@ -44,7 +44,7 @@ impl Fault {
 }
 
 #[derive(Debug)]
-pub(in crate::storage) struct Headers<'a> {
+pub(crate) struct Headers<'a> {
     file: &'a File,
     reader: FileReader,
     map: Option<&'a Map>,
@@ -60,7 +60,7 @@ pub(in crate::storage) struct Headers<'a> {
 
 impl<'a> Headers<'a> {
     /// Reads from `position`, the start of a batch, up to `end`, the end of one. Uses the map if there is one.
-    pub(in crate::storage) fn new(file: &'a File, map: Option<&'a Map>, position: u64, end: u64) -> Headers<'a> {
+    pub(crate) fn new(file: &'a File, map: Option<&'a Map>, position: u64, end: u64) -> Headers<'a> {
         let reader = FileReader::default();
         Headers {
             file,
@@ -77,17 +77,17 @@ impl<'a> Headers<'a> {
     }
 
     /// Uses another file reader, and the map only below `map_end`.
-    pub(in crate::storage) fn by(self, reader: &FileReader, map_end: u64) -> Headers<'a> {
+    pub(crate) fn by(self, reader: &FileReader, map_end: u64) -> Headers<'a> {
         Headers { reader: reader.clone(), map_end, ..self }
     }
 
     /// Returns the headers as they are stored, for callers that do not use their timestamps.
-    pub(in crate::storage) fn undated(self) -> Headers<'a> {
+    pub(crate) fn undated(self) -> Headers<'a> {
         Headers { is_dating: false, ..self }
     }
 
     /// The next batch and its position; `None` at the end.
-    pub(in crate::storage) fn next(&mut self) -> Result<Option<(u64, BatchInfo)>, Fault> {
+    pub(crate) fn next(&mut self) -> Result<Option<(u64, BatchInfo)>, Fault> {
         let position = self.position;
         if position >= self.end {
             return Ok(None);

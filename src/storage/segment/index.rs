@@ -12,50 +12,50 @@ use crate::record::BatchInfo;
 use crate::types::{Offset, TimestampMs};
 
 /// The size of an offset entry on disk.
-pub(in crate::storage) const OFFSET_ENTRY_BYTES: u64 = 8;
+pub(crate) const OFFSET_ENTRY_BYTES: u64 = 8;
 /// The size of a time entry on disk.
-pub(in crate::storage) const TIME_ENTRY_BYTES: u64 = 12;
+pub(crate) const TIME_ENTRY_BYTES: u64 = 12;
 
 /// The position of the batch whose last offset is `base offset + relative`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::storage) struct OffsetEntry {
-    pub(in crate::storage) relative: u32,
-    pub(in crate::storage) position: u32,
+pub(crate) struct OffsetEntry {
+    pub(crate) relative: u32,
+    pub(crate) position: u32,
 }
 
 /// No record up to `base offset + relative` is later than `timestamp`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::storage) struct TimeEntry {
-    pub(in crate::storage) timestamp: TimestampMs,
-    pub(in crate::storage) relative: u32,
+pub(crate) struct TimeEntry {
+    pub(crate) timestamp: TimestampMs,
+    pub(crate) relative: u32,
 }
 
 /// The index entries of a segment, in memory.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(in crate::storage) struct Index {
-    pub(in crate::storage) offsets: Vec<OffsetEntry>,
-    pub(in crate::storage) times: Vec<TimeEntry>,
+pub(crate) struct Index {
+    pub(crate) offsets: Vec<OffsetEntry>,
+    pub(crate) times: Vec<TimeEntry>,
 }
 
 /// The state of indexing after a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::storage) struct IndexProgress {
+pub(crate) struct IndexProgress {
     /// The number of bytes since the start of the last batch with an entry.
     pub(super) bytes_since_entry: u64,
     /// The largest timestamp so far, and the last offset of the first batch with it.
-    pub(in crate::storage) largest: (TimestampMs, Offset),
+    pub(crate) largest: (TimestampMs, Offset),
     /// The offset after the batch.
-    pub(in crate::storage) next_offset: Offset,
+    pub(crate) next_offset: Offset,
 }
 
 impl IndexProgress {
     /// The state at the start of a segment.
-    pub(in crate::storage) fn new(base_offset: Offset) -> IndexProgress {
+    pub(crate) fn new(base_offset: Offset) -> IndexProgress {
         IndexProgress { bytes_since_entry: 0, largest: (TimestampMs::NONE, base_offset), next_offset: base_offset }
     }
 
     /// Adds the next batch. Returns true if the batch needs index entries, to be added with [`Index::push`].
-    pub(in crate::storage) fn observe(&mut self, batch: &BatchInfo, interval_bytes: u32) -> bool {
+    pub(crate) fn observe(&mut self, batch: &BatchInfo, interval_bytes: u32) -> bool {
         // A batch that compaction has emptied has no record with this timestamp.
         if batch.max_timestamp > self.largest.0 && batch.record_count > 0 {
             self.largest = (batch.max_timestamp, batch.last_offset());
@@ -71,14 +71,14 @@ impl IndexProgress {
 }
 
 /// `offset` relative to the base offset of its segment; `None` if it does not fit into an index.
-pub(in crate::storage) fn relative(base_offset: Offset, offset: Offset) -> Option<u32> {
+pub(crate) fn relative(base_offset: Offset, offset: Offset) -> Option<u32> {
     let difference = offset.0.checked_sub(base_offset.0)?;
     i32::try_from(difference).ok().and_then(|d| u32::try_from(d).ok())
 }
 
 impl Index {
     /// Adds entries for the batch that ends at `last_offset` and begins at `position`.
-    pub(in crate::storage) fn push(
+    pub(crate) fn push(
         &mut self,
         base_offset: Offset,
         last_offset: Offset,
@@ -93,7 +93,7 @@ impl Index {
     }
 
     /// Adds a time entry, unless the last one covers it. When a segment closes, this is called for its largest timestamp.
-    pub(in crate::storage) fn push_time(&mut self, base_offset: Offset, (timestamp, offset): (TimestampMs, Offset)) {
+    pub(crate) fn push_time(&mut self, base_offset: Offset, (timestamp, offset): (TimestampMs, Offset)) {
         let Some(relative) = relative(base_offset, offset) else { return };
         let before = self.times.last().map_or((TimestampMs::NONE, 0), |e| (e.timestamp, e.relative));
         if timestamp > before.0 && relative >= before.1 {
@@ -102,24 +102,24 @@ impl Index {
     }
 
     /// Whether there is a time entry that a file of zeros would not have.
-    pub(in crate::storage) fn has_times(&self) -> bool {
+    pub(crate) fn has_times(&self) -> bool {
         self.covers(TimestampMs(1))
     }
 
     /// Whether the last time entry is at least as late as `timestamp`.
-    pub(in crate::storage) fn covers(&self, timestamp: TimestampMs) -> bool {
+    pub(crate) fn covers(&self, timestamp: TimestampMs) -> bool {
         timestamp <= self.times.last().map_or(TimestampMs::NONE, |entry| entry.timestamp)
     }
 
     /// True if the index files would exceed `bytes_max` with another entry.
-    pub(in crate::storage) fn is_full(&self, bytes_max: u32) -> bool {
+    pub(crate) fn is_full(&self, bytes_max: u32) -> bool {
         let bytes_max = u64::from(bytes_max);
         self.offsets.len() as u64 >= bytes_max / OFFSET_ENTRY_BYTES
             || self.times.len() as u64 + 1 >= bytes_max / TIME_ENTRY_BYTES
     }
 
     /// The last entry at or below the relative offset.
-    pub(in crate::storage) fn entry_for(&self, relative: u32) -> Option<OffsetEntry> {
+    pub(crate) fn entry_for(&self, relative: u32) -> Option<OffsetEntry> {
         let after = self.offsets.partition_point(|e| e.relative <= relative);
         after.checked_sub(1).map(|i| self.offsets[i])
     }
@@ -130,7 +130,7 @@ impl Index {
     }
 
     /// The last position in the index that is at or before `position`.
-    pub(in crate::storage) fn position_before(&self, position: u64) -> u64 {
+    pub(crate) fn position_before(&self, position: u64) -> u64 {
         let after = self.offsets.partition_point(|e| u64::from(e.position) <= position);
         after.checked_sub(1).map_or(0, |i| self.offsets[i].position.into())
     }
@@ -142,13 +142,13 @@ impl Index {
     }
 
     /// Removes the entries for relative offsets from `end` on.
-    pub(in crate::storage) fn keep_below(&mut self, end: u32) {
+    pub(crate) fn keep_below(&mut self, end: u32) {
         self.offsets.truncate(self.offsets.partition_point(|e| e.relative < end));
         self.times.truncate(self.times.partition_point(|e| e.relative < end));
     }
 }
 
-pub(in crate::storage) fn offset_entry(bytes: &[u8]) -> OffsetEntry {
+pub(crate) fn offset_entry(bytes: &[u8]) -> OffsetEntry {
     let (relative, position) = bytes.split_at(4);
     OffsetEntry {
         relative: u32::from_be_bytes(relative.try_into().expect("split at 4")),
@@ -156,7 +156,7 @@ pub(in crate::storage) fn offset_entry(bytes: &[u8]) -> OffsetEntry {
     }
 }
 
-pub(in crate::storage) fn time_entry(bytes: &[u8]) -> TimeEntry {
+pub(crate) fn time_entry(bytes: &[u8]) -> TimeEntry {
     let (timestamp, relative) = bytes.split_at(8);
     TimeEntry {
         timestamp: TimestampMs(i64::from_be_bytes(timestamp.try_into().expect("split at 8"))),

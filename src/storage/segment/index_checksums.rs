@@ -1,11 +1,11 @@
 //! Checksums of a segment's index files. Each covers the beginning of its file, so it stays right while entries are appended.
 //!
-//! [`checksums`](crate::storage::checksums) stores them.
+//! [`checksums`](crate::checksums) stores them.
 
-use crate::storage::segment::index::{Index, OFFSET_ENTRY_BYTES, TIME_ENTRY_BYTES};
-use crate::storage::segment::{self, INDEX_ENDINGS};
-use crate::storage::{Error, checkpoint};
+use crate::segment::index::{Index, OFFSET_ENTRY_BYTES, TIME_ENTRY_BYTES};
+use crate::segment::{self, INDEX_ENDINGS};
 use crate::types::Offset;
+use crate::{Error, checkpoint};
 use std::fmt;
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};
@@ -13,32 +13,28 @@ use std::path::Path;
 
 /// The checksums of a segment's three indexes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(in crate::storage) struct IndexChecksums {
-    pub(in crate::storage) offsets: Prefix,
-    pub(in crate::storage) times: Prefix,
-    pub(in crate::storage) aborted: Prefix,
+pub(crate) struct IndexChecksums {
+    pub(crate) offsets: Prefix,
+    pub(crate) times: Prefix,
+    pub(crate) aborted: Prefix,
 }
 
 /// The beginning of a file. The default is empty, and matches every file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(in crate::storage) struct Prefix {
+pub(crate) struct Prefix {
     bytes: usize,
     crc: u32,
 }
 
 impl IndexChecksums {
     /// Whether the checksums reach the last entries of an index. They do not after an earlier version has written it.
-    pub(in crate::storage) fn cover(&self, index: &Index) -> bool {
+    pub(crate) fn cover(&self, index: &Index) -> bool {
         self.offsets.bytes as u64 >= index.offsets.len() as u64 * OFFSET_ENTRY_BYTES
             && self.times.bytes as u64 >= index.times.len() as u64 * TIME_ENTRY_BYTES
     }
 
     /// Adds the bytes that were appended to the files of a segment.
-    pub(in crate::storage) fn extended(
-        mut self,
-        directory: &Path,
-        base_offset: Offset,
-    ) -> Result<IndexChecksums, Error> {
+    pub(crate) fn extended(mut self, directory: &Path, base_offset: Offset) -> Result<IndexChecksums, Error> {
         for (prefix, ending) in [&mut self.offsets, &mut self.times, &mut self.aborted].into_iter().zip(INDEX_ENDINGS) {
             let path = segment::file_path(directory, base_offset, ending);
             prefix.extend_from(&path).map_err(Error::io("read", &path))?;
@@ -47,11 +43,7 @@ impl IndexChecksums {
     }
 
     /// Replaces the checksums of `.index` and `.timeindex` if they no longer match, after these files were changed on purpose.
-    pub(in crate::storage) fn corrected(
-        mut self,
-        directory: &Path,
-        base_offset: Offset,
-    ) -> Result<IndexChecksums, Error> {
+    pub(crate) fn corrected(mut self, directory: &Path, base_offset: Offset) -> Result<IndexChecksums, Error> {
         for (prefix, ending) in [(&mut self.offsets, segment::INDEX), (&mut self.times, segment::TIME_INDEX)] {
             if prefix.bytes == 0 {
                 continue;
@@ -66,12 +58,12 @@ impl IndexChecksums {
 }
 
 impl Prefix {
-    pub(in crate::storage) fn of(contents: &[u8]) -> Prefix {
+    pub(crate) fn of(contents: &[u8]) -> Prefix {
         Prefix { bytes: contents.len(), crc: crc32c::crc32c(contents) }
     }
 
     /// Whether the contents of a file begin like this.
-    pub(in crate::storage) fn matches(self, contents: &[u8]) -> bool {
+    pub(crate) fn matches(self, contents: &[u8]) -> bool {
         contents.get(..self.bytes).is_some_and(|start| Prefix::of(start) == self)
     }
 
@@ -87,7 +79,7 @@ impl Prefix {
         Ok(())
     }
 
-    pub(in crate::storage) fn parse(word: &str) -> Option<Prefix> {
+    pub(crate) fn parse(word: &str) -> Option<Prefix> {
         let (bytes, crc) = word.split_once(':')?;
         Some(Prefix { bytes: bytes.parse().ok()?, crc: u32::from_str_radix(crc, 16).ok()? })
     }

@@ -4,19 +4,19 @@
 
 use crate::runtime::Disk;
 use crate::runtime::logging::warn;
-use crate::storage::segment::index::{
+use crate::segment::index::{
     Index, OFFSET_ENTRY_BYTES, OffsetEntry, TIME_ENTRY_BYTES, TimeEntry, offset_entry, time_entry,
 };
-use crate::storage::segment::index_checksums::IndexChecksums;
-use crate::storage::{Error, checkpoint};
+use crate::segment::index_checksums::IndexChecksums;
 use crate::types::{Offset, TimestampMs};
+use crate::{Error, checkpoint};
 use std::io;
 use std::path::Path;
 
 impl Index {
     /// Writes both files in place, so that entries that are already on disk stay there. Does not sync them. They must be synced before the
     /// recovery point passes these entries: after a power cut, the files may contain data that only looks like entries.
-    pub(in crate::storage) fn write(&self, disk: &Disk, offsets: &Path, times: &Path) -> Result<(), Error> {
+    pub(crate) fn write(&self, disk: &Disk, offsets: &Path, times: &Path) -> Result<(), Error> {
         for (path, bytes) in [(offsets, offset_bytes(&self.offsets)), (times, time_bytes(&self.times))] {
             write_at(disk, path, &bytes, 0)?;
             cut(disk, path, bytes.len() as u64)?;
@@ -25,19 +25,14 @@ impl Index {
     }
 
     /// As [`write`](Self::write), but makes the contents durable. The file names are not.
-    pub(in crate::storage) fn write_synced(&self, disk: &Disk, offsets: &Path, times: &Path) -> Result<(), Error> {
+    pub(crate) fn write_synced(&self, disk: &Disk, offsets: &Path, times: &Path) -> Result<(), Error> {
         self.write(disk, offsets, times)?;
         checkpoint::sync_file(disk, offsets)?;
         checkpoint::sync_file(disk, times)
     }
 
     /// As [`write_synced`](Self::write_synced), but ignores a full disk: the files are rebuilt when they are needed.
-    pub(in crate::storage) fn write_synced_unless_full(
-        &self,
-        disk: &Disk,
-        offsets: &Path,
-        times: &Path,
-    ) -> Result<(), Error> {
+    pub(crate) fn write_synced_unless_full(&self, disk: &Disk, offsets: &Path, times: &Path) -> Result<(), Error> {
         match self.write_synced(disk, offsets, times) {
             Err(error) if error.is_disk_full() => {
                 warn!(%error, "disk full; writing the index files of a segment later");
@@ -50,19 +45,19 @@ impl Index {
 
 /// The contents of a segment's index files.
 #[derive(Debug)]
-pub(in crate::storage) struct IndexFiles {
+pub(crate) struct IndexFiles {
     /// The valid entries.
-    pub(in crate::storage) index: Index,
+    pub(crate) index: Index,
     offset_bytes: u64,
     time_bytes: u64,
     /// A file does not match its checksum.
-    pub(in crate::storage) is_damaged: bool,
+    pub(crate) is_damaged: bool,
 }
 
 impl IndexFiles {
     /// The entries from which the index can be completed. Only the log after the last offset entry is read for that, so a damaged time index
     /// counts as empty: a lost entry may have had the largest timestamp.
-    pub(in crate::storage) fn usable(&self) -> Index {
+    pub(crate) fn usable(&self) -> Index {
         let is_whole = self.time_bytes == self.index.times.len() as u64 * TIME_ENTRY_BYTES;
         Index {
             offsets: self.index.offsets.clone(),
@@ -72,7 +67,7 @@ impl IndexFiles {
 
     /// Reads both files of a segment of `size` bytes. Stops at the first entry that does not rise or lies beyond the segment. If a file
     /// does not match its checksum, there are no entries. The caller adds the missing entries from the log.
-    pub(in crate::storage) fn read(
+    pub(crate) fn read(
         offsets: &Path,
         times: &Path,
         size: u64,
@@ -108,15 +103,15 @@ impl IndexFiles {
 
 /// How many entries of a segment's index are in its files, which have no other data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::storage) struct SavedIndex {
-    pub(in crate::storage) base_offset: Offset,
-    pub(in crate::storage) offsets: usize,
-    pub(in crate::storage) times: usize,
+pub(crate) struct SavedIndex {
+    pub(crate) base_offset: Offset,
+    pub(crate) offsets: usize,
+    pub(crate) times: usize,
 }
 
 /// The index entries that are not in the files yet.
 #[derive(Debug)]
-pub(in crate::storage) struct Unsaved {
+pub(crate) struct Unsaved {
     saved: SavedIndex,
     offsets: Vec<OffsetEntry>,
     times: Vec<TimeEntry>,
@@ -124,7 +119,7 @@ pub(in crate::storage) struct Unsaved {
 
 impl SavedIndex {
     /// Compares the files of a segment with its index, and cuts off the entries that differ.
-    pub(in crate::storage) fn agreeing(
+    pub(crate) fn agreeing(
         disk: &Disk,
         base_offset: Offset,
         index: &Index,
@@ -148,12 +143,12 @@ impl SavedIndex {
     }
 
     /// Whether the files have as many entries as `index`.
-    pub(in crate::storage) fn has_all(&self, index: &Index) -> bool {
+    pub(crate) fn has_all(&self, index: &Index) -> bool {
         (self.offsets, self.times) == (index.offsets.len(), index.times.len())
     }
 
     /// The entries of the active segment's index that are not in the files.
-    pub(in crate::storage) fn unsaved(&self, base_offset: Offset, index: &Index) -> Unsaved {
+    pub(crate) fn unsaved(&self, base_offset: Offset, index: &Index) -> Unsaved {
         let saved =
             if self.base_offset == base_offset { *self } else { SavedIndex { base_offset, offsets: 0, times: 0 } };
         let (offsets, times) = (index.offsets[saved.offsets..].to_vec(), index.times[saved.times..].to_vec());
@@ -163,13 +158,13 @@ impl SavedIndex {
 
 impl Unsaved {
     /// Appends the entries to the files. If the segment is closed at the same time, that writes the same entries and more.
-    pub(in crate::storage) fn append(&self, disk: &Disk, offsets: &Path, times: &Path) -> Result<(), Error> {
+    pub(crate) fn append(&self, disk: &Disk, offsets: &Path, times: &Path) -> Result<(), Error> {
         write_at(disk, offsets, &offset_bytes(&self.offsets), self.saved.offsets as u64 * OFFSET_ENTRY_BYTES)?;
         write_at(disk, times, &time_bytes(&self.times), self.saved.times as u64 * TIME_ENTRY_BYTES)
     }
 
     /// The state of the files after [`append`](Unsaved::append).
-    pub(in crate::storage) fn saved_with(&self) -> SavedIndex {
+    pub(crate) fn saved_with(&self) -> SavedIndex {
         let SavedIndex { base_offset, offsets, times } = self.saved;
         SavedIndex { base_offset, offsets: offsets + self.offsets.len(), times: times + self.times.len() }
     }
@@ -212,7 +207,7 @@ fn cut(disk: &Disk, path: &Path, length: u64) -> Result<(), Error> {
 mod tests {
     use super::*;
     use crate::runtime::FileReader;
-    use crate::storage::segment::closed_index::IndexFile;
+    use crate::segment::closed_index::IndexFile;
     use proptest::prelude::*;
     use std::fs;
 

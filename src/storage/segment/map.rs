@@ -45,7 +45,7 @@ impl Drop for Permit {
 
 /// The read side of a mapped file.
 #[derive(Debug)]
-pub(in crate::storage) struct Map {
+pub(crate) struct Map {
     raw: MmapRaw,
     /// Bytes below this position may be read and never change.
     readable: AtomicUsize,
@@ -54,7 +54,7 @@ pub(in crate::storage) struct Map {
 
 impl Map {
     /// The published bytes in `range`; `None` if some of them are not published.
-    pub(in crate::storage) fn bytes(&self, range: Range<u64>) -> Option<&[u8]> {
+    pub(crate) fn bytes(&self, range: Range<u64>) -> Option<&[u8]> {
         let start = usize::try_from(range.start).ok()?;
         let end = usize::try_from(range.end).ok()?;
         if start > end || end > self.readable.load(Ordering::Acquire) {
@@ -66,7 +66,7 @@ impl Map {
     }
 
     /// As [`bytes`](Self::bytes), but the result keeps the map alive.
-    pub(in crate::storage) fn slice(self: &Arc<Map>, range: Range<u64>) -> Option<Bytes> {
+    pub(crate) fn slice(self: &Arc<Map>, range: Range<u64>) -> Option<Bytes> {
         self.bytes(range.clone())?;
         Some(Bytes::from_owner(MapSlice { map: self.clone(), range }))
     }
@@ -85,7 +85,7 @@ impl AsRef<[u8]> for MapSlice {
 
 /// The write side of a mapped file.
 #[derive(Debug)]
-pub(in crate::storage) struct MapWriter {
+pub(crate) struct MapWriter {
     map: Arc<Map>,
     allocated: usize,
 }
@@ -96,12 +96,7 @@ impl MapWriter {
     ///
     /// # Errors
     /// The operating system refuses to map the file, or the file is shorter than `allocated`.
-    pub(in crate::storage) fn new(
-        file: &File,
-        length: u64,
-        readable: u64,
-        allocated: u64,
-    ) -> io::Result<Option<MapWriter>> {
+    pub(crate) fn new(file: &File, length: u64, readable: u64, allocated: u64) -> io::Result<Option<MapWriter>> {
         let Some(permit) = Permit::take() else { return Ok(None) };
         let length = usize::try_from(length).map_err(io::Error::other)?;
         let raw = MmapOptions::new().len(length).map_raw(file)?;
@@ -115,7 +110,7 @@ impl MapWriter {
     }
 
     /// The read side.
-    pub(in crate::storage) fn map(&self) -> &Arc<Map> {
+    pub(crate) fn map(&self) -> &Arc<Map> {
         &self.map
     }
 
@@ -140,7 +135,7 @@ impl MapWriter {
     ///
     /// # Panics
     /// If the bytes would overwrite published ones or exceed the allocated file.
-    pub(in crate::storage) fn store(&mut self, position: u64, bytes: &[u8]) {
+    pub(crate) fn store(&mut self, position: u64, bytes: &[u8]) {
         let readable = self.map.readable.load(Ordering::Relaxed) as u64;
         assert!(position >= readable && self.reaches(position + bytes.len() as u64), "stored outside the free space");
         // SAFETY: the target lies inside the map and the allocated file (5, just checked), at or above `readable`, where
@@ -156,7 +151,7 @@ impl MapWriter {
     ///
     /// # Panics
     /// If the end moves back or exceeds the allocated file.
-    pub(in crate::storage) fn publish(&mut self, end: u64) {
+    pub(crate) fn publish(&mut self, end: u64) {
         let before = self.map.readable.load(Ordering::Relaxed) as u64;
         assert!(end >= before && self.reaches(end), "published outside the allocation");
         self.map.readable.store(end as usize, Ordering::Release);

@@ -8,7 +8,7 @@
 
 use crate::runtime::are_descriptors_scarce;
 use crate::runtime::logging::warn;
-use crate::storage::segment::Segment;
+use crate::segment::Segment;
 use crate::system::lacks_descriptors;
 use parking_lot::Mutex;
 use std::collections::VecDeque;
@@ -21,7 +21,7 @@ const PASSED_OVER_MAX: usize = 16;
 
 /// The segments of a directory that have their own file.
 #[derive(Debug)]
-pub(in crate::storage) struct OwnFiles {
+pub(crate) struct OwnFiles {
     capacity: usize,
     queue: Mutex<Queue>,
 }
@@ -36,12 +36,12 @@ struct Queue {
 }
 
 impl OwnFiles {
-    pub(in crate::storage) fn new(capacity: usize) -> OwnFiles {
+    pub(crate) fn new(capacity: usize) -> OwnFiles {
         OwnFiles { capacity: capacity.max(1), queue: Mutex::default() }
     }
 
     /// Opens a file. While the process has no descriptor left, it closes the files of other segments.
-    pub(in crate::storage) fn open(&self, open: impl Fn() -> io::Result<File>) -> io::Result<File> {
+    pub(crate) fn open(&self, open: impl Fn() -> io::Result<File>) -> io::Result<File> {
         loop {
             match open() {
                 Err(error) if lacks_descriptors(&error) && self.close_one() => {}
@@ -61,7 +61,7 @@ impl OwnFiles {
     }
 
     /// Gives a segment the file that it is written through.
-    pub(in crate::storage) fn set(&self, segment: &Arc<Segment>, file: Arc<File>) {
+    pub(crate) fn set(&self, segment: &Arc<Segment>, file: Arc<File>) {
         if segment.file.swap(Some(file.clone())).is_none() {
             self.add(segment, &file);
         }

@@ -2,35 +2,35 @@
 //!
 //! Invariant: only whole batches below the end given by the caller are read or returned.
 
+use crate::log::Log;
+use crate::log::read::{FoundRecord, Minimum, Slice};
 use crate::record::{BatchInfo, BatchView};
 use crate::runtime::{FileReader, FileSlice, Presence, ReadMode};
-use crate::storage::log::Log;
-use crate::storage::log::read::{FoundRecord, Minimum, Slice};
-use crate::storage::segment::headers::Headers;
-use crate::storage::segment::{self, Segment, SegmentSource};
-use crate::storage::{Error, LogReadError};
+use crate::segment::headers::Headers;
+use crate::segment::{self, Segment, SegmentSource};
 use crate::types::{Offset, TimestampMs};
+use crate::{Error, LogReadError};
 use bytes::Bytes;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 /// The part of a segment that may be read, and how to read it.
-pub(in crate::storage) struct SegmentReader<'a> {
-    pub(in crate::storage) log: &'a Log,
-    pub(in crate::storage) segment: &'a Segment,
-    pub(in crate::storage) source: SegmentSource,
-    pub(in crate::storage) reader: &'a FileReader,
-    pub(in crate::storage) end: u64,
+pub(crate) struct SegmentReader<'a> {
+    pub(crate) log: &'a Log,
+    pub(crate) segment: &'a Segment,
+    pub(crate) source: SegmentSource,
+    pub(crate) reader: &'a FileReader,
+    pub(crate) end: u64,
     /// Everything below that this read needs is in memory.
-    pub(in crate::storage) present_end: u64,
+    pub(crate) present_end: u64,
 }
 
 /// Batches to return.
-pub(in crate::storage) struct FoundBatches {
-    pub(in crate::storage) slice: Slice,
+pub(crate) struct FoundBatches {
+    pub(crate) slice: Slice,
     /// The offset of the next batch; `None` if these are the last ones in the readable part of the segment.
-    pub(in crate::storage) next_offset: Option<Offset>,
+    pub(crate) next_offset: Option<Offset>,
 }
 
 /// Usually, a search reads fewer bytes before it reaches the batch.
@@ -49,7 +49,7 @@ impl SegmentReader<'_> {
     /// The end of the range from `from` on that is certainly in memory. Reads through a memory map need this, because they cannot
     /// detect a missing page. If a page is missing the result is 0: each access then uses a read call, which can.
     #[inline]
-    pub(in crate::storage) fn find_present_end(&self, from: Offset, bytes_max: usize) -> Result<u64, LogReadError> {
+    pub(crate) fn find_present_end(&self, from: Offset, bytes_max: usize) -> Result<u64, LogReadError> {
         if from >= self.log.synced() {
             return Ok(self.end);
         }
@@ -78,7 +78,7 @@ impl SegmentReader<'_> {
 
     /// The first batch that ends at or after `offset`, and its position.
     #[inline]
-    pub(in crate::storage) fn find(&self, offset: Offset) -> Result<Option<(u64, BatchInfo)>, LogReadError> {
+    pub(crate) fn find(&self, offset: Offset) -> Result<Option<(u64, BatchInfo)>, LogReadError> {
         let cached = self.segment.cached_batch(offset);
         if let Some((position, batch)) = cached.filter(|(p, b)| p + u64::from(b.size_bytes) <= self.end) {
             return Ok(Some((position, batch)));
@@ -103,7 +103,7 @@ impl SegmentReader<'_> {
 
     /// Returns batches from position `start` on, where the batch `first` begins.
     #[inline]
-    pub(in crate::storage) fn read(
+    pub(crate) fn read(
         &self,
         start: u64,
         first: &BatchInfo,
@@ -170,7 +170,7 @@ impl SegmentReader<'_> {
     }
 
     /// The first record at or above `log_start` with a timestamp of at least `at`.
-    pub(in crate::storage) fn first_record_since(
+    pub(crate) fn first_record_since(
         &self,
         at: TimestampMs,
         log_start: Offset,
@@ -196,17 +196,13 @@ impl SegmentReader<'_> {
     }
 
     /// The largest timestamp of the records of a batch; `None` if they cannot be read.
-    pub(in crate::storage) fn newest_in(
-        &self,
-        position: u64,
-        batch: &BatchInfo,
-    ) -> Result<Option<TimestampMs>, LogReadError> {
+    pub(crate) fn newest_in(&self, position: u64, batch: &BatchInfo) -> Result<Option<TimestampMs>, LogReadError> {
         let bytes = self.bytes(position, position + u64::from(batch.size_bytes))?;
         Ok(BatchView::parse(&bytes).ok().and_then(|view| view.newest_timestamp()))
     }
 
     /// The first record of a batch that has a timestamp of at least `at` and an offset of at least `log_start`.
-    pub(in crate::storage) fn record_in(
+    pub(crate) fn record_in(
         &self,
         position: u64,
         batch: &BatchInfo,

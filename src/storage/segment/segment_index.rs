@@ -2,49 +2,49 @@
 
 use crate::runtime::Disk;
 use crate::runtime::logging::warn;
-use crate::storage::segment::closed_index::{ClosedIndex, IndexFile};
-use crate::storage::segment::headers::Headers;
-use crate::storage::segment::index::{self, Index, IndexProgress};
-use crate::storage::segment::index_checksums::{IndexChecksums, Prefix};
-use crate::storage::segment::index_files::IndexFiles;
-use crate::storage::segment::{INDEX, LOG, Segment, TIME_INDEX, TRANSACTION_INDEX};
-use crate::storage::{Error, checkpoint};
+use crate::segment::closed_index::{ClosedIndex, IndexFile};
+use crate::segment::headers::Headers;
+use crate::segment::index::{self, Index, IndexProgress};
+use crate::segment::index_checksums::{IndexChecksums, Prefix};
+use crate::segment::index_files::IndexFiles;
+use crate::segment::{INDEX, LOG, Segment, TIME_INDEX, TRANSACTION_INDEX};
+use crate::{Error, checkpoint};
 use std::fs::File;
 use std::path::Path;
 
 impl Segment {
-    pub(in crate::storage) fn checksums(&self) -> IndexChecksums {
+    pub(crate) fn checksums(&self) -> IndexChecksums {
         *self.checksums.lock()
     }
 
-    pub(in crate::storage) fn set_checksums(&self, checksums: IndexChecksums) {
+    pub(crate) fn set_checksums(&self, checksums: IndexChecksums) {
         *self.checksums.lock() = checksums;
     }
 
     /// Extends the checksums to the present ends of the index files.
-    pub(in crate::storage) fn extend_checksums(&self, directory: &Path) -> Result<(), Error> {
+    pub(crate) fn extend_checksums(&self, directory: &Path) -> Result<(), Error> {
         self.checksums().extended(directory, self.base_offset).map(|extended| self.set_checksums(extended))
     }
 
     /// Renews the checksums of `.index` and `.timeindex`, after these files were rewritten or cut.
-    pub(in crate::storage) fn correct_checksums(&self, directory: &Path) -> Result<(), Error> {
+    pub(crate) fn correct_checksums(&self, directory: &Path) -> Result<(), Error> {
         self.checksums().corrected(directory, self.base_offset).map(|corrected| self.set_checksums(corrected))
     }
 
     /// Renews only the checksum of `.txnindex`, after that file was written from memory.
-    pub(in crate::storage) fn correct_aborted_checksum(&self, directory: &Path) -> Result<(), Error> {
+    pub(crate) fn correct_aborted_checksum(&self, directory: &Path) -> Result<(), Error> {
         let contents = checkpoint::read_or_empty(&self.path(directory, TRANSACTION_INDEX))?;
         self.checksums.lock().aborted = Prefix::of(&contents);
         Ok(())
     }
 
     /// Reads the index files of the segment. Damaged ones have no entries.
-    pub(in crate::storage) fn read_index_files(&self, directory: &Path) -> Result<Index, Error> {
+    pub(crate) fn read_index_files(&self, directory: &Path) -> Result<Index, Error> {
         self.index_files(directory, self.end()).map(|files| files.usable())
     }
 
     /// The same with the state of the files, for a segment of `size` bytes.
-    pub(in crate::storage) fn index_files(&self, directory: &Path, size: u64) -> Result<IndexFiles, Error> {
+    pub(crate) fn index_files(&self, directory: &Path, size: u64) -> Result<IndexFiles, Error> {
         IndexFiles::read(&self.path(directory, INDEX), &self.path(directory, TIME_INDEX), size, self.checksums())
     }
 
@@ -103,7 +103,7 @@ impl Segment {
     }
 
     /// The index of the segment: from its files if they match the log, completed from the log.
-    pub(in crate::storage) fn load_index(
+    pub(crate) fn load_index(
         &self,
         file: &File,
         directory: &Path,
@@ -113,7 +113,7 @@ impl Segment {
     }
 
     /// Completes an index that was read from the files, or rebuilds it if it does not match the log.
-    pub(in crate::storage) fn complete_index(
+    pub(crate) fn complete_index(
         &self,
         mut index: Index,
         file: &File,

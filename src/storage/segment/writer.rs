@@ -2,7 +2,7 @@
 //!
 //! Invariants:
 //! * space in the file is allocated before it is used, so that a full disk is an error here and not a signal during a store;
-//! * users' records only take disk space that the [`DiskReserve`](crate::storage::directory::disk_reserve::DiskReserve) has granted;
+//! * users' records only take disk space that the [`DiskReserve`](crate::directory::disk_reserve::DiskReserve) has granted;
 //! * `end` moves only after all bytes of a write are in the file. After a failed write, the file is cut there if the disk was full;
 //!   otherwise the caller takes the log offline;
 //! * bytes are readable after [`Writer::publish`];
@@ -10,13 +10,13 @@
 //!
 //! On file systems without preallocation there is no memory map, and positioned writes extend the file.
 
+use crate::Allocation;
+use crate::directory::disk_reserve::Grant;
 use crate::runtime::logging::info;
 use crate::runtime::{Disk, cannot_allocate, is_disk_full};
-use crate::storage::Allocation;
-use crate::storage::directory::disk_reserve::Grant;
-use crate::storage::segment::Segment;
-use crate::storage::segment::map::MapWriter;
-use crate::storage::shared::Shared;
+use crate::segment::Segment;
+use crate::segment::map::MapWriter;
+use crate::shared::Shared;
 use crate::types::TimestampMs;
 use std::fs::File;
 use std::io::{self, IoSlice};
@@ -32,7 +32,7 @@ const PIECE_BYTES_MIN: usize = 512;
 /// Writes are padded with zeros once the segment is this many times as long as the padding, so that small topics stay small.
 const LENGTH_PER_FILL: u64 = 16;
 
-/// The largest padding, see [`Tuning::fill_bytes`](crate::storage::Tuning::fill_bytes).
+/// The largest padding, see [`Tuning::fill_bytes`](crate::Tuning::fill_bytes).
 static ZEROS: [u8; 64 << 10] = [0; 64 << 10];
 
 /// A log that has had no small append for this long is not busy, whatever happened before.
@@ -40,7 +40,7 @@ const PAUSE_MS: u64 = 100;
 
 /// The kind of log that is written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::storage) enum Origin {
+pub(crate) enum Origin {
     /// Records of users, which must not use the disk reserve.
     Users,
     /// Records of the broker itself.
@@ -48,7 +48,7 @@ pub(in crate::storage) enum Origin {
 }
 
 #[derive(Debug)]
-pub(in crate::storage) struct Writer {
+pub(crate) struct Writer {
     disk: Disk,
     /// The segment owns the file, and may have to close it. The map and the allocation outlast that.
     file: Weak<File>,
@@ -76,10 +76,10 @@ enum MapState {
 
 /// When an append happens.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::storage) struct Moment {
-    pub(in crate::storage) time: TimestampMs,
+pub(crate) struct Moment {
+    pub(crate) time: TimestampMs,
     /// The number of syncs that the log has completed.
-    pub(in crate::storage) syncs: u64,
+    pub(crate) syncs: u64,
 }
 
 /// Counts the small appends between two syncs.
@@ -114,7 +114,7 @@ impl Pace {
 
 impl Writer {
     /// Continues at `end`, which is also the length of the file.
-    pub(in crate::storage) fn new(file: &Arc<File>, end: u64, origin: Origin, shared: &Arc<Shared>) -> Writer {
+    pub(crate) fn new(file: &Arc<File>, end: u64, origin: Origin, shared: &Arc<Shared>) -> Writer {
         let (allocated, map) = match shared.tuning.allocation {
             Allocation::Ahead => (Some(end), MapState::NotYet),
             Allocation::Never => (None, MapState::Refused),
@@ -136,12 +136,12 @@ impl Writer {
 
     /// The file that the other functions need; `None` if it has been closed.
     #[inline(always)]
-    pub(in crate::storage) fn file(&self) -> Option<Arc<File>> {
+    pub(crate) fn file(&self) -> Option<Arc<File>> {
         self.file.upgrade()
     }
 
     /// Continues with another descriptor of the same file.
-    pub(in crate::storage) fn set_file(&mut self, file: &Arc<File>) {
+    pub(crate) fn set_file(&mut self, file: &Arc<File>) {
         self.file = Arc::downgrade(file);
     }
 
@@ -150,13 +150,7 @@ impl Writer {
     /// # Errors
     /// The disk is full or failed. Nothing was written.
     #[inline(always)]
-    pub(in crate::storage) fn reserve(
-        &mut self,
-        file: &File,
-        bytes: u64,
-        segment_bytes: u64,
-        now: TimestampMs,
-    ) -> io::Result<()> {
+    pub(crate) fn reserve(&mut self, file: &File, bytes: u64, segment_bytes: u64, now: TimestampMs) -> io::Result<()> {
         let needed = self.end + bytes;
         let Some(allocated) = self.allocated else {
             // Without preallocation, the previous write succeeded in taking its space.
@@ -229,7 +223,7 @@ impl Writer {
     /// # Errors
     /// The write failed, perhaps partly. [`trim`](Writer::trim) removes what was written.
     #[inline(always)]
-    pub(in crate::storage) fn store<'a>(
+    pub(crate) fn store<'a>(
         &mut self,
         file: &File,
         pieces: impl Iterator<Item = &'a [u8]>,
@@ -280,7 +274,7 @@ impl Writer {
     }
 
     /// Makes the stored bytes visible to readers of the map.
-    pub(in crate::storage) fn publish(&mut self, segment: &Segment) {
+    pub(crate) fn publish(&mut self, segment: &Segment) {
         match &mut self.map {
             MapState::Mapped(map) if map.reaches(self.end) => {
                 map.publish(self.end);
@@ -299,7 +293,7 @@ impl Writer {
     }
 
     /// Releases the space allocated beyond the end.
-    pub(in crate::storage) fn trim(&mut self, file: &File) -> io::Result<()> {
+    pub(crate) fn trim(&mut self, file: &File) -> io::Result<()> {
         self.disk.set_length(file, self.end)?;
         self.filled = self.end;
         if self.allocated.is_some() {

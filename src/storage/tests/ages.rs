@@ -4,7 +4,7 @@
 
 use super::*;
 use crate::record::{Compression, with_max_timestamp};
-use crate::storage::verify::{Verifier, VerifierEvent};
+use crate::verify::{Verifier, VerifierEvent};
 use std::fs;
 
 const HOUR_MS: i64 = 3_600_000;

@@ -1,9 +1,9 @@
 //! Compacted logs: random operations, compared with a model of the records that must remain, and single cases.
 
 use super::*;
+use crate::cleaner::CompactionResult;
 use crate::config::CleanerLimits;
 use crate::record::{BatchView, Compression};
-use crate::storage::cleaner::CompactionResult;
 use proptest::prelude::*;
 use std::collections::BTreeMap;
 

@@ -1,7 +1,7 @@
 //! Readers concurrent with an appender.
 
 use super::*;
-use crate::storage::LogReadError;
+use crate::LogReadError;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 

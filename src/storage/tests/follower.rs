@@ -1,9 +1,9 @@
 //! The log of a follower.
 
 use super::*;
+use crate::FollowError;
 use crate::config::Compaction;
 use crate::record::stamp;
-use crate::storage::FollowError;
 
 /// All bytes of a log, as a leader sends them to followers.
 fn sent(log: &Log) -> Vec<u8> {

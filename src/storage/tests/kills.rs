@@ -46,7 +46,7 @@ fn acknowledged_records_survive_a_kill_exactly_once() {
     let mut acknowledged = -1;
     for round in 0..8 {
         let mut child = Command::new(env::current_exe().unwrap())
-            .args(["--ignored", "--exact", "storage::tests::kills::appends_until_it_is_killed", "--nocapture"])
+            .args(["--ignored", "--exact", "tests::kills::appends_until_it_is_killed", "--nocapture"])
             .env(DIRECTORY, root.path())
             .stdout(Stdio::piped())
             .spawn()

@@ -2,8 +2,8 @@
 
 use super::*;
 use crate::record::BatchView;
-use crate::storage::{LogReadError, ProducerError};
 use crate::types::TimestampType;
+use crate::{LogReadError, ProducerError};
 use std::fs;
 use std::time::Duration;
 

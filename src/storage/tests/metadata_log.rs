@@ -2,8 +2,8 @@
 
 use crate::record::BatchBuilder;
 use crate::runtime::Disk;
-use crate::storage::{Error, MetadataLog, MetadataSnapshots, StoredMetadata};
 use crate::types::{LeaderEpoch, Offset, OffsetAndEpoch, TimestampMs};
+use crate::{Error, MetadataLog, MetadataSnapshots, StoredMetadata};
 use std::fs;
 use std::path::Path;
 

@@ -26,13 +26,13 @@ mod truncations;
 use crate::config::{Compaction, LogConfig};
 use crate::record::{BatchBuilder, BatchInfo};
 use crate::runtime::{self, Clock, DiskWatcher};
-use crate::storage::{
-    Allocation, AppendError, Appender, Bound, DataDirectory, Error, LeaderBatch, Log, Minimum, Outcome, Slice,
-    Truncated, Truncation, Tuning,
-};
 use crate::types::{
     BrokerId, LeaderEpoch, Offset, PartitionIndex, ProducerEpoch, ProducerId, Sequence, TimestampMs, TopicId,
     TopicName, TopicPartition,
+};
+use crate::{
+    Allocation, AppendError, Appender, Bound, DataDirectory, Error, LeaderBatch, Log, Minimum, Outcome, Slice,
+    Truncated, Truncation, Tuning,
 };
 use bytes::Bytes;
 use std::path::{Path, PathBuf};

@@ -1,9 +1,9 @@
 //! When the recovery point moves, and what is on disk then.
 
 use super::*;
+use crate::producer::snapshot;
 use crate::runtime::{Change, DiskWatcher};
-use crate::storage::producer::snapshot;
-use crate::storage::segment;
+use crate::segment;
 use std::fs;
 use std::io;
 

@@ -1,7 +1,7 @@
 //! Replicas that lead, follow, diverge and restart in random order. Each must detect duplicates of its producers' latest batches.
 
 use super::*;
-use crate::storage::producer::producers::{PendingProducers, Verdict};
+use crate::producer::producers::{PendingProducers, Verdict};
 use proptest::prelude::*;
 
 const REPLICAS: usize = 3;

@@ -1,8 +1,8 @@
 //! Offsets by timestamp.
 
 use super::*;
+use crate::FoundRecord;
 use crate::record::Compression;
-use crate::storage::FoundRecord;
 use crate::types::TimestampType;
 
 fn found(log: &Log, at: i64) -> Option<(i64, i64)> {

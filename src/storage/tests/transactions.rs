@@ -2,9 +2,9 @@
 
 use super::compaction::{LIMITS, clean};
 use super::*;
+use crate::TransactionRole;
 use crate::record::{BatchView, EndMarker, TransactionEnd, emptied};
-use crate::storage::TransactionRole;
-use crate::storage::verify::{Finding, Severity, Verifier, VerifierEvent};
+use crate::verify::{Finding, Severity, Verifier, VerifierEvent};
 use proptest::prelude::*;
 use std::collections::{BTreeMap, HashSet};
 

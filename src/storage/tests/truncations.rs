@@ -1,8 +1,8 @@
 //! What a truncation sets aside, and how often it writes the checkpoint files.
 
 use super::*;
+use crate::StrayFiles;
 use crate::runtime::{Change, DiskWatcher};
-use crate::storage::StrayFiles;
 use std::fs;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 

@@ -3,7 +3,7 @@
 //! Invariants: each entry is judged by itself, so that a wrong one does not affect those after it. The entries in the file may have any
 //! order; the batches are read in theirs.
 
-use crate::storage::segment::index::{OFFSET_ENTRY_BYTES, TIME_ENTRY_BYTES, offset_entry, time_entry};
+use crate::segment::index::{OFFSET_ENTRY_BYTES, TIME_ENTRY_BYTES, offset_entry, time_entry};
 use crate::types::{Offset, TimestampMs};
 use std::fs::{self, File};
 use std::io::{self, Read};

@@ -6,9 +6,9 @@
 //! The file is replaced without a sync, so a power cut may lose the latest lines, or more.
 
 use super::findings::{Finding, Severity, reason};
+use crate::directory::last_stop::LastStop;
+use crate::log::epochs::{self, EpochStart};
 use crate::record::BatchInfo;
-use crate::storage::directory::last_stop::LastStop;
-use crate::storage::log::epochs::{self, EpochStart};
 use crate::types::{LeaderEpoch, Offset};
 use std::path::{Path, PathBuf};
 

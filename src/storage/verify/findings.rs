@@ -1,7 +1,7 @@
 //! What the verification of a data directory reports.
 
-use crate::storage::Error;
-use crate::storage::directory::last_stop::LastStop;
+use crate::Error;
+use crate::directory::last_stop::LastStop;
 use crate::types::Offset;
 use std::collections::BTreeMap;
 use std::fmt;

@@ -1,10 +1,10 @@
 //! Verifies Klamm's metadata log, which has Kafka's format, but no indexes and checkpoints.
 
 use super::findings::{Finding, Reporter, Severity, reason};
-use crate::storage::StoredMetadata;
-use crate::storage::directory::last_stop::LastStop;
-use crate::storage::directory::{clean_shutdown, registration};
-use crate::storage::metadata_log::position;
+use crate::StoredMetadata;
+use crate::directory::last_stop::LastStop;
+use crate::directory::{clean_shutdown, registration};
+use crate::metadata_log::position;
 use crate::types::Offset;
 use std::path::Path;
 

@@ -5,11 +5,11 @@ use super::epochs::Epochs;
 use super::findings::{Finding, Reporter, Severity, VerifierSummary, reason};
 use super::segment::{self as one_segment, LogState, OffsetSequence};
 use super::transactions::Transactions;
-use crate::storage::cleaner::swap;
-use crate::storage::directory::last_stop::LastStop;
-use crate::storage::directory::{checkpoint_files, partition_directory};
-use crate::storage::producer::snapshot;
-use crate::storage::segment::{self, DELETED, LOST};
+use crate::cleaner::swap;
+use crate::directory::last_stop::LastStop;
+use crate::directory::{checkpoint_files, partition_directory};
+use crate::producer::snapshot;
+use crate::segment::{self, DELETED, LOST};
 use crate::types::Offset;
 use std::path::PathBuf;
 

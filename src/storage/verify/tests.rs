@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::record::{BatchBuilder, Compression};
-use crate::storage::tests::{Disk, NOW, append, batch_at, epoch};
+use crate::tests::{Disk, NOW, append, batch_at, epoch};
 use crate::types::{ProducerEpoch, ProducerId, Sequence, TimestampMs};
 use bytes::Bytes;
 use std::fs;
@@ -170,7 +170,7 @@ fn a_directory_in_use_is_refused_and_several_can_verify_it_at_once() {
     let first = Verifier::open(disk.root.path()).unwrap();
     let second = Verifier::open(disk.root.path()).unwrap();
     assert!(second.last_stop == super::LastStop::Clean);
-    let refused = crate::storage::DataDirectory::open(disk.root.path(), crate::types::BrokerId(1));
+    let refused = crate::DataDirectory::open(disk.root.path(), crate::types::BrokerId(1));
     assert!(matches!(refused, Err(Error::Locked { .. })), "no broker starts meanwhile");
     drop((first, second));
     let directory = disk.open_directory();

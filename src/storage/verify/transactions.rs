@@ -8,9 +8,9 @@
 use super::context::PartitionContext;
 use super::entries::exists;
 use super::findings::{Finding, Reporter, Severity};
+use crate::producer::aborted_transactions::{AbortedTransaction, ENTRY_BYTES, parse_index};
 use crate::record::{BatchInfo, BatchView, EndMarker, TransactionEnd};
-use crate::storage::producer::aborted_transactions::{AbortedTransaction, ENTRY_BYTES, parse_index};
-use crate::storage::segment;
+use crate::segment;
 use crate::types::{Offset, ProducerId};
 use std::collections::{BTreeMap, HashSet};
 use std::{fs, mem};

@@ -5,8 +5,8 @@
 
 use super::*;
 use crate::record::{BatchInfo, BatchView};
-use crate::storage::tests::bytes_of;
-use crate::storage::{Bound, Minimum};
+use crate::tests::bytes_of;
+use crate::{Bound, Minimum};
 
 /// Chooses a bit for each byte, with a seed that is printed.
 struct Bits(u64);
@@ -155,7 +155,7 @@ fn a_time_entry_for_another_batch_with_the_same_timestamp_is_valid() {
 }
 
 /// Reads all batches of a log, up to an error.
-fn read_all(log: &crate::storage::Log) -> Vec<u8> {
+fn read_all(log: &crate::Log) -> Vec<u8> {
     let mut all = Vec::new();
     let mut next = log.positions().log_start;
     while next < log.positions().log_end.offset {
@@ -236,7 +236,7 @@ fn reads_fail_on_damaged_headers_and_return_damaged_records_as_they_are() {
         let info = BatchInfo::parse_header(&whole[batch_start..]).unwrap();
         let field = place - batch_start;
         match log.read(info.base_offset, 1, Bound::LogEnd, Minimum::OneBatch) {
-            Err(crate::storage::LogReadError::Failed(Error::Corrupt { .. })) => {
+            Err(crate::LogReadError::Failed(Error::Corrupt { .. })) => {
                 errors += 1;
                 assert!(field < 17 || (23..27).contains(&field), "bit {bit} of field byte {field}");
             }

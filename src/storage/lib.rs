@@ -20,6 +20,8 @@
 //! | retention and compaction | `log/retention.rs`, `cleaner/` |
 //! | what concerns all logs together | `directory/mod.rs` |
 
+#![deny(unsafe_code)]
+
 mod checkpoint;
 mod checksums;
 mod cleaner;
@@ -42,9 +44,12 @@ mod tuning;
 mod valid_offset;
 mod verify;
 
+use klamm_base::{record, runtime, system, types};
+use klamm_config as config;
+
 pub use cleaner::CompactionBacklog;
 pub use directory::backup::{Backup, back_up};
-pub(crate) use directory::disk_reserve::DiskReserve;
+pub use directory::disk_reserve::DiskReserve;
 pub use directory::partition_directory::FoundPartition;
 pub use directory::registration::{Registration, RegistrationFile};
 pub use directory::seed::Seed;
@@ -52,14 +57,14 @@ pub use directory::stray_files::StrayFiles;
 pub use directory::{DataDirectory, Truncated, Truncation};
 pub use error::{AppendError, Error, LogReadError};
 pub use log::appender::Appender;
-pub(crate) use log::cleanable::Cleanable;
+pub use log::cleanable::Cleanable;
 pub use log::follower::FollowError;
 pub use log::leader_batch::{LeaderBatch, Outcome, TransactionRole};
 pub use log::positions::{Bound, Position, Positions};
 pub use log::read::{FoundRecord, LogRead, Minimum, Slice};
 pub use log::{ActiveProducer, Log};
 pub use metadata_log::quorum_state::{LogOrigin, MetadataOwner, QuorumStateFile, RecoveryPoint};
-pub(crate) use metadata_log::restore_mark::RestoreMark;
+pub use metadata_log::restore_mark::RestoreMark;
 pub use metadata_log::snapshots::MetadataSnapshots;
 pub use metadata_log::{MetadataLog, StoredMetadata};
 pub use migration::foreign::KafkaDirectory;
