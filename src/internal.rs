@@ -3,7 +3,7 @@
 //! Keep the lists short: the compiler does not report unused code in the types and modules that they name.
 
 pub mod client {
-    pub use crate::client::{quorum_request, salted_password};
+    pub use klamm_client::{quorum_request, salted_password};
 }
 
 pub mod config {
@@ -42,7 +42,7 @@ pub mod schema {
 }
 
 pub mod security {
-    pub use crate::security::{Authorizer, Principal, Resource};
+    pub use klamm_client::security::{Authorizer, Principal, Resource};
 }
 
 pub mod storage {

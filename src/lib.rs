@@ -12,24 +12,23 @@ pub mod broker;
 #[cfg(feature = "cli")]
 #[doc(hidden)]
 pub mod cli;
-mod client;
 mod coordinator;
 mod http;
 #[doc(hidden)]
 pub mod internal;
 mod kraft;
 mod mirror;
-mod net;
 mod partition;
 mod remote;
 mod replication;
-mod security;
 mod server;
 mod share_partition;
 mod tier;
 mod tools;
 
 use klamm_base::{record, runtime, system, types};
+use klamm_client as client;
+use klamm_client::{net, security};
 use klamm_config as config;
 use klamm_protocol::{client_metrics, metadata, quota, wire};
 use klamm_storage as storage;

@@ -394,7 +394,7 @@ async fn identity(router: &Router) -> Result<Option<(ProducerId, ProducerEpoch)>
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::client::{Leaders, RawRequest, RawResponse, Topology, Transport};
+    use crate::{Leaders, RawRequest, RawResponse, Topology, Transport};
     use futures_util::future::BoxFuture;
     use kafka_protocol::messages::ApiKey;
     use std::future::ready;

@@ -1,9 +1,9 @@
 //! Fetches, commits and deletes the offsets of classic and consumer groups.
 
 use super::{Admin, by_topic, follow_moves, is_transient};
-use crate::client::{Destination, Error, Partition, Refused, check, text};
 use crate::types::GroupId;
 use crate::wire::ErrorCode;
+use crate::{Destination, Error, Partition, Refused, check, text};
 use futures_util::future::join_all;
 use kafka_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use kafka_protocol::messages::offset_delete_request::{OffsetDeleteRequestPartition, OffsetDeleteRequestTopic};

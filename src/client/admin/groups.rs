@@ -1,9 +1,9 @@
 //! Lists, describes and deletes groups of all kinds.
 
 use super::{ANY_NAME, Admin, ask_each, is_transient, topic_partitions};
-use crate::client::{Destination, Error, check, text};
 use crate::types::{GroupId, GroupKind, TopicPartition};
 use crate::wire::{ErrorCode, assigned_partitions};
+use crate::{Destination, Error, check, text};
 use kafka_protocol::messages::{
     self, ConsumerGroupDescribeRequest, DeleteGroupsRequest, DescribeGroupsRequest, ListGroupsRequest,
     ShareGroupDescribeRequest, consumer_group_describe_response, describe_groups_response,

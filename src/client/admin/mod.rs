@@ -102,7 +102,7 @@ pub fn partition_key(partition: &TopicPartition) -> Partition {
 
 impl Cluster {
     /// An admin client for this cluster.
-    pub(crate) fn admin(&self) -> Admin {
+    pub fn admin(&self) -> Admin {
         Admin::new(self.router())
     }
 
@@ -209,7 +209,7 @@ fn topic_partitions(topic: &str, indexes: &[i32]) -> Vec<TopicPartition> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::client::check;
+    use crate::check;
     use std::cell::Cell;
 
     #[tokio::test(start_paused = true)]

@@ -1,7 +1,7 @@
 //! Start offsets, end offsets and offsets by timestamp (ListOffsets), and the positions from which clients read or groups continue.
 
 use super::{Admin, LeaderIds, Partial, ask_each, by_topic, follow_moves};
-use crate::client::{Destination, Error, Isolation, Partition, check};
+use crate::{Destination, Error, Isolation, Partition, check};
 use futures_util::future::BoxFuture;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::offset_for_leader_epoch_request::{OffsetForLeaderPartition, OffsetForLeaderTopic};

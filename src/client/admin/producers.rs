@@ -1,7 +1,7 @@
 //! Transactions as the leader of a partition has them. One that no coordinator will complete is *hanging* (KIP-664).
 
 use super::Admin;
-use crate::client::{Destination, Error, Partition, check, topic_name};
+use crate::{Destination, Error, Partition, check, topic_name};
 use kafka_protocol::messages::describe_producers_request::TopicRequest;
 use kafka_protocol::messages::write_txn_markers_request::{WritableTxnMarker, WritableTxnMarkerTopic};
 use kafka_protocol::messages::{DescribeProducersRequest, ProducerId, WriteTxnMarkersRequest};

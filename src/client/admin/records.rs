@@ -2,10 +2,10 @@
 
 use super::offsets::{OffsetSpec, brokers_for};
 use super::{Admin, LeaderIds, Partial, ask_each, by_topic};
-use crate::client::{Chunk, Destination, Error, Isolation, Partition, check};
 use crate::record::BatchInfo;
 use crate::wire::ErrorCode;
 use crate::wire::fetch::INTERNAL_READ_TAG;
+use crate::{Chunk, Destination, Error, Isolation, Partition, check};
 use bytes::Bytes;
 use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};

@@ -1,11 +1,11 @@
 //! The start offsets of share groups (KIP-932), and the status of their records, which only Klamm's brokers report.
 
 use super::{Admin, Partial, ask_each, by_topic, is_transient, topic_partition};
-use crate::client::{Destination, Error, Partition, check, text, topic_name};
 use crate::types::{GroupId, Offset, TopicPartition};
 use crate::wire::messages::DescribeShareGroupOffsetsRequest;
 use crate::wire::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
 use crate::wire::share_status::{STATUS_TAG, ShareStatus};
+use crate::{Destination, Error, Partition, check, text, topic_name};
 use kafka_protocol::messages::alter_share_group_offsets_request::{
     AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
 };

@@ -1,8 +1,8 @@
 //! The sizes of replicas and the free space of brokers (DescribeLogDirs).
 
 use super::{Admin, ask_each};
-use crate::client::{Destination, Error};
 use crate::wire::console_report::REPORT_TAG;
+use crate::{Destination, Error};
 use bytes::Bytes;
 use kafka_protocol::messages::describe_log_dirs_request::DescribableLogDirTopic;
 use kafka_protocol::messages::{DescribeLogDirsRequest, DescribeLogDirsResponse};

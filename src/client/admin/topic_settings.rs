@@ -1,8 +1,8 @@
 //! Reads and changes the settings of many topics.
 
 use super::Admin;
-use crate::client::{Destination, Error, check, text};
 use crate::wire::ErrorCode;
+use crate::{Destination, Error, check, text};
 use kafka_protocol::error::ParseResponseErrorCode;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};

@@ -1,8 +1,8 @@
 //! The leaders of partitions, and the settings of topics.
 
 use super::{Admin, LeaderIds, topics_of};
-use crate::client::{Error, Partition};
 use crate::wire::ErrorCode;
+use crate::{Error, Partition};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};

@@ -1,9 +1,9 @@
 //! Lists, describes and aborts transactions at their coordinators.
 
 use super::{ANY_NAME, Admin, Partial, ask_each, follow_moves, partition_key, topic_partitions};
-use crate::client::{Destination, Error, Partition, check, text};
 use crate::types::{ProducerEpoch, ProducerId, TimestampMs, TopicPartition, TransactionalId};
 use crate::wire::ErrorCode;
+use crate::{Destination, Error, Partition, check, text};
 use kafka_protocol::messages::describe_transactions_response::TransactionState;
 use kafka_protocol::messages::{self, DescribeTransactionsRequest, InitProducerIdRequest, ListTransactionsRequest};
 use std::time::Duration;

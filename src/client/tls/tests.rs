@@ -199,7 +199,7 @@ async fn a_certificate_that_may_sign_others_is_accepted_for_its_purpose() {
 /// `openssl x509 -req` makes them by default, and so does the recipe in Apache Kafka's documentation.
 #[tokio::test]
 async fn certificates_of_version_1_are_accepted_from_an_authority_in_the_trust_store() {
-    let of_openssl = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/key-stores");
+    let of_openssl = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/data/key-stores");
     let read = |name: &str| std::fs::read_to_string(of_openssl.join(name)).unwrap();
     let own = read("version-1.pem") + &read("plain.key");
     // The other authority has the same name.

@@ -279,7 +279,7 @@ pub(super) mod tests {
     }
 
     /// A token without `kid`, or with this one, signed with a secret.
-    pub(crate) fn token(algorithm: &str, kid: Option<&str>, secret: &[u8]) -> String {
+    pub fn token(algorithm: &str, kid: Option<&str>, secret: &[u8]) -> String {
         let mut header = serde_json::json!({ "alg": algorithm });
         if let Some(kid) = kid {
             header["kid"] = kid.into();

@@ -46,7 +46,7 @@ fn key_stores_of_every_kind_are_read() {
     let left = loaded.expires_at().duration_since(SystemTime::now()).unwrap();
     assert!((900..=1000).contains(&left.as_secs()), "{left:?}");
 
-    let of_openssl = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/key-stores");
+    let of_openssl = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/data/key-stores");
     let read = |name: &str| std::fs::read(of_openssl.join(name)).unwrap();
     std::fs::write(file("encrypted.pem"), [read("default.key"), read("certificate.pem")].concat()).unwrap();
     ["new.p12", "old.jks"].into_iter().for_each(|name| std::fs::write(file(name), read(name)).unwrap());

@@ -6,7 +6,9 @@
 //! * every wait has a deadline, at most [`Settings::timeout`] by default;
 //! * an error of a broker is returned with Kafka's name for it.
 
-pub(crate) mod admin;
+#![forbid(unsafe_code)]
+
+pub mod admin;
 mod chunk;
 mod cluster;
 mod connection;
@@ -17,6 +19,7 @@ mod error;
 mod frames;
 mod library_settings;
 mod member;
+pub mod net;
 mod probe;
 mod produce_batch;
 mod producer;
@@ -25,10 +28,15 @@ mod registry_settings;
 mod replica_logs;
 mod router;
 mod scram;
+pub mod security;
 mod settings;
 mod tls;
 mod tokens;
 mod transport;
+
+use klamm_base::{record, runtime, system, types};
+use klamm_config as config;
+use klamm_protocol::{metadata, wire};
 
 pub use admin::OffsetSpec;
 pub use chunk::Chunk;

@@ -33,7 +33,7 @@ fn in_file(path: &Path, password: Option<&str>) -> Store {
 
 /// A file that openssl wrote; the script `make` beside it has the commands.
 fn made_by_openssl(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/key-stores").join(name)
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/data/key-stores").join(name)
 }
 
 #[test]
