@@ -322,7 +322,7 @@ impl Partition {
 
     /// The batches from an offset to the end of their segment, even if this replica serves no reads.
     #[cfg(debug_assertions)]
-    pub(crate) fn stored_batches(&self, from: Offset) -> Vec<u8> {
+    pub fn stored_batches(&self, from: Offset) -> Vec<u8> {
         let read = self.log.read(from, 1 << 20, storage::Bound::LogEnd, storage::Minimum::OneBatch).unwrap();
         let mut bytes = Vec::new();
         read.slice.iter().for_each(|slice| slice.read_into(&mut bytes).unwrap());

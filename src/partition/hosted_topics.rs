@@ -166,7 +166,7 @@ impl HostedTopics {
     }
 
     /// The partitions whose logs were opened. Some may have failed since.
-    pub(crate) fn partitions(&self) -> impl Iterator<Item = &Arc<Partition>> {
+    pub fn partitions(&self) -> impl Iterator<Item = &Arc<Partition>> {
         self.by_id.values().flat_map(|topic| &topic.partitions).filter_map(|hosted| match hosted {
             HostedPartition::Online(partition) => Some(partition),
             HostedPartition::DiskFull | HostedPartition::Offline | HostedPartition::NotHosted => None,

@@ -61,7 +61,7 @@ pub struct PartitionManager {
     /// Held during a query for the [space](PartitionManager::space). No other lock is taken meanwhile.
     pub(super) space_query: Mutex<()>,
     /// Retention and compaction delete nothing: the broker was restored from a bucket, and has not claimed it.
-    pub(crate) holds_retention: AtomicBool,
+    pub holds_retention: AtomicBool,
     /// By mirror and topic.
     pub(super) confirmed_settings: Mutex<HashMap<String, ConfirmedSettings>>,
 }
@@ -386,7 +386,7 @@ impl PartitionManager {
 #[cfg(debug_assertions)]
 impl PartitionManager {
     /// A manager with default settings, for the tests of other crates.
-    pub(crate) fn for_test(root: &std::path::Path, local: BrokerId, clock: Clock) -> PartitionManager {
+    pub fn for_test(root: &std::path::Path, local: BrokerId, clock: Clock) -> PartitionManager {
         let mut config = BrokerConfig::default();
         config.node_id = local;
         let partitions = PartitionManager::new(Arc::new(config), DataDirectory::open(root, local).unwrap(), clock);

@@ -109,7 +109,7 @@ impl Partition {
     }
 
     #[cfg(debug_assertions)]
-    pub(crate) fn log_in_tests(&self) -> &storage::Log {
+    pub fn log_in_tests(&self) -> &storage::Log {
         &self.log
     }
 

@@ -1,7 +1,7 @@
 //! Transactions in a partition: verification of producers, and markers.
 
 use super::{AppendError, Partition};
-use crate::partition::Acks;
+use crate::Acks;
 use crate::record::{BatchInfo, EndMarker};
 use crate::storage::{ActiveProducer, LeaderBatch, Outcome, ProducerError, TransactionRole, Verification};
 use crate::types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, TimestampMs};

@@ -3,8 +3,8 @@
 //! Invariant: an offset between the log start and the local start is never out of range, whatever the state of the store.
 
 use super::Partition;
+use crate::ReadError;
 use crate::config::Tiering;
-use crate::partition::ReadError;
 use crate::remote::{Cache, Folder, RemoteLog, Store};
 use crate::runtime::timeout_at;
 use crate::storage::{Bound, FoundRecord, Log};
@@ -14,12 +14,12 @@ use tokio::time::Instant;
 
 impl Partition {
     /// Its log, for uploads and for offloading.
-    pub(crate) fn stored_log(&self) -> &Arc<Log> {
+    pub fn stored_log(&self) -> &Arc<Log> {
         &self.log
     }
 
     /// Its records in the bucket. The first call lets readers use them.
-    pub(crate) fn attach_bucket(self: &Arc<Self>, store: &Arc<Store>, cache: &Arc<Cache>) -> Arc<RemoteLog> {
+    pub fn attach_bucket(self: &Arc<Self>, store: &Arc<Store>, cache: &Arc<Cache>) -> Arc<RemoteLog> {
         let attach = || {
             let folder =
                 Folder { store: store.clone(), topic_id: self.topic_id, partition: self.topic_partition.partition };
@@ -66,7 +66,7 @@ impl Partition {
     }
 
     /// Whether a follower at this offset is empty, and should continue after the records in the bucket (KIP-1023).
-    pub(in crate::partition) fn is_tiered_for_follower(&self, from: Offset) -> bool {
+    pub(crate) fn is_tiered_for_follower(&self, from: Offset) -> bool {
         let Some(remote) = self.remote.get() else { return false };
         let can_skip = || {
             let is_current = |manifest: &crate::remote::Manifest| {
@@ -85,18 +85,18 @@ impl Partition {
     }
 
     /// The error for a follower that must continue after the bucket. `tier` then checks the parts that it skips.
-    pub(in crate::partition) fn send_to_bucket(&self) -> ReadError {
+    pub(crate) fn send_to_bucket(&self) -> ReadError {
         self.request_seed(self.leadership().epoch);
         ReadError::Tiered
     }
 
     /// Whether the current leader, which may be this replica, has answered a fetch with OFFSET_MOVED_TO_TIERED_STORAGE.
-    pub(crate) fn needs_seed(&self) -> bool {
+    pub fn needs_seed(&self) -> bool {
         self.needs_seed_in.get() == self.leadership().epoch
     }
 
     /// The end of its records in the bucket, including those that were set aside; `None` before this leader has written its manifest.
-    pub(crate) fn bucket_end(&self) -> Option<Offset> {
+    pub fn bucket_end(&self) -> Option<Offset> {
         let (manifest, _) =
             self.remote.get()?.manifest().filter(|(manifest, _)| manifest.leader_epoch == self.leadership().epoch)?;
         let end = (manifest.start < manifest.end).then_some(manifest.end);
@@ -104,12 +104,12 @@ impl Partition {
     }
 
     /// Keeps the cleaner from this log, after its current round.
-    pub(crate) async fn pause_compaction(&self) -> tokio::sync::MutexGuard<'_, ()> {
+    pub async fn pause_compaction(&self) -> tokio::sync::MutexGuard<'_, ()> {
         self.compacting.lock().await
     }
 
     /// Removes the segments below an offset from the disk. Blocks on it.
-    pub(crate) fn offload(&self, confirmed_end: Offset) -> Result<(), crate::storage::LogReadError> {
+    pub fn offload(&self, confirmed_end: Offset) -> Result<(), crate::storage::LogReadError> {
         let offloaded = self.log.offload(confirmed_end);
         self.mark_changed();
         self.background.deletions.notify_one();

@@ -1,7 +1,7 @@
 //! Reads from a partition: records, offsets by timestamp, ends of leader epochs.
 
 use super::Partition;
-use crate::partition::ReadError;
+use crate::ReadError;
 use crate::runtime::ReadMode;
 use crate::storage::{Bound, FoundRecord, LogRead, LogReadError, Minimum, Positions, Slice};
 use crate::types::{LeaderEpoch, Offset, TimestampMs};

@@ -3,8 +3,8 @@
 //! Invariant: a log is cleaned by the settings that were checked here, even if they change meanwhile.
 
 use crate::config::LogConfig;
-use crate::partition::hosted::{AgedEnd, Partition};
-use crate::partition::manager::{ConfirmedSettings, PartitionManager};
+use crate::hosted::{AgedEnd, Partition};
+use crate::manager::{ConfirmedSettings, PartitionManager};
 use crate::storage::Cleanable;
 use crate::types::Offset;
 use std::sync::Arc;
@@ -13,14 +13,14 @@ use tokio::time::Instant;
 
 impl PartitionManager {
     /// Replaces the confirmations of a mirror. Its other topics keep all records.
-    pub(crate) fn confirm_settings(&self, mirror: &str, topics: ConfirmedSettings) {
+    pub fn confirm_settings(&self, mirror: &str, topics: ConfirmedSettings) {
         self.confirmed_settings.lock().insert(mirror.to_owned(), topics);
     }
 
     /// What may be removed from a partition now; `None` if only the records below its log start.
     ///
     /// A copy gets records sooner than settings, and time passes without either. So it cleans only what was due before a confirmation.
-    pub(crate) fn cleanable(&self, partition: &Partition) -> Option<Cleanable> {
+    pub fn cleanable(&self, partition: &Partition) -> Option<Cleanable> {
         let config = Arc::clone(&partition.config());
         let mirrored = config.mirrored.clone();
         if self.holds_retention.load(Ordering::Relaxed) || mirrored.as_ref().is_some_and(|one| one.is_cleanup_paused())

@@ -10,8 +10,8 @@
 
 use super::Maintenance;
 use super::compaction_state::{Claim, Key, key};
-use crate::partition::chores::Chore;
-use crate::partition::hosted::Partition;
+use crate::chores::Chore;
+use crate::hosted::Partition;
 use crate::runtime::logging::{info, warn};
 use crate::storage::{self, CompactionBacklog};
 use crate::types::{Offset, TopicPartition};

@@ -1,6 +1,6 @@
 //! The compacted logs that must not be cleaned now: other threads clean them, or an earlier attempt has failed.
 
-use crate::partition::hosted::Partition;
+use crate::hosted::Partition;
 use crate::runtime::logging::{error, warn};
 use crate::storage;
 use crate::types::{PartitionIndex, TopicId, TopicPartition};
@@ -9,18 +9,18 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 /// The identity of a log.
-pub(in crate::partition) type Key = (TopicId, PartitionIndex);
+pub(crate) type Key = (TopicId, PartitionIndex);
 
-pub(in crate::partition) fn key(partition: &Partition) -> Key {
+pub(crate) fn key(partition: &Partition) -> Key {
     (partition.topic_id(), partition.topic_partition().partition)
 }
 
 /// The state that the cleaner threads share.
 #[derive(Debug, Default)]
-pub(in crate::partition) struct CompactionState(Mutex<Excluded>);
+pub(crate) struct CompactionState(Mutex<Excluded>);
 
 #[derive(Debug, Default)]
-pub(in crate::partition) struct Excluded {
+pub(crate) struct Excluded {
     running: HashSet<Key>,
     uncleanable: HashSet<Key>,
 }
@@ -44,7 +44,7 @@ impl CompactionState {
 }
 
 impl Excluded {
-    pub(in crate::partition) fn contains(&self, key: &Key) -> bool {
+    pub(crate) fn contains(&self, key: &Key) -> bool {
         self.running.contains(key) || self.uncleanable.contains(key)
     }
 
@@ -60,9 +60,9 @@ impl Excluded {
 }
 
 /// The exclusive right to clean a log.
-pub(in crate::partition) struct Claim<'a> {
+pub(crate) struct Claim<'a> {
     state: &'a CompactionState,
-    pub(in crate::partition) partition: Arc<Partition>,
+    pub(crate) partition: Arc<Partition>,
 }
 
 impl Drop for Claim<'_> {

@@ -5,7 +5,7 @@
 //! * a sync covers all records that were appended before it was requested;
 //! * syncs that requests wait for come first, and always have threads left for them.
 //!
-//! Appends request syncs, and so does the search for old records. [`Maintenance::flush_due`](crate::partition::Maintenance::flush_due) performs them
+//! Appends request syncs, and so does the search for old records. [`Maintenance::flush_due`](crate::Maintenance::flush_due) performs them
 //! on the blocking pool.
 
 use crate::runtime::logging::{info, warn};
@@ -41,7 +41,7 @@ const LATE: Duration = Duration::from_secs(10);
 
 /// When a partition must be synced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(in crate::partition) enum Due {
+pub(crate) enum Due {
     /// Immediately, because a request waits for it.
     Now,
     /// In the background, at this time.
@@ -53,7 +53,7 @@ type Key = (Due, u64);
 
 /// The state of a partition in the queue.
 #[derive(Debug, Default)]
-pub(in crate::partition) enum FlushState {
+pub(crate) enum FlushState {
     #[default]
     Idle,
     Queued(Key),
@@ -71,12 +71,12 @@ pub struct DueFlushes {
 }
 
 /// An item of a [`FlushQueue`], which stores its state for the queue.
-pub(in crate::partition) trait Flushable {
+pub(crate) trait Flushable {
     fn flush_state(&self) -> &Mutex<FlushState>;
 }
 
 #[derive(Debug)]
-pub(in crate::partition) struct FlushQueue<P> {
+pub(crate) struct FlushQueue<P> {
     /// How long after its append a record is synced in the background; `None` disables background syncs.
     delay: Option<Duration>,
     queue: Mutex<Queue<Arc<P>>>,
@@ -86,17 +86,17 @@ pub(in crate::partition) struct FlushQueue<P> {
 
 impl<P: Flushable> FlushQueue<P> {
     /// An empty queue. With a `delay`, records are synced that long after their append even if no request waits for it.
-    pub(in crate::partition) fn new(delay: Option<Duration>) -> FlushQueue<P> {
+    pub(crate) fn new(delay: Option<Duration>) -> FlushQueue<P> {
         FlushQueue { delay, queue: Mutex::default(), requested: Notify::new(), is_late: AtomicBool::new(false) }
     }
 
     /// Requests a sync that acknowledgements or readers wait for.
-    pub(in crate::partition) fn request(&self, partition: &Arc<P>) {
+    pub(crate) fn request(&self, partition: &Arc<P>) {
         self.enqueue(partition, Due::Now);
     }
 
     /// Requests a background sync of a partition with unsynced records.
-    pub(in crate::partition) fn request_in_background(&self, partition: &Arc<P>) {
+    pub(crate) fn request_in_background(&self, partition: &Arc<P>) {
         if let Some(delay) = self.delay {
             let at = self.queue.lock().background_turn(Instant::now() + delay);
             self.enqueue(partition, Due::At(at));
@@ -104,7 +104,7 @@ impl<P: Flushable> FlushQueue<P> {
     }
 
     /// Requests a sync after a pause, for a partition whose sync could not begin.
-    pub(in crate::partition) fn request_retry(&self, partition: &Arc<P>) {
+    pub(crate) fn request_retry(&self, partition: &Arc<P>) {
         self.enqueue(partition, Due::At(Instant::now() + RETRY_PAUSE));
     }
 
@@ -132,14 +132,14 @@ impl<P: Flushable> FlushQueue<P> {
     }
 
     /// Takes the partition that is due first; `None` if none is due, or enough threads are running.
-    pub(in crate::partition) fn begin(&self) -> Option<Arc<P>> {
+    pub(crate) fn begin(&self) -> Option<Arc<P>> {
         let (due, partition) = self.queue.lock().take(Instant::now())?;
         *partition.flush_state().lock() = FlushState::Running(due, None);
         Some(partition)
     }
 
     /// Ends the sync of a partition that was taken by [`begin`](FlushQueue::begin).
-    pub(in crate::partition) fn end(&self, partition: Arc<P>) {
+    pub(crate) fn end(&self, partition: Arc<P>) {
         let state = partition.flush_state();
         let mut state = state.lock();
         let FlushState::Running(due, again) = *state else { unreachable!("its sync was running") };
@@ -150,12 +150,12 @@ impl<P: Flushable> FlushQueue<P> {
     }
 
     /// How many threads are needed besides the `started` ones.
-    pub(in crate::partition) fn due(&self, started: usize) -> DueFlushes {
+    pub(crate) fn due(&self, started: usize) -> DueFlushes {
         self.queue.lock().due(Instant::now(), started)
     }
 
     /// Waits until a sync is requested.
-    pub(in crate::partition) async fn requested(&self) {
+    pub(crate) async fn requested(&self) {
         self.requested.notified().await;
     }
 

@@ -17,9 +17,9 @@
 //! Source: `Partition.appendRecordsToFollowerOrFutureReplica`, `ReplicaFetcherThread`, `AbstractFetcherThread` (KIP-101, KIP-279, KIP-595).
 
 use super::full_copy::{self, FullCopy};
-use crate::partition::durability::SyncNeed;
-use crate::partition::hosted::Partition;
-use crate::partition::manager::PartitionManager;
+use crate::durability::SyncNeed;
+use crate::hosted::Partition;
+use crate::manager::PartitionManager;
 use crate::record::BatchView;
 use crate::runtime::logging::warn;
 #[cfg(debug_assertions)]
@@ -311,7 +311,7 @@ impl Partition {
 
     /// Where the log starts again if a truncation to `end` leaves no record. A replica that can be elected must not end below the committed
     /// records that it has deleted, although its leader may still have them.
-    pub(in crate::partition) fn start_after_truncation(&self, end: Offset, leader_start: Offset) -> Offset {
+    pub(crate) fn start_after_truncation(&self, end: Offset, leader_start: Offset) -> Offset {
         let can_be_elected = self.electable_in.get() == self.leadership().epoch;
         if can_be_elected && end == self.log_start() { leader_start.max(end) } else { leader_start }
     }

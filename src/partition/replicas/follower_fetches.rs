@@ -65,7 +65,7 @@ impl FollowerFetches {
         self.elected.notified()
     }
 
-    pub(in crate::partition) fn record_election(&self) {
+    pub(crate) fn record_election(&self) {
         self.state.lock().elected_at = Some(Instant::now());
         self.elected.notify_waiters();
     }

@@ -3,7 +3,7 @@
 //! This is pure state. `leader` updates it from fetches and derives the high watermark and the ISR from it.
 
 use super::follower_fetches::FollowerFetches;
-use crate::partition::leadership::Leadership;
+use crate::leadership::Leadership;
 #[cfg(debug_assertions)]
 use crate::runtime::simulation::{PlantedFault, has_planted};
 use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionEpoch, PartitionIndex, TopicId};
@@ -22,16 +22,16 @@ pub struct Fetcher {
 
 /// The state of one follower.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::partition) struct Follower {
-    pub(in crate::partition) fetcher: Fetcher,
+pub(crate) struct Follower {
+    pub(crate) fetcher: Fetcher,
     /// Its log end offset; `None` before its first fetch under this leader.
-    pub(in crate::partition) end: Option<Offset>,
+    pub(crate) end: Option<Offset>,
     /// Its log start offset at its last fetch.
-    pub(in crate::partition) start: Offset,
+    pub(crate) start: Offset,
     /// When it last had all records of the leader; `None` if never under this leader.
     pub(super) caught_up: Option<Instant>,
     /// The time of its last fetch under this leader, and the leader's log end offset then.
-    pub(in crate::partition) last: Option<(Instant, Offset)>,
+    pub(crate) last: Option<(Instant, Offset)>,
     /// The last read for it found no records, and the leader has not noticed new ones since. Its session rarely reads such a partition.
     pub(super) is_idle: bool,
     /// Its last fetch has qualified it for the ISR, and no proposal has used that yet.
@@ -42,18 +42,18 @@ pub(in crate::partition) struct Follower {
 
 /// The state of all followers of a partition, on its leader.
 #[derive(Debug)]
-pub(in crate::partition) struct Followers {
-    pub(in crate::partition) known: Vec<Follower>,
+pub(crate) struct Followers {
+    pub(crate) known: Vec<Follower>,
     /// The first offset of the current leader epoch. A follower with a smaller log end offset may lack committed records.
     pub(super) epoch_start: i64,
     /// A follower with a smaller log start offset may have records whose deletion was acknowledged.
-    pub(in crate::partition) required_start: Offset,
+    pub(crate) required_start: Offset,
     pub(super) proposal: Proposal,
 }
 
 /// The change of the ISR that this leader has proposed since the last change of the partition's metadata.
 #[derive(Debug, Default)]
-pub(in crate::partition) enum Proposal {
+pub(crate) enum Proposal {
     #[default]
     None,
     /// The controllers have not responded yet, or newer metadata will show the result.
@@ -102,13 +102,13 @@ impl Default for Followers {
 
 impl Followers {
     /// Resets the state at the start of a leader epoch, when the leader's log has these `offsets`.
-    pub(in crate::partition) fn start_epoch(&mut self, leadership: &Leadership, offsets: Range<Offset>, now: Instant) {
+    pub(crate) fn start_epoch(&mut self, leadership: &Leadership, offsets: Range<Offset>, now: Instant) {
         *self = Followers { epoch_start: offsets.end.0, required_start: offsets.start, ..Followers::default() };
         self.update(leadership, now);
     }
 
     /// Applies new metadata with the same leader epoch.
-    pub(in crate::partition) fn update(&mut self, leadership: &Leadership, now: Instant) {
+    pub(crate) fn update(&mut self, leadership: &Leadership, now: Instant) {
         let before = std::mem::take(&mut self.known);
         let follower = |id: &BrokerId| match before.iter().find(|known| known.fetcher.id == *id) {
             Some(known) => *known,
@@ -130,7 +130,7 @@ impl Followers {
     }
 
     /// Lets the high watermark pass the followers that have left the ISR. One whose disk is full leaves while it is caught up.
-    pub(in crate::partition) fn reset_departed(&mut self, isr_before: &[BrokerId], isr: &[BrokerId]) {
+    pub(crate) fn reset_departed(&mut self, isr_before: &[BrokerId], isr: &[BrokerId]) {
         for follower in &mut self.known {
             if isr_before.contains(&follower.fetcher.id) && !isr.contains(&follower.fetcher.id) {
                 (follower.caught_up, follower.is_idle) = (None, false);
@@ -138,7 +138,7 @@ impl Followers {
         }
     }
 
-    pub(in crate::partition) fn find(&mut self, id: BrokerId) -> Option<&mut Follower> {
+    pub(crate) fn find(&mut self, id: BrokerId) -> Option<&mut Follower> {
         self.known.iter_mut().find(|follower| follower.fetcher.id == id)
     }
 
@@ -182,7 +182,7 @@ impl Follower {
         self.caught_up.is_some_and(|caught_up| caught_up.elapsed() <= lag_max)
     }
 
-    pub(in crate::partition) fn has_fetched_within(&self, time: Duration) -> bool {
+    pub(crate) fn has_fetched_within(&self, time: Duration) -> bool {
         self.last.is_some_and(|(at, _)| at.elapsed() <= time)
     }
 }

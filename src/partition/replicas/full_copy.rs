@@ -17,14 +17,14 @@ pub(super) const FULL_COPY_PAUSE_MAX: Duration = Duration::from_secs(60 * 60);
 
 /// The state of a follower that began with an empty log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::partition) struct FullCopy {
+pub(crate) struct FullCopy {
     began: TimestampMs,
     /// While the leader keeps tombstones for this copy: its epoch, and the time of its last response.
     held: Option<(LeaderEpoch, TimestampMs)>,
 }
 
 impl FullCopy {
-    pub(in crate::partition) fn begin(epoch: LeaderEpoch, now: TimestampMs) -> FullCopy {
+    pub(crate) fn begin(epoch: LeaderEpoch, now: TimestampMs) -> FullCopy {
         FullCopy { began: now, held: Some((epoch, now)) }
     }
 

@@ -10,10 +10,10 @@
 use super::follower_fetches::FollowerFetches;
 use super::follower_state::{Follower, Followers, IsrChange, IsrChangeResult, Proposal};
 use super::link_faults::{LinkFaults, Remedy};
-use crate::partition::chores::Chore;
-use crate::partition::hosted::Partition;
-use crate::partition::leadership::Leadership;
-use crate::partition::manager::PartitionManager;
+use crate::chores::Chore;
+use crate::hosted::Partition;
+use crate::leadership::Leadership;
+use crate::manager::PartitionManager;
 use crate::types::PartitionEpoch;
 use std::sync::Arc;
 

@@ -16,14 +16,14 @@ use tokio::sync::Notify;
 
 /// The partitions whose ISR may have to change, each at most once.
 #[derive(Debug)]
-pub(in crate::partition) struct IsrQueue<P> {
+pub(crate) struct IsrQueue<P> {
     /// By their addresses, in the order of their arrival.
     waiting: Mutex<IndexMap<usize, Arc<P>>>,
     added: Notify,
     criteria: ArcSwap<IsrCriteria>,
     pub(super) link_faults: ArcSwap<LinkFaults>,
-    pub(in crate::partition) fetches: FollowerFetches,
-    pub(in crate::partition) changes: IsrChanges,
+    pub(crate) fetches: FollowerFetches,
+    pub(crate) changes: IsrChanges,
 }
 
 /// Which followers may be in the ISR.
@@ -50,7 +50,7 @@ pub struct IsrChanges {
 
 impl IsrCriteria {
     /// Whether the controllers will let a follower join the ISR (`Partition.isReplicaIsrEligible`).
-    pub(in crate::partition) fn is_eligible(&self, follower: Fetcher) -> bool {
+    pub(crate) fn is_eligible(&self, follower: Fetcher) -> bool {
         let registered = self.eligible.get(&follower.id);
         registered.is_some_and(|registered| follower.epoch.is_none_or(|epoch| epoch == *registered))
     }
@@ -71,13 +71,13 @@ impl<P> Default for IsrQueue<P> {
 
 impl<P> IsrQueue<P> {
     /// Adds a partition, unless it is queued already.
-    pub(in crate::partition) fn push(&self, partition: &Arc<P>) {
+    pub(crate) fn push(&self, partition: &Arc<P>) {
         self.waiting.lock().entry(Arc::as_ptr(partition).addr()).or_insert_with(|| partition.clone());
         self.added.notify_one();
     }
 
     /// Removes and returns all partitions; waits until there is one.
-    pub(in crate::partition) async fn take(&self) -> Vec<Arc<P>> {
+    pub(crate) async fn take(&self) -> Vec<Arc<P>> {
         loop {
             let taken = std::mem::take(&mut *self.waiting.lock());
             if !taken.is_empty() {
@@ -87,11 +87,11 @@ impl<P> IsrQueue<P> {
         }
     }
 
-    pub(in crate::partition) fn set_criteria(&self, criteria: IsrCriteria) {
+    pub(crate) fn set_criteria(&self, criteria: IsrCriteria) {
         self.criteria.store(Arc::new(criteria));
     }
 
-    pub(in crate::partition) fn criteria(&self) -> arc_swap::Guard<Arc<IsrCriteria>> {
+    pub(crate) fn criteria(&self) -> arc_swap::Guard<Arc<IsrCriteria>> {
         self.criteria.load()
     }
 }

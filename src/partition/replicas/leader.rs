@@ -9,10 +9,10 @@
 
 use super::follower_state::{Fetcher, Follower, Proposal};
 use super::full_copy::FULL_COPY_PAUSE_MAX;
-use crate::partition::ReadError;
-use crate::partition::chores::Chore;
-use crate::partition::hosted::{Partition, Read, ReadOutcome};
-use crate::partition::leadership::Leadership;
+use crate::ReadError;
+use crate::chores::Chore;
+use crate::hosted::{Partition, Read, ReadOutcome};
+use crate::leadership::Leadership;
 use crate::runtime::logging::warn;
 use crate::storage::{self, Bound, Position};
 use crate::types::{BrokerId, LeaderEpoch, Offset, TopicPartition};
@@ -144,7 +144,7 @@ impl Partition {
     }
 
     /// The smallest log end offset of the followers that copy the whole log. They need the tombstones and markers after it.
-    pub(in crate::partition) fn full_copy_end(&self) -> Option<Offset> {
+    pub(crate) fn full_copy_end(&self) -> Option<Offset> {
         let followers = self.followers().lock();
         let is_copying =
             |follower: &&Follower| follower.is_copying_all && follower.has_fetched_within(FULL_COPY_PAUSE_MAX);
@@ -152,7 +152,7 @@ impl Partition {
     }
 
     /// Advances the high watermark to the smallest log end offset of the replicas that it waits for (`Partition.maybeIncrementLeaderHW`).
-    pub(in crate::partition) fn advance_by_followers(&self, log: &mut storage::Appender<'_>, own: Position) {
+    pub(crate) fn advance_by_followers(&self, log: &mut storage::Appender<'_>, own: Position) {
         let leadership = self.leadership();
         if !leadership.is_local || leadership.is_behind_logs || !self.has_min_insync_replicas(&leadership) {
             return;
@@ -175,7 +175,7 @@ impl Partition {
     }
 
     /// Advances the high watermark after a change of the replicas that it waits for.
-    pub(in crate::partition) fn recheck_high_watermark(&self) {
+    pub(crate) fn recheck_high_watermark(&self) {
         let (before, after) = {
             let mut log = self.log().lock();
             let before = log.positions();
@@ -186,14 +186,14 @@ impl Partition {
     }
 
     /// Whether the high watermark is still that of the previous leader. Consumers may already have read further (KIP-207).
-    pub(in crate::partition) fn is_end_unknown(&self, up_to: Bound) -> bool {
+    pub(crate) fn is_end_unknown(&self, up_to: Bound) -> bool {
         up_to != Bound::LogEnd
             && self.leadership().replicas.len() > 1
             && self.positions().high_watermark.offset.0 < self.followers().lock().epoch_start
     }
 
     /// Whether the ISR has `min.insync.replicas`, without which no record is committed (KIP-966).
-    pub(in crate::partition) fn has_min_insync_replicas(&self, leadership: &Leadership) -> bool {
+    pub(crate) fn has_min_insync_replicas(&self, leadership: &Leadership) -> bool {
         leadership.isr.len() >= self.required_in_sync(leadership)
     }
 

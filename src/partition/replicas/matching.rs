@@ -4,9 +4,9 @@
 //! divergence, or if it matched the previous leader and the election was clean. The metadata does not record earlier unclean elections, so
 //! a replica that has missed some changes, or has seen the partition without a leader, must compare its log again.
 
+use crate::hosted::Partition;
+use crate::leadership::Leadership;
 use crate::metadata::PartitionRegistration;
-use crate::partition::hosted::Partition;
-use crate::partition::leadership::Leadership;
 use crate::types::{BrokerId, LeaderEpoch, Offset};
 
 impl Partition {
@@ -38,7 +38,7 @@ impl Partition {
     }
 
     /// Must be called with new metadata, before it replaces the leadership.
-    pub(in crate::partition) fn update_match(&self, next: &PartitionRegistration, local: BrokerId) {
+    pub(crate) fn update_match(&self, next: &PartitionRegistration, local: BrokerId) {
         if (next.leader.is_some() && next.isr.contains(&local)) || self.matches_after(next) {
             self.matched_in.set(next.leader_epoch);
         }
@@ -46,7 +46,7 @@ impl Partition {
 
     /// Whether a replica that this new metadata removes can be deleted. After a cancelled move, fewer than `min.insync.replicas` others may
     /// have the records that were acknowledged with its help.
-    pub(in crate::partition) fn is_redundant_after(&self, next: &PartitionRegistration, local: BrokerId) -> bool {
+    pub(crate) fn is_redundant_after(&self, next: &PartitionRegistration, local: BrokerId) -> bool {
         let was_electable = {
             let leadership = self.leadership();
             leadership.is_eligible || leadership.isr.contains(&local)
@@ -55,7 +55,7 @@ impl Partition {
     }
 
     /// Whether the leader in this new metadata has all committed records of the local replica.
-    pub(in crate::partition) fn matches_after(&self, next: &PartitionRegistration) -> bool {
+    pub(crate) fn matches_after(&self, next: &PartitionRegistration) -> bool {
         let leadership = self.leadership();
         // The ISR proves nothing if the metadata is older than the log.
         let is_known = self.last_record_epoch() <= Some(leadership.epoch);
@@ -86,11 +86,11 @@ mod tests {
     use super::*;
     use crate::config::BrokerConfig;
     use crate::metadata::Placement;
-    use crate::partition::tests::registration;
-    use crate::partition::{FetchedRecords, PartitionManager, Truncation};
     use crate::runtime::Clock;
     use crate::storage::DataDirectory;
+    use crate::tests::registration;
     use crate::types::{PartitionIndex, TimestampMs, TopicId, TopicName, TopicPartition};
+    use crate::{FetchedRecords, PartitionManager, Truncation};
     use std::sync::Arc;
 
     const LOCAL: BrokerId = BrokerId(1);

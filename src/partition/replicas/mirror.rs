@@ -4,8 +4,8 @@
 //! * until the promotion, the log has only the leader epochs of the source. Those of the partition are higher;
 //! * a response of the source is appended only in the leader epoch, and at the log end, for which it was requested.
 
-use crate::partition::ReadError;
-use crate::partition::hosted::Partition;
+use crate::ReadError;
+use crate::hosted::Partition;
 use crate::record::BatchInfo;
 use crate::storage::FollowError;
 use crate::types::{LeaderEpoch, Offset, TimestampMs};

@@ -7,8 +7,8 @@
 //! * each change of the partition's metadata repeats the check;
 //! * the only replica is exempt, because no other log competes with it.
 
-use crate::partition::hosted::{Partition, Read};
-use crate::partition::leadership::Leadership;
+use crate::hosted::{Partition, Read};
+use crate::leadership::Leadership;
 use crate::runtime::logging::error;
 use crate::types::{BrokerId, LeaderEpoch, TopicPartition};
 
@@ -19,7 +19,7 @@ impl Partition {
     }
 
     /// Whether this broker is to lead in an earlier epoch than that of its last record. If so, this is logged.
-    pub(in crate::partition) fn is_behind_own_log(&self, leadership: &Leadership) -> bool {
+    pub(crate) fn is_behind_own_log(&self, leadership: &Leadership) -> bool {
         let Some(local) = leadership.leader.filter(|_| leadership.is_local && !leadership.is_alone()) else {
             return false;
         };

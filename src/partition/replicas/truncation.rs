@@ -4,11 +4,11 @@
 //!
 //! Source: `LogManager.truncateTo`, `LogManager.truncateFullyAndStartAt`.
 
+use crate::hosted::Partition;
+use crate::hosted_topics::{HostedPartition, HostedTopic, HostedTopics};
+use crate::manager::PartitionManager;
 use crate::metadata::{PartitionRegistration, UNCLEAN_ELECTION};
-use crate::partition::hosted::Partition;
-use crate::partition::hosted_topics::{HostedPartition, HostedTopic, HostedTopics};
-use crate::partition::manager::PartitionManager;
-use crate::partition::opening::offline;
+use crate::opening::offline;
 use crate::runtime::logging::{info, warn};
 use crate::storage::{self, DataDirectory, Log, Seed, Truncated, Truncation};
 use crate::types::{LeaderEpoch, TopicId, TopicPartition};
@@ -34,7 +34,7 @@ impl PartitionManager {
     }
 
     /// Lets a follower continue after the records in the bucket, unless it has fetched records meanwhile. Blocks on the disk.
-    pub(crate) fn seed_follower(
+    pub fn seed_follower(
         &self,
         partition: Arc<Partition>,
         epoch: LeaderEpoch,

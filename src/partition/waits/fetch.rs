@@ -8,7 +8,7 @@
 //! * a [`FetchWait`] is registered with its partitions as long as it lives.
 
 use super::MissingBytes;
-use crate::partition::hosted::Partition;
+use crate::hosted::Partition;
 use crate::storage::Bound;
 use std::sync::Arc;
 use tokio::time::Instant;
@@ -53,7 +53,7 @@ impl Drop for FetchWait {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::partition::waits::Waits;
+    use crate::waits::Waits;
     use std::time::Duration;
 
     /// By how many bytes the high watermark and the last stable offset have advanced.

@@ -8,7 +8,7 @@
 //! * a session holds no partition, so it keeps no file open.
 
 use super::SessionMarks;
-use crate::partition::hosted::Partition;
+use crate::hosted::Partition;
 use crate::storage::Bound;
 use std::sync::Arc;
 use tokio::time::Instant;
@@ -59,7 +59,7 @@ impl Drop for Waiting<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::partition::waits::Waits;
+    use crate::waits::Waits;
     use std::time::Duration;
 
     #[test]

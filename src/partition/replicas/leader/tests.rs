@@ -2,16 +2,16 @@
 
 use super::*;
 use crate::config::LogConfig;
+use crate::hosted::Background;
+use crate::maintenance::flushes::FlushQueue;
 use crate::metadata;
-use crate::partition::hosted::Background;
-use crate::partition::maintenance::flushes::FlushQueue;
-use crate::partition::replicas::follower_state::{IsrChange, IsrChangeResult};
-use crate::partition::tests::registration;
-use crate::partition::{Acks, IsrCriteria, LinkFaults, Minimum, Missing, Remedy, Replica};
 use crate::record::{BatchBuilder, BatchInfo};
+use crate::replicas::follower_state::{IsrChange, IsrChangeResult};
 use crate::runtime::{Clock, ReadMode};
 use crate::storage::{DataDirectory, LeaderBatch};
+use crate::tests::registration;
 use crate::types::{BrokerEpoch, PartitionEpoch, PartitionIndex, TimestampMs, TopicId, TopicName};
+use crate::{Acks, IsrCriteria, LinkFaults, Minimum, Missing, Remedy, Replica};
 
 const EPOCH: BrokerEpoch = BrokerEpoch(70);
 
@@ -52,7 +52,7 @@ fn allow(partition: &Partition, eligible: &[i32], lag_max: Duration) {
     partition.recheck_high_watermark();
 }
 
-fn append(partition: &Arc<Partition>, acks: Acks) -> Result<(), crate::partition::AppendError> {
+fn append(partition: &Arc<Partition>, acks: Acks) -> Result<(), crate::AppendError> {
     let bytes = BatchBuilder::new(Offset(0)).append(TimestampMs(5), None, Some(b"x"), &[]).build();
     let batch = LeaderBatch::new(&bytes[..], BatchInfo::parse_header(&bytes).unwrap());
     partition.append_as_leader(&mut [batch], acks, TimestampMs(5))
@@ -293,7 +293,7 @@ fn a_replaced_leader_acknowledges_and_serves_nothing() {
     assert!(partition.is_acknowledged(Offset(1), Acks::Leader));
     partition.set_newer_epoch(Some(LeaderEpoch(5)));
     assert!(!partition.is_acknowledged(Offset(1), Acks::Leader));
-    assert!(matches!(append(&partition, Acks::Leader), Err(crate::partition::AppendError::NotLeader)));
+    assert!(matches!(append(&partition, Acks::Leader), Err(crate::AppendError::NotLeader)));
     assert!(matches!(fetch(&partition, 2, 0), Err(ReadError::NotLeader)));
     let elected_again = metadata::PartitionRegistration { leader_epoch: LeaderEpoch(6), ..metadata(&[1, 2], 2) };
     partition.apply_metadata(&elected_again, BrokerId(1)).unwrap();

@@ -25,7 +25,7 @@ pub enum Error {
 }
 
 impl Error {
-    pub(crate) fn damaged(key: &str, what: impl ToString) -> Error {
+    pub fn damaged(key: &str, what: impl ToString) -> Error {
         Error::Damaged { key: key.to_owned(), what: what.to_string() }
     }
 

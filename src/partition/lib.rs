@@ -9,6 +9,8 @@
 //!
 //! Handlers find partitions through [`PartitionManager`]. `broker` passes cluster images to it, and schedules [`Maintenance`].
 
+#![forbid(unsafe_code)]
+
 mod availability;
 mod chores;
 mod deletion;
@@ -22,6 +24,7 @@ mod maintenance;
 mod manager;
 mod opening;
 mod registration;
+pub mod remote;
 mod replicas;
 mod sync;
 #[cfg(test)]
@@ -31,6 +34,11 @@ mod transactions;
 mod usage;
 mod visits;
 mod waits;
+
+use klamm_base::{record, runtime, system, types};
+use klamm_config as config;
+use klamm_protocol::metadata;
+use klamm_storage as storage;
 
 pub use crate::storage::{
     ActiveProducer, Bound, FollowError, LeaderBatch, Minimum, Outcome, ProducerError, Slice, TransactionRole,
