@@ -16,7 +16,6 @@ mod coordinator;
 mod http;
 #[doc(hidden)]
 pub mod internal;
-mod kraft;
 mod mirror;
 mod replication;
 mod server;
@@ -28,6 +27,7 @@ use klamm_base::{record, runtime, system, types};
 use klamm_client as client;
 use klamm_client::{net, security};
 use klamm_config as config;
+use klamm_kraft as kraft;
 use klamm_partition as partition;
 use klamm_partition::remote;
 use klamm_protocol::{client_metrics, metadata, quota, wire};

@@ -1,6 +1,6 @@
 //! The errors of commands.
 
-use crate::kraft::quorum::ProposeError;
+use crate::quorum::ProposeError;
 use crate::quota::Exceeded;
 use crate::types::TopicId;
 

@@ -5,7 +5,7 @@
 
 use super::{Created, Decided, Error, NewTopic, QuorumState};
 use crate::client::Transport;
-use crate::kraft::membership::{BrokerState, NewerLeaders, Requester, Suspects};
+use crate::membership::{BrokerState, NewerLeaders, Requester, Suspects};
 use crate::metadata::{ClusterImage, Endpoint, Feature, Published};
 use crate::quota::MutationQuota;
 use futures_util::future::BoxFuture;

@@ -33,7 +33,7 @@ mod topic;
 #[cfg(test)]
 mod tests;
 
-pub use crate::kraft::quorum::{
+pub use crate::quorum::{
     Fetched, Leader, ProposeError, Quorum, QuorumMember, QuorumState, Voter, VoterEndpoint, VoterError,
 };
 pub use acls::{AclFilter, DeletedAcls, PatternFilter};
@@ -53,9 +53,9 @@ pub use takeover::Takeover;
 pub use topic::{Created, Deleted, DeletedTopic, NewTopic, PARTITIONS_PER_REQUEST_MAX, TopicToDelete};
 
 use crate::config::{DynamicConfigError, DynamicLevel, DynamicSettings};
-use crate::kraft::quorum::Change;
 use crate::metadata::records::{LeaderRecoveryState, MetadataRecord, NewLeader, NoOpRecord, RemoveTopicRecord};
 use crate::metadata::{Acl, ClusterImage};
+use crate::quorum::Change;
 use crate::quota::MutationQuota;
 use crate::runtime::Clock;
 use crate::runtime::logging::warn;

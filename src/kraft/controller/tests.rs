@@ -3,12 +3,12 @@ mod limits;
 use super::topic::{TopicRules, decide_creation, decide_deletion};
 use super::*;
 use crate::config::DynamicSettings;
-use crate::kraft::quorum::{Quorum, QuorumConfig};
 use crate::metadata::records::{FeatureLevelRecord, TopicRecord};
 use crate::metadata::{
     CLUSTER_FEATURES, ELR_VERSION, Endpoint, Feature, PartitionRegistration, RECORD_SELECTION, SecurityProtocol,
     SupportedFeature, Topic,
 };
+use crate::quorum::{Quorum, QuorumConfig};
 use crate::runtime::Disk;
 use crate::types::{BrokerId, ClusterId, LeaderEpoch, PartitionEpoch, ProducerId, TimestampMs, TopicName};
 use std::collections::BTreeSet;

@@ -8,7 +8,7 @@
 
 use super::release::inspect;
 use super::{Error, Released, encode};
-use crate::kraft::membership::unsupported_features_error;
+use crate::membership::unsupported_features_error;
 use crate::metadata::Replay;
 use crate::runtime::Clock;
 use crate::storage::{NewController, StoppedDirectory};

@@ -4,7 +4,7 @@
 //! brokers would lose the newer topics.
 
 use super::{Error, Plan};
-use crate::kraft::membership::unsupported_features_error;
+use crate::membership::unsupported_features_error;
 use crate::metadata::{ClusterImage, Replay};
 use crate::storage::KafkaDirectory;
 use crate::types::{PartitionIndex, TopicId};

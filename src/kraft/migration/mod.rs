@@ -8,17 +8,17 @@
 //! `cli` calls this module. `docs/operations/migration.md` has the steps.
 
 mod encode;
-pub(crate) mod grow;
+pub mod grow;
 mod member;
-pub(crate) mod plan;
-pub(crate) mod readiness;
-pub(crate) mod release;
+pub mod plan;
+pub mod readiness;
+pub mod release;
 
 pub use grow::{grow, plan_growth};
 pub use release::{Released, plan_release, release};
 
-use crate::kraft::quorum::{self, Quorum, QuorumConfig};
 use crate::metadata::{ClusterImage, Replay, ReplayError};
+use crate::quorum::{self, Quorum, QuorumConfig};
 use crate::runtime::Disk;
 use crate::storage::{self, KafkaDirectory};
 use crate::types::{BrokerId, ClusterId, TopicId};

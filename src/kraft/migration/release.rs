@@ -6,8 +6,8 @@
 //! * the only controller of a cluster keeps its metadata log, which its brokers follow. One of several is rejected.
 
 use super::{Error, encode};
-use crate::kraft::quorum::{Found, Quorum, QuorumConfig};
 use crate::metadata::ClusterImage;
+use crate::quorum::{Found, Quorum, QuorumConfig};
 use crate::runtime::{Clock, Disk};
 use crate::storage::StoppedDirectory;
 use crate::types::{BrokerId, ClusterId, PartitionIndex, TopicPartition};

@@ -78,7 +78,7 @@ impl Recovery {
 
     /// Where a restore turns unclean elections off: a topic, or `None` for the default of the cluster, with the value that it has now.
     /// A default without a value is included, because the controllers' own settings then apply.
-    pub(crate) fn unclean_settings(&self) -> Vec<(Option<&str>, Option<&str>)> {
+    pub fn unclean_settings(&self) -> Vec<(Option<&str>, Option<&str>)> {
         let image = self.image();
         let topics = image.topics().map(|topic| (Some(topic.name.as_str()), &topic.configs));
         let all = [(None, &image.default_broker_configs)].into_iter().chain(topics);

@@ -5,7 +5,7 @@
 //!
 //! Source: `BootstrapMetadata`, `ActivationRecordsGenerator`.
 
-use crate::kraft::controller::{Controller, Error, check_finalized};
+use crate::controller::{Controller, Error, check_finalized};
 use crate::metadata::records::NoOpRecord;
 
 impl Controller {

@@ -21,7 +21,7 @@ use super::changes::Changes;
 use super::heartbeat::check_epoch;
 use super::partition_change::{Election, PartitionChange};
 use super::request_error::RequestError;
-use crate::kraft::controller::{Controller, Decision};
+use crate::controller::{Controller, Decision};
 use crate::metadata::{Broker, ClusterImage, PartitionRegistration, Topic};
 use crate::runtime::logging::warn;
 use crate::types::{BrokerEpoch, BrokerId, PartitionIndex, TimestampMs, TopicId};

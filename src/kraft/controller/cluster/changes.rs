@@ -6,7 +6,7 @@
 
 use super::ClusterSettings;
 use super::partition_change::{Conditions, Election, PartitionChange};
-use crate::kraft::controller::{Decision, MIN_INSYNC_REPLICAS};
+use crate::controller::{Decision, MIN_INSYNC_REPLICAS};
 use crate::metadata::records::MetadataRecord;
 use crate::metadata::{
     Broker, ClusterImage, ELR_VERSION, PartitionRegistration, Topic, UNCLEAN_ELECTION, directory_id,

@@ -11,8 +11,8 @@ use super::failovers::{Failover, FailoverCause, Failovers};
 use super::heartbeat;
 use super::suspicions::{Link, Sign, Suspicions};
 use crate::client::address;
-use crate::kraft::controller::{Controller, Decided, Error, ProposeError};
-use crate::kraft::liveness::{Examinations, LANES, LATENESS_MAX, Liveness, Loss, PING_INTERVAL, Ping, Pinger, Pong};
+use crate::controller::{Controller, Decided, Error, ProposeError};
+use crate::liveness::{Examinations, LANES, LATENESS_MAX, Liveness, Loss, PING_INTERVAL, Ping, Pinger, Pong};
 use crate::metadata::{Broker, ClusterImage, Endpoint};
 use crate::runtime::logging::warn;
 use crate::types::BrokerId;
@@ -291,7 +291,7 @@ impl Controller {
 
     /// Lets the detector lie: this node has lost the active controller if that is `accused`, or else fails over from that broker.
     #[cfg(debug_assertions)]
-    pub(crate) async fn accuse(&self, accused: BrokerId, cause: FailoverCause) {
+    pub async fn accuse(&self, accused: BrokerId, cause: FailoverCause) {
         self.quorum.report_dead_leader(accused);
         let incarnation = self.image().brokers.get(&accused).map(|broker| broker.incarnation);
         if let Some(incarnation) = incarnation.filter(|_| self.is_active() && accused != self.config_rules.local) {

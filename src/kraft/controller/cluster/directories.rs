@@ -7,7 +7,7 @@ use super::changes::{BrokerEvent, Changes};
 use super::heartbeat::check_epoch;
 use super::partition_change::PartitionChange;
 use super::request_error::RequestError;
-use crate::kraft::controller::Decision;
+use crate::controller::Decision;
 use crate::metadata::{Broker, ClusterImage, Topic};
 use crate::types::{BrokerId, PartitionIndex, TopicId};
 use crate::wire::{ErrorCode, NONE};

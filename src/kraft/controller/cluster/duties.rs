@@ -10,7 +10,7 @@
 use super::changes::Changes;
 use super::failovers::{Failover, FailoverCause};
 use super::{ClusterSettings, elections, heartbeat};
-use crate::kraft::controller::{Controller, Decided, Error, ProposeError};
+use crate::controller::{Controller, Decided, Error, ProposeError};
 use crate::metadata::ClusterImage;
 use crate::runtime::logging::warn;
 use crate::types::{BrokerId, TimestampMs};

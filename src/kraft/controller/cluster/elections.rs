@@ -8,7 +8,7 @@ use super::changes::Changes;
 use super::partition_change::{Election, PartitionChange};
 use super::request_error::{PartitionErrors, RequestError};
 use crate::client::topic_name;
-use crate::kraft::controller::Decision;
+use crate::controller::Decision;
 use crate::metadata::{ClusterImage, PartitionRegistration, Topic};
 use crate::types::{PartitionIndex, QUOTED_BYTES_MAX, TopicId, shortened};
 use crate::wire::ErrorCode;

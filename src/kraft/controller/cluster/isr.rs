@@ -9,7 +9,7 @@ use super::changes::Changes;
 use super::heartbeat::check_epoch;
 use super::partition_change::{PartitionChange, recovery_state};
 use super::request_error::RequestError;
-use crate::kraft::controller::Decision;
+use crate::controller::Decision;
 use crate::metadata::records::LeaderRecoveryState;
 use crate::metadata::{ClusterImage, PartitionRegistration, Topic};
 use crate::types::{BrokerId, PartitionIndex, TopicId};

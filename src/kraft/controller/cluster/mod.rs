@@ -33,7 +33,7 @@ pub use failovers::FailoverCause;
 pub use suspicions::Link;
 
 use super::{Controller, Decided, Decision, Error, MIN_INSYNC_REPLICAS, broker, limits};
-use crate::kraft::membership::{IsrExit, RepeatedErrors};
+use crate::membership::{IsrExit, RepeatedErrors};
 use crate::metadata::records::MetadataRecord;
 use crate::metadata::{CLUSTER_FEATURES, ClusterImage, Feature};
 use crate::runtime::logging::info;

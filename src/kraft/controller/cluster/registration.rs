@@ -10,9 +10,9 @@
 use super::ClusterSettings;
 use super::changes::{BrokerEvent, Changes};
 use super::request_error::RequestError;
-use crate::kraft::controller::Decision;
-use crate::kraft::controller::limits::{REGISTERED_ITEMS_MAX, REGISTRATION_BYTES_MAX};
-use crate::kraft::controller::{mirrors, share_settings, tiering};
+use crate::controller::Decision;
+use crate::controller::limits::{REGISTERED_ITEMS_MAX, REGISTRATION_BYTES_MAX};
+use crate::controller::{mirrors, share_settings, tiering};
 use crate::metadata::records::{
     MetadataRecord, RegisterBrokerRecord, RegisterControllerRecord, UnregisterBrokerRecord, UnregisterControllerRecord,
 };

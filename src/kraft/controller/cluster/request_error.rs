@@ -1,6 +1,6 @@
 //! The error of a request, with Kafka's error code and message.
 
-use crate::kraft::controller::{Error, ProposeError, TopicError};
+use crate::controller::{Error, ProposeError, TopicError};
 use crate::wire::{ErrorCode, NONE};
 use kafka_protocol::protocol::StrBytes;
 

@@ -12,7 +12,7 @@
 //! * every sign of life withdraws a verdict.
 
 use super::failovers::FailoverCause;
-use crate::kraft::liveness::{Case, Finding, Loss, Predecessor, SILENCE_MAX, SUSPICIOUS_SILENCE};
+use crate::liveness::{Case, Finding, Loss, Predecessor, SILENCE_MAX, SUSPICIOUS_SILENCE};
 use crate::types::BrokerId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;

@@ -11,7 +11,7 @@ mod suspicions;
 
 use super::registration::decide_broker;
 use super::*;
-use crate::kraft::controller::placement::led;
+use crate::controller::placement::led;
 use crate::metadata::records::{ConfigRecord, FeatureLevelRecord, resource_type};
 use crate::metadata::{Broker, PartitionRegistration, Topic, topic_records};
 use crate::types::{ClusterId, PartitionIndex, TimestampMs, TopicId, TopicName};

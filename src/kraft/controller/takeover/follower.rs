@@ -4,7 +4,7 @@
 
 use super::copy::LogCopy;
 use crate::client::{Connection, Settings, address, check};
-use crate::kraft::membership::{LogReader, unsupported_features_error};
+use crate::membership::{LogReader, unsupported_features_error};
 use crate::metadata::records::MetadataRecord;
 use crate::types::{LeaderEpoch, Offset, OffsetAndEpoch};
 use kafka_protocol::messages::fetch_response::PartitionData;

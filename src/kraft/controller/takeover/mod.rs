@@ -13,9 +13,9 @@ mod copy;
 mod follower;
 
 use crate::client::Settings;
-use crate::kraft::membership::{LogReader, RepeatedErrors};
-use crate::kraft::quorum::{Change, Quorum, Voter};
+use crate::membership::{LogReader, RepeatedErrors};
 use crate::metadata::records::MetadataRecord;
+use crate::quorum::{Change, Quorum, Voter};
 use crate::runtime::logging::{info, warn};
 use crate::types::{BrokerId, LeaderEpoch, Offset, TimestampMs};
 use bytes::Bytes;

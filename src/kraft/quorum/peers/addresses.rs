@@ -6,7 +6,7 @@
 //! * addresses in the log count only if the log has the present address of this node. Otherwise this may be a copy, and they may belong to
 //!   the original. The first leader of a cluster that has moved removes them ([`Addresses::relocated`]).
 
-use crate::kraft::quorum::engine::{Membership, StoredMembership, Voter, node_id};
+use crate::quorum::engine::{Membership, StoredMembership, Voter, node_id};
 use crate::types::BrokerId;
 use openraft::metrics::RaftServerMetrics;
 use parking_lot::Mutex;
@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use tokio::sync::watch;
 
-pub(in crate::kraft::quorum) struct Addresses {
+pub(in crate::quorum) struct Addresses {
     id: u64,
     own: Voter,
     configured: BTreeMap<BrokerId, String>,
@@ -27,7 +27,7 @@ pub(in crate::kraft::quorum) struct Addresses {
 }
 
 impl Addresses {
-    pub(in crate::kraft::quorum) fn new(id: u64, own: Voter, configured: BTreeMap<BrokerId, String>) -> Addresses {
+    pub(in crate::quorum) fn new(id: u64, own: Voter, configured: BTreeMap<BrokerId, String>) -> Addresses {
         Addresses {
             id,
             own,
@@ -38,17 +38,17 @@ impl Addresses {
         }
     }
 
-    pub(in crate::kraft::quorum) fn follow_members(&self, metrics: watch::Receiver<RaftServerMetrics<u64, Voter>>) {
+    pub(in crate::quorum) fn follow_members(&self, metrics: watch::Receiver<RaftServerMetrics<u64, Voter>>) {
         self.metrics.get_or_init(|| metrics);
     }
 
     /// Whether these members lack the present address of this node.
-    pub(in crate::kraft::quorum) fn has_moved(&self, members: &Membership) -> bool {
+    pub(in crate::quorum) fn has_moved(&self, members: &Membership) -> bool {
         members.get_node(&self.id).is_none_or(|stored| stored.address() != self.own.address())
     }
 
     /// All addresses at which a controller may be, the best one first.
-    pub(in crate::kraft::quorum) fn candidates(&self, id: u64) -> Vec<String> {
+    pub(in crate::quorum) fn candidates(&self, id: u64) -> Vec<String> {
         let configured = self.configured.get(&node_id(id)).cloned();
         let reported = self.reported.lock().get(&id).map(Voter::address);
         let members = self.members();
@@ -63,14 +63,14 @@ impl Addresses {
     }
 
     /// The address for the next message to a controller.
-    pub(in crate::kraft::quorum) fn current(&self, id: u64) -> Option<String> {
+    pub(in crate::quorum) fn current(&self, id: u64) -> Option<String> {
         let candidates = self.candidates(id);
         let current = self.current.lock().get(&id).filter(|current| candidates.contains(current)).cloned();
         current.or(candidates.into_iter().next())
     }
 
     /// Sends the next messages to this address, if it is a candidate.
-    pub(in crate::kraft::quorum) fn prefer(&self, id: u64, address: String) {
+    pub(in crate::quorum) fn prefer(&self, id: u64, address: String) {
         self.current.lock().insert(id, address);
     }
 
@@ -81,12 +81,12 @@ impl Addresses {
     }
 
     /// Stores how a controller of this cluster describes itself.
-    pub(in crate::kraft::quorum) fn record_report(&self, id: u64, voter: Voter) {
+    pub(in crate::quorum) fn record_report(&self, id: u64, voter: Voter) {
         self.reported.lock().insert(id, voter);
     }
 
     /// A member with the endpoints that this node may pass on to brokers. It has none if they are unknown.
-    pub(in crate::kraft::quorum) fn describe(&self, members: &Membership, id: u64, member: &Voter) -> Voter {
+    pub(in crate::quorum) fn describe(&self, members: &Membership, id: u64, member: &Voter) -> Voter {
         let endpoints = if id == self.id {
             if self.own.endpoints.is_empty() { member.endpoints.clone() } else { self.own.endpoints.clone() }
         } else if let Some(stored) = self.stored(members, id) {
@@ -98,7 +98,7 @@ impl Addresses {
     }
 
     /// The members with the present address of this node. If that is new, the others keep only addresses that they have reported.
-    pub(in crate::kraft::quorum) fn relocated(&self, members: &Membership) -> BTreeMap<u64, Voter> {
+    pub(in crate::quorum) fn relocated(&self, members: &Membership) -> BTreeMap<u64, Voter> {
         let mut nodes = BTreeMap::from([(self.id, self.own.clone())]);
         if self.has_moved(members) {
             let reported = self.reported.lock();

@@ -3,7 +3,7 @@
 //! openraft asserts what holds among correct members of one quorum. A copy of a node, a node that was restored from a backup, or any other
 //! client of the listener can violate that.
 
-use crate::kraft::quorum::engine::{LogId, Membership, Vote};
+use crate::quorum::engine::{LogId, Membership, Vote};
 
 /// Leaves room for further elections: epochs have 32 bits.
 const TERM_MAX: u64 = i32::MAX as u64 - 1_000_000;
@@ -11,7 +11,7 @@ const INDEX_MAX: u64 = i64::MAX as u64;
 
 /// Why a message cannot come from a correct member of this quorum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub(in crate::kraft::quorum) enum Contradiction {
+pub(in crate::quorum) enum Contradiction {
     #[error(
         "a message names node {0} in an election that it did not start: another process has or had the same node.id"
     )]

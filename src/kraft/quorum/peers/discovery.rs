@@ -5,7 +5,7 @@
 //! * a node takes no ID while controllers with metadata report different ones.
 
 use super::messages::Status;
-use crate::kraft::quorum::settings::{FailureKind, PeerSettings, SendFailure};
+use crate::quorum::settings::{FailureKind, PeerSettings, SendFailure};
 use crate::runtime::logging::warn;
 use crate::types::{BrokerId, ClusterId};
 use futures_util::StreamExt;
@@ -14,17 +14,17 @@ use std::collections::BTreeSet;
 use tokio::time::{Instant, sleep};
 
 /// The hint for a node that has only `controller.quorum.bootstrap.servers`.
-pub(in crate::kraft::quorum) const NO_FOUNDER: &str = "this node has no metadata yet, and joins the controllers in controller.quorum.bootstrap.servers. If \
+pub(in crate::quorum) const NO_FOUNDER: &str = "this node has no metadata yet, and joins the controllers in controller.quorum.bootstrap.servers. If \
     it is the first controller of a new cluster, put only its own address there, or run `klamm format --standalone` on an empty data \
     directory";
 
 /// The hint for a founder that [awaits](PeerSettings::awaits_bootstrap) its bootstrap servers.
-pub(in crate::kraft::quorum) const SILENT_BOOTSTRAP: &str = "this node has no metadata yet, and a controller in controller.quorum.bootstrap.servers that does \
+pub(in crate::quorum) const SILENT_BOOTSTRAP: &str = "this node has no metadata yet, and a controller in controller.quorum.bootstrap.servers that does \
     not respond may belong to an existing cluster. Start all of them. To found a new cluster without them, run `klamm format --standalone` \
     on an empty data directory";
 
 /// Logs why a node is waiting, once for each reason. Short waits are normal when a cluster starts.
-pub(in crate::kraft::quorum) struct Waiting {
+pub(in crate::quorum) struct Waiting {
     quiet_until: Instant,
     logged: BTreeSet<String>,
 }
@@ -39,11 +39,11 @@ struct Survey {
 }
 
 impl Waiting {
-    pub(in crate::kraft::quorum) fn new(settings: &PeerSettings) -> Waiting {
+    pub(in crate::quorum) fn new(settings: &PeerSettings) -> Waiting {
         Waiting { quiet_until: Instant::now() + settings.timeout, logged: BTreeSet::new() }
     }
 
-    pub(in crate::kraft::quorum) fn report(&mut self, error: String) {
+    pub(in crate::quorum) fn report(&mut self, error: String) {
         if Instant::now() >= self.quiet_until && self.logged.insert(error.clone()) {
             warn!(error, "waiting for other controllers");
         }
@@ -103,7 +103,7 @@ pub async fn wait_for_leader(id: BrokerId, cluster: &ClusterId, settings: &PeerS
 }
 
 /// Asks all these addresses at once. Each result comes with its address.
-pub(in crate::kraft::quorum) fn ask_all(
+pub(in crate::quorum) fn ask_all(
     settings: &PeerSettings,
     addresses: BTreeSet<String>,
 ) -> FuturesUnordered<impl Future<Output = (String, Result<Status, SendFailure>)>> {
@@ -115,12 +115,7 @@ pub(in crate::kraft::quorum) fn ask_all(
 }
 
 /// Reports a controller that is at the configured address of another one, and closes the connections to it.
-pub(in crate::kraft::quorum) fn check_node_id(
-    settings: &PeerSettings,
-    address: &str,
-    status: &Status,
-    waiting: &mut Waiting,
-) {
+pub(in crate::quorum) fn check_node_id(settings: &PeerSettings, address: &str, status: &Status, waiting: &mut Waiting) {
     let found = status.id;
     if let Some((expected, _)) = settings.initial_voters.iter().find(|(id, at)| *at == address && **id != found) {
         settings.disconnect(address);

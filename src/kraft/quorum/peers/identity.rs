@@ -7,8 +7,8 @@
 //! * after `klamm cluster recover`, no log from before takes part in the quorum, except that of the survivor.
 
 use super::messages::{Header, Request, Sender, Status};
-use crate::kraft::quorum::engine::{Voter, node_id};
-use crate::kraft::quorum::node::{Node, is_voter};
+use crate::quorum::engine::{Voter, node_id};
+use crate::quorum::node::{Node, is_voter};
 use crate::storage::LogOrigin;
 use crate::types::{BrokerId, ClusterId};
 use futures_util::future::join_all;
@@ -20,7 +20,7 @@ const START_AGAIN: &str =
 
 /// Why a controller does not take part in the quorum.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(in crate::kraft::quorum) enum Rejection {
+pub(in crate::quorum) enum Rejection {
     #[error("node {0} belongs to another cluster, {1}")]
     OtherCluster(BrokerId, ClusterId),
     #[error(
@@ -68,7 +68,7 @@ pub(in crate::kraft::quorum) enum Rejection {
 
 impl Rejection {
     /// Whether the rejected node must stop.
-    pub(in crate::kraft::quorum) fn is_final(&self) -> bool {
+    pub(in crate::quorum) fn is_final(&self) -> bool {
         matches!(
             self,
             Rejection::Duplicate { .. }
@@ -81,7 +81,7 @@ impl Rejection {
 
 impl Node {
     /// Checks the recipient and the sender of a request.
-    pub(in crate::kraft::quorum) async fn check_header(&self, header: &Header) -> Result<(), Rejection> {
+    pub(in crate::quorum) async fn check_header(&self, header: &Header) -> Result<(), Rejection> {
         let Header { cluster, directory, request, sender, recovered_at, origin } = header;
         let (id, log) = (node_id(self.id), self.peers.log.state());
         let is_status = matches!(request, Request::Status);

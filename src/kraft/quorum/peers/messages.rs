@@ -2,9 +2,9 @@
 //!
 //! Entries are sent as the batches of Kafka's log (`kraft/quorum/store/batches.rs`). Later versions may add fields to a header, which this one ignores.
 
-use crate::kraft::quorum::engine::{Entry, LogId, Vote, Voter};
-use crate::kraft::quorum::store::batches::{log_id, to_batch, to_entry};
-use crate::kraft::quorum::store::leaders::TermLeaders;
+use crate::quorum::engine::{Entry, LogId, Vote, Voter};
+use crate::quorum::store::batches::{log_id, to_batch, to_entry};
+use crate::quorum::store::leaders::TermLeaders;
 use crate::record::BatchView;
 use crate::storage::LogOrigin;
 use crate::types::{BrokerId, ClusterId, Offset, TopicId};
@@ -15,43 +15,43 @@ use serde::{Deserialize, Serialize};
 
 /// The term and the index of an entry. A greater position belongs to a more complete log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(in crate::kraft::quorum) struct EntryPosition(Term, u64);
+pub(in crate::quorum) struct EntryPosition(Term, u64);
 
 /// A vote: its term, the candidate or leader, and whether that has won.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub(in crate::kraft::quorum) struct Ballot(Term, Option<BrokerId>, bool);
+pub(in crate::quorum) struct Ballot(Term, Option<BrokerId>, bool);
 
 /// Terms are Kafka's leader epochs, which have 32 bits.
 type Term = i32;
 
 /// A request with its recipient.
 #[derive(Debug, Serialize, Deserialize)]
-pub(in crate::kraft::quorum) struct Header {
+pub(in crate::quorum) struct Header {
     /// The sender's cluster, if it has one yet.
-    pub(in crate::kraft::quorum) cluster: Option<ClusterId>,
+    pub(in crate::quorum) cluster: Option<ClusterId>,
     /// The recipient's log directory. A node that has lost its disk must not respond in place of the voter that it was.
-    pub(in crate::kraft::quorum) directory: Option<TopicId>,
-    pub(in crate::kraft::quorum) request: Request,
+    pub(in crate::quorum) directory: Option<TopicId>,
+    pub(in crate::quorum) request: Request,
     /// Earlier versions do not name themselves.
     #[serde(default)]
-    pub(in crate::kraft::quorum) sender: Option<Sender>,
+    pub(in crate::quorum) sender: Option<Sender>,
     /// When `klamm cluster recover` last continued the sender's log; 0 if never.
     #[serde(default)]
-    pub(in crate::kraft::quorum) recovered_at: i64,
+    pub(in crate::quorum) recovered_at: i64,
     /// The origin of the sender's log.
     #[serde(default)]
-    pub(in crate::kraft::quorum) origin: LogOrigin,
+    pub(in crate::quorum) origin: LogOrigin,
 }
 
 /// The controller that sends a request.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(in crate::kraft::quorum) struct Sender {
-    pub(in crate::kraft::quorum) id: BrokerId,
-    pub(in crate::kraft::quorum) voter: Voter,
+pub(in crate::quorum) struct Sender {
+    pub(in crate::quorum) id: BrokerId,
+    pub(in crate::quorum) voter: Voter,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(in crate::kraft::quorum) enum Request {
+pub(in crate::quorum) enum Request {
     /// Appends the batches after the header. The recipient has `acknowledged` this index before. The response is [`Appended`].
     Append {
         vote: Ballot,
@@ -75,7 +75,7 @@ pub(in crate::kraft::quorum) enum Request {
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(in crate::kraft::quorum) enum Appended {
+pub(in crate::quorum) enum Appended {
     /// The log ends at this offset.
     Success(Offset),
     /// The log lacks the previous entry.
@@ -84,30 +84,30 @@ pub(in crate::kraft::quorum) enum Appended {
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(in crate::kraft::quorum) struct Voted {
-    pub(in crate::kraft::quorum) vote: Ballot,
-    pub(in crate::kraft::quorum) is_granted: bool,
-    pub(in crate::kraft::quorum) last: Option<EntryPosition>,
+pub(in crate::quorum) struct Voted {
+    pub(in crate::quorum) vote: Ballot,
+    pub(in crate::quorum) is_granted: bool,
+    pub(in crate::quorum) last: Option<EntryPosition>,
 }
 
 /// The identity and the state of a controller.
 #[derive(Debug, Serialize, Deserialize)]
-pub(in crate::kraft::quorum) struct Status {
-    pub(in crate::kraft::quorum) cluster: ClusterId,
-    pub(in crate::kraft::quorum) id: BrokerId,
-    pub(in crate::kraft::quorum) voter: Voter,
+pub(in crate::quorum) struct Status {
+    pub(in crate::quorum) cluster: ClusterId,
+    pub(in crate::quorum) id: BrokerId,
+    pub(in crate::quorum) voter: Voter,
     /// Whether it has neither voted nor stored an entry.
-    pub(in crate::kraft::quorum) is_new: bool,
-    pub(in crate::kraft::quorum) last: Option<EntryPosition>,
+    pub(in crate::quorum) is_new: bool,
+    pub(in crate::quorum) last: Option<EntryPosition>,
     /// Whether it leads, or is in contact with a leader.
-    pub(in crate::kraft::quorum) has_leader: bool,
+    pub(in crate::quorum) has_leader: bool,
     /// The address of the active controller.
-    pub(in crate::kraft::quorum) leader: Option<String>,
+    pub(in crate::quorum) leader: Option<String>,
 }
 
 /// The role of a node after its request to join.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(in crate::kraft::quorum) enum Joined {
+pub(in crate::quorum) enum Joined {
     Voter,
     Observer,
 }
@@ -124,7 +124,7 @@ impl From<Vote> for Ballot {
     fn from(vote: Vote) -> Ballot {
         Ballot(
             narrow(vote.leader_id.term),
-            vote.leader_id.voted_for.map(crate::kraft::quorum::engine::node_id),
+            vote.leader_id.voted_for.map(crate::quorum::engine::node_id),
             vote.committed,
         )
     }
@@ -132,7 +132,7 @@ impl From<Vote> for Ballot {
 
 impl From<Ballot> for Vote {
     fn from(Ballot(term, node, committed): Ballot) -> Vote {
-        let vote = crate::kraft::quorum::engine::vote_for(widen(term), node.map(|id| widen(id.0)));
+        let vote = crate::quorum::engine::vote_for(widen(term), node.map(|id| widen(id.0)));
         Vote { committed: committed && node.is_some(), ..vote }
     }
 }
@@ -149,7 +149,7 @@ impl From<EntryPosition> for LogId {
     }
 }
 
-pub(in crate::kraft::quorum) fn encode(header: &impl Serialize, body: &[u8]) -> Bytes {
+pub(in crate::quorum) fn encode(header: &impl Serialize, body: &[u8]) -> Bytes {
     let header = serde_json::to_vec(header).expect("a header has only numbers and texts");
     let mut message = BytesMut::with_capacity(size_of::<u32>() + header.len() + body.len());
     message.put_u32(u32::try_from(header.len()).expect("a header is short"));
@@ -159,7 +159,7 @@ pub(in crate::kraft::quorum) fn encode(header: &impl Serialize, body: &[u8]) -> 
 }
 
 /// Splits a message into header and body.
-pub(in crate::kraft::quorum) fn decode<H: DeserializeOwned>(message: &[u8]) -> Result<(H, &[u8]), String> {
+pub(in crate::quorum) fn decode<H: DeserializeOwned>(message: &[u8]) -> Result<(H, &[u8]), String> {
     let parts = message.split_first_chunk().and_then(|(length, rest)| {
         let length = u32::from_be_bytes(*length) as usize;
         rest.split_at_checked(length)
@@ -172,7 +172,7 @@ pub(in crate::kraft::quorum) fn decode<H: DeserializeOwned>(message: &[u8]) -> R
 }
 
 /// The body of [`Request::Append`].
-pub(in crate::kraft::quorum) fn encode_entries(entries: &[Entry], leaders: &TermLeaders) -> Vec<u8> {
+pub(in crate::quorum) fn encode_entries(entries: &[Entry], leaders: &TermLeaders) -> Vec<u8> {
     let mut body = Vec::new();
     for entry in entries {
         let at = match &entry.payload {

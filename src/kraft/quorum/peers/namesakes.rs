@@ -15,19 +15,19 @@ const ADDRESSES_MAX: usize = 16;
 /// A controller is reported until this many timeouts of the quorum have passed without a message.
 const TIMEOUTS_REPORTED: u32 = 5;
 
-pub(in crate::kraft::quorum) struct Namesakes {
+pub(in crate::quorum) struct Namesakes {
     timeout: Duration,
     /// The time of the last message, by address.
     met_at: Mutex<BTreeMap<String, Instant>>,
 }
 
 impl Namesakes {
-    pub(in crate::kraft::quorum) fn new(timeout: Duration) -> Namesakes {
+    pub(in crate::quorum) fn new(timeout: Duration) -> Namesakes {
         Namesakes { timeout, met_at: Mutex::default() }
     }
 
     /// Records a message from or to such a controller, and logs the first one.
-    pub(in crate::kraft::quorum) fn record(&self, address: &str) {
+    pub(in crate::quorum) fn record(&self, address: &str) {
         let mut met_at = self.met_at.lock();
         met_at.retain(|_, time| self.is_reported(*time));
         let has_room = met_at.len() < ADDRESSES_MAX || met_at.contains_key(address);
@@ -42,11 +42,11 @@ impl Namesakes {
     }
 
     /// Whether such a controller was at this address a moment ago.
-    pub(in crate::kraft::quorum) fn was_just_at(&self, address: &str) -> bool {
+    pub(in crate::quorum) fn was_just_at(&self, address: &str) -> bool {
         self.met_at.lock().get(address).is_some_and(|time| time.elapsed() < self.timeout)
     }
 
-    pub(in crate::kraft::quorum) fn addresses(&self) -> Vec<String> {
+    pub(in crate::quorum) fn addresses(&self) -> Vec<String> {
         let met_at = self.met_at.lock();
         met_at.iter().filter(|(_, time)| self.is_reported(**time)).map(|(address, _)| address.clone()).collect()
     }

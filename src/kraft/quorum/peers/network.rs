@@ -8,11 +8,11 @@ use super::addresses::Addresses;
 use super::consistency::{self, Contradiction};
 use super::messages::{self, Appended, Ballot, Header, Request, Sender, Voted};
 use super::namesakes::Namesakes;
-use crate::kraft::quorum::engine::{Engine, Snapshot, Vote, Voter, node_id};
-use crate::kraft::quorum::settings::{FailureKind, PeerSettings, SendFailure};
-use crate::kraft::quorum::store::leaders::TermLeaders;
-use crate::kraft::quorum::store::log_store::LogHandle;
-use crate::kraft::quorum::supervision::Failure;
+use crate::quorum::engine::{Engine, Snapshot, Vote, Voter, node_id};
+use crate::quorum::settings::{FailureKind, PeerSettings, SendFailure};
+use crate::quorum::store::leaders::TermLeaders;
+use crate::quorum::store::log_store::LogHandle;
+use crate::quorum::supervision::Failure;
 use crate::runtime::logging::{info, warn};
 use crate::types::{ClusterId, Offset, TopicId};
 use openraft::error::{Fatal, RPCError, RaftError, ReplicationClosed, StreamingError, Unreachable};
@@ -43,38 +43,38 @@ const SLOW_DISK_REPORT_TIME: Duration = Duration::from_secs(1);
 const SLOW_DISK_FACTOR: u32 = 5;
 
 /// The other controllers.
-pub(in crate::kraft::quorum) struct Peers {
-    pub(in crate::kraft::quorum) settings: PeerSettings,
-    pub(in crate::kraft::quorum) cluster_id: ClusterId,
+pub(in crate::quorum) struct Peers {
+    pub(in crate::quorum) settings: PeerSettings,
+    pub(in crate::quorum) cluster_id: ClusterId,
     /// This node.
-    pub(in crate::kraft::quorum) sender: Sender,
-    pub(in crate::kraft::quorum) addresses: Addresses,
-    pub(in crate::kraft::quorum) failure: Failure,
-    pub(in crate::kraft::quorum) leaders: TermLeaders,
-    pub(in crate::kraft::quorum) log: LogHandle,
+    pub(in crate::quorum) sender: Sender,
+    pub(in crate::quorum) addresses: Addresses,
+    pub(in crate::quorum) failure: Failure,
+    pub(in crate::quorum) leaders: TermLeaders,
+    pub(in crate::quorum) log: LogHandle,
     /// By log directory.
-    pub(in crate::kraft::quorum) contacts: Mutex<BTreeMap<Uuid, Contact>>,
+    pub(in crate::quorum) contacts: Mutex<BTreeMap<Uuid, Contact>>,
     /// When a slow disk was last reported between this node and each running controller.
-    pub(in crate::kraft::quorum) slow_disks: Mutex<BTreeMap<u64, Instant>>,
-    pub(in crate::kraft::quorum) namesakes: Namesakes,
+    pub(in crate::quorum) slow_disks: Mutex<BTreeMap<u64, Instant>>,
+    pub(in crate::quorum) namesakes: Namesakes,
 }
 
 /// The responses of a follower to this node as its leader.
 #[derive(Clone, Debug, Default)]
-pub(in crate::kraft::quorum) struct Contact {
+pub(in crate::quorum) struct Contact {
     term: u64,
-    pub(in crate::kraft::quorum) responded_at: Option<Instant>,
+    pub(in crate::quorum) responded_at: Option<Instant>,
     /// When it last had all committed entries.
-    pub(in crate::kraft::quorum) caught_up_at: Option<Instant>,
+    pub(in crate::quorum) caught_up_at: Option<Instant>,
     /// The index of the last entry that it has acknowledged.
-    pub(in crate::kraft::quorum) matched: Option<u64>,
-    pub(in crate::kraft::quorum) log_end: Option<Offset>,
+    pub(in crate::quorum) matched: Option<u64>,
+    pub(in crate::quorum) log_end: Option<Offset>,
     /// Why the last request has failed.
-    pub(in crate::kraft::quorum) error: Option<String>,
+    pub(in crate::quorum) error: Option<String>,
 }
 
 /// Another controller.
-pub(in crate::kraft::quorum) struct Peer {
+pub(in crate::quorum) struct Peer {
     id: u64,
     voter: Voter,
     peers: Arc<Peers>,
@@ -82,26 +82,26 @@ pub(in crate::kraft::quorum) struct Peer {
 
 impl Peers {
     /// The responses of a follower in this term.
-    pub(in crate::kraft::quorum) fn contact(&self, voter: &Voter, term: u64) -> Contact {
+    pub(in crate::quorum) fn contact(&self, voter: &Voter, term: u64) -> Contact {
         let contacts = self.contacts.lock();
         contacts.get(&voter.directory_id).filter(|contact| contact.term == term).cloned().unwrap_or_default()
     }
 
-    pub(in crate::kraft::quorum) fn record_slow_disk(&self, id: u64) {
+    pub(in crate::quorum) fn record_slow_disk(&self, id: u64) {
         let mut reports = self.slow_disks.lock();
         reports.retain(|_, time| time.elapsed() < SLOW_DISK_REPORT_TIME);
         reports.insert(id, Instant::now());
     }
 
     /// How long this node and that controller may be out of contact.
-    pub(in crate::kraft::quorum) fn timeout(&self, id: Option<u64>) -> Duration {
+    pub(in crate::quorum) fn timeout(&self, id: Option<u64>) -> Duration {
         let reported_at = id.and_then(|id| self.slow_disks.lock().get(&id).copied());
         let is_slow = reported_at.is_some_and(|time| time.elapsed() < SLOW_DISK_REPORT_TIME);
         self.settings.timeout * if is_slow { SLOW_DISK_FACTOR } else { 1 }
     }
 
     /// Sends a request to a member of the quorum.
-    pub(in crate::kraft::quorum) async fn send<T: DeserializeOwned>(
+    pub(in crate::quorum) async fn send<T: DeserializeOwned>(
         &self,
         (id, member): (u64, &Voter),
         request: Request,
@@ -115,7 +115,7 @@ impl Peers {
     }
 
     /// The header of a request for any controller of this cluster.
-    pub(in crate::kraft::quorum) fn header(&self, request: Request) -> Header {
+    pub(in crate::quorum) fn header(&self, request: Request) -> Header {
         let (cluster, sender) = (Some(self.cluster_id.clone()), Some(self.sender.clone()));
         Header {
             cluster,
@@ -128,7 +128,7 @@ impl Peers {
     }
 
     /// Sends a request to an address. Stops this node if the response shows that it does not belong to the quorum.
-    pub(in crate::kraft::quorum) async fn send_to<T: DeserializeOwned>(
+    pub(in crate::quorum) async fn send_to<T: DeserializeOwned>(
         &self,
         address: &str,
         header: &Header,

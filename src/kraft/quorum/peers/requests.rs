@@ -7,11 +7,11 @@
 use super::consistency::{Contradiction, check_entries, check_members, check_one_leader, check_vote};
 use super::identity::Rejection;
 use super::messages::{self, Appended, Ballot, Header, Request, Voted};
-use crate::kraft::quorum::engine::{LogId, Vote};
-use crate::kraft::quorum::error::VoterError;
-use crate::kraft::quorum::node::Node;
-use crate::kraft::quorum::settings::{DISMISSED, OTHER_FOUNDING};
-use crate::kraft::quorum::store::state_machine::snapshot_of;
+use crate::quorum::engine::{LogId, Vote};
+use crate::quorum::error::VoterError;
+use crate::quorum::node::Node;
+use crate::quorum::settings::{DISMISSED, OTHER_FOUNDING};
+use crate::quorum::store::state_machine::snapshot_of;
 use crate::runtime::logging::error;
 use bytes::Bytes;
 use openraft::entry::RaftPayload;
@@ -22,7 +22,7 @@ use std::sync::atomic::Ordering;
 use tokio::time::Instant;
 
 /// Encodes a response, or the reason for a refusal.
-pub(in crate::kraft::quorum) fn response<T: Serialize>(result: Result<T, impl Display>) -> Bytes {
+pub(in crate::quorum) fn response<T: Serialize>(result: Result<T, impl Display>) -> Bytes {
     messages::encode(&result.map_err(|error| error.to_string()), &[])
 }
 
@@ -37,7 +37,7 @@ fn rejected(rejection: &Rejection) -> Bytes {
 
 impl Node {
     /// Handles a message, and returns the response.
-    pub(in crate::kraft::quorum) async fn receive(&self, message: &[u8]) -> Bytes {
+    pub(in crate::quorum) async fn receive(&self, message: &[u8]) -> Bytes {
         let (header, body) = match messages::decode::<Header>(message) {
             Ok(decoded) => decoded,
             Err(reason) => return response::<()>(Err(reason)),

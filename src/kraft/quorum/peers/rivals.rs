@@ -4,14 +4,14 @@
 //! configured controllers that are not among its members. As with any former voter, the log of the earlier recovery has to stop.
 
 use super::messages::{Request, Status};
-use crate::kraft::quorum::engine::node_id;
-use crate::kraft::quorum::node::Node;
-use crate::kraft::quorum::settings::FailureKind;
+use crate::quorum::engine::node_id;
+use crate::quorum::node::Node;
+use crate::quorum::settings::FailureKind;
 use tokio::time::sleep;
 
 impl Node {
     /// Stops this node if it leads a recovered cluster, and a configured controller has a log that was recovered later. Never returns.
-    pub(in crate::kraft::quorum) async fn watch_for_later_recovery(&self) {
+    pub(in crate::quorum) async fn watch_for_later_recovery(&self) {
         let settings = &self.peers.settings;
         loop {
             let is_recovered = || self.peers.log.state().recovered_at != 0;

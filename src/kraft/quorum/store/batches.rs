@@ -12,11 +12,11 @@
 //! | change of the metadata | its records; a NoOp if another change came first |
 //! | hand-over to Apache Kafka | KRaftVoters with the successors, who are not members of this quorum |
 
-use crate::kraft::quorum::engine::{
-    Ending, Entry, LogId, Membership, Proposal, SnapshotMeta, StoredMembership, Voter, VoterEndpoint, node_id,
-};
 use crate::metadata::records::{MetadataRecord, NoOpRecord};
 use crate::metadata::{ControlRecord, KRAFT_VERSION, METADATA_VERSION_MIN, control_batch};
+use crate::quorum::engine::{
+    Ending, Entry, LogId, Membership, Proposal, SnapshotMeta, StoredMembership, Voter, VoterEndpoint, node_id,
+};
 use crate::record::{BatchBuilder, BatchView, DECOMPRESSED_BYTES_MAX, HEADER_BYTES, stamp};
 use crate::types::{BrokerId, LeaderEpoch, Offset, TimestampMs};
 use bytes::Bytes;
@@ -54,12 +54,12 @@ struct SnapshotPosition {
 }
 
 /// The leader epoch of an entry.
-pub(in crate::kraft::quorum) fn epoch_of(log_id: &LogId) -> LeaderEpoch {
+pub(in crate::quorum) fn epoch_of(log_id: &LogId) -> LeaderEpoch {
     LeaderEpoch(i32::try_from(log_id.leader_id.term).expect("Kafka's epochs are 32 bits wide"))
 }
 
 /// The batch with which an entry is stored at this offset.
-pub(in crate::kraft::quorum) fn to_batch(entry: &Entry, at: Offset, leader: BrokerId) -> Bytes {
+pub(in crate::quorum) fn to_batch(entry: &Entry, at: Offset, leader: BrokerId) -> Bytes {
     let epoch = epoch_of(&entry.log_id);
     match &entry.payload {
         EntryPayload::Blank => {
@@ -81,7 +81,7 @@ pub(in crate::kraft::quorum) fn to_batch(entry: &Entry, at: Offset, leader: Brok
 }
 
 /// A proposal that changes no metadata.
-pub(in crate::kraft::quorum) fn void_proposal() -> Proposal {
+pub(in crate::quorum) fn void_proposal() -> Proposal {
     Proposal { decided_on: Offset::ZERO, batch: no_op(Offset::ZERO, LeaderEpoch(0)) }
 }
 
@@ -100,7 +100,7 @@ pub(super) fn is_decision(entry: &Entry) -> bool {
 }
 
 /// The entry that was stored as this batch. `None` if the batch is not one of [`to_batch`].
-pub(in crate::kraft::quorum) fn to_entry(batch: &BatchView<'_>, index: u64) -> Option<Entry> {
+pub(in crate::quorum) fn to_entry(batch: &BatchView<'_>, index: u64) -> Option<Entry> {
     let info = batch.info();
     let term = u64::try_from(info.leader_epoch.0).ok()?;
     let payload = if info.attributes.is_control() && last_leader(batch.bytes()).is_none() {
@@ -115,7 +115,7 @@ pub(in crate::kraft::quorum) fn to_entry(batch: &BatchView<'_>, index: u64) -> O
 }
 
 /// The last batch of a log, which makes controllers of Apache Kafka the voters.
-pub(in crate::kraft::quorum) fn successors_batch(at: Offset, leader: BrokerId, successors: &Membership) -> Bytes {
+pub(in crate::quorum) fn successors_batch(at: Offset, leader: BrokerId, successors: &Membership) -> Bytes {
     let [_, ControlRecord::Voters(record)] = voters_records(successors) else { unreachable!("the voters come last") };
     let record = ControlRecord::Voters(
         record.with_unknown_tagged_field(SUCCESSORS_TAG, Bytes::copy_from_slice(&leader.0.to_be_bytes())),
@@ -142,7 +142,7 @@ pub(super) fn leader_in(batch: &BatchView<'_>) -> Option<BrokerId> {
 }
 
 /// The id of an entry.
-pub(in crate::kraft::quorum) fn log_id(index: u64, term: u64) -> LogId {
+pub(in crate::quorum) fn log_id(index: u64, term: u64) -> LogId {
     LogId::new(CommittedLeaderId::new(term, 0), index)
 }
 
@@ -218,7 +218,7 @@ fn to_membership(record: &VotersRecord) -> Option<Membership> {
 }
 
 /// The control records with which a snapshot begins.
-pub(in crate::kraft::quorum) fn snapshot_header(
+pub(in crate::quorum) fn snapshot_header(
     meta: &SnapshotMeta,
     time: TimestampMs,
     ending: Option<Ending>,

@@ -25,7 +25,7 @@ pub enum Fetched {
 
 /// The batches that nodes may fetch.
 #[derive(Debug)]
-pub(in crate::kraft::quorum) struct CommittedLog(RwLock<Batches>);
+pub(in crate::quorum) struct CommittedLog(RwLock<Batches>);
 
 #[derive(Debug)]
 struct Batches {
@@ -37,12 +37,12 @@ struct Batches {
 
 impl CommittedLog {
     /// An empty log that begins here.
-    pub(in crate::kraft::quorum) fn new(start: OffsetAndEpoch) -> CommittedLog {
+    pub(in crate::quorum) fn new(start: OffsetAndEpoch) -> CommittedLog {
         CommittedLog(RwLock::new(Batches { start, batches: VecDeque::new() }))
     }
 
     /// Appends the next batch.
-    pub(in crate::kraft::quorum) fn append(&self, batch: Bytes) {
+    pub(in crate::quorum) fn append(&self, batch: Bytes) {
         let info = *BatchView::parse(&batch).expect("the quorum built the batch").info();
         let end = OffsetAndEpoch { offset: info.next_offset(), epoch: info.leader_epoch };
         self.0.write().batches.push_back((end, batch));
@@ -63,7 +63,7 @@ impl CommittedLog {
     }
 
     /// Reads whole batches from a position on: as many as `bytes_max` allows, but at least one.
-    pub(in crate::kraft::quorum) fn fetch(&self, from: OffsetAndEpoch, bytes_max: usize) -> Fetched {
+    pub(in crate::quorum) fn fetch(&self, from: OffsetAndEpoch, bytes_max: usize) -> Fetched {
         let Batches { start, batches } = &*self.0.read();
         let is_at_start = from.offset == start.offset;
         if from.offset < start.offset || (start.offset > Offset::ZERO && is_at_start && from.epoch != start.epoch) {

@@ -1,10 +1,10 @@
 //! Creates a metadata log that begins with a snapshot.
 
 use super::batches::{log_id, snapshot_header};
-use crate::kraft::quorum::QuorumConfig;
-use crate::kraft::quorum::engine::{Membership, SnapshotMeta, StoredMembership, Voter};
-use crate::kraft::quorum::error::Error;
 use crate::metadata::{ClusterImage, SnapshotWriter};
+use crate::quorum::QuorumConfig;
+use crate::quorum::engine::{Membership, SnapshotMeta, StoredMembership, Voter};
+use crate::quorum::error::Error;
 use crate::storage::{MetadataOwner, QuorumStateFile, StoredMetadata};
 use crate::types::{LeaderEpoch, TimestampMs};
 use std::collections::BTreeMap;
@@ -12,7 +12,7 @@ use std::path::Path;
 
 /// Creates a log in an empty directory. It continues after the position of `image`, with a newer epoch than `epoch`. `index` is that of the
 /// last entry in the snapshot.
-pub(in crate::kraft::quorum) fn create(
+pub(in crate::quorum) fn create(
     directory: &Path,
     config: &QuorumConfig,
     image: &ClusterImage,

@@ -4,12 +4,12 @@ use super::committed_log::CommittedLog;
 use super::leaders::TermLeaders;
 use super::log_store::{Log, LogStore, StoredEntry, read_entries};
 use super::state_machine::{State, StateMachine};
-use crate::kraft::quorum::QuorumConfig;
-use crate::kraft::quorum::engine::{LogId, Retention, StoredMembership, Vote, node_id, vote_for};
-use crate::kraft::quorum::error::Error;
-use crate::kraft::quorum::settings::PeerSettings;
-use crate::kraft::quorum::supervision::Failure;
 use crate::metadata::{Published, Replay};
+use crate::quorum::QuorumConfig;
+use crate::quorum::engine::{LogId, Retention, StoredMembership, Vote, node_id, vote_for};
+use crate::quorum::error::Error;
+use crate::quorum::settings::PeerSettings;
+use crate::quorum::supervision::Failure;
 use crate::storage::{self, MetadataOwner, QuorumStateFile, StoredMetadata};
 use crate::types::BrokerId;
 use openraft::entry::RaftPayload;
@@ -19,20 +19,20 @@ use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};
 
 /// The files of a quorum, read but not changed.
-pub(in crate::kraft::quorum) struct OpenedFiles {
-    pub(in crate::kraft::quorum) leaders: TermLeaders,
-    pub(in crate::kraft::quorum) stored: StoredMetadata,
-    pub(in crate::kraft::quorum) state: QuorumStateFile,
+pub(in crate::quorum) struct OpenedFiles {
+    pub(in crate::quorum) leaders: TermLeaders,
+    pub(in crate::quorum) stored: StoredMetadata,
+    pub(in crate::quorum) state: QuorumStateFile,
     /// Whether `quorum-state` is missing or damaged.
     is_state_lost: bool,
-    pub(in crate::kraft::quorum) vote: Option<Vote>,
-    pub(in crate::kraft::quorum) voters: Vec<BrokerId>,
-    pub(in crate::kraft::quorum) snapshot: State,
-    pub(in crate::kraft::quorum) entries: BTreeMap<u64, StoredEntry>,
+    pub(in crate::quorum) vote: Option<Vote>,
+    pub(in crate::quorum) voters: Vec<BrokerId>,
+    pub(in crate::quorum) snapshot: State,
+    pub(in crate::quorum) entries: BTreeMap<u64, StoredEntry>,
 }
 
 /// Reads the files of a quorum, and checks that they belong together.
-pub(in crate::kraft::quorum) fn read_files(path: &Path, config: &QuorumConfig) -> Result<OpenedFiles, Error> {
+pub(in crate::quorum) fn read_files(path: &Path, config: &QuorumConfig) -> Result<OpenedFiles, Error> {
     let files = read_files_unchecked(path, config)?;
     if files.is_state_lost && files.voters.len() > 1 {
         return Err(Error::VoteLost { path: path.to_owned() });
@@ -41,7 +41,7 @@ pub(in crate::kraft::quorum) fn read_files(path: &Path, config: &QuorumConfig) -
 }
 
 /// As [`read_files`], also for one of several voters that has lost its vote.
-pub(in crate::kraft::quorum) fn read_files_unchecked(path: &Path, config: &QuorumConfig) -> Result<OpenedFiles, Error> {
+pub(in crate::quorum) fn read_files_unchecked(path: &Path, config: &QuorumConfig) -> Result<OpenedFiles, Error> {
     let state = read_state(path)?;
     let stored = StoredMetadata::read(path)?;
     let owner = state.as_ref().and_then(|state| state.klamm.as_ref());
@@ -70,7 +70,7 @@ pub(in crate::kraft::quorum) fn read_files_unchecked(path: &Path, config: &Quoru
 }
 
 /// The state in the directory; `None` also if it is damaged, because the log has the epoch of the last election.
-pub(in crate::kraft::quorum) fn read_state(path: &Path) -> Result<Option<QuorumStateFile>, Error> {
+pub(in crate::quorum) fn read_state(path: &Path) -> Result<Option<QuorumStateFile>, Error> {
     match QuorumStateFile::read(path) {
         Err(error @ storage::Error::Corrupt { .. }) => {
             crate::runtime::logging::warn!(%error, "ignoring the damaged state of the metadata quorum");
@@ -89,7 +89,7 @@ fn vote(state: Option<&QuorumStateFile>, last: Option<LogId>) -> Option<Vote> {
 }
 
 /// Opens the files. Also returns the size of the entries since the last snapshot.
-pub(in crate::kraft::quorum) fn open_files(
+pub(in crate::quorum) fn open_files(
     path: &Path,
     config: &QuorumConfig,
     (retention, peers): (Retention, &PeerSettings),

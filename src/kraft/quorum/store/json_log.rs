@@ -15,9 +15,9 @@
 mod records;
 
 use super::creation::create;
-use crate::kraft::quorum::QuorumConfig;
-use crate::kraft::quorum::error::Error;
 use crate::metadata::{ClusterImage, Inconsistent};
+use crate::quorum::QuorumConfig;
+use crate::quorum::error::Error;
 use crate::runtime::logging::info;
 use crate::storage;
 use crate::types::{BrokerId, ClusterId, LeaderEpoch, Offset, OffsetAndEpoch};
@@ -121,7 +121,7 @@ struct Contents {
 }
 
 /// The cluster and the node that the JSON log in this directory belongs to; `None` if there is none.
-pub(in crate::kraft::quorum) fn owner(directory: &Path) -> Result<Option<(ClusterId, BrokerId)>, Error> {
+pub(in crate::quorum) fn owner(directory: &Path) -> Result<Option<(ClusterId, BrokerId)>, Error> {
     let path = directory.join(LOG);
     match fs::read(&path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
@@ -134,12 +134,12 @@ pub(in crate::kraft::quorum) fn owner(directory: &Path) -> Result<Option<(Cluste
 }
 
 /// The image in the JSON log of this directory; `None` if there is none. Changes nothing.
-pub(in crate::kraft::quorum) fn read(directory: &Path, config: &QuorumConfig) -> Result<Option<ClusterImage>, Error> {
+pub(in crate::quorum) fn read(directory: &Path, config: &QuorumConfig) -> Result<Option<ClusterImage>, Error> {
     if owner(directory)?.is_none() { Ok(None) } else { Ok(Some(contents(directory, config)?.image)) }
 }
 
 /// Replaces the JSON log in this directory, if there is one, by a log in Kafka's format.
-pub(in crate::kraft::quorum) fn convert(directory: &Path, config: &QuorumConfig) -> Result<(), Error> {
+pub(in crate::quorum) fn convert(directory: &Path, config: &QuorumConfig) -> Result<(), Error> {
     if owner(directory)?.is_none() {
         return Ok(());
     }
@@ -157,7 +157,7 @@ pub(in crate::kraft::quorum) fn convert(directory: &Path, config: &QuorumConfig)
 }
 
 /// Removes the files of a converted log.
-pub(in crate::kraft::quorum) fn remove_converted(directory: &Path, config: &QuorumConfig) -> Result<(), Error> {
+pub(in crate::quorum) fn remove_converted(directory: &Path, config: &QuorumConfig) -> Result<(), Error> {
     if directory.join(CONVERTED_LOG).exists() { remove(directory, config, is_old) } else { Ok(()) }
 }
 

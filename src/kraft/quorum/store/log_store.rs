@@ -11,9 +11,9 @@
 
 use super::batches::{epoch_of, is_decision, to_batch, to_entry};
 use super::leaders::TermLeaders;
-use crate::kraft::quorum::engine::{Engine, Entry, LogId, StorageError, StorageIOError, Vote, node_id};
-use crate::kraft::quorum::error::Error;
-use crate::kraft::quorum::supervision::{Failure, Lifeline};
+use crate::quorum::engine::{Engine, Entry, LogId, StorageError, StorageIOError, Vote, node_id};
+use crate::quorum::error::Error;
+use crate::quorum::supervision::{Failure, Lifeline};
 use crate::record::BatchView;
 use crate::runtime::is_disk_full;
 use crate::runtime::logging::warn;
@@ -37,52 +37,52 @@ const MESSAGE_BYTES: usize = 1 << 20;
 
 /// The log store for openraft. Clones share it.
 #[derive(Clone)]
-pub(in crate::kraft::quorum) struct LogStore {
+pub(in crate::quorum) struct LogStore {
     log: Arc<Mutex<Log>>,
     _lifeline: Arc<Lifeline>,
 }
 
 /// Access to the log beside openraft, which does not keep it open.
 #[derive(Clone)]
-pub(in crate::kraft::quorum) struct LogHandle(Weak<Mutex<Log>>);
+pub(in crate::quorum) struct LogHandle(Weak<Mutex<Log>>);
 
 /// The durable state of a log.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::kraft::quorum) struct DurableState {
-    pub(in crate::kraft::quorum) vote: Vote,
-    pub(in crate::kraft::quorum) last: Option<LogId>,
-    pub(in crate::kraft::quorum) end: Offset,
+pub(in crate::quorum) struct DurableState {
+    pub(in crate::quorum) vote: Vote,
+    pub(in crate::quorum) last: Option<LogId>,
+    pub(in crate::quorum) end: Offset,
     /// Whether a write is waiting for disk space.
-    pub(in crate::kraft::quorum) is_full: bool,
+    pub(in crate::quorum) is_full: bool,
     /// When `klamm cluster recover` last continued this log; 0 if never.
-    pub(in crate::kraft::quorum) recovered_at: i64,
+    pub(in crate::quorum) recovered_at: i64,
 }
 
 /// An entry with the offset of its batch.
 #[derive(Clone, Debug)]
-pub(in crate::kraft::quorum) struct StoredEntry {
-    pub(in crate::kraft::quorum) entry: Entry,
+pub(in crate::quorum) struct StoredEntry {
+    pub(in crate::quorum) entry: Entry,
     at: Offset,
 }
 
 /// The parts of a log store.
-pub(in crate::kraft::quorum) struct Log {
-    pub(in crate::kraft::quorum) stored: MetadataLog,
-    pub(in crate::kraft::quorum) snapshots: Arc<MetadataSnapshots>,
-    pub(in crate::kraft::quorum) state: QuorumStateFile,
-    pub(in crate::kraft::quorum) leaders: TermLeaders,
+pub(in crate::quorum) struct Log {
+    pub(in crate::quorum) stored: MetadataLog,
+    pub(in crate::quorum) snapshots: Arc<MetadataSnapshots>,
+    pub(in crate::quorum) state: QuorumStateFile,
+    pub(in crate::quorum) leaders: TermLeaders,
     /// The entries after the newest snapshot, by index.
-    pub(in crate::kraft::quorum) entries: BTreeMap<u64, StoredEntry>,
+    pub(in crate::quorum) entries: BTreeMap<u64, StoredEntry>,
     /// The last entry that the log no longer has.
-    pub(in crate::kraft::quorum) purged: Option<LogId>,
+    pub(in crate::quorum) purged: Option<LogId>,
     /// The index after the last entry in the files.
     pub(super) next_index: u64,
-    pub(in crate::kraft::quorum) vote: Option<Vote>,
-    pub(in crate::kraft::quorum) is_full: bool,
+    pub(in crate::quorum) vote: Option<Vote>,
+    pub(in crate::quorum) is_full: bool,
     /// Present if writes wait on a full disk, until the quorum is stopped.
     pub(super) waits_until: Option<Failure>,
     /// The size of the entries since the last snapshot.
-    pub(in crate::kraft::quorum) grown_bytes: Arc<AtomicU64>,
+    pub(in crate::quorum) grown_bytes: Arc<AtomicU64>,
 }
 
 /// Reads the entries from the batches after a snapshot, whose last entry is `purged`, and adds the leaders that they name.
@@ -108,17 +108,17 @@ pub(super) fn read_entries(
 }
 
 impl LogStore {
-    pub(in crate::kraft::quorum) fn new(log: Log, lifeline: Lifeline) -> LogStore {
+    pub(in crate::quorum) fn new(log: Log, lifeline: Lifeline) -> LogStore {
         LogStore { log: Arc::new(Mutex::new(log)), _lifeline: Arc::new(lifeline) }
     }
 
-    pub(in crate::kraft::quorum) fn handle(&self) -> LogHandle {
+    pub(in crate::quorum) fn handle(&self) -> LogHandle {
         LogHandle(Arc::downgrade(&self.log))
     }
 }
 
 impl LogHandle {
-    pub(in crate::kraft::quorum) fn state(&self) -> DurableState {
+    pub(in crate::quorum) fn state(&self) -> DurableState {
         let Some(log) = self.0.upgrade() else {
             return DurableState {
                 vote: Vote::default(),
@@ -134,13 +134,13 @@ impl LogHandle {
         DurableState { vote, last, end: log.stored.end().offset, is_full: log.is_full, recovered_at }
     }
 
-    pub(in crate::kraft::quorum) fn origin(&self) -> LogOrigin {
+    pub(in crate::quorum) fn origin(&self) -> LogOrigin {
         let origin = self.0.upgrade().and_then(|log| Some(log.lock().state.klamm.as_ref()?.origin.clone()));
         origin.unwrap_or_default()
     }
 
     /// Stores the origin and the last recovery of the log that this one begins, or is a copy of.
-    pub(in crate::kraft::quorum) async fn save_origin(&self, origin: &LogOrigin, recovered_at: i64) -> io::Result<()> {
+    pub(in crate::quorum) async fn save_origin(&self, origin: &LogOrigin, recovered_at: i64) -> io::Result<()> {
         let save = |log: &mut Log| {
             let mut state = log.state.clone();
             if let Some(owner) = &mut state.klamm {
@@ -155,7 +155,7 @@ impl LogHandle {
     }
 
     /// From now on, writes wait on a full disk instead of failing.
-    pub(in crate::kraft::quorum) fn wait_when_full(&self, failure: &Failure) {
+    pub(in crate::quorum) fn wait_when_full(&self, failure: &Failure) {
         if let Some(log) = self.0.upgrade() {
             log.lock().waits_until = Some(failure.clone());
         }
@@ -204,12 +204,12 @@ impl LogHandle {
     }
 
     /// Makes sure that this many bytes can be appended.
-    pub(in crate::kraft::quorum) fn reserve(&self, bytes: u64) -> io::Result<()> {
+    pub(in crate::quorum) fn reserve(&self, bytes: u64) -> io::Result<()> {
         self.0.upgrade().map_or(Ok(()), |log| log.lock().stored.reserve(bytes))
     }
 
     /// Saves where the log ends, so that the next start detects a shorter one.
-    pub(in crate::kraft::quorum) fn save_log_end(&self) -> io::Result<()> {
+    pub(in crate::quorum) fn save_log_end(&self) -> io::Result<()> {
         let Some(log) = self.0.upgrade() else { return Ok(()) };
         let mut log = log.lock();
         let end = log.stored.end().offset;

@@ -10,13 +10,13 @@ use super::batches::{epoch_of, last_leader, snapshot_header, snapshot_position, 
 use super::committed_log::CommittedLog;
 use super::leaders::TermLeaders;
 use super::log_store::LogHandle;
-use crate::kraft::quorum::engine::{Ending, Proposal, Verdict};
-use crate::kraft::quorum::engine::{
+use crate::metadata::{Published, Replay, SnapshotWriter};
+use crate::quorum::engine::{Ending, Proposal, Verdict};
+use crate::quorum::engine::{
     Engine, Entry, LogId, Snapshot, SnapshotMeta, StorageError, StorageIOError, StoredMembership,
 };
-use crate::kraft::quorum::error::Error;
-use crate::kraft::quorum::supervision::{Failure, Lifeline};
-use crate::metadata::{Published, Replay, SnapshotWriter};
+use crate::quorum::error::Error;
+use crate::quorum::supervision::{Failure, Lifeline};
 use crate::runtime::logging::warn;
 use crate::storage::{self, MetadataSnapshots};
 use crate::types::{BrokerId, OffsetAndEpoch};
@@ -30,35 +30,35 @@ use std::time::Duration;
 const DISK_FULL_PAUSE: Duration = Duration::from_secs(30);
 
 /// The state machine for openraft.
-pub(in crate::kraft::quorum) struct StateMachine {
-    pub(in crate::kraft::quorum) leaders: TermLeaders,
-    pub(in crate::kraft::quorum) state: State,
-    pub(in crate::kraft::quorum) published: Arc<Published>,
+pub(in crate::quorum) struct StateMachine {
+    pub(in crate::quorum) leaders: TermLeaders,
+    pub(in crate::quorum) state: State,
+    pub(in crate::quorum) published: Arc<Published>,
     /// Set before the last image is published.
-    pub(in crate::kraft::quorum) ending: Arc<OnceLock<Ending>>,
-    pub(in crate::kraft::quorum) log: LogHandle,
-    pub(in crate::kraft::quorum) snapshots: Arc<MetadataSnapshots>,
+    pub(in crate::quorum) ending: Arc<OnceLock<Ending>>,
+    pub(in crate::quorum) log: LogHandle,
+    pub(in crate::quorum) snapshots: Arc<MetadataSnapshots>,
     /// Whether another thread writes snapshots.
-    pub(in crate::kraft::quorum) is_in_background: bool,
+    pub(in crate::quorum) is_in_background: bool,
     /// The log that other nodes fetch; `None` for a single broker.
-    pub(in crate::kraft::quorum) committed: Option<Arc<CommittedLog>>,
-    pub(in crate::kraft::quorum) failure: Failure,
-    pub(in crate::kraft::quorum) _lifeline: Lifeline,
+    pub(in crate::quorum) committed: Option<Arc<CommittedLog>>,
+    pub(in crate::quorum) failure: Failure,
+    pub(in crate::quorum) _lifeline: Lifeline,
 }
 
 /// The state after an entry.
 #[derive(Clone)]
-pub(in crate::kraft::quorum) struct State {
-    pub(in crate::kraft::quorum) replay: Replay,
+pub(in crate::quorum) struct State {
+    pub(in crate::quorum) replay: Replay,
     /// The last applied entry.
-    pub(in crate::kraft::quorum) applied: Option<LogId>,
-    pub(in crate::kraft::quorum) membership: StoredMembership,
-    pub(in crate::kraft::quorum) ending: Option<Ending>,
+    pub(in crate::quorum) applied: Option<LogId>,
+    pub(in crate::quorum) membership: StoredMembership,
+    pub(in crate::quorum) ending: Option<Ending>,
 }
 
 impl State {
     /// The state in a snapshot, which ends at this position.
-    pub(in crate::kraft::quorum) fn restore(new: Replay, end: OffsetAndEpoch, snapshot: &[u8]) -> Result<State, Error> {
+    pub(in crate::quorum) fn restore(new: Replay, end: OffsetAndEpoch, snapshot: &[u8]) -> Result<State, Error> {
         let mut replay = new;
         replay.snapshot(end, snapshot)?;
         let (applied, membership, ending) = snapshot_position(snapshot).ok_or(Error::NoEntry { offset: end.offset })?;
@@ -66,11 +66,7 @@ impl State {
     }
 
     /// Applies the next entry, which `leader` has appended. Returns also its batch in the log.
-    pub(in crate::kraft::quorum) fn apply(
-        &mut self,
-        entry: &Entry,
-        leader: BrokerId,
-    ) -> Result<(Verdict, Bytes), Error> {
+    pub(in crate::quorum) fn apply(&mut self, entry: &Entry, leader: BrokerId) -> Result<(Verdict, Bytes), Error> {
         let at = self.replay.image().position.offset;
         let batch = to_batch(entry, at, leader);
         self.replay.batches(&batch)?;
@@ -188,7 +184,7 @@ impl RaftStateMachine<Engine> for StateMachine {
 }
 
 /// A snapshot with its id. `None` if it has no position of openraft, or the id is no position in the log.
-pub(in crate::kraft::quorum) fn snapshot_of(snapshot_id: String, snapshot: Vec<u8>) -> Option<Snapshot> {
+pub(in crate::quorum) fn snapshot_of(snapshot_id: String, snapshot: Vec<u8>) -> Option<Snapshot> {
     parse_id(&snapshot_id)?;
     let (last_log_id, last_membership, _) = snapshot_position(&snapshot)?;
     let meta = SnapshotMeta { last_log_id: Some(last_log_id), last_membership, snapshot_id };
@@ -205,7 +201,7 @@ fn parse_id(id: &str) -> Option<OffsetAndEpoch> {
 }
 
 /// Writes a snapshot of one moment while the state machine continues.
-pub(in crate::kraft::quorum) struct SnapshotBuilder {
+pub(in crate::quorum) struct SnapshotBuilder {
     state: Arc<State>,
     snapshots: Arc<MetadataSnapshots>,
     committed: Option<Arc<CommittedLog>>,

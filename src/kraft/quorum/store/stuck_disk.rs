@@ -3,7 +3,7 @@
 //! If the metadata log itself hangs, it blocks the quorum's thread, and the others elect a leader because heartbeats end. But the log may
 //! be idle, and then nothing else would show that the next decision cannot be written.
 
-use crate::kraft::quorum::Quorum;
+use crate::quorum::Quorum;
 use crate::runtime::DiskCondition;
 use std::sync::atomic::Ordering;
 use std::time::Duration;

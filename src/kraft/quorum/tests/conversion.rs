@@ -8,7 +8,7 @@ const RELEASES: [(&str, usize, i16); 2] = [("aced647", 0, 27), ("cc37901", 1, 29
 
 /// A copy of the metadata log of a release.
 fn released(release: &str) -> (TempDir, QuorumConfig) {
-    let data = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/released").join(release);
+    let data = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/data/released").join(release);
     let directory = tempfile::tempdir().unwrap();
     let old = data.join("__cluster_metadata-0");
     for name in files(&old) {

@@ -5,11 +5,11 @@
 
 use super::network::{Network, TIMEOUT};
 use super::*;
-use crate::kraft::quorum::engine::{Entry, LogId, Membership, SnapshotMeta, StoredMembership, Vote};
-use crate::kraft::quorum::peers::messages::{Request, decode, encode, encode_entries};
-use crate::kraft::quorum::store::batches::{epoch_of, log_id, snapshot_header};
-use crate::kraft::quorum::store::leaders::TermLeaders;
 use crate::metadata::{METADATA_VERSION_MIN, SnapshotWriter};
+use crate::quorum::engine::{Entry, LogId, Membership, SnapshotMeta, StoredMembership, Vote};
+use crate::quorum::peers::messages::{Request, decode, encode, encode_entries};
+use crate::quorum::store::batches::{epoch_of, log_id, snapshot_header};
+use crate::quorum::store::leaders::TermLeaders;
 use crate::record::BatchView;
 use openraft::EntryPayload;
 use serde_json::{Value, json};

@@ -272,7 +272,7 @@ async fn of_two_recovered_nodes_the_earlier_one_stops_when_they_meet_and_their_e
         sleep(TIMEOUT * 5).await;
         assert!(first.is_active());
         let of_first = first.image();
-        let header = first.0.node.peers.header(crate::kraft::quorum::peers::messages::Request::Status);
+        let header = first.0.node.peers.header(crate::quorum::peers::messages::Request::Status);
         let second = network.start(later, network.settings(later, &A)).await;
         let of_second = second.image();
         assert!(of_first.position.epoch.0.abs_diff(of_second.position.epoch.0) > 9000);

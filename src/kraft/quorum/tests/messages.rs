@@ -2,10 +2,10 @@
 
 use super::network::{Network, TIMEOUT};
 use super::*;
-use crate::kraft::quorum::engine::{Entry, Membership, Vote};
-use crate::kraft::quorum::peers::messages::{Appended, Ballot, Header, Request, Voted, decode, encode, encode_entries};
-use crate::kraft::quorum::store::batches::log_id;
-use crate::kraft::quorum::store::leaders::TermLeaders;
+use crate::quorum::engine::{Entry, Membership, Vote};
+use crate::quorum::peers::messages::{Appended, Ballot, Header, Request, Voted, decode, encode, encode_entries};
+use crate::quorum::store::batches::log_id;
+use crate::quorum::store::leaders::TermLeaders;
 use openraft::EntryPayload;
 use std::collections::BTreeMap;
 

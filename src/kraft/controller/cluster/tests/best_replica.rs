@@ -362,7 +362,7 @@ fn an_unclean_election_is_counted_while_the_partition_recovers_from_another_one(
     assert!(outage.is_unclean());
     let (cluster, logs) = (&outage.cluster, [outage.log(1, 1, 70)]);
     let (records, _) = elections::decide(&cluster.image, &cluster.settings, &leaders::request(1, "a"), &logs).unwrap();
-    let counted: Vec<_> = records.iter().filter_map(crate::kraft::controller::unclean_election).collect();
+    let counted: Vec<_> = records.iter().filter_map(crate::controller::unclean_election).collect();
     assert_eq!(counted, [(outage.topic, PartitionIndex(0), BrokerId(1))]);
 }
 

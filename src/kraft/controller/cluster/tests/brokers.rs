@@ -1,7 +1,7 @@
 //! Changes of partitions when brokers register, stop, crash or lose a disk.
 
 use super::*;
-use crate::kraft::membership::IsrExit;
+use crate::membership::IsrExit;
 use crate::metadata::directory_id;
 
 #[test]
@@ -152,7 +152,7 @@ fn cordoned_directories_are_stored_and_get_no_replicas() {
     let field: Vec<u8> = [&[2], directory(1).as_bytes().as_slice()].concat();
     cluster.beat(1, |request| request.with_unknown_tagged_field(1, field.clone().into()));
     assert_eq!(cluster.broker(1).cordoned_log_dirs, Some(vec![directory(1)]));
-    let placed = crate::kraft::controller::placement::place(&cluster.image, 4, 1, 7).unwrap();
+    let placed = crate::controller::placement::place(&cluster.image, 4, 1, 7).unwrap();
     assert!(placed.iter().all(|partition| *partition.replicas == [BrokerId(2)]));
 }
 

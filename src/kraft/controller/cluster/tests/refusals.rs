@@ -2,7 +2,7 @@
 
 use super::running::{controller, live, register};
 use super::*;
-use crate::kraft::controller::{Mode, NewTopic};
+use crate::controller::{Mode, NewTopic};
 use crate::metadata::directory_id;
 use crate::quota::MutationQuota;
 use alter_partition_request::{BrokerState, PartitionData, TopicData};

@@ -1,9 +1,9 @@
 //! A controller with a metadata log: sessions, and what happens without requests.
 
 use super::*;
-use crate::kraft::controller::{ConfigRules, Defaults, Mode, NewTopic};
-use crate::kraft::quorum::{Quorum, QuorumConfig};
+use crate::controller::{ConfigRules, Defaults, Mode, NewTopic};
 use crate::metadata::Feature;
+use crate::quorum::{Quorum, QuorumConfig};
 use crate::quota::MutationQuota;
 use crate::runtime::{Clock, Disk};
 use std::path::Path;

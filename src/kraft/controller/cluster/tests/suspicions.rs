@@ -1,8 +1,8 @@
 //! The evidence that ends a session early, and the evidence that does not.
 
-use crate::kraft::controller::cluster::failovers::FailoverCause;
-use crate::kraft::controller::cluster::suspicions::{Link, Sign, Suspicions};
-use crate::kraft::liveness::Finding;
+use crate::controller::cluster::failovers::FailoverCause;
+use crate::controller::cluster::suspicions::{Link, Sign, Suspicions};
+use crate::liveness::Finding;
 use crate::types::BrokerId;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};

@@ -4,8 +4,16 @@
 //! detects failed nodes. `migration` converts data directories from and to Apache Kafka.
 //! Each is a layer of its own in `docs/internals/modules.md`.
 
-pub(crate) mod controller;
-pub(crate) mod liveness;
-pub(crate) mod membership;
-pub(crate) mod migration;
-pub(crate) mod quorum;
+#![forbid(unsafe_code)]
+
+pub mod controller;
+pub mod liveness;
+pub mod membership;
+pub mod migration;
+pub mod quorum;
+
+use klamm_base::{record, runtime, system, types};
+use klamm_client as client;
+use klamm_config as config;
+use klamm_protocol::{metadata, quota, wire};
+use klamm_storage as storage;
