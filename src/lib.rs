@@ -12,7 +12,6 @@ pub mod broker;
 #[cfg(feature = "cli")]
 #[doc(hidden)]
 pub mod cli;
-mod coordinator;
 mod http;
 #[doc(hidden)]
 pub mod internal;
@@ -27,6 +26,7 @@ use klamm_base::{record, runtime, system, types};
 use klamm_client as client;
 use klamm_client::{net, security};
 use klamm_config as config;
+use klamm_coordinator as coordinator;
 use klamm_kraft as kraft;
 use klamm_partition as partition;
 use klamm_partition::remote;

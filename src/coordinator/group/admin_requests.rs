@@ -3,9 +3,9 @@
 use super::offsets::TopicOffsets;
 use super::shard::{Groups, ListedGroup};
 use super::{DescribedGroup, Group};
-use crate::coordinator::share::StateStore;
-use crate::coordinator::{GroupCoordinator, GroupError};
+use crate::share::StateStore;
 use crate::types::GroupId;
+use crate::{GroupCoordinator, GroupError};
 
 impl GroupCoordinator {
     /// Deletes a group with its offsets or, for a share group, with its states.

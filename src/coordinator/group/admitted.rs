@@ -5,7 +5,7 @@ use super::{consumer, streams};
 use crate::metadata::ClusterImage;
 use crate::types::{PartitionIndex, TopicName};
 
-pub(crate) enum Admitted<'a> {
+pub enum Admitted<'a> {
     All,
     Consumer(consumer::Committer<'a>),
     Streams(streams::Committer<'a>),
@@ -13,7 +13,7 @@ pub(crate) enum Admitted<'a> {
 
 impl Admitted<'_> {
     /// Checks whether an offset may be committed for a partition.
-    pub(crate) fn check(
+    pub fn check(
         &self,
         topic: &TopicName,
         index: PartitionIndex,

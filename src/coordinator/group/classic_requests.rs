@@ -4,10 +4,10 @@ use super::GroupContext;
 use super::classic::{Claim, ClassicGroupContext, JoinReply, JoinRequest, LeavingMember, SyncReply, SyncRequest};
 use super::completion::GroupResult;
 use super::shard::Groups;
-use crate::coordinator::runtime::Done;
-use crate::coordinator::{GroupCoordinator, GroupError, Unavailable};
 use crate::metadata::ClusterImage;
+use crate::runtime::Done;
 use crate::types::{GroupId, MemberId};
+use crate::{GroupCoordinator, GroupError, Unavailable};
 use tokio::sync::oneshot;
 
 impl GroupCoordinator {

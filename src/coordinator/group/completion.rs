@@ -8,16 +8,16 @@ use super::classic::{ClassicGroupCompletion, ClassicGroupContext};
 use super::consumer::{ConsumerGroupCompletion, ConsumerGroupResult, SessionRenewal};
 use super::schema::Record;
 use super::streams::StreamsCompletion;
-use crate::coordinator::runtime::result::CoordinatorResult;
-use crate::coordinator::runtime::shard::Unavailable;
+use crate::runtime::result::CoordinatorResult;
+use crate::runtime::shard::Unavailable;
 use crate::types::GroupId;
 
 /// The result of an operation on a group of any kind.
-pub(crate) type GroupResult<T> = CoordinatorResult<Record, T, GroupCompletion>;
+pub type GroupResult<T> = CoordinatorResult<Record, T, GroupCompletion>;
 
 /// What an operation on a group does after the append.
 #[derive(Debug)]
-pub(crate) enum GroupCompletion {
+pub enum GroupCompletion {
     None,
     /// Renews the session of a consumer group member.
     Renewal(SessionRenewal),
@@ -31,7 +31,7 @@ pub(crate) enum GroupCompletion {
 
 impl GroupCompletion {
     /// The outcome of the request. A failed append fails it, unless its client waits for a reply of the completion.
-    pub(crate) fn outcome(&self, appended: Result<(), Unavailable>) -> Result<(), Unavailable> {
+    pub fn outcome(&self, appended: Result<(), Unavailable>) -> Result<(), Unavailable> {
         match self {
             GroupCompletion::None
             | GroupCompletion::Renewal(_)

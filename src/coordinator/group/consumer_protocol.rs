@@ -5,8 +5,8 @@
 //! Source: `ConsumerProtocolSubscription.json`, `ConsumerProtocolAssignment.json`.
 
 use super::modern::Partitions;
-use crate::coordinator::runtime::record_table::reader;
 use crate::metadata::ClusterImage;
+use crate::runtime::record_table::reader;
 use crate::types::PartitionIndex;
 use crate::wire::codec::{DecodeError, Format, Writer};
 use bytes::Bytes;
@@ -20,14 +20,14 @@ const VERSION_GENERATION: i16 = 2;
 const VERSION_RACK: i16 = 3;
 
 /// Partitions by topic name.
-pub(crate) type PartitionsByName = Vec<(Arc<str>, Vec<i32>)>;
+pub type PartitionsByName = Vec<(Arc<str>, Vec<i32>)>;
 
 /// The subscription of a classic consumer.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct ClassicSubscription {
-    pub(crate) topics: BTreeSet<Arc<str>>,
-    pub(crate) owned: PartitionsByName,
-    pub(crate) rack: Option<Arc<str>>,
+pub struct ClassicSubscription {
+    pub topics: BTreeSet<Arc<str>>,
+    pub owned: PartitionsByName,
+    pub rack: Option<Arc<str>>,
 }
 
 pub(super) fn read_subscription(metadata: &[u8]) -> Result<ClassicSubscription, DecodeError> {

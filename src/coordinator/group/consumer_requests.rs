@@ -9,9 +9,9 @@ use super::expressions::resolve;
 use super::modern::HeartbeatReply;
 use super::shard::Groups;
 use crate::config::MigrationPolicy;
-use crate::coordinator::{DetailedGroupError, GroupCoordinator, GroupError};
-use crate::runtime::logging::info;
 use crate::types::{GroupId, MemberEpoch, MemberId};
+use crate::{DetailedGroupError, GroupCoordinator, GroupError};
+use klamm_base::runtime::logging::info;
 
 impl GroupCoordinator {
     /// Handles a ConsumerGroupHeartbeat. `may_see` says which topics the client may describe.

@@ -8,15 +8,15 @@ use super::completion::GroupResult;
 use super::error::GroupError;
 use super::shard::Groups;
 use crate::config::GroupsConfig;
-use crate::coordinator::runtime::journal::Writer;
-use crate::coordinator::runtime::result::CoordinatorResult;
-use crate::coordinator::runtime::shard::Unavailable;
-use crate::coordinator::runtime::{Done, Runtime, Slot};
 use crate::metadata::ClusterImage;
 use crate::partition::{Acks, PartitionManager};
-use crate::runtime::{BlockingPermits, Clock};
+use crate::runtime::journal::Writer;
+use crate::runtime::result::CoordinatorResult;
+use crate::runtime::shard::Unavailable;
+use crate::runtime::{Done, Runtime, Slot};
 use crate::types::{GroupId, Offset, PartitionIndex};
 use arc_swap::ArcSwap;
+use klamm_base::runtime::{BlockingPermits, Clock};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::watch;
@@ -26,7 +26,7 @@ use tokio::task::JoinHandle;
 #[derive(Debug)]
 pub struct GroupCoordinator {
     pub(super) config: GroupsConfig,
-    pub(in crate::coordinator) images: Arc<ArcSwap<ClusterImage>>,
+    pub(crate) images: Arc<ArcSwap<ClusterImage>>,
     pub(super) runtime: Arc<Runtime<Groups>>,
     /// The permit to match topic names with a client's regular expression.
     pub(super) matching: BlockingPermits,

@@ -1,6 +1,6 @@
 //! Why the group coordinator refuses a request.
 
-use crate::coordinator::runtime::shard::Unavailable;
+use crate::runtime::shard::Unavailable;
 
 /// Why the group coordinator refuses a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -87,7 +87,7 @@ pub struct DetailedGroupError {
 }
 
 impl DetailedGroupError {
-    pub(crate) fn new(error: GroupError, message: String) -> DetailedGroupError {
+    pub fn new(error: GroupError, message: String) -> DetailedGroupError {
         DetailedGroupError { error, message }
     }
 }

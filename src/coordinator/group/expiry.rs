@@ -1,12 +1,12 @@
 //! The tasks that remove expired members and offsets.
 
 use super::shard::Groups;
-use crate::coordinator::GroupCoordinator;
-use crate::coordinator::runtime::Done;
-use crate::coordinator::runtime::grace::GracePeriod;
-use crate::coordinator::runtime::shard::Shard as _;
-use crate::coordinator::runtime::timers::Wake;
-use crate::runtime::logging::{info, warn};
+use crate::GroupCoordinator;
+use crate::runtime::Done;
+use crate::runtime::grace::GracePeriod;
+use crate::runtime::shard::Shard as _;
+use crate::runtime::timers::Wake;
+use klamm_base::runtime::logging::{info, warn};
 use std::sync::Arc;
 use tokio::time::Instant;
 

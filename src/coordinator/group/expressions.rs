@@ -4,8 +4,8 @@
 
 use super::consumer::record::ResolvedExpression;
 use super::error::{DetailedGroupError, GroupError};
-use crate::coordinator::re2j::{InvalidExpression, compile};
 use crate::metadata::ClusterImage;
+use crate::re2j::{InvalidExpression, compile};
 use crate::types::TimestampMs;
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -14,14 +14,14 @@
 use super::schema::CommittedOffset;
 use super::shard::lost::Correction;
 use super::shard::{Commit, Groups};
-use crate::coordinator::runtime::journal::Writer;
-use crate::coordinator::runtime::{ShardLog, Slot};
-use crate::coordinator::{GroupCoordinator, Unavailable};
 use crate::partition::{Partition, TransactionRole};
-use crate::runtime::logging::warn;
-use crate::runtime::on_blocking_pool;
+use crate::runtime::journal::Writer;
+use crate::runtime::{ShardLog, Slot};
 use crate::types::{GroupId, LeaderEpoch, Offset, PartitionIndex, ProducerId, TopicName, TopicPartition};
+use crate::{GroupCoordinator, Unavailable};
 use futures_util::future::join_all;
+use klamm_base::runtime::logging::warn;
+use klamm_base::runtime::on_blocking_pool;
 use std::io;
 use std::sync::Arc;
 

@@ -23,16 +23,16 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// The pause before expired members are removed again, if their tombstones could not be appended.
-pub(crate) const RETRY_PAUSE: Duration = Duration::from_secs(1);
+pub const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// A member that waits for its assignment sends this many times as many heartbeats.
 pub(super) const WAITING_HEARTBEATS: u32 = 10;
 
 /// Partitions by topic. Topics without partitions are left out.
-pub(crate) type Partitions = BTreeMap<TopicId, BTreeSet<PartitionIndex>>;
+pub type Partitions = BTreeMap<TopicId, BTreeSet<PartitionIndex>>;
 
 /// The state that one kind of group adds to a [`ModernGroup`].
-pub(crate) trait Variant: Debug + Default {
+pub trait Variant: Debug + Default {
     /// Kafka's name of the group type, for error messages.
     const NAME: &'static str;
     /// The epoch of a group without records.
@@ -43,7 +43,7 @@ pub(crate) trait Variant: Debug + Default {
 
 /// A group whose assignment the coordinator computes.
 #[derive(Debug)]
-pub(crate) struct ModernGroup<V: Variant> {
+pub struct ModernGroup<V: Variant> {
     pub id: GroupId,
     pub epoch: MemberEpoch,
     /// The [hash](hash_topics) of the topics for which `epoch` began.
@@ -82,7 +82,7 @@ pub struct HeartbeatReply {
 
 /// The value of the record that begins a group epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct GroupMetadata {
+pub struct GroupMetadata {
     pub epoch: MemberEpoch,
     /// A hash of the topics that members subscribe to, and of their numbers of partitions.
     pub topics_hash: i64,
@@ -90,7 +90,7 @@ pub(crate) struct GroupMetadata {
 
 /// The value of the record that completes a target assignment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct TargetMetadata {
+pub struct TargetMetadata {
     pub epoch: MemberEpoch,
     pub made_at: TimestampMs,
 }
@@ -103,7 +103,7 @@ impl<V: Variant> ModernGroup<V> {
     const NO_METADATA: GroupMetadata = GroupMetadata { epoch: V::FIRST_EPOCH, topics_hash: 0 };
     const NO_TARGET: TargetMetadata = TargetMetadata { epoch: V::FIRST_EPOCH, made_at: TimestampMs(0) };
 
-    pub(crate) fn new(id: GroupId) -> Self {
+    pub fn new(id: GroupId) -> Self {
         ModernGroup {
             id,
             epoch: Self::NO_METADATA.epoch,
@@ -135,7 +135,7 @@ impl<V: Variant> ModernGroup<V> {
         self.members.entry(id).or_default()
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         self.members.is_empty()
     }
 
@@ -233,7 +233,7 @@ impl HeartbeatAction {
 
 impl HeartbeatReply {
     /// The reply to a member that has left, permanently or temporarily as `epoch` says.
-    pub(crate) fn left(id: &MemberId, epoch: MemberEpoch) -> HeartbeatReply {
+    pub fn left(id: &MemberId, epoch: MemberEpoch) -> HeartbeatReply {
         HeartbeatReply { member_id: id.clone(), epoch, interval: Duration::ZERO, assignment: None }
     }
 }

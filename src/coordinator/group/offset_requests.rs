@@ -5,12 +5,12 @@ use super::offsets::TopicOffsets;
 use super::schema::CommittedOffset;
 use super::shard::mirrored::CopiedOffsets;
 use super::shard::{Commit, Groups, ShardContext};
-use crate::coordinator::runtime::Done;
-use crate::coordinator::runtime::journal::Writer;
-use crate::coordinator::{GroupCoordinator, GroupError, Unavailable};
 use crate::partition::{Partition, ProducerError, TransactionRole};
 use crate::record::EndMarker;
+use crate::runtime::Done;
+use crate::runtime::journal::Writer;
 use crate::types::{GroupId, Offset, PartitionIndex, ProducerIdAndEpoch, TopicPartition};
+use crate::{GroupCoordinator, GroupError, Unavailable};
 use std::sync::Arc;
 
 /// How OffsetFetch treats offsets that are not final yet.

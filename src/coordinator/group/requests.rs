@@ -1,14 +1,14 @@
 //! How each kind of group handles the requests that clients may send to any group: those of the classic protocol, and those for offsets.
 
 use super::{Group, GroupContext};
-use crate::coordinator::group::admitted::Admitted;
-use crate::coordinator::group::classic::{
+use crate::group::admitted::Admitted;
+use crate::group::classic::{
     Claim, ClassicGroupContext, JoinReply, JoinRequest, LeavingMember, PendingReply, ReplySender, SyncReply,
     SyncRequest,
 };
-use crate::coordinator::group::error::GroupError;
-use crate::coordinator::runtime::shard::Now;
+use crate::group::error::GroupError;
 use crate::metadata::ClusterImage;
+use crate::runtime::shard::Now;
 use crate::types::{Generation, MemberEpoch, MemberId, TimestampMs};
 
 impl Group {
@@ -21,12 +21,7 @@ impl Group {
     }
 
     /// Handles JoinGroup. A consumer group with members has handled it before, because it replies at once.
-    pub(crate) fn join(
-        &mut self,
-        request: JoinRequest,
-        sender: ReplySender<JoinReply>,
-        cx: &mut ClassicGroupContext<'_>,
-    ) {
+    pub fn join(&mut self, request: JoinRequest, sender: ReplySender<JoinReply>, cx: &mut ClassicGroupContext<'_>) {
         match self {
             Group::Classic(group) => group.join(request, sender, cx),
             Group::Consumer(_) | Group::Share(_) | Group::Streams(_) => {
@@ -37,7 +32,7 @@ impl Group {
     }
 
     /// Handles SyncGroup.
-    pub(crate) fn sync(
+    pub fn sync(
         &mut self,
         request: SyncRequest,
         sender: ReplySender<SyncReply>,
@@ -53,7 +48,7 @@ impl Group {
     }
 
     /// Handles Heartbeat.
-    pub(crate) fn heartbeat(&mut self, claim: &Claim, cx: &GroupContext<'_>) -> Result<(), GroupError> {
+    pub fn heartbeat(&mut self, claim: &Claim, cx: &GroupContext<'_>) -> Result<(), GroupError> {
         match self {
             Group::Classic(group) => group.heartbeat(claim, cx.now),
             Group::Consumer(group) => {
@@ -65,7 +60,7 @@ impl Group {
     }
 
     /// Handles LeaveGroup; `None` if none of these members can be in the group. A consumer group with members has handled it before.
-    pub(crate) fn leave(
+    pub fn leave(
         &mut self,
         leavers: &[LeavingMember],
         cx: &mut ClassicGroupContext<'_>,
@@ -115,7 +110,7 @@ impl Group {
     }
 
     /// Checks whether a client that says it is a member of this epoch may fetch the group's offsets.
-    pub(crate) fn admit_fetch(&self, member: &MemberId, epoch: MemberEpoch) -> Result<(), GroupError> {
+    pub fn admit_fetch(&self, member: &MemberId, epoch: MemberEpoch) -> Result<(), GroupError> {
         match self {
             Group::Classic(_) | Group::Share(_) => Ok(()),
             Group::Consumer(group) => group.admit_fetch(member, epoch),
@@ -143,7 +138,7 @@ impl Group {
     }
 
     /// The time from which the retention of an offset counts; `None` while offsets do not expire.
-    pub(crate) fn unused_since(&self, committed_at: TimestampMs) -> Option<TimestampMs> {
+    pub fn unused_since(&self, committed_at: TimestampMs) -> Option<TimestampMs> {
         match self {
             Group::Classic(group) => group.unused_since(committed_at),
             Group::Consumer(_) | Group::Streams(_) => Some(committed_at),

@@ -9,15 +9,15 @@ use super::classic::StoredGroup;
 use super::consumer::record::ConsumerGroupRecord;
 use super::share::record::{ShareGroupRecord, UntaggedHash};
 use super::streams::record::StreamsGroupRecord;
-use crate::coordinator::runtime::record_table::{Versions, record_table};
-use crate::coordinator::runtime::shard::LogRecord;
+use crate::runtime::record_table::{Versions, record_table};
+use crate::runtime::shard::LogRecord;
 use crate::types::{GroupId, LeaderEpoch, Offset, PartitionIndex, TimestampMs, TopicName};
 use crate::wire::codec::{DecodeError, Field, Reader, WithTags, Writer, layouts};
 use bytes::BufMut;
 
 /// A record of `__consumer_offsets`. Without a value it is a tombstone.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) enum Record {
+pub enum Record {
     Offset {
         group: GroupId,
         topic: TopicName,

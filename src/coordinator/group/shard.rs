@@ -6,7 +6,7 @@
 //! * Only the files `*_groups.rs`, which have the requests of one kind each, look inside a [`Group`].
 //! * Every group has a record or an offset. An empty group without offsets ends with a tombstone.
 //!
-//! Called by [`GroupCoordinator`](crate::coordinator::GroupCoordinator), under the shard's lock.
+//! Called by [`GroupCoordinator`](crate::GroupCoordinator), under the shard's lock.
 //!
 //! Source: `GroupCoordinatorShard`.
 
@@ -19,10 +19,10 @@ use super::offsets::{Offsets, tombstone};
 use super::schema::{CommittedOffset, Record};
 use super::{Group, GroupContext, RecordEffect};
 use crate::config::GroupsConfig;
-use crate::coordinator::runtime::result::CoordinatorResult;
-use crate::coordinator::runtime::shard::{JavaHash, Now, Shard, Unavailable};
 use crate::metadata::ClusterImage;
 use crate::record::{EndMarker, TransactionEnd};
+use crate::runtime::result::CoordinatorResult;
+use crate::runtime::shard::{JavaHash, Now, Shard, Unavailable};
 use crate::types::{GroupId, GroupKind, OFFSETS_TOPIC, Offset, PartitionIndex, ProducerId, TopicName, TopicPartition};
 use std::collections::HashMap;
 use tokio::time::Instant;
@@ -31,14 +31,14 @@ mod commits;
 mod consumer_groups;
 pub(super) mod lost;
 mod members;
-pub(crate) mod mirrored;
+pub mod mirrored;
 mod share_groups;
 mod streams_groups;
 #[cfg(test)]
 mod tests;
 
 #[derive(Debug, Default)]
-pub(crate) struct Groups {
+pub struct Groups {
     groups: HashMap<GroupId, Entry>,
     unreplicated: UnreplicatedOffsets,
     pending: PendingOffsets,
@@ -68,7 +68,7 @@ pub struct Commit {
 
 /// The input of an operation on offsets.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct ShardContext<'a> {
+pub struct ShardContext<'a> {
     pub config: &'a GroupsConfig,
     pub image: &'a ClusterImage,
     pub now: Now,
@@ -221,7 +221,7 @@ impl Groups {
         self.groups.get(id).ok_or(GroupError::UnknownGroup)
     }
 
-    pub(crate) fn group(&self, id: &GroupId) -> Option<&Group> {
+    pub fn group(&self, id: &GroupId) -> Option<&Group> {
         self.groups.get(id).map(|entry| &entry.group)
     }
 
@@ -233,7 +233,7 @@ impl Groups {
     ///
     /// # Errors
     /// The append failed, and so does the request.
-    pub(crate) fn complete(
+    pub fn complete(
         &mut self,
         id: &GroupId,
         completion: GroupCompletion,
@@ -249,7 +249,7 @@ impl Groups {
     }
 
     /// Removes expired members and continues rebalances. During a grace period no member is removed.
-    pub(crate) fn expire(
+    pub fn expire(
         &mut self,
         id: &GroupId,
         grace_ends_at: Option<Instant>,
@@ -268,7 +268,7 @@ impl Groups {
     ///
     /// # Errors
     /// The group does not exist or has members.
-    pub(crate) fn delete_group(&self, id: &GroupId) -> Result<CoordinatorResult<Record, ()>, GroupError> {
+    pub fn delete_group(&self, id: &GroupId) -> Result<CoordinatorResult<Record, ()>, GroupError> {
         let entry = self.find(id)?;
         // A group with states was created since the caller checked for them.
         if !entry.group.is_empty() || entry.group.has_partition_states() {
@@ -283,7 +283,7 @@ impl Groups {
         Ok(CoordinatorResult::new(records, ()))
     }
 
-    pub(crate) fn list(&self) -> Vec<ListedGroup> {
+    pub fn list(&self) -> Vec<ListedGroup> {
         let list = |(id, entry): (&GroupId, &Entry)| ListedGroup {
             id: id.clone(),
             kind: entry.group.kind(),

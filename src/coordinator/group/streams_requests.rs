@@ -4,9 +4,9 @@ use super::GroupContext;
 use super::classic::ClassicGroupContext;
 use super::shard::Groups;
 use super::streams::{DescribedStreamsGroup, StreamsHeartbeat, StreamsReply};
-use crate::coordinator::{DetailedGroupError, GroupCoordinator};
-use crate::runtime::logging::warn;
 use crate::types::{GroupId, TopicPartition};
+use crate::{DetailedGroupError, GroupCoordinator};
+use klamm_base::runtime::logging::warn;
 
 impl GroupCoordinator {
     /// Handles a StreamsGroupHeartbeat.

@@ -1,11 +1,11 @@
 //! The background tasks of the group coordinator. This file has the one that follows the metadata.
 
 use super::shard::Groups;
-use crate::coordinator::{GroupCoordinator, GroupError, Unavailable};
 use crate::metadata::ClusterImage;
-use crate::runtime::Task;
-use crate::runtime::logging::warn;
 use crate::types::{Offset, TopicId, TopicName, TopicPartition};
+use crate::{GroupCoordinator, GroupError, Unavailable};
+use klamm_base::runtime::Task;
+use klamm_base::runtime::logging::warn;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use tokio::sync::watch;

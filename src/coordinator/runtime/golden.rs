@@ -5,7 +5,7 @@ use klamm_test_kit::golden::{damage_checksum, hex};
 use std::fmt::Debug;
 
 /// Checks records, and accumulates a checksum of how damaged copies of them are read.
-pub(crate) struct Golden<R, E> {
+pub struct Golden<R, E> {
     read: ReadRecord<R, E>,
     pub checksum: u32,
 }
@@ -13,7 +13,7 @@ pub(crate) struct Golden<R, E> {
 type ReadRecord<R, E> = fn(&[u8], Option<&[u8]>) -> Result<Option<R>, E>;
 
 impl<R: LogRecord + Debug + PartialEq, E: Debug> Golden<R, E> {
-    pub(crate) fn new(read: ReadRecord<R, E>) -> Golden<R, E> {
+    pub fn new(read: ReadRecord<R, E>) -> Golden<R, E> {
         Golden { read, checksum: 0 }
     }
 

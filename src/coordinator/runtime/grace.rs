@@ -5,26 +5,26 @@
 //!
 //! Invariant: even a broker with constant pauses eventually removes members.
 
-use crate::runtime::grace;
+use klamm_base::runtime::grace;
 use std::time::Duration;
 use tokio::time::Instant;
 
 /// The grace period after the last pause.
 #[derive(Debug)]
-pub(crate) struct GracePeriod {
+pub struct GracePeriod {
     began: Instant,
     ends_at: Instant,
 }
 
 impl GracePeriod {
     /// A grace period that has ended.
-    pub(crate) fn ended(now: Instant) -> GracePeriod {
+    pub fn ended(now: Instant) -> GracePeriod {
         GracePeriod { began: now, ends_at: now }
     }
 
     /// Begins a grace period after a pause of the process, which has just ended. `pause` is its length. Returns false if the pause
     /// directly follows another grace period and was not longer than that.
-    pub(crate) fn begin(&mut self, pause: Duration, now: Instant) -> bool {
+    pub fn begin(&mut self, pause: Duration, now: Instant) -> bool {
         let is_during_grace = now - pause <= self.ends_at;
         if is_during_grace && pause <= self.ends_at - self.began {
             return false;

@@ -11,8 +11,8 @@ use crate::partition::{
     ReadError, ReadOutcome, Replica, TransactionRole,
 };
 use crate::record::{BatchBuilder, BatchInfo, BatchView, DECOMPRESSED_BYTES_MAX, EndMarker, Malformed};
-use crate::runtime::logging::warn;
 use crate::types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs, TopicPartition};
+use klamm_base::runtime::logging::warn;
 use std::io;
 use std::sync::Arc;
 
@@ -22,7 +22,7 @@ const READ_BYTES: usize = 4 << 20;
 
 /// The writer of a record batch.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Writer {
+pub enum Writer {
     /// The coordinator.
     Coordinator,
     /// A producer, in its transaction.
@@ -30,7 +30,7 @@ pub(crate) enum Writer {
 }
 
 impl Writer {
-    pub(crate) fn producer(self) -> Option<ProducerId> {
+    pub fn producer(self) -> Option<ProducerId> {
         match self {
             Writer::Coordinator => None,
             Writer::Producer(id, ..) => Some(id),
@@ -39,7 +39,7 @@ impl Writer {
 }
 
 /// Appends records, all or none of them.
-pub(crate) fn append<R: LogRecord>(
+pub fn append<R: LogRecord>(
     partition: &Arc<Partition>,
     epoch: LeaderEpoch,
     records: &[R],
@@ -66,7 +66,7 @@ pub(crate) fn append<R: LogRecord>(
 }
 
 /// Appends the end marker of a transaction. The inner error is final: the partition knows a newer producer or coordinator.
-pub(crate) fn append_marker(
+pub fn append_marker(
     partition: &Arc<Partition>,
     epoch: LeaderEpoch,
     marker: &EndMarker,
@@ -120,7 +120,7 @@ fn report_failure(partition: &Partition, error: &AppendError) -> Unavailable {
 
 /// Why the log of a coordinator could not be loaded.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum LoadError {
+pub enum LoadError {
     #[error(transparent)]
     Read(#[from] ReadError),
     #[error(transparent)]
@@ -131,12 +131,12 @@ pub(crate) enum LoadError {
 
 /// The state of a shard after a part of its log.
 #[derive(Debug)]
-pub(crate) struct Replayed<S> {
-    pub(crate) shard: S,
+pub struct Replayed<S> {
+    pub shard: S,
     /// The offset at which the last [`load`] began to read.
     pub(crate) read_from: Offset,
     /// The offset after the last batch that was applied.
-    pub(crate) end: Offset,
+    pub end: Offset,
     /// The leader epoch of that batch.
     last_epoch: Option<LeaderEpoch>,
 }
@@ -151,7 +151,7 @@ enum Gaps {
 
 /// Loads the state of a shard from its log, up to `bound`. Continues an `earlier` state if the log still has all that follows it. Blocks
 /// on disk reads.
-pub(crate) fn load<S: Shard>(
+pub fn load<S: Shard>(
     partition: &Partition,
     bound: Bound,
     earlier: Option<Replayed<S>>,

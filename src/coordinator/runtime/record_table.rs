@@ -27,13 +27,13 @@ macro_rules! record_table {
     )+}) => {
         #[allow(unused_variables, reason = "a pattern binds the fields of both key and value")]
         impl $log_record for $record {
-            fn read(key: &[u8], value: Option<&[u8]>) -> Result<Option<Self>, $crate::wire::codec::DecodeError> {
-                let mut key = $crate::coordinator::runtime::record_table::reader(key);
+            fn read(key: &[u8], value: Option<&[u8]>) -> Result<Option<Self>, klamm_protocol::wire::codec::DecodeError> {
+                let mut key = $crate::runtime::record_table::reader(key);
                 match key.int16("the type of the key")? {
                     $($key_type $(| $old_type)? => {
                         $(let $name = key.read()?;)+
                         let versions = record_table!(@versions $($versions)?);
-                        let $value = <_ as $crate::coordinator::runtime::record_table::Value<$($as)?>>::decode(value, versions)?;
+                        let $value = <_ as $crate::runtime::record_table::Value<$($as)?>>::decode(value, versions)?;
                         Ok(Some($($path)::+ {$($fields)*}))
                     })+
                     _ => Ok(None),
@@ -41,8 +41,8 @@ macro_rules! record_table {
             }
 
             fn key(&self) -> Vec<u8> {
-                let mut key = Vec::with_capacity($crate::coordinator::runtime::record_table::CAPACITY_BYTES);
-                let mut writer = $crate::wire::codec::Writer::new(&mut key, $crate::wire::codec::Format::CLASSIC);
+                let mut key = Vec::with_capacity($crate::runtime::record_table::CAPACITY_BYTES);
+                let mut writer = klamm_protocol::wire::codec::Writer::new(&mut key, klamm_protocol::wire::codec::Format::CLASSIC);
                 match self {
                     $($($path)::+ {$($fields)*} $(if $condition)? => {
                         writer.int16($key_type);
@@ -56,21 +56,21 @@ macro_rules! record_table {
                 match self {
                     $($($path)::+ {$($fields)*} $(if $condition)? => {
                         let format = record_table!(@format $($versions, $version)?);
-                        <_ as $crate::coordinator::runtime::record_table::Value<$($as)?>>::encode($value, format)
+                        <_ as $crate::runtime::record_table::Value<$($as)?>>::encode($value, format)
                     })+
                 }
             }
         }
     };
-    (@versions) => { $crate::coordinator::runtime::record_table::Versions { newest: 0, flexible_since: 0 } };
+    (@versions) => { $crate::runtime::record_table::Versions { newest: 0, flexible_since: 0 } };
     (@versions $versions:expr) => { $versions };
-    (@format) => { $crate::wire::codec::Format::FLEXIBLE };
-    (@format $versions:expr, $version:expr) => { $crate::wire::codec::Format::new($version, $versions.flexible_since) };
+    (@format) => { klamm_protocol::wire::codec::Format::FLEXIBLE };
+    (@format $versions:expr, $version:expr) => { klamm_protocol::wire::codec::Format::new($version, $versions.flexible_since) };
 }
 pub(crate) use record_table;
 
 /// The value of a record, or its absence in a tombstone.
-pub(crate) trait Value<As = Plain>: Sized {
+pub trait Value<As = Plain>: Sized {
     fn decode(value: Option<&[u8]>, versions: Versions) -> Result<Self, DecodeError>;
     fn encode(&self, format: Format) -> Option<Vec<u8>>;
 }
@@ -93,14 +93,14 @@ impl<As, T: Field<As>> Value<As> for Option<T> {
 
 /// The versions of a value that can be read, from 0 on.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Versions {
+pub struct Versions {
     pub newest: i16,
     pub flexible_since: i16,
 }
 
 impl Versions {
     /// Reads the version of a value, and returns a reader for its fields.
-    pub(crate) fn reader(self, value: &[u8]) -> Result<Reader<'_>, DecodeError> {
+    pub fn reader(self, value: &[u8]) -> Result<Reader<'_>, DecodeError> {
         let mut reader = reader(value);
         let version = reader.int16("the version")?;
         if !(0..=self.newest).contains(&version) {
@@ -112,12 +112,12 @@ impl Versions {
 }
 
 /// A reader for fields that are not flexible.
-pub(crate) fn reader(bytes: &[u8]) -> Reader<'_> {
+pub fn reader(bytes: &[u8]) -> Reader<'_> {
     Reader::with_dialect(bytes, Format::CLASSIC, Dialect::Coordinator)
 }
 
 /// The end of a value without tagged fields. They are not read, so the value is valid without them.
-pub(crate) struct UnreadTags;
+pub struct UnreadTags;
 
 impl Field for UnreadTags {
     fn read(_: &mut Reader<'_>) -> Result<Self, DecodeError> {
@@ -130,7 +130,7 @@ impl Field for UnreadTags {
 }
 
 /// A nullable string for which empty also means none.
-pub(crate) enum EmptyIsNull {}
+pub enum EmptyIsNull {}
 
 conversions! {
     Option<Arc<str>> as EmptyIsNull => Option<Arc<str>> {

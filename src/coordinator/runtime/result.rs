@@ -16,18 +16,18 @@
 
 /// The records and the reply of an operation, and what follows the append.
 #[derive(Debug)]
-pub(crate) struct CoordinatorResult<R, T, C = ()> {
+pub struct CoordinatorResult<R, T, C = ()> {
     /// Appended together.
     pub records: Vec<R>,
     /// The reply to the request, if the append succeeds.
     pub reply: T,
     /// How the operation ends after the append, successful or not. With `()`, a failed append changes nothing and fails the request. Groups
-    /// also have sessions and waiting requests; see [`GroupCompletion`](crate::coordinator::group::completion::GroupCompletion).
+    /// also have sessions and waiting requests; see [`GroupCompletion`](crate::group::completion::GroupCompletion).
     pub completion: C,
 }
 
 impl<R, T> CoordinatorResult<R, T> {
-    pub(crate) fn new(records: Vec<R>, reply: T) -> CoordinatorResult<R, T> {
+    pub fn new(records: Vec<R>, reply: T) -> CoordinatorResult<R, T> {
         CoordinatorResult { records, reply, completion: () }
     }
 }

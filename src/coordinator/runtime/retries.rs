@@ -11,19 +11,19 @@ const PAUSE_MAX: Duration = Duration::from_millis(250);
 
 /// The pauses between the attempts of one operation. They grow, and new metadata ends them.
 #[derive(Debug)]
-pub(crate) struct Retries {
+pub struct Retries {
     applied: watch::Receiver<Offset>,
     pause: Duration,
 }
 
 impl Retries {
     /// Must be created before the first attempt looks its destination up.
-    pub(crate) fn new(partitions: &PartitionManager) -> Retries {
+    pub fn new(partitions: &PartitionManager) -> Retries {
         Retries { applied: partitions.subscribe_applied(), pause: FIRST_PAUSE }
     }
 
     /// Waits for the time of the next attempt.
-    pub(crate) async fn pause(&mut self) {
+    pub async fn pause(&mut self) {
         self.pause = tokio::select! {
             biased;
             // Another broker may apply the same metadata a moment later.

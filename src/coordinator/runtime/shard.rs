@@ -1,4 +1,4 @@
-//! The state of one partition of an internal topic, as the [runtime](crate::coordinator::runtime) sees it.
+//! The state of one partition of an internal topic, as the [runtime](crate::runtime) sees it.
 
 use crate::record::EndMarker;
 use crate::types::{Offset, ProducerId, TimestampMs};
@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 /// The current time of both clocks.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Now {
+pub struct Now {
     /// For deadlines.
     pub instant: Instant,
     /// For timestamps in the log.
@@ -18,7 +18,7 @@ pub(crate) struct Now {
 
 impl Now {
     /// Whether `duration` has passed since a timestamp. This is also true if the clock has been set back since.
-    pub(crate) fn has_passed(&self, duration: Duration, since: TimestampMs) -> bool {
+    pub fn has_passed(&self, duration: Duration, since: TimestampMs) -> bool {
         let passed = i128::from(self.time.0) - i128::from(since.0);
         passed < 0 || passed >= duration.as_millis() as i128
     }
@@ -42,7 +42,7 @@ pub enum Unavailable {
 }
 
 /// The state of one partition of an internal topic.
-pub(crate) trait Shard: fmt::Debug + Default + Send + 'static {
+pub trait Shard: fmt::Debug + Default + Send + 'static {
     /// The internal topic.
     const TOPIC: &'static str;
     /// A group id or a transactional id.
@@ -69,13 +69,13 @@ pub(crate) trait Shard: fmt::Debug + Default + Send + 'static {
 }
 
 /// An id whose hash selects a partition.
-pub(crate) trait JavaHash {
+pub trait JavaHash {
     /// Java's `String.hashCode`.
     fn java_hash(&self) -> i32;
 }
 
 /// A record of an internal topic.
-pub(crate) trait LogRecord: Clone {
+pub trait LogRecord: Clone {
     /// Reads a record. Returns `None` if its key is of an unknown type.
     fn read(key: &[u8], value: Option<&[u8]>) -> Result<Option<Self>, DecodeError>;
     fn key(&self) -> Vec<u8>;

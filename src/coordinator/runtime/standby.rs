@@ -8,9 +8,9 @@
 use super::journal::{self, Replayed};
 use super::shard::{Now, Shard};
 use crate::partition::{Bound, Partition, PartitionManager};
-use crate::runtime::logging::debug;
-use crate::runtime::on_blocking_pool;
 use crate::types::{LeaderEpoch, PartitionIndex, TopicPartition};
+use klamm_base::runtime::logging::debug;
+use klamm_base::runtime::on_blocking_pool;
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};
@@ -22,7 +22,7 @@ const ROUND_PAUSE: Duration = Duration::from_millis(500);
 
 /// The states of the followed partitions.
 #[derive(Debug, Default)]
-pub(crate) struct Standbys<S>(Mutex<HashMap<PartitionIndex, Arc<Standby<S>>>>);
+pub struct Standbys<S>(Mutex<HashMap<PartitionIndex, Arc<Standby<S>>>>);
 
 #[derive(Debug)]
 struct Standby<S> {
@@ -41,7 +41,7 @@ struct State<S> {
 
 impl<S: Shard> Standbys<S> {
     /// Keeps the states up to date. Never returns.
-    pub(crate) async fn run(&self, partitions: &PartitionManager) {
+    pub async fn run(&self, partitions: &PartitionManager) {
         if !partitions.config().fast_failover {
             return std::future::pending().await;
         }
@@ -57,7 +57,7 @@ impl<S: Shard> Standbys<S> {
     }
 
     /// Takes the state of a partition that this broker now leads. Blocks while its log is being read.
-    pub(crate) fn take(&self, partition: &Arc<Partition>) -> Option<Replayed<S>> {
+    pub fn take(&self, partition: &Arc<Partition>) -> Option<Replayed<S>> {
         let standby = self.0.lock().remove(&partition.topic_partition().partition)?;
         standby.state.lock().replayed.take().filter(|_| standby.belongs_to(partition))
     }

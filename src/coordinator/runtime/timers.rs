@@ -3,7 +3,7 @@
 //! Invariant: the waiting task wakes shortly before the first deadline, at the deadline, and when an earlier one is added. Without
 //! deadlines it sleeps.
 
-use crate::runtime::{READ_WITHIN, overdue_by};
+use klamm_base::runtime::{READ_WITHIN, overdue_by};
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until};
 
 #[derive(Debug)]
-pub(crate) struct Timers<Id> {
+pub struct Timers<Id> {
     waiting: Mutex<BTreeSet<(Instant, Id)>>,
     earlier: Notify,
     /// When the waiting task last ran.
@@ -20,7 +20,7 @@ pub(crate) struct Timers<Id> {
 
 /// Why the waiting task has woken.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Wake<Id> {
+pub enum Wake<Id> {
     /// A deadline has passed.
     Due(Id),
     /// The process was paused, or had no processor, and is late by this time. Reported before the deadlines that passed meanwhile.
@@ -34,7 +34,7 @@ impl<Id> Default for Timers<Id> {
 }
 
 impl<Id: Ord> Timers<Id> {
-    pub(crate) fn add(&self, at: Instant, id: Id) {
+    pub fn add(&self, at: Instant, id: Id) {
         let mut waiting = self.waiting.lock();
         let is_first = waiting.first().is_none_or(|(first, _)| at < *first);
         waiting.insert((at, id));
@@ -45,7 +45,7 @@ impl<Id: Ord> Timers<Id> {
     }
 
     /// Waits for the next deadline, or for the end of a pause. Only one task may wait.
-    pub(crate) async fn next(&self) -> Wake<Id> {
+    pub async fn next(&self) -> Wake<Id> {
         loop {
             let first = self.waiting.lock().first().map(|(at, _)| *at);
             let Some(at) = first else {

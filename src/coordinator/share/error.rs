@@ -1,6 +1,6 @@
 //! Why the state of a share partition could not be read or written.
 
-use crate::coordinator::runtime::shard::Unavailable;
+use crate::runtime::shard::Unavailable;
 use crate::wire::{ErrorCode, name_of};
 use kafka_protocol::error::ParseResponseErrorCode;
 

@@ -7,8 +7,8 @@
 
 use super::extension::EXTENSION_TAG;
 use super::state::{ShareKey, ShareState, state_range};
-use crate::coordinator::runtime::record_table::{Value, Versions, record_table};
-use crate::coordinator::runtime::shard::LogRecord;
+use crate::runtime::record_table::{Value, Versions, record_table};
+use crate::runtime::shard::LogRecord;
 use crate::types::{LeaderEpoch, Offset, TimestampMs};
 use crate::wire::codec::{DecodeError, Field, Format, RawTags, Reader, Writer, layouts};
 use bytes::Bytes;

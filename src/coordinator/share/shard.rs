@@ -10,9 +10,9 @@
 use super::error::StateError;
 use super::schema::{StateContent, StateRecord};
 use super::state::{Delivery, ShareKey, ShareState, combine, joined};
-use crate::coordinator::runtime::result::CoordinatorResult;
-use crate::coordinator::runtime::shard::{Now, Shard};
 use crate::metadata::ClusterImage;
+use crate::runtime::result::CoordinatorResult;
+use crate::runtime::shard::{Now, Shard};
 use crate::types::{LeaderEpoch, Offset, ProducerId, SHARE_STATE_TOPIC, TimestampMs};
 use rangemap::RangeMap;
 use std::collections::HashMap;

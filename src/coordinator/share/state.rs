@@ -6,7 +6,7 @@
 //!
 //! Source: `ShareGroupOffset`, `PersisterStateBatchCombiner`.
 
-use crate::coordinator::runtime::shard::JavaHash;
+use crate::runtime::shard::JavaHash;
 use crate::types::{GroupId, LeaderEpoch, Offset, PartitionIndex, TimestampMs, TopicId};
 use rangemap::RangeMap;
 use std::fmt;

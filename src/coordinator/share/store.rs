@@ -9,9 +9,8 @@
 
 use super::{ShareCoordinator, ShareKey, ShareState, StateError, state_range};
 use crate::client::{Destination, Router, text};
-use crate::coordinator::runtime::retries::Retries;
-use crate::coordinator::runtime::shard::Unavailable;
-use crate::runtime::logging::debug;
+use crate::runtime::retries::Retries;
+use crate::runtime::shard::Unavailable;
 use crate::types::{BrokerId, LeaderEpoch, Offset, PartitionIndex, SHARE_STATE_TOPIC};
 use crate::wire::messages::{
     delete_share_group_state_request as delete, initialize_share_group_state_request as initialize,
@@ -19,6 +18,7 @@ use crate::wire::messages::{
     write_share_group_state_request as write,
 };
 use kafka_protocol::protocol::Request;
+use klamm_base::runtime::logging::debug;
 use std::sync::Arc;
 use tokio::time::Instant;
 

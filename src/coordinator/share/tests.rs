@@ -3,9 +3,9 @@
 use super::schema::{StateContent, StateRecord};
 use super::shard::ShareStates;
 use super::*;
-use crate::coordinator::runtime::golden::Golden;
-use crate::coordinator::runtime::result::CoordinatorResult;
-use crate::coordinator::runtime::shard::{LogRecord, Now, Shard};
+use crate::runtime::golden::Golden;
+use crate::runtime::result::CoordinatorResult;
+use crate::runtime::shard::{LogRecord, Now, Shard};
 use crate::types::{ClusterId, TimestampMs, TopicId};
 use proptest::prelude::*;
 use std::collections::BTreeMap;

@@ -12,16 +12,16 @@
 
 use super::other_brokers::by_topic;
 use super::{ProducerIdAndEpoch, TransactionCoordinator, TransactionError, TransactionProtocol};
+use crate::Unavailable;
 use crate::client::{self, Destination, text, topic_name};
-use crate::coordinator::Unavailable;
-use crate::coordinator::runtime::retries::Retries;
 use crate::partition::{Partition, TransactionRole};
-use crate::runtime::logging::{error, warn};
+use crate::runtime::retries::Retries;
 use crate::types::{BrokerId, PartitionIndex, TRANSACTIONS_TOPIC, TopicName, TopicPartition, TransactionalId};
 use crate::wire::ErrorCode;
 use kafka_protocol::error::ParseResponseErrorCode;
 use kafka_protocol::messages::add_partitions_to_txn_request::{AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction};
 use kafka_protocol::messages::{self, AddPartitionsToTxnRequest, AddPartitionsToTxnResponse};
+use klamm_base::runtime::logging::{error, warn};
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,6 +1,6 @@
 //! Why the transaction coordinator refuses a request.
 
-use crate::coordinator::runtime::shard::Unavailable;
+use crate::runtime::shard::Unavailable;
 
 /// Why the transaction coordinator refuses a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]

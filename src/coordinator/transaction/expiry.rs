@@ -2,10 +2,10 @@
 
 use super::schema::TransactionRecord;
 use super::{TransactionCoordinator, TransactionError, result};
-use crate::coordinator::runtime::Done;
-use crate::coordinator::runtime::result::CoordinatorResult;
-use crate::coordinator::runtime::timers::Wake;
-use crate::runtime::logging::info;
+use crate::runtime::Done;
+use crate::runtime::result::CoordinatorResult;
+use crate::runtime::timers::Wake;
+use klamm_base::runtime::logging::info;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};

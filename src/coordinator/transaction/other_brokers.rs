@@ -7,8 +7,8 @@
 
 use super::TransactionCoordinator;
 use crate::client::{Destination, topic_name};
-use crate::coordinator::runtime::retries::Retries;
 use crate::record::{EndMarker, TransactionEnd};
+use crate::runtime::retries::Retries;
 use crate::types::{BrokerId, TopicName, TopicPartition};
 use crate::wire::ErrorCode;
 use crate::wire::messages::WriteTxnMarkersRequest;

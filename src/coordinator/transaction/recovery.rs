@@ -9,8 +9,8 @@
 use super::{ProducerIdAndEpoch, Transaction, TransactionCoordinator, TransactionError, TransactionState};
 use crate::partition::ActiveProducer;
 use crate::record::{EndMarker, TransactionEnd};
-use crate::runtime::logging::warn;
 use crate::types::{OFFSETS_TOPIC, ProducerEpoch, ProducerId, TopicPartition, TransactionalId};
+use klamm_base::runtime::logging::warn;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;

@@ -3,8 +3,8 @@
 //! Source: `TransactionLogKey.json`, `TransactionLogValue.json`, `TransactionLog`.
 
 use super::state::{Transaction, TransactionProtocol, TransactionState};
-use crate::coordinator::runtime::record_table::{Versions, record_table};
-use crate::coordinator::runtime::shard::LogRecord;
+use crate::runtime::record_table::{Versions, record_table};
+use crate::runtime::shard::LogRecord;
 use crate::types::{PartitionIndex, ProducerEpoch, ProducerId, TopicName, TopicPartition, TransactionalId};
 use crate::wire::codec::{DecodeError, Field, Reader, Writer, conversions, layouts};
 use bytes::BufMut;
@@ -14,7 +14,7 @@ const VERSIONS: Versions = Versions { newest: 1, flexible_since: 1 };
 
 /// A record of `__transaction_state`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct TransactionRecord {
+pub struct TransactionRecord {
     pub id: TransactionalId,
     /// `None` for a tombstone.
     pub transaction: Option<Transaction>,
@@ -102,7 +102,7 @@ impl Field<ByTopic> for BTreeSet<TopicPartition> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::coordinator::runtime::golden::Golden;
+    use crate::runtime::golden::Golden;
     use crate::system::thread_time;
     use crate::types::ProducerIdAndEpoch;
     use crate::types::TimestampMs;

@@ -2,14 +2,14 @@
 
 use super::schema::TransactionRecord;
 use super::state::{Transaction, TransactionProtocol, TransactionState};
-use crate::coordinator::runtime::shard::{JavaHash, Now, Shard};
+use crate::runtime::shard::{JavaHash, Now, Shard};
 use crate::types::{ProducerId, ProducerIdAndEpoch, TRANSACTIONS_TOPIC, TimestampMs, TransactionalId};
 use std::collections::HashMap;
 use std::time::Duration;
 use tokio::time::Instant;
 
 #[derive(Debug, Default)]
-pub(crate) struct Transactions {
+pub struct Transactions {
     by_id: HashMap<TransactionalId, Entry>,
     /// The ids whose transactions an earlier coordinator has decided, but not completed.
     inherited: Vec<TransactionalId>,
@@ -159,7 +159,7 @@ impl Transactions {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::coordinator::transaction::state::{BeginOutcome, begin};
+    use crate::transaction::state::{BeginOutcome, begin};
 
     #[test]
     fn a_transaction_that_ends_with_a_new_producer_id_is_found_under_both() {

@@ -5,7 +5,7 @@ use crate::types::MemberId;
 
 /// The operation that a classic group completes.
 #[derive(Debug)]
-pub(crate) enum ClassicGroupCompletion {
+pub enum ClassicGroupCompletion {
     /// The last member has left.
     Empty,
     /// The leader has assigned partitions.
@@ -16,7 +16,7 @@ pub(crate) enum ClassicGroupCompletion {
 
 /// A static member that takes the place of its former id without a rebalance.
 #[derive(Debug)]
-pub(crate) struct ReturningMember {
+pub struct ReturningMember {
     pub(super) former: MemberId,
     /// The leader before the member returned.
     pub(super) former_leader: Option<MemberId>,

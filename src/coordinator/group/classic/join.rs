@@ -6,9 +6,9 @@ use super::{
     ClassicGroup, ClassicGroupCompletion, ClassicGroupContext, GroupState, JoinReply, JoinRequest, JoinedMember,
     ReplySender, SyncReply,
 };
-use crate::coordinator::GroupError;
-use crate::runtime::logging::{debug, info};
+use crate::GroupError;
 use crate::types::MemberId;
+use klamm_base::runtime::logging::{debug, info};
 use std::time::Duration;
 
 /// How long a new member may wait for others. It has no id yet, so it cannot send heartbeats.
@@ -16,12 +16,7 @@ const NEW_MEMBER_WAIT_MAX: Duration = Duration::from_secs(5 * 60);
 
 impl ClassicGroup {
     /// Adds a member. The reply is sent when all members have joined, or at once if there is no rebalance.
-    pub(crate) fn join(
-        &mut self,
-        request: JoinRequest,
-        sender: ReplySender<JoinReply>,
-        cx: &mut ClassicGroupContext<'_>,
-    ) {
+    pub fn join(&mut self, request: JoinRequest, sender: ReplySender<JoinReply>, cx: &mut ClassicGroupContext<'_>) {
         if !self.has_room_for(&request.member_id, cx.config.size_max as usize) {
             self.remove(&request.member_id);
             cx.reply_to_join(sender, JoinReply::refused(GroupError::MaxSizeReached, MemberId::default()));

@@ -1,9 +1,9 @@
 //! LeaveGroup, sent by members and by administrators.
 
 use super::{ClassicGroup, ClassicGroupContext, GroupState};
-use crate::coordinator::GroupError;
-use crate::runtime::logging::info;
+use crate::GroupError;
 use crate::types::MemberId;
+use klamm_base::runtime::logging::info;
 use std::sync::Arc;
 
 /// A member that leaves. An administrator removes a static member by its instance id alone.
@@ -19,7 +19,7 @@ pub struct LeavingMember {
 
 impl ClassicGroup {
     /// Removes members and starts a rebalance. Returns an outcome for each.
-    pub(crate) fn leave(
+    pub fn leave(
         &mut self,
         leavers: &[LeavingMember],
         cx: &mut ClassicGroupContext<'_>,

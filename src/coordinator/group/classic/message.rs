@@ -1,6 +1,6 @@
 //! Requests of the classic protocol and their replies.
 
-use crate::coordinator::group::error::GroupError;
+use crate::group::error::GroupError;
 use crate::types::{Generation, MemberId};
 use bytes::Bytes;
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 
 /// Sends the reply to a waiting request. The client may have disconnected.
-pub(crate) type ReplySender<T> = oneshot::Sender<T>;
+pub type ReplySender<T> = oneshot::Sender<T>;
 
 /// A protocol for assigning partitions, and a member's metadata for it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -79,7 +79,7 @@ pub struct JoinedMember {
 }
 
 impl JoinReply {
-    pub(crate) fn refused(error: GroupError, member_id: MemberId) -> JoinReply {
+    pub fn refused(error: GroupError, member_id: MemberId) -> JoinReply {
         JoinReply {
             error: Some(error),
             member_id,
@@ -120,7 +120,7 @@ pub struct SyncReply {
 }
 
 impl SyncReply {
-    pub(crate) fn refused(error: GroupError) -> SyncReply {
+    pub fn refused(error: GroupError) -> SyncReply {
         SyncReply { error: Some(error), ..SyncReply::default() }
     }
 }
@@ -138,13 +138,13 @@ pub struct Claim {
 
 /// A reply that is sent when the records it depends on are replicated.
 #[derive(Debug)]
-pub(crate) enum PendingReply {
+pub enum PendingReply {
     Join(ReplySender<JoinReply>, JoinReply),
     Sync(ReplySender<SyncReply>, SyncReply),
 }
 
 impl PendingReply {
-    pub(crate) fn send(self) {
+    pub fn send(self) {
         // Sending fails if the client has disconnected.
         match self {
             PendingReply::Join(sender, reply) => drop(sender.send(reply)),
@@ -153,7 +153,7 @@ impl PendingReply {
     }
 
     /// The reply if the records could not be replicated.
-    pub(crate) fn failed(self, error: GroupError) -> PendingReply {
+    pub fn failed(self, error: GroupError) -> PendingReply {
         match self {
             PendingReply::Join(sender, reply) => PendingReply::Join(sender, JoinReply::refused(error, reply.member_id)),
             PendingReply::Sync(sender, _) => PendingReply::Sync(sender, SyncReply::refused(error)),

@@ -34,13 +34,13 @@ mod tests;
 pub use leave::LeavingMember;
 pub use message::{Claim, JoinReply, JoinRequest, JoinedMember, Protocol, SyncReply, SyncRequest};
 
-pub(crate) use completion::ClassicGroupCompletion;
-pub(crate) use message::{PendingReply, ReplySender};
-pub(crate) use record::{StoredGroup, StoredMember};
+pub use completion::ClassicGroupCompletion;
+pub use message::{PendingReply, ReplySender};
+pub use record::{StoredGroup, StoredMember};
 
+use crate::GroupError;
 use crate::config::GroupsConfig;
-use crate::coordinator::GroupError;
-use crate::coordinator::runtime::shard::Now;
+use crate::runtime::shard::Now;
 use crate::types::{Generation, GroupId, MemberId, TimestampMs};
 use bytes::Bytes;
 use indexmap::IndexMap;
@@ -54,7 +54,7 @@ use tokio::time::Instant;
 pub(super) const CONSUMERS: &str = "consumer";
 
 /// The input of an operation on a classic group, and its output.
-pub(crate) struct ClassicGroupContext<'a> {
+pub struct ClassicGroupContext<'a> {
     pub now: Now,
     pub config: &'a GroupsConfig,
     /// Replies to waiting requests, including the current one.
@@ -120,7 +120,7 @@ impl JoinPhase {
 }
 
 #[derive(Debug)]
-pub(crate) struct ClassicGroup {
+pub struct ClassicGroup {
     id: GroupId,
     state: GroupState,
     state_since: TimestampMs,
@@ -147,7 +147,7 @@ pub(crate) struct ClassicGroup {
 }
 
 impl ClassicGroup {
-    pub(crate) fn new(id: GroupId, now: TimestampMs) -> ClassicGroup {
+    pub fn new(id: GroupId, now: TimestampMs) -> ClassicGroup {
         ClassicGroup {
             id,
             state: GroupState::Empty,
@@ -169,7 +169,7 @@ impl ClassicGroup {
     }
 
     /// Applies a record. The sessions of members that are only in the log begin now.
-    pub(crate) fn apply(&mut self, stored: StoredGroup, now: Instant) {
+    pub fn apply(&mut self, stored: StoredGroup, now: Instant) {
         let protocol = stored.protocol.clone().unwrap_or_default();
         let mut known = std::mem::take(&mut self.members);
         for one in stored.members {
@@ -203,7 +203,7 @@ impl ClassicGroup {
     }
 
     /// Ends an operation whose record has been appended, or could not be.
-    pub(crate) fn complete(
+    pub fn complete(
         &mut self,
         completion: ClassicGroupCompletion,
         appended: Result<(), GroupError>,
@@ -216,15 +216,15 @@ impl ClassicGroup {
         }
     }
 
-    pub(crate) fn state(&self) -> GroupState {
+    pub fn state(&self) -> GroupState {
         self.state
     }
 
-    pub(crate) fn protocol_type(&self) -> Option<&str> {
+    pub fn protocol_type(&self) -> Option<&str> {
         self.protocol_type.as_deref()
     }
 
-    pub(crate) fn protocol(&self) -> Option<&str> {
+    pub fn protocol(&self) -> Option<&str> {
         self.protocol.as_deref()
     }
 
@@ -327,7 +327,7 @@ impl ClassicGroup {
     }
 
     /// The time from which the retention of an offset counts; `None` while offsets do not expire (KIP-211).
-    pub(crate) fn unused_since(&self, committed_at: TimestampMs) -> Option<TimestampMs> {
+    pub fn unused_since(&self, committed_at: TimestampMs) -> Option<TimestampMs> {
         match (&self.protocol_type, self.state) {
             (None, _) => Some(committed_at),
             (Some(_), GroupState::Empty) if self.state_since != TimestampMs::NONE => Some(self.state_since),
@@ -360,7 +360,7 @@ impl ClassicGroup {
         self.stored(|_| Bytes::new())
     }
 
-    pub(crate) fn generation(&self) -> Generation {
+    pub fn generation(&self) -> Generation {
         self.generation
     }
 

@@ -2,11 +2,11 @@
 
 use super::member::Member;
 use super::{ClassicGroup, ClassicGroupCompletion, ClassicGroupContext, GroupState, JoinPhase, JoinReply, SyncReply};
-use crate::coordinator::GroupError;
-use crate::coordinator::runtime::shard::Now;
-use crate::runtime::logging::{info, warn};
+use crate::GroupError;
+use crate::runtime::shard::Now;
 use crate::types::{Generation, MemberId};
 use bytes::Bytes;
+use klamm_base::runtime::logging::{info, warn};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -179,7 +179,7 @@ impl ClassicGroup {
     }
 
     /// Removes members whose sessions have ended and continues the rebalance. During a grace period no member is removed.
-    pub(crate) fn expire(&mut self, grace_ends_at: Option<Instant>, cx: &mut ClassicGroupContext<'_>) {
+    pub fn expire(&mut self, grace_ends_at: Option<Instant>, cx: &mut ClassicGroupContext<'_>) {
         let now = cx.now.instant;
         self.renew_waiting(cx.now);
         if let Some(JoinPhase::Initial { ends_at, delay, remaining }) = self.join_phase

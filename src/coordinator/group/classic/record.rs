@@ -1,8 +1,8 @@
 //! The record of a classic group in `__consumer_offsets`, byte by byte as Kafka writes it.
 //!
-//! The key is in the table of [`schema`](crate::coordinator::group::schema). Source: `GroupMetadataValue.json`.
+//! The key is in the table of [`schema`](crate::group::schema). Source: `GroupMetadataValue.json`.
 
-use crate::coordinator::runtime::record_table::UnreadTags;
+use crate::runtime::record_table::UnreadTags;
 use crate::types::{Generation, MemberId, TimestampMs};
 use crate::wire::codec::{conversions, layouts};
 use bytes::Bytes;
@@ -11,7 +11,7 @@ use std::time::Duration;
 
 /// A classic group as the log stores it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct StoredGroup {
+pub struct StoredGroup {
     /// `consumer` for consumers; `None` if the group never had a member.
     pub protocol_type: Option<Arc<str>>,
     pub generation: Generation,
@@ -23,7 +23,7 @@ pub(crate) struct StoredGroup {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct StoredMember {
+pub struct StoredMember {
     pub id: MemberId,
     pub instance_id: Option<Arc<str>>,
     pub client_id: Arc<str>,

@@ -3,20 +3,15 @@
 use super::{
     ClassicGroup, ClassicGroupCompletion, ClassicGroupContext, GroupState, ReplySender, SyncReply, SyncRequest,
 };
-use crate::coordinator::GroupError;
-use crate::runtime::logging::{info, warn};
+use crate::GroupError;
 use crate::types::MemberId;
 use bytes::Bytes;
+use klamm_base::runtime::logging::{info, warn};
 use std::collections::HashMap;
 
 impl ClassicGroup {
     /// Sends a member its assignment: at once if the group is stable, otherwise when the leader has assigned partitions.
-    pub(crate) fn sync(
-        &mut self,
-        request: SyncRequest,
-        sender: ReplySender<SyncReply>,
-        cx: &mut ClassicGroupContext<'_>,
-    ) {
+    pub fn sync(&mut self, request: SyncRequest, sender: ReplySender<SyncReply>, cx: &mut ClassicGroupContext<'_>) {
         if let Err(error) = self.check_sync(&request) {
             return cx.reply_to_sync(sender, SyncReply::refused(error));
         }

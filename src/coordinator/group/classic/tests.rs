@@ -1,6 +1,6 @@
 use super::*;
+use crate::Unavailable;
 use crate::config::BrokerConfig;
-use crate::coordinator::Unavailable;
 use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::TryRecvError;

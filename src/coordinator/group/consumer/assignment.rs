@@ -15,16 +15,16 @@
 //!
 //! Source: `CurrentAssignmentBuilder`, `ConsumerGroupMember`.
 
-use crate::coordinator::group::modern::Partitions;
+use crate::group::modern::Partitions;
 use crate::types::{MemberEpoch, PartitionIndex, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Partitions, each with the epoch in which the member got it.
-pub(crate) type Assigned = BTreeMap<TopicId, BTreeMap<PartitionIndex, MemberEpoch>>;
+pub type Assigned = BTreeMap<TopicId, BTreeMap<PartitionIndex, MemberEpoch>>;
 
 /// How far a member has reconciled its assignment with the target.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum MemberState {
+pub enum MemberState {
     /// It owns its target partitions.
     #[default]
     Stable,
@@ -55,7 +55,7 @@ impl MemberState {
 
 /// The partitions that a member owns now.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct CurrentAssignment {
+pub struct CurrentAssignment {
     pub epoch: MemberEpoch,
     /// The last epoch that the member has confirmed. The response with the current one may have been lost.
     pub previous: MemberEpoch,
@@ -128,7 +128,7 @@ impl CurrentAssignment {
     }
 
     /// The partitions that the member may read.
-    pub(crate) fn partitions(&self) -> Partitions {
+    pub fn partitions(&self) -> Partitions {
         self.assigned.iter().map(|(topic, partitions)| (*topic, partitions.keys().copied().collect())).collect()
     }
 

@@ -10,17 +10,17 @@ use super::completion::ConsumerGroupResult;
 use super::member::ConsumerMember;
 use super::record::ClassicMember;
 use super::{ConsumerGroup, ConsumerGroupContext, HeartbeatRequest};
-use crate::coordinator::group::classic::{
+use crate::group::classic::{
     CONSUMERS, Claim, JoinReply, JoinRequest, LeavingMember, Protocol, SyncReply, SyncRequest,
 };
-use crate::coordinator::group::consumer_protocol::{assignment, partitions_by_id, read_subscription};
-use crate::coordinator::group::error::{DetailedGroupError, GroupError};
-use crate::coordinator::group::modern::HeartbeatAction;
-use crate::coordinator::runtime::result::CoordinatorResult;
+use crate::group::consumer_protocol::{assignment, partitions_by_id, read_subscription};
+use crate::group::error::{DetailedGroupError, GroupError};
+use crate::group::modern::HeartbeatAction;
 use crate::metadata::ClusterImage;
-use crate::runtime::logging::info;
+use crate::runtime::result::CoordinatorResult;
 use crate::types::{Generation, MemberEpoch, MemberId};
 use bytes::Bytes;
+use klamm_base::runtime::logging::info;
 
 impl ConsumerGroup {
     /// Adds or updates a member that sends JoinGroup.

@@ -10,13 +10,13 @@
 
 use super::ConsumerGroup;
 use super::assignment::CurrentAssignment;
-use crate::coordinator::group::classic::Claim;
-use crate::coordinator::group::error::GroupError;
+use crate::group::classic::Claim;
+use crate::group::error::GroupError;
 use crate::types::{MemberEpoch, MemberId, PartitionIndex, TopicId};
 use std::cmp::Ordering;
 
 /// A member that commits offsets, and the partitions for which it may.
-pub(crate) enum Committer<'a> {
+pub enum Committer<'a> {
     /// All partitions, but offsets of partitions that other members read must not move backwards.
     Member { group: &'a ConsumerGroup, id: &'a MemberId, error: GroupError },
     /// The partitions that a member has had since this epoch or longer.
@@ -25,7 +25,7 @@ pub(crate) enum Committer<'a> {
 
 impl Committer<'_> {
     /// Checks whether an offset may be committed for a partition. `topic` is `None` if the topic has been deleted.
-    pub(crate) fn check(
+    pub fn check(
         &self,
         topic: Option<TopicId>,
         index: PartitionIndex,
@@ -72,7 +72,7 @@ impl ConsumerGroup {
     }
 
     /// Checks whether a client may fetch offsets. Only a client that names a member must be one.
-    pub(crate) fn admit_fetch(&self, id: &MemberId, epoch: MemberEpoch) -> Result<(), GroupError> {
+    pub fn admit_fetch(&self, id: &MemberId, epoch: MemberEpoch) -> Result<(), GroupError> {
         if !id.is_some() && epoch < MemberEpoch::FIRST {
             return Ok(());
         }

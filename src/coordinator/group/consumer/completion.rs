@@ -2,15 +2,15 @@
 
 use super::member::AssignmentAck;
 use super::record::ConsumerGroupRecord;
-use crate::coordinator::group::classic::StoredGroup;
-use crate::coordinator::runtime::result::CoordinatorResult;
+use crate::group::classic::StoredGroup;
+use crate::runtime::result::CoordinatorResult;
 use crate::types::MemberId;
 
-pub(crate) type ConsumerGroupResult<T> = CoordinatorResult<ConsumerGroupRecord, T, ConsumerGroupCompletion>;
+pub type ConsumerGroupResult<T> = CoordinatorResult<ConsumerGroupRecord, T, ConsumerGroupCompletion>;
 
 /// How an operation on a consumer group ends.
 #[derive(Debug)]
-pub(crate) enum ConsumerGroupCompletion {
+pub enum ConsumerGroupCompletion {
     None,
     Renewal(SessionRenewal),
     /// The records are the group's tombstones. This classic group replaces it in the same append.
@@ -19,7 +19,7 @@ pub(crate) enum ConsumerGroupCompletion {
 
 /// A request that renews the session of a member, once its records are applied.
 #[derive(Debug)]
-pub(crate) enum SessionRenewal {
+pub enum SessionRenewal {
     /// The member stays in the group.
     Heartbeat { member: MemberId, ack: AssignmentAck, has_reported: bool },
     /// A static member has left and will return.

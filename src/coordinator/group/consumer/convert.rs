@@ -11,10 +11,10 @@ use super::assignment::{Assigned, CurrentAssignment, MemberState};
 use super::member::ConsumerMember;
 use super::record::{ClassicMember, ConsumerGroupRecord, SubscribedTopics, Subscription};
 use super::{ConsumerGroup, ConsumerGroupContext};
-use crate::coordinator::group::classic::{CONSUMERS, ClassicGroup, StoredGroup, StoredMember};
-use crate::coordinator::group::consumer_protocol::{partitions_by_id, read_assignment, read_subscription};
-use crate::coordinator::group::error::{DetailedGroupError, GroupError};
-use crate::coordinator::group::modern::{GroupMetadata, Partitions, TargetMetadata};
+use crate::group::classic::{CONSUMERS, ClassicGroup, StoredGroup, StoredMember};
+use crate::group::consumer_protocol::{partitions_by_id, read_assignment, read_subscription};
+use crate::group::error::{DetailedGroupError, GroupError};
+use crate::group::modern::{GroupMetadata, Partitions, TargetMetadata};
 use crate::types::{Generation, GroupId, MemberEpoch, MemberId, PartitionIndex, TimestampMs, TopicId};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -27,7 +27,7 @@ const KNOWN_ASSIGNORS: [&str; 4] = ["cooperative-sticky", "range", "roundrobin",
 ///
 /// # Errors
 /// The group cannot be upgraded.
-pub(crate) fn upgrade(
+pub fn upgrade(
     id: &GroupId,
     from: &ClassicGroup,
     cx: &ConsumerGroupContext<'_>,

@@ -4,8 +4,8 @@ use super::ConsumerGroup;
 use super::draft::Draft;
 use super::member::ConsumerMember;
 use super::record::Subscription;
-use crate::coordinator::group::classic::DescribedMember;
-use crate::coordinator::group::modern::Partitions;
+use crate::group::classic::DescribedMember;
+use crate::group::modern::Partitions;
 use crate::metadata::ClusterImage;
 use crate::types::{MemberEpoch, MemberId};
 use bytes::Bytes;
@@ -56,7 +56,7 @@ pub struct DescribedConsumer {
 
 impl ConsumerGroup {
     /// Kafka's name of the group's state.
-    pub(crate) fn state(&self) -> &'static str {
+    pub fn state(&self) -> &'static str {
         let is_reconciled = |member: &ConsumerMember| member.current.is_reconciled(self.target.epoch);
         if self.members.is_empty() {
             "Empty"
@@ -70,7 +70,7 @@ impl ConsumerGroup {
     }
 
     /// The name of the assignor for the next target assignment.
-    pub(crate) fn assignor(&self, assignors: &[String]) -> &'static str {
+    pub fn assignor(&self, assignors: &[String]) -> &'static str {
         Draft { group: self, changed: None, removed: &[], resolved: &[] }.assignor(assignors).name()
     }
 
@@ -91,7 +91,7 @@ impl ConsumerGroup {
     }
 
     /// Describes the group. `assignors` are those of the settings.
-    pub(crate) fn describe(&self, assignors: &[String]) -> DescribedConsumerGroup {
+    pub fn describe(&self, assignors: &[String]) -> DescribedConsumerGroup {
         let member = |(id, member): (&MemberId, &ConsumerMember)| describe(id, member, member.subscription.as_deref()?);
         DescribedConsumerGroup {
             state: self.state(),

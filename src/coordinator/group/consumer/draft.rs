@@ -6,7 +6,7 @@ use super::ConsumerGroup;
 use super::assignor::{Assignor, Subscriber};
 use super::message::ConsumerGroupContext;
 use super::record::{ConsumerGroupRecord, ResolvedExpression, SubscribedTopics, Subscription};
-use crate::coordinator::group::modern::{Partitions, TargetMetadata};
+use crate::group::modern::{Partitions, TargetMetadata};
 use crate::metadata::ClusterImage;
 use crate::types::{MemberEpoch, MemberId, TopicId};
 use std::collections::{BTreeMap, BTreeSet, HashMap};

@@ -13,14 +13,14 @@ use super::record::{
     ClassicMember, ConsumerGroupRecord, ResolvedExpression, SubscribedTopics, Subscription, member_tombstones,
 };
 use super::{ConsumerGroup, ConsumerGroupContext, HeartbeatRequest};
-use crate::coordinator::group::error::DetailedGroupError;
-use crate::coordinator::group::modern::{
+use crate::group::error::DetailedGroupError;
+use crate::group::modern::{
     GroupMetadata, HeartbeatAction, HeartbeatReply, Partitions, WAITING_HEARTBEATS, check_instance, hash_topics,
     unreleased_instance_error,
 };
-use crate::coordinator::runtime::result::CoordinatorResult;
-use crate::runtime::logging::{debug, info};
+use crate::runtime::result::CoordinatorResult;
 use crate::types::{MemberEpoch, MemberId, TopicId};
+use klamm_base::runtime::logging::{debug, info};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -40,7 +40,7 @@ impl ConsumerGroup {
     ///
     /// # Errors
     /// The member is not, or no longer, in the group.
-    pub(crate) fn heartbeat(
+    pub fn heartbeat(
         &self,
         request: &HeartbeatRequest,
         cx: &ConsumerGroupContext<'_>,

@@ -5,11 +5,11 @@ use super::completion::{ConsumerGroupCompletion, ConsumerGroupResult, SessionRen
 use super::draft::Draft;
 use super::record::{ConsumerGroupRecord, member_tombstones};
 use super::{ConsumerGroup, ConsumerGroupContext, HeartbeatRequest};
-use crate::coordinator::group::error::{DetailedGroupError, GroupError};
-use crate::coordinator::group::modern::{GroupMetadata, HeartbeatReply, TargetMetadata, hash_topics};
-use crate::coordinator::runtime::result::CoordinatorResult;
-use crate::runtime::logging::info;
+use crate::group::error::{DetailedGroupError, GroupError};
+use crate::group::modern::{GroupMetadata, HeartbeatReply, TargetMetadata, hash_topics};
+use crate::runtime::result::CoordinatorResult;
 use crate::types::{MemberEpoch, MemberId};
+use klamm_base::runtime::logging::info;
 use tokio::time::Instant;
 
 impl ConsumerGroup {
@@ -76,7 +76,7 @@ impl ConsumerGroup {
     }
 
     /// Returns the members that must be removed, none during a grace period.
-    pub(crate) fn expire(&mut self, cx: &ConsumerGroupContext<'_>, grace_ends_at: Option<Instant>) -> Vec<MemberId> {
+    pub fn expire(&mut self, cx: &ConsumerGroupContext<'_>, grace_ends_at: Option<Instant>) -> Vec<MemberId> {
         let now = cx.now.instant;
         let expired = self.expired_members(now, grace_ends_at, |member| {
             let session_timeout = member.session_timeout(&cx.times);

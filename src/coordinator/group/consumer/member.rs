@@ -4,14 +4,14 @@ use super::HeartbeatRequest;
 use super::assignment::CurrentAssignment;
 use super::record::{ClassicMember, Subscription};
 use crate::config::ConsumerTimes;
-use crate::coordinator::group::modern::Partitions;
+use crate::group::modern::Partitions;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
 /// What shows that a member has received its assignment. Until then each heartbeat response repeats it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum AssignmentAck {
+pub enum AssignmentAck {
     /// A heartbeat with exactly these partitions: the assignment changed within an epoch, or was loaded from the log.
     #[default]
     Partitions,
@@ -22,7 +22,7 @@ pub(crate) enum AssignmentAck {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct ConsumerMember {
+pub struct ConsumerMember {
     pub(super) subscription: Option<Arc<Subscription>>,
     pub(super) target: Option<Arc<Partitions>>,
     pub(super) current: CurrentAssignment,

@@ -2,9 +2,9 @@
 
 use super::record::{ResolvedExpression, Subscription};
 use crate::config::{ConsumerGroupsConfig, ConsumerTimes};
-use crate::coordinator::group::modern::{HeartbeatAction, Partitions};
-use crate::coordinator::runtime::shard::Now;
+use crate::group::modern::{HeartbeatAction, Partitions};
 use crate::metadata::ClusterImage;
+use crate::runtime::shard::Now;
 use crate::types::MemberId;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -52,7 +52,7 @@ impl HeartbeatRequest {
 }
 
 /// The input of an operation on a consumer group.
-pub(crate) struct ConsumerGroupContext<'a> {
+pub struct ConsumerGroupContext<'a> {
     pub now: Now,
     pub config: &'a ConsumerGroupsConfig,
     /// The timeouts and intervals of this group.

@@ -24,17 +24,17 @@ mod heartbeat;
 mod leave;
 mod member;
 mod message;
-pub(crate) mod record;
+pub mod record;
 #[cfg(test)]
 mod tests;
 
 pub use describe::{DescribedConsumer, DescribedConsumerGroup};
 pub use message::HeartbeatRequest;
 
-pub(crate) use commit::Committer;
-pub(crate) use completion::{ConsumerGroupCompletion, ConsumerGroupResult, SessionRenewal};
-pub(crate) use convert::upgrade;
-pub(crate) use message::ConsumerGroupContext;
+pub use commit::Committer;
+pub use completion::{ConsumerGroupCompletion, ConsumerGroupResult, SessionRenewal};
+pub use convert::upgrade;
+pub use message::ConsumerGroupContext;
 
 use super::modern::{ModernGroup, Variant};
 use crate::metadata::ClusterImage;
@@ -46,11 +46,11 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use tokio::time::Instant;
 
-pub(crate) type ConsumerGroup = ModernGroup<Consumer>;
+pub type ConsumerGroup = ModernGroup<Consumer>;
 
 /// The state that only consumer groups have.
 #[derive(Debug, Default)]
-pub(crate) struct Consumer {
+pub struct Consumer {
     /// The ids of static members by instance id.
     static_members: HashMap<Arc<str>, MemberId>,
     /// The member that owns or is revoking a partition.
@@ -75,7 +75,7 @@ impl Variant for Consumer {
 }
 
 impl ConsumerGroup {
-    pub(crate) fn apply(&mut self, record: ConsumerGroupRecord, now: Instant) {
+    pub fn apply(&mut self, record: ConsumerGroupRecord, now: Instant) {
         match record {
             ConsumerGroupRecord::Group(metadata) => self.apply_metadata(metadata),
             ConsumerGroupRecord::Topics(exists) => self.variant.has_topics_record = exists,
@@ -178,7 +178,7 @@ impl ConsumerGroup {
     }
 
     /// Ends a member's request after its records have been applied.
-    pub(crate) fn complete(&mut self, renewal: SessionRenewal, cx: &ConsumerGroupContext<'_>) {
+    pub fn complete(&mut self, renewal: SessionRenewal, cx: &ConsumerGroupContext<'_>) {
         match renewal {
             SessionRenewal::Heartbeat { member, ack, has_reported } => {
                 self.members.get_mut(&member).into_iter().for_each(|member| member.reported_all = has_reported);

@@ -1,13 +1,13 @@
 //! The records of consumer groups in `__consumer_offsets`, byte by byte as Kafka writes them.
 //!
-//! The keys are in the table of [`schema`](crate::coordinator::group::schema).
+//! The keys are in the table of [`schema`](crate::group::schema).
 //!
 //! Source: `group-coordinator/src/main/resources/common/message/ConsumerGroup*.json` of Kafka 4.3.
 
 use super::assignment::{Assigned, CurrentAssignment, MemberState};
-use crate::coordinator::group::classic::Protocol;
-use crate::coordinator::group::modern::{GroupMetadata, Partitions, TargetMetadata};
-use crate::coordinator::runtime::record_table::{EmptyIsNull, UnreadTags, Value, Versions};
+use crate::group::classic::Protocol;
+use crate::group::modern::{GroupMetadata, Partitions, TargetMetadata};
+use crate::runtime::record_table::{EmptyIsNull, UnreadTags, Value, Versions};
 use crate::types::{MemberEpoch, MemberId, PartitionIndex, TimestampMs, TopicId};
 use crate::wire::codec::{DecodeError, Field, Format, Nullable, Reader, Writer, layouts};
 use bytes::{BufMut, Bytes};
@@ -17,7 +17,7 @@ use std::time::Duration;
 
 /// A record of a consumer group. Without a value it is a tombstone.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) enum ConsumerGroupRecord {
+pub enum ConsumerGroupRecord {
     Group(Option<GroupMetadata>),
     /// Whether the log contains the partition metadata that Kafka 4.0 stored.
     Topics(bool),
@@ -32,7 +32,7 @@ pub(crate) enum ConsumerGroupRecord {
 
 /// A member's client, and what it subscribes to.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Subscription {
+pub struct Subscription {
     /// The instance id of a static member.
     pub instance: Option<Arc<str>>,
     pub rack: Option<Arc<str>>,
@@ -49,7 +49,7 @@ pub(crate) struct Subscription {
 
 /// The topics that a member subscribes to. Members with equal subscriptions share them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) struct SubscribedTopics {
+pub struct SubscribedTopics {
     /// The names of topics, which need not exist.
     pub topics: Arc<BTreeSet<Arc<str>>>,
     /// A regular expression for more topics. It matches whole names.
@@ -58,14 +58,14 @@ pub(crate) struct SubscribedTopics {
 
 /// What a member sent in JoinGroup.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct ClassicMember {
+pub struct ClassicMember {
     pub session_timeout: Duration,
     pub protocols: Vec<Protocol>,
 }
 
 /// The topics that a regular expression matched.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct ResolvedExpression {
+pub struct ResolvedExpression {
     pub topics: BTreeSet<Arc<str>>,
     /// The index of the metadata.
     pub version: i64,
@@ -89,7 +89,7 @@ pub(super) fn member_tombstones(id: &MemberId) -> [ConsumerGroupRecord; 3] {
 }
 
 impl ConsumerGroupRecord {
-    pub(crate) fn is_tombstone(&self) -> bool {
+    pub fn is_tombstone(&self) -> bool {
         match self {
             ConsumerGroupRecord::Group(value) => value.is_none(),
             ConsumerGroupRecord::Topics(exists) => !exists,

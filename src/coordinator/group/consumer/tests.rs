@@ -4,15 +4,15 @@ mod model;
 
 use super::*;
 use crate::config::{BrokerConfig, ConsumerGroupsConfig};
-use crate::coordinator::group::classic::{Claim, JoinReply, JoinRequest, Protocol};
-use crate::coordinator::group::error::{DetailedGroupError, GroupError};
-use crate::coordinator::group::expressions::resolve;
-use crate::coordinator::group::modern::{HeartbeatAction, HeartbeatReply, Partitions};
-use crate::coordinator::group::schema::Record;
-use crate::coordinator::runtime::result::CoordinatorResult;
-use crate::coordinator::runtime::shard::{LogRecord, Now};
+use crate::group::classic::{Claim, JoinReply, JoinRequest, Protocol};
+use crate::group::error::{DetailedGroupError, GroupError};
+use crate::group::expressions::resolve;
+use crate::group::modern::{HeartbeatAction, HeartbeatReply, Partitions};
+use crate::group::schema::Record;
 use crate::metadata::records::{MetadataRecord, RemoveTopicRecord, TopicRecord};
 use crate::metadata::{ClusterImage, PartitionRegistration};
+use crate::runtime::result::CoordinatorResult;
+use crate::runtime::shard::{LogRecord, Now};
 use crate::types::{BrokerId, ClusterId, Generation, TimestampMs};
 use std::time::Duration;
 

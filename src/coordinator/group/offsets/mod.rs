@@ -5,7 +5,7 @@
 //! Source: `OffsetMetadataManager`.
 
 pub(super) mod pending;
-pub(in crate::coordinator) mod restored;
+pub(crate) mod restored;
 pub(super) mod unreplicated;
 
 use super::schema::{CommittedOffset, Record};
@@ -17,11 +17,11 @@ use std::time::Duration;
 pub type TopicOffsets = BTreeMap<TopicName, BTreeMap<PartitionIndex, CommittedOffset>>;
 
 #[derive(Debug, Default)]
-pub(crate) struct Offsets(TopicOffsets);
+pub struct Offsets(TopicOffsets);
 
 impl Offsets {
     /// Sets or removes an offset. Returns the previous one.
-    pub(crate) fn apply(
+    pub fn apply(
         &mut self,
         topic: &TopicName,
         partition: PartitionIndex,
@@ -47,15 +47,15 @@ impl Offsets {
         }
     }
 
-    pub(crate) fn get(&self, topic: &str, partition: PartitionIndex) -> Option<&CommittedOffset> {
+    pub fn get(&self, topic: &str, partition: PartitionIndex) -> Option<&CommittedOffset> {
         self.0.get(topic)?.get(&partition)
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    pub(crate) fn all(&self) -> &TopicOffsets {
+    pub fn all(&self) -> &TopicOffsets {
         &self.0
     }
 
@@ -86,7 +86,7 @@ impl Offsets {
     }
 }
 
-pub(crate) fn tombstone(group: &GroupId, topic: &TopicName, partition: PartitionIndex) -> Record {
+pub fn tombstone(group: &GroupId, topic: &TopicName, partition: PartitionIndex) -> Record {
     Record::Offset { group: group.clone(), topic: topic.clone(), partition, committed: None }
 }
 

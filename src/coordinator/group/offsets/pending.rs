@@ -5,30 +5,24 @@
 //!
 //! Source: `OffsetMetadataManager.replayEndTransactionMarker`.
 
-use crate::coordinator::group::schema::CommittedOffset;
+use crate::group::schema::CommittedOffset;
 use crate::types::{GroupId, Offset, ProducerId, TopicPartition};
 use std::collections::HashMap;
 
 #[derive(Debug, Default)]
-pub(crate) struct PendingOffsets {
+pub struct PendingOffsets {
     /// The offsets of each partition in log order.
     offsets: HashMap<(GroupId, TopicPartition), Vec<(ProducerId, CommittedOffset)>>,
     producers: HashMap<ProducerId, Vec<(GroupId, TopicPartition)>>,
 }
 
 impl PendingOffsets {
-    pub(crate) fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         self.offsets.is_empty()
     }
 
     /// Adds an offset that a producer committed in its transaction.
-    pub(crate) fn add(
-        &mut self,
-        producer: ProducerId,
-        group: GroupId,
-        partition: TopicPartition,
-        committed: CommittedOffset,
-    ) {
+    pub fn add(&mut self, producer: ProducerId, group: GroupId, partition: TopicPartition, committed: CommittedOffset) {
         let key = (group, partition);
         let offsets = self.offsets.entry(key.clone()).or_default();
         let count = offsets.len();
@@ -45,7 +39,7 @@ impl PendingOffsets {
     }
 
     /// Commits a producer's transaction. Returns the offsets that take effect.
-    pub(crate) fn commit(&mut self, producer: ProducerId) -> Vec<(GroupId, TopicPartition, CommittedOffset)> {
+    pub fn commit(&mut self, producer: ProducerId) -> Vec<(GroupId, TopicPartition, CommittedOffset)> {
         let mut committed = Vec::new();
         for key in self.producers.remove(&producer).unwrap_or_default() {
             let Some(offsets) = self.offsets.get_mut(&key) else { continue };
@@ -60,7 +54,7 @@ impl PendingOffsets {
     }
 
     /// Aborts a producer's transaction.
-    pub(crate) fn abort(&mut self, producer: ProducerId) {
+    pub fn abort(&mut self, producer: ProducerId) {
         for key in self.producers.remove(&producer).unwrap_or_default() {
             if let Some(offsets) = self.offsets.get_mut(&key) {
                 offsets.retain(|(writer, _)| *writer != producer);
@@ -72,28 +66,28 @@ impl PendingOffsets {
     }
 
     /// Whether an open transaction may change an offset.
-    pub(crate) fn has(&self, group: &GroupId, partition: &TopicPartition) -> bool {
+    pub fn has(&self, group: &GroupId, partition: &TopicPartition) -> bool {
         !self.offsets.is_empty() && self.offsets.contains_key(&(group.clone(), partition.clone()))
     }
 
     /// The highest offset of a partition in open transactions.
-    pub(crate) fn highest(&self, group: &GroupId, partition: &TopicPartition) -> Option<Offset> {
+    pub fn highest(&self, group: &GroupId, partition: &TopicPartition) -> Option<Offset> {
         let offsets = self.offsets.get(&(group.clone(), partition.clone()))?;
         offsets.iter().map(|(_, committed)| committed.offset).max()
     }
 
     /// The offsets of a partition in open transactions, in log order.
-    pub(crate) fn get(&self, key: &(GroupId, TopicPartition)) -> &[(ProducerId, CommittedOffset)] {
+    pub fn get(&self, key: &(GroupId, TopicPartition)) -> &[(ProducerId, CommittedOffset)] {
         self.offsets.get(key).map_or(&[], Vec::as_slice)
     }
 
     /// The groups and partitions whose offsets an open transaction may change.
-    pub(crate) fn keys(&self) -> impl Iterator<Item = &(GroupId, TopicPartition)> {
+    pub fn keys(&self) -> impl Iterator<Item = &(GroupId, TopicPartition)> {
         self.offsets.keys()
     }
 
     /// The partitions of a group whose offsets an open transaction may change.
-    pub(crate) fn partitions<'a>(&'a self, group: &'a GroupId) -> impl Iterator<Item = &'a TopicPartition> {
+    pub fn partitions<'a>(&'a self, group: &'a GroupId) -> impl Iterator<Item = &'a TopicPartition> {
         self.offsets.keys().filter(move |(owner, _)| owner == group).map(|(_, partition)| partition)
     }
 }

@@ -1,8 +1,8 @@
 //! Finds the committed offsets in a restored partition of `__consumer_offsets` that lie beyond the restored records.
 
-use crate::coordinator::group::schema::{CommittedOffset, Record};
-use crate::coordinator::runtime::shard::LogRecord;
+use crate::group::schema::{CommittedOffset, Record};
 use crate::record::{BatchBuilder, BatchView, DECOMPRESSED_BYTES_MAX, EndMarker, Malformed, TransactionEnd};
+use crate::runtime::shard::LogRecord;
 use crate::types::{GroupId, Offset, ProducerId, TimestampMs, TopicPartition};
 use std::collections::HashMap;
 

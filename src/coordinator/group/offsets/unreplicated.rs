@@ -8,7 +8,7 @@
 //!
 //! Source: `TimelineHashMap`, which Kafka reads as of the last committed offset.
 
-use crate::coordinator::group::schema::CommittedOffset;
+use crate::group::schema::CommittedOffset;
 use crate::types::{GroupId, Offset, TopicPartition};
 use std::collections::{HashMap, VecDeque};
 
@@ -16,7 +16,7 @@ use std::collections::{HashMap, VecDeque};
 const IDLE_CAPACITY_MAX: usize = 1024;
 
 #[derive(Debug, Default)]
-pub(crate) struct UnreplicatedOffsets(VecDeque<Change>);
+pub struct UnreplicatedOffsets(VecDeque<Change>);
 
 #[derive(Debug)]
 struct Change {
@@ -29,7 +29,7 @@ struct Change {
 
 impl UnreplicatedOffsets {
     /// Adds a change of the current operation.
-    pub(crate) fn push(&mut self, group: GroupId, partition: TopicPartition, before: Option<CommittedOffset>) {
+    pub fn push(&mut self, group: GroupId, partition: TopicPartition, before: Option<CommittedOffset>) {
         self.0.push_back(Change { end: None, group, partition, before });
     }
 
@@ -47,7 +47,7 @@ impl UnreplicatedOffsets {
     }
 
     /// The last replicated values of a group's offsets that have changed since.
-    pub(crate) fn before(
+    pub fn before(
         &self,
         group: &GroupId,
         high_watermark: Offset,

@@ -1,8 +1,8 @@
 use super::*;
-use crate::coordinator::group::classic::StoredMember;
-use crate::coordinator::group::modern::{GroupMetadata, TargetMetadata};
-use crate::coordinator::group::share::record::{PartitionStates, ShareAssignment, ShareSubscription};
-use crate::coordinator::runtime::golden::Golden;
+use crate::group::classic::StoredMember;
+use crate::group::modern::{GroupMetadata, TargetMetadata};
+use crate::group::share::record::{PartitionStates, ShareAssignment, ShareSubscription};
+use crate::runtime::golden::Golden;
 use crate::types::{Generation, MemberEpoch, TopicId};
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};

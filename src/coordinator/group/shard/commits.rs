@@ -1,18 +1,18 @@
 //! Committed offsets: which clients may commit and fetch them, and when they expire.
 
 use super::{Commit, Entry, Groups, Outcomes, ShardContext};
-use crate::coordinator::group::admitted::Admitted;
-use crate::coordinator::group::classic::Claim;
-use crate::coordinator::group::error::GroupError;
-use crate::coordinator::group::offsets::{Offsets, TopicOffsets, is_expired, tombstone};
-use crate::coordinator::group::schema::{CommittedOffset, Record};
-use crate::coordinator::runtime::result::CoordinatorResult;
-use crate::runtime::logging::warn;
+use crate::group::admitted::Admitted;
+use crate::group::classic::Claim;
+use crate::group::error::GroupError;
+use crate::group::offsets::{Offsets, TopicOffsets, is_expired, tombstone};
+use crate::group::schema::{CommittedOffset, Record};
+use crate::runtime::result::CoordinatorResult;
 use crate::types::{
     GroupId, MemberEpoch, MemberId, Offset, PartitionIndex, QUOTED_BYTES_MAX, TimestampMs, TopicName, TopicPartition,
     shortened,
 };
 use crate::wire::dead_letter_headers::REDRIVE_GROUP;
+use klamm_base::runtime::logging::warn;
 use std::collections::HashSet;
 use std::time::Duration;
 
@@ -24,7 +24,7 @@ impl Groups {
     ///
     /// # Errors
     /// The client may not commit offsets for this group.
-    pub(crate) fn commit(
+    pub fn commit(
         &mut self,
         id: &GroupId,
         claim: &Claim,
@@ -47,7 +47,7 @@ impl Groups {
     ///
     /// # Errors
     /// The client may not commit offsets for this group.
-    pub(crate) fn commit_in_transaction(
+    pub fn commit_in_transaction(
         &mut self,
         id: &GroupId,
         claim: &Claim,
@@ -103,18 +103,18 @@ impl Groups {
     }
 
     /// Checks whether a client that says it is a member of this epoch may fetch the group's offsets.
-    pub(crate) fn admit_fetch(&self, id: &GroupId, member: &MemberId, epoch: MemberEpoch) -> Result<(), GroupError> {
+    pub fn admit_fetch(&self, id: &GroupId, member: &MemberId, epoch: MemberEpoch) -> Result<(), GroupError> {
         self.group(id).map_or(Ok(()), |group| group.admit_fetch(member, epoch))
     }
 
     /// The latest committed offsets of these partitions.
-    pub(crate) fn offsets(&self, id: &GroupId, partitions: &[TopicPartition]) -> Vec<Option<CommittedOffset>> {
+    pub fn offsets(&self, id: &GroupId, partitions: &[TopicPartition]) -> Vec<Option<CommittedOffset>> {
         let offsets = self.groups.get(id).map(|entry| &entry.offsets);
         partitions.iter().map(|key| offsets?.get(key.topic.as_str(), key.partition).cloned()).collect()
     }
 
     /// All latest committed offsets.
-    pub(crate) fn all_offsets(&self, id: &GroupId) -> TopicOffsets {
+    pub fn all_offsets(&self, id: &GroupId) -> TopicOffsets {
         self.groups.get(id).map(|entry| entry.offsets.all().clone()).unwrap_or_default()
     }
 
@@ -156,7 +156,7 @@ impl Groups {
     ///
     /// # Errors
     /// The group does not exist, or its offsets may not be deleted now.
-    pub(crate) fn delete_offsets(
+    pub fn delete_offsets(
         &self,
         id: &GroupId,
         partitions: &[TopicPartition],
@@ -209,7 +209,7 @@ impl Groups {
     }
 
     /// Deletes the offsets of deleted topics in all groups.
-    pub(crate) fn delete_topics(&self, topics: &HashSet<TopicName>) -> CoordinatorResult<Record, ()> {
+    pub fn delete_topics(&self, topics: &HashSet<TopicName>) -> CoordinatorResult<Record, ()> {
         let tombstones =
             |(id, entry): (&GroupId, &Entry)| entry.offsets.tombstones(id, |topic, _, _| topics.contains(topic));
         // An open transaction must not commit its offsets for a new topic with the same name.

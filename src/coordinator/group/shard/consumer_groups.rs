@@ -1,13 +1,13 @@
 //! The consumer groups of a shard.
 
 use super::{Groups, Outcomes};
-use crate::coordinator::group::Group;
-use crate::coordinator::group::classic::{ClassicGroupContext, JoinReply, JoinRequest, LeavingMember};
-use crate::coordinator::group::completion::GroupResult;
-use crate::coordinator::group::consumer::{self, ConsumerGroup, ConsumerGroupContext, HeartbeatRequest};
-use crate::coordinator::group::error::{DetailedGroupError, GroupError};
-use crate::coordinator::group::modern::{HeartbeatAction, HeartbeatReply};
-use crate::coordinator::group::schema::Record;
+use crate::group::Group;
+use crate::group::classic::{ClassicGroupContext, JoinReply, JoinRequest, LeavingMember};
+use crate::group::completion::GroupResult;
+use crate::group::consumer::{self, ConsumerGroup, ConsumerGroupContext, HeartbeatRequest};
+use crate::group::error::{DetailedGroupError, GroupError};
+use crate::group::modern::{HeartbeatAction, HeartbeatReply};
+use crate::group::schema::Record;
 use crate::metadata::ClusterImage;
 use crate::types::{GroupId, MemberId};
 use std::sync::Arc;
@@ -23,7 +23,7 @@ impl Groups {
     ///
     /// # Errors
     /// The member is not, or no longer, in the group.
-    pub(crate) fn consumer_group_heartbeat(
+    pub fn consumer_group_heartbeat(
         &mut self,
         id: &GroupId,
         request: &HeartbeatRequest,

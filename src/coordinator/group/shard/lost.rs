@@ -4,12 +4,12 @@
 //! the offsets that precede it in the log.
 
 use super::Groups;
-use crate::coordinator::group::schema::{CommittedOffset, Record};
+use crate::group::schema::{CommittedOffset, Record};
 use crate::types::{GroupId, Offset, PartitionIndex, ProducerId, TopicName, TopicPartition};
 
 /// An offset to commit again.
 #[derive(Debug)]
-pub(crate) struct Correction {
+pub struct Correction {
     /// The producer whose open transaction has the offset.
     pub producer: Option<ProducerId>,
     pub group: GroupId,
@@ -19,28 +19,20 @@ pub(crate) struct Correction {
 }
 
 impl Correction {
-    pub(crate) fn record(&self) -> Record {
+    pub fn record(&self) -> Record {
         let TopicPartition { topic, partition } = self.partition.clone();
         Record::Offset { group: self.group.clone(), topic, partition, committed: Some(self.after.clone()) }
     }
 }
 
 impl Groups {
-    pub(crate) fn committed_offset(
-        &self,
-        group: &GroupId,
-        topic: &TopicName,
-        partition: PartitionIndex,
-    ) -> Option<Offset> {
+    pub fn committed_offset(&self, group: &GroupId, topic: &TopicName, partition: PartitionIndex) -> Option<Offset> {
         Some(self.groups.get(group)?.offsets.get(topic.as_str(), partition)?.offset)
     }
 
     /// The commits that lower offsets to the ends of their logs, in the order in which they must be appended. Offsets stay as they are if
     /// `log_end` returns `None`, or if they were beyond the end from the beginning.
-    pub(crate) fn corrections(
-        &self,
-        log_end: impl Fn(&TopicName, PartitionIndex) -> Option<Offset>,
-    ) -> Vec<Correction> {
+    pub fn corrections(&self, log_end: impl Fn(&TopicName, PartitionIndex) -> Option<Offset>) -> Vec<Correction> {
         let lowered = |topic: &TopicName, partition, committed: &CommittedOffset| {
             let end = log_end(topic, partition)?;
             (committed.offset > end && !committed.was_beyond_end).then(|| committed.lowered_to(end))

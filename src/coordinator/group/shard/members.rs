@@ -1,17 +1,17 @@
 //! Requests of the classic protocol, which may reach a group of any kind: to join, to sync, to stay and to leave.
 
 use super::{Groups, Outcomes};
-use crate::coordinator::group::GroupContext;
-use crate::coordinator::group::classic::{
+use crate::group::GroupContext;
+use crate::group::classic::{
     Claim, ClassicGroup, ClassicGroupContext, JoinReply, JoinRequest, LeavingMember, PendingReply, ReplySender,
     SyncReply, SyncRequest,
 };
-use crate::coordinator::group::completion::GroupResult;
-use crate::coordinator::group::error::GroupError;
-use crate::coordinator::group::schema::Record;
-use crate::coordinator::runtime::result::CoordinatorResult;
-use crate::coordinator::runtime::shard::Now;
+use crate::group::completion::GroupResult;
+use crate::group::error::GroupError;
+use crate::group::schema::Record;
 use crate::metadata::ClusterImage;
+use crate::runtime::result::CoordinatorResult;
+use crate::runtime::shard::Now;
 use crate::types::{GroupId, MemberId};
 
 impl Groups {
@@ -19,7 +19,7 @@ impl Groups {
     ///
     /// # Errors
     /// [`GroupError::UnknownMember`]: the client believes that it is a member, but the group does not exist.
-    pub(crate) fn create(
+    pub fn create(
         &self,
         id: &GroupId,
         member: &MemberId,
@@ -36,7 +36,7 @@ impl Groups {
         Ok(CoordinatorResult::new(records, ()))
     }
 
-    pub(crate) fn join(
+    pub fn join(
         &mut self,
         id: &GroupId,
         request: JoinRequest,
@@ -53,7 +53,7 @@ impl Groups {
         GroupResult::for_classic_group(id, (), cx)
     }
 
-    pub(crate) fn sync(
+    pub fn sync(
         &mut self,
         id: &GroupId,
         request: SyncRequest,
@@ -69,11 +69,11 @@ impl Groups {
     }
 
     /// Renews the session of a member with the classic protocol.
-    pub(crate) fn heartbeat(&mut self, id: &GroupId, claim: &Claim, cx: &GroupContext<'_>) -> Result<(), GroupError> {
+    pub fn heartbeat(&mut self, id: &GroupId, claim: &Claim, cx: &GroupContext<'_>) -> Result<(), GroupError> {
         self.group_mut(id).ok_or(GroupError::UnknownMember)?.heartbeat(claim, cx)
     }
 
-    pub(crate) fn leave(
+    pub fn leave(
         &mut self,
         id: &GroupId,
         leavers: &[LeavingMember],

@@ -5,8 +5,8 @@
 //! * a copy is recognized by its time of expiry. Kafka's format for such an offset has no leader epoch.
 
 use super::{Commit, Groups};
-use crate::coordinator::group::schema::{CommittedOffset, Record};
-use crate::coordinator::runtime::result::CoordinatorResult;
+use crate::group::schema::{CommittedOffset, Record};
+use crate::runtime::result::CoordinatorResult;
 use crate::types::{GroupId, GroupKind, Offset, TimestampMs, TopicPartition};
 
 const DAY_MS: i64 = 24 * 60 * 60 * 1000;
@@ -44,7 +44,7 @@ impl CommittedOffset {
 
 impl Groups {
     /// Stores those [copied](CommittedOffset::copied) offsets that have changed, and renews the others daily.
-    pub(crate) fn copy_offsets(&self, id: &GroupId, commits: Vec<Commit>) -> CoordinatorResult<Record, CopiedOffsets> {
+    pub fn copy_offsets(&self, id: &GroupId, commits: Vec<Commit>) -> CoordinatorResult<Record, CopiedOffsets> {
         let entry = self.groups.get(id);
         let stored = |commit: &Commit| entry?.offsets.get(commit.topic.as_str(), commit.partition);
         let has_moved = |commit: &Commit| {

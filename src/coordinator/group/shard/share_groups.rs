@@ -1,11 +1,11 @@
 //! The share groups of a shard.
 
 use super::Groups;
-use crate::coordinator::group::Group;
-use crate::coordinator::group::error::{DetailedGroupError, GroupError};
-use crate::coordinator::group::modern::HeartbeatReply;
-use crate::coordinator::group::schema::Record;
-use crate::coordinator::group::share::{ShareGroup, ShareGroupContext, ShareHeartbeat};
+use crate::group::Group;
+use crate::group::error::{DetailedGroupError, GroupError};
+use crate::group::modern::HeartbeatReply;
+use crate::group::schema::Record;
+use crate::group::share::{ShareGroup, ShareGroupContext, ShareHeartbeat};
 use crate::types::{GroupId, MemberEpoch};
 
 impl Groups {
@@ -13,7 +13,7 @@ impl Groups {
     ///
     /// # Errors
     /// It is a group of another kind.
-    pub(crate) fn share_group(&self, id: &GroupId) -> Result<Option<&ShareGroup>, DetailedGroupError> {
+    pub fn share_group(&self, id: &GroupId) -> Result<Option<&ShareGroup>, DetailedGroupError> {
         match self.group(id) {
             Some(Group::Share(group)) => Ok(Some(group)),
             Some(_) => Err(ShareGroup::other_kind_error(id)),
@@ -39,7 +39,7 @@ impl Groups {
     ///
     /// # Errors
     /// The member is not, or no longer, in the group.
-    pub(crate) fn share_group_heartbeat(
+    pub fn share_group_heartbeat(
         &self,
         id: &GroupId,
         request: &ShareHeartbeat,

@@ -1,13 +1,13 @@
 //! The streams groups of a shard.
 
 use super::Groups;
-use crate::coordinator::group::Group;
-use crate::coordinator::group::completion::{GroupCompletion, GroupResult};
-use crate::coordinator::group::error::{DetailedGroupError, GroupError};
-use crate::coordinator::group::modern::HeartbeatAction;
-use crate::coordinator::group::schema::Record;
-use crate::coordinator::group::streams::{StreamsGroup, StreamsGroupContext, StreamsHeartbeat, StreamsReply};
-use crate::coordinator::runtime::result::CoordinatorResult;
+use crate::group::Group;
+use crate::group::completion::{GroupCompletion, GroupResult};
+use crate::group::error::{DetailedGroupError, GroupError};
+use crate::group::modern::HeartbeatAction;
+use crate::group::schema::Record;
+use crate::group::streams::{StreamsGroup, StreamsGroupContext, StreamsHeartbeat, StreamsReply};
+use crate::runtime::result::CoordinatorResult;
 use crate::types::GroupId;
 
 impl Groups {
@@ -15,7 +15,7 @@ impl Groups {
     ///
     /// # Errors
     /// There is no group with it, or one of another kind.
-    pub(crate) fn streams_group(&self, id: &GroupId) -> Result<&StreamsGroup, DetailedGroupError> {
+    pub fn streams_group(&self, id: &GroupId) -> Result<&StreamsGroup, DetailedGroupError> {
         match self.group(id) {
             Some(Group::Streams(group)) => Ok(group),
             Some(_) => Err(StreamsGroup::other_kind_error(id)),
@@ -32,7 +32,7 @@ impl Groups {
     ///
     /// # Errors
     /// The member is not, or no longer, in the group, or its topology is refused.
-    pub(crate) fn streams_group_heartbeat(
+    pub fn streams_group_heartbeat(
         &self,
         id: &GroupId,
         request: &StreamsHeartbeat,

@@ -2,13 +2,13 @@
 
 use super::*;
 use crate::config::BrokerConfig;
-use crate::coordinator::group::classic::{Claim, ClassicGroup, StoredGroup, StoredMember};
-use crate::coordinator::group::consumer::HeartbeatRequest;
-use crate::coordinator::group::modern::HeartbeatAction;
-use crate::coordinator::runtime::partition_for;
-use crate::coordinator::runtime::shard::LogRecord;
+use crate::group::classic::{Claim, ClassicGroup, StoredGroup, StoredMember};
+use crate::group::consumer::HeartbeatRequest;
+use crate::group::modern::HeartbeatAction;
 use crate::metadata::PartitionRegistration;
 use crate::metadata::records::TopicRecord;
+use crate::runtime::partition_for;
+use crate::runtime::shard::LogRecord;
 use crate::types::{BrokerId, ClusterId, Generation, MemberEpoch, MemberId, ProducerEpoch, TimestampMs, TopicId};
 use std::collections::HashSet;
 use std::sync::{Arc, LazyLock};

@@ -5,7 +5,7 @@
 //! Invariants: every partition has a member, every subscriber has a partition, and members keep their partitions as far as their share
 //! allows.
 
-use crate::coordinator::group::modern::Partitions;
+use crate::group::modern::Partitions;
 use crate::types::{PartitionIndex, TopicId};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 

@@ -5,8 +5,8 @@
 
 use super::record::{ShareAssignment, ShareGroupRecord, ShareSubscription};
 use super::{ShareGroup, ShareGroupContext, ShareMember, assignor};
-use crate::coordinator::group::error::DetailedGroupError;
-use crate::coordinator::group::modern::{GroupMetadata, HeartbeatReply, Partitions, TargetMetadata, hash_topics};
+use crate::group::error::DetailedGroupError;
+use crate::group::modern::{GroupMetadata, HeartbeatReply, Partitions, TargetMetadata, hash_topics};
 use crate::types::{MemberEpoch, MemberId, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -36,7 +36,7 @@ impl ShareGroup {
     ///
     /// # Errors
     /// The member is not, or no longer, in the group, or the group is full.
-    pub(crate) fn heartbeat(
+    pub fn heartbeat(
         &self,
         request: &ShareHeartbeat,
         cx: &ShareGroupContext<'_>,

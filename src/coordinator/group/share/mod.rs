@@ -9,7 +9,7 @@
 
 mod assignor;
 mod heartbeat;
-pub(crate) mod record;
+pub mod record;
 mod states;
 #[cfg(test)]
 mod tests;
@@ -19,10 +19,10 @@ pub use record::ShareSubscription;
 
 use super::modern::{ModernGroup, Partitions, RETRY_PAUSE, Variant};
 use crate::config::ShareGroupSettings;
-use crate::coordinator::runtime::shard::Now;
 use crate::metadata::ClusterImage;
-use crate::runtime::logging::info;
+use crate::runtime::shard::Now;
 use crate::types::{MemberEpoch, MemberId};
+use klamm_base::runtime::logging::info;
 use record::{PartitionStates, ShareAssignment, ShareGroupRecord};
 use std::sync::Arc;
 use tokio::time::Instant;
@@ -32,11 +32,11 @@ pub(super) const SHARE: &str = "share";
 /// The name of the only assignor.
 pub const SHARE_ASSIGNOR: &str = "simple";
 
-pub(crate) type ShareGroup = ModernGroup<Share>;
+pub type ShareGroup = ModernGroup<Share>;
 
 /// The state that only share groups have.
 #[derive(Debug, Default)]
-pub(crate) struct Share {
+pub struct Share {
     states: PartitionStates,
 }
 
@@ -48,7 +48,7 @@ impl Variant for Share {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct ShareMember {
+pub struct ShareMember {
     subscription: Arc<ShareSubscription>,
     target: Arc<Partitions>,
     current: Option<ShareAssignment>,
@@ -57,7 +57,7 @@ pub(crate) struct ShareMember {
 }
 
 /// The input of an operation on a share group.
-pub(crate) struct ShareGroupContext<'a> {
+pub struct ShareGroupContext<'a> {
     pub now: Now,
     pub image: &'a ClusterImage,
     pub settings: &'a ShareGroupSettings,
@@ -95,7 +95,7 @@ pub struct DescribedShareMember {
 }
 
 impl ShareGroup {
-    pub(crate) fn apply(&mut self, record: ShareGroupRecord, now: Instant) {
+    pub fn apply(&mut self, record: ShareGroupRecord, now: Instant) {
         match record {
             ShareGroupRecord::Group(metadata) => self.apply_metadata(metadata),
             ShareGroupRecord::TargetEpoch(target) => self.apply_target(target),
@@ -116,7 +116,7 @@ impl ShareGroup {
     }
 
     /// Kafka's name of the group's state.
-    pub(crate) fn state(&self) -> &'static str {
+    pub fn state(&self) -> &'static str {
         if self.is_empty() { "Empty" } else { "Stable" }
     }
 
@@ -135,11 +135,7 @@ impl ShareGroup {
     }
 
     /// Returns the records that remove the members whose sessions have ended. During a grace period there are none.
-    pub(crate) fn expire(
-        &mut self,
-        grace_ends_at: Option<Instant>,
-        cx: &ShareGroupContext<'_>,
-    ) -> Vec<ShareGroupRecord> {
+    pub fn expire(&mut self, grace_ends_at: Option<Instant>, cx: &ShareGroupContext<'_>) -> Vec<ShareGroupRecord> {
         let now = cx.now.instant;
         let deadline = |member: &mut ShareMember| *member.expires_at.get_or_insert(now + cx.settings.session_timeout);
         let expired = self.expired_members(now, grace_ends_at, deadline);
@@ -151,7 +147,7 @@ impl ShareGroup {
         if expired.is_empty() { Vec::new() } else { self.remove_members(&expired, cx) }
     }
 
-    pub(crate) fn describe(&self, image: &ClusterImage) -> DescribedShareGroup {
+    pub fn describe(&self, image: &ClusterImage) -> DescribedShareGroup {
         let describe = |(id, member): (&MemberId, &ShareMember)| DescribedShareMember {
             id: id.clone(),
             epoch: member.current.as_ref().map_or(MemberEpoch::FIRST, |current| current.epoch),

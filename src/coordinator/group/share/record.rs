@@ -1,11 +1,11 @@
 //! The records of share groups in `__consumer_offsets`, byte by byte as Kafka writes them.
 //!
-//! The keys are in the table of [`schema`](crate::coordinator::group::schema).
+//! The keys are in the table of [`schema`](crate::group::schema).
 //!
 //! Source: `group-coordinator/src/main/resources/common/message/ShareGroup*.json` of Kafka 4.4.
 
-use crate::coordinator::group::modern::{GroupMetadata, Partitions, TargetMetadata};
-use crate::coordinator::runtime::record_table::UnreadTags;
+use crate::group::modern::{GroupMetadata, Partitions, TargetMetadata};
+use crate::runtime::record_table::UnreadTags;
 use crate::types::{MemberEpoch, MemberId, PartitionIndex, TopicId};
 use crate::wire::codec::{DecodeError, Field, Reader, Writer, layouts};
 use bytes::BufMut;
@@ -17,7 +17,7 @@ const STABLE: i8 = 0;
 
 /// A record of a share group. Without a value it is a tombstone.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) enum ShareGroupRecord {
+pub enum ShareGroupRecord {
     Member(MemberId, Option<Arc<ShareSubscription>>),
     Group(Option<GroupMetadata>),
     TargetEpoch(Option<TargetMetadata>),
@@ -43,7 +43,7 @@ pub struct ShareSubscription {
 
 /// The partitions that a member was last sent.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct ShareAssignment {
+pub struct ShareAssignment {
     pub epoch: MemberEpoch,
     /// The epoch before, which the member still has if a response was lost.
     pub previous: MemberEpoch,
@@ -51,11 +51,11 @@ pub(crate) struct ShareAssignment {
 }
 
 /// Partitions by topic, with the topic's name.
-pub(crate) type NamedPartitions = BTreeMap<TopicId, (Arc<str>, BTreeSet<PartitionIndex>)>;
+pub type NamedPartitions = BTreeMap<TopicId, (Arc<str>, BTreeSet<PartitionIndex>)>;
 
 /// The partitions for which the share coordinators have a state of the group.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct PartitionStates {
+pub struct PartitionStates {
     /// They may have a state.
     pub initializing: NamedPartitions,
     /// They have one. Only these are assigned.
@@ -65,7 +65,7 @@ pub(crate) struct PartitionStates {
 }
 
 impl ShareGroupRecord {
-    pub(crate) fn is_tombstone(&self) -> bool {
+    pub fn is_tombstone(&self) -> bool {
         match self {
             ShareGroupRecord::Member(_, value) => value.is_none(),
             ShareGroupRecord::Group(value) => value.is_none(),
@@ -78,7 +78,7 @@ impl ShareGroupRecord {
 }
 
 /// The encoding of [`GroupMetadata`] in share groups.
-pub(crate) enum UntaggedHash {}
+pub enum UntaggedHash {}
 
 layouts! {
     struct GroupMetadata as UntaggedHash { epoch; topics_hash; [UnreadTags]; }

@@ -9,14 +9,14 @@
 
 use super::ShareGroup;
 use super::record::{NamedPartitions, PartitionStates, ShareGroupRecord, ShareSubscription};
-use crate::coordinator::group::modern::{GroupMetadata, Partitions};
+use crate::group::modern::{GroupMetadata, Partitions};
 use crate::metadata::{ClusterImage, Topic};
 use crate::types::{MemberId, PartitionIndex, TopicId};
 use std::collections::BTreeSet;
 
 impl ShareGroup {
     /// The partitions of a member's topics that have no state yet.
-    pub(crate) fn uninitialized(&self, member: &MemberId, image: &ClusterImage) -> Partitions {
+    pub fn uninitialized(&self, member: &MemberId, image: &ClusterImage) -> Partitions {
         let names = self.members.get(member).into_iter().flat_map(|member| &member.subscription.topics);
         names.filter_map(|name| self.without_state(image.topic(name)?)).collect()
     }
@@ -32,7 +32,7 @@ impl ShareGroup {
 
     /// Those of these partitions whose records are all new to the group: they were added to their topic after the group first used it, or
     /// the topic was created while a member subscribed to its name.
-    pub(crate) fn added(&self, partitions: &Partitions, image: &ClusterImage) -> Partitions {
+    pub fn added(&self, partitions: &Partitions, image: &ClusterImage) -> Partitions {
         let added = |(id, indexes): (&TopicId, &BTreeSet<PartitionIndex>)| {
             if image.topic_by_id(*id).is_some_and(|topic| self.is_newer_than_a_subscription(topic)) {
                 return Some((*id, indexes.clone()));

@@ -2,11 +2,11 @@
 
 use super::*;
 use crate::config::BrokerConfig;
-use crate::coordinator::group::error::GroupError;
-use crate::coordinator::group::modern::HeartbeatReply;
-use crate::coordinator::group::schema::Record;
-use crate::coordinator::runtime::shard::LogRecord;
+use crate::group::error::GroupError;
+use crate::group::modern::HeartbeatReply;
+use crate::group::schema::Record;
 use crate::metadata::{PartitionRegistration, Topic, topic_records};
+use crate::runtime::shard::LogRecord;
 use crate::types::{BrokerId, ClusterId, PartitionIndex, TimestampMs, TopicId, TopicName};
 use std::collections::BTreeMap;
 use std::time::Duration;

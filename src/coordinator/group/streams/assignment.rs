@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 
 /// How far a member has reconciled its assignment with the target.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum MemberState {
+pub enum MemberState {
     /// It has its target tasks.
     #[default]
     Stable,
@@ -30,7 +30,7 @@ pub(super) enum Role {
 
 /// The tasks that a member has now.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct CurrentAssignment {
+pub struct CurrentAssignment {
     pub epoch: MemberEpoch,
     /// The last epoch that the member has confirmed. The response with the current one may have been lost.
     pub previous: MemberEpoch,

@@ -11,13 +11,13 @@
 use super::StreamsGroup;
 use super::member::StreamsMember;
 use super::tasks::TaskId;
-use crate::coordinator::group::classic::Claim;
-use crate::coordinator::group::error::GroupError;
+use crate::group::classic::Claim;
+use crate::group::error::GroupError;
 use crate::types::{MemberEpoch, MemberId, PartitionIndex};
 use std::sync::Arc;
 
 /// A member that commits offsets.
-pub(crate) struct Committer<'a> {
+pub struct Committer<'a> {
     group: &'a StreamsGroup,
     member: &'a StreamsMember,
     /// The epoch that it has sent, which is not above its current one.
@@ -26,7 +26,7 @@ pub(crate) struct Committer<'a> {
 
 impl Committer<'_> {
     /// Checks whether an offset may be committed for a partition.
-    pub(crate) fn check(&self, topic: &str, partition: PartitionIndex) -> Result<(), GroupError> {
+    pub fn check(&self, topic: &str, partition: PartitionIndex) -> Result<(), GroupError> {
         let current = &self.member.current;
         let task = self.group.reader(topic).map(|id| TaskId { subtopology: id.clone(), partition });
         let is_allowed = match task.as_ref().and_then(|task| current.since.get(task)) {
@@ -52,7 +52,7 @@ impl StreamsGroup {
     }
 
     /// Checks whether a client may fetch offsets. Only a client that names a member must be one.
-    pub(crate) fn admit_fetch(&self, id: &MemberId, epoch: MemberEpoch) -> Result<(), GroupError> {
+    pub fn admit_fetch(&self, id: &MemberId, epoch: MemberEpoch) -> Result<(), GroupError> {
         if !id.is_some() && epoch < MemberEpoch::FIRST {
             return Ok(());
         }

@@ -48,7 +48,7 @@ pub struct DescribedStreamsMember {
 
 impl StreamsGroup {
     /// Kafka's name of the group's state.
-    pub(crate) fn state(&self) -> &'static str {
+    pub fn state(&self) -> &'static str {
         if self.members.is_empty() {
             "Empty"
         } else if self.variant.stored.ready_topology_epoch != self.variant.topology.epoch {
@@ -62,7 +62,7 @@ impl StreamsGroup {
         }
     }
 
-    pub(crate) fn describe(&self, image: &ClusterImage) -> DescribedStreamsGroup {
+    pub fn describe(&self, image: &ClusterImage) -> DescribedStreamsGroup {
         let configured = self.configured(image);
         let obstacle = match configured.as_ref().map(|configured| &configured.obstacle) {
             Err(invalid) => Some(invalid.to_string()),
@@ -88,7 +88,7 @@ impl StreamsGroup {
     }
 
     /// The partitions that the active tasks of all members read.
-    pub(crate) fn assigned_partitions(&self, image: &ClusterImage) -> Vec<TopicPartition> {
+    pub fn assigned_partitions(&self, image: &ClusterImage) -> Vec<TopicPartition> {
         let Ok(configured) = self.configured(image) else { return Vec::new() };
         let mut all = Vec::new();
         for member in self.members.values() {

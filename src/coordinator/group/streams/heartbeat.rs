@@ -16,13 +16,11 @@ use super::tasks::{TaskId, Tasks};
 use super::topics::{self, ConfiguredTopology, InvalidTopology};
 use super::topology::Topology;
 use super::{StreamsGroup, StreamsGroupContext};
-use crate::coordinator::group::error::{DetailedGroupError, GroupError};
-use crate::coordinator::group::modern::{
-    HeartbeatAction, WAITING_HEARTBEATS, check_instance, unreleased_instance_error,
-};
-use crate::coordinator::runtime::result::CoordinatorResult;
-use crate::runtime::logging::{debug, info};
+use crate::group::error::{DetailedGroupError, GroupError};
+use crate::group::modern::{HeartbeatAction, WAITING_HEARTBEATS, check_instance, unreleased_instance_error};
+use crate::runtime::result::CoordinatorResult;
 use crate::types::MemberEpoch;
+use klamm_base::runtime::logging::{debug, info};
 use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::Duration;
@@ -35,7 +33,7 @@ impl StreamsGroup {
     ///
     /// # Errors
     /// The member is not, or no longer, in the group, or its topology is refused.
-    pub(crate) fn heartbeat(
+    pub fn heartbeat(
         &self,
         request: &StreamsHeartbeat,
         cx: &StreamsGroupContext<'_>,

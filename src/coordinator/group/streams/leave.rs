@@ -5,11 +5,11 @@ use super::message::{StreamsCompletion, StreamsGroupResult, StreamsHeartbeat, St
 use super::record::{StreamsGroupMetadata, StreamsGroupRecord, member_tombstones};
 use super::tasks::Tasks;
 use super::{StreamsGroup, StreamsGroupContext};
-use crate::coordinator::group::error::DetailedGroupError;
-use crate::coordinator::group::modern::{HeartbeatAction, TargetMetadata};
-use crate::coordinator::runtime::result::CoordinatorResult;
-use crate::runtime::logging::info;
+use crate::group::error::DetailedGroupError;
+use crate::group::modern::{HeartbeatAction, TargetMetadata};
+use crate::runtime::result::CoordinatorResult;
 use crate::types::{MemberEpoch, MemberId, TimestampMs};
+use klamm_base::runtime::logging::info;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -46,11 +46,7 @@ impl StreamsGroup {
     }
 
     /// The records that remove expired members, none during a grace period.
-    pub(crate) fn expire(
-        &mut self,
-        grace_ends_at: Option<Instant>,
-        cx: &StreamsGroupContext<'_>,
-    ) -> Vec<StreamsGroupRecord> {
+    pub fn expire(&mut self, grace_ends_at: Option<Instant>, cx: &StreamsGroupContext<'_>) -> Vec<StreamsGroupRecord> {
         let now = cx.now.instant;
         let expired = self.expired_members(now, grace_ends_at, |member| {
             let expires_at = *member.expires_at.get_or_insert(now + cx.settings.session_timeout);

@@ -10,7 +10,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 #[derive(Debug, Default)]
-pub(crate) struct StreamsMember {
+pub struct StreamsMember {
     pub(super) metadata: Arc<MemberMetadata>,
     pub(super) target: Option<Arc<Tasks>>,
     pub(super) current: CurrentAssignment,

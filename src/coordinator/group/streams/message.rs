@@ -7,10 +7,10 @@ use super::tasks::{TaskOffsets, Tasks};
 use super::topics::ConfiguredTopology;
 use super::topology::{InternalTopic, Topology};
 use crate::config::StreamsGroupSettings;
-use crate::coordinator::group::modern::HeartbeatAction;
-use crate::coordinator::runtime::result::CoordinatorResult;
-use crate::coordinator::runtime::shard::Now;
+use crate::group::modern::HeartbeatAction;
 use crate::metadata::ClusterImage;
+use crate::runtime::result::CoordinatorResult;
+use crate::runtime::shard::Now;
 use crate::types::{MemberEpoch, MemberId, PartitionIndex};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -85,18 +85,18 @@ pub struct EndpointPartitions {
 }
 
 /// The input of an operation on a streams group.
-pub(crate) struct StreamsGroupContext<'a> {
+pub struct StreamsGroupContext<'a> {
     pub now: Now,
     pub image: &'a ClusterImage,
     pub settings: StreamsGroupSettings,
 }
 
 /// The result of a member's request.
-pub(crate) type StreamsGroupResult = CoordinatorResult<StreamsGroupRecord, StreamsReply, StreamsCompletion>;
+pub type StreamsGroupResult = CoordinatorResult<StreamsGroupRecord, StreamsReply, StreamsCompletion>;
 
 /// What a member's request changes in the state that is not stored.
 #[derive(Debug, Default)]
-pub(crate) struct StreamsCompletion {
+pub struct StreamsCompletion {
     /// Its session is renewed if it is still in the group.
     pub(super) member: MemberId,
     pub(super) has_joined: bool,

@@ -20,7 +20,7 @@ mod heartbeat;
 mod leave;
 mod member;
 mod message;
-pub(crate) mod record;
+pub mod record;
 mod requester;
 mod status;
 mod target;
@@ -37,8 +37,8 @@ pub use status::StatusCode;
 pub use tasks::{TASKS_MAX, TaskId, TaskOffsets, Tasks, by_subtopology};
 pub use topology::{CopartitionGroup, InternalTopic, Subtopology, Topology};
 
-pub(crate) use commit::Committer;
-pub(crate) use message::{StreamsCompletion, StreamsGroupContext};
+pub use commit::Committer;
+pub use message::{StreamsCompletion, StreamsGroupContext};
 
 use super::modern::{GroupMetadata, ModernGroup, Variant};
 use crate::metadata::ClusterImage;
@@ -56,11 +56,11 @@ pub(crate) const STREAMS: &str = "streams";
 /// The name of the only assignor.
 pub const STREAMS_ASSIGNOR: &str = "sticky";
 
-pub(crate) type StreamsGroup = ModernGroup<Streams>;
+pub type StreamsGroup = ModernGroup<Streams>;
 
 /// The state that only streams groups have.
 #[derive(Debug, Default)]
-pub(crate) struct Streams {
+pub struct Streams {
     stored: StreamsGroupMetadata,
     topology: Arc<Topology>,
     /// The ids of static members by instance id.
@@ -86,7 +86,7 @@ impl Variant for Streams {
 }
 
 impl StreamsGroup {
-    pub(crate) fn apply(&mut self, record: StreamsGroupRecord, now: Instant) {
+    pub fn apply(&mut self, record: StreamsGroupRecord, now: Instant) {
         match record {
             StreamsGroupRecord::Group(stored) => {
                 let base = stored
@@ -167,7 +167,7 @@ impl StreamsGroup {
     }
 
     /// Ends a member's request after its records have been applied.
-    pub(crate) fn complete(&mut self, completion: StreamsCompletion, cx: &StreamsGroupContext<'_>) {
+    pub fn complete(&mut self, completion: StreamsCompletion, cx: &StreamsGroupContext<'_>) {
         let StreamsCompletion { member: id, has_joined, offsets, end_offsets, configured, delayed_until, shuts_down } =
             completion;
         if shuts_down && !self.members.is_empty() {

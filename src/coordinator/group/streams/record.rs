@@ -1,6 +1,6 @@
 //! The records of streams groups in `__consumer_offsets`, byte by byte as Kafka writes them.
 //!
-//! The keys are in the table of [`schema`](crate::coordinator::group::schema).
+//! The keys are in the table of [`schema`](crate::group::schema).
 //!
 //! Source: `group-coordinator/src/main/resources/common/message/StreamsGroup*.json` of Kafka 4.4.
 
@@ -8,7 +8,7 @@ use super::assignment::{CurrentAssignment, MemberState};
 use super::member::{MemberMetadata, UserEndpoint};
 use super::tasks::{TaskId, Tasks, by_subtopology};
 use super::topology::{CopartitionGroup, InternalTopic, Subtopology, Topology};
-use crate::coordinator::group::modern::TargetMetadata;
+use crate::group::modern::TargetMetadata;
 use crate::types::{MemberEpoch, MemberId, PartitionIndex};
 use crate::wire::codec::{DecodeError, Field, Nullable, Reader, Writer, conversions, layouts};
 use bytes::BufMut;
@@ -20,7 +20,7 @@ pub(super) const NO_TOPOLOGY_EPOCH: i32 = -1;
 
 /// A record of a streams group. Without a value it is a tombstone.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) enum StreamsGroupRecord {
+pub enum StreamsGroupRecord {
     Group(Option<StreamsGroupMetadata>),
     Topology(Option<Arc<Topology>>),
     Member(MemberId, Option<Arc<MemberMetadata>>),
@@ -33,7 +33,7 @@ pub(crate) enum StreamsGroupRecord {
 
 /// The value of the record that begins a group epoch.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct StreamsGroupMetadata {
+pub struct StreamsGroupMetadata {
     pub epoch: MemberEpoch,
     /// A hash of the topics of the topology, and of their numbers of partitions.
     pub topics_hash: i64,
@@ -70,7 +70,7 @@ pub(super) fn member_tombstones(id: &MemberId) -> [StreamsGroupRecord; 3] {
 }
 
 impl StreamsGroupRecord {
-    pub(crate) fn is_tombstone(&self) -> bool {
+    pub fn is_tombstone(&self) -> bool {
         match self {
             StreamsGroupRecord::Group(value) => value.is_none(),
             StreamsGroupRecord::Topology(value) => value.is_none(),

@@ -2,7 +2,7 @@
 
 use super::member::{MemberMetadata, StreamsMember};
 use super::message::StreamsHeartbeat;
-use crate::coordinator::group::modern::HeartbeatAction;
+use crate::group::modern::HeartbeatAction;
 use crate::types::{MemberEpoch, MemberId};
 use std::sync::Arc;
 

@@ -5,13 +5,13 @@ mod topologies;
 
 use super::*;
 use crate::config::{BrokerConfig, StreamsGroupSettings};
-use crate::coordinator::group::classic::Claim;
-use crate::coordinator::group::error::{DetailedGroupError, GroupError};
-use crate::coordinator::group::modern::HeartbeatAction;
-use crate::coordinator::group::schema::Record;
-use crate::coordinator::runtime::shard::{LogRecord, Now};
+use crate::group::classic::Claim;
+use crate::group::error::{DetailedGroupError, GroupError};
+use crate::group::modern::HeartbeatAction;
+use crate::group::schema::Record;
 use crate::metadata::PartitionRegistration;
 use crate::metadata::records::{MetadataRecord, RemoveTopicRecord, TopicRecord};
+use crate::runtime::shard::{LogRecord, Now};
 use crate::types::{BrokerId, ClusterId, Generation, PartitionIndex, TimestampMs, TopicId, TopicName};
 use std::collections::BTreeMap;
 use std::time::Duration;

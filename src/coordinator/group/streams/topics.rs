@@ -13,7 +13,7 @@
 use super::status::{Status, StatusCode};
 use super::tasks::{TASKS_MAX, TaskId};
 use super::topology::{InternalTopic, Subtopology, Topology};
-use crate::coordinator::group::modern::hash_topics;
+use crate::group::modern::hash_topics;
 use crate::metadata::ClusterImage;
 use crate::types::{Offset, PartitionIndex};
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
@@ -27,7 +27,7 @@ const REPEATED_INPUTS_MAX: usize = 1000;
 
 /// A topology at one position of the metadata log.
 #[derive(Debug)]
-pub(crate) struct ConfiguredTopology {
+pub struct ConfiguredTopology {
     pub metadata_offset: Offset,
     /// The hash of the existing topics.
     pub topics_hash: i64,
@@ -43,7 +43,7 @@ pub(crate) struct ConfiguredTopology {
 
 /// A subtopology whose topics exist.
 #[derive(Debug)]
-pub(crate) struct ConfiguredSubtopology {
+pub struct ConfiguredSubtopology {
     pub task_count: i32,
     pub has_state: bool,
     /// The topics that it reads, with their numbers of partitions.
@@ -52,7 +52,7 @@ pub(crate) struct ConfiguredSubtopology {
 
 /// Why a topology cannot work with any metadata.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum InvalidTopology {
+pub enum InvalidTopology {
     #[error("The topology epoch must not be negative.")]
     NegativeEpoch,
     #[error("Subtopology {0} is defined twice.")]

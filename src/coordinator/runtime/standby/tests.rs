@@ -1,13 +1,13 @@
 //! A follower of an internal topic, whose state is the list of its keys.
 
 use super::*;
-use crate::coordinator::runtime::shard::LogRecord;
 use crate::metadata::{ClusterImage, PartitionRegistration, Topic, topic_records};
 use crate::partition::{FetchedRecords, FollowerTruncation, Truncation};
 use crate::record::BatchBuilder;
-use crate::runtime::Clock;
+use crate::runtime::shard::LogRecord;
 use crate::types::{BrokerId, ClusterId, GroupId, Offset, PartitionEpoch, ProducerId, TimestampMs, TopicId, TopicName};
 use crate::wire::codec::DecodeError;
+use klamm_base::runtime::Clock;
 
 const LOCAL: BrokerId = BrokerId(1);
 const OTHER: BrokerId = BrokerId(2);

@@ -15,15 +15,15 @@ mod subscriber;
 mod tests;
 mod uniform;
 
-pub(crate) use subscriber::Subscriber;
+pub use subscriber::Subscriber;
 
-use crate::coordinator::group::modern::Partitions;
+use crate::group::modern::Partitions;
 use crate::types::{MemberId, TopicId};
 use std::collections::{BTreeMap, HashMap};
 
 /// An algorithm that distributes partitions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Assignor {
+pub enum Assignor {
     /// Gives members equally many partitions, and moves as few as possible.
     Uniform,
     /// Gives members consecutive partitions, and the same ones of topics with equally many. Use it for joins.

@@ -1,13 +1,13 @@
 //! The input of the assignors.
 
-use crate::coordinator::group::modern::Partitions;
+use crate::group::modern::Partitions;
 use crate::types::TopicId;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// A member, as far as it matters for its assignment.
 #[derive(Clone, Debug)]
-pub(crate) struct Subscriber {
+pub struct Subscriber {
     /// The instance id of a static member.
     pub instance: Option<Arc<str>>,
     /// The topics that the member subscribes to. Members that share one set cost less than members with equal sets.

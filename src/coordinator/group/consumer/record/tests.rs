@@ -1,7 +1,7 @@
 use super::*;
-use crate::coordinator::group::schema::Record;
-use crate::coordinator::runtime::golden::Golden;
-use crate::coordinator::runtime::shard::LogRecord;
+use crate::group::schema::Record;
+use crate::runtime::golden::Golden;
+use crate::runtime::shard::LogRecord;
 use uuid::Uuid;
 
 const TOPIC: TopicId = TopicId(Uuid::from_u64_pair(1, 2));

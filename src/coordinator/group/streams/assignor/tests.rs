@@ -1,5 +1,5 @@
 use super::*;
-use crate::coordinator::group::streams::tests::tasks as parse;
+use crate::group::streams::tests::tasks as parse;
 use crate::types::Random;
 
 /// Subtopologies with these numbers of tasks. The first one has no state.

@@ -1,8 +1,8 @@
 use super::*;
-use crate::coordinator::group::schema::Record;
-use crate::coordinator::group::streams::tests::tasks;
-use crate::coordinator::runtime::golden::Golden;
-use crate::coordinator::runtime::shard::LogRecord;
+use crate::group::schema::Record;
+use crate::group::streams::tests::tasks;
+use crate::runtime::golden::Golden;
+use crate::runtime::shard::LogRecord;
 use std::time::Duration;
 
 fn in_group(record: StreamsGroupRecord) -> Record {

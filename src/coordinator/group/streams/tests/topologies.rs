@@ -1,7 +1,7 @@
 //! The partitions of internal topics.
 
 use super::*;
-use crate::coordinator::group::streams::topics::{InvalidTopology, configure};
+use crate::group::streams::topics::{InvalidTopology, configure};
 
 /// A subtopology from lists of topics.
 fn part(id: &str, sources: &str, reads: &str, writes: &str) -> Subtopology {

@@ -15,11 +15,19 @@
 //!
 //! Source: `CoordinatorRuntime`.
 
+#![forbid(unsafe_code)]
+
 mod group;
 pub mod re2j;
 mod runtime;
 pub mod share;
 pub mod transaction;
+
+use klamm_base::{record, system, types};
+use klamm_client as client;
+use klamm_config as config;
+use klamm_partition as partition;
+use klamm_protocol::{metadata, wire};
 
 pub use crate::types::GroupKind;
 pub use group::classic::{
