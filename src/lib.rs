@@ -15,11 +15,7 @@ pub mod cli;
 mod http;
 #[doc(hidden)]
 pub mod internal;
-mod mirror;
-mod replication;
 mod server;
-mod share_partition;
-mod tier;
 mod tools;
 
 use klamm_base::{record, runtime, system, types};
@@ -31,4 +27,5 @@ use klamm_kraft as kraft;
 use klamm_partition as partition;
 use klamm_partition::remote;
 use klamm_protocol::{client_metrics, metadata, quota, wire};
+use klamm_services::{mirror, replication, share_partition, tier};
 use klamm_storage as storage;

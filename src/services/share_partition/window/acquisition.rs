@@ -37,7 +37,7 @@ pub struct AcquiredRange {
 
 /// What a fetch still wants from a share partition.
 #[derive(Debug)]
-pub(crate) struct Demand<'a> {
+pub struct Demand<'a> {
     pub member: &'a MemberId,
     pub mode: AcquireMode,
     /// Decreases with each acquired record. 0: the fetch takes nothing more from this partition.
@@ -49,7 +49,7 @@ pub(crate) struct Demand<'a> {
 
 /// Keeps the last delivery of a record apart from the records of other partitions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Company {
+pub enum Company {
     /// The fetch has no records of other partitions.
     Alone,
     /// It has some.
@@ -60,7 +60,7 @@ pub(crate) enum Company {
 
 impl Window {
     /// The next offsets between `floor` and `bound` that a fetch should read from the log; `None` if it could acquire nothing.
-    pub(crate) fn wanted(&self, floor: Offset, bound: Offset) -> Option<Range<Offset>> {
+    pub fn wanted(&self, floor: Offset, bound: Offset) -> Option<Range<Offset>> {
         if !self.has_room() {
             return None;
         }
@@ -76,7 +76,7 @@ impl Window {
     }
 
     /// Whether more records may be acquired.
-    pub(crate) fn has_room(&self) -> bool {
+    pub fn has_room(&self) -> bool {
         self.locked() < self.settings.locks_max && self.changes.len() < CHANGES_MAX
     }
 
@@ -101,7 +101,7 @@ impl Window {
     }
 
     /// Admits the records of a batch, which are in ascending order. Other offsets up to `end` have no record.
-    pub(crate) fn admit(&mut self, records: impl IntoIterator<Item = Candidate>, end: Offset, now: TimestampMs) {
+    pub fn admit(&mut self, records: impl IntoIterator<Item = Candidate>, end: Offset, now: TimestampMs) {
         let mut run: Option<(Range<Offset>, i16, bool)> = None;
         let mut expected = self.next;
         for mut record in records {
@@ -151,7 +151,7 @@ impl Window {
 
     /// Finishes offsets that have no records for consumers: compaction has removed them, or they belong to control batches or aborted
     /// transactions. The range must not begin above the next offset to admit. Records that members hold stay with them.
-    pub(crate) fn skip(&mut self, offsets: Range<Offset>) {
+    pub fn skip(&mut self, offsets: Range<Offset>) {
         if offsets.is_empty() {
             return;
         }
@@ -172,7 +172,7 @@ impl Window {
     }
 
     /// Whether a record is neither admitted nor in the stored state.
-    pub(crate) fn is_new(&self, offset: Offset) -> bool {
+    pub fn is_new(&self, offset: Offset) -> bool {
         offset >= self.next && self.finished_ahead.get(offset).is_none() && self.counts_ahead.get(offset).is_none()
     }
 
@@ -223,7 +223,7 @@ impl Window {
     }
 
     /// Acquires the available records of a batch, as far as the demand and the limit of locks allow.
-    pub(crate) fn acquire(&mut self, batch: Range<Offset>, demand: &mut Demand<'_>, now: Now) {
+    pub fn acquire(&mut self, batch: Range<Offset>, demand: &mut Demand<'_>, now: Now) {
         demand.records = demand.records.min(self.settings.locks_max - self.locked()).max(0);
         let mut left = match demand.mode {
             AcquireMode::WholeBatches if demand.records > 0 => length(&batch),
@@ -267,7 +267,7 @@ impl Window {
     }
 
     /// Takes back an acquisition whose response will not be sent. It does not count as a delivery.
-    pub(crate) fn undo(&mut self, member: &MemberId, acquired: &[AcquiredRange]) {
+    pub fn undo(&mut self, member: &MemberId, acquired: &[AcquiredRange]) {
         for AcquiredRange { offsets, deliveries } in acquired {
             let is_this = |lock: &Lock| (&lock.member, lock.deliveries) == (member, *deliveries);
             let held: Vec<_> =

@@ -49,7 +49,7 @@ pub enum AckError {
 
 /// Why records need a dead letter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Failure {
+pub struct Failure {
     pub deliveries: i16,
     /// Whether a member rejected them. Otherwise they were delivered too often.
     pub is_rejected: bool,
@@ -60,12 +60,7 @@ impl Window {
     ///
     /// # Errors
     /// The member does not hold all records. Nothing has changed.
-    pub(crate) fn acknowledge(
-        &mut self,
-        member: &MemberId,
-        acks: &[Acknowledgement],
-        now: Now,
-    ) -> Result<(), AckError> {
+    pub fn acknowledge(&mut self, member: &MemberId, acks: &[Acknowledgement], now: Now) -> Result<(), AckError> {
         let start = self.start();
         let current = acks.iter().map(|(offsets, kind)| (offsets.start.max(start)..offsets.end, *kind));
         let current = current.filter(|(offsets, _)| !offsets.is_empty());
@@ -119,7 +114,7 @@ impl Window {
     }
 
     /// Releases the records whose locks have expired.
-    pub(crate) fn expire(&mut self, now: Now) {
+    pub fn expire(&mut self, now: Now) {
         if self.first_expiry.is_some_and(|first| first <= now.instant) {
             self.totals.expired += self.release_all(|lock| lock.until <= now.instant, now.time);
             self.first_expiry = self.acquired.iter().map(|(_, lock)| lock.until).min();
@@ -132,14 +127,14 @@ impl Window {
     }
 
     /// Extends the locks of a member by a time in which the broker does not read its requests.
-    pub(crate) fn extend_locks(&mut self, member: &MemberId, by: Duration) {
+    pub fn extend_locks(&mut self, member: &MemberId, by: Duration) {
         for (offsets, lock) in self.take_locks(|lock| lock.member == *member) {
             self.lock(offsets, Lock { until: lock.until + by, ..lock });
         }
     }
 
     /// The first records that wait for their dead letters, at most `count_max` of them.
-    pub(crate) fn failed(&self, count_max: i64) -> Vec<(Range<Offset>, Failure)> {
+    pub fn failed(&self, count_max: i64) -> Vec<(Range<Offset>, Failure)> {
         let mut left = count_max;
         let first = self.archiving.iter().map_while(|(offsets, failure)| {
             let count = length(offsets).min(left);
@@ -150,12 +145,12 @@ impl Window {
     }
 
     /// Whether records wait for their dead letters.
-    pub(crate) fn has_failed(&self) -> bool {
+    pub fn has_failed(&self) -> bool {
         !self.archiving.is_empty()
     }
 
     /// Finishes failed records whose dead letters were written or given up.
-    pub(crate) fn archive(&mut self, offsets: Range<Offset>) {
+    pub fn archive(&mut self, offsets: Range<Offset>) {
         for (offsets, failure) in self.archiving.take(offsets) {
             self.store(offsets, failure.deliveries, RecordState::Archived);
         }

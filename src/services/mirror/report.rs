@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 const CLEANUP_PAUSED: &str = "retention and compaction are paused. Check the settings, then run `klamm mirror approve`";
 
 /// The settings that decide which records a topic deletes.
-pub(crate) const LIMITS: [&str; 3] = ["cleanup.policy", "retention.bytes", "retention.ms"];
+pub const LIMITS: [&str; 3] = ["cleanup.policy", "retention.bytes", "retention.ms"];
 
 /// One broker's part of a mirror.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -126,7 +126,7 @@ impl TopicReport {
     }
 
     /// A skipped setting that decides which records are deleted.
-    pub(crate) fn skipped_limit(&self) -> Option<&str> {
+    pub fn skipped_limit(&self) -> Option<&str> {
         self.skipped_settings.iter().map(String::as_str).find(|name| LIMITS.contains(name))
     }
 

@@ -11,7 +11,7 @@ const GUARANTEED_BYTES: usize = 128 << 10;
 
 /// The memory that the waiting records of all share partitions take.
 #[derive(Debug)]
-pub(crate) struct WaitingMemory {
+pub struct WaitingMemory {
     used_bytes: AtomicUsize,
     bytes_max: usize,
 }

@@ -65,11 +65,7 @@ impl SharePartition {
     ///
     /// # Errors
     /// The log or the state could not be read. Nothing was acquired.
-    pub(crate) async fn acquire(
-        &self,
-        member: &MemberId,
-        budget: &mut FetchBudget,
-    ) -> Result<AcquiredRecords, ShareError> {
+    pub async fn acquire(&self, member: &MemberId, budget: &mut FetchBudget) -> Result<AcquiredRecords, ShareError> {
         let company = if budget.has_batch { Company::OtherPartitions } else { Company::Alone };
         let demand = Demand { member, mode: budget.mode, records: budget.records, acquired: Vec::new(), company };
         let mut round = Round { demand, budget, batches: Vec::new(), floor: Offset::ZERO, locked_at: None };

@@ -18,7 +18,7 @@ const KEY_BYTES: usize = 128;
 
 /// A record, as far as it determines when it may be delivered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Candidate {
+pub struct Candidate {
     pub offset: Offset,
     /// A hash of its key, if its order counts. Keys with the same hash are ordered together, which is harmless.
     pub key: Option<u64>,

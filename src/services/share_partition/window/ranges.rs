@@ -18,7 +18,7 @@ impl<V: Clone + Eq> Default for Ranges<V> {
 }
 
 /// The number of offsets in a range.
-pub(crate) fn length(offsets: &Range<Offset>) -> i64 {
+pub fn length(offsets: &Range<Offset>) -> i64 {
     (offsets.end.0 - offsets.start.0).max(0)
 }
 
