@@ -15,7 +15,6 @@ pub mod cli;
 mod http;
 #[doc(hidden)]
 pub mod internal;
-mod server;
 mod tools;
 
 use klamm_base::{record, runtime, system, types};
@@ -27,5 +26,6 @@ use klamm_kraft as kraft;
 use klamm_partition as partition;
 use klamm_partition::remote;
 use klamm_protocol::{client_metrics, metadata, quota, wire};
+use klamm_server as server;
 use klamm_services::{mirror, replication, share_partition, tier};
 use klamm_storage as storage;

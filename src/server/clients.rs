@@ -1,7 +1,7 @@
 //! The clients that are currently connected.
 
+use crate::api::Client;
 use crate::net::Disconnector;
-use crate::server::api::Client;
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;

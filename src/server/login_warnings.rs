@@ -13,11 +13,11 @@ const CLIENTS_MAX: usize = 1000;
 
 /// The time of the last warning, by address and reason.
 #[derive(Debug, Default)]
-pub(crate) struct LoginWarnings(Mutex<HashMap<(IpAddr, String), Instant>>);
+pub struct LoginWarnings(Mutex<HashMap<(IpAddr, String), Instant>>);
 
 impl LoginWarnings {
     /// Whether to log a warning about this failure.
-    pub(crate) fn is_new(&self, host: IpAddr, reason: String) -> bool {
+    pub fn is_new(&self, host: IpAddr, reason: String) -> bool {
         let (mut logged, now) = (self.0.lock(), Instant::now());
         if logged.len() >= CLIENTS_MAX {
             logged.retain(|_, at| now - *at < SILENCE);

@@ -2,8 +2,8 @@
 //!
 //! Source: `RequestChannel.Metrics`.
 
+use crate::api::Call;
 use crate::runtime::metrics::{Distribution, Histogram, PerThread};
-use crate::server::api::Call;
 use crate::wire::api::{APIS, Api, ApiKey};
 use std::sync::OnceLock;
 use std::time::Duration;

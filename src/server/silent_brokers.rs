@@ -14,9 +14,9 @@
 //!   metadata: it may be the last one, and the transactions of librdkafka 2.16 can hang after it has lost all of them.
 
 use super::Server;
+use crate::api::{Client, Silence, Software};
 use crate::metadata::Topic;
 use crate::runtime::logging::info;
-use crate::server::api::{Client, Silence, Software};
 use crate::types::{BrokerId, Offset, TopicName};
 use std::collections::{BTreeSet, HashMap};
 use std::sync::atomic::Ordering;

@@ -59,7 +59,7 @@ impl Default for Activity {
 impl Activity {
     /// Counts bytes that are written or read. `by_topic` returns the bytes of each topic; it is called only for a sample.
     #[inline]
-    pub(in crate::server) fn record<'a, T: Iterator<Item = (&'a TopicName, u64)>>(
+    pub(crate) fn record<'a, T: Iterator<Item = (&'a TopicName, u64)>>(
         &self,
         access: TopicAccess,
         now: Instant,

@@ -36,7 +36,7 @@ pub struct Client {
     /// Whether a Produce request of the client is being handled at this moment.
     pub is_appending: AtomicBool,
     /// Chooses the compressed batches of the client that are checked in full.
-    pub(crate) sampler: Sampler,
+    pub sampler: Sampler,
     /// The position in the metadata log of the last Metadata response.
     pub metadata_offset: AtomicI64,
     /// Present if the connection carries heartbeats or pings. The controller notices when it is dropped.

@@ -9,7 +9,7 @@ use crate::wire::ErrorCode;
 use kafka_protocol::protocol::StrBytes;
 
 /// An error code and its message, like Kafka's `ApiError`.
-pub(in crate::server) type ApiError<Message = String> = (ErrorCode, Message);
+pub(crate) type ApiError<Message = String> = (ErrorCode, Message);
 
 /// Kafka's message for CLUSTER_AUTHORIZATION_FAILED.
 pub(super) const CLUSTER_AUTHORIZATION_FAILED: &str = "Cluster authorization failed.";

@@ -64,13 +64,13 @@ fn has_name(call: &Call<'_>, name: &str) -> bool {
 impl Software {
     /// Whether the client abandons its requests to a broker that Metadata does not list. Java does not: it waits for
     /// `request.timeout.ms`, and once it has the new leader, the blocked partition stalls its other partitions on that broker, too.
-    pub(in crate::server) fn drops_unlisted_brokers(&self) -> bool {
+    pub(crate) fn drops_unlisted_brokers(&self) -> bool {
         self.connects_before_it_asks() || self.is_recent_librdkafka()
     }
 
     /// Whether the client reacts to a broken connection by connecting again, and retries its requests elsewhere only after that has failed.
     /// franz-go waits 10 s for each attempt.
-    pub(in crate::server) fn connects_before_it_asks(&self) -> bool {
+    pub(crate) fn connects_before_it_asks(&self) -> bool {
         self.name == FRANZ_GO_NAME
     }
 

@@ -32,20 +32,16 @@ const NEED_CONNECTION: [ApiKey; 3] = [ApiKey::SaslHandshake, ApiKey::SaslAuthent
 
 /// A client of this broker inside its process.
 #[derive(Debug)]
-pub(in crate::server) struct InProcess {
-    pub(in crate::server) context: Weak<NodeContext>,
+pub(crate) struct InProcess {
+    pub(crate) context: Weak<NodeContext>,
     /// Empty on a controller.
-    pub(in crate::server) services: Weak<Services>,
-    pub(in crate::server) client: Client,
-    pub(in crate::server) client_id: StrBytes,
+    pub(crate) services: Weak<Services>,
+    pub(crate) client: Client,
+    pub(crate) client_id: StrBytes,
 }
 
 impl InProcess {
-    pub(in crate::server) async fn send(
-        &self,
-        timeout: Duration,
-        request: RawRequest<'_>,
-    ) -> Result<RawResponse, Error> {
+    pub(crate) async fn send(&self, timeout: Duration, request: RawRequest<'_>) -> Result<RawResponse, Error> {
         let handlers = self.handlers().ok_or_else(|| unreachable("the broker has stopped"))?;
         let api = ApiKey::from_code(request.api_key).filter(|api| !NEED_CONNECTION.contains(api));
         let served = api.map(ApiKey::api).filter(|api| api.is_served_by(handlers.role)).map(|api| &api.versions);

@@ -16,7 +16,7 @@ pub mod envelope;
 mod errors;
 mod failover;
 pub mod finish;
-pub(crate) mod forward;
+pub mod forward;
 mod groups;
 mod in_process;
 mod names;

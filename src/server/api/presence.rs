@@ -21,7 +21,7 @@ pub struct Presence {
 
 impl Presence {
     /// For a connection that has just been accepted.
-    pub(in crate::server) fn new() -> Presence {
+    pub(crate) fn new() -> Presence {
         Presence { seen_at: Mutex::new(Instant::now()), is_in_doubt: AtomicBool::new(false) }
     }
 
@@ -46,7 +46,7 @@ impl Presence {
     }
 
     /// Whether a request is being held.
-    pub(in crate::server) fn is_in_doubt(&self) -> bool {
+    pub(crate) fn is_in_doubt(&self) -> bool {
         self.is_in_doubt.load(Ordering::Relaxed)
     }
 }

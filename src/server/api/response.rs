@@ -28,7 +28,7 @@ macro_rules! responses {
         /// A response that is not encoded yet.
         #[derive(Debug)]
         #[expect(dead_code, reason = "the server responds to some APIs itself")]
-        pub(in crate::server) enum AnyResponse<'a> {
+        pub(crate) enum AnyResponse<'a> {
             CommittedOffsets(offset_commit::Response<'a>),
             $($name(<messages::$request as Request>::Response),)*
         }
@@ -59,7 +59,7 @@ macro_rules! responses {
             }
 
             /// Appends the response to `out` as a whole frame.
-            pub(in crate::server) fn encode(&self, out: &mut Outgoing, call: &Call<'_>) -> Result<(), RequestError> {
+            pub(crate) fn encode(&self, out: &mut Outgoing, call: &Call<'_>) -> Result<(), RequestError> {
                 let (out, id, version) = (&mut out.bytes, call.correlation_id, call.version);
                 Ok(match self {
                     AnyResponse::CommittedOffsets(answer) => answer.encode(out, id, version),
@@ -118,7 +118,7 @@ pub(super) fn throttle_ms(pause: Duration) -> i32 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::server::context::Failures;
+    use crate::context::Failures;
     use kafka_protocol::messages::metadata_response::{MetadataResponsePartition, MetadataResponseTopic};
     use kafka_protocol::messages::{HeartbeatResponse, MetadataResponse};
     use std::collections::BTreeMap;

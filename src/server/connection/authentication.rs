@@ -1,7 +1,7 @@
 //! Logs a client in on a listener with TLS or SASL.
 //!
 //! Invariants:
-//! * before login, the broker only answers ApiVersions and the SASL requests. A [`Connection`](crate::server::Connection) is created afterwards;
+//! * before login, the broker only answers ApiVersions and the SASL requests. A [`Connection`](crate::Connection) is created afterwards;
 //! * an unauthenticated client has [`AUTHENTICATION_TIME_MAX`] to log in. Its requests are limited to `sasl.server.max.receive.size` and
 //!   read one at a time;
 //! * after a failed login, the broker delays its response by `connection.failed.authentication.delay.ms` and logs one line.
@@ -9,13 +9,13 @@
 //! Source: `SaslServerAuthenticator`, `SslTransportLayer`.
 
 use super::session::{self, LoginOutcome, Session};
+use crate::Server;
+use crate::api::{Call, Client, respond};
 use crate::net::{FrameError, HandshakeError, Stream, send};
+use crate::requests::Answered;
 use crate::runtime::{Outgoing, timeout_at};
 use crate::security::sasl::LoginError;
 use crate::security::{ListenerSecurity, Principal};
-use crate::server::Server;
-use crate::server::api::{Call, Client, respond};
-use crate::server::requests::Answered;
 use crate::wire::{self, ApiKey, ErrorCode, HeaderError, RequestHeader, api_versions, parse_header};
 use kafka_protocol::messages::{ApiVersionsResponse, SaslAuthenticateRequest, SaslHandshakeRequest};
 use kafka_protocol::protocol::{Encodable, HeaderVersion, Message};
@@ -33,7 +33,7 @@ const PIECE_BYTES: usize = 4 << 10;
 
 /// Why a client could not log in.
 #[derive(Debug, thiserror::Error)]
-pub(in crate::server) enum AuthenticationError {
+pub(crate) enum AuthenticationError {
     #[error("client closed the connection")]
     Closed,
     #[error("login took longer than {} seconds", AUTHENTICATION_TIME_MAX.as_secs())]
@@ -62,7 +62,7 @@ pub(in crate::server) enum AuthenticationError {
 
 impl AuthenticationError {
     /// Whether this also happens without a mistake, such as when a port is probed or a client disconnects.
-    pub(in crate::server) fn is_expected(&self) -> bool {
+    pub(crate) fn is_expected(&self) -> bool {
         matches!(
             self,
             AuthenticationError::Closed
@@ -72,13 +72,13 @@ impl AuthenticationError {
     }
 
     /// The user name that the client sent, if any.
-    pub(in crate::server) fn user(&self) -> Option<&str> {
+    pub(crate) fn user(&self) -> Option<&str> {
         if let AuthenticationError::Refused(refusal) = self { refusal.user.as_deref() } else { None }
     }
 }
 
 /// Logs a client in. Returns its stream, the client with its principal, and the session if it uses SASL.
-pub(in crate::server) async fn authenticate(
+pub(crate) async fn authenticate(
     server: &Server,
     security: Arc<ListenerSecurity>,
     socket: TcpStream,

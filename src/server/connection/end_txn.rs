@@ -1,9 +1,9 @@
 //! EndTxn, which is dropped if its handler holds it as possibly late and the client has left.
 
 use super::{Answered, CloseReason, Connection};
+use crate::api::{Call, Client, respond};
 use crate::net::Stream;
 use crate::runtime::logging::info;
-use crate::server::api::{Call, Client, respond};
 use std::future::poll_fn;
 use std::task::Poll;
 use std::time::Duration;

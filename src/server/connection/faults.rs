@@ -1,9 +1,9 @@
 //! Injects faults into requests, for tests of clients.
 
 use super::{CloseReason, Connection, update_client_id};
+use crate::api::records::{fetch, produce};
+use crate::api::{Call, Fault, respond};
 use crate::net::Input;
-use crate::server::api::records::{fetch, produce};
-use crate::server::api::{Call, Fault, respond};
 use crate::wire::{ApiKey, ErrorCode, RequestHeader, parse_header};
 
 impl Connection {

@@ -1,8 +1,8 @@
 //! SASL requests on an established connection: re-authentication (KIP-368), or a login where none is needed.
 
 use super::{Answered, CloseReason, Connection};
-use crate::server::api::{Call, RequestError};
-use crate::server::connection::session::{refuse_handshake, refuse_message, response};
+use crate::api::{Call, RequestError};
+use crate::connection::session::{refuse_handshake, refuse_message, response};
 use crate::wire::{self, ApiKey, Malformed};
 use kafka_protocol::messages::{SaslAuthenticateRequest, SaslHandshakeRequest};
 use std::time::Duration;

@@ -20,17 +20,15 @@ pub(super) mod session;
 
 use super::Server;
 use super::requests::{Answered, Requests};
+use crate::api::finish::finish_sending;
+use crate::api::records::fetch;
+use crate::api::records::produce::DelayedProduce;
+use crate::api::{Call, Client, Handlers, RequestError, envelope, forward, is_forwarded, respond, waits_for_others};
 use crate::net::{Budget, Expects, FrameError, Input, Sent, Stream, send, send_at_once};
 use crate::quota::QuotaKind;
 use crate::runtime::logging::{debug, info, warn};
 use crate::runtime::{Outgoing, overdue_by, polled, sleep_until, timeout_at};
 use crate::security::sasl;
-use crate::server::api::finish::finish_sending;
-use crate::server::api::records::fetch;
-use crate::server::api::records::produce::DelayedProduce;
-use crate::server::api::{
-    Call, Client, Handlers, RequestError, envelope, forward, is_forwarded, respond, waits_for_others,
-};
 use crate::wire::api::NodeRole;
 use crate::wire::{ApiKey, HeaderError, RequestHeader, api_versions, parse_header};
 use bytes::Bytes;

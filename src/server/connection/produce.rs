@@ -6,12 +6,12 @@ use super::{
     Answered, CloseReason, Connection, UNANSWERED_BYTES_MAX, UNANSWERED_MAX, front_answer, keep_parked,
     update_client_id,
 };
+use crate::api::finish::is_limited;
+use crate::api::records::produce;
+use crate::api::records::produce::{Blocked, Clearance, Handled};
+use crate::api::{Call, Services};
 use crate::net::Input;
 use crate::quota::QuotaKind;
-use crate::server::api::finish::is_limited;
-use crate::server::api::records::produce;
-use crate::server::api::records::produce::{Blocked, Clearance, Handled};
-use crate::server::api::{Call, Services};
 use crate::wire::{ApiKey, parse_header};
 use std::sync::atomic::Ordering;
 use std::time::Duration;

@@ -6,10 +6,10 @@
 //!
 //! Source: `SaslServerAuthenticator`. Clients get the same texts.
 
+use crate::api::NodeContext;
 use crate::config::SaslMechanism;
 use crate::security::sasl::{Login, LoginError, LoginStep};
 use crate::security::{ListenerSecurity, Principal, Sasl};
-use crate::server::api::NodeContext;
 use crate::wire::ErrorCode;
 use bytes::Bytes;
 use kafka_protocol::messages::{SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse};
@@ -20,7 +20,7 @@ use tokio::time::Instant;
 
 /// The login state of a client.
 #[derive(Debug)]
-pub(in crate::server) struct Session {
+pub(crate) struct Session {
     security: Arc<ListenerSecurity>,
     /// The login in progress.
     login: Option<Login>,
@@ -31,7 +31,7 @@ pub(in crate::server) struct Session {
 
 /// The outcome of a SASL token.
 #[derive(Debug)]
-pub(in crate::server) enum LoginOutcome {
+pub(crate) enum LoginOutcome {
     /// The client must respond to this challenge.
     Challenge(Vec<u8>),
     /// The client is logged in.
@@ -45,7 +45,7 @@ pub(in crate::server) enum LoginOutcome {
 
 impl Session {
     /// A session without a login.
-    pub(in crate::server) fn new(security: Arc<ListenerSecurity>) -> Session {
+    pub(crate) fn new(security: Arc<ListenerSecurity>) -> Session {
         Session { security, login: None, user: None, ends_at: None }
     }
 
@@ -63,10 +63,7 @@ impl Session {
     /// # Errors
     /// The mechanism is not enabled, or differs from that of the first login. The response lists the enabled mechanisms. The caller must
     /// send it and close the connection.
-    pub(in crate::server) fn begin(
-        &mut self,
-        request: &SaslHandshakeRequest,
-    ) -> (SaslHandshakeResponse, Result<(), LoginError>) {
+    pub(crate) fn begin(&mut self, request: &SaslHandshakeRequest) -> (SaslHandshakeResponse, Result<(), LoginError>) {
         let wanted = request.mechanism.as_str();
         let names: Vec<&str> = self.sasl().mechanisms().collect();
         let response = SaslHandshakeResponse::default()
@@ -96,7 +93,7 @@ impl Session {
     ///
     /// # Errors
     /// The login failed. The caller must close the connection.
-    pub(in crate::server) async fn authenticate(
+    pub(crate) async fn authenticate(
         &mut self,
         message: &[u8],
         context: &NodeContext,
@@ -131,7 +128,7 @@ impl Session {
 }
 
 /// The response to SaslAuthenticate.
-pub(in crate::server) fn response(progress: &Result<LoginOutcome, LoginError>) -> SaslAuthenticateResponse {
+pub(crate) fn response(progress: &Result<LoginOutcome, LoginError>) -> SaslAuthenticateResponse {
     let response = SaslAuthenticateResponse::default();
     match progress {
         Ok(LoginOutcome::Challenge(challenge)) => response.with_auth_bytes(Bytes::copy_from_slice(challenge)),

@@ -33,7 +33,7 @@ pub struct AppendSpeed {
 }
 
 impl AppendSpeed {
-    pub(in crate::server) fn new() -> AppendSpeed {
+    pub(crate) fn new() -> AppendSpeed {
         let (last_slow, slow_until) = (AtomicU64::new(0), AtomicU64::new(0));
         AppendSpeed { began: Instant::now(), last_slow, slow_until, permits: BlockingPermits::new(BLOCKING_RUNS_MAX) }
     }
@@ -60,7 +60,7 @@ impl AppendSpeed {
 
     /// Records the duration of a run of appends.
     #[inline(always)]
-    pub(in crate::server) fn record(&self, since: Instant, until: Instant) {
+    pub(crate) fn record(&self, since: Instant, until: Instant) {
         if until - since < SLOW {
             return;
         }

@@ -18,25 +18,25 @@ const POSITIONS_PER_PARTITION_MAX: usize = 8;
 
 /// Everything besides a partition and the client's position that the result of a read depends on.
 #[derive(Clone, Debug, PartialEq)]
-pub(in crate::server) struct Conditions {
+pub(crate) struct Conditions {
     /// The connection, and with it the user and the listener.
-    pub(in crate::server) peer: SocketAddr,
-    pub(in crate::server) version: i16,
-    pub(in crate::server) bound: Bound,
-    pub(in crate::server) follower: Option<Fetcher>,
+    pub(crate) peer: SocketAddr,
+    pub(crate) version: i16,
+    pub(crate) bound: Bound,
+    pub(crate) follower: Option<Fetcher>,
     /// The epoch with which the follower is registered.
-    pub(in crate::server) registration: Option<BrokerEpoch>,
-    pub(in crate::server) rack: Option<Box<str>>,
-    pub(in crate::server) acls: Option<AclsVersion>,
+    pub(crate) registration: Option<BrokerEpoch>,
+    pub(crate) rack: Option<Box<str>>,
+    pub(crate) acls: Option<AclsVersion>,
     /// The position of the metadata, if the client may be sent to another broker.
-    pub(in crate::server) metadata: Option<Offset>,
+    pub(crate) metadata: Option<Offset>,
     /// Whether reads fail because the disk is stuck, or because a test has injected an error.
-    pub(in crate::server) is_failing: bool,
+    pub(crate) is_failing: bool,
 }
 
 /// The ACLs of an image, compared by identity. It does not keep them in memory.
 #[derive(Clone, Debug)]
-pub(in crate::server) struct AclsVersion(pub(in crate::server) Weak<Acls>);
+pub(crate) struct AclsVersion(pub(crate) Weak<Acls>);
 
 impl PartialEq for AclsVersion {
     fn eq(&self, other: &AclsVersion) -> bool {
@@ -46,10 +46,10 @@ impl PartialEq for AclsVersion {
 
 /// The partitions of a session that the next round reads.
 #[derive(Debug, Default)]
-pub(in crate::server) struct Due {
-    pub(in crate::server) wait: SessionWait,
+pub(crate) struct Due {
+    pub(crate) wait: SessionWait,
     /// Their positions in the session. During a round, each occurs once, in the order of the response.
-    pub(in crate::server) positions: Vec<usize>,
+    pub(crate) positions: Vec<usize>,
     /// The conditions of the last round, and the time of the last sweep.
     last: Option<(Conditions, Instant)>,
     /// The position at which the next sweep begins.
@@ -58,7 +58,7 @@ pub(in crate::server) struct Due {
 
 impl Due {
     /// Makes all `count` partitions due if the conditions have changed, and otherwise the next ones if it is time for a sweep.
-    pub(in crate::server) fn add_unmarked(&mut self, conditions: Conditions, count: usize) {
+    pub(crate) fn add_unmarked(&mut self, conditions: Conditions, count: usize) {
         let now = Instant::now();
         match &mut self.last {
             Some((before, swept_at)) if *before == conditions => {
@@ -78,7 +78,7 @@ impl Due {
 
     /// Begins a round that needs `bytes`, in a session of `count` partitions: adds those that have marked themselves, and lets the order
     /// begin at `start`. After a removal, a position may be beyond the end, or belong to another partition, which is then read needlessly.
-    pub(in crate::server) fn begin_round(&mut self, bytes: u32, start: usize, count: usize) {
+    pub(crate) fn begin_round(&mut self, bytes: u32, start: usize, count: usize) {
         self.positions.extend_from_slice(self.wait.begin_round(bytes));
         self.positions.retain(|at| *at < count);
         self.positions.sort_unstable_by_key(|at| (*at < start, *at));
@@ -86,7 +86,7 @@ impl Due {
     }
 
     /// Frees memory that a session of `count` partitions cannot need. A request may name a partition any number of times.
-    pub(in crate::server) fn remove_repetitions(&mut self, count: usize) {
+    pub(crate) fn remove_repetitions(&mut self, count: usize) {
         if self.positions.capacity() > POSITIONS_PER_PARTITION_MAX * count {
             self.positions.sort_unstable();
             self.positions.dedup();

@@ -33,11 +33,11 @@ const PARTITIONS_MAX: usize = 1_000_000;
 const SMALL_SESSION: usize = 64;
 
 /// A partition, by the name or id that the client uses for its topic.
-pub(in crate::server) type Key = (TopicKey, i32);
+pub(crate) type Key = (TopicKey, i32);
 
 /// The kind of client that has a session, in ascending priority.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(in crate::server) enum Owner {
+pub(crate) enum Owner {
     Consumer,
     /// Without a session, each of its fetches would read all partitions, and delay `acks=all`.
     Follower,
@@ -45,13 +45,13 @@ pub(in crate::server) enum Owner {
 
 /// A partition of a session.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::server) struct SessionPartition {
+pub(crate) struct SessionPartition {
     /// The client's position and limits.
-    pub(in crate::server) wanted: fetch::Partition,
+    pub(crate) wanted: fetch::Partition,
     /// The high watermark of the last response; −1 includes the partition in the next one.
-    pub(in crate::server) high_watermark: i64,
+    pub(crate) high_watermark: i64,
     /// The log start offset of the last response.
-    pub(in crate::server) log_start: i64,
+    pub(crate) log_start: i64,
 }
 
 impl SessionPartition {
@@ -62,16 +62,16 @@ impl SessionPartition {
 
 /// The partitions that one client fetches.
 #[derive(Debug)]
-pub(in crate::server) struct Session {
-    pub(in crate::server) id: i32,
+pub(crate) struct Session {
+    pub(crate) id: i32,
     next_epoch: i32,
     uses_topic_ids: bool,
-    pub(in crate::server) partitions: IndexMap<Key, SessionPartition>,
+    pub(crate) partitions: IndexMap<Key, SessionPartition>,
     /// The partition with which the next response begins. It rotates, so that the first partitions do not starve the others.
-    pub(in crate::server) start: usize,
+    pub(crate) start: usize,
     /// The most partitions that it has had since it last released memory.
     size_max: usize,
-    pub(in crate::server) due: Due,
+    pub(crate) due: Due,
 }
 
 /// A cached session, with the data that can be read without its lock.
@@ -86,7 +86,7 @@ struct Slot {
 
 /// The session of a request, and which partitions the response contains.
 #[derive(Debug)]
-pub(in crate::server) enum Context {
+pub(crate) enum Context {
     /// No session, and one partition. This saves hashing it, and the allocations of a map.
     Single(Key, SessionPartition),
     /// No session: all requested partitions.
@@ -98,14 +98,14 @@ pub(in crate::server) enum Context {
 }
 
 impl Context {
-    pub(in crate::server) fn session_id(&self) -> i32 {
+    pub(crate) fn session_id(&self) -> i32 {
         match self {
             Context::Single(..) | Context::Sessionless(_) => 0,
             Context::Full(session) | Context::Incremental(session) => session.id,
         }
     }
 
-    pub(in crate::server) fn partition_count(&self) -> usize {
+    pub(crate) fn partition_count(&self) -> usize {
         match self {
             Context::Single(..) => 1,
             Context::Sessionless(partitions) => partitions.len(),
@@ -115,7 +115,7 @@ impl Context {
 
     /// The partition at a position below [`partition_count`](Context::partition_count).
     #[inline]
-    pub(in crate::server) fn partition(&self, at: usize) -> (&Key, &SessionPartition) {
+    pub(crate) fn partition(&self, at: usize) -> (&Key, &SessionPartition) {
         let partitions = match self {
             Context::Single(key, partition) => return (key, partition),
             Context::Sessionless(partitions) => partitions,
@@ -125,7 +125,7 @@ impl Context {
     }
 
     /// The partitions to read, if that is not all of them.
-    pub(in crate::server) fn due(&self) -> Option<&Due> {
+    pub(crate) fn due(&self) -> Option<&Due> {
         match self {
             Context::Single(..) | Context::Sessionless(_) | Context::Full(_) => None,
             Context::Incremental(session) => Some(&session.due),
@@ -133,7 +133,7 @@ impl Context {
     }
 
     /// Determines the partitions that are [due](Context::due) in the next round of a fetch that needs `bytes`.
-    pub(in crate::server) fn begin_round(&mut self, conditions: Conditions, bytes: u32) {
+    pub(crate) fn begin_round(&mut self, conditions: Conditions, bytes: u32) {
         let Context::Incremental(session) = self else { return };
         let Session { partitions, due, start, .. } = &mut **session;
         due.add_unmarked(conditions, partitions.len());
@@ -143,15 +143,15 @@ impl Context {
 
 /// The sessions of this broker.
 #[derive(Debug)]
-pub(in crate::server) struct FetchSessions {
+pub(crate) struct FetchSessions {
     slots_max: usize,
     slots: Mutex<HashMap<i32, Slot>>,
     /// The position of the applied metadata when a follower last waited in vain for more.
-    pub(in crate::server) metadata_stalled_at: AtomicI64,
+    pub(crate) metadata_stalled_at: AtomicI64,
 }
 
 impl FetchSessions {
-    pub(in crate::server) fn new(slots_max: usize) -> FetchSessions {
+    pub(crate) fn new(slots_max: usize) -> FetchSessions {
         FetchSessions { slots_max, slots: Mutex::default(), metadata_stalled_at: AtomicI64::new(-1) }
     }
 
@@ -159,12 +159,7 @@ impl FetchSessions {
     ///
     /// # Errors
     /// FETCH_SESSION_ID_NOT_FOUND, INVALID_FETCH_SESSION_EPOCH, FETCH_SESSION_TOPIC_ID_ERROR.
-    pub(in crate::server) async fn open(
-        &self,
-        request: Request,
-        owner: Owner,
-        now: TimestampMs,
-    ) -> Result<Context, ErrorCode> {
+    pub(crate) async fn open(&self, request: Request, owner: Owner, now: TimestampMs) -> Result<Context, ErrorCode> {
         if request.session_epoch == EPOCH_INITIAL || request.session_epoch == EPOCH_FINAL {
             if request.session_id != 0 {
                 self.slots.lock().remove(&request.session_id);
@@ -205,7 +200,7 @@ impl FetchSessions {
 
     /// The session id for a response without partitions. A session that this request created is removed, because the client does not
     /// learn its id.
-    pub(in crate::server) fn withdraw(&self, context: Context) -> i32 {
+    pub(crate) fn withdraw(&self, context: Context) -> i32 {
         match context {
             Context::Single(..) | Context::Sessionless(_) => 0,
             Context::Full(session) => {

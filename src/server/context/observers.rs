@@ -12,20 +12,20 @@ const OBSERVER_EXPIRY_MS: i64 = 300_000;
 
 /// The nodes that follow the metadata log.
 #[derive(Debug, Default)]
-pub(in crate::server) struct Observers(Mutex<BTreeMap<(BrokerId, Uuid), Observer>>);
+pub(crate) struct Observers(Mutex<BTreeMap<(BrokerId, Uuid), Observer>>);
 
 /// The progress of a node that fetches the log.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::server) struct Observer {
-    pub(in crate::server) end: Offset,
-    pub(in crate::server) fetched_at: TimestampMs,
+pub(crate) struct Observer {
+    pub(crate) end: Offset,
+    pub(crate) fetched_at: TimestampMs,
     /// When the node last had the whole log.
-    pub(in crate::server) caught_up_at: TimestampMs,
+    pub(crate) caught_up_at: TimestampMs,
 }
 
 impl Observers {
     /// Records that a node has fetched the log up to `end`.
-    pub(in crate::server) fn update(&self, node: (BrokerId, Uuid), end: Offset, log_end: Offset, now: TimestampMs) {
+    pub(crate) fn update(&self, node: (BrokerId, Uuid), end: Offset, log_end: Offset, now: TimestampMs) {
         let mut known = self.0.lock();
         let observer = known.entry(node).or_insert(Observer { end, fetched_at: now, caught_up_at: TimestampMs(-1) });
         let caught_up_at = if end >= log_end { now } else { observer.caught_up_at };
@@ -34,7 +34,7 @@ impl Observers {
     }
 
     /// The nodes that have fetched lately, by their id and that of their log directory.
-    pub(in crate::server) fn list(&self, now: TimestampMs) -> Vec<((BrokerId, Uuid), Observer)> {
+    pub(crate) fn list(&self, now: TimestampMs) -> Vec<((BrokerId, Uuid), Observer)> {
         let known = self.0.lock();
         let current = known.iter().filter(|(_, observer)| now.0 - observer.fetched_at.0 < OBSERVER_EXPIRY_MS);
         current.map(|(node, observer)| (*node, *observer)).collect()

@@ -11,7 +11,7 @@ use tokio::sync::Mutex;
 
 /// The current block of producer ids.
 #[derive(Debug, Default)]
-pub(in crate::server) struct ProducerIds {
+pub(crate) struct ProducerIds {
     block: Mutex<Range<i64>>,
 }
 
@@ -20,7 +20,7 @@ impl ProducerIds {
     ///
     /// # Errors
     /// The controller could not assign a block.
-    pub(in crate::server) async fn next(&self, membership: &dyn Membership) -> Result<ProducerId, Error> {
+    pub(crate) async fn next(&self, membership: &dyn Membership) -> Result<ProducerId, Error> {
         let mut block = self.block.lock().await;
         // The source of a mirror may use the ids of an older block.
         if block.is_empty() || !membership.image().is_own_producer_id(ProducerId(block.start)) {

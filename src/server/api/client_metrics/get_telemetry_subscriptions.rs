@@ -8,15 +8,15 @@
 //! Source: `ClientMetricsManager.processGetTelemetrySubscriptionRequest`.
 
 use super::{error_code, with_sender};
-use crate::server::api::groups::conversions::text;
-use crate::server::api::{Call, Services};
+use crate::api::groups::conversions::text;
+use crate::api::{Call, Services};
 use crate::types::TopicId;
 use kafka_protocol::messages::{GetTelemetrySubscriptionsRequest, GetTelemetrySubscriptionsResponse};
 
 /// zstd, lz4, gzip and snappy, in the order of preference.
 const CODECS: [i8; 4] = [4, 3, 1, 2];
 
-pub(in crate::server) fn handle(
+pub(crate) fn handle(
     services: &Services,
     call: &Call<'_>,
     request: GetTelemetrySubscriptionsRequest,

@@ -3,8 +3,8 @@
 pub(super) mod get_telemetry_subscriptions;
 pub(super) mod push_telemetry;
 
+use crate::api::Call;
 use crate::client_metrics::{Error, Sender};
-use crate::server::api::Call;
 use crate::wire::ErrorCode;
 use uuid::Uuid;
 

@@ -5,19 +5,15 @@
 //! Source: `ClientMetricsManager.processPushTelemetryRequest`.
 
 use super::{error_code, with_sender};
+use crate::api::{Call, Services};
 use crate::client_metrics::{Error, Push};
 use crate::record::Compression;
 use crate::runtime::logging::info;
-use crate::server::api::{Call, Services};
 use crate::wire::ErrorCode;
 use crate::wire::error::code_of;
 use kafka_protocol::messages::{PushTelemetryRequest, PushTelemetryResponse};
 
-pub(in crate::server) fn handle(
-    services: &Services,
-    call: &Call<'_>,
-    request: PushTelemetryRequest,
-) -> PushTelemetryResponse {
+pub(crate) fn handle(services: &Services, call: &Call<'_>, request: PushTelemetryRequest) -> PushTelemetryResponse {
     PushTelemetryResponse::default().with_error_code(code_of(&push(services, call, &request)))
 }
 

@@ -5,9 +5,9 @@
 //!
 //! Source: `KafkaApis.handleAlterReplicaLogDirsRequest`, `ReplicaManager.alterReplicaLogDirs` (KIP-113).
 
+use crate::api::errors::lookup_error;
+use crate::api::{Call, Services};
 use crate::security::{Operation, Resource};
-use crate::server::api::errors::lookup_error;
-use crate::server::api::{Call, Services};
 use crate::types::PartitionIndex;
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::alter_replica_log_dirs_response::{
@@ -19,7 +19,7 @@ use std::collections::BTreeMap;
 /// The longest file name.
 const NAME_BYTES_MAX: usize = 255;
 
-pub(in crate::server) fn handle(
+pub(crate) fn handle(
     services: &Services,
     call: &Call<'_>,
     request: AlterReplicaLogDirsRequest,

@@ -14,8 +14,8 @@
 //!
 //! Source: `KafkaApis.handleApiVersionsRequest`, `ApiVersionsResponse`, `SimpleApiVersionManager`.
 
+use crate::api::{Call, NodeContext, Software};
 use crate::metadata::{ClusterImage, Feature, KRAFT_VERSION};
-use crate::server::api::{Call, NodeContext, Software};
 use crate::wire::api::{NodeRole, TELEMETRY_APIS};
 use crate::wire::messages::ApiVersionsRequest;
 use crate::wire::{ErrorCode, api_versions};
@@ -23,11 +23,7 @@ use kafka_protocol::messages::ApiVersionsResponse;
 use kafka_protocol::messages::api_versions_response::{FinalizedFeatureKey, SupportedFeatureKey};
 use kafka_protocol::protocol::StrBytes;
 
-pub(in crate::server) fn handle(
-    context: &NodeContext,
-    call: &Call<'_>,
-    request: ApiVersionsRequest,
-) -> ApiVersionsResponse {
+pub(crate) fn handle(context: &NodeContext, call: &Call<'_>, request: ApiVersionsRequest) -> ApiVersionsResponse {
     let mut response = api_versions::respond(context.role, call.version, &request);
     let image = context.image();
     if image.client_metrics.is_empty() {

@@ -7,10 +7,10 @@
 //!
 //! At a controller, the client needs Alter on the cluster. Source: `AuthHelper.computeDescribeClusterResponse`.
 
+use crate::api::errors::CLUSTER_AUTHORIZATION_FAILED;
+use crate::api::{Call, NodeContext};
 use crate::metadata::Broker;
 use crate::security::{Operation, Resource};
-use crate::server::api::errors::CLUSTER_AUTHORIZATION_FAILED;
-use crate::server::api::{Call, NodeContext};
 use crate::wire::ErrorCode;
 use crate::wire::api::NodeRole;
 use kafka_protocol::messages::describe_cluster_response::DescribeClusterBroker;
@@ -21,7 +21,7 @@ const ENDPOINT_BROKER: i8 = 1;
 const ENDPOINT_CONTROLLER: i8 = 2;
 const OPERATIONS_NOT_REQUESTED: i32 = i32::MIN;
 
-pub(in crate::server) fn handle(
+pub(crate) fn handle(
     context: &NodeContext,
     call: &Call<'_>,
     request: DescribeClusterRequest,

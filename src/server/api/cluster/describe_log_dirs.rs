@@ -17,12 +17,12 @@
 //!
 //! Source: `KafkaApis.handleDescribeLogDirsRequest`, `ReplicaManager.describeLogDirs` (KIP-113, KIP-827).
 
+use crate::api::names::wire_name;
+use crate::api::{Call, Services};
 use crate::mirror::query::{MIRROR_TAG, Query, Reply};
 use crate::partition::{HostedTopic, Partition};
 use crate::runtime::on_blocking_pool;
 use crate::security::{Operation, Resource};
-use crate::server::api::names::wire_name;
-use crate::server::api::{Call, Services};
 use crate::tier::query::{self as tier, TIER_TAG};
 use crate::types::PartitionIndex;
 use crate::wire::console_report::REPORT_TAG;
@@ -35,7 +35,7 @@ use kafka_protocol::protocol::StrBytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-pub(in crate::server) async fn handle(
+pub(crate) async fn handle(
     services: &Services,
     call: &Call<'_>,
     request: DescribeLogDirsRequest,

@@ -10,11 +10,11 @@
 //!
 //! Source: `KafkaRaftClient.handleDescribeQuorumRequest`, `LeaderState.describeReplicaState` (KIP-595, KIP-836, KIP-853).
 
+use crate::api::errors::CLUSTER_AUTHORIZATION_FAILED;
+use crate::api::{Call, NodeContext};
 use crate::kraft::controller::{Quorum, QuorumMember, QuorumState};
 use crate::metadata::Endpoint;
 use crate::security::{Operation, Resource};
-use crate::server::api::errors::CLUSTER_AUTHORIZATION_FAILED;
-use crate::server::api::{Call, NodeContext};
 use crate::types::TimestampMs;
 use crate::wire::{ErrorCode, founding};
 use kafka_protocol::messages::describe_quorum_request;
@@ -27,11 +27,7 @@ use uuid::Uuid;
 const METADATA_TOPIC: &str = "__cluster_metadata";
 const METADATA_PARTITION: i32 = 0;
 
-pub(in crate::server) fn handle(
-    context: &NodeContext,
-    call: &Call<'_>,
-    request: DescribeQuorumRequest,
-) -> DescribeQuorumResponse {
+pub(crate) fn handle(context: &NodeContext, call: &Call<'_>, request: DescribeQuorumRequest) -> DescribeQuorumResponse {
     if let Err(code) = call.authorize(Operation::Describe, Resource::Cluster) {
         return error_response(code, CLUSTER_AUTHORIZATION_FAILED);
     }

@@ -6,12 +6,12 @@
 //! Source: `KafkaRaftClient.handleVoteResponse`, `KafkaRaftClient.maybeHandleCommonResponse`.
 
 use super::metadata_log::check_sender;
-use crate::server::api::{Call, NodeContext};
+use crate::api::{Call, NodeContext};
 use kafka_protocol::messages::{self, BrokerId};
 
 macro_rules! without_a_vote {
     ($($handler:ident: $request:ident -> $module:ident::$response:ident;)*) => {$(
-        pub(in crate::server) fn $handler(context: &NodeContext, call: &Call<'_>, request: messages::$request) -> messages::$response {
+        pub(crate) fn $handler(context: &NodeContext, call: &Call<'_>, request: messages::$request) -> messages::$response {
             use messages::$module::{PartitionData, TopicData};
             if let Err(code) = check_sender(context, call, request.cluster_id.as_deref()) {
                 return messages::$response::default().with_error_code(code.code());

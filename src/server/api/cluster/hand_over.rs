@@ -3,10 +3,10 @@
 //! Invariant: they become voters together, and only while each of them has the whole log. Added one by one, they could outvote
 //! controllers of Klamm whose commits do not wait for them.
 
+use crate::api::NodeContext;
 use crate::kraft::controller::{ProposeError, Quorum, QuorumMember, Voter, VoterEndpoint};
 use crate::metadata::ClusterImage;
 use crate::runtime::logging::info;
-use crate::server::api::NodeContext;
 use crate::types::BrokerId;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,7 +17,7 @@ const CATCH_UP_TIME: Duration = Duration::from_secs(3);
 const RETRY_PAUSE: Duration = Duration::from_millis(10);
 
 /// `ids` has four bytes for each successor.
-pub(in crate::server) async fn hand_over(context: &NodeContext, quorum: &Quorum, ids: &[u8]) -> Result<(), String> {
+pub(crate) async fn hand_over(context: &NodeContext, quorum: &Quorum, ids: &[u8]) -> Result<(), String> {
     let ids: Vec<BrokerId> = match ids.as_chunks() {
         (ids @ [_, ..], []) => ids.iter().map(|id| BrokerId(i32::from_be_bytes(*id))).collect(),
         _ => return Err("the list of controllers is empty or malformed".into()),

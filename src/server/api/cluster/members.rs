@@ -9,8 +9,8 @@
 //!
 //! The senders need ClusterAction on the cluster. Source: `ControllerApis`.
 
+use crate::api::{Call, NodeContext, authorized_controller};
 use crate::security::Operation;
-use crate::server::api::{Call, NodeContext, authorized_controller};
 use kafka_protocol::messages::{
     AllocateProducerIdsRequest, AllocateProducerIdsResponse, AlterPartitionRequest, AlterPartitionResponse,
     AssignReplicasToDirsRequest, AssignReplicasToDirsResponse, BrokerHeartbeatRequest, BrokerHeartbeatResponse,
@@ -18,7 +18,7 @@ use kafka_protocol::messages::{
     ControllerRegistrationResponse,
 };
 
-pub(in crate::server) async fn register_broker(
+pub(crate) async fn register_broker(
     context: &NodeContext,
     call: &Call<'_>,
     request: BrokerRegistrationRequest,
@@ -32,7 +32,7 @@ pub(in crate::server) async fn register_broker(
     }
 }
 
-pub(in crate::server) async fn heartbeat(
+pub(crate) async fn heartbeat(
     context: &NodeContext,
     call: &Call<'_>,
     request: BrokerHeartbeatRequest,
@@ -48,7 +48,7 @@ pub(in crate::server) async fn heartbeat(
 
 macro_rules! decided_by_the_controller {
     ($($handler:ident, $request:ident -> $response:ident: $decide:ident;)*) => {$(
-        pub(in crate::server) async fn $handler(context: &NodeContext, call: &Call<'_>, request: $request) -> $response {
+        pub(crate) async fn $handler(context: &NodeContext, call: &Call<'_>, request: $request) -> $response {
             match authorized_controller(context, call, Operation::ClusterAction) {
                 Ok(controller) => controller.$decide(request).await,
                 Err(code) => $response::default().with_error_code(code.code()),

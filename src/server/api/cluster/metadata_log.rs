@@ -15,9 +15,9 @@
 //!
 //! Source: `KafkaRaftClient.handleFetchRequest`, `KafkaRaftClient.handleFetchSnapshotRequest` (KIP-595, KIP-630).
 
+use crate::api::{Call, NodeContext};
 use crate::kraft::controller::{Fetched, Leader, Quorum, VoterEndpoint};
 use crate::security::{Operation, Resource};
-use crate::server::api::{Call, NodeContext};
 use crate::types::{BrokerId, LeaderEpoch, Offset, OffsetAndEpoch};
 use crate::wire::{ErrorCode, founding};
 use kafka_protocol::messages::fetch_request::FetchPartition;
@@ -37,7 +37,7 @@ const METADATA_TOPIC_ID: Uuid = Uuid::from_u128(1);
 /// The most that one response contains, whatever the sender allows.
 const PART_BYTES_MAX: i32 = 8 << 20;
 
-pub(in crate::server) async fn fetch(context: &NodeContext, call: &Call<'_>, request: FetchRequest) -> FetchResponse {
+pub(crate) async fn fetch(context: &NodeContext, call: &Call<'_>, request: FetchRequest) -> FetchResponse {
     let refused = |code: ErrorCode| FetchResponse::default().with_error_code(code.code());
     if let Err(code) = check_sender(context, call, request.cluster_id.as_deref()) {
         return refused(code);
@@ -188,7 +188,7 @@ impl LogView {
     }
 }
 
-pub(in crate::server) async fn fetch_snapshot(
+pub(crate) async fn fetch_snapshot(
     context: &NodeContext,
     call: &Call<'_>,
     request: FetchSnapshotRequest,

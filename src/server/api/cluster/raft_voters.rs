@@ -6,10 +6,10 @@
 //! Source: `KafkaRaftClient.handleAddVoterRequest`, `AddVoterHandler`, `RemoveVoterHandler`.
 
 use super::hand_over::hand_over;
+use crate::api::errors::CLUSTER_AUTHORIZATION_FAILED;
+use crate::api::{Call, NodeContext};
 use crate::kraft::controller::{Quorum, VoterError};
 use crate::security::{Operation, Resource};
-use crate::server::api::errors::CLUSTER_AUTHORIZATION_FAILED;
-use crate::server::api::{Call, NodeContext};
 use crate::types::BrokerId;
 use crate::wire::ErrorCode;
 use crate::wire::api::SUCCESSORS_TAG;
@@ -21,11 +21,7 @@ use uuid::Uuid;
 
 type Refusal = (ErrorCode, String);
 
-pub(in crate::server) async fn add(
-    context: &NodeContext,
-    call: &Call<'_>,
-    request: AddRaftVoterRequest,
-) -> AddRaftVoterResponse {
+pub(crate) async fn add(context: &NodeContext, call: &Call<'_>, request: AddRaftVoterRequest) -> AddRaftVoterResponse {
     let (id, directory) = (BrokerId(request.voter_id), request.voter_directory_id);
     let added = async {
         let quorum = check(context, call, request.cluster_id.as_deref())?;
@@ -39,7 +35,7 @@ pub(in crate::server) async fn add(
     AddRaftVoterResponse::default().with_error_code(code).with_error_message(message)
 }
 
-pub(in crate::server) async fn remove(
+pub(crate) async fn remove(
     context: &NodeContext,
     call: &Call<'_>,
     request: RemoveRaftVoterRequest,

@@ -5,12 +5,12 @@
 //!
 //! Source: `ControllerApis.handleUnregisterBroker`, `ReplicationControlManager.unregisterBroker` (KIP-631).
 
+use crate::api::errors::cluster_error_message;
+use crate::api::{Call, NodeContext, authorized_controller};
 use crate::security::Operation;
-use crate::server::api::errors::cluster_error_message;
-use crate::server::api::{Call, NodeContext, authorized_controller};
 use kafka_protocol::messages::{UnregisterBrokerRequest, UnregisterBrokerResponse};
 
-pub(in crate::server) async fn handle(
+pub(crate) async fn handle(
     context: &NodeContext,
     call: &Call<'_>,
     request: UnregisterBrokerRequest,

@@ -4,12 +4,12 @@
 //!
 //! Source: `ControllerApis.handleUnregisterController`, `ClusterControlManager.unregisterController`.
 
+use crate::api::errors::cluster_error_message;
+use crate::api::{Call, NodeContext, authorized_controller};
 use crate::security::Operation;
-use crate::server::api::errors::cluster_error_message;
-use crate::server::api::{Call, NodeContext, authorized_controller};
 use crate::wire::messages::{UnregisterControllerRequest, UnregisterControllerResponse};
 
-pub(in crate::server) async fn handle(
+pub(crate) async fn handle(
     context: &NodeContext,
     call: &Call<'_>,
     request: UnregisterControllerRequest,

@@ -9,17 +9,17 @@
 //!
 //! Source: `ControllerApis.handleUpdateFeatures`, `QuorumController.updateFeatures` (KIP-584).
 
+use crate::api::errors::{CLUSTER_AUTHORIZATION_FAILED, controller_error};
+use crate::api::{Call, NodeContext};
 use crate::kraft::controller::{Direction, FeatureUpdate, Mode};
 use crate::security::{Operation, Resource};
-use crate::server::api::errors::{CLUSTER_AUTHORIZATION_FAILED, controller_error};
-use crate::server::api::{Call, NodeContext};
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
 use kafka_protocol::messages::update_features_response::UpdatableFeatureResult;
 use kafka_protocol::messages::{UpdateFeaturesRequest, UpdateFeaturesResponse};
 use kafka_protocol::protocol::StrBytes;
 
-pub(in crate::server) async fn handle(
+pub(crate) async fn handle(
     context: &NodeContext,
     call: &Call<'_>,
     request: UpdateFeaturesRequest,

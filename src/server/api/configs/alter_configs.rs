@@ -7,19 +7,19 @@
 //! Source: `ControllerApis.handleIncrementalAlterConfigs`, `ConfigAdminManager`.
 
 use super::{listener_stores, loggers};
+use crate::api::errors::{
+    ApiError, CLUSTER_AUTHORIZATION_FAILED, GROUP_AUTHORIZATION_FAILED, TOPIC_AUTHORIZATION_FAILED, controller_error,
+    topic_error,
+};
+use crate::api::response::AnyResponse;
+use crate::api::share::check_dead_letter_topic;
+use crate::api::{Call, Handlers, NodeContext};
+use crate::context::{NotThisBroker, this_broker};
 use crate::kraft::controller::{self, ConfigChanges, ConfigOperation, ConfiguredResource, Mode, OtherOverrides};
 use crate::metadata::ClusterImage;
 use crate::metadata::records::NoOpRecord;
 use crate::runtime::logging::info;
 use crate::security::{Operation, Resource};
-use crate::server::api::errors::{
-    ApiError, CLUSTER_AUTHORIZATION_FAILED, GROUP_AUTHORIZATION_FAILED, TOPIC_AUTHORIZATION_FAILED, controller_error,
-    topic_error,
-};
-use crate::server::api::response::AnyResponse;
-use crate::server::api::share::check_dead_letter_topic;
-use crate::server::api::{Call, Handlers, NodeContext};
-use crate::server::context::{NotThisBroker, this_broker};
 use crate::types::BrokerId;
 use crate::wire::{self, ApiKey, ErrorCode};
 use kafka_protocol::messages::alter_configs_response::AlterConfigsResourceResponse as FullResult;
@@ -31,10 +31,10 @@ use kafka_protocol::protocol::StrBytes;
 use std::collections::HashMap;
 
 pub(super) const TOPIC: i8 = 2;
-pub(in crate::server) const BROKER: i8 = 4;
-pub(in crate::server) const BROKER_LOGGER: i8 = 8;
+pub(crate) const BROKER: i8 = 4;
+pub(crate) const BROKER_LOGGER: i8 = 8;
 pub(super) const CLIENT_METRICS: i8 = 16;
-pub(in crate::server) const GROUP: i8 = 32;
+pub(crate) const GROUP: i8 = 32;
 
 /// The part of a user name or client id that is stored with a change.
 const AUTHOR_CHARS_MAX: usize = 200;
@@ -58,7 +58,7 @@ type Changes = Vec<(Named, Result<Operations, ApiError>)>;
 
 type Outcome = Result<(), ApiError>;
 
-pub(in crate::server) async fn handle_full(
+pub(crate) async fn handle_full(
     handlers: &Handlers,
     call: &Call<'_>,
     request: AlterConfigsRequest,
@@ -76,7 +76,7 @@ pub(in crate::server) async fn handle_full(
     AlterConfigsResponse::default().with_responses(results.collect())
 }
 
-pub(in crate::server) async fn handle_incremental(
+pub(crate) async fn handle_incremental(
     handlers: &Handlers,
     call: &Call<'_>,
     request: IncrementalAlterConfigsRequest,
@@ -249,7 +249,7 @@ async fn check_on_broker(
 }
 
 /// Whether a request has a change that this broker refuses, and so must not forward.
-pub(in crate::server) async fn has_invalid_change(handlers: &Handlers, call: &Call<'_>, body: &[u8]) -> bool {
+pub(crate) async fn has_invalid_change(handlers: &Handlers, call: &Call<'_>, body: &[u8]) -> bool {
     let (changes, others) = match call.api {
         ApiKey::AlterConfigs => (wire::decode(call.version, body).map(full_changes), OtherOverrides::Remove),
         ApiKey::IncrementalAlterConfigs => {
@@ -338,7 +338,7 @@ fn own_id(context: &NodeContext, name: &str) -> Result<BrokerId, ApiError> {
 }
 
 /// Replaces the controller's error for an unknown node by that of a broker. Apache Kafka's brokers refuse such a change themselves.
-pub(in crate::server) fn reword_unknown_brokers(context: &NodeContext, response: &mut AnyResponse<'_>) {
+pub(crate) fn reword_unknown_brokers(context: &NodeContext, response: &mut AnyResponse<'_>) {
     let reword = |name: &StrBytes, code: &mut i16, message: &mut Option<StrBytes>| {
         if *code == ErrorCode::BrokerIdNotRegistered.code()
             && let Err(error) = own_id(context, name.as_str())

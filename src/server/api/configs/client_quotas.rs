@@ -4,11 +4,11 @@
 //!
 //! Source: `ClientQuotasImage.describe`, `ControllerApis.handleAlterClientQuotas`.
 
+use crate::api::errors::{ApiError, CLUSTER_AUTHORIZATION_FAILED, controller_error};
+use crate::api::{Call, NodeContext};
 use crate::kraft::controller::{Mode, QuotaChanges};
 use crate::metadata::{EntityName, QuotaEntity, Quotas};
 use crate::security::{Operation, Resource};
-use crate::server::api::errors::{ApiError, CLUSTER_AUTHORIZATION_FAILED, controller_error};
-use crate::server::api::{Call, NodeContext};
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::alter_client_quotas_request::EntryData as Wanted;
 use kafka_protocol::messages::alter_client_quotas_response::{EntityData as AlteredEntity, EntryData as Altered};
@@ -31,7 +31,7 @@ enum Match {
     Any,
 }
 
-pub(in crate::server) fn describe(
+pub(crate) fn describe(
     context: &NodeContext,
     call: &Call<'_>,
     request: DescribeClientQuotasRequest,
@@ -128,7 +128,7 @@ fn described((entity, quotas): (&QuotaEntity, &Quotas)) -> EntryData {
     EntryData::default().with_entity(parts.collect()).with_values(values.collect())
 }
 
-pub(in crate::server) async fn alter(
+pub(crate) async fn alter(
     context: &NodeContext,
     call: &Call<'_>,
     request: AlterClientQuotasRequest,

@@ -10,18 +10,16 @@
 
 use super::alter_configs::{BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, TOPIC};
 use super::loggers;
+use crate::api::errors::{CLUSTER_AUTHORIZATION_FAILED, GROUP_AUTHORIZATION_FAILED, TOPIC_AUTHORIZATION_FAILED};
+use crate::api::names::limit_repeats;
+use crate::api::{Call, NodeContext};
 use crate::config::{
     ConfigEntry, broker_entries, client_metrics_entries, default_broker_entries, group_entries, listener_entries,
     topic_entries,
 };
+use crate::context::{NotThisBroker, this_broker};
 use crate::runtime::logging::warn;
 use crate::security::{Operation, Resource};
-use crate::server::api::errors::{
-    CLUSTER_AUTHORIZATION_FAILED, GROUP_AUTHORIZATION_FAILED, TOPIC_AUTHORIZATION_FAILED,
-};
-use crate::server::api::names::limit_repeats;
-use crate::server::api::{Call, NodeContext};
-use crate::server::context::{NotThisBroker, this_broker};
 use crate::types::TopicName;
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
@@ -39,7 +37,7 @@ const DYNAMIC_BROKER_LOGGER: i8 = 6;
 const OTHER_BYTES_MAX: usize = 128 << 20;
 const TOO_LARGE: &str = "The response is too large. Describe fewer resources in one request.";
 
-pub(in crate::server) fn handle(
+pub(crate) fn handle(
     context: &NodeContext,
     call: &Call<'_>,
     request: DescribeConfigsRequest,

@@ -9,14 +9,14 @@
 //! Source: `KafkaApis.handleListConfigResources`.
 
 use super::alter_configs::{BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, TOPIC};
+use crate::api::{Call, Services};
 use crate::security::{Operation, Resource};
-use crate::server::api::{Call, Services};
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::list_config_resources_response::ConfigResource;
 use kafka_protocol::messages::{ListConfigResourcesRequest, ListConfigResourcesResponse};
 use kafka_protocol::protocol::StrBytes;
 
-pub(in crate::server) fn handle(
+pub(crate) fn handle(
     services: &Services,
     call: &Call<'_>,
     request: ListConfigResourcesRequest,

@@ -1,10 +1,10 @@
 //! Checks a change of a listener's key store or trust store. Only the broker that has the listener can read the files.
 
+use crate::api::NodeContext;
 use crate::config::listener_of_store;
 use crate::kraft::controller::{ConfigOperation, OtherOverrides};
 use crate::runtime::on_blocking_pool;
 use crate::security::Tls;
-use crate::server::api::NodeContext;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::SystemTime;
 

@@ -4,11 +4,11 @@
 //!
 //! Source: `RuntimeLoggerManager`, `LogLevelConfig`.
 
+use crate::api::NodeContext;
+use crate::api::errors::ApiError;
+use crate::context::{NotThisBroker, this_broker};
 use crate::kraft::controller::{ConfigOperation, Mode};
 use crate::runtime::{Loggers, ROOT_LOGGER};
-use crate::server::api::NodeContext;
-use crate::server::api::errors::ApiError;
-use crate::server::context::{NotThisBroker, this_broker};
 use crate::wire::ErrorCode;
 use tracing_subscriber::filter::LevelFilter;
 
@@ -22,7 +22,7 @@ const LEVELS: [(&str, LevelFilter); 6] = [
 ];
 
 /// The loggers of the broker `name`, with their levels.
-pub(in crate::server) fn levels(context: &NodeContext, name: &str) -> Result<Vec<(&'static str, String)>, ApiError> {
+pub(crate) fn levels(context: &NodeContext, name: &str) -> Result<Vec<(&'static str, String)>, ApiError> {
     let local = context.config.node_id;
     let text = match this_broker(context, name) {
         Ok(_) => return Ok(loggers()?.levels().into_iter().map(|(name, level)| (name, shown(level))).collect()),
@@ -38,7 +38,7 @@ fn shown(level: LevelFilter) -> String {
 }
 
 /// Changes the levels of loggers of the broker `name`: all of them, or none.
-pub(in crate::server) fn alter(
+pub(crate) fn alter(
     context: &NodeContext,
     name: &str,
     operations: &[(String, ConfigOperation)],

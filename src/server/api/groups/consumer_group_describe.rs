@@ -9,12 +9,12 @@
 //! Source: `KafkaApis.handleConsumerGroupDescribe`, `ConsumerGroup.asDescribedGroup`.
 
 use super::conversions::{is_consumer_protocol_served, text};
+use crate::api::errors::{ApiError, group_error};
+use crate::api::names::{limit_repeats, wire_name};
+use crate::api::{Call, Services};
 use crate::coordinator::{DescribedConsumer, DescribedConsumerGroup};
 use crate::metadata::ClusterImage;
 use crate::security::{Operation, Resource};
-use crate::server::api::errors::{ApiError, group_error};
-use crate::server::api::names::{limit_repeats, wire_name};
-use crate::server::api::{Call, Services};
 use crate::types::{GroupId, PartitionIndex, TopicId};
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::consumer_group_describe_response::{Assignment, DescribedGroup, Member, TopicPartitions};
@@ -28,7 +28,7 @@ const CONSUMER_MEMBER: i8 = 1;
 /// The bit field of authorized operations if the request does not ask for them.
 const OPERATIONS_NOT_REQUESTED: i32 = i32::MIN;
 
-pub(in crate::server) fn handle(
+pub(crate) fn handle(
     services: &Services,
     call: &Call<'_>,
     request: ConsumerGroupDescribeRequest,

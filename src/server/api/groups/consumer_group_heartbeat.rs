@@ -11,11 +11,11 @@
 //! Source: `KafkaApis.handleConsumerGroupHeartbeat`, `GroupCoordinatorService.throwIfConsumerGroupHeartbeatRequestIsInvalid`.
 
 use super::conversions::{is_consumer_protocol_served, owned, text};
+use crate::api::errors::{ApiError, group_error};
+use crate::api::response::milliseconds;
+use crate::api::{Call, Services};
 use crate::coordinator::{DetailedGroupError, HeartbeatAction, HeartbeatRequest};
 use crate::security::{Operation, Resource};
-use crate::server::api::errors::{ApiError, group_error};
-use crate::server::api::response::milliseconds;
-use crate::server::api::{Call, Services};
 use crate::types::{GroupId, MemberEpoch, MemberId, PartitionIndex, TopicId};
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::consumer_group_heartbeat_response::{Assignment, TopicPartitions};
@@ -30,7 +30,7 @@ const LEAVE_STATIC_MEMBER: i32 = -2;
 /// The rebalance timeout of a request that does not change it.
 const UNCHANGED: i32 = -1;
 
-pub(in crate::server) async fn handle(
+pub(crate) async fn handle(
     services: &Services,
     call: &Call<'_>,
     request: ConsumerGroupHeartbeatRequest,

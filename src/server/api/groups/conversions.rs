@@ -1,13 +1,13 @@
 //! Conversions that the group APIs share.
 
+use crate::api::Services;
 use crate::coordinator::Claim;
-use crate::server::api::Services;
 use crate::types::{Generation, MemberId};
 use kafka_protocol::protocol::StrBytes;
 use std::sync::Arc;
 
 /// The member that a client claims to be.
-pub(in crate::server) fn claim(member_id: &StrBytes, instance_id: &Option<StrBytes>, generation: i32) -> Claim {
+pub(crate) fn claim(member_id: &StrBytes, instance_id: &Option<StrBytes>, generation: i32) -> Claim {
     Claim {
         member_id: MemberId::from(member_id.as_str()),
         instance_id: owned(instance_id),
@@ -22,11 +22,11 @@ pub(super) fn is_consumer_protocol_served(services: &Services) -> bool {
 }
 
 /// Copies a string, because a slice of the request would keep the whole frame in memory.
-pub(in crate::server) fn owned(text: &Option<StrBytes>) -> Option<Arc<str>> {
+pub(crate) fn owned(text: &Option<StrBytes>) -> Option<Arc<str>> {
     text.as_ref().map(|text| text.as_str().into())
 }
 
 /// Converts a string for a response.
-pub(in crate::server) fn text(from: &str) -> StrBytes {
+pub(crate) fn text(from: &str) -> StrBytes {
     StrBytes::from_string(from.to_owned())
 }

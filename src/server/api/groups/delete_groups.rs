@@ -8,19 +8,15 @@
 //!
 //! Source: `KafkaApis.handleDeleteGroupsRequest`.
 
+use crate::api::errors::group_error;
+use crate::api::{Call, Services};
 use crate::security::{Operation, Resource};
-use crate::server::api::errors::group_error;
-use crate::server::api::{Call, Services};
 use crate::types::GroupId;
 use crate::wire::error::code_of;
 use crate::wire::messages::{DeleteGroupsRequest, DeleteGroupsResponse, delete_groups_response::DeletableGroupResult};
 use std::collections::HashSet;
 
-pub(in crate::server) async fn handle(
-    services: &Services,
-    call: &Call<'_>,
-    request: DeleteGroupsRequest,
-) -> DeleteGroupsResponse {
+pub(crate) async fn handle(services: &Services, call: &Call<'_>, request: DeleteGroupsRequest) -> DeleteGroupsResponse {
     let mut results = Vec::with_capacity(request.groups_names.len());
     let mut named = HashSet::new();
     for name in request.groups_names.into_iter().filter(|name| named.insert(name.clone())) {

@@ -10,11 +10,11 @@
 //! Source: `KafkaApis.handleDescribeGroupsRequest`, `GroupMetadataManager.describeGroups`.
 
 use super::conversions::text;
+use crate::api::errors::group_error;
+use crate::api::names::limit_repeats;
+use crate::api::{Call, Services};
 use crate::coordinator::{DescribedMember, GroupKind};
 use crate::security::{Operation, Resource};
-use crate::server::api::errors::group_error;
-use crate::server::api::names::limit_repeats;
-use crate::server::api::{Call, Services};
 use crate::types::GroupId;
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
@@ -25,11 +25,7 @@ const VERSION_GROUP_ID_NOT_FOUND: i16 = 6;
 /// The bit field of authorized operations if the request does not ask for them.
 const OPERATIONS_NOT_REQUESTED: i32 = i32::MIN;
 
-pub(in crate::server) fn handle(
-    services: &Services,
-    call: &Call<'_>,
-    request: DescribeGroupsRequest,
-) -> DescribeGroupsResponse {
+pub(crate) fn handle(services: &Services, call: &Call<'_>, request: DescribeGroupsRequest) -> DescribeGroupsResponse {
     let mut groups = Vec::with_capacity(request.groups.len());
     for id in limit_repeats(request.groups, |id| Some(id.clone())) {
         let described = describe(services, call, id.as_str());

@@ -11,13 +11,13 @@
 //! Source: `KafkaApis.handleFindCoordinatorRequest`.
 
 use super::conversions::text;
+use crate::api::failover::wait_for_new_leaders;
+use crate::api::{Call, Services};
 use crate::coordinator::share::ShareKey;
 use crate::kraft::controller::{Created, Decided, NewTopic, TopicError};
 use crate::quota::MutationQuota;
 use crate::runtime::logging::{info, warn};
 use crate::security::{Operation, Resource};
-use crate::server::api::failover::wait_for_new_leaders;
-use crate::server::api::{Call, Services};
 use crate::types::{GroupId, OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC, TransactionalId};
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::find_coordinator_response::Coordinator;
@@ -35,7 +35,7 @@ const COMPACTED: &[(&str, &str)] = &[("cleanup.policy", "compact")];
 /// The id, host and port of a broker.
 type Found = (i32, String, u16);
 
-pub(in crate::server) async fn handle(
+pub(crate) async fn handle(
     services: &Services,
     call: &Call<'_>,
     request: FindCoordinatorRequest,
@@ -123,11 +123,7 @@ async fn find(services: &Services, call: &Call<'_>, key_type: i8, key: &str) -> 
 }
 
 /// Creates the topic of a coordinator if it does not exist. Does nothing for other names.
-pub(in crate::server) async fn create_internal_topic(
-    services: &Services,
-    call: &Call<'_>,
-    name: &str,
-) -> Result<(), ErrorCode> {
+pub(crate) async fn create_internal_topic(services: &Services, call: &Call<'_>, name: &str) -> Result<(), ErrorCode> {
     match name {
         OFFSETS_TOPIC => create_offsets_topic(services, call).await,
         TRANSACTIONS_TOPIC => create_transactions_topic(services, call).await,
@@ -137,7 +133,7 @@ pub(in crate::server) async fn create_internal_topic(
 }
 
 /// Creates `__consumer_offsets` if it does not exist.
-pub(in crate::server) async fn create_offsets_topic(services: &Services, call: &Call<'_>) -> Result<(), ErrorCode> {
+pub(crate) async fn create_offsets_topic(services: &Services, call: &Call<'_>) -> Result<(), ErrorCode> {
     let config = &services.config.groups;
     let internal = Internal {
         name: OFFSETS_TOPIC,
@@ -171,7 +167,7 @@ pub(super) async fn create_transactions_topic(services: &Services, call: &Call<'
 }
 
 /// Creates `__share_group_state` if it does not exist.
-pub(in crate::server) async fn create_share_state_topic(services: &Services, call: &Call<'_>) -> Result<(), ErrorCode> {
+pub(crate) async fn create_share_state_topic(services: &Services, call: &Call<'_>) -> Result<(), ErrorCode> {
     let config = &services.config.groups.share;
     let internal = Internal {
         name: SHARE_STATE_TOPIC,

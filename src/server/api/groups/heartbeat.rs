@@ -8,14 +8,14 @@
 //! Source: `KafkaApis.handleHeartbeatRequest`.
 
 use super::conversions::claim;
+use crate::api::errors::group_error;
+use crate::api::{Call, Services};
 use crate::security::{Operation, Resource};
-use crate::server::api::errors::group_error;
-use crate::server::api::{Call, Services};
 use crate::types::GroupId;
 use crate::wire::error::code_of;
 use kafka_protocol::messages::{HeartbeatRequest, HeartbeatResponse};
 
-pub(in crate::server) fn handle(services: &Services, call: &Call<'_>, request: HeartbeatRequest) -> HeartbeatResponse {
+pub(crate) fn handle(services: &Services, call: &Call<'_>, request: HeartbeatRequest) -> HeartbeatResponse {
     let group = GroupId::from(request.group_id.as_str());
     let claim = claim(&request.member_id, &request.group_instance_id, request.generation_id);
     let outcome = call

@@ -13,10 +13,10 @@
 //! Source: `KafkaApis.handleJoinGroupRequest`.
 
 use super::conversions::{owned, text};
+use crate::api::errors::group_error;
+use crate::api::{Call, Services, milliseconds};
 use crate::coordinator::{JoinReply, JoinRequest, Protocol};
 use crate::security::{Operation, Resource};
-use crate::server::api::errors::group_error;
-use crate::server::api::{Call, Services, milliseconds};
 use crate::types::{GroupId, MemberId};
 use bytes::Bytes;
 use kafka_protocol::messages::join_group_response::JoinGroupResponseMember;
@@ -28,11 +28,7 @@ const VERSION_MEMBER_ID_REQUIRED: i16 = 4;
 const VERSION_NULLABLE_PROTOCOL: i16 = 7;
 const VERSION_SKIP_ASSIGNMENT: i16 = 9;
 
-pub(in crate::server) async fn handle(
-    services: &Services,
-    call: &Call<'_>,
-    request: JoinGroupRequest,
-) -> JoinGroupResponse {
+pub(crate) async fn handle(services: &Services, call: &Call<'_>, request: JoinGroupRequest) -> JoinGroupResponse {
     let group = GroupId::from(request.group_id.as_str());
     if let Err(code) = call.authorize(Operation::Read, Resource::Group(group.as_str())) {
         let protocol = (call.version < VERSION_NULLABLE_PROTOCOL).then(|| text(""));

@@ -9,10 +9,10 @@
 //! Source: `KafkaApis.handleLeaveGroupRequest`, `LeaveGroupResponse`.
 
 use super::conversions::{owned, text};
+use crate::api::errors::group_error;
+use crate::api::{Call, Services};
 use crate::coordinator::LeavingMember;
 use crate::security::{Operation, Resource};
-use crate::server::api::errors::group_error;
-use crate::server::api::{Call, Services};
 use crate::types::{GroupId, MemberId};
 use crate::wire::ErrorCode;
 use crate::wire::error::code_of;
@@ -21,11 +21,7 @@ use kafka_protocol::messages::{LeaveGroupRequest, LeaveGroupResponse};
 
 const VERSION_SEVERAL_MEMBERS: i16 = 3;
 
-pub(in crate::server) async fn handle(
-    services: &Services,
-    call: &Call<'_>,
-    request: LeaveGroupRequest,
-) -> LeaveGroupResponse {
+pub(crate) async fn handle(services: &Services, call: &Call<'_>, request: LeaveGroupRequest) -> LeaveGroupResponse {
     let group = GroupId::from(request.group_id.as_str());
     let leavers: Vec<LeavingMember> = match call.version {
         ..VERSION_SEVERAL_MEMBERS => {

@@ -9,19 +9,15 @@
 //! Source: `KafkaApis.handleListGroupsRequest`, `GroupCoordinatorShard.listGroups`.
 
 use super::conversions::text;
+use crate::api::errors::group_error;
+use crate::api::{Call, Services};
 use crate::coordinator::ListedGroup;
 use crate::security::{Operation, Resource};
-use crate::server::api::errors::group_error;
-use crate::server::api::{Call, Services};
 use kafka_protocol::messages::list_groups_response;
 use kafka_protocol::messages::{GroupId, ListGroupsRequest, ListGroupsResponse};
 use kafka_protocol::protocol::StrBytes;
 
-pub(in crate::server) fn handle(
-    services: &Services,
-    call: &Call<'_>,
-    request: ListGroupsRequest,
-) -> ListGroupsResponse {
+pub(crate) fn handle(services: &Services, call: &Call<'_>, request: ListGroupsRequest) -> ListGroupsResponse {
     let groups = match services.groups.list() {
         Ok(groups) => groups,
         Err(error) => return ListGroupsResponse::default().with_error_code(group_error(error).code()),

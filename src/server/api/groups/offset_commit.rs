@@ -11,12 +11,12 @@
 //!
 //! Source: `KafkaApis.handleOffsetCommitRequest`.
 
+use crate::api::errors::group_error;
+use crate::api::names::check_partition;
+use crate::api::response::AnyResponse;
+use crate::api::{Call, RequestError, Services};
 use crate::coordinator::{Claim, Commit, CommittedOffset, Committers, GroupError};
 use crate::security::{Operation, Resource};
-use crate::server::api::errors::group_error;
-use crate::server::api::names::check_partition;
-use crate::server::api::response::AnyResponse;
-use crate::server::api::{Call, RequestError, Services};
 use crate::types::{Generation, GroupId, LeaderEpoch, MemberId, Offset, TimestampMs, TopicPartition};
 use crate::wire::ErrorCode;
 use crate::wire::offset_commit::{Partition, Request};
@@ -24,7 +24,7 @@ use crate::wire::offset_commit::{Partition, Request};
 /// The first version whose clients understand STALE_MEMBER_EPOCH (KIP-848) and GROUP_ID_NOT_FOUND.
 const VERSION_MEMBER_EPOCH: i16 = 9;
 
-pub(in crate::server) async fn handle<'a>(
+pub(crate) async fn handle<'a>(
     services: &Services,
     call: &Call<'_>,
     body: &'a [u8],

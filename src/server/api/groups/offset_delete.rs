@@ -4,21 +4,17 @@
 //!
 //! Source: `KafkaApis.handleOffsetDeleteRequest`.
 
+use crate::api::errors::group_error;
+use crate::api::names::check_partition;
+use crate::api::{Call, Services};
 use crate::security::{Operation, Resource};
-use crate::server::api::errors::group_error;
-use crate::server::api::names::check_partition;
-use crate::server::api::{Call, Services};
 use crate::types::GroupId;
 use crate::wire::TopicRef;
 use crate::wire::error::code_of;
 use kafka_protocol::messages::offset_delete_response::{OffsetDeleteResponsePartition, OffsetDeleteResponseTopic};
 use kafka_protocol::messages::{OffsetDeleteRequest, OffsetDeleteResponse};
 
-pub(in crate::server) async fn handle(
-    services: &Services,
-    call: &Call<'_>,
-    request: OffsetDeleteRequest,
-) -> OffsetDeleteResponse {
+pub(crate) async fn handle(services: &Services, call: &Call<'_>, request: OffsetDeleteRequest) -> OffsetDeleteResponse {
     let group = GroupId::from(request.group_id.as_str());
     if let Err(code) = call.authorize(Operation::Delete, Resource::Group(group.as_str())) {
         return OffsetDeleteResponse::default().with_error_code(code.code());

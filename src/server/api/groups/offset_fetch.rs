@@ -13,12 +13,12 @@
 //! Source: `KafkaApis.handleOffsetFetchRequest`, `OffsetFetchResponse`, `GroupCoordinatorService.handleOffsetFetchException`.
 
 use super::conversions::text;
+use crate::api::errors::group_error;
+use crate::api::names::{PartitionRepeats, limit_repeats, wire_name};
+use crate::api::{Call, Services};
 use crate::coordinator::{CommittedOffset, GroupError, Stability, Unavailable};
 use crate::metadata::ClusterImage;
 use crate::security::{Operation, Resource};
-use crate::server::api::errors::group_error;
-use crate::server::api::names::{PartitionRepeats, limit_repeats, wire_name};
-use crate::server::api::{Call, Services};
 use crate::types::{GroupId, LeaderEpoch, MemberEpoch, MemberId, PartitionIndex, TopicId, TopicName, TopicPartition};
 use crate::wire::ErrorCode;
 use crate::wire::messages::{OffsetFetchRequest, offset_fetch_request::OffsetFetchRequestTopics};
@@ -40,11 +40,7 @@ type Wanted = Vec<(WireName, Vec<i32>)>;
 type Partitions = Vec<(i32, Result<Option<CommittedOffset>, ErrorCode>)>;
 type Found = Vec<(WireName, Partitions)>;
 
-pub(in crate::server) async fn handle(
-    services: &Services,
-    call: &Call<'_>,
-    request: OffsetFetchRequest,
-) -> OffsetFetchResponse {
+pub(crate) async fn handle(services: &Services, call: &Call<'_>, request: OffsetFetchRequest) -> OffsetFetchResponse {
     let stability = if request.require_stable { Stability::Awaited } else { Stability::AsIs };
     if call.version < VERSION_SEVERAL_GROUPS {
         let mut repeats = PartitionRepeats::default();

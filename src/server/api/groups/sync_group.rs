@@ -9,10 +9,10 @@
 //! Source: `KafkaApis.handleSyncGroupRequest`.
 
 use super::conversions::{claim, text};
+use crate::api::errors::group_error;
+use crate::api::{Call, Services};
 use crate::coordinator::SyncRequest;
 use crate::security::{Operation, Resource};
-use crate::server::api::errors::group_error;
-use crate::server::api::{Call, Services};
 use crate::types::{GroupId, MemberId};
 use crate::wire::ErrorCode;
 use bytes::Bytes;
@@ -21,11 +21,7 @@ use kafka_protocol::messages::{SyncGroupRequest, SyncGroupResponse};
 /// The first version that requires the protocol type and name.
 const VERSION_PROTOCOL: i16 = 5;
 
-pub(in crate::server) async fn handle(
-    services: &Services,
-    call: &Call<'_>,
-    request: SyncGroupRequest,
-) -> SyncGroupResponse {
+pub(crate) async fn handle(services: &Services, call: &Call<'_>, request: SyncGroupRequest) -> SyncGroupResponse {
     let group = GroupId::from(request.group_id.as_str());
     if call.version >= VERSION_PROTOCOL && (request.protocol_type.is_none() || request.protocol_name.is_none()) {
         return SyncGroupResponse::default().with_error_code(ErrorCode::InconsistentGroupProtocol.code());

@@ -9,12 +9,12 @@
 //! Source: `KafkaApis.handleDeleteRecordsRequest`, `ReplicaManager.deleteRecordsOnLocalLog`,
 //! `Partition.deleteRecordsOnLeader` (KIP-107).
 
+use crate::api::errors::{lookup_error, read_error, unacknowledged};
+use crate::api::{Call, Services, milliseconds};
 use crate::partition::Partition;
 use crate::runtime::logging::{error, info};
 use crate::runtime::on_blocking_pool;
 use crate::security::{Operation, Resource};
-use crate::server::api::errors::{lookup_error, read_error, unacknowledged};
-use crate::server::api::{Call, Services, milliseconds};
 use crate::types::{Offset, PartitionIndex};
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::delete_records_request::DeleteRecordsPartition;
@@ -31,7 +31,7 @@ struct Deletion {
     log_start: Offset,
 }
 
-pub(in crate::server) async fn handle(
+pub(crate) async fn handle(
     services: &Services,
     call: &Call<'_>,
     request: DeleteRecordsRequest,

@@ -1,16 +1,16 @@
 //! Functions that Produce and Fetch share: they find a topic for an authorized client, and name the leader of a partition that this
 //! broker does not lead (KIP-951).
 
+use crate::api::errors::lookup_error;
+use crate::api::{Call, Services};
 use crate::partition::{HostedTopic, HostedTopics, LookupError, Partition};
 use crate::security::{Operation, Resource};
-use crate::server::api::errors::lookup_error;
-use crate::server::api::{Call, Services};
 use crate::types::{BrokerId, LeaderEpoch, PartitionIndex, TopicId};
 use crate::wire::{CurrentLeader, ErrorCode, NodeEndpoint, TopicRef};
 
 /// Finds a topic by name or id, and authorizes the client. A topic that does not exist can be authorized only by its name.
 #[inline(always)]
-pub(in crate::server) fn find_topic<'h>(
+pub(crate) fn find_topic<'h>(
     call: &Call<'_>,
     hosted: &'h HostedTopics,
     topic: TopicRef<'_>,
@@ -45,7 +45,7 @@ pub(super) fn find_topic_for_broker<'h>(
 
 /// The leaders that a response names, with their endpoints.
 #[derive(Default)]
-pub(in crate::server) struct Leaders(Vec<Leader>);
+pub(crate) struct Leaders(Vec<Leader>);
 
 struct Leader {
     node_id: i32,
@@ -56,12 +56,7 @@ struct Leader {
 
 impl Leaders {
     /// Returns the leader of a partition, and adds its endpoint to the list at the end of the response.
-    pub(in crate::server) fn name(
-        &mut self,
-        services: &Services,
-        call: &Call<'_>,
-        partition: &Partition,
-    ) -> CurrentLeader {
+    pub(crate) fn name(&mut self, services: &Services, call: &Call<'_>, partition: &Partition) -> CurrentLeader {
         self.name_on_listener(services, &call.client.listener, partition)
     }
 
@@ -78,7 +73,7 @@ impl Leaders {
     }
 
     /// Like [`name`](Leaders::name), for a partition that may have no replica here.
-    pub(in crate::server) fn name_by_id(
+    pub(crate) fn name_by_id(
         &mut self,
         services: &Services,
         call: &Call<'_>,
@@ -110,7 +105,7 @@ impl Leaders {
     }
 
     /// The endpoints of the leaders that were named.
-    pub(in crate::server) fn endpoints(&self) -> Vec<NodeEndpoint<'_>> {
+    pub(crate) fn endpoints(&self) -> Vec<NodeEndpoint<'_>> {
         self.0.iter().map(Leader::endpoint).collect()
     }
 }

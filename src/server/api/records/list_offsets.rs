@@ -17,11 +17,11 @@
 //!
 //! Source: `KafkaApis.handleListOffsetRequest`, `UnifiedLog.fetchOffsetByTimestamp`.
 
+use crate::api::errors::{lookup_error, read_error};
+use crate::api::{Call, Services};
 use crate::partition::{Bound, Partition, ReadError, Replica, TimestampOffset};
 use crate::runtime::on_blocking_pool;
 use crate::security::{Operation, Resource};
-use crate::server::api::errors::{lookup_error, read_error};
-use crate::server::api::{Call, Services};
 use crate::types::{LeaderEpoch, PartitionIndex, TimestampMs};
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::list_offsets_request::ListOffsetsPartition;
@@ -83,11 +83,7 @@ impl Point {
     }
 }
 
-pub(in crate::server) async fn handle(
-    services: &Services,
-    call: &Call<'_>,
-    request: ListOffsetsRequest,
-) -> ListOffsetsResponse {
+pub(crate) async fn handle(services: &Services, call: &Call<'_>, request: ListOffsetsRequest) -> ListOffsetsResponse {
     // Followers and debugging consumers also see the records that other brokers have not copied yet.
     let bound = if request.replica_id.0 != CONSUMER {
         Bound::LogEnd

@@ -5,17 +5,17 @@
 //!
 //! Source: `KafkaApis.handleOffsetForLeaderEpochRequest`, `Partition.lastOffsetForLeaderEpoch`.
 
+use crate::api::errors::{lookup_error, read_error};
+use crate::api::{Call, Services};
 use crate::partition::EpochEnd;
 use crate::security::{Operation, Resource};
-use crate::server::api::errors::{lookup_error, read_error};
-use crate::server::api::{Call, Services};
 use crate::types::{LeaderEpoch, PartitionIndex};
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::offset_for_leader_epoch_request::OffsetForLeaderPartition;
 use kafka_protocol::messages::offset_for_leader_epoch_response::{EpochEndOffset, OffsetForLeaderTopicResult};
 use kafka_protocol::messages::{OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse};
 
-pub(in crate::server) fn handle(
+pub(crate) fn handle(
     services: &Services,
     call: &Call<'_>,
     request: OffsetForLeaderEpochRequest,

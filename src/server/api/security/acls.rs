@@ -5,11 +5,11 @@
 //!
 //! Source: `AclApis`, `AclControlManager`, `DescribeAclsRequest`, `CreateAclsRequest`, `DeleteAclsRequest`.
 
+use crate::api::errors::{ApiError, CLUSTER_AUTHORIZATION_FAILED, controller_error};
+use crate::api::{Call, NodeContext, RequestError};
 use crate::kraft::controller::{AclFilter, PatternFilter};
 use crate::metadata::{Acl, AddressRange, METADATA_VERSION_ADDRESS_RANGES, PatternType, Permission, ResourceType};
 use crate::security::{CLUSTER_NAME, Operation, Resource};
-use crate::server::api::errors::{ApiError, CLUSTER_AUTHORIZATION_FAILED, controller_error};
-use crate::server::api::{Call, NodeContext, RequestError};
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::create_acls_response::AclCreationResult;
@@ -31,7 +31,7 @@ const ANY: i8 = 1;
 /// In a filter: all patterns that match the resource name.
 const MATCH: i8 = 2;
 
-pub(in crate::server) async fn describe(
+pub(crate) async fn describe(
     context: &NodeContext,
     call: &Call<'_>,
     request: DescribeAclsRequest,
@@ -83,7 +83,7 @@ fn described(acls: &[&Acl]) -> DescribeAclsResource {
         .with_acls(described.collect())
 }
 
-pub(in crate::server) async fn create(
+pub(crate) async fn create(
     context: &NodeContext,
     call: &Call<'_>,
     request: CreateAclsRequest,
@@ -116,7 +116,7 @@ pub(in crate::server) async fn create(
     Ok(CreateAclsResponse::default().with_results(results.collect()))
 }
 
-pub(in crate::server) async fn delete(
+pub(crate) async fn delete(
     context: &NodeContext,
     call: &Call<'_>,
     request: DeleteAclsRequest,

@@ -6,8 +6,8 @@
 //!
 //! Source: `KafkaApis.allowTokenRequests`, `DelegationTokenControlManager`.
 
+use crate::api::{Call, Services};
 use crate::security::Principal;
-use crate::server::api::{Call, Services};
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::{
     CreateDelegationTokenRequest, CreateDelegationTokenResponse, DescribeDelegationTokenRequest,
@@ -27,7 +27,7 @@ fn refusal(call: &Call<'_>) -> i16 {
     }
 }
 
-pub(in crate::server) fn create(
+pub(crate) fn create(
     _services: &Services,
     call: &Call<'_>,
     request: CreateDelegationTokenRequest,
@@ -53,7 +53,7 @@ pub(in crate::server) fn create(
     }
 }
 
-pub(in crate::server) fn renew(
+pub(crate) fn renew(
     _services: &Services,
     call: &Call<'_>,
     _request: RenewDelegationTokenRequest,
@@ -61,7 +61,7 @@ pub(in crate::server) fn renew(
     RenewDelegationTokenResponse::default().with_error_code(refusal(call)).with_expiry_timestamp_ms(NEVER)
 }
 
-pub(in crate::server) fn expire(
+pub(crate) fn expire(
     _services: &Services,
     call: &Call<'_>,
     _request: ExpireDelegationTokenRequest,
@@ -69,7 +69,7 @@ pub(in crate::server) fn expire(
     ExpireDelegationTokenResponse::default().with_error_code(refusal(call)).with_expiry_timestamp_ms(NEVER)
 }
 
-pub(in crate::server) fn describe(
+pub(crate) fn describe(
     _services: &Services,
     call: &Call<'_>,
     _request: DescribeDelegationTokenRequest,

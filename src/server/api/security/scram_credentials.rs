@@ -5,13 +5,13 @@
 //!
 //! Source: `ScramImage.describe`, `ControllerApis.handleAlterUserScramCredentials`.
 
+use crate::api::errors::{CLUSTER_AUTHORIZATION_FAILED, controller_error};
+use crate::api::{Call, NodeContext};
 use crate::kraft::controller::{InvalidScramChange, ScramChange};
 use crate::metadata::{ScramCredential, ScramMechanism};
 use crate::runtime::logging::info;
 use crate::security::sasl::scram::{ITERATIONS_MAX, ITERATIONS_MIN, credential};
 use crate::security::{Operation, Resource};
-use crate::server::api::errors::{CLUSTER_AUTHORIZATION_FAILED, controller_error};
-use crate::server::api::{Call, NodeContext};
 use crate::wire::{ErrorCode, NONE};
 use kafka_protocol::messages::alter_user_scram_credentials_request::ScramCredentialUpsertion;
 use kafka_protocol::messages::alter_user_scram_credentials_response::AlterUserScramCredentialsResult;
@@ -25,7 +25,7 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 use std::collections::{BTreeMap, HashMap};
 
-pub(in crate::server) fn describe(
+pub(crate) fn describe(
     context: &NodeContext,
     call: &Call<'_>,
     request: DescribeUserScramCredentialsRequest,
@@ -82,7 +82,7 @@ fn error_result(user: &StrBytes, times_asked: usize) -> DescribeUserScramCredent
         .with_error_message(Some(StrBytes::from_string(text)))
 }
 
-pub(in crate::server) async fn alter(
+pub(crate) async fn alter(
     context: &NodeContext,
     call: &Call<'_>,
     request: AlterUserScramCredentialsRequest,

@@ -1,12 +1,12 @@
 //! What ShareFetch and ShareAcknowledge have in common: the member, its partitions and its acknowledgements.
 
 use super::{Refusal, check_enabled, plain};
+use crate::api::errors::{lookup_error, read_error};
+use crate::api::records::leaders::{Leaders, find_topic};
+use crate::api::{Call, Services};
 use crate::coordinator::share::StateError;
 use crate::partition::Partition;
 use crate::security::{Operation, Resource};
-use crate::server::api::errors::{lookup_error, read_error};
-use crate::server::api::records::leaders::{Leaders, find_topic};
-use crate::server::api::{Call, Services};
 use crate::share_partition::{
     AckError, AckType, Acknowledgement, PartitionId, SessionError, ShareConsumer, ShareError,
 };

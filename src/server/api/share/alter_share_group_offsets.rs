@@ -6,11 +6,11 @@
 //! Source: `KafkaApis.handleAlterShareGroupOffsetsRequest`, `GroupCoordinatorService.alterShareGroupOffsets`.
 
 use super::{Refusal, check_enabled, code_and_message, group_refusal, standard, state_error};
+use crate::api::groups::find_coordinator::create_share_state_topic;
+use crate::api::{Call, Services};
 use crate::metadata::ClusterImage;
 use crate::runtime::logging::info;
 use crate::security::{Operation, Resource};
-use crate::server::api::groups::find_coordinator::create_share_state_topic;
-use crate::server::api::{Call, Services};
 use crate::share_partition::PartitionId;
 use crate::types::{GroupId, Offset, PartitionIndex};
 use crate::wire::ErrorCode;
@@ -20,7 +20,7 @@ use kafka_protocol::messages::alter_share_group_offsets_response::{
 use kafka_protocol::messages::{AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse};
 use std::collections::BTreeMap;
 
-pub(in crate::server) async fn handle(
+pub(crate) async fn handle(
     services: &Services,
     call: &Call<'_>,
     request: AlterShareGroupOffsetsRequest,

@@ -1,9 +1,9 @@
 //! Refuses a dead-letter topic that its group reads, where each failure would cause another. Controllers check the other rules for these
 //! topics, but have no access to groups.
 
+use crate::api::Services;
 use crate::client::{Destination, text};
 use crate::config::DEAD_LETTER_TOPIC;
-use crate::server::api::Services;
 use crate::wire::messages::DescribeShareGroupOffsetsRequest;
 use crate::wire::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
 
@@ -11,7 +11,7 @@ use crate::wire::messages::describe_share_group_offsets_request::DescribeShareGr
 ///
 /// # Errors
 /// The reason, and what to do.
-pub(in crate::server) async fn check_dead_letter_topic(
+pub(crate) async fn check_dead_letter_topic(
     services: &Services,
     group: &str,
     (setting, value): (&str, &str),

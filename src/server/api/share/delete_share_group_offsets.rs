@@ -5,15 +5,15 @@
 //! Source: `KafkaApis.handleDeleteShareGroupOffsetsRequest`, `GroupCoordinatorService.deleteShareGroupOffsets`.
 
 use super::{Refusal, check_enabled, code_and_message, group_refusal, standard, state_error};
+use crate::api::{Call, Services};
 use crate::security::{Operation, Resource};
-use crate::server::api::{Call, Services};
 use crate::types::{GroupId, PartitionIndex, TopicId};
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::delete_share_group_offsets_response::DeleteShareGroupOffsetsResponseTopic as Topic;
 use kafka_protocol::messages::{DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsResponse};
 use std::collections::HashSet;
 
-pub(in crate::server) async fn handle(
+pub(crate) async fn handle(
     services: &Services,
     call: &Call<'_>,
     request: DeleteShareGroupOffsetsRequest,

@@ -10,11 +10,11 @@
 
 use super::lag::{SharePosition, share_positions};
 use super::{Refusal, check_enabled, code_and_message, group_refusal, plain, standard, state_error};
+use crate::api::names::{limit_repeats, wire_name};
+use crate::api::{Call, Services};
 use crate::coordinator::GroupError;
 use crate::coordinator::share::StateError;
 use crate::security::{Operation, Resource};
-use crate::server::api::names::{limit_repeats, wire_name};
-use crate::server::api::{Call, Services};
 use crate::types::{GroupId, LeaderEpoch, PartitionIndex};
 use crate::wire::ErrorCode;
 use crate::wire::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestTopic as WantedTopic;
@@ -28,7 +28,7 @@ use std::collections::BTreeMap;
 
 const UNKNOWN: SharePosition = SharePosition { start: None, leader_epoch: LeaderEpoch(0), lag: None };
 
-pub(in crate::server) async fn handle(
+pub(crate) async fn handle(
     services: &Services,
     call: &Call<'_>,
     request: DescribeShareGroupOffsetsRequest,

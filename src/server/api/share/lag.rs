@@ -1,8 +1,8 @@
 //! The stored start offsets of a share group, and its lag. Asks share coordinators and leaders.
 
+use crate::api::Services;
 use crate::client::{Destination, epoch_end, epoch_end_request, topic_name};
 use crate::coordinator::share::{ShareKey, ShareState, StateError};
-use crate::server::api::Services;
 use crate::share_partition::PartitionId;
 use crate::types::{GroupId, LeaderEpoch, Offset};
 use futures_util::{StreamExt, stream};

@@ -12,7 +12,7 @@ pub(super) mod share_group_describe;
 pub(super) mod share_group_heartbeat;
 pub(super) mod share_group_state;
 
-pub(in crate::server) use dead_letter_topic::check_dead_letter_topic;
+pub(crate) use dead_letter_topic::check_dead_letter_topic;
 
 use super::Services;
 use super::errors::{ApiError, TOPIC_AUTHORIZATION_FAILED, group_error, unavailable};

@@ -9,10 +9,10 @@
 
 use super::acknowledgements::{AckBatch, acknowledge, by_topic, consumer, other_leader, session_refusal};
 use super::{Refusal, code_and_message, plain};
-use crate::server::api::groups::conversions::text;
-use crate::server::api::records::leaders::Leaders;
-use crate::server::api::response::throttle_ms;
-use crate::server::api::{Call, Services};
+use crate::api::groups::conversions::text;
+use crate::api::records::leaders::Leaders;
+use crate::api::response::throttle_ms;
+use crate::api::{Call, Services};
 use crate::share_partition::{CLOSING_EPOCH, OPENING_EPOCH, PartitionId};
 use crate::types::{PartitionIndex, TopicId};
 use crate::wire::ErrorCode;
@@ -20,7 +20,7 @@ use crate::wire::messages::share_acknowledge_response::{NodeEndpoint, PartitionD
 use crate::wire::messages::{BrokerId, ShareAcknowledgeRequest, ShareAcknowledgeResponse};
 use std::collections::BTreeMap;
 
-pub(in crate::server) async fn handle(
+pub(crate) async fn handle(
     services: &Services,
     call: &Call<'_>,
     request: ShareAcknowledgeRequest,

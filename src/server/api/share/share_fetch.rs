@@ -15,13 +15,13 @@ use super::acknowledgements::{
     AckBatch, Outcomes, acknowledge, by_topic, consumer, find_partition, other_leader, session_refusal, share_refusal,
 };
 use super::{Refusal, code_and_message};
+use crate::api::groups::conversions::text;
+use crate::api::records::leaders::Leaders;
+use crate::api::response::{milliseconds, throttle_ms};
+use crate::api::{Call, Services, TopicAccess};
 use crate::partition::Partition;
 use crate::quota::QuotaKind;
 use crate::runtime::logging::warn;
-use crate::server::api::groups::conversions::text;
-use crate::server::api::records::leaders::Leaders;
-use crate::server::api::response::{milliseconds, throttle_ms};
-use crate::server::api::{Call, Services, TopicAccess};
 use crate::share_partition::{
     AcquireMode, AcquiredRange, AcquiredRecords, CLOSING_EPOCH, FetchBudget, FetchLimits, OPENING_EPOCH, PartitionId,
     SessionError, ShareConsumer,
@@ -41,11 +41,7 @@ use tokio::time::{Instant, sleep_until};
 const WHOLE_BATCHES: i8 = 0;
 const RECORD_LIMIT: i8 = 1;
 
-pub(in crate::server) async fn handle(
-    services: &Services,
-    call: &Call<'_>,
-    request: ShareFetchRequest,
-) -> ShareFetchResponse {
+pub(crate) async fn handle(services: &Services, call: &Call<'_>, request: ShareFetchRequest) -> ShareFetchResponse {
     // Boxed to keep the tasks of all connections small.
     let outcome = Box::pin(respond(services, call, request)).await;
     let (code, message) = code_and_message(&outcome);

@@ -5,18 +5,18 @@
 //! Source: `KafkaApis.handleShareGroupDescribe`, `ShareGroup.asDescribedGroup`.
 
 use super::{Refusal, check_enabled, code_and_message, group_refusal, plain};
+use crate::api::groups::conversions::text;
+use crate::api::names::{limit_repeats, wire_name};
+use crate::api::{Call, Services};
 use crate::coordinator::{DescribedShareMember, SHARE_ASSIGNOR};
 use crate::metadata::ClusterImage;
 use crate::security::{Operation, Resource};
-use crate::server::api::groups::conversions::text;
-use crate::server::api::names::{limit_repeats, wire_name};
-use crate::server::api::{Call, Services};
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::share_group_describe_response::{Assignment, DescribedGroup, Member, TopicPartitions};
 use kafka_protocol::messages::{ShareGroupDescribeRequest, ShareGroupDescribeResponse};
 use std::collections::BTreeSet;
 
-pub(in crate::server) fn handle(
+pub(crate) fn handle(
     services: &Services,
     call: &Call<'_>,
     request: ShareGroupDescribeRequest,

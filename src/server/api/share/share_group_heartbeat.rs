@@ -7,18 +7,18 @@
 
 use super::acknowledgements::MEMBER_ID_LENGTH_MAX;
 use super::{Refusal, check_enabled, code_and_message, group_refusal, plain};
+use crate::api::groups::conversions::{owned, text};
+use crate::api::groups::find_coordinator::create_share_state_topic;
+use crate::api::response::throttle_ms;
+use crate::api::{Call, Services};
 use crate::coordinator::ShareHeartbeat;
 use crate::security::{Operation, Resource};
-use crate::server::api::groups::conversions::{owned, text};
-use crate::server::api::groups::find_coordinator::create_share_state_topic;
-use crate::server::api::response::throttle_ms;
-use crate::server::api::{Call, Services};
 use crate::types::{GroupId, MemberEpoch};
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::share_group_heartbeat_response::{Assignment, TopicPartitions};
 use kafka_protocol::messages::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
 
-pub(in crate::server) async fn handle(
+pub(crate) async fn handle(
     services: &Services,
     call: &Call<'_>,
     request: ShareGroupHeartbeatRequest,

@@ -9,10 +9,10 @@
 //! Source: `ShareCoordinatorService`.
 
 use super::{Refusal, code_and_message, standard, state_error};
+use crate::api::names::admit;
+use crate::api::{Call, Services};
 use crate::coordinator::share::{ShareCoordinator, ShareKey, ShareState, StateError, state_range};
 use crate::security::{Operation, Resource};
-use crate::server::api::names::admit;
-use crate::server::api::{Call, Services};
 use crate::types::{GroupId, LeaderEpoch, Offset, PartitionIndex, TopicId};
 use crate::wire::ErrorCode;
 use crate::wire::messages::{
@@ -62,7 +62,7 @@ macro_rules! for_each_partition {
     }};
 }
 
-pub(in crate::server) async fn initialize(
+pub(crate) async fn initialize(
     services: &Services,
     call: &Call<'_>,
     request: InitializeShareGroupStateRequest,
@@ -83,7 +83,7 @@ pub(in crate::server) async fn initialize(
     for_each_partition!(services, call, request => InitializeShareGroupStateResponse, initialize::InitializeStateResult, one)
 }
 
-pub(in crate::server) async fn read(
+pub(crate) async fn read(
     services: &Services,
     call: &Call<'_>,
     request: ReadShareGroupStateRequest,
@@ -112,7 +112,7 @@ pub(in crate::server) async fn read(
     for_each_partition!(services, call, request => ReadShareGroupStateResponse, read::ReadStateResult, one)
 }
 
-pub(in crate::server) async fn write(
+pub(crate) async fn write(
     services: &Services,
     call: &Call<'_>,
     request: WriteShareGroupStateRequest,
@@ -148,7 +148,7 @@ pub(in crate::server) async fn write(
     for_each_partition!(services, call, request => WriteShareGroupStateResponse, write::WriteStateResult, one)
 }
 
-pub(in crate::server) async fn delete(
+pub(crate) async fn delete(
     services: &Services,
     call: &Call<'_>,
     request: DeleteShareGroupStateRequest,
@@ -165,7 +165,7 @@ pub(in crate::server) async fn delete(
     for_each_partition!(services, call, request => DeleteShareGroupStateResponse, delete::DeleteStateResult, one)
 }
 
-pub(in crate::server) async fn read_summary(
+pub(crate) async fn read_summary(
     services: &Services,
     call: &Call<'_>,
     request: ReadShareGroupStateSummaryRequest,

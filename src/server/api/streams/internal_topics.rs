@@ -2,11 +2,11 @@
 //!
 //! Source: `KafkaApis.handleStreamsGroupHeartbeat`, `AutoTopicCreationManager.createStreamsInternalTopics`.
 
+use crate::api::{Call, Services, mutation_quota};
 use crate::coordinator::InternalTopic;
 use crate::kraft::controller::{NewTopic, TopicError};
 use crate::runtime::logging::info;
 use crate::security::{Operation, Resource};
-use crate::server::api::{Call, Services, mutation_quota};
 use crate::types::GroupId;
 
 /// The number of topics that an error names.

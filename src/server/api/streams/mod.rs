@@ -6,8 +6,8 @@ pub(super) mod streams_group_heartbeat;
 pub(super) mod topology_description_update;
 mod validation;
 
+use crate::api::Services;
 use crate::metadata::STREAMS_VERSION;
-use crate::server::api::Services;
 
 /// Whether the broker supports streams groups. Downgrading the feature `streams.version` to 0 turns them off.
 fn is_served(services: &Services) -> bool {

@@ -9,15 +9,15 @@
 //! Source: `KafkaApis.handleStreamsGroupDescribe`, `StreamsGroup.asDescribedGroup`.
 
 use super::is_served;
+use crate::api::errors::{ApiError, group_error};
+use crate::api::groups::conversions::text;
+use crate::api::names::{limit_repeats, wire_name};
+use crate::api::{Call, Services};
 use crate::coordinator::{
     DescribedStreamsMember, DetailedGroupError, GroupError, InternalTopic, STREAMS_ASSIGNOR, Subtopology, TaskId,
     TaskOffsets, Tasks, UserEndpoint, by_subtopology,
 };
 use crate::security::{Operation, Resource};
-use crate::server::api::errors::{ApiError, group_error};
-use crate::server::api::groups::conversions::text;
-use crate::server::api::names::{limit_repeats, wire_name};
-use crate::server::api::{Call, Services};
 use crate::types::{GroupId, PartitionIndex};
 use crate::wire::messages::streams_group_describe_response::{
     self as response, Assignment, DescribedGroup, Endpoint, KeyValue, Member, TaskIds, TaskOffset, TopicInfo,
@@ -31,7 +31,7 @@ use std::sync::Arc;
 /// The status for a requested graph of processors, which Klamm never stores.
 const DESCRIPTION_NOT_STORED: i8 = 1;
 
-pub(in crate::server) fn handle(
+pub(crate) fn handle(
     services: &Services,
     call: &Call<'_>,
     request: StreamsGroupDescribeRequest,

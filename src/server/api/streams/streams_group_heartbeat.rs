@@ -10,17 +10,17 @@
 
 use super::validation::{self, UNCHANGED};
 use super::{internal_topics, is_served};
+use crate::api::errors::{ApiError, group_error};
+use crate::api::groups::conversions::{owned, text};
+use crate::api::names::wire_name;
+use crate::api::response::milliseconds;
+use crate::api::{Call, Services};
 use crate::coordinator::{
     CopartitionGroup, DetailedGroupError, EndpointPartitions, HeartbeatAction, InternalTopic, StatusCode,
     StreamsHeartbeat, StreamsReply, Subtopology, TaskId, TaskOffsets, Tasks, Topology, UserEndpoint, by_subtopology,
 };
 use crate::runtime::logging::info;
 use crate::security::{Operation, Resource};
-use crate::server::api::errors::{ApiError, group_error};
-use crate::server::api::groups::conversions::{owned, text};
-use crate::server::api::names::wire_name;
-use crate::server::api::response::milliseconds;
-use crate::server::api::{Call, Services};
 use crate::types::{GroupId, MemberEpoch, MemberId, PartitionIndex, shortened};
 use crate::wire::ErrorCode;
 use crate::wire::messages::{
@@ -39,7 +39,7 @@ const ACCEPTABLE_RECOVERY_LAG: i64 = 10_000;
 /// The maximum length of a status, which may quote the client's input. Clients reject strings above 32,767 bytes.
 const DETAIL_BYTES_MAX: usize = 4000;
 
-pub(in crate::server) async fn handle(
+pub(crate) async fn handle(
     services: &Services,
     call: &Call<'_>,
     request: StreamsGroupHeartbeatRequest,

@@ -6,15 +6,15 @@
 //! Source: `KafkaApis.handleStreamsGroupTopologyDescriptionUpdate`.
 
 use super::is_served;
+use crate::api::{Call, Services};
 use crate::security::{Operation, Resource};
-use crate::server::api::{Call, Services};
 use crate::wire::ErrorCode;
 use crate::wire::messages::{
     StreamsGroupTopologyDescriptionUpdateRequest, StreamsGroupTopologyDescriptionUpdateResponse,
 };
 use kafka_protocol::protocol::StrBytes;
 
-pub(in crate::server) fn handle(
+pub(crate) fn handle(
     services: &Services,
     call: &Call<'_>,
     request: StreamsGroupTopologyDescriptionUpdateRequest,

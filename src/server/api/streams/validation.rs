@@ -2,10 +2,10 @@
 //!
 //! Source: `KafkaApis.handleStreamsGroupHeartbeat`, `GroupCoordinatorService.throwIfStreamsGroupHeartbeatRequestIsInvalid`.
 
+use crate::api::Call;
+use crate::api::errors::ApiError;
 use crate::coordinator::{TASKS_MAX, Topology};
 use crate::security::{Operation, Resource};
-use crate::server::api::Call;
-use crate::server::api::errors::ApiError;
 use crate::types::{MemberEpoch, TopicName, is_internal, shortened};
 use crate::wire::ErrorCode;
 use crate::wire::messages::StreamsGroupHeartbeatRequest;

@@ -7,9 +7,9 @@
 //!
 //! Source: `ReplicationControlManager.alterPartitionReassignments` (KIP-455).
 
+use crate::api::errors::cluster_error_message;
+use crate::api::{Call, NodeContext, authorized_controller};
 use crate::security::Operation;
-use crate::server::api::errors::cluster_error_message;
-use crate::server::api::{Call, NodeContext, authorized_controller};
 use crate::wire::{ErrorCode, NONE};
 use kafka_protocol::messages::alter_partition_reassignments_response::{
     ReassignablePartitionResponse, ReassignableTopicResponse,
@@ -17,7 +17,7 @@ use kafka_protocol::messages::alter_partition_reassignments_response::{
 use kafka_protocol::messages::{AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse};
 use kafka_protocol::protocol::StrBytes;
 
-pub(in crate::server) async fn handle(
+pub(crate) async fn handle(
     context: &NodeContext,
     call: &Call<'_>,
     request: AlterPartitionReassignmentsRequest,

@@ -7,12 +7,12 @@
 //!
 //! Source: `ControllerApis.createPartitions`, `ReplicationControlManager.createPartitions`.
 
+use crate::api::errors::{controller_error, topic_error, topic_error_text};
+use crate::api::{Call, NodeContext, mutation_quota, throttle_ms};
 use crate::kraft::controller::{Mode, NewPartitions, TopicError};
 use crate::mirror::query::FROM_MIRROR_TAG;
 use crate::runtime::logging::{info, warn};
 use crate::security::{Operation, Resource};
-use crate::server::api::errors::{controller_error, topic_error, topic_error_text};
-use crate::server::api::{Call, NodeContext, mutation_quota, throttle_ms};
 use crate::types::OFFSETS_TOPIC;
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
@@ -23,7 +23,7 @@ use kafka_protocol::protocol::StrBytes;
 /// The first version whose clients understand THROTTLING_QUOTA_EXCEEDED.
 const VERSION_STRICT_QUOTA: i16 = 3;
 
-pub(in crate::server) async fn handle(
+pub(crate) async fn handle(
     context: &NodeContext,
     call: &Call<'_>,
     request: CreatePartitionsRequest,

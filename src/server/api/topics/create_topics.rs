@@ -10,12 +10,12 @@
 //!
 //! Source: `ControllerApis.createTopics`, `ReplicationControlManager.createTopics`.
 
+use crate::api::errors::{controller_error, topic_error, topic_error_text};
+use crate::api::{Call, NodeContext, mutation_quota, throttle_ms};
 use crate::kraft::controller::{Mode, NewTopic, TopicError};
 use crate::metadata::Topic;
 use crate::runtime::logging::info;
 use crate::security::{Operation, Resource};
-use crate::server::api::errors::{controller_error, topic_error, topic_error_text};
-use crate::server::api::{Call, NodeContext, mutation_quota, throttle_ms};
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::create_topics_response::{CreatableTopicConfigs, CreatableTopicResult};
@@ -26,7 +26,7 @@ use std::sync::Arc;
 /// The first version whose clients understand THROTTLING_QUOTA_EXCEEDED.
 const VERSION_STRICT_QUOTA: i16 = 6;
 
-pub(in crate::server) async fn handle(
+pub(crate) async fn handle(
     context: &NodeContext,
     call: &Call<'_>,
     request: CreateTopicsRequest,

@@ -9,13 +9,13 @@
 //!
 //! Source: `ControllerApis.deleteTopics`.
 
+use crate::api::errors::{TOPIC_AUTHORIZATION_FAILED, controller_error, topic_error, topic_error_text};
+use crate::api::names::wire_name;
+use crate::api::{Call, NodeContext, mutation_quota, throttle_ms};
 use crate::kraft::controller::{DeletedTopic, TopicError, TopicToDelete};
 use crate::metadata::{ClusterImage, Topic};
 use crate::runtime::logging::info;
 use crate::security::{Operation, Resource};
-use crate::server::api::errors::{TOPIC_AUTHORIZATION_FAILED, controller_error, topic_error, topic_error_text};
-use crate::server::api::names::wire_name;
-use crate::server::api::{Call, NodeContext, mutation_quota, throttle_ms};
 use crate::types::{TopicId, TopicName};
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::delete_topics_response::DeletableTopicResult;
@@ -29,7 +29,7 @@ const VERSION_DELETION_DISABLED: i16 = 3;
 /// The first version whose clients understand THROTTLING_QUOTA_EXCEEDED.
 const VERSION_STRICT_QUOTA: i16 = 5;
 
-pub(in crate::server) async fn handle(
+pub(crate) async fn handle(
     context: &NodeContext,
     call: &Call<'_>,
     request: DeleteTopicsRequest,

@@ -5,10 +5,10 @@
 //! Source: `DescribeTopicPartitionsRequestHandler`.
 
 use super::partition_view::partitions_from;
+use crate::api::names::wire_name;
+use crate::api::{Call, Services};
 use crate::metadata::{ClusterImage, Topic};
 use crate::security::{Operation, Resource};
-use crate::server::api::names::wire_name;
-use crate::server::api::{Call, Services};
 use crate::types::TopicName;
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::describe_topic_partitions_request::Cursor as WantedCursor;
@@ -18,7 +18,7 @@ use kafka_protocol::messages::describe_topic_partitions_response::{
 use kafka_protocol::messages::{DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse};
 use std::collections::BTreeSet;
 
-pub(in crate::server) fn handle(
+pub(crate) fn handle(
     services: &Services,
     call: &Call<'_>,
     request: DescribeTopicPartitionsRequest,

@@ -7,14 +7,14 @@
 //!
 //! Source: `ReplicationControlManager.electLeaders` (KIP-460).
 
+use crate::api::errors::cluster_error_message;
+use crate::api::{Call, NodeContext, authorized_controller};
 use crate::security::Operation;
-use crate::server::api::errors::cluster_error_message;
-use crate::server::api::{Call, NodeContext, authorized_controller};
 use crate::wire::{ErrorCode, NONE};
 use kafka_protocol::messages::elect_leaders_response::{PartitionResult, ReplicaElectionResult};
 use kafka_protocol::messages::{ElectLeadersRequest, ElectLeadersResponse};
 
-pub(in crate::server) async fn handle(
+pub(crate) async fn handle(
     context: &NodeContext,
     call: &Call<'_>,
     request: ElectLeadersRequest,

@@ -18,14 +18,14 @@
 //! Source: `KafkaApis.handleTopicMetadataRequest`.
 
 use super::partition_view::{PartitionView, partitions_from};
+use crate::api::failover::{is_omitted, is_still_listed, wait_for_new_leaders};
+use crate::api::groups::find_coordinator::create_internal_topic;
+use crate::api::names::wire_name;
+use crate::api::{Call, Services, mutation_quota};
 use crate::kraft::controller::{NewTopic, TopicError};
 use crate::metadata::{Broker, ClusterImage, Endpoint, Topic};
 use crate::runtime::logging::{info, warn};
 use crate::security::{Operation, Resource};
-use crate::server::api::failover::{is_omitted, is_still_listed, wait_for_new_leaders};
-use crate::server::api::groups::find_coordinator::create_internal_topic;
-use crate::server::api::names::wire_name;
-use crate::server::api::{Call, Services, mutation_quota};
 use crate::types::{TopicId, TopicName, is_internal};
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::metadata_response::{
@@ -49,11 +49,7 @@ enum Wanted {
     Ids(BTreeSet<TopicId>),
 }
 
-pub(in crate::server) async fn handle(
-    services: &Services,
-    call: &Call<'_>,
-    request: MetadataRequest,
-) -> MetadataResponse {
+pub(crate) async fn handle(services: &Services, call: &Call<'_>, request: MetadataRequest) -> MetadataResponse {
     wait_for_new_leaders(services, call).await;
     let topics = match wanted(call.version, &request) {
         Ok(Wanted::All) => all_topics(services, call),

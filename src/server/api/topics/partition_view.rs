@@ -1,28 +1,28 @@
 //! The state of a partition for Metadata and DescribeTopicPartitions.
 
+use crate::api::{Call, Services};
 use crate::metadata::{ClusterImage, Topic};
 use crate::partition::{HostedTopics, LookupError};
-use crate::server::api::{Call, Services};
 use crate::types::PartitionIndex;
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::BrokerId;
 
 /// The leader and replicas of a partition, as a client sees them.
-pub(in crate::server) struct PartitionView {
-    pub(in crate::server) code: i16,
-    pub(in crate::server) index: i32,
+pub(crate) struct PartitionView {
+    pub(crate) code: i16,
+    pub(crate) index: i32,
     /// −1 if there is an error.
-    pub(in crate::server) leader: BrokerId,
-    pub(in crate::server) leader_epoch: i32,
-    pub(in crate::server) replicas: Vec<BrokerId>,
-    pub(in crate::server) isr: Vec<BrokerId>,
+    pub(crate) leader: BrokerId,
+    pub(crate) leader_epoch: i32,
+    pub(crate) replicas: Vec<BrokerId>,
+    pub(crate) isr: Vec<BrokerId>,
     pub(super) offline_replicas: Vec<BrokerId>,
     pub(super) eligible: Vec<BrokerId>,
     pub(super) last_eligible: Vec<BrokerId>,
 }
 
 /// The partitions of a topic, from the index `first` on.
-pub(in crate::server) fn partitions_from<'a>(
+pub(crate) fn partitions_from<'a>(
     services: &'a Services,
     call: &'a Call<'a>,
     image: &'a ClusterImage,

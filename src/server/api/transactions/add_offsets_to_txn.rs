@@ -8,15 +8,15 @@
 //! Source: `KafkaApis.handleAddOffsetsToTxnRequest`.
 
 use super::{authorize_transactional_id, error_for_version, producer};
+use crate::api::groups::find_coordinator::create_offsets_topic;
+use crate::api::{Call, Services};
 use crate::security::{Operation, Resource};
-use crate::server::api::groups::find_coordinator::create_offsets_topic;
-use crate::server::api::{Call, Services};
 use crate::types::{GroupId, OFFSETS_TOPIC, TopicName, TopicPartition};
 use crate::wire::ErrorCode;
 use crate::wire::error::code_of;
 use kafka_protocol::messages::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
 
-pub(in crate::server) async fn handle(
+pub(crate) async fn handle(
     services: &Services,
     call: &Call<'_>,
     request: AddOffsetsToTxnRequest,

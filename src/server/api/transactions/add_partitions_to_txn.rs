@@ -9,10 +9,10 @@
 //! Source: `KafkaApis.handleAddPartitionsToTxnRequest`.
 
 use super::{authorize_transactional_id, check_transactional_id, error_for_version, producer};
+use crate::api::names::{check_partition, find_partition};
+use crate::api::{Call, Services};
 use crate::coordinator::transaction::{ProducerIdAndEpoch, TransactionProtocol};
 use crate::security::{Operation, Resource};
-use crate::server::api::names::{check_partition, find_partition};
-use crate::server::api::{Call, Services};
 use crate::types::{TopicPartition, TransactionalId, is_internal};
 use crate::wire::error::code_of;
 use crate::wire::{ErrorCode, TopicRef};
@@ -27,7 +27,7 @@ const VERSION_FOR_BROKERS: i16 = 4;
 /// One outcome for each partition, in the order of the request.
 type Outcomes = Vec<Result<(), ErrorCode>>;
 
-pub(in crate::server) async fn handle(
+pub(crate) async fn handle(
     services: &Services,
     call: &Call<'_>,
     request: AddPartitionsToTxnRequest,

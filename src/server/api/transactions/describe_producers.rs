@@ -4,18 +4,18 @@
 //!
 //! Source: `KafkaApis.handleDescribeProducersRequest`.
 
+use crate::api::errors::{TOPIC_AUTHORIZATION_FAILED, lookup_error};
+use crate::api::names::PartitionRepeats;
+use crate::api::{Call, Services};
 use crate::partition::ActiveProducer;
 use crate::security::{Operation, Resource};
-use crate::server::api::errors::{TOPIC_AUTHORIZATION_FAILED, lookup_error};
-use crate::server::api::names::PartitionRepeats;
-use crate::server::api::{Call, Services};
 use crate::types::{Offset, PartitionIndex};
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::describe_producers_response::{PartitionResponse, ProducerState, TopicResponse};
 use kafka_protocol::messages::{DescribeProducersRequest, DescribeProducersResponse, ProducerId};
 use kafka_protocol::protocol::StrBytes;
 
-pub(in crate::server) fn handle(
+pub(crate) fn handle(
     services: &Services,
     call: &Call<'_>,
     request: DescribeProducersRequest,

@@ -4,12 +4,12 @@
 //!
 //! Source: `KafkaApis.handleDescribeTransactionsRequest`.
 
+use crate::api::errors::transaction_error;
+use crate::api::groups::conversions::text;
+use crate::api::names::limit_repeats;
+use crate::api::{Call, Services};
 use crate::coordinator::transaction::Transaction;
 use crate::security::{Operation, Resource};
-use crate::server::api::errors::transaction_error;
-use crate::server::api::groups::conversions::text;
-use crate::server::api::names::limit_repeats;
-use crate::server::api::{Call, Services};
 use crate::types::{TopicName, TopicPartition, TransactionalId};
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::describe_transactions_response::{TopicData, TransactionState};
@@ -18,7 +18,7 @@ use kafka_protocol::messages::{
 };
 use std::collections::BTreeMap;
 
-pub(in crate::server) fn handle(
+pub(crate) fn handle(
     services: &Services,
     call: &Call<'_>,
     request: DescribeTransactionsRequest,

@@ -10,15 +10,15 @@
 //! Source: `KafkaApis.handleEndTxnRequest`.
 
 use super::{authorize_transactional_id, error_for_version, producer, with_producer_id};
+use crate::api::{Call, Services};
 use crate::coordinator::transaction::{ProducerIdAndEpoch, TransactionError, TransactionProtocol};
 use crate::record::TransactionEnd;
-use crate::server::api::{Call, Services};
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::{EndTxnRequest, EndTxnResponse, ProducerId};
 
 const VERSION_EPOCH_PER_TRANSACTION: i16 = 5;
 
-pub(in crate::server) async fn handle(services: &Services, call: &Call<'_>, request: EndTxnRequest) -> EndTxnResponse {
+pub(crate) async fn handle(services: &Services, call: &Call<'_>, request: EndTxnRequest) -> EndTxnResponse {
     let response = EndTxnResponse::default();
     match end(services, call, &request).await {
         Ok(next) if call.version >= VERSION_EPOCH_PER_TRANSACTION => {

@@ -10,10 +10,10 @@
 //! Source: `KafkaApis.handleInitProducerIdRequest`, `TransactionCoordinator.handleInitProducerId`.
 
 use super::{authorize_transactional_id, new_producer_id, producer, with_producer_id};
+use crate::api::errors::transaction_error;
+use crate::api::{Call, Services};
 use crate::coordinator::transaction::ProducerIdAndEpoch;
 use crate::security::{Operation, Resource};
-use crate::server::api::errors::transaction_error;
-use crate::server::api::{Call, Services};
 use crate::types::ProducerEpoch;
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::{InitProducerIdRequest, InitProducerIdResponse, ProducerId as WireProducerId};
@@ -21,7 +21,7 @@ use kafka_protocol::messages::{InitProducerIdRequest, InitProducerIdResponse, Pr
 /// The first version whose clients understand PRODUCER_FENCED.
 const VERSION_PRODUCER_FENCED: i16 = 4;
 
-pub(in crate::server) async fn handle(
+pub(crate) async fn handle(
     services: &Services,
     call: &Call<'_>,
     request: InitProducerIdRequest,

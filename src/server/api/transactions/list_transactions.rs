@@ -8,20 +8,20 @@
 //!
 //! Source: `TransactionStateManager.listTransactionStates`.
 
+use crate::api::errors::transaction_error;
+use crate::api::groups::conversions::text;
+use crate::api::{Call, Services};
 use crate::coordinator::re2j::{InvalidExpression, compile};
 use crate::coordinator::transaction::{ListedTransaction, TransactionState};
 use crate::runtime::logging::info;
 use crate::security::{Operation, Resource};
-use crate::server::api::errors::transaction_error;
-use crate::server::api::groups::conversions::text;
-use crate::server::api::{Call, Services};
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::{
     ListTransactionsRequest, ListTransactionsResponse, ProducerId, TransactionalId, list_transactions_response,
 };
 use std::collections::HashSet;
 
-pub(in crate::server) async fn handle(
+pub(crate) async fn handle(
     services: &Services,
     call: &Call<'_>,
     request: ListTransactionsRequest,

@@ -22,7 +22,7 @@ use kafka_protocol::messages::ProducerId as WireProducerId;
 /// The first version of AddPartitionsToTxn, AddOffsetsToTxn and EndTxn whose clients understand PRODUCER_FENCED.
 const VERSION_PRODUCER_FENCED: i16 = 2;
 
-pub(in crate::server) fn producer(id: WireProducerId, epoch: i16) -> ProducerIdAndEpoch {
+pub(crate) fn producer(id: WireProducerId, epoch: i16) -> ProducerIdAndEpoch {
     ProducerIdAndEpoch { id: ProducerId(id.0), epoch: ProducerEpoch(epoch) }
 }
 

@@ -12,13 +12,13 @@
 //! Source: `KafkaApis.handleTxnOffsetCommitRequest`, `GroupCoordinatorService.commitTransactionalOffsets`.
 
 use super::{authorize_transactional_id, producer};
+use crate::api::errors::{group_error, transaction_error};
+use crate::api::groups::conversions::claim;
+use crate::api::names::check_partition;
+use crate::api::{Call, Services};
 use crate::coordinator::transaction::{TransactionError, TransactionProtocol};
 use crate::coordinator::{Commit, CommittedOffset, GroupError, Unavailable};
 use crate::security::{Operation, Resource};
-use crate::server::api::errors::{group_error, transaction_error};
-use crate::server::api::groups::conversions::claim;
-use crate::server::api::names::check_partition;
-use crate::server::api::{Call, Services};
 use crate::types::{GroupId, LeaderEpoch, OFFSETS_TOPIC, Offset, TimestampMs, TopicId, TopicPartition};
 use crate::wire::error::code_of;
 use crate::wire::messages::{
@@ -65,7 +65,7 @@ impl CommitError {
     }
 }
 
-pub(in crate::server) async fn handle(
+pub(crate) async fn handle(
     services: &Services,
     call: &Call<'_>,
     request: TxnOffsetCommitRequest,

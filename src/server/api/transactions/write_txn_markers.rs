@@ -8,11 +8,11 @@
 //!
 //! Source: `KafkaApis.handleWriteTxnMarkersRequest`.
 
+use crate::api::errors::{append_error, lookup_error, producer_refusal, unacknowledged};
+use crate::api::{Call, Services};
 use crate::partition::{Acks, MarkerError, Partition};
 use crate::record::{EndMarker, TransactionEnd};
 use crate::security::{Operation, Resource};
-use crate::server::api::errors::{append_error, lookup_error, producer_refusal, unacknowledged};
-use crate::server::api::{Call, Services};
 use crate::types::{OFFSETS_TOPIC, Offset, PartitionIndex, ProducerEpoch, ProducerId};
 use crate::wire::ErrorCode;
 use crate::wire::error::code_of;
@@ -31,7 +31,7 @@ const ACKNOWLEDGED_WITHIN: Duration = Duration::from_secs(30);
 /// The first level of `transaction.version` at which every transaction has its own epoch.
 const LEVEL_EPOCH_PER_TRANSACTION: i8 = 2;
 
-pub(in crate::server) async fn handle(
+pub(crate) async fn handle(
     services: &Services,
     call: &Call<'_>,
     request: WriteTxnMarkersRequest,

@@ -7,9 +7,9 @@
 
 use super::read::{FetchedPartition, Limits};
 use super::wait::read_enough;
+use crate::api::{Call, Services};
+use crate::context::fetch_sessions::Context;
 use crate::partition::Partition;
-use crate::server::api::{Call, Services};
-use crate::server::context::fetch_sessions::Context;
 use crate::types::{BrokerId, LeaderEpoch};
 use crate::wire::ErrorCode;
 use std::sync::Arc;

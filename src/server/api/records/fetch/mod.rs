@@ -29,12 +29,12 @@ mod response;
 mod throttle;
 mod wait;
 
+use crate::api::finish::{Used, finish};
+use crate::api::{Call, RequestError, Services, TopicAccess, milliseconds};
+use crate::context::fetch_sessions::Owner;
 use crate::quota::QuotaKind;
 use crate::runtime::{Outgoing, polled};
 use crate::security::{Operation, Resource};
-use crate::server::api::finish::{Used, finish};
-use crate::server::api::{Call, RequestError, Services, TopicAccess, milliseconds};
-use crate::server::context::fetch_sessions::Owner;
 pub use crate::wire::fetch::Request;
 use crate::wire::{ErrorCode, NONE};
 use read::{FetchedPartition, Limits};

@@ -2,9 +2,9 @@
 //!
 //! Source: `ReplicaManager.findPreferredReadReplica`, `RackAwareReplicaSelector`.
 
+use crate::api::{Call, Services};
 use crate::metadata::ClusterImage;
 use crate::partition::Partition;
-use crate::server::api::{Call, Services};
 use crate::types::{BrokerId, Offset};
 use crate::wire::fetch::Request;
 

@@ -5,6 +5,9 @@
 use super::super::leaders::{find_topic, find_topic_for_broker};
 use super::preferred_read_replica::{VERSION_RACK, preferred_read_replica, rack_of};
 use super::throttle;
+use crate::api::errors::{lookup_error, read_error};
+use crate::api::{Call, Services, milliseconds};
+use crate::context::fetch_sessions::{Context, Key, SessionPartition};
 use crate::metadata::ClusterImage;
 use crate::partition::{
     Bound, Fetcher, HostedTopic, HostedTopics, Minimum, Partition, Read, ReadError, ReadOutcome, Replica, SessionWait,
@@ -13,9 +16,6 @@ use crate::partition::{
 use crate::quota::QuotaKind;
 use crate::runtime::ReadMode;
 use crate::security::{Operation, Resource};
-use crate::server::api::errors::{lookup_error, read_error};
-use crate::server::api::{Call, Services, milliseconds};
-use crate::server::context::fetch_sessions::{Context, Key, SessionPartition};
 use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionIndex, TopicName};
 use crate::wire::ErrorCode;
 use crate::wire::fetch::{Request, TopicKey};

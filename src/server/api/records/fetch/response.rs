@@ -2,10 +2,10 @@
 
 use super::super::leaders::Leaders;
 use super::read::{FetchedPartition, Limits};
+use crate::api::{Call, Services, throttle_ms};
+use crate::context::fetch_sessions::{Context, Session};
 use crate::partition::{Bound, Slice};
 use crate::runtime::Outgoing;
-use crate::server::api::{Call, Services, throttle_ms};
-use crate::server::context::fetch_sessions::{Context, Session};
 use crate::wire::fetch::{Head, PartitionResponse, ResponseWriter};
 use crate::wire::{CurrentLeader, ErrorCode, NONE};
 use std::time::Duration;

@@ -2,8 +2,8 @@
 //!
 //! Source: `ReplicaManager.shouldLeaderThrottle`, `KafkaApis.sizeOfThrottledPartitions`.
 
+use crate::api::Services;
 use crate::partition::Partition;
-use crate::server::api::Services;
 use crate::types::BrokerId;
 
 /// Whether the replication of throttled replicas exceeds `leader.replication.throttled.rate`.

@@ -2,10 +2,10 @@
 
 use super::read::{FetchedPartition, Limits, read_once};
 use super::response::retain_busy;
+use crate::api::{Call, Services};
+use crate::context::due_partitions::{AclsVersion, Conditions};
+use crate::context::fetch_sessions::Context;
 use crate::partition::FetchWait;
-use crate::server::api::{Call, Services};
-use crate::server::context::due_partitions::{AclsVersion, Conditions};
-use crate::server::context::fetch_sessions::Context;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;

@@ -1,8 +1,8 @@
 //! Appends checked batches, fills in the response of their partitions, and counts failed requests.
 
+use crate::api::errors::{append_error, producer_refusal};
 use crate::partition::{Acks, LeaderBatch, Outcome, Partition};
 use crate::runtime::logging::debug;
-use crate::server::api::errors::{append_error, producer_refusal};
 use crate::types::{Offset, TimestampMs};
 use crate::wire::ErrorCode;
 use crate::wire::produce::{self, PartitionResponse};

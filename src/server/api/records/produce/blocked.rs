@@ -5,10 +5,10 @@
 //! * no request holds a permit while it waits for something else.
 
 use super::recompression::Allowance;
+use crate::api::Services;
 use crate::coordinator::transaction::TransactionError;
 use crate::partition::TransactionRole;
 use crate::runtime::{BlockingPermit, DiskCondition};
-use crate::server::api::Services;
 use crate::types::TopicPartition;
 use std::collections::HashMap;
 use std::pin::Pin;

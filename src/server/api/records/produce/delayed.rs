@@ -2,10 +2,10 @@
 //!
 //! Source: `DelayedProduce`.
 
+use crate::api::errors::unacknowledged;
+use crate::api::records::leaders::Leaders;
+use crate::api::{Client, Services};
 use crate::partition::{Acks, Partition};
-use crate::server::api::errors::unacknowledged;
-use crate::server::api::records::leaders::Leaders;
-use crate::server::api::{Client, Services};
 use crate::types::Offset;
 use crate::wire::{ApiKey, ErrorCode};
 use bytes::Bytes;

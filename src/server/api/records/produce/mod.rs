@@ -34,9 +34,9 @@ mod run;
 mod transaction;
 
 use super::leaders::Leaders;
+use crate::api::finish::{Used, finish, is_limited};
+use crate::api::{Call, RequestError, Services, TopicAccess, milliseconds, throttle_ms};
 use crate::quota::QuotaKind;
-use crate::server::api::finish::{Used, finish, is_limited};
-use crate::server::api::{Call, RequestError, Services, TopicAccess, milliseconds, throttle_ms};
 use crate::wire::produce::{self, Head};
 use crate::wire::{ApiKey, ErrorCode};
 use append::CheckedBatch;

@@ -10,15 +10,15 @@
 use super::blocked::{Blocked, VerifiedPartitions};
 use super::run::{CheckOutcome, Run, Stopped, Target, Unfit};
 use super::{VERSION_ABORTABLE, VERSION_ADDS_PARTITIONS};
+use crate::api::Call;
+use crate::api::errors::transaction_error;
+use crate::api::transactions::authorize_transactional_id;
 use crate::coordinator::transaction::{
     ProducerIdAndEpoch, TransactionCoordinator, TransactionError, TransactionProtocol,
 };
 use crate::partition::{Partition, TransactionRole};
 use crate::record::BatchInfo;
 use crate::runtime::logging::debug;
-use crate::server::api::Call;
-use crate::server::api::errors::transaction_error;
-use crate::server::api::transactions::authorize_transactional_id;
 use crate::types::{TopicPartition, TransactionalId};
 use crate::wire::ErrorCode;
 use crate::wire::produce::{self, PartitionResponse};

@@ -8,7 +8,9 @@
 //!
 //! Called by `broker`.
 
-pub(crate) mod api;
+#![forbid(unsafe_code)]
+
+pub mod api;
 mod clients;
 mod connection;
 mod context;
@@ -17,19 +19,31 @@ mod login_warnings;
 mod requests;
 mod silent_brokers;
 
+#[cfg(test)]
+use klamm_base::system;
+use klamm_base::{record, runtime, types};
+use klamm_client as client;
+use klamm_client::{net, security};
+use klamm_config as config;
+use klamm_coordinator as coordinator;
+use klamm_kraft as kraft;
+use klamm_partition as partition;
+use klamm_protocol::{client_metrics, metadata, quota, wire};
+use klamm_services::{mirror, share_partition, tier};
+
+use crate::api::{Client, Handlers};
 use crate::config::BrokerConfig;
 use crate::net::{Budget, Listener, Stream, connected_pair};
 use crate::runtime::logging::{debug, error, warn};
 use crate::runtime::{DiskCondition, in_process};
 use crate::security::{Authorizer, ListenerSecurity};
-use crate::server::api::{Client, Handlers};
 use clients::Clients;
 use connection::Connection;
 use connection::authentication::authenticate;
 use connection::session::Session;
 use futures_util::FutureExt;
 use limits::{Admission, Limits};
-pub(crate) use login_warnings::LoginWarnings;
+pub use login_warnings::LoginWarnings;
 use requests::Requests;
 use std::io;
 use std::net::Ipv4Addr;
