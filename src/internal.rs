@@ -38,7 +38,7 @@ pub mod runtime {
 
 #[cfg(feature = "schemas")]
 pub mod schema {
-    pub use crate::tools::schema::{Error, Format, Part, Registry, RegistryConfig, SchemaId, Selector, Tagged};
+    pub use klamm_tools::schema::{Error, Format, Part, Registry, RegistryConfig, SchemaId, Selector, Tagged};
 }
 
 pub mod security {

@@ -15,7 +15,6 @@ pub mod cli;
 mod http;
 #[doc(hidden)]
 pub mod internal;
-mod tools;
 
 use klamm_base::{record, runtime, system, types};
 use klamm_client as client;
@@ -29,3 +28,4 @@ use klamm_protocol::{client_metrics, metadata, quota, wire};
 use klamm_server as server;
 use klamm_services::{mirror, replication, share_partition, tier};
 use klamm_storage as storage;
+use klamm_tools as tools;

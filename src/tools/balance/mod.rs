@@ -4,7 +4,7 @@
 
 mod health;
 mod overview;
-pub(crate) mod plan;
+pub mod plan;
 #[cfg(test)]
 mod tests;
 

@@ -111,7 +111,6 @@ impl Overview {
     }
 
     /// Whether a broker does not respond here, although it is unfenced and follows the metadata log.
-    #[cfg(feature = "console")]
     pub fn is_only_unreachable(&self, broker: i32) -> bool {
         let mut nodes = self.quorum.iter().flat_map(|quorum| quorum.current_voters.iter().chain(&quorum.observers));
         let is_following = nodes.any(|node| node.replica_id.0 == broker && self.is_caught_up(node));

@@ -4,8 +4,8 @@
 //! * a run with conditions neither repeats dead letters of earlier runs, nor hides the others from later ones;
 //! * a dead letter at the offset of a lost one does not count as sent, nor does one that was left because its topic is missing.
 
+use crate::filter::Filter;
 use crate::record::RecordView;
-use crate::tools::filter::Filter;
 use crate::wire::dead_letter_headers as header;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;

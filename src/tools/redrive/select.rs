@@ -4,8 +4,8 @@ use super::dead_letter::{self, Origin};
 use super::outcome::{Error, Letter, Outcome, Reason};
 use super::progress::Progress;
 use super::{Access, Scanner};
+use crate::filter::Filter;
 use crate::record::RecordView;
-use crate::tools::filter::Filter;
 use std::ops::ControlFlow;
 
 /// Which dead letters to send, and where to.

@@ -125,7 +125,7 @@ impl Cache {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tools::schema::SchemaId;
+    use crate::schema::SchemaId;
 
     fn key(id: u32) -> Key {
         (Tag::Id(SchemaId(id)), None)

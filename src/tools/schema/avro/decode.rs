@@ -5,20 +5,20 @@
 use super::encode::Trials;
 use super::logical::{Decimal, TimeUnit};
 use super::schema::{Named, Schema, Type};
-use crate::tools::schema::json::{DEPTH_MAX, JsonText, too_deep};
+use crate::schema::json::{DEPTH_MAX, JsonText, too_deep};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 
 const TRUNCATED: &str = "it ends too early";
 
 /// A decoded record.
-pub(crate) struct Content {
-    pub(crate) json: String,
+pub struct Content {
+    pub json: String,
     /// The same without the names of branches, if it has any.
-    pub(crate) bare_json: Option<String>,
+    pub bare_json: Option<String>,
 }
 
-pub(crate) fn decode(schema: &Schema, data: &[u8]) -> Result<Content, String> {
+pub fn decode(schema: &Schema, data: &[u8]) -> Result<Content, String> {
     let mut decoder = Decoder::new(schema, data, Branches::NamedIfAmbiguous);
     decoder.root()?;
     let mut bare_json = None;

@@ -7,9 +7,9 @@
 
 use super::logical::{Decimal, TimeUnit, sign_byte};
 use super::schema::{Field, Named, Schema, Type};
-use crate::tools::schema::json::{DEPTH_MAX, TRIAL_BYTES_MAX, too_deep};
-use crate::tools::schema::json_tree::Json;
-use crate::tools::schema::number::{in_range, keeps_digits};
+use crate::schema::json::{DEPTH_MAX, TRIAL_BYTES_MAX, too_deep};
+use crate::schema::json_tree::Json;
+use crate::schema::number::{in_range, keeps_digits};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use std::str::FromStr;
@@ -24,7 +24,7 @@ const OUTPUT_BYTES_MAX: usize = 64 << 20;
 /// The length to which an error truncates a value.
 const SHOWN_CHARACTERS: usize = 40;
 
-pub(crate) fn encode(schema: &Schema, json: &[u8], out: &mut Vec<u8>) -> Result<(), String> {
+pub fn encode(schema: &Schema, json: &[u8], out: &mut Vec<u8>) -> Result<(), String> {
     let json = Json::parse(json).map_err(|error| format!("it is not JSON: {error}"))?;
     let mut encoder = Encoder { schema, out, steps: 0, depth: 0, is_default: false, is_trial: false };
     let encoded = match schema.root {

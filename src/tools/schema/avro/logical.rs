@@ -1,6 +1,6 @@
 //! The logical types of Avro that people cannot read as their underlying type: decimals, dates and timestamps.
 
-use crate::tools::schema::json_tree::Json;
+use crate::schema::json_tree::Json;
 use crate::types::IsoTime;
 use serde_json::Value;
 

@@ -3,8 +3,8 @@
 //! Invariants: each [`Type::Named`] is an index into [`Schema::named`], and no branch of a union is a union.
 
 use super::logical::{Decimal, TimeUnit};
-use crate::tools::schema::column::ColumnType;
-use crate::tools::schema::json_tree::Json;
+use crate::schema::column::ColumnType;
+use crate::schema::json_tree::Json;
 use serde_json::Value;
 use std::collections::HashMap;
 
@@ -12,7 +12,7 @@ use std::collections::HashMap;
 const NAME_BYTES_MAX: usize = 1000;
 
 #[derive(Debug)]
-pub(crate) struct Schema {
+pub struct Schema {
     pub(super) root: Type,
     /// Records, enums and fixed types with their full names. They can refer to each other in circles.
     pub(super) named: Vec<(String, Named)>,
@@ -50,7 +50,7 @@ pub(super) struct Field {
 
 impl Schema {
     /// Parses a schema after the schemas that it refers to.
-    pub(crate) fn parse(text: &str, references: &[(String, String)]) -> Result<Schema, String> {
+    pub fn parse(text: &str, references: &[(String, String)]) -> Result<Schema, String> {
         let mut parser = Parser::default();
         let mut parse = |text: &str| {
             let json = serde_json::from_str(text).map_err(|error| format!("it is not JSON: {error}"))?;
@@ -63,12 +63,12 @@ impl Schema {
         Ok(Schema { root, named: parser.named })
     }
 
-    pub(crate) fn is_string(&self) -> bool {
+    pub fn is_string(&self) -> bool {
         matches!(self.root, Type::String)
     }
 
     /// `None` unless the schema is a record with this field.
-    pub(crate) fn column_type(&self, name: &str) -> Option<ColumnType> {
+    pub fn column_type(&self, name: &str) -> Option<ColumnType> {
         let Type::Named(index) = self.root else { return None };
         let Named::Record(fields) = &self.named[index].1 else { return None };
         let kind = &fields.iter().find(|field| field.name == name)?.kind;

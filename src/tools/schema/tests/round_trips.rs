@@ -1,8 +1,8 @@
 //! Decodes records, and encodes their JSON with its supplement.
 
-use crate::tools::schema::api::RegisteredSchema;
-use crate::tools::schema::codec::Schema;
-use crate::tools::schema::*;
+use crate::schema::api::RegisteredSchema;
+use crate::schema::codec::Schema;
+use crate::schema::*;
 use klamm_test_kit::caps::Caps;
 use proptest::prelude::*;
 use std::sync::LazyLock;
