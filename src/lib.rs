@@ -12,7 +12,6 @@ pub mod broker;
 #[cfg(feature = "cli")]
 #[doc(hidden)]
 pub mod cli;
-mod http;
 #[doc(hidden)]
 pub mod internal;
 
@@ -20,12 +19,14 @@ use klamm_base::{record, runtime, system, types};
 use klamm_client as client;
 use klamm_client::{net, security};
 use klamm_config as config;
+#[cfg(test)]
 use klamm_coordinator as coordinator;
+use klamm_http as http;
 use klamm_kraft as kraft;
 use klamm_partition as partition;
 use klamm_partition::remote;
 use klamm_protocol::{client_metrics, metadata, quota, wire};
 use klamm_server as server;
-use klamm_services::{mirror, replication, share_partition, tier};
+use klamm_services::{mirror, replication, tier};
 use klamm_storage as storage;
 use klamm_tools as tools;

@@ -10,7 +10,7 @@ use super::forward::{CLIENT_ID, client};
 use super::request::PageRequest;
 use crate::client::admin::{Admin, LeaderIds, Partial, ask_each, partition_key};
 use crate::client::{Destination, Error};
-use crate::http::error::HttpError;
+use crate::error::HttpError;
 use crate::metadata::ClusterImage;
 use crate::types::{BrokerId, Offset, PartitionIndex, TopicPartition};
 use crate::wire::{ErrorCode, name_of};

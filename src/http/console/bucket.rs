@@ -5,7 +5,7 @@ use super::html::table::{Column, paged, table};
 use super::html::text::{bytes, duration};
 use super::page::Page;
 use super::request::PageRequest;
-use crate::http::error::HttpError;
+use crate::error::HttpError;
 use crate::security::{Operation, Resource};
 use crate::tier::query::gather;
 use maud::{Markup, html};

@@ -9,7 +9,7 @@ use super::reports::{Query, Reports};
 use super::request::PageRequest;
 use crate::client::admin::Member;
 use crate::client_metrics::{ClientReport, FIGURES, Unit};
-use crate::http::error::HttpError;
+use crate::error::HttpError;
 use crate::security::{Operation, Resource};
 use maud::{Markup, html};
 use serde::Serialize;

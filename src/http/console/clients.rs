@@ -8,7 +8,7 @@ use super::page::Page;
 use super::reports::{Origin, Query, Reports};
 use super::request::PageRequest;
 use crate::client_metrics::ClientReport;
-use crate::http::error::HttpError;
+use crate::error::HttpError;
 use crate::security::{Operation, Resource};
 use maud::{Markup, html};
 use serde::Serialize;

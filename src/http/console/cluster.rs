@@ -6,7 +6,7 @@ use super::html::text::{bytes, count, counted, list};
 use super::overview::cluster_findings::min_isr;
 use super::page::{self, Page};
 use super::request::PageRequest;
-use crate::http::error::HttpError;
+use crate::error::HttpError;
 use crate::metadata::ClusterImage;
 use crate::security::{Operation, Resource};
 use crate::tools::balance::{BrokerState, Goals, NodeSummary, Overview, PartitionState, plan};

@@ -5,7 +5,7 @@ use super::html::table::{Column, paged, table};
 use super::html::text::{count, counted, name};
 use super::page::Page;
 use super::request::PageRequest;
-use crate::http::error::HttpError;
+use crate::error::HttpError;
 use crate::metadata::records::{ConfigRecord, resource_type};
 use crate::metadata::{Change, ChangedSettings, Event, PartitionCounts};
 use crate::security::{Operation, Resource};

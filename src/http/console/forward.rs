@@ -5,7 +5,7 @@
 
 use super::request::PageRequest;
 use crate::client::Destination;
-use crate::http::error::HttpError;
+use crate::error::HttpError;
 use crate::security::Authorizer;
 use crate::server::api::Client;
 use crate::types::Offset;

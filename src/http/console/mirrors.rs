@@ -5,7 +5,7 @@ use super::html::table::{Column, first, paged, table};
 use super::html::text::{count, duration, list, name};
 use super::page::Page;
 use super::request::PageRequest;
-use crate::http::error::HttpError;
+use crate::error::HttpError;
 use crate::mirror::report::{GroupState, TopicState};
 use crate::mirror::status::gather;
 use crate::security::{Operation, Resource};

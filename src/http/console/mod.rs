@@ -33,7 +33,7 @@ mod topics;
 mod transactions;
 
 use super::AdminState;
-use crate::http::error::HttpError;
+use crate::error::HttpError;
 use axum::Router;
 use axum::routing::{get, post};
 pub(super) use page::finish;

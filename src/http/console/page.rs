@@ -3,9 +3,9 @@
 use super::address::Address;
 use super::html::layout::{Frame, Head, Section, is_live, live};
 use super::request::{Absence, Format, PageRequest};
-use crate::http::AdminState;
-use crate::http::error::HttpError;
-use crate::http::viewer::Viewer;
+use crate::AdminState;
+use crate::error::HttpError;
+use crate::viewer::Viewer;
 use axum::extract::{Path, Request, State};
 use axum::http::header::{
     CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, REFERRER_POLICY, REFRESH, VARY, WWW_AUTHENTICATE,
@@ -137,7 +137,7 @@ fn json(value: &impl Serialize) -> Response {
 }
 
 /// Middleware that renders a [`HttpError`] and adds the headers of all responses.
-pub(in crate::http) async fn finish(State(state): State<Arc<AdminState>>, request: Request, next: Next) -> Response {
+pub(crate) async fn finish(State(state): State<Arc<AdminState>>, request: Request, next: Next) -> Response {
     let address = Address::from_uri(request.uri());
     let format = Format::accepted(request.headers());
     let mut response = next.run(request).await;

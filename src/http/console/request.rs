@@ -2,12 +2,12 @@
 
 use super::address::{Address, Fields};
 use crate::client::admin::Admin;
-use crate::http::error::HttpError;
-use crate::http::viewer::Viewer;
-use crate::http::{AdminState, RunningBroker};
+use crate::error::HttpError;
 use crate::security::{Operation, Resource};
 use crate::server::api::Handlers;
 use crate::types::{BrokerId, TimestampMs, moment, time_of_day};
+use crate::viewer::Viewer;
+use crate::{AdminState, RunningBroker};
 use axum::extract::FromRequestParts;
 use axum::http::HeaderMap;
 use axum::http::header::ACCEPT;

@@ -7,7 +7,7 @@ use super::settings::{Setting, SettingSource};
 use super::submission::Submission;
 use crate::client::text;
 use crate::config::{self, Check, Kind};
-use crate::http::error::HttpError;
+use crate::error::HttpError;
 use kafka_protocol::messages::IncrementalAlterConfigsRequest;
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use maud::{Markup, html};

@@ -6,7 +6,7 @@ use super::html::text::bytes;
 use super::page::Page;
 use super::request::PageRequest;
 use crate::config::{ConfigEntry, ConfigSource, broker_entries};
-use crate::http::error::HttpError;
+use crate::error::HttpError;
 use crate::security::{Operation, Resource};
 use maud::{Markup, html};
 use serde::Serialize;

@@ -11,7 +11,7 @@ use super::request::PageRequest;
 use super::submission::Submission;
 use crate::client::Destination;
 use crate::client::admin::{OPEN_STATES, Transaction};
-use crate::http::error::HttpError;
+use crate::error::HttpError;
 use crate::runtime::logging::info;
 use crate::security::{Operation, Resource};
 use crate::types::{TRANSACTIONS_TOPIC, TimestampMs};

@@ -2,14 +2,14 @@
 
 use super::row::{GroupRow, rows, table};
 use super::{all, share_group};
-use crate::http::console::brokers;
-use crate::http::console::html::layout::{Head, Section, empty, live, name_filter};
-use crate::http::console::html::table::{Sort, paged};
-use crate::http::console::page::Page;
-use crate::http::console::reports::{Query, Reports};
-use crate::http::console::request::PageRequest;
-use crate::http::error::HttpError;
-use crate::http::snapshot;
+use crate::console::brokers;
+use crate::console::html::layout::{Head, Section, empty, live, name_filter};
+use crate::console::html::table::{Sort, paged};
+use crate::console::page::Page;
+use crate::console::reports::{Query, Reports};
+use crate::console::request::PageRequest;
+use crate::error::HttpError;
+use crate::snapshot;
 use crate::types::OFFSETS_TOPIC;
 use maud::{Markup, html};
 use serde::Serialize;

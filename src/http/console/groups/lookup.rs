@@ -5,13 +5,13 @@
 
 use super::offsets::coordinator;
 use crate::client::admin::{Group, GroupLag, PartitionLag};
-use crate::http::console::brokers;
-use crate::http::console::partition::AnyPartition;
-use crate::http::console::request::PageRequest;
-use crate::http::error::HttpError;
-use crate::http::lag::{add_offsets, first_unread_time, unread_since};
-use crate::http::snapshot;
+use crate::console::brokers;
+use crate::console::partition::AnyPartition;
+use crate::console::request::PageRequest;
+use crate::error::HttpError;
+use crate::lag::{add_offsets, first_unread_time, unread_since};
 use crate::security::{Operation, Resource};
+use crate::snapshot;
 use crate::types::{GroupId, GroupKind, OFFSETS_TOPIC, TopicName, TopicPartition};
 use crate::wire::{ErrorCode, name_of};
 use axum::http::StatusCode;
@@ -22,7 +22,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 const REMOTE_TIMES_MAX: usize = 32;
 
 /// The groups of the cluster.
-pub(in crate::http::console) struct Groups {
+pub(in crate::console) struct Groups {
     /// Classic and consumer groups.
     pub consumers: Vec<GroupLag>,
     pub shared: Vec<GroupLag>,
@@ -36,7 +36,7 @@ pub(super) struct FoundGroup {
 }
 
 /// The names of all groups, also of those that the viewer may not see.
-pub(in crate::http::console) fn names(request: &PageRequest) -> Vec<GroupId> {
+pub(in crate::console) fn names(request: &PageRequest) -> Vec<GroupId> {
     brokers::ask_coordinators(request, OFFSETS_TOPIC, async |broker| {
         if request.services().authorizer.is_on() {
             request.admin.check_group_access(broker).await?;
@@ -46,16 +46,12 @@ pub(in crate::http::console) fn names(request: &PageRequest) -> Vec<GroupId> {
 }
 
 /// Adds all other groups to the snapshot of this broker, and keeps those with a wanted name.
-pub(in crate::http::console) fn all(
-    request: &PageRequest,
-    local: Vec<GroupLag>,
-    is_wanted: impl Fn(&str) -> bool,
-) -> Groups {
+pub(in crate::console) fn all(request: &PageRequest, local: Vec<GroupLag>, is_wanted: impl Fn(&str) -> bool) -> Groups {
     complete(request, collect(request, local, is_wanted))
 }
 
 /// The groups with offsets in a topic, without their other topics.
-pub(in crate::http::console) fn for_topic(request: &PageRequest, topic: &TopicName) -> Groups {
+pub(in crate::console) fn for_topic(request: &PageRequest, topic: &TopicName) -> Groups {
     let mut groups = collect(request, snapshot::groups(&request.running), |_| true);
     groups.retain_mut(|group| {
         group.partitions.retain(|lag| lag.partition.topic == *topic);

@@ -11,7 +11,7 @@ mod share_group;
 mod tasks;
 
 use super::page::page;
-use crate::http::AdminState;
+use crate::AdminState;
 use axum::Router;
 use axum::routing::{get, post};
 pub(super) use lookup::{Groups, all, for_topic, names};

@@ -2,9 +2,9 @@
 
 use crate::client::Destination;
 use crate::client::admin::{Commits, Committer};
-use crate::http::console::brokers;
-use crate::http::console::request::PageRequest;
-use crate::http::error::HttpError;
+use crate::console::brokers;
+use crate::console::request::PageRequest;
+use crate::error::HttpError;
 use crate::types::OFFSETS_TOPIC;
 use axum::http::StatusCode;
 
@@ -12,7 +12,7 @@ use axum::http::StatusCode;
 ///
 /// # Errors
 /// The partition that stores the group has no leader, so it is unknown whether the group exists.
-pub(in crate::http::console) fn coordinator(request: &PageRequest, id: &str) -> Result<Option<i32>, HttpError> {
+pub(in crate::console) fn coordinator(request: &PageRequest, id: &str) -> Result<Option<i32>, HttpError> {
     let image = request.services().image();
     let services = request.services().broker.as_ref().ok_or_else(|| brokers::only_a_controller(request))?;
     let Some(index) = services.groups.partition_of(&id.into()) else { return Ok(None) };
@@ -25,13 +25,13 @@ pub(in crate::http::console) fn coordinator(request: &PageRequest, id: &str) -> 
 }
 
 /// The committed offsets of a group.
-pub(in crate::http::console) fn committed(request: &PageRequest, id: &str) -> Result<Commits, HttpError> {
+pub(in crate::console) fn committed(request: &PageRequest, id: &str) -> Result<Commits, HttpError> {
     let Some(broker) = coordinator(request, id)? else { return Ok(Commits::new()) };
     brokers::ask(request, broker, request.admin.committed_with_metadata(id))
 }
 
 /// Commits offsets for a group without members.
-pub(in crate::http::console) fn commit(request: &PageRequest, id: &str, commits: &Commits) -> Result<(), HttpError> {
+pub(in crate::console) fn commit(request: &PageRequest, id: &str, commits: &Commits) -> Result<(), HttpError> {
     brokers::change(request, Destination::Group(id), async |admin| {
         admin.commit_with_metadata(id, Committer::ADMINISTRATOR, commits).await
     })

@@ -1,12 +1,12 @@
 //! A group's row in a table.
 
 use crate::client::admin::GroupLag;
-use crate::http::console::address::group_address;
-use crate::http::console::html::layout::{Tone, badge};
-use crate::http::console::html::table::{Column, Sort, sorted_table};
-use crate::http::console::html::text::{count, duration, name};
-use crate::http::console::reports::Reports;
-use crate::http::console::request::PageRequest;
+use crate::console::address::group_address;
+use crate::console::html::layout::{Tone, badge};
+use crate::console::html::table::{Column, Sort, sorted_table};
+use crate::console::html::text::{count, duration, name};
+use crate::console::reports::Reports;
+use crate::console::request::PageRequest;
 use crate::types::GroupKind;
 use maud::{Markup, html};
 use serde::Serialize;
@@ -14,13 +14,13 @@ use std::time::Duration;
 
 /// The key figures of a group.
 #[derive(Serialize)]
-pub(in crate::http::console) struct GroupRow {
+pub(in crate::console) struct GroupRow {
     pub(super) id: String,
     pub(super) kind: &'static str,
     pub(super) state: String,
     pub(super) members: usize,
     /// Unread records.
-    pub(in crate::http::console) lag: i64,
+    pub(in crate::console) lag: i64,
     /// The partitions that `lag` lacks, because they are unavailable.
     pub(super) unknown_partitions: usize,
     /// The age of the oldest unread record.
@@ -41,7 +41,7 @@ impl GroupRow {
 }
 
 /// The rows of classic and consumer groups.
-pub(in crate::http::console) fn rows(request: &PageRequest, groups: &[GroupLag], reports: &Reports) -> Vec<GroupRow> {
+pub(in crate::console) fn rows(request: &PageRequest, groups: &[GroupLag], reports: &Reports) -> Vec<GroupRow> {
     let now = request.now();
     let row = |group: &GroupLag| GroupRow {
         id: group.id.to_string(),
@@ -56,7 +56,7 @@ pub(in crate::http::console) fn rows(request: &PageRequest, groups: &[GroupLag],
     groups.iter().map(row).collect()
 }
 
-pub(in crate::http::console) fn table(groups: &[GroupRow], sort: Option<Sort<'_>>) -> Markup {
+pub(in crate::console) fn table(groups: &[GroupRow], sort: Option<Sort<'_>>) -> Markup {
     const COLUMNS: [Column; 5] = [
         Column::text("Group").sorted_by("name"),
         Column::text("State").sorted_by("state"),

@@ -1,16 +1,16 @@
 //! The effective settings of a share group, edited in place. The group need not exist yet.
 
 use crate::config::{GROUP_SETTINGS, group_entries, without_unit};
-use crate::http::console::address::{encoded, group_address};
-use crate::http::console::html::layout::{Head, Section};
-use crate::http::console::html::table::table;
-use crate::http::console::html::text::name;
-use crate::http::console::page::Page;
-use crate::http::console::request::PageRequest;
-use crate::http::console::setting_form::{self, ResourceType};
-use crate::http::console::settings::{COLUMNS, Setting};
-use crate::http::console::submission::Submission;
-use crate::http::error::HttpError;
+use crate::console::address::{encoded, group_address};
+use crate::console::html::layout::{Head, Section};
+use crate::console::html::table::table;
+use crate::console::html::text::name;
+use crate::console::page::Page;
+use crate::console::request::PageRequest;
+use crate::console::setting_form::{self, ResourceType};
+use crate::console::settings::{COLUMNS, Setting};
+use crate::console::submission::Submission;
+use crate::error::HttpError;
 use crate::runtime::logging::info;
 use crate::security::{Operation, Resource};
 use axum::response::Response;

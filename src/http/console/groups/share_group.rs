@@ -4,12 +4,12 @@ use super::row::{GroupRow, state};
 use super::settings::head;
 use crate::client::admin::{Group, GroupLag, ShareStatuses};
 use crate::config::DEAD_LETTER_TOPIC;
-use crate::http::console::brokers;
-use crate::http::console::html::layout::{Head, Precision, Tone, badge, live, moment, tile};
-use crate::http::console::html::table::{Column, first, paged, table};
-use crate::http::console::html::text::{count, counted, name};
-use crate::http::console::page::Page;
-use crate::http::console::request::PageRequest;
+use crate::console::brokers;
+use crate::console::html::layout::{Head, Precision, Tone, badge, live, moment, tile};
+use crate::console::html::table::{Column, first, paged, table};
+use crate::console::html::text::{count, counted, name};
+use crate::console::page::Page;
+use crate::console::request::PageRequest;
 use crate::security::{Operation, Resource};
 use crate::types::{GroupId, TimestampMs};
 use maud::{Markup, html};
@@ -57,7 +57,7 @@ struct PartitionRow {
 }
 
 /// The rows of share groups.
-pub(in crate::http::console) fn rows(request: &PageRequest, groups: &[GroupLag]) -> Vec<GroupRow> {
+pub(in crate::console) fn rows(request: &PageRequest, groups: &[GroupLag]) -> Vec<GroupRow> {
     let statuses = statuses(request, groups);
     groups.iter().map(|group| row(group, &partitions(group, &statuses))).collect()
 }

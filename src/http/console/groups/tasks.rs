@@ -1,8 +1,8 @@
 //! The tasks of a streams group, as a part of its page.
 
 use crate::client::admin::{Group, GroupLag, Task};
-use crate::http::console::html::table::{Column, first, table};
-use crate::http::console::html::text::{count, name};
+use crate::console::html::table::{Column, first, table};
+use crate::console::html::text::{count, name};
 use maud::{Markup, html};
 use serde::Serialize;
 use std::collections::HashMap;

@@ -2,8 +2,8 @@
 
 use super::layout::{Precision, moment};
 use super::text::{bytes, duration, list, rounded};
-use crate::http::console::address::Address;
-use crate::http::history::INTERVAL;
+use crate::console::address::Address;
+use crate::history::INTERVAL;
 use crate::types::TimestampMs;
 use maud::{Markup, html};
 use serde::Serialize;
@@ -17,7 +17,7 @@ const SPANS: [(&str, &str, usize); 2] = [("", "15 minutes", 90), ("1h", "1 hour"
 /// What the values of a chart measure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub(in crate::http::console) enum Unit {
+pub(in crate::console) enum Unit {
     Records,
     RecordsPerSecond,
     BytesPerSecond,
@@ -25,7 +25,7 @@ pub(in crate::http::console) enum Unit {
 }
 
 impl Unit {
-    pub(in crate::http::console) fn format(self, value: f64) -> String {
+    pub(in crate::console) fn format(self, value: f64) -> String {
         match self {
             Unit::Records => rounded(value),
             Unit::RecordsPerSecond => rounded(value) + "/s",
@@ -37,7 +37,7 @@ impl Unit {
     }
 
     /// The top of a scale for values up to `peak`: a round number whose half is round, too.
-    pub(in crate::http::console) fn scale(self, peak: f64) -> f64 {
+    pub(in crate::console) fn scale(self, peak: f64) -> f64 {
         let least = if self == Unit::Milliseconds { 0.02 } else { 2.0 };
         let peak = peak.max(least);
         let unit = if self == Unit::BytesPerSecond { 1024_f64.powf(peak.log(1024.0).floor()) } else { 1.0 };
@@ -53,7 +53,7 @@ impl Unit {
 
 /// The samples of the last hour.
 #[derive(Debug, Serialize)]
-pub(in crate::http::console) struct Chart {
+pub(in crate::console) struct Chart {
     name: String,
     unit: Unit,
     interval_ms: i64,
@@ -67,14 +67,14 @@ pub(in crate::http::console) struct Chart {
 
 /// The oldest values of a chart lack some brokers, which started later.
 #[derive(Debug, Serialize)]
-pub(in crate::http::console) struct Gap {
+pub(in crate::console) struct Gap {
     pub brokers: Vec<i32>,
     /// The number of these values.
     pub values: usize,
 }
 
 impl Chart {
-    pub(in crate::http::console) fn new(
+    pub(in crate::console) fn new(
         name: &str,
         unit: Unit,
         end: TimestampMs,
@@ -84,7 +84,7 @@ impl Chart {
         Chart { name: name.to_owned(), unit, interval_ms: INTERVAL_MS, end_ms: end.0, values, gap: None }
     }
 
-    pub(in crate::http::console) fn with_gap(self, gap: Option<Gap>) -> Chart {
+    pub(in crate::console) fn with_gap(self, gap: Option<Gap>) -> Chart {
         Chart { gap, ..self }
     }
 
@@ -135,13 +135,13 @@ impl Chart {
 }
 
 /// The labels of the vertical axis.
-pub(in crate::http::console) fn scale(unit: Unit, top: f64) -> Markup {
+pub(in crate::console) fn scale(unit: Unit, top: f64) -> Markup {
     let label = |value| unit.format(value).replace(".0 ", " ");
     html! { div.scale aria-hidden="true" { span { (label(top)) } span { (label(top / 2.0)) } span { "0" } } }
 }
 
 /// Charts below a heading, with links that choose their time span.
-pub(in crate::http::console) fn charts(address: &Address, heading: &str, charts: &[Chart]) -> Markup {
+pub(in crate::console) fn charts(address: &Address, heading: &str, charts: &[Chart]) -> Markup {
     let (current, _, intervals) =
         SPANS.into_iter().find(|span| span.0 == address.query.get("span")).unwrap_or(SPANS[0]);
     html! {

@@ -1,27 +1,27 @@
 //! Renders forms. A form that was rejected keeps its input, and shows the error beside the field that is wrong.
 
-use crate::http::console::request::{PageRequest, Rejection};
+use crate::console::request::{PageRequest, Rejection};
 use maud::{Markup, html};
 use std::sync::atomic::Ordering;
 
 /// A form on a page.
-pub(in crate::http::console) struct Form<'a> {
+pub(in crate::console) struct Form<'a> {
     request: &'a PageRequest,
     /// Identifies the form among those of its page.
     id: &'a str,
 }
 
 impl<'a> Form<'a> {
-    pub(in crate::http::console) fn new(request: &'a PageRequest, id: &'a str) -> Form<'a> {
+    pub(in crate::console) fn new(request: &'a PageRequest, id: &'a str) -> Form<'a> {
         Form { request, id }
     }
 
-    pub(in crate::http::console) fn field(&'a self, name: &'static str, label: &'a str) -> Field<'a> {
+    pub(in crate::console) fn field(&'a self, name: &'static str, label: &'a str) -> Field<'a> {
         Field { form: self, name, label, value: "", hint: "", is_required: false, is_repeated: false, class: "field" }
     }
 
     /// The form element around the fields of a change.
-    pub(in crate::http::console) fn post(&self, action: &str, fields: Markup) -> Markup {
+    pub(in crate::console) fn post(&self, action: &str, fields: Markup) -> Markup {
         html! {
             form.fields method="post" action=(action) data-form=(self.id) {
                 input type="hidden" name="token" value=(self.request.state.access.token(&self.request.viewer));
@@ -33,21 +33,21 @@ impl<'a> Form<'a> {
     }
 
     /// The form element around fields that ask for another page.
-    pub(in crate::http::console) fn get(&self, action: &str, fields: Markup) -> Markup {
+    pub(in crate::console) fn get(&self, action: &str, fields: Markup) -> Markup {
         html! { form.fields action=(action) data-form=(self.id) { (fields) (self.error()) } }
     }
 
     /// A box that opens to show the form.
-    pub(in crate::http::console) fn panel(&self, title: &str, form: Markup) -> Markup {
+    pub(in crate::console) fn panel(&self, title: &str, form: Markup) -> Markup {
         html! { details.panel open[self.is_rejected()] { summary { (title) } (form) } }
     }
 
     /// A link in a row of a table that opens to show the form, so that a change takes two clicks.
-    pub(in crate::http::console) fn confirm(&self, title: &str, action: &str, fields: Markup) -> Markup {
+    pub(in crate::console) fn confirm(&self, title: &str, action: &str, fields: Markup) -> Markup {
         html! { details.confirm open[self.is_rejected()] { summary { (title) } (self.post(action, fields)) } }
     }
 
-    pub(in crate::http::console) fn is_rejected(&self) -> bool {
+    pub(in crate::console) fn is_rejected(&self) -> bool {
         self.rejection().is_some()
     }
 
@@ -63,12 +63,12 @@ impl<'a> Form<'a> {
 }
 
 /// A hidden field.
-pub(in crate::http::console) fn hidden(name: &str, value: impl maud::Render) -> Markup {
+pub(in crate::console) fn hidden(name: &str, value: impl maud::Render) -> Markup {
     html! { input type="hidden" name=(name) value=(value); }
 }
 
 /// A field of a form, which one of its last methods renders.
-pub(in crate::http::console) struct Field<'a> {
+pub(in crate::console) struct Field<'a> {
     form: &'a Form<'a>,
     name: &'static str,
     label: &'a str,
@@ -81,38 +81,38 @@ pub(in crate::http::console) struct Field<'a> {
 
 impl<'a> Field<'a> {
     /// Sets the value that the field has at first.
-    pub(in crate::http::console) fn value(self, value: &'a str) -> Field<'a> {
+    pub(in crate::console) fn value(self, value: &'a str) -> Field<'a> {
         Field { value, ..self }
     }
 
     /// Sets the value of one of several fields with this name, also in a rejected form.
-    pub(in crate::http::console) fn repeated(self, value: &'a str) -> Field<'a> {
+    pub(in crate::console) fn repeated(self, value: &'a str) -> Field<'a> {
         Field { value, is_repeated: true, ..self }
     }
 
-    pub(in crate::http::console) fn hint(self, hint: &'a str) -> Field<'a> {
+    pub(in crate::console) fn hint(self, hint: &'a str) -> Field<'a> {
         Field { hint, ..self }
     }
 
-    pub(in crate::http::console) fn required(self) -> Field<'a> {
+    pub(in crate::console) fn required(self) -> Field<'a> {
         Field { is_required: true, ..self }
     }
 
     /// Adds classes of the style sheet: `whole`, `widest`, `wide`, `narrow`, `code`, `unlabelled`; or `time`, for which the script converts times.
-    pub(in crate::http::console) fn class(self, class: &'static str) -> Field<'a> {
+    pub(in crate::console) fn class(self, class: &'static str) -> Field<'a> {
         Field { class, ..self }
     }
 
-    pub(in crate::http::console) fn text(&self) -> Markup {
+    pub(in crate::console) fn text(&self) -> Markup {
         self.input("text", self.current())
     }
 
     /// A password is never sent back to the browser.
-    pub(in crate::http::console) fn password(&self) -> Markup {
+    pub(in crate::console) fn password(&self) -> Markup {
         self.input("password", "")
     }
 
-    pub(in crate::http::console) fn area(&self, rows: usize) -> Markup {
+    pub(in crate::console) fn area(&self, rows: usize) -> Markup {
         let wrong = self.is_wrong();
         // Browsers drop a line break at the start of the text.
         self.labelled(html! {
@@ -122,7 +122,7 @@ impl<'a> Field<'a> {
     }
 
     /// A choice between options, each with its value and its text.
-    pub(in crate::http::console) fn select(
+    pub(in crate::console) fn select(
         &self,
         options: impl IntoIterator<Item = (impl AsRef<str>, impl AsRef<str>)>,
     ) -> Markup {
@@ -138,7 +138,7 @@ impl<'a> Field<'a> {
     }
 
     /// A checkbox, which is ticked if the value is not empty.
-    pub(in crate::http::console) fn checkbox(&self) -> Markup {
+    pub(in crate::console) fn checkbox(&self) -> Markup {
         html! {
             label.check.whole {
                 input type="checkbox" name=(self.name) value="1" checked[!self.current().is_empty()]; (self.label)

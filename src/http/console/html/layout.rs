@@ -1,21 +1,21 @@
 //! The frame of all pages, and small elements that they share.
 
 use super::text::{iso_time, time};
-use crate::http::RunningBroker;
-use crate::http::console::address::Address;
-use crate::http::console::assets;
-use crate::http::viewer::Viewer;
+use crate::RunningBroker;
+use crate::console::address::Address;
+use crate::console::assets;
 use crate::security::{Operation, Resource};
 use crate::types::TimestampMs;
+use crate::viewer::Viewer;
 use maud::{DOCTYPE, Markup, html};
 
 /// Why the console offers no changes.
-pub(in crate::http::console) const READ_ONLY: &str = "The console is read-only. To allow changes, start the broker with --admin-write \
+pub(in crate::console) const READ_ONLY: &str = "The console is read-only. To allow changes, start the broker with --admin-write \
     or KLAMM_ADMIN_WRITE=true, or set write = true under [admin].";
 
 /// The sections in the navigation bar.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::http::console) enum Section {
+pub(in crate::console) enum Section {
     None,
     Overview,
     Topics,
@@ -46,7 +46,7 @@ const SECTIONS: [(Section, &str, &str, Option<Operation>); 11] = [
 ];
 
 /// The top of a page.
-pub(in crate::http::console) struct Head {
+pub(in crate::console) struct Head {
     section: Section,
     heading: String,
     /// The addresses and names of related pages, and the name of this one.
@@ -54,27 +54,27 @@ pub(in crate::http::console) struct Head {
 }
 
 impl Head {
-    pub(in crate::http::console) fn new(section: Section, heading: impl Into<String>) -> Head {
+    pub(in crate::console) fn new(section: Section, heading: impl Into<String>) -> Head {
         Head { section, heading: heading.into(), tabs: (Vec::new(), "") }
     }
 
-    pub(in crate::http::console) fn with_tabs(self, tabs: Vec<(String, &'static str)>, current: &'static str) -> Head {
+    pub(in crate::console) fn with_tabs(self, tabs: Vec<(String, &'static str)>, current: &'static str) -> Head {
         Head { tabs: (tabs, current), ..self }
     }
 }
 
 /// What the frame of a page depends on.
-pub(in crate::http::console) struct Frame<'a> {
-    pub(in crate::http::console) address: &'a Address,
+pub(in crate::console) struct Frame<'a> {
+    pub(in crate::console) address: &'a Address,
     /// The relative path to the start page.
-    pub(in crate::http::console) root: &'a str,
+    pub(in crate::console) root: &'a str,
     /// `None` if the broker is starting or the viewer has no access.
-    pub(in crate::http::console) access: Option<(&'a RunningBroker, &'a Viewer)>,
+    pub(in crate::console) access: Option<(&'a RunningBroker, &'a Viewer)>,
 }
 
 impl Frame<'_> {
     /// A complete HTML page.
-    pub(in crate::http::console) fn render(&self, head: &Head, content: &Markup) -> Markup {
+    pub(in crate::console) fn render(&self, head: &Head, content: &Markup) -> Markup {
         let (tabs, current) = &head.tabs;
         let node = self.access.map(|(running, _)| {
             (running.context.services.config.node_id, running.context.services.image().cluster_id.to_string())
@@ -168,23 +168,23 @@ impl Frame<'_> {
 }
 
 /// A part of a page that the script replaces every few seconds. Its name must be unique on the page.
-pub(in crate::http::console) fn live(name: &str, content: Markup) -> Markup {
+pub(in crate::console) fn live(name: &str, content: Markup) -> Markup {
     html! { div data-live=(name) { (content) } }
 }
 
 /// Whether the script refreshes a page with this content.
-pub(in crate::http::console) fn is_live(content: &Markup) -> bool {
+pub(in crate::console) fn is_live(content: &Markup) -> bool {
     content.0.contains(" data-live=\"")
 }
 
 /// A labelled value, in a `dl.tiles`.
-pub(in crate::http::console) fn tile(name: &str, value: impl maud::Render) -> Markup {
+pub(in crate::console) fn tile(name: &str, value: impl maud::Render) -> Markup {
     html! { div.tile { dt { (name) } dd { (value) } } }
 }
 
 /// How good a state is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::http::console) enum Tone {
+pub(in crate::console) enum Tone {
     Good,
     Neutral,
     Warning,
@@ -192,7 +192,7 @@ pub(in crate::http::console) enum Tone {
 }
 
 /// A state as a coloured label.
-pub(in crate::http::console) fn badge(tone: Tone, text: &str) -> Markup {
+pub(in crate::console) fn badge(tone: Tone, text: &str) -> Markup {
     let class = match tone {
         Tone::Good => "badge good",
         Tone::Neutral => "badge",
@@ -204,7 +204,7 @@ pub(in crate::http::console) fn badge(tone: Tone, text: &str) -> Markup {
 
 /// How exactly a time is shown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::http::console) enum Precision {
+pub(in crate::console) enum Precision {
     /// `18:30`.
     Clock,
     /// `2026-12-24 18:30`.
@@ -216,7 +216,7 @@ pub(in crate::http::console) enum Precision {
 }
 
 /// A time in UTC, which the script converts to the viewer's time zone.
-pub(in crate::http::console) fn moment(at: TimestampMs, precision: Precision) -> Markup {
+pub(in crate::console) fn moment(at: TimestampMs, precision: Precision) -> Markup {
     let (from, to) = match precision {
         Precision::Clock => (11, 16),
         Precision::Minute => (0, 16),
@@ -232,7 +232,7 @@ pub(in crate::http::console) fn moment(at: TimestampMs, precision: Precision) ->
 }
 
 /// A field that filters a list by name, with more fields in `more`.
-pub(in crate::http::console) fn name_filter(address: &Address, action: &str, more: Markup) -> Markup {
+pub(in crate::console) fn name_filter(address: &Address, action: &str, more: Markup) -> Markup {
     html! {
         form.filter action=(action) {
             input type="search" name="q" value=(address.query.get("q")) aria-label="Filter by name"
@@ -245,7 +245,7 @@ pub(in crate::http::console) fn name_filter(address: &Address, action: &str, mor
 }
 
 /// The text in place of an empty list: `hint`, unless a filter is the reason.
-pub(in crate::http::console) fn empty(address: &Address, what: &str, hint: Markup) -> Markup {
+pub(in crate::console) fn empty(address: &Address, what: &str, hint: Markup) -> Markup {
     html! {
         p.empty {
             @match address.query.get("q").trim() {

@@ -1,7 +1,7 @@
 //! Tables, with sorting by a column and pages of rows.
 
 use super::text::count;
-use crate::http::console::address::Address;
+use crate::console::address::Address;
 use maud::{Markup, html};
 use std::cmp::Ordering;
 
@@ -10,7 +10,7 @@ pub(super) const ROWS_MAX: usize = 100;
 
 /// The head of a column.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::http::console) struct Column {
+pub(in crate::console) struct Column {
     title: &'static str,
     is_number: bool,
     /// The value of `sort` that sorts by this column.
@@ -18,35 +18,35 @@ pub(in crate::http::console) struct Column {
 }
 
 impl Column {
-    pub(in crate::http::console) const fn text(title: &'static str) -> Column {
+    pub(in crate::console) const fn text(title: &'static str) -> Column {
         Column { title, is_number: false, key: None }
     }
 
-    pub(in crate::http::console) const fn number(title: &'static str) -> Column {
+    pub(in crate::console) const fn number(title: &'static str) -> Column {
         Column { title, is_number: true, key: None }
     }
 
-    pub(in crate::http::console) const fn sorted_by(self, key: &'static str) -> Column {
+    pub(in crate::console) const fn sorted_by(self, key: &'static str) -> Column {
         Column { key: Some(key), ..self }
     }
 }
 
 /// The order of a table, from the field `sort` of the query: a column's key, with a minus in front for descending order.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::http::console) struct Sort<'a> {
+pub(in crate::console) struct Sort<'a> {
     address: &'a Address,
-    pub(in crate::http::console) key: &'a str,
+    pub(in crate::console) key: &'a str,
     is_descending: bool,
 }
 
 impl<'a> Sort<'a> {
-    pub(in crate::http::console) fn new(address: &'a Address, default: &'a str) -> Sort<'a> {
+    pub(in crate::console) fn new(address: &'a Address, default: &'a str) -> Sort<'a> {
         let wanted = Some(address.query.get("sort")).filter(|wanted| !wanted.is_empty()).unwrap_or(default);
         Sort { address, key: wanted.trim_start_matches('-'), is_descending: wanted.starts_with('-') }
     }
 
     /// Sorts rows. `compare` gives their ascending order by the key; equal rows keep their order.
-    pub(in crate::http::console) fn apply<T>(&self, rows: &mut [T], compare: impl Fn(&T, &T) -> Ordering) {
+    pub(in crate::console) fn apply<T>(&self, rows: &mut [T], compare: impl Fn(&T, &T) -> Ordering) {
         rows.sort_by(|a, b| if self.is_descending { compare(b, a) } else { compare(a, b) });
     }
 
@@ -62,17 +62,12 @@ impl<'a> Sort<'a> {
 }
 
 /// A table that scrolls sideways on a narrow screen. Its name must be unique on the page.
-pub(in crate::http::console) fn table(name: &str, columns: &[Column], rows: Markup) -> Markup {
+pub(in crate::console) fn table(name: &str, columns: &[Column], rows: Markup) -> Markup {
     sorted_table(name, columns, None, rows)
 }
 
 /// A table whose column heads are links that sort it.
-pub(in crate::http::console) fn sorted_table(
-    name: &str,
-    columns: &[Column],
-    sort: Option<Sort<'_>>,
-    rows: Markup,
-) -> Markup {
+pub(in crate::console) fn sorted_table(name: &str, columns: &[Column], sort: Option<Sort<'_>>, rows: Markup) -> Markup {
     html! {
         div.table role="region" aria-label=(name) tabindex="0" { table {
             thead { tr { @for column in columns {
@@ -87,7 +82,7 @@ pub(in crate::http::console) fn sorted_table(
 }
 
 /// The rows of the page in the field `page` of the query, and links to the previous and the next page.
-pub(in crate::http::console) fn paged<'a, T>(address: &Address, rows: &'a [T]) -> (&'a [T], Markup) {
+pub(in crate::console) fn paged<'a, T>(address: &Address, rows: &'a [T]) -> (&'a [T], Markup) {
     let last = rows.len().saturating_sub(1) / ROWS_MAX;
     let page = address.query.get("page").parse().unwrap_or(0).min(last);
     let from = page * ROWS_MAX;
@@ -106,7 +101,7 @@ pub(in crate::http::console) fn paged<'a, T>(address: &Address, rows: &'a [T]) -
 }
 
 /// The first rows of a table without pages, and a note on how many are left out.
-pub(in crate::http::console) fn first<T>(rows: &[T]) -> (&[T], Markup) {
+pub(in crate::console) fn first<T>(rows: &[T]) -> (&[T], Markup) {
     let (shown, rest) = rows.split_at(rows.len().min(ROWS_MAX));
     (shown, html! { @if !rest.is_empty() { p.note { "and " (count(rest.len())) " more" } } })
 }

@@ -11,7 +11,7 @@ use std::time::Duration;
 const DUMPED_BYTES: usize = 4096;
 
 /// A number with thousands separators: `12,345`.
-pub(in crate::http::console) fn count(number: impl TryInto<i64>) -> String {
+pub(in crate::console) fn count(number: impl TryInto<i64>) -> String {
     let number = number.try_into().unwrap_or(i64::MAX);
     let digits = number.unsigned_abs().to_string();
     let groups: Vec<&str> =
@@ -26,33 +26,33 @@ pub(super) fn rounded(number: f64) -> String {
 }
 
 /// A number with its noun: `1 partition`, `2 partitions`.
-pub(in crate::http::console) fn counted(number: impl TryInto<i64>, noun: &str) -> String {
+pub(in crate::console) fn counted(number: impl TryInto<i64>, noun: &str) -> String {
     let number = count(number);
     format!("{number} {noun}{}", if number == "1" { "" } else { "s" })
 }
 
 /// A sum, marked as a lower bound if it is partial.
-pub(in crate::http::console) fn at_least(sum: String, is_partial: bool) -> String {
+pub(in crate::console) fn at_least(sum: String, is_partial: bool) -> String {
     if is_partial { format!("at least {sum}") } else { sum }
 }
 
 /// A number of partitions and the name of the first.
-pub(in crate::http::console) fn partitions(number: usize, first: &TopicPartition) -> String {
+pub(in crate::console) fn partitions(number: usize, first: &TopicPartition) -> String {
     format!("{} ({first}{})", counted(number, "partition"), if number > 1 { ", …" } else { "" })
 }
 
 /// A name that a client chose. It may be empty, or contain invisible characters.
-pub(in crate::http::console) fn name(name: &str) -> String {
+pub(in crate::console) fn name(name: &str) -> String {
     if name.trim().is_empty() { "(empty name)".into() } else { visible(name) }
 }
 
 /// A size in binary units: `1.2 MiB`.
-pub(in crate::http::console) fn bytes(number: u64) -> String {
+pub(in crate::console) fn bytes(number: u64) -> String {
     ByteSize(number).display().iec().to_string()
 }
 
 /// A duration in its largest suitable unit: `5 min`.
-pub(in crate::http::console) fn duration(time: Duration) -> String {
+pub(in crate::console) fn duration(time: Duration) -> String {
     const UNITS: [(u64, &str); 4] = [(86_400, "d"), (3600, "h"), (60, "min"), (1, "s")];
     if (1..10).contains(&time.as_secs()) {
         return format!("{:.1} s", time.as_secs_f64());
@@ -65,7 +65,7 @@ pub(in crate::http::console) fn duration(time: Duration) -> String {
 }
 
 /// A time in UTC: `2026-12-21 08:15:30.250`.
-pub(in crate::http::console) fn time(at: TimestampMs) -> String {
+pub(in crate::console) fn time(at: TimestampMs) -> String {
     match iso_time(at) {
         Some(iso) => iso.replace('T', " ").replace('Z', ""),
         None if at.0 < 0 => "no time".into(),
@@ -74,19 +74,19 @@ pub(in crate::http::console) fn time(at: TimestampMs) -> String {
 }
 
 /// A time as `2026-12-21T08:15:30.250Z`; `None` for negative timestamps, which mean no time, and after 9999.
-pub(in crate::http::console) fn iso_time(at: TimestampMs) -> Option<String> {
+pub(in crate::console) fn iso_time(at: TimestampMs) -> Option<String> {
     let milliseconds = u64::try_from(at.0).ok()?;
     IsoTime::format(i128::from(milliseconds) * 1_000_000, 3).map(|time| time + "Z")
 }
 
 /// The items of a list, separated by commas.
-pub(in crate::http::console) fn list(items: impl IntoIterator<Item = impl ToString>) -> String {
+pub(in crate::console) fn list(items: impl IntoIterator<Item = impl ToString>) -> String {
     items.into_iter().map(|item| item.to_string()).collect::<Vec<_>>().join(", ")
 }
 
 /// Record data, formatted by what it contains.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(in crate::http::console) enum FormattedBytes {
+pub(in crate::console) enum FormattedBytes {
     /// Valid JSON, indented.
     Json(String),
     Text(String),
@@ -95,7 +95,7 @@ pub(in crate::http::console) enum FormattedBytes {
 }
 
 impl FormattedBytes {
-    pub(in crate::http::console) fn new(bytes: &[u8]) -> FormattedBytes {
+    pub(in crate::console) fn new(bytes: &[u8]) -> FormattedBytes {
         match std::str::from_utf8(bytes) {
             Ok(json) if json.starts_with(['{', '[']) && serde_json::from_str::<IgnoredAny>(json).is_ok() => {
                 FormattedBytes::Json(visible(&indented(json)))
@@ -106,12 +106,12 @@ impl FormattedBytes {
     }
 
     /// A hex dump of the first bytes, whatever they contain.
-    pub(in crate::http::console) fn binary(bytes: &[u8]) -> FormattedBytes {
+    pub(in crate::console) fn binary(bytes: &[u8]) -> FormattedBytes {
         let rest = if bytes.len() > DUMPED_BYTES { "\n…" } else { "" };
         FormattedBytes::Binary(hexadecimal(&bytes[..bytes.len().min(DUMPED_BYTES)]) + rest)
     }
 
-    pub(in crate::http::console) fn text(&self) -> &str {
+    pub(in crate::console) fn text(&self) -> &str {
         match self {
             FormattedBytes::Json(text) | FormattedBytes::Text(text) | FormattedBytes::Binary(text) => text,
         }
@@ -119,7 +119,7 @@ impl FormattedBytes {
 }
 
 /// The beginning of the data on a single line.
-pub(in crate::http::console) fn line(bytes: &[u8], letters_max: usize) -> String {
+pub(in crate::console) fn line(bytes: &[u8], letters_max: usize) -> String {
     let cut = &bytes[..bytes.len().min(4 * letters_max)];
     let text = match std::str::from_utf8(cut) {
         Ok(text) => visible(text),

@@ -1,11 +1,11 @@
 //! The findings about the controllers, brokers and partitions of the whole cluster, from its metadata.
 
-use crate::http::console::brokers;
-use crate::http::console::html::text::{counted, list, partitions};
-use crate::http::console::reports::{Finding, Harm};
-use crate::http::console::request::PageRequest;
-use crate::http::snapshot::{Snapshot, has_other_leader};
+use crate::console::brokers;
+use crate::console::html::text::{counted, list, partitions};
+use crate::console::reports::{Finding, Harm};
+use crate::console::request::PageRequest;
 use crate::metadata::Topic;
+use crate::snapshot::{Snapshot, has_other_leader};
 use crate::types::{PartitionIndex, TopicPartition};
 use crate::wire::api::NodeRole;
 
@@ -66,7 +66,7 @@ pub(super) fn check_partitions(request: &PageRequest, snapshot: &Snapshot) -> Ve
 }
 
 /// A topic's `min.insync.replicas`.
-pub(in crate::http::console) fn min_isr(request: &PageRequest, topic: &Topic) -> usize {
+pub(in crate::console) fn min_isr(request: &PageRequest, topic: &Topic) -> usize {
     let own = topic.configs.get("min.insync.replicas").and_then(|count| count.trim().parse().ok());
     own.unwrap_or_else(|| request.services().partitions.config().log.insync_replicas_min as usize)
 }

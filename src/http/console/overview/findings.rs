@@ -5,16 +5,16 @@
 
 use super::cluster_findings::{check_nodes, check_partitions};
 use crate::client::admin::{GroupLag, partition_key};
-use crate::http::console::address::group_address;
-use crate::http::console::groups;
-use crate::http::console::html::text::{count, counted, duration, name};
-use crate::http::console::partition::AnyPartition;
-use crate::http::console::reports::{Finding, Harm, Reports};
-use crate::http::console::request::PageRequest;
-use crate::http::console::topics::takes_dead_letters;
-use crate::http::console::transactions;
-use crate::http::snapshot::Snapshot;
+use crate::console::address::group_address;
+use crate::console::groups;
+use crate::console::html::text::{count, counted, duration, name};
+use crate::console::partition::AnyPartition;
+use crate::console::reports::{Finding, Harm, Reports};
+use crate::console::request::PageRequest;
+use crate::console::topics::takes_dead_letters;
+use crate::console::transactions;
 use crate::security::Resource;
+use crate::snapshot::Snapshot;
 use crate::tools::redrive;
 use crate::types::{GroupId, PartitionIndex, TimestampMs, TopicPartition};
 use std::collections::BTreeMap;

@@ -1,6 +1,6 @@
 //! The fields of JSON values that get columns of their own, in the list of records and in CSV.
 
-use crate::http::error::HttpError;
+use crate::error::HttpError;
 use crate::tools::filter::{Document, JsonPath, TooExpensive};
 use serde_json::Value;
 

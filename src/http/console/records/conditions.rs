@@ -1,7 +1,7 @@
 //! The conditions of a search.
 
-use crate::http::console::address::Fields;
-use crate::http::error::HttpError;
+use crate::console::address::Fields;
+use crate::error::HttpError;
 use crate::record::RecordView;
 use crate::tools::filter::{Document, Filter, JsonPath, TooExpensive};
 use memchr::memmem::Finder;

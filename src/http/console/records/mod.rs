@@ -22,10 +22,10 @@ mod stream;
 mod timeline;
 
 use super::page::named_page;
-use crate::http::AdminState;
+use crate::AdminState;
 use axum::Router;
 use axum::routing::{get, post};
-pub(in crate::http) use searches::Searches;
+pub(crate) use searches::Searches;
 use std::sync::Arc;
 
 pub(super) fn routes() -> Router<Arc<AdminState>> {

@@ -3,7 +3,7 @@
 //! Invariant: only a partition with transactions is read a second time, as a `read_committed` consumer reads it.
 
 use super::read::Unreadable;
-use crate::http::console::partition::AnyPartition;
+use crate::console::partition::AnyPartition;
 use crate::record::BatchInfo;
 use crate::types::{Offset, ProducerId};
 use std::cmp::Reverse;

@@ -3,8 +3,8 @@
 //! Invariant: if a rule masks fields of a value that cannot be parsed, and the value could have fields, all of it is masked.
 
 use crate::config::MaskedField;
-use crate::http::console::request::PageRequest;
-use crate::http::error::HttpError;
+use crate::console::request::PageRequest;
+use crate::error::HttpError;
 use crate::record::{BatchBuilder, BatchView, DECOMPRESSED_BYTES_MAX, RecordView};
 use crate::tools::filter::Document;
 use crate::tools::schema::{self, Part, Registry, Supplement, Tag, Tagged};

@@ -1,8 +1,8 @@
 //! Reads records from partitions.
 
-use crate::http::console::partition::{AnyPartition, ReadFailure};
-use crate::http::console::request::PageRequest;
-use crate::http::error::HttpError;
+use crate::console::partition::{AnyPartition, ReadFailure};
+use crate::console::request::PageRequest;
+use crate::error::HttpError;
 use crate::record::{BatchInfo, BatchView, DECOMPRESSED_BYTES_MAX, Malformed, RecordView};
 use crate::security::{Operation, Resource};
 use crate::types::{Offset, PartitionIndex};

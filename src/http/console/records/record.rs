@@ -3,8 +3,8 @@
 use super::columns::{self, Cell};
 use super::outcomes::Outcome;
 use super::presenter::{Encoding, Presenter, Shown};
-use crate::http::console::html::layout::{Tone, badge};
-use crate::http::console::html::text::{FormattedBytes, bytes, count, line};
+use crate::console::html::layout::{Tone, badge};
+use crate::console::html::text::{FormattedBytes, bytes, count, line};
 use crate::record::{BatchInfo, RecordView};
 use crate::tools::filter::{JsonPath, TooExpensive};
 use crate::tools::schema::Part;

@@ -3,11 +3,11 @@
 use super::read::Unreadable;
 use super::send::record_error;
 use crate::client::{self, Destination, Refused};
-use crate::http::console::brokers;
-use crate::http::console::html::text::counted;
-use crate::http::console::partition::unknown_end;
-use crate::http::console::request::PageRequest;
-use crate::http::error::HttpError;
+use crate::console::brokers;
+use crate::console::html::text::counted;
+use crate::console::partition::unknown_end;
+use crate::console::request::PageRequest;
+use crate::error::HttpError;
 use crate::tools::redrive::{Error, GROUP};
 use crate::wire::ErrorCode;
 use axum::http::StatusCode;

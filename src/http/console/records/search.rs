@@ -9,7 +9,7 @@ use super::outcomes::{Outcome, Outcomes};
 use super::presenter::Presenter;
 use super::read::{READ_BYTES, Unreadable, read, verified};
 use super::record::{Detail, Record};
-use crate::http::console::partition::AnyPartition;
+use crate::console::partition::AnyPartition;
 use crate::record::{BatchInfo, BatchView, DECOMPRESSED_BYTES_MAX, Malformed, RecordView};
 use crate::tools::filter::{Filter, JsonPath, MissingFields, TooExpensive};
 use crate::types::TimestampType;

@@ -3,9 +3,9 @@
 //! Invariant: a request takes its slot before it compiles a condition. Otherwise such requests could occupy the blocking threads, which
 //! syncs and health checks need too.
 
-use crate::http::console::address::Fields;
-use crate::http::console::request::PageRequest;
-use crate::http::error::HttpError;
+use crate::console::address::Fields;
+use crate::console::request::PageRequest;
+use crate::error::HttpError;
 use axum::body::Bytes;
 use axum::http::StatusCode;
 use parking_lot::Mutex;
@@ -21,7 +21,7 @@ const OWN_SEARCHES_MAX: usize = 4;
 
 /// The running searches. Their ids are random, so that only its viewer can stop one.
 #[derive(Debug, Default)]
-pub(in crate::http) struct Searches(Mutex<HashMap<Uuid, RunningSearch>>);
+pub(crate) struct Searches(Mutex<HashMap<Uuid, RunningSearch>>);
 
 #[derive(Debug)]
 struct RunningSearch {

@@ -4,10 +4,10 @@
 
 use super::search::{Disconnected, Search, SearchEvent};
 use super::searches::SearchSlot;
-use crate::http::console::html::layout::Head;
-use crate::http::console::page::whole;
-use crate::http::console::request::PageRequest;
-use crate::http::error::HttpError;
+use crate::console::html::layout::Head;
+use crate::console::page::whole;
+use crate::console::request::PageRequest;
+use crate::error::HttpError;
 use crate::system::lower_thread_priority;
 use axum::body::{Body, Bytes};
 use axum::http::header::CONTENT_TYPE;

@@ -2,11 +2,11 @@
 //!
 //! It counts the offsets between two times, so it needs no more than a lookup in the time index for each bar and partition.
 
-use crate::http::console::address::Address;
-use crate::http::console::html::chart::{Unit, scale};
-use crate::http::console::html::layout::{Precision, moment};
-use crate::http::console::html::text::{counted, duration, iso_time, time};
-use crate::http::console::partition::AnyPartition;
+use crate::console::address::Address;
+use crate::console::html::chart::{Unit, scale};
+use crate::console::html::layout::{Precision, moment};
+use crate::console::html::text::{counted, duration, iso_time, time};
+use crate::console::partition::AnyPartition;
 use crate::types::{Offset, TimestampMs};
 use maud::{Markup, html};
 use serde::Serialize;

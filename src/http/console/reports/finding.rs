@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 /// How much harm a finding does, the worst first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(in crate::http::console) enum Harm {
+pub(in crate::console) enum Harm {
     /// Clients fail now.
     Outage,
     /// Clients will fail, or records can be lost, unless somebody acts.
@@ -18,18 +18,18 @@ pub(in crate::http::console) enum Harm {
 
 /// Something that needs attention.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(in crate::http::console) struct Finding {
-    pub(in crate::http::console) harm: Harm,
+pub(in crate::console) struct Finding {
+    pub(in crate::console) harm: Harm,
     /// The name by which programs recognize it.
     kind: String,
-    pub(in crate::http::console) problem: String,
-    pub(in crate::http::console) next_step: String,
+    pub(in crate::console) problem: String,
+    pub(in crate::console) next_step: String,
     /// The page with the details.
-    pub(in crate::http::console) link: Option<String>,
+    pub(in crate::console) link: Option<String>,
 }
 
 impl Harm {
-    pub(in crate::http::console) fn finding(
+    pub(in crate::console) fn finding(
         self,
         kind: &'static str,
         problem: impl Into<String>,
@@ -40,7 +40,7 @@ impl Harm {
 }
 
 impl Finding {
-    pub(in crate::http::console) fn at(self, link: impl Into<String>) -> Finding {
+    pub(in crate::console) fn at(self, link: impl Into<String>) -> Finding {
         Finding { link: Some(link.into()), ..self }
     }
 }

@@ -3,9 +3,9 @@
 use super::local;
 use super::report::{Query, Report};
 use crate::client::admin::{ReportResponse, ask_each};
-use crate::http::console::brokers;
-use crate::http::console::html::chart::{Chart, Gap, Unit};
-use crate::http::console::request::{Absence, PageRequest};
+use crate::console::brokers;
+use crate::console::html::chart::{Chart, Gap, Unit};
+use crate::console::request::{Absence, PageRequest};
 use crate::metadata::ClusterImage;
 use crate::types::{BrokerId, GroupId, PartitionIndex, TimestampMs};
 use bytes::Bytes;
@@ -19,7 +19,7 @@ const CLIENTS_MAX: usize = 2000;
 
 /// The reports of the brokers that have sent one.
 #[derive(Default)]
-pub(in crate::http::console) struct Reports {
+pub(in crate::console) struct Reports {
     by_broker: BTreeMap<i32, Report>,
     /// The brokers that were asked, but have sent no report.
     silent: BTreeSet<i32>,

@@ -2,8 +2,8 @@
 
 use super::local_findings::{broker_findings, share_findings};
 use super::report::{Load, Origin, Query, Report, TopicClient, TopicDetails, TopicFigures};
-use crate::http::RunningBroker;
-use crate::http::history::{History, Sample};
+use crate::RunningBroker;
+use crate::history::{History, Sample};
 use crate::metadata::Topic;
 use crate::partition::{HostedTopic, LookupError, Partition};
 use crate::server::api::{Client, Reporter, TopicAccess};

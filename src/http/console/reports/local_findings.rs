@@ -3,15 +3,15 @@
 
 use super::finding::{Finding, Harm};
 use super::report::ShareFinding;
-use crate::http::RunningBroker;
-use crate::http::console::address::group_address;
-use crate::http::console::html::text::{bytes, count, counted, duration, name, partitions};
-use crate::http::snapshot::{self, PartitionState};
+use crate::RunningBroker;
+use crate::console::address::group_address;
+use crate::console::html::text::{bytes, count, counted, duration, name, partitions};
 use crate::mirror::report::MirrorReport;
 use crate::runtime::Space;
 use crate::security::ListenerSecurity;
 use crate::server::api::{Handlers, NodeContext};
 use crate::share_partition::LedSharePartition;
+use crate::snapshot::{self, PartitionState};
 use crate::storage::StrayFiles;
 use crate::types::{TimestampMs, TopicPartition};
 use std::collections::BTreeMap;

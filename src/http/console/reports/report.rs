@@ -6,14 +6,14 @@
 
 use super::finding::Finding;
 use crate::client_metrics::ClientReport;
-use crate::http::history::TopicRates;
+use crate::history::TopicRates;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 /// The parts of a [`Report`] that a page needs.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(in crate::http::console) struct Query {
+pub(in crate::console) struct Query {
     /// [`Report::topics`], for all topics.
     pub all_topics: bool,
     /// [`Report::topic`], and this topic in [`Report::topics`].
@@ -37,7 +37,7 @@ pub(in crate::http::console) struct Query {
 /// The measurements of one broker. Parts that the query does not ask for are empty.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(in crate::http::console) struct Report {
+pub(in crate::console) struct Report {
     /// The time of the last value of each series. All series have the oldest value first.
     pub sampled_at_ms: i64,
     /// The topics with a replica on the broker.
@@ -64,7 +64,7 @@ pub(in crate::http::console) struct Report {
 /// A broker's share of a topic. Counts and sizes are those of the partitions that it leads, so that each is counted once.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(in crate::http::console) struct TopicFigures {
+pub(in crate::console) struct TopicFigures {
     /// The partitions whose logs are online.
     pub online: usize,
     pub offline: usize,
@@ -77,7 +77,7 @@ pub(in crate::http::console) struct TopicFigures {
 /// What only the page of a topic shows.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(in crate::http::console) struct TopicDetails {
+pub(in crate::console) struct TopicDetails {
     /// The size of each partition that the broker leads; `None` if its log is offline.
     pub sizes: BTreeMap<i32, Option<u64>>,
     pub rates: Vec<TopicRates>,
@@ -87,7 +87,7 @@ pub(in crate::http::console) struct TopicDetails {
 
 /// A connection that used a topic in the last minute.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(in crate::http::console) struct TopicClient {
+pub(in crate::console) struct TopicClient {
     pub role: String,
     pub client_id: String,
     pub address: String,
@@ -98,7 +98,7 @@ pub(in crate::http::console) struct TopicClient {
 /// The load of a broker, with a series for each chart.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(in crate::http::console) struct Load {
+pub(in crate::console) struct Load {
     pub connections: usize,
     pub records: Vec<u64>,
     pub written_bytes: Vec<u64>,
@@ -109,7 +109,7 @@ pub(in crate::http::console) struct Load {
 
 /// A finding for viewers who may describe both a share group and a topic.
 #[derive(Debug, Serialize, Deserialize)]
-pub(in crate::http::console) struct ShareFinding {
+pub(in crate::console) struct ShareFinding {
     pub group: String,
     pub topic: String,
     pub finding: Finding,
@@ -117,7 +117,7 @@ pub(in crate::http::console) struct ShareFinding {
 
 /// What the connections in one row of the page of clients have in common.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(in crate::http::console) struct Origin {
+pub(in crate::console) struct Origin {
     pub address: String,
     pub user: Option<String>,
     pub software: Option<String>,

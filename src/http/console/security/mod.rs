@@ -9,7 +9,7 @@ mod section;
 mod users;
 
 use super::page::page;
-use crate::http::AdminState;
+use crate::AdminState;
 use axum::Router;
 use axum::routing::post;
 use std::sync::Arc;

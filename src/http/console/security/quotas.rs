@@ -2,16 +2,16 @@
 
 use super::section::{authorize_change, error, head, may_change};
 use crate::client::text;
-use crate::http::console::address::Address;
-use crate::http::console::forward::{check, send};
-use crate::http::console::html::form::{Form, hidden};
-use crate::http::console::html::layout::{Head, empty, live, name_filter};
-use crate::http::console::html::table::{Column, paged, table};
-use crate::http::console::html::text::{bytes, list, name};
-use crate::http::console::page::Page;
-use crate::http::console::request::PageRequest;
-use crate::http::console::submission::Submission;
-use crate::http::error::HttpError;
+use crate::console::address::Address;
+use crate::console::forward::{check, send};
+use crate::console::html::form::{Form, hidden};
+use crate::console::html::layout::{Head, empty, live, name_filter};
+use crate::console::html::table::{Column, paged, table};
+use crate::console::html::text::{bytes, list, name};
+use crate::console::page::Page;
+use crate::console::request::PageRequest;
+use crate::console::submission::Submission;
+use crate::error::HttpError;
 use crate::metadata::EntityName;
 use crate::runtime::logging::info;
 use crate::security::{Operation, Resource};

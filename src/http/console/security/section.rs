@@ -1,9 +1,9 @@
 //! What the pages of ACLs, users and quotas share: their tabs, and the check of the permission to change them.
 
 use crate::config::ADMIN;
-use crate::http::console::html::layout::{Head, Section};
-use crate::http::console::request::PageRequest;
-use crate::http::error::HttpError;
+use crate::console::html::layout::{Head, Section};
+use crate::console::request::PageRequest;
+use crate::error::HttpError;
 use crate::security::{Operation, Resource};
 use maud::{Markup, html};
 

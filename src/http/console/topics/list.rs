@@ -1,14 +1,14 @@
 //! The list of topics.
 
 use super::row::{TopicRow, rows};
-use crate::http::console::html::form::Form;
-use crate::http::console::html::layout::{Head, Section, empty, live, name_filter};
-use crate::http::console::html::table::{Column, Sort, paged, sorted_table};
-use crate::http::console::html::text::counted;
-use crate::http::console::page::Page;
-use crate::http::console::reports::{Query, Reports};
-use crate::http::console::request::PageRequest;
-use crate::http::error::HttpError;
+use crate::console::html::form::Form;
+use crate::console::html::layout::{Head, Section, empty, live, name_filter};
+use crate::console::html::table::{Column, Sort, paged, sorted_table};
+use crate::console::html::text::counted;
+use crate::console::page::Page;
+use crate::console::reports::{Query, Reports};
+use crate::console::request::PageRequest;
+use crate::error::HttpError;
 use crate::metadata::Topic;
 use crate::security::Resource;
 use maud::{Markup, html};
@@ -26,7 +26,7 @@ const COLUMNS: [Column; 8] = [
 ];
 
 /// Whether a topic belongs to the broker or to a tool, by the convention that such names start with an underscore.
-pub(in crate::http::console) fn is_internal(topic: &str) -> bool {
+pub(in crate::console) fn is_internal(topic: &str) -> bool {
     topic.starts_with('_')
 }
 

@@ -1,15 +1,15 @@
 //! What every page of a topic starts with: the topic, if the viewer may see it, and the head with its tabs.
 
-use crate::http::console::html::layout::{Head, Section};
-use crate::http::console::request::PageRequest;
-use crate::http::error::HttpError;
+use crate::console::html::layout::{Head, Section};
+use crate::console::request::PageRequest;
+use crate::error::HttpError;
 use crate::metadata::Topic;
 use crate::security::{Operation, Resource};
 use crate::types::is_internal;
 use std::sync::Arc;
 
 /// A topic on which the viewer has a permission. Without it, the error does not reveal whether the topic exists.
-pub(in crate::http::console) fn find(
+pub(in crate::console) fn find(
     request: &PageRequest,
     name: &str,
     operation: Operation,
@@ -23,7 +23,7 @@ pub(in crate::http::console) fn find(
 }
 
 /// Whether share groups may write dead letters to a topic.
-pub(in crate::http::console) fn takes_dead_letters(topic: &Topic) -> bool {
+pub(in crate::console) fn takes_dead_letters(topic: &Topic) -> bool {
     topic
         .configs
         .get("errors.deadletterqueue.group.enable")
@@ -31,7 +31,7 @@ pub(in crate::http::console) fn takes_dead_letters(topic: &Topic) -> bool {
 }
 
 /// The head of a topic's pages, with the tabs that the viewer may open.
-pub(in crate::http::console) fn head(request: &PageRequest, name: &str, current: &'static str) -> Head {
+pub(in crate::console) fn head(request: &PageRequest, name: &str, current: &'static str) -> Head {
     let topic = Resource::Topic(name);
     let image = request.services().image();
     let takes_dead_letters = image.topic(name).is_some_and(|topic| takes_dead_letters(topic));

@@ -8,7 +8,7 @@ mod settings;
 mod topic;
 
 use super::page::{named_page, page};
-use crate::http::AdminState;
+use crate::AdminState;
 use axum::Router;
 use axum::routing::post;
 pub(super) use list::is_internal;

@@ -2,12 +2,12 @@
 //!
 //! Invariant: a sum that lacks a partition or a broker is shown as a lower bound.
 
-use crate::http::console::brokers;
-use crate::http::console::html::chart::Unit;
-use crate::http::console::html::layout::{Tone, badge};
-use crate::http::console::html::text::{at_least, bytes, count};
-use crate::http::console::reports::{Reports, TopicFigures};
-use crate::http::console::request::PageRequest;
+use crate::console::brokers;
+use crate::console::html::chart::Unit;
+use crate::console::html::layout::{Tone, badge};
+use crate::console::html::text::{at_least, bytes, count};
+use crate::console::reports::{Reports, TopicFigures};
+use crate::console::request::PageRequest;
 use crate::metadata::Topic;
 use crate::partition::HostedTopics;
 use crate::types::{BrokerId, PartitionIndex, TopicPartition};
@@ -17,8 +17,8 @@ use std::collections::HashMap;
 
 /// The key figures of a topic.
 #[derive(Serialize)]
-pub(in crate::http::console) struct TopicRow {
-    pub(in crate::http::console) name: String,
+pub(in crate::console) struct TopicRow {
+    pub(in crate::console) name: String,
     pub(super) partitions: usize,
     pub(super) replication_factor: usize,
     /// Partitions without a leader, or with a replica that is not in sync.
@@ -46,7 +46,7 @@ pub(in crate::http::console) struct TopicRow {
 }
 
 /// The rows of these topics, in the same order. Blocks the calling thread.
-pub(in crate::http::console) fn rows(request: &PageRequest, topics: &[&Topic], reports: &Reports) -> Vec<TopicRow> {
+pub(in crate::console) fn rows(request: &PageRequest, topics: &[&Topic], reports: &Reports) -> Vec<TopicRow> {
     let hosted = request.services().partitions.hosted();
     let mut rows: Vec<TopicRow> = topics.iter().map(|topic| TopicRow::new(topic, &hosted, reports)).collect();
     // If a leader has sent no report, the records are counted in a replica on this broker, or else by a request for offsets.
@@ -122,11 +122,11 @@ impl TopicRow {
         self.sum_over_partitions(count(self.records), self.counted_partitions)
     }
 
-    pub(in crate::http::console) fn size(&self) -> String {
+    pub(in crate::console) fn size(&self) -> String {
         self.sum_over_partitions(bytes(self.size_bytes), self.sized_partitions)
     }
 
-    pub(in crate::http::console) fn written(&self) -> String {
+    pub(in crate::console) fn written(&self) -> String {
         self.rate(Unit::RecordsPerSecond, self.records_per_second)
     }
 

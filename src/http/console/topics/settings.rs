@@ -2,15 +2,15 @@
 
 use super::{find, head};
 use crate::config::{Disposition, TOPIC_SETTINGS, topic_entries};
-use crate::http::console::html::form::{Form, hidden};
-use crate::http::console::html::layout::Head;
-use crate::http::console::html::table::table;
-use crate::http::console::html::text::counted;
-use crate::http::console::page::Page;
-use crate::http::console::request::PageRequest;
-use crate::http::console::setting_form;
-use crate::http::console::settings::{COLUMNS, Setting, SettingSource};
-use crate::http::error::HttpError;
+use crate::console::html::form::{Form, hidden};
+use crate::console::html::layout::Head;
+use crate::console::html::table::table;
+use crate::console::html::text::counted;
+use crate::console::page::Page;
+use crate::console::request::PageRequest;
+use crate::console::setting_form;
+use crate::console::settings::{COLUMNS, Setting, SettingSource};
+use crate::error::HttpError;
 use crate::security::{Operation, Resource};
 use crate::types::is_internal;
 use maud::{Markup, html};

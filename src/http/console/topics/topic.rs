@@ -2,17 +2,17 @@
 
 use super::row::{TopicRow, rows};
 use super::{find, head};
-use crate::http::console::groups::{self, GroupRow, Groups};
-use crate::http::console::html::chart::{Chart, Unit, charts};
-use crate::http::console::html::layout::{Head, Precision, Tone, badge, live, moment, tile};
-use crate::http::console::html::table::{Column, first, paged, table};
-use crate::http::console::html::text::{bytes, count, list, name};
-use crate::http::console::page::Page;
-use crate::http::console::partition::AnyPartition;
-use crate::http::console::reports::{Query, Report, Reports, TopicClient};
-use crate::http::console::request::PageRequest;
-use crate::http::error::HttpError;
-use crate::http::history::TopicRates;
+use crate::console::groups::{self, GroupRow, Groups};
+use crate::console::html::chart::{Chart, Unit, charts};
+use crate::console::html::layout::{Head, Precision, Tone, badge, live, moment, tile};
+use crate::console::html::table::{Column, first, paged, table};
+use crate::console::html::text::{bytes, count, list, name};
+use crate::console::page::Page;
+use crate::console::partition::AnyPartition;
+use crate::console::reports::{Query, Report, Reports, TopicClient};
+use crate::console::request::PageRequest;
+use crate::error::HttpError;
+use crate::history::TopicRates;
 use crate::metadata::Topic;
 use crate::security::{Operation, Resource};
 use crate::types::TimestampMs;

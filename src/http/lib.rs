@@ -7,6 +7,8 @@
 //!
 //! Called by `broker`.
 
+#![forbid(unsafe_code)]
+
 mod access;
 mod connections;
 #[cfg(feature = "console")]
@@ -26,7 +28,19 @@ mod viewer;
 #[cfg(not(feature = "console"))]
 mod without_console;
 
-use crate::client;
+use klamm_base::{record, runtime, system, types};
+use klamm_client as client;
+use klamm_client::security;
+use klamm_config as config;
+use klamm_coordinator as coordinator;
+use klamm_kraft as kraft;
+use klamm_partition as partition;
+use klamm_protocol::{client_metrics, metadata, wire};
+use klamm_server as server;
+use klamm_services::{mirror, share_partition, tier};
+use klamm_storage as storage;
+use klamm_tools as tools;
+
 use crate::config::AdminConfig;
 use crate::kraft::controller::{Controller, QuorumState};
 use crate::kraft::membership::BrokerState;
