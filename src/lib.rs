@@ -8,7 +8,8 @@
 // The command line and the console are the only users of some items in lower modules.
 #![cfg_attr(not(all(feature = "cli", feature = "console")), allow(dead_code, unused_imports))]
 
-pub mod broker;
+#[doc(inline)]
+pub use klamm_broker as broker;
 #[cfg(feature = "cli")]
 #[doc(hidden)]
 pub mod cli;
@@ -17,16 +18,10 @@ pub mod internal;
 
 use klamm_base::{record, runtime, system, types};
 use klamm_client as client;
-use klamm_client::{net, security};
 use klamm_config as config;
-#[cfg(test)]
-use klamm_coordinator as coordinator;
-use klamm_http as http;
 use klamm_kraft as kraft;
-use klamm_partition as partition;
 use klamm_partition::remote;
-use klamm_protocol::{client_metrics, metadata, quota, wire};
-use klamm_server as server;
-use klamm_services::{mirror, replication, tier};
+use klamm_protocol::{client_metrics, wire};
+use klamm_services::{mirror, tier};
 use klamm_storage as storage;
 use klamm_tools as tools;

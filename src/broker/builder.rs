@@ -60,6 +60,7 @@ pub enum BuildError {
 /// when it is dropped. One process can run any number of brokers.
 ///
 /// ```
+/// # mod klamm { pub use klamm_broker as broker; }
 /// use klamm::broker::Broker;
 /// use rskafka::client::ClientBuilder;
 /// use rskafka::client::partition::{Compression, UnknownTopicHandling};
@@ -141,13 +142,15 @@ impl Builder {
     }
 
     /// Adds a mirror of another cluster.
-    pub(crate) fn mirror(mut self, mirror: MirrorConfig) -> Builder {
+    #[doc(hidden)]
+    pub fn mirror(mut self, mirror: MirrorConfig) -> Builder {
         self.mirrors.push(mirror);
         self
     }
 
     /// Begins with the backup in a bucket, and never writes there.
-    pub(crate) fn restore(mut self, url: &str) -> Builder {
+    #[doc(hidden)]
+    pub fn restore(mut self, url: &str) -> Builder {
         self.backup_url = Some(url.to_owned());
         self
     }

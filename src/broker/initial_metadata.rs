@@ -21,15 +21,15 @@ const METADATA_VERSION_WITH_SHARE_GROUPS: i16 = 28;
 
 /// The choices of `klamm format`.
 #[derive(Debug, Default)]
-pub(crate) struct Choices {
+pub struct Choices {
     initial: InitialMetadata,
     /// Where the result differs from what was asked for.
-    pub(crate) notes: Vec<String>,
+    pub notes: Vec<String>,
 }
 
 /// An option that cannot be used.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum InvalidChoice {
+pub enum InvalidChoice {
     #[error("--release-version: '{0}' is not a release of Apache Kafka, such as 4.2 or 4.2-IV1")]
     Release(String),
     #[error("--feature: write '{0}' as NAME=LEVEL")]
@@ -42,11 +42,7 @@ pub(crate) enum InvalidChoice {
 
 impl Choices {
     /// Parses the values of `--release-version`, `--feature` and `--add-scram`.
-    pub(crate) fn parse(
-        release: Option<&str>,
-        features: &[String],
-        users: &[String],
-    ) -> Result<Choices, InvalidChoice> {
+    pub fn parse(release: Option<&str>, features: &[String], users: &[String]) -> Result<Choices, InvalidChoice> {
         let mut choices = Choices::default();
         if let Some(release) = release {
             let level = release_level(release).ok_or_else(|| InvalidChoice::Release(release.into()))?;
@@ -66,12 +62,12 @@ impl Choices {
     }
 
     /// Whether no option was given.
-    pub(crate) fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         self.initial == InitialMetadata::default()
     }
 
     /// Stores the choices for the first start.
-    pub(crate) fn save(&self, directory: &DataDirectory) -> Result<(), storage::Error> {
+    pub fn save(&self, directory: &DataDirectory) -> Result<(), storage::Error> {
         directory.save_initial_metadata(&self.initial)
     }
 

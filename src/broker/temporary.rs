@@ -72,7 +72,7 @@ fn remove_abandoned(at: &Path, abandoned_after: Duration) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::broker::Broker;
+    use crate::Broker;
     use crate::config::{BrokerConfig, Flags};
 
     #[tokio::test(flavor = "multi_thread")]

@@ -39,7 +39,7 @@ impl Drop for Threads {
 
 #[cfg(test)]
 mod tests {
-    use crate::broker::Broker;
+    use crate::Broker;
     use std::io::{Read, Write};
     use std::net::TcpStream;
     use std::time::Duration;

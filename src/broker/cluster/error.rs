@@ -1,6 +1,6 @@
 //! The errors of a cluster for tests.
 
-use crate::broker::{BuildError, Error};
+use crate::{BuildError, Error};
 
 /// Why a cluster could not be started or changed.
 #[derive(Debug, thiserror::Error)]

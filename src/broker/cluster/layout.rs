@@ -2,10 +2,10 @@
 
 use super::error::ClusterError;
 use super::network::{ANY_LOCAL_PORT, Port, Relay, bind};
-use crate::broker::builder::EPHEMERAL;
-use crate::broker::{BuildError, Builder, Error};
+use crate::builder::EPHEMERAL;
 use crate::config::{BrokerConfig, Flags};
 use crate::security::Principal;
+use crate::{BuildError, Builder, Error};
 use std::io;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::path::Path;

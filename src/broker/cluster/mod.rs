@@ -42,6 +42,7 @@ type Processes = BTreeMap<i32, Process>;
 /// Several nodes in this process, for tests of failovers. They stop, and their data is removed, when this is dropped.
 ///
 /// ```
+/// # mod klamm { pub use klamm_broker as broker; }
 /// # #[tokio::main]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// let cluster = klamm::broker::Broker::builder().topic("orders", 1).start_cluster(3).await?;

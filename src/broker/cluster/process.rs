@@ -3,10 +3,10 @@
 //! Invariant: after its end, a run has no open port, and changes no file.
 
 use super::network::{CutOff, Relay};
-use crate::broker::liveness::wait_after_crash;
-use crate::broker::{Broker, BuildError, Error};
 use crate::config::BrokerConfig;
+use crate::liveness::wait_after_crash;
 use crate::runtime::{Change, Clock, Disk, DiskWatcher, on_blocking_pool};
+use crate::{Broker, BuildError, Error};
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

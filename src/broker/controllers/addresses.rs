@@ -4,12 +4,12 @@
 
 use super::other_controllers::OtherControllers;
 use super::unopened_controller::{Delay, respond_during};
-use crate::broker::Error;
-use crate::broker::data_directory::stored_state;
-use crate::broker::listeners::Opened;
-use crate::broker::membership::bootstrap_address::{Plan, expect_no_other_controller, find_others};
+use crate::Error;
 use crate::config::{BrokerConfig, ControllerConfig};
+use crate::data_directory::stored_state;
 use crate::kraft::quorum::{self, PeerSettings, VoterEndpoint};
+use crate::listeners::Opened;
+use crate::membership::bootstrap_address::{Plan, expect_no_other_controller, find_others};
 use crate::metadata::Endpoint;
 use crate::runtime::logging::warn;
 use std::net::IpAddr;

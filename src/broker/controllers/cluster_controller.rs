@@ -5,19 +5,19 @@
 use super::addresses::{advertise_voter_address, peer_settings};
 use super::metadata_log::OpenController;
 use super::other_controllers::OtherControllers;
-use crate::broker::listeners::{Opened, registration};
-use crate::broker::supervisor::Supervisor;
-use crate::broker::{Error, users};
 use crate::client::text;
 use crate::config::{BrokerConfig, Password};
 use crate::kraft::controller::{self, BrokerRegistration, Controller};
 use crate::kraft::quorum::{Leader, PeerSettings};
+use crate::listeners::{Opened, registration};
 use crate::metadata::{CLUSTER_FEATURES, PINGS};
 use crate::runtime::logging::debug;
 use crate::runtime::spawn_blocking;
 use crate::storage::RestoreMark;
+use crate::supervisor::Supervisor;
 use crate::wire::api::QUORUM_MESSAGE;
 use crate::wire::name_of;
+use crate::{Error, users};
 use kafka_protocol::messages::ControllerRegistrationRequest;
 use kafka_protocol::messages::controller_registration_request::{Feature, Listener};
 use std::sync::Arc;
@@ -26,7 +26,7 @@ use std::time::Duration;
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// The registration of a controller with the active one.
-pub(in crate::broker) struct ClusterController {
+pub(crate) struct ClusterController {
     others: Arc<OtherControllers>,
     registration: BrokerRegistration,
     /// The users to create when this controller becomes active.
@@ -37,7 +37,7 @@ pub(in crate::broker) struct ClusterController {
 
 impl ClusterController {
     /// Finds the other controllers, which reach this one on `listeners`. `None` if the controller has no settings for other nodes.
-    pub(in crate::broker) async fn prepare(
+    pub(crate) async fn prepare(
         config: &BrokerConfig,
         listeners: &[Opened],
     ) -> Result<Option<(ClusterController, PeerSettings)>, Error> {
@@ -50,7 +50,7 @@ impl ClusterController {
     }
 
     /// Starts the background work. The only voter of a quorum is active when this returns.
-    pub(in crate::broker) async fn start(
+    pub(crate) async fn start(
         mut self,
         opened: &OpenController,
         first_users: Vec<(String, Password)>,

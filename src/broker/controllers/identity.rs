@@ -7,12 +7,12 @@
 //! * a damaged log is set aside, and only when the other controllers work without it.
 
 use super::unopened_controller::{Delay, respond_during};
-use crate::broker::Error;
-use crate::broker::data_directory::{formatted, new_cluster_id, open_directory, stored_state};
-use crate::broker::listeners::Opened;
-use crate::broker::membership::bootstrap_address::expect_no_other_controller;
+use crate::Error;
 use crate::config::BrokerConfig;
+use crate::data_directory::{formatted, new_cluster_id, open_directory, stored_state};
 use crate::kraft::quorum::{self, Found, PeerSettings, Quorum, QuorumConfig};
+use crate::listeners::Opened;
+use crate::membership::bootstrap_address::expect_no_other_controller;
 use crate::metadata::ClusterImage;
 use crate::runtime::Disk;
 use crate::runtime::logging::warn;
@@ -20,19 +20,19 @@ use crate::storage::{self, DataDirectory, MetadataOwner, QuorumStateFile, Stored
 use crate::types::{ClusterId, METADATA_FOLDER, Offset, TopicId};
 
 /// A controller that has not opened its metadata log.
-pub(in crate::broker) struct Starting<'a> {
-    pub(in crate::broker) config: &'a BrokerConfig,
-    pub(in crate::broker) disk: &'a Disk,
-    pub(in crate::broker) peers: &'a PeerSettings,
-    pub(in crate::broker) listeners: &'a [Opened],
+pub(crate) struct Starting<'a> {
+    pub(crate) config: &'a BrokerConfig,
+    pub(crate) disk: &'a Disk,
+    pub(crate) peers: &'a PeerSettings,
+    pub(crate) listeners: &'a [Opened],
 }
 
 /// A controller with a usable metadata log, which may be empty.
-pub(in crate::broker) struct Identity {
-    pub(in crate::broker) directory: DataDirectory,
-    pub(in crate::broker) quorum_config: QuorumConfig,
+pub(crate) struct Identity {
+    pub(crate) directory: DataDirectory,
+    pub(crate) quorum_config: QuorumConfig,
     /// The metadata in the log.
-    pub(in crate::broker) stored: ClusterImage,
+    pub(crate) stored: ClusterImage,
 }
 
 impl Starting<'_> {

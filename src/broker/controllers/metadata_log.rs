@@ -6,27 +6,27 @@
 
 use super::identity::{Identity, Starting};
 use super::takeover;
-use crate::broker::data_directory::formatted;
-use crate::broker::listeners::Opened;
-use crate::broker::membership::direct;
-use crate::broker::{Error, controller, initial_metadata};
 use crate::config::BrokerConfig;
+use crate::data_directory::formatted;
 use crate::kraft::controller::{ClusterSettings, Controller, check_finalized};
 use crate::kraft::quorum::{self, PeerSettings, Quorum, QuorumConfig};
+use crate::listeners::Opened;
+use crate::membership::direct;
 use crate::metadata::ClusterImage;
 use crate::runtime::{Clock, Disk};
 use crate::storage::DataDirectory;
 use crate::types::Offset;
+use crate::{Error, controller, initial_metadata};
 use std::sync::Arc;
 
 /// A controller whose metadata log is open, and the data directory of its node.
-pub(in crate::broker) struct OpenController {
-    pub(in crate::broker) directory: DataDirectory,
-    pub(in crate::broker) controller: Arc<Controller>,
+pub(crate) struct OpenController {
+    pub(crate) directory: DataDirectory,
+    pub(crate) controller: Arc<Controller>,
 }
 
 /// Opens the metadata log, or creates it. Other nodes reach the controller on `listeners`.
-pub(in crate::broker) async fn open(
+pub(crate) async fn open(
     config: &Arc<BrokerConfig>,
     disk: Disk,
     clock: &Clock,

@@ -15,24 +15,24 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// The quorum sets shorter deadlines itself, by the size of each message.
 const MESSAGE_TIMEOUT: Duration = Duration::from_secs(3600);
 
-pub(in crate::broker) struct OtherControllers {
+pub(crate) struct OtherControllers {
     connections: Connections,
     /// The bytes that tell the recipient which quorum a message is for.
     prefix: &'static [u8],
 }
 
 /// The settings for connections of a controller to others.
-pub(in crate::broker) fn connection_settings(id: BrokerId, config: &ControllerConfig) -> Settings {
+pub(crate) fn connection_settings(id: BrokerId, config: &ControllerConfig) -> Settings {
     Settings::for_broker(format!("controller-{id}"), REQUEST_TIMEOUT, &config.to_controllers)
 }
 
 impl OtherControllers {
-    pub(in crate::broker) fn new(id: BrokerId, config: &ControllerConfig, prefix: &'static [u8]) -> OtherControllers {
+    pub(crate) fn new(id: BrokerId, config: &ControllerConfig, prefix: &'static [u8]) -> OtherControllers {
         OtherControllers { connections: Connections::new(connection_settings(id, config)), prefix }
     }
 
     /// Sends one of Kafka's requests.
-    pub(in crate::broker) async fn ask<R: Request>(&self, address: &str, request: R) -> Result<R::Response, String> {
+    pub(crate) async fn ask<R: Request>(&self, address: &str, request: R) -> Result<R::Response, String> {
         let response = self.connections.send(address, REQUEST_TIMEOUT, |_| request).await;
         // Such requests are rare, and a repeated one must not reach the same wrong node.
         self.connections.disconnect(address);

@@ -1,29 +1,29 @@
 //! The controller in the process of a broker. Other brokers can join it, and the broker itself sends it the same requests as they do.
 
-use crate::broker::membership::direct::DirectMembership;
-use crate::broker::supervisor::Supervisor;
 use crate::config::BrokerConfig;
 use crate::kraft::controller::Controller;
 use crate::kraft::membership::{self, ActiveController, ClusterMembership, MembershipConfig, MetadataSource};
 use crate::kraft::quorum::Quorum;
+use crate::membership::direct::DirectMembership;
 use crate::partition::PartitionManager;
 use crate::quota::ClientQuotas;
 use crate::runtime::Clock;
 use crate::server::Server;
 use crate::server::api::Handlers;
+use crate::supervisor::Supervisor;
 use crate::wire::api::NodeRole;
 use std::sync::Arc;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-pub(in crate::broker) struct OwnController {
+pub(crate) struct OwnController {
     quorum: Quorum,
-    pub(in crate::broker) quotas: Arc<ClientQuotas>,
-    pub(in crate::broker) server: Server,
+    pub(crate) quotas: Arc<ClientQuotas>,
+    pub(crate) server: Server,
 }
 
 impl OwnController {
-    pub(in crate::broker) fn new(
+    pub(crate) fn new(
         config: &Arc<BrokerConfig>,
         clock: &Clock,
         partitions: Arc<PartitionManager>,
@@ -38,7 +38,7 @@ impl OwnController {
     }
 
     /// Registers the broker of this process.
-    pub(in crate::broker) async fn join(
+    pub(crate) async fn join(
         &self,
         identity: MembershipConfig,
         supervisor: &Supervisor,

@@ -1,7 +1,7 @@
 //! Starts and ends a controller's takeover from Apache Kafka. The temporary quorum has a folder of its own, which is removed afterwards.
 
 use super::other_controllers::{OtherControllers, connection_settings};
-use crate::broker::Error;
+use crate::Error;
 use crate::config::BrokerConfig;
 use crate::kraft::controller::{Controller, Takeover};
 use crate::kraft::quorum::{PeerSettings, Quorum, QuorumConfig};
@@ -17,7 +17,7 @@ const FOLDER: &str = "klamm.takeover";
 const TIMEOUT_MAX: Duration = Duration::from_secs(1);
 
 /// Opens the temporary quorum. `predecessors` are the addresses of Kafka's controllers.
-pub(in crate::broker) async fn open(
+pub(crate) async fn open(
     config: &BrokerConfig,
     identity: QuorumConfig,
     peers: PeerSettings,
@@ -33,7 +33,7 @@ pub(in crate::broker) async fn open(
 }
 
 /// Runs the takeover, if there is one, and removes its folder. Returns only the reason for a failure.
-pub(in crate::broker) async fn run(controller: Arc<Controller>, disk: Disk, data_dir: PathBuf) -> String {
+pub(crate) async fn run(controller: Arc<Controller>, disk: Disk, data_dir: PathBuf) -> String {
     if let Some(takeover) = controller.takeover()
         && let Err(reason) = takeover.run(controller.quorum()).await
     {

@@ -2,7 +2,7 @@
 //!
 //! The first request of a connection is ApiVersions, which needs no login. Its response has only an error code.
 
-use crate::broker::listeners::Opened;
+use crate::listeners::Opened;
 use crate::net::{Stream, send_at_once};
 use crate::runtime::Outgoing;
 use crate::wire::{self, ApiKey, ErrorCode};
@@ -20,7 +20,7 @@ const START_BYTES: usize = 12;
 
 /// Why the metadata log is not open.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::broker) enum Delay {
+pub(crate) enum Delay {
     /// The node has no cluster ID.
     NoClusterId,
     /// The log is damaged.

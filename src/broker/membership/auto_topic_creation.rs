@@ -18,7 +18,7 @@ const SEEN_WITHIN: Duration = Duration::from_secs(10);
 const TIMEOUT_MS: i32 = 30_000;
 
 /// Asks the controllers to create topics, on behalf of a client if there is one. Returns when the metadata shows them.
-pub(in crate::broker) async fn create_topics(
+pub(crate) async fn create_topics(
     member: &ClusterMembership,
     topics: Vec<NewTopic>,
     requester: Option<&Requester<'_>>,

@@ -4,9 +4,9 @@
 //! silent, or has no IP address yet, may belong to an existing cluster.
 
 use super::{connection_settings, fetch_cluster_id};
-use crate::broker::Error;
-use crate::broker::data_directory::stored_state;
+use crate::Error;
 use crate::config::{BrokerConfig, HostPort, SingleBootstrap};
+use crate::data_directory::stored_state;
 use crate::kraft::membership::RepeatedErrors;
 use crate::kraft::quorum::{Found, Quorum};
 use crate::runtime::logging::warn;
@@ -26,15 +26,15 @@ const TO_FOUND: &str = "To found a new cluster instead, remove controller.quorum
 
 /// The other controllers that the address may lead to.
 #[derive(Debug, PartialEq, Eq)]
-pub(in crate::broker) struct Others {
+pub(crate) struct Others {
     /// Empty if the address is only this node's.
-    pub(in crate::broker) addresses: Vec<String>,
-    pub(in crate::broker) plan: Plan,
+    pub(crate) addresses: Vec<String>,
+    pub(crate) plan: Plan,
 }
 
 /// What a node does about them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::broker) enum Plan {
+pub(crate) enum Plan {
     /// Nothing: there are none, or its metadata or its list of voters decides.
     Continue,
     /// It founds a cluster unless one of them responds at once.
@@ -44,7 +44,7 @@ pub(in crate::broker) enum Plan {
 }
 
 /// Finds out whom the address stands for. A new node waits until it can be resolved.
-pub(in crate::broker) async fn find_others(config: &BrokerConfig, bootstrap: &SingleBootstrap) -> Others {
+pub(crate) async fn find_others(config: &BrokerConfig, bootstrap: &SingleBootstrap) -> Others {
     let state = stored_state(config);
     let is_new = match &state {
         Some(state) => state.leader_epoch <= 0,
@@ -75,7 +75,7 @@ pub(in crate::broker) async fn find_others(config: &BrokerConfig, bootstrap: &Si
 ///
 /// # Errors
 /// A controller responds at the address.
-pub(in crate::broker) async fn expect_no_other_controller(config: &BrokerConfig) -> Result<(), Error> {
+pub(crate) async fn expect_no_other_controller(config: &BrokerConfig) -> Result<(), Error> {
     let Some(bootstrap) = &config.single_bootstrap else { return Ok(()) };
     let (address, settings) = (&bootstrap.address, connection_settings(config, bootstrap.outgoing()));
     let mut repeated_errors = RepeatedErrors::default();

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use tokio::sync::watch;
 
 /// Warns if the cluster's `min.insync.replicas` is not what the settings suggest.
-pub(in crate::broker) fn warn_about_min_insync_replicas(config: &BrokerConfig, image: &ClusterImage) {
+pub(crate) fn warn_about_min_insync_replicas(config: &BrokerConfig, image: &ClusterImage) {
     let of_cluster = image.default_broker_configs.get("min.insync.replicas").and_then(|text| text.trim().parse().ok());
     if let Some(warning) = config.min_insync_replicas_warning(of_cluster) {
         warn!("{warning}");
@@ -17,7 +17,7 @@ pub(in crate::broker) fn warn_about_min_insync_replicas(config: &BrokerConfig, i
 }
 
 /// Warns whenever another broker begins to advertise an address of this one.
-pub(in crate::broker) async fn watch_addresses(id: BrokerId, mut images: watch::Receiver<Arc<ClusterImage>>) {
+pub(crate) async fn watch_addresses(id: BrokerId, mut images: watch::Receiver<Arc<ClusterImage>>) {
     let mut reported = BTreeSet::new();
     loop {
         let shared = shared_addresses(id, &images.borrow_and_update());

@@ -3,7 +3,6 @@
 //! Invariant: it has no task, timer or connection. The node sends no heartbeats, so it is never fenced or replaced.
 
 use super::{Lifecycle, StartingBroker};
-use crate::broker::{self, lost_offsets, users};
 use crate::client::Transport;
 use crate::config::{BrokerConfig, Password};
 use crate::kraft::controller::{
@@ -21,6 +20,7 @@ use crate::server::api::{ClusterAccess, ControllerRoute, describe_active_quorum}
 use crate::storage::DataDirectory;
 use crate::types::{BrokerEpoch, BrokerId, TopicId};
 use crate::wire::api::NodeRole;
+use crate::{lost_offsets, users};
 use futures_util::future::{BoxFuture, ready};
 use kafka_protocol::messages::describe_quorum_response::PartitionData;
 use std::ops::Range;
@@ -34,7 +34,7 @@ static BROKER_FEATURES: LazyLock<Vec<Feature>> = LazyLock::new(|| {
     CLUSTER_FEATURES.iter().map(|feature| Feature { initial: initial(feature), ..feature.clone() }).collect()
 });
 
-pub(in crate::broker) struct DirectMembership {
+pub(crate) struct DirectMembership {
     controller: Arc<Controller>,
     published: Arc<Published>,
     node_id: BrokerId,
@@ -43,7 +43,7 @@ pub(in crate::broker) struct DirectMembership {
 }
 
 impl DirectMembership {
-    pub(in crate::broker) fn new(
+    pub(crate) fn new(
         config: &BrokerConfig,
         clock: &Clock,
         controller: Arc<Controller>,
@@ -54,26 +54,26 @@ impl DirectMembership {
     }
 
     /// The place of listeners whose handlers call the controller.
-    pub(in crate::broker) fn access(self: &Arc<Self>) -> ClusterAccess {
+    pub(crate) fn access(self: &Arc<Self>) -> ClusterAccess {
         let to_controller = ControllerRoute::Local(self.controller.clone());
         ClusterAccess { role: self.role, membership: self.clone(), to_controller }
     }
 }
 
 /// The settings of a controller that only the broker of its process reaches.
-pub(in crate::broker) fn cluster_settings(node_id: BrokerId, stored: &ClusterImage) -> ClusterSettings {
+pub(crate) fn cluster_settings(node_id: BrokerId, stored: &ClusterImage) -> ClusterSettings {
     // A broker that was the controller of a cluster keeps its features.
     let features = if stored.controllers.contains_key(&node_id) { CLUSTER_FEATURES } else { &BROKER_FEATURES[..] };
     ClusterSettings { features, permanent_broker: Some(node_id), ..ClusterSettings::default() }
 }
 
 /// Registers the broker of this process, and gives it the leadership of its partitions.
-pub(in crate::broker) async fn register(
+pub(crate) async fn register(
     controller: &Controller,
     directory: &DataDirectory,
     registration: BrokerRegistration,
     first_users: Vec<(String, Password)>,
-) -> Result<(), broker::Error> {
+) -> Result<(), crate::Error> {
     let id = registration.id;
     // In the metadata of a cluster, a feature without a level is disabled.
     if !controller.image().controllers.contains_key(&id) {
@@ -105,7 +105,7 @@ impl Lifecycle for DirectMembership {
     fn load<'a>(
         &'a self,
         StartingBroker { services, .. }: StartingBroker<'a>,
-    ) -> BoxFuture<'a, Result<(), broker::Error>> {
+    ) -> BoxFuture<'a, Result<(), crate::Error>> {
         // The broker leads all its partitions already, so it can repair what a power failure has left.
         Box::pin(async move {
             if !services.partitions.was_cleanly_stopped() {
@@ -116,11 +116,11 @@ impl Lifecycle for DirectMembership {
         })
     }
 
-    fn recover<'a>(&'a self, _: StartingBroker<'a>) -> BoxFuture<'a, Result<(), broker::Error>> {
+    fn recover<'a>(&'a self, _: StartingBroker<'a>) -> BoxFuture<'a, Result<(), crate::Error>> {
         Box::pin(ready(Ok(())))
     }
 
-    fn serve<'a>(&'a self, _: StartingBroker<'a>) -> BoxFuture<'a, Result<(), broker::Error>> {
+    fn serve<'a>(&'a self, _: StartingBroker<'a>) -> BoxFuture<'a, Result<(), crate::Error>> {
         Box::pin(ready(Ok(())))
     }
 

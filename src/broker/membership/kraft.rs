@@ -1,7 +1,6 @@
 //! The membership of a broker that sends Kafka's requests to its controllers, one of which may be in its process.
 
 use super::{Lifecycle, StartingBroker, auto_topic_creation, cluster_warnings};
-use crate::broker::{self, lost_offsets, lost_transactions};
 use crate::client::Transport;
 use crate::config::ClusterConfig;
 use crate::kraft::controller::{Created, Decided, Error, Membership, NewTopic, QuorumState};
@@ -13,6 +12,7 @@ use crate::runtime::logging::warn;
 use crate::server::api::Forwarder;
 use crate::types::{BrokerEpoch, LeaderEpoch};
 use crate::wire::ErrorCode;
+use crate::{lost_offsets, lost_transactions};
 use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
@@ -26,24 +26,24 @@ use tokio::time::timeout;
 /// How long the only broker of a cluster waits for elections before it repairs losses. A damaged partition gets no leader.
 const ELECTIONS_WAIT_MAX: Duration = Duration::from_secs(5);
 
-pub(in crate::broker) struct KraftMembership {
+pub(crate) struct KraftMembership {
     member: ClusterMembership,
     cluster: ClusterConfig,
     is_replicating: AtomicBool,
 }
 
 impl KraftMembership {
-    pub(in crate::broker) fn new(member: ClusterMembership, cluster: ClusterConfig) -> KraftMembership {
+    pub(crate) fn new(member: ClusterMembership, cluster: ClusterConfig) -> KraftMembership {
         KraftMembership { member, cluster, is_replicating: AtomicBool::new(false) }
     }
 
     /// Starts replication, and waits until the controllers let this broker lead partitions. Does nothing the second time.
-    async fn lead(&self, broker: StartingBroker<'_>) -> Result<(), broker::Error> {
+    async fn lead(&self, broker: StartingBroker<'_>) -> Result<(), crate::Error> {
         if self.is_replicating.swap(true, Ordering::Relaxed) {
             return Ok(());
         }
         self.replicate(broker).await;
-        broker.supervisor.unless_failed(self.member.serve()).await.map_err(broker::Error::Cluster)
+        broker.supervisor.unless_failed(self.member.serve()).await.map_err(crate::Error::Cluster)
     }
 
     /// Waits until this broker, the only one, leads its partitions. It must be unfenced.
@@ -87,13 +87,13 @@ impl Lifecycle for KraftMembership {
     fn load<'a>(
         &'a self,
         StartingBroker { services, supervisor, .. }: StartingBroker<'a>,
-    ) -> BoxFuture<'a, Result<(), broker::Error>> {
+    ) -> BoxFuture<'a, Result<(), crate::Error>> {
         supervisor.run(await_confirmation(&self.member, &services.partitions));
         services.groups.host();
         Box::pin(services.transactions.host().map(Ok))
     }
 
-    fn recover<'a>(&'a self, broker: StartingBroker<'a>) -> BoxFuture<'a, Result<(), broker::Error>> {
+    fn recover<'a>(&'a self, broker: StartingBroker<'a>) -> BoxFuture<'a, Result<(), crate::Error>> {
         Box::pin(async move {
             let checks_offsets = lost_offsets::may_exist(&self.member, broker.services);
             let checks_transactions = lost_transactions::may_exist(&self.member, &broker.services.partitions);
@@ -114,7 +114,7 @@ impl Lifecycle for KraftMembership {
         })
     }
 
-    fn serve<'a>(&'a self, broker: StartingBroker<'a>) -> BoxFuture<'a, Result<(), broker::Error>> {
+    fn serve<'a>(&'a self, broker: StartingBroker<'a>) -> BoxFuture<'a, Result<(), crate::Error>> {
         let config = &broker.services.config;
         cluster_warnings::warn_about_min_insync_replicas(config, &self.member.image());
         broker.supervisor.run(cluster_warnings::watch_addresses(config.node_id, self.member.subscribe()));

@@ -1,9 +1,9 @@
 //! Tests of the admin listener: metrics, health checks and access to the console.
 
 use super::*;
-use crate::broker::secured::Identity;
 use crate::coordinator::{Claim, Commit, CommittedOffset};
 use crate::record::BatchBuilder;
+use crate::secured::Identity;
 use crate::types::{Generation, MemberId, OFFSETS_TOPIC, Offset, PartitionIndex, TimestampMs, TopicName};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;

@@ -1,6 +1,6 @@
 //! Requests that a broker cannot forward to the controller.
 
-use crate::broker::Broker;
+use crate::Broker;
 use crate::client::{Destination, quorum_request, topic_name};
 use crate::kraft::membership::Requester;
 use crate::server::api::{ClusterAccess, ControllerRoute, Forwarder, Handlers};

@@ -6,7 +6,7 @@ use super::network::{BROKER_PORT, CONTROLLER_PORT, host};
 use super::process::{Process, Started, TOPIC};
 use super::records::{self, Records};
 use super::world::{BLOCKING_DELAY_MAX, NODES, SOURCE, TIMEOUT, World};
-use crate::broker::Broker;
+use crate::Broker;
 use crate::config::{BrokerConfig, Flags, MirrorConfig};
 use crate::runtime::Disk;
 use crate::runtime::simulation::InProcess;

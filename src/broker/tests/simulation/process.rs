@@ -1,7 +1,7 @@
 //! One run of a simulated node: a whole [`Broker`] with both roles, from its start until it stops or is killed.
 
 use super::network::{BROKER_PORT, Backlog, CONTROLLER_PORT};
-use crate::broker::Broker;
+use crate::Broker;
 use crate::kraft::controller::Controller;
 use crate::kraft::quorum::Quorum;
 use crate::partition::{Partition, PartitionManager};

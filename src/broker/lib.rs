@@ -1,6 +1,7 @@
 //! The public library: starts, controls and stops brokers inside another program.
 //!
 //! ```no_run
+//! # mod klamm { pub use klamm_broker as broker; }
 //! # async fn example() -> Result<(), Box<dyn std::error::Error>> {
 //! use klamm::broker::{Broker, BrokerConfig};
 //!
@@ -16,13 +17,17 @@
 //! * a broker accepts no connection before all its partitions accept appends;
 //! * if a background task fails, the whole broker fails ([`Broker::failed`]). It never continues partially.
 
+#![forbid(unsafe_code)]
+#![warn(missing_docs)]
+
 mod builder;
 mod certificates;
 mod cluster;
 mod controllers;
 mod data_directory;
 mod error;
-pub(crate) mod initial_metadata;
+#[doc(hidden)]
+pub mod initial_metadata;
 mod listeners;
 mod liveness;
 mod lost_offsets;
@@ -34,12 +39,29 @@ mod secured;
 mod start;
 mod supervisor;
 mod temporary;
-#[cfg(test)]
+// The simulation needs the hooks of the lower crates.
+#[cfg(all(test, debug_assertions))]
 mod tests;
 mod threads;
 mod users;
 
-use crate::config;
+#[cfg(test)]
+use klamm_base::record;
+use klamm_base::{runtime, system, types};
+use klamm_client as client;
+use klamm_client::{net, security};
+use klamm_config as config;
+#[cfg(test)]
+use klamm_coordinator as coordinator;
+use klamm_http as http;
+use klamm_kraft as kraft;
+use klamm_partition as partition;
+use klamm_partition::remote;
+use klamm_protocol::{metadata, quota, wire};
+use klamm_server as server;
+use klamm_services::{replication, tier};
+use klamm_storage as storage;
+
 use crate::http::Admin;
 use crate::kraft::controller::{ConfigRules, Controller, Defaults, NewTopic};
 use crate::kraft::quorum::Quorum;
@@ -169,6 +191,7 @@ impl Broker {
     /// Makes the next request of an API fail, whichever client sends it. Intended for tests of clients.
     ///
     /// ```
+    /// # mod klamm { pub use klamm_broker as broker; }
     /// # #[tokio::main]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// use klamm::broker::{ApiKey, Broker, ErrorCode, Fault};
@@ -244,7 +267,8 @@ impl Drop for Broker {
 }
 
 /// The configuration with what `klamm format` has decided about the node's place in its cluster.
-pub(crate) fn as_formatted(config: BrokerConfig) -> Result<BrokerConfig, Error> {
+#[doc(hidden)]
+pub fn as_formatted(config: BrokerConfig) -> Result<BrokerConfig, Error> {
     if data_directory::formatted(&config).is_some_and(|owner| owner.only_joins) {
         return config.only_joining().map_err(|error| Error::Cluster(error.to_string()));
     }
