@@ -5,8 +5,8 @@
 //! * `import` writes nothing if the source has errors, and never overwrites a file.
 
 use super::{USAGE, printable, settings};
-use crate::config::{BrokerConfig, Warning, import_file};
 use clap::{Args, Subcommand};
+use klamm_config::{BrokerConfig, Warning, import_file};
 use std::fmt::Display;
 use std::fs::File;
 use std::io::{self, IsTerminal, Write};
@@ -60,7 +60,7 @@ fn check(file: &Path) -> ExitCode {
         Err(errors) => refuse(&errors),
         Ok(config) => {
             for mirror in &config.mirrors {
-                if let Err(error) = crate::mirror::client_settings(mirror) {
+                if let Err(error) = klamm_services::mirror::client_settings(mirror) {
                     return refuse(&[format!("{}: mirror {}: {error}", file.display(), mirror.name)]);
                 }
             }

@@ -3,8 +3,8 @@
 use super::{FAILED, UNREACHABLE, USAGE, printable};
 use crate::client::Error;
 use crate::remote;
-use crate::tier::restore;
 use crate::tools::schema;
+use klamm_services::tier::restore;
 use std::io::{self, ErrorKind};
 use std::process::ExitCode;
 

@@ -7,11 +7,11 @@
 
 use super::{FAILED, USAGE, fail, with_path};
 use crate::broker::initial_metadata::{Choices, InvalidChoice};
-use crate::config::{self, BrokerConfig, Environment, Flags, parse_initial_controllers};
 use crate::runtime::Disk;
 use crate::storage::{DataDirectory, Error, MetadataOwner, QuorumStateFile, Tuning};
 use crate::types::{BrokerId, ClusterId, TopicId};
 use clap::Args;
+use klamm_config::{self as config, BrokerConfig, Environment, Flags, parse_initial_controllers};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::process::ExitCode;

@@ -4,8 +4,8 @@
 
 use super::{FAILED, USAGE, fail, printable};
 use crate::client::encrypt_unchecked;
-use crate::config::{BrokerConfig, Environment, HostPort};
 use clap::Args;
+use klamm_config::{BrokerConfig, Environment, HostPort};
 use std::io;
 use std::path::PathBuf;
 use std::process::ExitCode;

@@ -6,7 +6,7 @@ use std::fmt::Arguments;
 use std::io::{self, ErrorKind, Write};
 
 macro_rules! print {
-    ($($text:tt)*) => {{ $crate::cli::print::to_output(format_args!($($text)*)); }};
+    ($($text:tt)*) => {{ $crate::print::to_output(format_args!($($text)*)); }};
 }
 
 macro_rules! println {
@@ -15,7 +15,7 @@ macro_rules! println {
 }
 
 macro_rules! eprint {
-    ($($text:tt)*) => {{ $crate::cli::print::to_errors(format_args!($($text)*)); }};
+    ($($text:tt)*) => {{ $crate::print::to_errors(format_args!($($text)*)); }};
 }
 
 macro_rules! eprintln {

@@ -9,10 +9,10 @@
 use super::logging::{log_to_stderr, report_exit};
 use super::{FAILED, USAGE, printable, units};
 use crate::broker::{self, BoundListener, Broker};
-use crate::config::{self, BrokerConfig, Environment, Flags};
 use crate::runtime::logging::{info, warn};
 use crate::system::{self, ReloadSignals, ServiceState, StopSignals};
 use clap::Args;
+use klamm_config::{self as config, BrokerConfig, Environment, Flags};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;

@@ -5,12 +5,14 @@ use super::output::secrets::{HIDDEN, is_secret};
 use super::output::{Output, Table, cells, report_done};
 use super::{ConnectionOptions, Failure, printable, units, usage, with_cluster};
 use crate::client::{Cluster, Destination, Error, Refused, check, text};
-use crate::config::{self, GROUP_SETTINGS, Kind, TOPIC_SETTINGS, broker_settings, to_number, unit_hint, unknown_name};
 use crate::wire::ErrorCode;
 use clap::{Args, ValueEnum};
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use kafka_protocol::messages::{DescribeConfigsRequest, IncrementalAlterConfigsRequest};
+use klamm_config::{
+    self as config, GROUP_SETTINGS, Kind, TOPIC_SETTINGS, broker_settings, to_number, unit_hint, unknown_name,
+};
 use std::collections::BTreeSet;
 use std::process::ExitCode;
 use std::time::Duration;

@@ -2,7 +2,7 @@
 //!
 //! Invariant: a value that has no unit, or belongs to a setting without one, is passed on unchanged. The broker validates it.
 
-use crate::config::{Unit, can_be_unlimited, to_number};
+use klamm_config::{Unit, can_be_unlimited, to_number};
 use std::time::Duration;
 
 const TIME_UNITS: [(u64, &str); 4] = [(86_400, "d"), (3600, "h"), (60, "min"), (1, "s")];
@@ -88,7 +88,7 @@ pub(super) fn plural(number: impl std::fmt::Display, noun: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::unit_hint;
+    use klamm_config::unit_hint;
 
     #[test]
     fn values_with_units_become_numbers() {

@@ -76,7 +76,7 @@ mod tests {
     use clap::CommandFactory;
 
     fn reordered(line: &str) -> String {
-        let words = reorder(&crate::cli::CommandLine::command(), line.split(' ').map(OsString::from).collect());
+        let words = reorder(&crate::CommandLine::command(), line.split(' ').map(OsString::from).collect());
         words.join(" ".as_ref()).into_string().unwrap()
     }
 
@@ -106,7 +106,7 @@ mod tests {
 
     #[test]
     fn the_list_has_all_shared_options() {
-        let root = crate::cli::CommandLine::command();
+        let root = crate::CommandLine::command();
         let mut names = Vec::new();
         for option in root.find_subcommand("topic").unwrap().get_arguments().filter(|arg| arg.is_global_set()) {
             names.extend(option.get_short().map(|short| format!("-{short}")));

@@ -1,9 +1,9 @@
 //! `klamm acl`: access rules.
 
-use crate::cli::output::{Table, cells, report_done};
-use crate::cli::units::counted;
-use crate::cli::{ClusterCommand, Confirmation, Failure, printable, usage, with_cluster};
 use crate::client::{Cluster, Destination, check, text};
+use crate::output::{Table, cells, report_done};
+use crate::units::counted;
+use crate::{ClusterCommand, Confirmation, Failure, printable, usage, with_cluster};
 use clap::{Args, Subcommand};
 use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
@@ -42,7 +42,7 @@ const OPERATIONS: [&str; 15] = [
 
 /// The subcommands of `klamm acl`.
 #[derive(Subcommand, Clone, Debug)]
-pub(in crate::cli) enum Command {
+pub(crate) enum Command {
     /// List rules.
     #[command(visible_alias = "ls")]
     List {
@@ -98,7 +98,7 @@ Examples:
 /// The resource of a rule.
 #[derive(Args, Clone, Debug)]
 #[group(multiple = true)]
-pub(in crate::cli) struct Resource {
+pub(crate) struct Resource {
     /// Select a topic; a rule for '*' applies to all topics.
     #[arg(long, value_name = "NAME", conflicts_with_all = ["group", "transactional_id", "cluster"])]
     topic: Option<String>,
@@ -223,7 +223,7 @@ fn name(names: &[&'static str], code: i8) -> &'static str {
     usize::try_from(code).ok().and_then(|code| names.get(code).copied()).unwrap_or("unknown")
 }
 
-pub(in crate::cli) fn run(arguments: &ClusterCommand<Command>) -> ExitCode {
+pub(crate) fn run(arguments: &ClusterCommand<Command>) -> ExitCode {
     with_cluster(&arguments.connection, async |cluster| {
         match &arguments.command {
             Command::List { resource, user } => {

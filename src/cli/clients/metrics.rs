@@ -1,11 +1,11 @@
 //! `klamm client`: subscriptions to the metrics of clients (KIP-714).
 
-use crate::cli::output::report_done;
-use crate::cli::settings::{ResourceType, send_changes, settings_of};
-use crate::cli::{ClusterCommand, Failure, units, usage, with_cluster};
 use crate::client::Cluster;
 use crate::client_metrics::{check_patterns, metric_names};
+use crate::output::report_done;
+use crate::settings::{ResourceType, send_changes, settings_of};
 use crate::types::parse_duration;
+use crate::{ClusterCommand, Failure, units, usage, with_cluster};
 use clap::Subcommand;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -15,7 +15,7 @@ const DEFAULT_NAME: &str = "klamm";
 
 /// The subcommands of `klamm client`.
 #[derive(Subcommand, Clone, Debug)]
-pub(in crate::cli) enum Command {
+pub(crate) enum Command {
     /// Ask clients to send their latency, errors, retries and time between polls.
     #[command(
         after_help = "The console shows the figures under Clients, and /metrics has them too. Clients that started
@@ -45,7 +45,7 @@ Examples:
     },
 }
 
-pub(in crate::cli) fn run(arguments: &ClusterCommand<Command>) -> ExitCode {
+pub(crate) fn run(arguments: &ClusterCommand<Command>) -> ExitCode {
     with_cluster(&arguments.connection, async |cluster| {
         match &arguments.command {
             Command::Subscribe { name, interval, patterns } => subscribe(cluster, name, *interval, patterns).await?,

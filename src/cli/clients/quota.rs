@@ -1,12 +1,12 @@
 //! `klamm quota`: client quotas.
 
-use crate::cli::output::{Output, Table, cells, report_done};
-use crate::cli::{ClusterCommand, Failure, usage, with_cluster};
 use crate::client::{Cluster, Destination, Error, Refused, check, text};
-use crate::config::{to_number, unit_hint, unknown_name};
+use crate::output::{Output, Table, cells, report_done};
+use crate::{ClusterCommand, Failure, usage, with_cluster};
 use clap::{Args, Subcommand};
 use kafka_protocol::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
 use kafka_protocol::messages::{AlterClientQuotasRequest, DescribeClientQuotasRequest};
+use klamm_config::{to_number, unit_hint, unknown_name};
 use std::process::ExitCode;
 
 /// Stands for all users, clients or addresses without quotas of their own.
@@ -22,7 +22,7 @@ const NAMES: [&str; 5] = [
 
 /// The subcommands of `klamm quota`.
 #[derive(Subcommand, Clone, Debug)]
-pub(in crate::cli) enum Command {
+pub(crate) enum Command {
     /// List all quotas.
     #[command(visible_alias = "ls")]
     List,
@@ -49,7 +49,7 @@ Examples:
 #[allow(rustdoc::invalid_html_tags, reason = "the comments are help texts")]
 #[derive(Args, Clone, Debug)]
 #[group(required = true, multiple = true)]
-pub(in crate::cli) struct QuotaEntity {
+pub(crate) struct QuotaEntity {
     /// Apply to this user; '<default>' is for all users without quotas of their own.
     #[arg(long, value_name = "NAME")]
     user: Option<String>,
@@ -61,7 +61,7 @@ pub(in crate::cli) struct QuotaEntity {
     ip: Option<String>,
 }
 
-pub(in crate::cli) fn run(arguments: &ClusterCommand<Command>) -> ExitCode {
+pub(crate) fn run(arguments: &ClusterCommand<Command>) -> ExitCode {
     with_cluster(&arguments.connection, async |cluster| {
         match &arguments.command {
             Command::List => list(cluster, arguments.output).await?,

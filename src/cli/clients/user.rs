@@ -4,10 +4,10 @@
 //! * a password is never a command-line argument, because other users of the machine can read these;
 //! * only the salted hash of a password is sent to the cluster.
 
-use crate::cli::input::password_input;
-use crate::cli::output::{Table, cells, report_done};
-use crate::cli::{ClusterCommand, Confirmation, Failure, printable, usage, with_cluster};
 use crate::client::{Cluster, Destination, check, salted_password, text};
+use crate::input::password_input;
+use crate::output::{Table, cells, report_done};
+use crate::{ClusterCommand, Confirmation, Failure, printable, usage, with_cluster};
 use clap::Subcommand;
 use kafka_protocol::messages::alter_user_scram_credentials_request::{
     ScramCredentialDeletion, ScramCredentialUpsertion,
@@ -21,7 +21,7 @@ const MECHANISMS: [(i8, &str); 2] = [(1, "SCRAM-SHA-256"), (2, "SCRAM-SHA-512")]
 
 /// The subcommands of `klamm user`.
 #[derive(Subcommand, Clone, Debug)]
-pub(in crate::cli) enum Command {
+pub(crate) enum Command {
     /// List users with SCRAM credentials.
     #[command(visible_alias = "ls")]
     List,
@@ -48,7 +48,7 @@ Example:
     },
 }
 
-pub(in crate::cli) fn run(arguments: &ClusterCommand<Command>) -> ExitCode {
+pub(crate) fn run(arguments: &ClusterCommand<Command>) -> ExitCode {
     with_cluster(&arguments.connection, async |cluster| {
         match &arguments.command {
             Command::List => {

@@ -2,7 +2,7 @@
 //!
 //! Both look up the directory ID, and succeed if there is nothing to do, so that they can be repeated after a lost response.
 
-use crate::cli::Failure;
+use crate::Failure;
 use crate::client::{Cluster, Destination, Error, check, quorum_request};
 use crate::wire::ErrorCode;
 use crate::wire::messages::add_raft_voter_request::Listener;

@@ -2,12 +2,12 @@
 //!
 //! Invariant: no replica is elected whose log is worse than the one that was shown.
 
-use crate::cli::output::{Output, Table, cells};
-use crate::cli::{Confirmation, FAILED, Failure, printable, units, usage};
 use crate::client::{Cluster, Destination, Error, LeaderlessPartition, check, topic_name};
+use crate::output::{Output, Table, cells};
 use crate::types::{BrokerId, LeaderEpoch, PartitionIndex, TopicId};
 use crate::wire::ErrorCode;
 use crate::wire::replica_logs::{ReplicaLog, TAG};
+use crate::{Confirmation, FAILED, Failure, printable, units, usage};
 use clap::Args;
 use kafka_protocol::messages::ElectLeadersRequest;
 use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
@@ -26,7 +26,7 @@ pub(super) const AFTER_LOSS: &str = "If records were lost, transactions may hang
      `klamm txn hanging` and `klamm lag` (docs/operations/recovery.md)";
 
 #[derive(Args, Clone, Debug)]
-pub(crate) struct Arguments {
+pub struct Arguments {
     /// Elect leaders only in this topic.
     topic: Option<String>,
     /// Elect only the leader of this partition.
@@ -46,7 +46,7 @@ struct Offline {
     logs: Vec<ReplicaLog>,
 }
 
-pub(crate) async fn run(cluster: &mut Cluster, arguments: &Arguments, output: Output) -> Result<ExitCode, Failure> {
+pub async fn run(cluster: &mut Cluster, arguments: &Arguments, output: Output) -> Result<ExitCode, Failure> {
     let mut offline = find_offline(cluster, arguments).await?;
     cluster.limit_timeout(RESPONSE_TIMEOUT);
     for broker in cluster.brokers().into_iter().map(BrokerId).filter(|_| !offline.is_empty()).collect::<Vec<_>>() {

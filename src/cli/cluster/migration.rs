@@ -5,15 +5,15 @@
 //! * a takeover removes Kafka's leader last. Klamm does not vote, so the last of Kafka's controllers could not be elected.
 
 use super::controllers::{add_voter, find, members, remove_voter};
-use crate::cli::{FAILED, Failure, usage};
 use crate::client::{Cluster, Connection, Destination, Settings, check, text};
-use crate::config::parse_voters;
 use crate::tools::balance::is_caught_up;
 use crate::wire::api::{FORCE_TAKEOVER, SUCCESSORS_TAG};
 use crate::wire::messages::add_raft_voter_request::Listener;
 use crate::wire::messages::{AddRaftVoterRequest, EnvelopeRequest};
+use crate::{FAILED, Failure, usage};
 use clap::Args;
 use kafka_protocol::messages::describe_quorum_response::{PartitionData, ReplicaState};
+use klamm_config::parse_voters;
 use std::collections::BTreeMap;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -26,7 +26,7 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(8);
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 #[derive(Args, Clone, Debug)]
-pub(crate) struct TakeOver {
+pub struct TakeOver {
     /// Klamm's controllers, each as ID@HOST:PORT, separated by commas.
     #[arg(required = true, value_delimiter = ',')]
     controllers: Vec<String>,

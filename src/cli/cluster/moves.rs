@@ -3,12 +3,12 @@
 use super::elect::AFTER_LOSS;
 use super::nodes::{partition_states, topic_setting};
 use super::throttle;
-use crate::cli::output::{Output, Table, cells};
-use crate::cli::units::plural;
-use crate::cli::{Confirmation, Failure, usage};
 use crate::client::{Cluster, Destination, Error, Partition, check, topic_name};
+use crate::output::{Output, Table, cells};
 use crate::tools::balance::{Move, PartitionState};
+use crate::units::plural;
 use crate::wire::ErrorCode;
+use crate::{Confirmation, Failure, usage};
 use clap::Args;
 use kafka_protocol::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
 use kafka_protocol::messages::{AlterPartitionReassignmentsRequest, BrokerId, ListPartitionReassignmentsRequest};
@@ -24,7 +24,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const METADATA_DELAY_MAX: Duration = Duration::from_secs(5);
 
 #[derive(Args, Clone, Debug)]
-pub(crate) struct CancelArguments {
+pub struct CancelArguments {
     /// Cancel only moves that add a replica on this broker.
     #[arg(long, value_name = "ID")]
     to: Option<i32>,
@@ -43,7 +43,7 @@ pub(super) type Targets = BTreeMap<Partition, Vec<i32>>;
 
 /// A move in progress.
 #[derive(Clone, Debug)]
-pub(crate) struct Ongoing {
+pub struct Ongoing {
     pub(crate) partition: Partition,
     /// The old and the new replicas.
     replicas: Vec<i32>,

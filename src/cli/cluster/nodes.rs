@@ -1,10 +1,10 @@
 //! `klamm cluster nodes` and `klamm cluster ready-to-restart`.
 
 use super::controllers::members;
-use crate::cli::output::{Output, Table, cells};
-use crate::cli::{FAILED, Failure, usage};
 use crate::client::{Cluster, Destination, Error, Partition, check, text};
+use crate::output::{Output, Table, cells};
 use crate::tools::balance::{BrokerState, Overview, PartitionState};
+use crate::{FAILED, Failure, usage};
 use kafka_protocol::messages::DescribeConfigsRequest;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;

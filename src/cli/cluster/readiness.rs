@@ -3,10 +3,10 @@
 //! Invariant: it changes nothing, and fails if it may not read something that could block the move.
 
 use super::nodes::{TOPIC, partition_states};
-use crate::cli::output::{Output, Table, cells};
-use crate::cli::{ClusterCommand, FAILED, Failure, with_cluster};
 use crate::client::{Cluster, Destination, check, text};
 use crate::kraft::migration::readiness::{Effect, Finding, Replicas, Report};
+use crate::output::{Output, Table, cells};
+use crate::{ClusterCommand, FAILED, Failure, with_cluster};
 use clap::Subcommand;
 use kafka_protocol::messages::DescribeConfigsRequest;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
@@ -22,12 +22,12 @@ const TOPICS_PER_REQUEST: usize = 500;
 
 /// The subcommands of `klamm migrate`.
 #[derive(Subcommand, Clone, Debug)]
-pub(in crate::cli) enum Command {
+pub(crate) enum Command {
     /// Say whether a running cluster of Apache Kafka can move to Klamm node by node; exit with 1 if not yet.
     Check,
 }
 
-pub(in crate::cli) fn run(arguments: &ClusterCommand<Command>) -> ExitCode {
+pub(crate) fn run(arguments: &ClusterCommand<Command>) -> ExitCode {
     with_cluster(&arguments.connection, async |cluster| match arguments.command {
         Command::Check => print(&read(cluster).await?.findings(), arguments.output),
     })
@@ -98,7 +98,7 @@ fn print(findings: &[Finding], output: Output) -> Result<ExitCode, Failure> {
     };
     if output.is_for_people() {
         for Finding { effect, what, advice } in findings {
-            println!("{}: {}\n  {advice}", word(*effect), crate::cli::printable(what));
+            println!("{}: {}\n  {advice}", word(*effect), crate::printable(what));
         }
         println!("{verdict}");
     } else {

@@ -4,12 +4,12 @@
 
 use super::moves::{self, CHANGES_PER_REQUEST, Targets};
 use super::{nodes, throttle};
-use crate::cli::output::{Output, Table, cells};
-use crate::cli::units::plural;
-use crate::cli::{Confirmation, FAILED, Failure, usage};
 use crate::client::{Cluster, Destination, Error, Partition, check, topic_name};
+use crate::output::{Output, Table, cells};
 use crate::tools::balance::{Goals, Move, Overview, plan};
 use crate::types::parse_duration;
+use crate::units::plural;
+use crate::{Confirmation, FAILED, Failure, usage};
 use bytesize::ByteSize;
 use clap::Args;
 use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
@@ -23,7 +23,7 @@ use tokio::time::{Instant, sleep};
 const SAMPLE_TIME: Duration = Duration::from_secs(1);
 
 #[derive(Args, Clone, Debug)]
-pub(crate) struct Arguments {
+pub struct Arguments {
     /// Move all replicas away from this broker, and cancel moves to it [repeatable]
     #[arg(long, value_name = "ID")]
     drain: Vec<i32>,
@@ -43,7 +43,7 @@ pub(crate) struct Arguments {
     confirmation: Confirmation,
 }
 
-pub(crate) async fn run(cluster: &mut Cluster, arguments: &Arguments, output: Output) -> Result<ExitCode, Failure> {
+pub async fn run(cluster: &mut Cluster, arguments: &Arguments, output: Output) -> Result<ExitCode, Failure> {
     if arguments.throttle.0 == 0 {
         return Err(usage("--throttle must be more than 0"));
     }

@@ -4,13 +4,13 @@
 //! * the command contacts no other node, so it is safe on a copy of a running cluster;
 //! * it holds the lock of the data directory, so the node is not running.
 
-use crate::cli::{Confirmation, Failure, usage, with_path};
-use crate::config::{BrokerConfig, Environment, Flags};
 use crate::kraft::quorum::{Found, Losses, Quorum, QuorumConfig, Recovery};
 use crate::runtime::{Clock, Disk};
 use crate::storage::{self, DataDirectory, Tuning};
 use crate::types::BrokerId;
+use crate::{Confirmation, Failure, usage, with_path};
 use clap::Args;
+use klamm_config::{BrokerConfig, Environment, Flags};
 use std::fmt::Display;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -20,7 +20,7 @@ use std::process::ExitCode;
 const LISTED_MAX: usize = 20;
 
 #[derive(Args, Clone, Debug)]
-pub(crate) struct Arguments {
+pub struct Arguments {
     /// Recover the controller with this data directory.
     #[arg(long, value_name = "DIRECTORY", required_unless_present = "config")]
     data_dir: Option<String>,
@@ -34,7 +34,7 @@ pub(crate) struct Arguments {
     confirmation: Confirmation,
 }
 
-pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
+pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     let flags = Flags { data_dir: arguments.data_dir.clone(), ..Flags::default() };
     let mut environment = Environment::from_process();
     // The chart's pods set this variable, but name the certificate only in the broker's own settings.
@@ -48,7 +48,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
             "it is not the data directory of a controller. If the node has a metadata.log.dir, add --config",
         ));
     }
-    crate::cli::owner::warn_root(path);
+    crate::owner::warn_root(path);
     let (mut directory, node_id) = lock(path, config.node_id).map_err(failed(path))?;
     directory.set_metadata_directory(config.metadata_dir.as_deref()).map_err(failed(path))?;
     let (Some(cluster_id), Some(directory_id)) = (directory.cluster_id().cloned(), directory.directory_id()) else {

@@ -1,7 +1,7 @@
 //! The throttle for moves of partitions: a rate for each broker, and a mark on each topic whose new replicas keep to it.
 
 use super::nodes::{self, TOPIC};
-use crate::cli::Failure;
+use crate::Failure;
 use crate::client::{Cluster, Destination, Error, check, text};
 use bytesize::ByteSize;
 use kafka_protocol::messages::IncrementalAlterConfigsRequest;

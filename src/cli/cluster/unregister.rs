@@ -6,10 +6,10 @@
 
 use super::controllers::{find, members};
 use super::nodes::partition_states;
-use crate::cli::units::plural;
-use crate::cli::{Confirmation, FAILED, Failure};
 use crate::client::{Cluster, Destination, check};
+use crate::units::plural;
 use crate::wire::ErrorCode;
+use crate::{Confirmation, FAILED, Failure};
 use clap::Args;
 use kafka_protocol::messages::{BrokerId, UnregisterBrokerRequest};
 use std::process::ExitCode;
@@ -22,14 +22,14 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 #[derive(Args, Clone, Debug)]
-pub(crate) struct Arguments {
+pub struct Arguments {
     /// Node ID of the broker.
     id: i32,
     #[command(flatten)]
     confirmation: Confirmation,
 }
 
-pub(crate) async fn run(cluster: &mut Cluster, arguments: &Arguments) -> Result<ExitCode, Failure> {
+pub async fn run(cluster: &mut Cluster, arguments: &Arguments) -> Result<ExitCode, Failure> {
     let Arguments { id, confirmation } = *arguments;
     if is_running(cluster, id).await? {
         return Ok(refuse_running(id));

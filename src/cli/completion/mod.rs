@@ -177,7 +177,7 @@ mod tests {
 
     #[test]
     fn the_position_decides_the_kind_of_name() {
-        let mut root = crate::cli::CommandLine::command();
+        let mut root = crate::CommandLine::command();
         root.build();
         for (line, expected) in [
             ("consume", Some(NameKind::Topic)),

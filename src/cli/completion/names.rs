@@ -1,8 +1,8 @@
 //! The names that the shell completes.
 
-use crate::cli::connection::profile_files;
-use crate::cli::{ConnectionOptions, Failure};
 use crate::client::Cluster;
+use crate::connection::profile_files;
+use crate::{ConnectionOptions, Failure};
 use std::time::Duration;
 
 /// The user is waiting at the prompt.

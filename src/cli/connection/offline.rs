@@ -2,12 +2,12 @@
 //!
 //! Invariant: a command whose result lacks such a partition exits with 1.
 
-use crate::cli::units::counted;
-use crate::cli::{FAILED, Failure};
 use crate::client::admin::Admin;
 use crate::client::{Cluster, Error, Partition, check};
 use crate::types::{GroupId, OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
+use crate::units::counted;
 use crate::wire::ErrorCode;
+use crate::{FAILED, Failure};
 use std::collections::BTreeSet;
 use std::process::ExitCode;
 
@@ -15,7 +15,7 @@ const NAMED_MAX: usize = 10;
 
 /// Partitions that had no leader.
 #[derive(Default)]
-pub(crate) struct Offline(BTreeSet<Partition>);
+pub struct Offline(BTreeSet<Partition>);
 
 impl FromIterator<Partition> for Offline {
     fn from_iter<I: IntoIterator<Item = Partition>>(partitions: I) -> Offline {
@@ -29,11 +29,11 @@ impl Offline {
         Ok(Offline(cluster.admin().offline(partitions).await?))
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    pub(crate) fn contains(&self, partition: &Partition) -> bool {
+    pub fn contains(&self, partition: &Partition) -> bool {
         self.0.contains(partition)
     }
 

@@ -4,10 +4,10 @@
 //! not count, so that the profile's login never goes to another cluster.
 
 use super::profile_files;
-use crate::cli::units::without_unit;
 use crate::client::{Error, Settings};
-use crate::config::read_properties;
+use crate::units::without_unit;
 use clap::Args;
+use klamm_config::read_properties;
 use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::io::{self, IsTerminal};
@@ -21,7 +21,7 @@ pub(crate) const VARIABLES: [(&str, &str); 2] =
 
 /// The addresses of the cluster, and the client settings for connecting to it.
 #[derive(Args, Clone, Debug, Default)]
-pub(crate) struct ConnectionOptions {
+pub struct ConnectionOptions {
     /// Connect to these brokers, separated by commas [env: KLAMM_BROKERS] [default: localhost:9092]
     #[arg(short, long, visible_alias = "bootstrap-server", aliases = ["bootstrap-servers", "broker-list"])]
     #[arg(value_name = "HOST:PORT", global = true, overrides_with = "brokers", help_heading = CONNECTION)]
@@ -77,7 +77,7 @@ impl ConnectionOptions {
     pub(crate) fn report(&self, settings: &Settings) {
         let profile = self.profile();
         if self.profile.is_none() && profile != profile_files::DEFAULT && io::stdout().is_terminal() {
-            eprintln!("klamm: profile {profile} ({})", crate::cli::printable(settings.brokers.join(",")));
+            eprintln!("klamm: profile {profile} ({})", crate::printable(settings.brokers.join(",")));
         }
         if !settings.without_effect.is_empty() && io::stderr().is_terminal() {
             eprintln!("klamm: ignored settings without effect here: {}", settings.without_effect.join(", "));

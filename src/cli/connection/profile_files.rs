@@ -20,7 +20,7 @@ fn directory() -> Result<PathBuf, Error> {
 }
 
 /// The file of a profile, which need not exist.
-pub(crate) fn path(name: &str) -> Result<PathBuf, Error> {
+pub fn path(name: &str) -> Result<PathBuf, Error> {
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
     if !name.starts_with(char::is_alphanumeric) || !name.chars().all(is_allowed) || name.len() > NAME_BYTES_MAX {
         return Err(Error::Usage(format!(
@@ -45,7 +45,7 @@ pub(crate) fn find(name: &str) -> Result<Option<PathBuf>, Error> {
 }
 
 /// The names of all profiles, with the default one first.
-pub(crate) fn all() -> Vec<String> {
+pub fn all() -> Vec<String> {
     let entries = directory().ok().and_then(|directory| std::fs::read_dir(directory.join("profiles")).ok());
     let name = |entry: std::fs::DirEntry| Some(entry.file_name().to_str()?.strip_suffix(".properties")?.to_owned());
     let mut names: Vec<String> = entries.into_iter().flatten().flatten().filter_map(name).collect();
@@ -62,7 +62,7 @@ pub(crate) fn selection_path() -> Result<PathBuf, Error> {
 
 /// The profile that `klamm profile use` has selected.
 pub(crate) fn selected() -> Option<String> {
-    let text = crate::config::read_text(&selection_path().ok()?).ok()?;
+    let text = klamm_config::read_text(&selection_path().ok()?).ok()?;
     Some(text.trim().to_owned()).filter(|name| !name.is_empty())
 }
 

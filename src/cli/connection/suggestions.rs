@@ -1,8 +1,8 @@
 //! Suggests a topic or group for a mistyped name.
 
-use crate::cli::failure::Failure;
-use crate::cli::terminal::printable;
 use crate::client::{Cluster, Error};
+use crate::failure::Failure;
+use crate::terminal::printable;
 use crate::types::most_similar;
 use crate::wire::ErrorCode;
 use std::time::Duration;

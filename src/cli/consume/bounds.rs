@@ -1,10 +1,10 @@
 //! `--from` and `--until` of `klamm consume`, which also accept times of day, and times without `@`.
 
 use super::columns::utc;
-use crate::cli::input::position::{Position, now, parse_position};
-use crate::cli::{Failure, usage};
 use crate::client::OffsetSpec;
+use crate::input::position::{Position, now, parse_position};
 use crate::types::{TimestampMs, next_time_of_day, time_of_day};
+use crate::{Failure, usage};
 use std::io::{self, IsTerminal};
 
 /// Where reading starts, and before which position it ends.

@@ -1,7 +1,7 @@
 //! The default output of `klamm consume` on a terminal: time, partition, offset, key and value.
 
-use crate::cli::output::format::PrintedRecord;
-use crate::cli::terminal::{printable, write_text};
+use crate::output::format::PrintedRecord;
+use crate::terminal::{printable, write_text};
 use crate::types::IsoTime;
 use std::io::{self, Write};
 

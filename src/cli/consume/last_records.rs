@@ -6,10 +6,10 @@
 //!   the result.
 
 use super::renderer::Renderer;
-use crate::cli::input::position::{Position, offsets_at};
-use crate::cli::output::format::PrintedRecord;
-use crate::cli::{Failure, report_wait};
 use crate::client::{Cluster, OffsetSpec, Partition, Reader};
+use crate::input::position::{Position, offsets_at};
+use crate::output::format::PrintedRecord;
+use crate::{Failure, report_wait};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap, HashMap, VecDeque};
 use std::ops::{ControlFlow, Range};

@@ -6,13 +6,13 @@
 //! * a record that does not match its schema is printed as it is, with a warning. An unavailable registry is an error.
 
 use super::columns::Columns;
-use crate::cli::output::format::{DecodedFields, Format, PrintedRecord};
-use crate::cli::{Failure, printable, usage};
+use crate::output::format::{DecodedFields, Format, PrintedRecord};
 use crate::record::RecordView;
 use crate::tools::filter::{Filter, Mismatch, MissingFields};
 use crate::tools::schema::{
     self, Decoded, FileContent, Part, Registry, SchemaFile, Supplement, Tag, Tagged, schema_id,
 };
+use crate::{Failure, printable, usage};
 use std::collections::HashSet;
 use std::io::Write;
 
@@ -20,7 +20,7 @@ use std::io::Write;
 const WARNINGS_MAX: usize = 10;
 
 /// What to do with keys and values in Confluent's format.
-pub(crate) enum Schemas {
+pub enum Schemas {
     Keep,
     /// Keep the bytes, although the user has not asked for them.
     NoRegistry,
@@ -29,8 +29,8 @@ pub(crate) enum Schemas {
     Decode(Box<Registry>),
 }
 
-pub(crate) struct Renderer {
-    pub(crate) format: Format,
+pub struct Renderer {
+    pub format: Format,
     /// Replaces the format.
     pub(super) columns: Option<Columns>,
     pub(crate) filters: Vec<Filter>,
@@ -41,7 +41,7 @@ pub(crate) struct Renderer {
     /// The keys and values that did not match them.
     pub(super) mismatches: usize,
     pub(crate) null: &'static str,
-    pub(crate) schemas: Schemas,
+    pub schemas: Schemas,
     /// Whether control characters in records are escaped.
     pub(super) escapes: bool,
     /// The schemas that a warning has named.

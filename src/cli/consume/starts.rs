@@ -1,10 +1,10 @@
 //! Where `klamm consume` starts in each partition, including those that have no leader yet.
 
-use crate::cli::Failure;
-use crate::cli::connection::offline::Offline;
-use crate::cli::input::position::{Position, offsets_at};
-use crate::cli::input::subscription::Subscription;
+use crate::Failure;
 use crate::client::{Cluster, Isolation, OffsetSpec, Partition};
+use crate::connection::offline::Offline;
+use crate::input::position::{Position, offsets_at};
+use crate::input::subscription::Subscription;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -12,7 +12,7 @@ use tokio::time::Instant;
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 const START: Position = Position::Spec(OffsetSpec::Start);
 
-pub(crate) struct Starts {
+pub struct Starts {
     from: Position,
     /// With patterns, the partitions that `from` applies to, sorted. Later ones are read from their start.
     first: Option<Vec<Partition>>,
@@ -23,7 +23,7 @@ pub(crate) struct Starts {
 }
 
 impl Starts {
-    pub(crate) fn new(from: Position, source: &Subscription) -> Starts {
+    pub fn new(from: Position, source: &Subscription) -> Starts {
         let first = source.has_patterns().then(|| source.partitions().to_vec());
         Starts { from, first, committed: BTreeMap::new(), pending: Vec::new(), check_at: Instant::now() }
     }

@@ -10,10 +10,10 @@ use super::serve::{Failure, catch_signals, raise_descriptor_limit, refuse, run_t
 use super::{FAILED, units};
 use crate::broker::{Broker, BuildError, Builder, ClusterError};
 use crate::client::Cluster;
-use crate::config::{MirrorConfig, Password, Patterns};
-use crate::mirror::client_settings;
 use crate::types::parse_duration;
 use clap::Args;
+use klamm_config::{MirrorConfig, Password, Patterns};
+use klamm_services::mirror::client_settings;
 use serde_json::{Value, json};
 use std::io::{self, Read, Write};
 use std::path::PathBuf;

@@ -1,15 +1,15 @@
 //! `klamm group describe`, for groups of all kinds.
 
-use crate::cli::Failure;
-use crate::cli::input::position;
-use crate::cli::output::group_lag::{add_times_if_allowed, report_gaps, report_obstacle, seconds};
-use crate::cli::output::{Output, Table, cells, share_group};
+use crate::Failure;
 use crate::client::Cluster;
 use crate::client::admin::{Group, GroupLag, ShareStatuses};
+use crate::input::position;
+use crate::output::group_lag::{add_times_if_allowed, report_gaps, report_obstacle, seconds};
+use crate::output::{Output, Table, cells, share_group};
 use crate::types::{GroupKind, TimestampMs};
 use std::collections::HashMap;
 
-pub(crate) async fn describe(cluster: &mut Cluster, output: Output, name: &str) -> Result<(), Failure> {
+pub async fn describe(cluster: &mut Cluster, output: Output, name: &str) -> Result<(), Failure> {
     let admin = cluster.admin();
     let group = admin.describe_group(name).await?;
     let mut about = Table::new(&["group", "state", "assignor", "members"]);

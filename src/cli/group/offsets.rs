@@ -1,24 +1,24 @@
 //! The commands of `klamm group` that read and change committed offsets.
 
 use super::offsets_file;
-use crate::cli::connection::suggestions::similar_group;
-use crate::cli::input::position::{Position, offsets_at, parse_position};
-use crate::cli::input::previewed::PreviewedTopics;
-use crate::cli::output::group_lag::check_exists;
-use crate::cli::output::{Output, Table, cells, report_done};
-use crate::cli::units::{counted, plural};
-use crate::cli::{Confirmation, Failure, printable, usage};
 use crate::client::admin::Group;
 use crate::client::{Cluster, Isolation, OffsetSpec, Partition};
-use crate::config::{read_standard_input, read_text};
+use crate::connection::suggestions::similar_group;
+use crate::input::position::{Position, offsets_at, parse_position};
+use crate::input::previewed::PreviewedTopics;
+use crate::output::group_lag::check_exists;
+use crate::output::{Output, Table, cells, report_done};
 use crate::types::GroupKind;
+use crate::units::{counted, plural};
+use crate::{Confirmation, Failure, printable, usage};
+use klamm_config::{read_standard_input, read_text};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
 use std::path::Path;
 
 /// Options of the commands that set offsets.
 #[derive(clap::Args, Clone, Copy, Debug)]
-pub(crate) struct ResetOptions {
+pub struct ResetOptions {
     /// Create the group as a share group if it does not exist.
     #[arg(long)]
     share: bool,

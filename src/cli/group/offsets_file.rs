@@ -6,7 +6,7 @@ use crate::client::Partition;
 use crate::types::TopicName;
 use std::collections::BTreeMap;
 
-pub(crate) fn format(offsets: &BTreeMap<Partition, i64>) -> String {
+pub fn format(offsets: &BTreeMap<Partition, i64>) -> String {
     offsets.iter().map(|((topic, index), offset)| format!("{topic},{index},{offset}\n")).collect()
 }
 
@@ -14,7 +14,7 @@ pub(crate) fn format(offsets: &BTreeMap<Partition, i64>) -> String {
 ///
 /// # Errors
 /// A line is invalid or contradicts another one, or there are no offsets.
-pub(crate) fn parse(text: &str, group: &str) -> Result<BTreeMap<Partition, i64>, String> {
+pub fn parse(text: &str, group: &str) -> Result<BTreeMap<Partition, i64>, String> {
     let mut offsets = BTreeMap::new();
     let mut width = None;
     for (number, line) in (1..).zip(text.trim_start_matches('\u{feff}').lines().map(str::trim)) {

@@ -1,12 +1,12 @@
 //! The confirmation of commands that delete or overwrite data.
 
-use crate::cli::{Failure, printable, usage};
+use crate::{Failure, printable, usage};
 use clap::Args;
 use std::io::{self, BufRead, IsTerminal, Write};
 
 /// Options of commands that delete or overwrite data.
 #[derive(Args, Clone, Copy, Debug)]
-pub(crate) struct Confirmation {
+pub struct Confirmation {
     /// Skip the confirmation.
     #[arg(short, long)]
     yes: bool,

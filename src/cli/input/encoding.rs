@@ -3,9 +3,9 @@
 //! Invariant: a record that `consume` has decoded is never written without a schema by accident, nor with another one silently.
 
 use super::json_input::Decoding;
-use crate::cli::{Failure, usage};
 use crate::client::Settings;
 use crate::tools::schema::{self, ColumnType, Part, Registry, RegistryConfig, SchemaFile, SchemaId, Selector};
+use crate::{Failure, usage};
 use clap::Args;
 use std::borrow::Cow;
 use std::path::PathBuf;
@@ -19,7 +19,7 @@ const SHOWN_CHARACTERS: usize = 80;
 
 /// The option that names a schema registry.
 #[derive(Args, Clone, Debug)]
-pub(crate) struct RegistryOption {
+pub struct RegistryOption {
     /// Use the schema registry at this URL [env: KLAMM_SCHEMA_REGISTRY]
     #[arg(long, alias = "schema-registry", value_name = "URL", help_heading = SCHEMAS)]
     registry: Option<String>,
@@ -36,7 +36,7 @@ impl RegistryOption {
 
 /// The options for schemas in files, and for the messages of Protobuf schemas.
 #[derive(Args, Clone, Debug)]
-pub(crate) struct SchemaFileOptions {
+pub struct SchemaFileOptions {
     /// Use this .avsc or .proto file for values, without a registry.
     #[arg(long, value_name = "FILE", group = "of_values", help_heading = SCHEMAS)]
     schema_file: Option<PathBuf>,
@@ -62,7 +62,7 @@ impl SchemaFileOptions {
 
 /// The options of `klamm produce` for schemas.
 #[derive(Args, Clone, Debug)]
-pub(crate) struct EncodingOptions {
+pub struct EncodingOptions {
     #[command(flatten)]
     registry: RegistryOption,
     /// Encode values with this schema [default: TOPIC-value]
@@ -100,7 +100,7 @@ impl Encoder {
 
 /// The encoders of keys and of values.
 #[derive(Default)]
-pub(crate) struct Encoders {
+pub struct Encoders {
     by_part: [Option<Encoder>; 2],
     conversion_warnings: [OnceLock<()>; 2],
 }

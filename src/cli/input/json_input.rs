@@ -18,7 +18,7 @@ type Header = (String, Option<Vec<u8>>);
 
 /// A record to send.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct JsonRecord {
+pub struct JsonRecord {
     pub(crate) key: Option<Vec<u8>>,
     /// `None` for a tombstone.
     pub(crate) value: Option<Vec<u8>>,
@@ -31,7 +31,7 @@ pub(crate) struct JsonRecord {
 
 /// The schema with which a key or value was decoded, and what its JSON lacks.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Decoding {
+pub struct Decoding {
     pub(crate) id: Option<SchemaId>,
     pub(crate) supplement: Supplement,
 }
@@ -41,7 +41,7 @@ impl JsonRecord {
     ///
     /// # Errors
     /// The object is invalid. The message explains how to correct it.
-    pub(crate) fn parse(line: &[u8]) -> Result<JsonRecord, String> {
+    pub fn parse(line: &[u8]) -> Result<JsonRecord, String> {
         let mut object: Map<String, Value> = match serde_json::from_slice(line) {
             Ok(Value::Object(object)) => object,
             Ok(_) => return Err(r#"expected an object, such as {"key": "a", "value": "b"}"#.into()),
@@ -201,7 +201,7 @@ fn headers(field: Value) -> Result<Vec<Header>, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::output::format::{Format, PrintedRecord};
+    use crate::output::format::{Format, PrintedRecord};
     use crate::record::{BatchBuilder, BatchView};
     use crate::types::{Offset, TimestampMs};
     use klamm_test_kit::caps::{Caps, hostile_json};

@@ -1,6 +1,6 @@
 //! Reads a password for `klamm user set` and `klamm profile set`.
 
-use crate::cli::{Failure, usage};
+use crate::{Failure, usage};
 use std::io::{self, BufRead, ErrorKind, IsTerminal};
 
 /// Prompts on a terminal, and otherwise reads a line of standard input.

@@ -1,15 +1,15 @@
 //! Positions in partitions, as users write them on the command line.
 
-use crate::cli::{Failure, usage};
-pub(crate) use crate::client::admin::Position;
+pub use crate::client::admin::Position;
 use crate::client::{Cluster, Error, Isolation, OffsetSpec, Partition};
 use crate::types::{TimestampMs, moment};
+use crate::{Failure, usage};
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 /// Milliseconds since 1970.
-pub(crate) fn now() -> i64 {
+pub fn now() -> i64 {
     SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis() as i64)
 }
 

@@ -1,13 +1,13 @@
 //! Notices a topic that is created again while a command waits for its confirmation. The command would change other records than
 //! those of its preview.
 
-use crate::cli::{Failure, usage};
 use crate::client::Cluster;
+use crate::{Failure, usage};
 use std::collections::BTreeMap;
 use uuid::Uuid;
 
 /// The IDs of the topics in a preview.
-pub(crate) struct PreviewedTopics(BTreeMap<String, Uuid>);
+pub struct PreviewedTopics(BTreeMap<String, Uuid>);
 
 impl PreviewedTopics {
     /// Missing topics are left out.

@@ -2,8 +2,8 @@
 //!
 //! Invariant: no pattern matches an internal topic.
 
-use crate::cli::{Failure, usage};
 use crate::client::{Cluster, Partition};
+use crate::{Failure, usage};
 use regex::Regex;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -11,7 +11,7 @@ use tokio::time::Instant;
 /// How often patterns are matched against the topics of the cluster.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
 
-pub(crate) struct Subscription {
+pub struct Subscription {
     names: Vec<String>,
     patterns: Vec<Regex>,
     /// The selected partitions of each topic, or none for all.
@@ -24,7 +24,7 @@ pub(crate) struct Subscription {
 
 /// How to read the words that select topics.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Syntax {
+pub enum Syntax {
     /// Names, and patterns that start with `^`, as in kcat.
     Names,
     Patterns,
@@ -43,7 +43,7 @@ pub(crate) fn pattern(text: &str) -> Result<Regex, Failure> {
 impl Subscription {
     /// # Errors
     /// A pattern is invalid. A named topic, or a selected partition of it, does not exist.
-    pub(crate) async fn new(
+    pub async fn new(
         cluster: &mut Cluster,
         words: &[String],
         syntax: Syntax,

@@ -10,10 +10,10 @@ use super::output::group_lag::{add_times_if_allowed, check_exists, report_gaps, 
 use super::output::{Output, Table, cells, share_group};
 use super::{ConnectionOptions, FAILED, Failure, printable, units, with_cluster};
 use crate::client::admin::{Admin, Group, GroupLag, PartitionLag, ShareStatuses, Task};
-use crate::config::Unit;
 use crate::types::{GroupId, GroupKind, TimestampMs, parse_duration};
 use crate::wire::share_status::ShareStatus;
 use clap::Args;
+use klamm_config::Unit;
 use serde_json::Value;
 use std::collections::HashMap;
 use std::io::{self, IsTerminal, Write};

@@ -3,7 +3,7 @@
 //! Lag rises between two commits and drops at each, and clients commit every five seconds by default. So the trend compares samples that
 //! were taken right after a commit.
 
-use crate::cli::units;
+use crate::units;
 use std::collections::VecDeque;
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ const STEADY_SHARE: f64 = 0.1;
 
 /// The sums of a group's partitions at one time.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Sample {
+pub struct Sample {
     /// The time since the command started.
     pub(crate) at: Duration,
     pub(crate) committed: i64,
@@ -26,11 +26,11 @@ pub(crate) struct Sample {
 
 /// The samples of one group.
 #[derive(Debug, Default)]
-pub(crate) struct History(VecDeque<Sample>);
+pub struct History(VecDeque<Sample>);
 
 /// How a lag develops.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(crate) struct Trend {
+pub struct Trend {
     pub(super) direction: Direction,
     /// The change of the lag.
     pub(super) records_per_second: f64,
@@ -38,7 +38,7 @@ pub(crate) struct Trend {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Direction {
+pub enum Direction {
     CaughtUp,
     Shrinking,
     Steady,
@@ -94,7 +94,7 @@ impl Direction {
 
 impl Trend {
     /// The trend in words, with its speed.
-    pub(crate) fn describe(&self) -> String {
+    pub fn describe(&self) -> String {
         let name = self.direction.name();
         let speed = self.records_per_second.abs();
         let rate = if speed < 10.0 { format!("{speed:.1}") } else { units::count(speed.round() as u64) };

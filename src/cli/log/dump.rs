@@ -4,9 +4,9 @@
 //! * files are only read, never changed or locked, so a broker can use them at the same time;
 //! * memory use is bounded by one batch, regardless of the size of the log.
 
-use crate::cli::FAILED;
-use crate::cli::failure::exit_code;
-use crate::cli::output::format::{Format, PrintedRecord};
+use crate::FAILED;
+use crate::failure::exit_code;
+use crate::output::format::{Format, PrintedRecord};
 use crate::record::{BatchInfo, BatchView, DECOMPRESSED_BYTES_MAX, HEADER_BYTES, Malformed};
 use crate::system::FileExt;
 use clap::Args;
@@ -19,7 +19,7 @@ use std::process::ExitCode;
 /// Arguments of `klamm log inspect`.
 #[derive(Args, Clone, Debug, PartialEq, Eq)]
 #[command(after_help = "Example:\n  klamm log inspect klamm-data/orders-0")]
-pub(crate) struct Inspect {
+pub struct Inspect {
     /// Segment files (.log) or partition directories.
     #[arg(required = true)]
     paths: Vec<PathBuf>,
@@ -37,7 +37,7 @@ checksum, and stops at a batch that it cannot parse. In both cases, the exit cod
 Example:
   klamm log cat klamm-data/orders-0 -f '%o %k=%s\\n'"
 )]
-pub(crate) struct Cat {
+pub struct Cat {
     /// Segment files (.log) or partition directories.
     #[arg(required = true)]
     paths: Vec<PathBuf>,
@@ -90,7 +90,7 @@ pub(super) fn cat(arguments: &Cat) -> ExitCode {
     let is_terminal = io::stdout().is_terminal();
     let format = match Format::parse(&arguments.format) {
         Ok(format) => format,
-        Err(reason) => return crate::cli::serve::refuse(&reason),
+        Err(reason) => return crate::serve::refuse(&reason),
     };
     let mut out = BufWriter::new(io::stdout().lock());
     let mut is_damaged = false;

@@ -8,10 +8,10 @@
 mod dump;
 
 use super::{FAILED, USAGE, fail};
-use crate::config::{BrokerConfig, Environment, Flags};
 use crate::storage::{Verifier, VerifierEvent, VerifierSummary};
 use crate::types::TopicPartition;
 use clap::{Args, Subcommand};
+use klamm_config::{BrokerConfig, Environment, Flags};
 use std::fmt::{Display, Write as _};
 use std::io::{self, Write};
 use std::path::PathBuf;

@@ -1,15 +1,15 @@
 //! `klamm mirror approve`, `resume`, `reset` and `remove`.
 
 use super::status::{find, select};
-use crate::cli::output::{named, report_done};
-use crate::cli::topic::create::deletion_request;
-use crate::cli::{Confirmation, Failure, usage};
 use crate::client::admin::SettingChanges;
 use crate::client::{Cluster, Destination, Error, check};
-use crate::config::{MirrorState, Mirrored};
-use crate::mirror::report::{LIMITS, TopicReport, TopicState};
+use crate::output::{named, report_done};
 use crate::runtime::Clock;
-use crate::tier;
+use crate::topic::create::deletion_request;
+use crate::{Confirmation, Failure, usage};
+use klamm_config::{MirrorState, Mirrored};
+use klamm_services::mirror::report::{LIMITS, TopicReport, TopicState};
+use klamm_services::tier;
 use std::process::ExitCode;
 
 pub(super) async fn approve(

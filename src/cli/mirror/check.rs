@@ -1,15 +1,15 @@
 //! `klamm mirror check`.
 
 use super::status;
-use crate::cli::connection::options::ConnectionOptions;
-use crate::cli::output::{Output, Table, cells};
-use crate::cli::{FAILED, Failure, usage};
 use crate::client::{Cluster, Destination, Error};
-use crate::config::BrokerConfig;
-use crate::mirror::check::{self, Check};
-use crate::mirror::query::{self, Query, Reply};
-use crate::mirror::report::TopicState;
-use crate::mirror::status::gather;
+use crate::connection::options::ConnectionOptions;
+use crate::output::{Output, Table, cells};
+use crate::{FAILED, Failure, usage};
+use klamm_config::BrokerConfig;
+use klamm_services::mirror::check::{self, Check};
+use klamm_services::mirror::query::{self, Query, Reply};
+use klamm_services::mirror::report::TopicState;
+use klamm_services::mirror::status::gather;
 use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;

@@ -5,15 +5,15 @@
 
 use super::changes::{names, new_state};
 use super::status::{find, select};
-use crate::cli::output::{Output, Table, cells};
-use crate::cli::{Confirmation, FAILED, Failure, printable, units, usage};
 use crate::client::Cluster;
 use crate::client::admin::SettingChanges;
-use crate::config::{MirrorState, Mirrored};
-use crate::mirror::report::{TopicReport, TopicState};
-use crate::mirror::status::MirrorStatus;
+use crate::output::{Output, Table, cells};
 use crate::types::parse_duration;
+use crate::{Confirmation, FAILED, Failure, printable, units, usage};
 use clap::Args;
+use klamm_config::{MirrorState, Mirrored};
+use klamm_services::mirror::report::{TopicReport, TopicState};
+use klamm_services::mirror::status::MirrorStatus;
 use std::process::ExitCode;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -30,7 +30,7 @@ producers that switch to this cluster get a retriable error. A finished promotio
 
 A normal promotion needs no confirmation. A promotion with --force can lose records that are not copied
 yet, so the command asks for confirmation first.")]
-pub(in crate::cli) struct Arguments {
+pub(crate) struct Arguments {
     /// Name of the mirror.
     mirror: String,
     /// Mirrored topics to promote [default: all]

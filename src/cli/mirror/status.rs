@@ -1,11 +1,11 @@
 //! `klamm mirror status`, and the lookup of a mirror and its topics for the other commands.
 
-use crate::cli::output::{Output, Table, cells};
-use crate::cli::{FAILED, Failure, usage};
 use crate::client::Cluster;
-use crate::config::unknown_name;
-use crate::mirror::report::{TopicReport, TopicState};
-use crate::mirror::status::{MirrorStatus, gather};
+use crate::output::{Output, Table, cells};
+use crate::{FAILED, Failure, usage};
+use klamm_config::unknown_name;
+use klamm_services::mirror::report::{TopicReport, TopicState};
+use klamm_services::mirror::status::{MirrorStatus, gather};
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
 

@@ -1,7 +1,7 @@
 //! Formats records with kcat's format strings, or as JSON with kcat's field names.
 
-use crate::cli::terminal;
 use crate::record::{Headers, RecordView};
+use crate::terminal;
 use crate::tools::schema::{Decoded, FileContent, Supplement};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
@@ -11,17 +11,17 @@ use std::io::{self, Write};
 
 /// A record with its position, ready to be printed.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct PrintedRecord<'a> {
+pub struct PrintedRecord<'a> {
     pub(crate) topic: &'a str,
     pub(crate) partition: i32,
     pub(crate) offset: i64,
     pub(crate) timestamp: i64,
-    pub(crate) record: &'a RecordView<'a>,
+    pub record: &'a RecordView<'a>,
 }
 
 /// The key and the value of a record, if they were decoded with a schema.
 #[derive(Debug, Default)]
-pub(crate) struct DecodedFields {
+pub struct DecodedFields {
     pub(crate) key: Option<Decoded>,
     pub(crate) value: Option<Decoded>,
     /// The key and the value, if their schemas are in files.
@@ -32,7 +32,7 @@ pub(crate) struct DecodedFields {
 
 /// An output format for records.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Format {
+pub enum Format {
     /// Text with placeholders.
     Template(Vec<Piece>),
     /// One JSON object per line.
@@ -41,14 +41,14 @@ pub(crate) enum Format {
 
 /// A part of a template.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Piece {
+pub enum Piece {
     Text(Vec<u8>),
     Field(Field),
 }
 
 /// A placeholder in a template.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Field {
+pub enum Field {
     Value,
     ValueLength,
     /// As a big-endian 32-bit number.
@@ -67,7 +67,7 @@ impl Format {
     ///
     /// # Errors
     /// An unknown placeholder or an invalid escape sequence.
-    pub(crate) fn parse(text: &str) -> Result<Format, String> {
+    pub fn parse(text: &str) -> Result<Format, String> {
         if text == "json" {
             return Ok(Format::Json);
         }

@@ -1,11 +1,11 @@
 //! What `klamm lag` and `klamm group` say about missing groups and uncertain lags.
 
-use crate::cli::units::counted;
-use crate::cli::{Failure, printable};
 use crate::client::admin::{Admin, Group, GroupLag, PartitionLag};
 use crate::client::{Error, check};
 use crate::types::{GroupKind, TimestampMs};
+use crate::units::counted;
 use crate::wire::ErrorCode;
+use crate::{Failure, printable};
 use std::time::Duration;
 
 /// How long a time that the user has not asked for may wait for a quota.

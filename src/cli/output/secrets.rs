@@ -4,7 +4,7 @@
 //! * when in doubt, a value is hidden, so only settings that Klamm has show theirs;
 //! * a secret is never cut out of other words, because the gap in `(hidden).listen` would reveal the password `admin`.
 
-use crate::config::is_known_name;
+use klamm_config::is_known_name;
 use regex::Regex;
 use std::sync::LazyLock;
 
@@ -68,7 +68,7 @@ pub(crate) fn without_secrets(text: &str) -> String {
 
 /// The secrets that were found in settings. They are removed from logs, too.
 #[derive(Default)]
-pub(crate) struct Secrets(Vec<String>);
+pub struct Secrets(Vec<String>);
 
 impl Secrets {
     /// The value of a setting, or a placeholder if it can be a secret.
@@ -126,7 +126,7 @@ fn expression(text: &str) -> Regex {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::broker_settings;
+    use klamm_config::broker_settings;
 
     #[test]
     fn only_known_settings_without_secrets_show_their_values() {

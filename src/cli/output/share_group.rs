@@ -1,7 +1,7 @@
 //! Renders what Klamm's brokers report about share groups, for `klamm group describe` and `klamm lag`.
 
 use super::Table;
-use crate::cli::units;
+use crate::units;
 use crate::wire::share_status::ShareStatus;
 
 /// Adds the numbers of Klamm's brokers to a table. Each row has the sums of its statuses.

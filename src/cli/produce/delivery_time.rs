@@ -1,15 +1,15 @@
 //! `klamm produce --deliver-at`: the header with which share groups delay a record.
 
-use crate::cli::input::position;
-use crate::cli::{settings, units};
 use crate::client::Cluster;
+use crate::input::position;
 use crate::types::{TimestampMs, moment, parse_duration};
+use crate::{settings, units};
 use clap::Args;
 use std::time::Duration;
 
 /// The options of `klamm produce` for delays.
 #[derive(Args, Clone, Debug)]
-pub(crate) struct DeliveryOptions {
+pub struct DeliveryOptions {
     /// Let share groups deliver the records after a delay such as +10min, or at a time such as 2026-12-24T18:30 (UTC).
     #[arg(long, value_name = "TIME", value_parser = DeliveryTime::parse)]
     deliver_at: Option<DeliveryTime>,

@@ -5,7 +5,7 @@
 //! * a row that does not fit the header is an error.
 
 use super::quotes::{StrayQuote, StrictQuotes};
-use crate::cli::input::encoding::Encoders;
+use crate::input::encoding::Encoders;
 use crate::tools::schema::{ColumnType, Json};
 use clap::Args;
 use csv::{ReaderBuilder, StringRecord};

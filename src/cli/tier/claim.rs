@@ -3,11 +3,11 @@
 //! Invariant: without `--force`, a claim neither displaces a cluster that may be running, nor hides or deletes a record in the bucket.
 
 use super::status::start_round;
-use crate::cli::output::report_done;
-use crate::cli::{Confirmation, FAILED, Failure, printable, usage};
 use crate::client::Cluster;
-use crate::tier::query::{Query, Reply, ask, ask_all};
-use crate::tier::report::{Report, TopicReport};
+use crate::output::report_done;
+use crate::{Confirmation, FAILED, Failure, printable, usage};
+use klamm_services::tier::query::{Query, Reply, ask, ask_all};
+use klamm_services::tier::report::{Report, TopicReport};
 use std::process::ExitCode;
 use std::time::Duration;
 

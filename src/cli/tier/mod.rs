@@ -7,9 +7,9 @@ pub(super) mod status;
 use super::output::{Output, Table, cells};
 use super::{ClusterCommand, Confirmation, FAILED, Failure, printable, run_to_end, with_cluster};
 use crate::remote::Store;
-use crate::tier::verify::{Depth, verify};
 use crate::types::parse_duration;
 use clap::Subcommand;
+use klamm_services::tier::verify::{Depth, verify};
 use std::process::ExitCode;
 use std::time::Duration;
 

@@ -1,16 +1,16 @@
 //! `klamm restore`: builds a data directory from a bucket.
 
-use crate::cli::output::{Output, Table, cells};
-use crate::cli::{Failure, printable, run_to_end};
+use crate::output::{Output, Table, cells};
 use crate::remote::Store;
-use crate::tier::restore::{Restore, Restored, State};
 use crate::types::{BrokerId, IsoTime, TimestampMs};
+use crate::{Failure, printable, run_to_end};
 use clap::Args;
+use klamm_services::tier::restore::{Restore, Restored, State};
 use std::path::PathBuf;
 use std::process::ExitCode;
 
 #[derive(Args, Clone, Debug)]
-pub(in crate::cli) struct Arguments {
+pub(crate) struct Arguments {
     /// URL of the bucket, such as s3://bucket/prefix. The command does not change the bucket.
     url: String,
     /// New data directory, which must be empty or not exist.
@@ -31,9 +31,9 @@ pub(in crate::cli) struct Arguments {
     output: Output,
 }
 
-pub(in crate::cli) fn run(arguments: &Arguments) -> ExitCode {
-    crate::cli::serve::raise_descriptor_limit();
-    crate::cli::owner::warn_root(&arguments.directory);
+pub(crate) fn run(arguments: &Arguments) -> ExitCode {
+    crate::serve::raise_descriptor_limit();
+    crate::owner::warn_root(&arguments.directory);
     run_to_end(restore(arguments))
 }
 

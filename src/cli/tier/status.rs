@@ -1,10 +1,10 @@
 //! `klamm tier status` and `klamm tier flush`.
 
-use crate::cli::output::{Output, Table, cells, report_done};
-use crate::cli::{FAILED, Failure, printable, usage};
 use crate::client::Cluster;
-use crate::tier::query::{Query, ask_all, gather};
-use crate::tier::report::Report;
+use crate::output::{Output, Table, cells, report_done};
+use crate::{FAILED, Failure, printable, usage};
+use klamm_services::tier::query::{Query, ask_all, gather};
+use klamm_services::tier::report::Report;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
@@ -42,7 +42,7 @@ pub(super) async fn print(cluster: &Cluster, output: Output) -> Result<ExitCode,
 }
 
 /// The table for one topic; `None` if it uses no bucket, or no broker reports one.
-pub(in crate::cli) async fn of_topic(cluster: &Cluster, name: &str) -> Option<Table> {
+pub(crate) async fn of_topic(cluster: &Cluster, name: &str) -> Option<Table> {
     let mut report = tokio::time::timeout(Duration::from_secs(2), gather(&cluster.router())).await.ok()?.ok()?;
     report.topics.retain(|topic, _| topic == name);
     (!report.topics.is_empty()).then(|| topics(&report))

@@ -5,13 +5,13 @@
 //! * records that are committed at the start are copied with their keys, headers and timestamps; later ones are not.
 
 use super::create::{NewTopic, create};
-use crate::cli::connection::offline::{Offline, partitions_of};
-use crate::cli::input::position::starts_and_ends;
-use crate::cli::settings::{ResourceType, Setting, settings_of};
-use crate::cli::units::plural;
-use crate::cli::{FAILED, Failure, report_retries, report_wait, usage};
 use crate::client::{Cluster, Isolation, Message, Partition, Producer, Reader};
+use crate::connection::offline::{Offline, partitions_of};
+use crate::input::position::starts_and_ends;
+use crate::settings::{ResourceType, Setting, settings_of};
+use crate::units::plural;
 use crate::wire::ErrorCode;
+use crate::{FAILED, Failure, report_retries, report_wait, usage};
 use std::collections::HashMap;
 use std::io::{IsTerminal, stderr};
 use std::ops::ControlFlow;
@@ -40,7 +40,7 @@ missing ones later with --only PARTITIONS.
 Example:
   klamm topic copy orders orders-v2 -p 24"
 )]
-pub(crate) struct Arguments {
+pub struct Arguments {
     /// Topic to copy.
     from: String,
     /// Name of the copy, which is created if it does not exist.
@@ -56,7 +56,7 @@ pub(crate) struct Arguments {
     only: Vec<i32>,
 }
 
-pub(crate) async fn run(cluster: &mut Cluster, arguments: &Arguments) -> Result<ExitCode, Failure> {
+pub async fn run(cluster: &mut Cluster, arguments: &Arguments) -> Result<ExitCode, Failure> {
     let Arguments { from, to, changes, partitions, only } = arguments;
     if from == to {
         return Err(usage("cannot copy a topic to itself"));

@@ -1,10 +1,10 @@
 //! Creates and deletes topics, for several commands.
 
-use crate::cli::settings::ResourceType;
-use crate::cli::units::without_unit;
-use crate::cli::{Failure, usage};
 use crate::client::{Cluster, Destination, check, text, topic_name};
+use crate::settings::ResourceType;
+use crate::units::without_unit;
 use crate::wire::ErrorCode;
+use crate::{Failure, usage};
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
 use kafka_protocol::messages::{CreateTopicsRequest, DeleteTopicsRequest};
@@ -19,7 +19,7 @@ const VERSION_TOPIC_STATES: i16 = 6;
 
 /// A topic to create. The cluster chooses what is `None`.
 #[derive(Clone, Copy)]
-pub(crate) struct NewTopic<'a> {
+pub struct NewTopic<'a> {
     pub(crate) name: &'a str,
     pub(crate) partitions: Option<i32>,
     pub(crate) replicas: Option<i16>,

@@ -1,12 +1,12 @@
 //! `klamm topic list`, and the sizes of partitions.
 
-use crate::cli::cluster::nodes;
-use crate::cli::input::position::starts_and_ends;
-use crate::cli::input::subscription::pattern;
-use crate::cli::output::{Output, Table, cells};
-use crate::cli::units::counted;
-use crate::cli::{Failure, printable};
 use crate::client::{Cluster, Error, Isolation, Partition};
+use crate::cluster::nodes;
+use crate::input::position::starts_and_ends;
+use crate::input::subscription::pattern;
+use crate::output::{Output, Table, cells};
+use crate::units::counted;
+use crate::{Failure, printable};
 use clap::{Args, ValueEnum};
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
 use std::collections::{BTreeSet, HashMap};
@@ -27,7 +27,7 @@ seconds. With --sizes or --sort size, the command waits longer.
 Example:
   klamm topic list --sort size"
 )]
-pub(crate) struct Arguments {
+pub struct Arguments {
     /// List only topics whose names contain a match of this regular expression.
     #[arg(value_name = "PATTERN")]
     pattern: Option<String>,
@@ -48,7 +48,7 @@ enum Order {
     Size,
 }
 
-pub(crate) async fn run(cluster: &mut Cluster, arguments: &Arguments, output: Output) -> Result<(), Failure> {
+pub async fn run(cluster: &mut Cluster, arguments: &Arguments, output: Output) -> Result<(), Failure> {
     let wanted = arguments.pattern.as_deref().map(pattern).transpose()?;
     let mut topics = cluster.metadata(None).await?.topics;
     topics.retain(|topic| {

@@ -4,11 +4,11 @@
 
 mod survey;
 
-use crate::cli::output::{Output, Table, cells};
-use crate::cli::units::plural;
-use crate::cli::{ConnectionOptions, FAILED, Failure, printable};
 use crate::client::{Error, Settings};
+use crate::output::{Output, Table, cells};
 use crate::tools::balance::{BrokerFault, Cause, Diagnosis, IllPartition, Impact, QuorumResponse};
+use crate::units::plural;
+use crate::{ConnectionOptions, FAILED, Failure, printable};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::io::{self, Write};
@@ -19,7 +19,7 @@ use std::time::Duration;
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 const PARTITIONS_SHOWN_MAX: usize = 10;
 
-pub(crate) async fn run(connection: &ConnectionOptions, output: Output) -> Result<ExitCode, Failure> {
+pub async fn run(connection: &ConnectionOptions, output: Output) -> Result<ExitCode, Failure> {
     let mut settings = connection.settings()?;
     connection.report(&settings);
     if settings.timeout == Settings::default().timeout {

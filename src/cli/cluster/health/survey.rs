@@ -4,8 +4,8 @@
 //! * nodes are asked at the same time, and each question has a deadline, so that frozen nodes cost one timeout together;
 //! * partitions come from a broker that reaches the active controller, if any does.
 
-use crate::cli::cluster::nodes::{partition_states, setting_request};
 use crate::client::{Connection, Error, Settings, address, check, quorum_request, topic_name};
+use crate::cluster::nodes::{partition_states, setting_request};
 use crate::tools::balance::{BrokerFault, PartitionState, QuorumResponse, Survey};
 use crate::wire::{ErrorCode, failed_links, founding, refused_leads};
 use futures_util::future::{join, join_all, select_ok};

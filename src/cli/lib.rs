@@ -9,6 +9,8 @@
 //!
 //! Each command has a file or a folder. Those that call `with_cluster` are clients, and also work with Apache Kafka.
 
+#![forbid(unsafe_code)]
+
 // First, so that its macros apply to the other modules.
 #[macro_use]
 mod print;
@@ -49,6 +51,15 @@ mod topic;
 mod txn;
 mod units;
 mod word_order;
+
+use klamm_base::{record, runtime, system, types};
+use klamm_broker as broker;
+use klamm_client as client;
+use klamm_kraft as kraft;
+use klamm_partition::remote;
+use klamm_protocol::{client_metrics, wire};
+use klamm_storage as storage;
+use klamm_tools as tools;
 
 use clap::error::{ContextKind, ContextValue};
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
