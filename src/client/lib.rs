@@ -5,6 +5,26 @@
 //! * a request is sent in the highest version that both sides support;
 //! * every wait has a deadline, at most [`Settings::timeout`] by default;
 //! * an error of a broker is returned with Kafka's name for it.
+//!
+//! A `Router` sends a request to a `Destination`: a broker, a partition's leader, a coordinator or the controller. `ask` sends the request
+//! once; `retry` repeats an operation after transient errors, until the router's timeout. A `Topology` finds the broker, and a `Transport`
+//! carries the bytes:
+//!
+//! | router | finds brokers in | transport |
+//! |---|---|---|
+//! | of the command line (`client/discovery.rs`) | responses to Metadata and FindCoordinator | TCP, from the pool `Connections` |
+//! | of a broker (`server/api/routes.rs`) | its `ClusterImage` | to itself in process, with the caller's principal; to other brokers over TCP, with the broker's login |
+//!
+//! Some requests bypass the router, for example:
+//!
+//! * Transaction verifications, transaction markers and share state writes within one broker are direct calls, which are faster.
+//! * `kraft::membership` sends a broker's registration and heartbeats itself.
+//! * Followers fetch over their own connections, and pings and probes have their own connections too.
+//!
+//! `client::admin` builds on a router. The module's `Admin` has the operations on groups, lag, offsets, records, transactions and sizes,
+//! with typed results that the command line and the console render. Some operations on several brokers return a `Partial`: the results that
+//! arrived, and an error for each broker that failed. The command line usually fails on a partial result; the console shows it and names
+//! the missing brokers.
 
 #![forbid(unsafe_code)]
 

@@ -6,6 +6,14 @@
 //! * metrics are computed on request, so they cost nothing if nobody reads them.
 //!
 //! Called by `broker`.
+//!
+//! Metrics sometimes take the lock of a log whose older segments are only in a bucket.
+//!
+//! The console checks the viewer's permissions, reads metadata from the `ClusterImage`, and uses `client::admin` for most other operations.
+//! Each broker reports its own statistics in a tagged field of DescribeLogDirs (`console/reports/`). The report includes metrics pushed by
+//! clients, which `client_metrics` keeps in memory.
+//!
+//! *Deliberately absent*: a framework or a build step for the console, whose pages work without its one script (decision 0014).
 
 #![forbid(unsafe_code)]
 

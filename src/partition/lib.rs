@@ -8,6 +8,15 @@
 //! * `flush.messages` limits how many acknowledged and readable records may not be on disk yet.
 //!
 //! Handlers find partitions through [`PartitionManager`]. `broker` passes cluster images to it, and schedules [`Maintenance`].
+//!
+//! Most periodic tasks skip idle partitions. Each of these tasks is a `Chore`, and normally visits only:
+//!
+//! * the topics that were created, changed or deleted since its last run (`TopicCursor` tracks them);
+//! * the partitions that were marked as changed since its last run;
+//! * the partitions for which it has scheduled a visit that is now due.
+//!
+//! These chores include writing checkpoints, deleting segments and computing totals for `/metrics`. `docs/internals/costs.md` lists the
+//! main work that still grows with the number of partitions.
 
 #![forbid(unsafe_code)]
 

@@ -7,6 +7,17 @@
 //! * on listeners with authentication, no request is processed before the client is authenticated.
 //!
 //! Called by `broker`.
+//!
+//! `klamm_client::net` reads and writes sockets, this crate runs the connections, and `api` handles their requests. Only ApiVersions and
+//! the SASL requests are answered before a login. `api` converts most special values of the protocol, such as −1 for "none", to Rust types.
+//!
+//! Limits for untrusted clients:
+//!
+//! * An incomplete request reserves its announced length from a shared budget, `queued.max.request.bytes`, but its buffer grows only as
+//!   bytes arrive. If its client stalls while others wait for that budget, the broker closes the connection.
+//! * A client has 30 seconds to log in. Before login, the broker handles its requests one at a time, and limits each to
+//!   `sasl.server.max.receive.size` (16 KiB by default).
+//! * The broker decompresses at most 128 MiB of a batch.
 
 #![forbid(unsafe_code)]
 

@@ -19,6 +19,16 @@
 //! | what happens after a crash | `recovery.rs` |
 //! | retention and compaction | `log/retention.rs`, `cleaner/` |
 //! | what concerns all logs together | `directory/mod.rs` |
+//!
+//! `OwnFiles` limits how many segments keep their file open.
+//!
+//! After a failed write or sync, a log goes offline. Klamm does not sync it again, because a second sync can succeed even though the kernel
+//! has dropped the data. A full disk at an append, or a lack of file descriptors, leaves the log online. After a crash, recovery
+//! (`docs/internals/on-disk-format.md`) checks the logs, and their first sync writes the recovered records again. Indexes and leader epochs
+//! that do not match their checksums are rebuilt from the batches.
+//!
+//! *Deliberately absent*: a write-ahead log, and a general cache of records. Appends go straight to the log, and reads rely on the page
+//! cache.
 
 #![deny(unsafe_code)]
 

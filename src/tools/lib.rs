@@ -1,4 +1,16 @@
 //! What the command line and the console do with records and clusters. The broker itself needs none of it.
+//!
+//! `cli` and `http` use these two modules to show, filter and encode records. The Produce and Fetch paths use neither.
+//!
+//! `tools::schema` converts records to and from JSON. `schema::Registry` fetches and caches schemas from a schema registry, and
+//! `schema::SchemaFile` reads them from files. `protox` and `prost-reflect` handle Protobuf, behind a guard that limits a record's nesting
+//! depth and its number of messages and values. For Avro, Klamm has its own codec, because the limits of the `apache-avro` crate are global
+//! to the process.
+//!
+//! `tools::filter` applies conditions to a record's JSON. It has its own JSONPath implementation, because the `serde_json_path` crate does
+//! not limit the steps of a query. That crate is used only to mask fields of records in the console.
+//!
+//! `balance` plans the moves that balance a cluster, and does no I/O: `cli` and `http` give it an `Overview` of the cluster.
 
 #![forbid(unsafe_code)]
 
