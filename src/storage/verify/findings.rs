@@ -141,11 +141,15 @@ impl<'a> Reporter<'a> {
         Reporter { root, on_event, unsynced_from: None, problems: 0, found: BTreeMap::new() }
     }
 
+    pub(super) fn is_unsynced(&self, offset: Offset) -> bool {
+        self.unsynced_from.is_some_and(|unsynced| offset >= unsynced)
+    }
+
     pub(super) fn report(&mut self, mut finding: Finding) {
         if let Ok(inside) = finding.path.strip_prefix(self.root) {
             finding.path = inside.to_owned();
         }
-        if self.unsynced_from.is_some_and(|unsynced| finding.offset >= Some(unsynced)) {
+        if finding.offset.is_some_and(|offset| self.is_unsynced(offset)) {
             finding.severity = Severity::Note;
         }
         match finding.severity {

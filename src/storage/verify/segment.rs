@@ -197,7 +197,7 @@ impl<'b> Check<'_, 'b, '_> {
         loop {
             let (start, what) = match headers.next() {
                 Ok(None) => break,
-                Ok(Some((position, batch))) => match self.checksum_fault(position, &batch)? {
+                Ok(Some((position, batch))) => match self.batch_fault(position, &batch)? {
                     None => {
                         self.add_batch(position, &batch)?;
                         continue;
@@ -209,7 +209,7 @@ impl<'b> Check<'_, 'b, '_> {
                     // Try again without the previous offset: `OffsetSequence` checks that the offsets rise.
                     headers = self.headers(position);
                     match headers.next() {
-                        Ok(Some((position, batch))) => match self.checksum_fault(position, &batch)? {
+                        Ok(Some((position, batch))) => match self.batch_fault(position, &batch)? {
                             None => {
                                 self.add_batch(position, &batch)?;
                                 continue;
@@ -234,7 +234,12 @@ impl<'b> Check<'_, 'b, '_> {
         }
     }
 
-    fn checksum_fault(&mut self, position: u64, batch: &BatchInfo) -> io::Result<Option<String>> {
+    fn batch_fault(&mut self, position: u64, batch: &BatchInfo) -> io::Result<Option<String>> {
+        // A lost page can end with the base offset, which the checksum does not cover.
+        let least = self.state.sequence.least();
+        if batch.base_offset < least && self.reporter.is_unsynced(least) {
+            return Ok(Some(format!("expected offset {least}, found {}", batch.base_offset)));
+        }
         let crc = self.crcs.crc(position + CRC_START, position + u64::from(batch.size_bytes))?;
         Ok((crc != batch.crc).then(|| "the checksum of the batch is wrong".into()))
     }
@@ -259,7 +264,7 @@ impl<'b> Check<'_, 'b, '_> {
                     && batch.base_offset.0 - least.0 <= i64::from(i32::MAX)
                     && batch.last_offset_delta >= 0
                     && u64::from(batch.size_bytes) <= self.length - position;
-                if is_likely && self.checksum_fault(position, &batch)?.is_none() {
+                if is_likely && self.batch_fault(position, &batch)?.is_none() {
                     return Ok(Some(position));
                 }
             }
