@@ -6,6 +6,7 @@ use super::GroupContext;
 use super::classic::{ClassicGroupContext, PendingReply};
 use super::completion::GroupResult;
 use super::error::GroupError;
+use super::lost_offsets::OldPositions;
 use super::shard::Groups;
 use crate::config::GroupsConfig;
 use crate::metadata::ClusterImage;
@@ -36,6 +37,7 @@ pub struct GroupCoordinator {
     pub(super) followed: watch::Sender<Offset>,
     /// Held while the states of a share group change; the hash of its id selects one.
     pub(super) share_state_locks: [tokio::sync::Mutex<()>; 32],
+    pub(super) old_positions: OldPositions,
 }
 
 impl GroupCoordinator {
@@ -50,6 +52,7 @@ impl GroupCoordinator {
             runtime: Arc::new(Runtime::new(clock, partitions, images.clone(), config.commit_timeout)),
             config,
             images,
+            old_positions: OldPositions::default(),
             matching: BlockingPermits::new(1),
             unknown_members_rejoin: AtomicBool::new(false),
             followed: watch::Sender::new(Offset::ZERO),

@@ -7,11 +7,11 @@
 //! * An offset that is beyond the log end, and was not when it was committed, proves a loss. So the check needs no knowledge of how
 //!   earlier processes have ended, and can be repeated after any crash.
 //! * The corrections are on disk before a log gets a new record.
-//! * A consumer that has survived the failure cannot commit its old position again while that is beyond the log end.
+//! * A consumer that has survived the failure cannot commit its old position again while that is beyond the log end. Once new records
+//!   have passed it, only the leader epoch in the commit tells it from a position that the consumer has reached since.
 //!
 //! Called by `broker`, at the start of a broker that has the only replica of all partitions.
 
-use super::schema::CommittedOffset;
 use super::shard::lost::Correction;
 use super::shard::{Commit, Groups};
 use crate::partition::{Partition, TransactionRole};
@@ -22,11 +22,25 @@ use crate::{GroupCoordinator, Unavailable};
 use futures_util::future::join_all;
 use klamm_base::runtime::logging::warn;
 use klamm_base::runtime::on_blocking_pool;
+use parking_lot::Mutex;
+use std::collections::HashMap;
 use std::io;
 use std::sync::Arc;
 
 /// The number of corrections in one append, which must fit into a segment.
 const RECORDS_PER_APPEND: usize = 100;
+
+/// The first offset with an old leader epoch that each group has committed for a partition since the power failure.
+///
+/// A later offset proves that the client reads on, and only fills in a wrong epoch. Some always send 0, and their groups must not stand still.
+#[derive(Debug, Default)]
+pub(super) struct OldPositions(Mutex<HashMap<(GroupId, TopicPartition), Offset>>);
+
+impl OldPositions {
+    fn includes(&self, group: &GroupId, partition: &Partition, offset: Offset) -> bool {
+        offset <= *self.0.lock().entry((group.clone(), partition.topic_partition().clone())).or_insert(offset)
+    }
+}
 
 /// Why offsets could not be lowered.
 #[derive(Debug, thiserror::Error)]
@@ -55,42 +69,46 @@ impl GroupCoordinator {
         join_all(lowering).await.into_iter().collect()
     }
 
-    /// Handles the commits that lie beyond the end of a log that this broker leads: lowers those of consumers that have read lost records,
-    /// and marks the others as deliberate.
+    /// Lowers the commits of consumers that have read lost records, and marks other commits beyond the end of a log as deliberate. Covers
+    /// the logs that this broker leads.
     pub(super) fn check_beyond_end(&self, shard: &Groups, group: &GroupId, commits: &mut [Commit]) {
         let hosted = self.runtime.partitions().hosted();
+        let follows_failure = self.runtime.partitions().may_have_lost_records();
         for Commit { topic, partition, committed } in commits {
             let Some(found) = hosted.topic(topic.as_str()).and_then(|topic| topic.partition(*partition).ok()) else {
                 continue;
             };
             let log_end = found.positions().log_end.offset;
-            if committed.offset <= log_end || !found.leadership().is_local {
+            let is_beyond_end = committed.offset > log_end;
+            if !(is_beyond_end || follows_failure) || !found.leadership().is_local {
                 continue;
             }
-            let is_only_replica = found.leadership().replicas.len() == 1;
-            match self.end_of_survivors(found, committed).filter(|_| is_only_replica) {
-                Some(end) => {
-                    // The group may have read new records meanwhile.
-                    let stored = shard.committed_offset(group, topic, *partition).filter(|stored| *stored <= log_end);
-                    let lowered = stored.map_or(end, |stored| stored.max(end));
-                    warn!(
-                        %group, %topic, %partition, offset = %committed.offset, log_end = %lowered,
-                        "a consumer has committed an offset beyond lost records; lowered it"
-                    );
-                    *committed = committed.lowered_to(lowered);
+            // Each loss begins a leader epoch. A commit without an epoch is suspect only until the next restart.
+            let is_after_loss = |(epoch, start): &(LeaderEpoch, Offset)| {
+                if *epoch == LeaderEpoch(0) || committed.offset <= *start || found.leadership().replicas.len() > 1 {
+                    return false;
                 }
+                let has_older_epoch = committed.leader_epoch.is_some_and(|read_in| read_in < *epoch);
+                let is_old_position =
+                    has_older_epoch && follows_failure && self.old_positions.includes(group, found, committed.offset);
+                is_old_position || (is_beyond_end && (has_older_epoch || follows_failure))
+            };
+            let Some((_, survivors_end)) = found.latest_epoch_start().filter(is_after_loss) else {
                 // The record of an offset with an expiry time has no room for the mark.
-                None => committed.was_beyond_end = committed.expires_at.is_none(),
+                committed.was_beyond_end = is_beyond_end && committed.expires_at.is_none();
+                continue;
+            };
+            // The group may have read new records meanwhile.
+            let stored = shard.committed_offset(group, topic, *partition).filter(|stored| *stored <= log_end);
+            let lowered = stored.map_or(survivors_end, |stored| stored.max(survivors_end));
+            if lowered < committed.offset {
+                warn!(
+                    %group, %topic, %partition, offset = %committed.offset, log_end = %lowered,
+                    "a consumer has committed an offset beyond lost records; lowered it"
+                );
+                *committed = committed.lowered_to(lowered);
             }
         }
-    }
-
-    /// Where the records end that have survived, if a commit beyond the log end can stem from lost ones. Each loss begins a leader epoch.
-    /// A commit without an epoch is suspect only until the next restart.
-    fn end_of_survivors(&self, partition: &Partition, committed: &CommittedOffset) -> Option<Offset> {
-        let (epoch, start) = partition.latest_epoch_start().filter(|(epoch, _)| *epoch > LeaderEpoch(0))?;
-        let has_older_epoch = committed.leader_epoch.is_some_and(|read_in| read_in < epoch);
-        (has_older_epoch || self.runtime.partitions().may_have_lost_records()).then_some(start)
     }
 
     /// Blocks on the disk.

@@ -160,10 +160,7 @@ fn check(history: &History, at: usize, path: &Path, random: &mut Random) -> bool
     // Consumers that have survived commit their old positions again.
     let log_end = values(&fetch(client, 12, topic, 0, 0)).len() as i64;
     if log_end == left && left < RECORDS {
-        let mut request = commit_request("with-epoch", topic, RECORDS);
-        request.topics[0].partitions[0].committed_leader_epoch = 0;
-        assert_eq!(client.call(&request, 7).topics[0].partitions[0].error_code, 0);
-        assert_eq!(committed(client, "with-epoch", topic), left);
+        assert_eq!(commit_with_epoch_0(client, "with-epoch", topic, RECORDS), left);
         if is_first_start {
             commit(client, "plain", topic, RECORDS);
             assert_eq!(committed(client, "plain", topic), left);
@@ -182,8 +179,28 @@ fn check(history: &History, at: usize, path: &Path, random: &mut Random) -> bool
     if is_open {
         assert_eq!(ended, if is_commit { acknowledged.min(left) } else { found });
     }
+    if is_first_start {
+        check_commits_after_new_records(client, topic, log_end);
+    }
     broker.stop();
     left < acknowledged
+}
+
+/// An old position is known by its epoch even if new records have passed it. A client that always sends epoch 0 still advances.
+fn check_commits_after_new_records(client: &mut Client, topic: &Topic, log_end: i64) {
+    assert_eq!(produce(client, 9, topic, 0, Batch::of(&["new"; 3]).build()).error_code, 0);
+    for _ in 0..2 {
+        assert_eq!(commit_with_epoch_0(client, "late", topic, log_end + 2), log_end);
+    }
+    assert_eq!(commit_with_epoch_0(client, "late", topic, log_end + 3), log_end + 3);
+}
+
+/// Returns the offset that the group then has.
+fn commit_with_epoch_0(client: &mut Client, group: &str, topic: &Topic, offset: i64) -> i64 {
+    let mut request = commit_request(group, topic, offset);
+    request.topics[0].partitions[0].committed_leader_epoch = 0;
+    assert_eq!(client.call(&request, 7).topics[0].partitions[0].error_code, 0);
+    committed(client, group, topic)
 }
 
 #[test]
