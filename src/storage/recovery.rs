@@ -257,7 +257,8 @@ impl Recovery<'_> {
             position: active.end,
             end: active.progress.next_offset,
         };
-        let (epochs, producers) = (whole.epochs(self.log_start(files))?, whole.producers(&files.snapshots)?);
+        let (mut epochs, producers) = (whole.epochs(self.log_start(files))?, whole.producers(&files.snapshots)?);
+        epochs.save_additions()?;
         let last = segments.last().expect("there is at least one");
         self.check_complete(last, active.end, active.progress.next_offset)?;
         let recovery_place = (segments.len() - 1, active.end);

@@ -118,14 +118,10 @@ impl LeaderEpochs {
         news
     }
 
-    /// Adds epochs that begin before the first entry.
-    pub(crate) fn prepend(&mut self, oldest: &[EpochStart]) -> Result<(), Error> {
-        if oldest.is_empty() {
-            return Ok(());
-        }
+    /// Adds epochs that begin before the first entry, without saving the file.
+    pub(crate) fn prepend(&mut self, oldest: &[EpochStart]) {
         let later = std::mem::take(&mut self.entries);
         oldest.iter().chain(&later).for_each(|entry| _ = self.assign_in_memory(entry.epoch, entry.start));
-        self.save_changes()
     }
 
     fn insert(&mut self, entry: EpochStart) {

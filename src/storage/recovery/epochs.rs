@@ -58,7 +58,8 @@ impl LogPart<'_> {
             }
             Ok(())
         })?;
-        epochs.prepend(&oldest)
+        epochs.prepend(&oldest);
+        Ok(())
     }
 }
 
