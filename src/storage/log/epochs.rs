@@ -206,6 +206,11 @@ impl LeaderEpochs {
         self.is_saved
     }
 
+    /// Whether this process has synced all its changes of the file.
+    pub(super) fn is_synced(&self) -> bool {
+        self.is_synced
+    }
+
     /// Whether the file has entries that [`sync`](Self::sync) takes to be durable.
     pub(super) fn has_synced_entries(&self) -> bool {
         self.is_synced && !self.saved.is_empty()

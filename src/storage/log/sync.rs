@@ -286,12 +286,10 @@ impl Log {
     }
 
     fn sync_final_state(&self) -> Result<(), Error> {
-        let (directory, segments) = (self.directory(), self.segments.load());
-        let active = segments.last().expect("a log has an active segment");
-        self.sync_if_present(active.base_offset, segment::TRANSACTION_INDEX)?;
+        // The close may have created these files.
+        self.durability.record_new_file();
         self.sync_if_present(self.positions().log_end.offset, segment::SNAPSHOT)?;
-        checkpoint::sync_file(&self.shared.disk, &active.path(&directory, segment::INDEX))?;
-        checkpoint::sync_file(&self.shared.disk, &active.path(&directory, segment::TIME_INDEX))
+        segment::INDEX_ENDINGS.iter().try_for_each(|ending| self.sync_if_present(self.active_start(), ending))
     }
 
     /// Syncs a file that a segment need not have. Its aborted transactions are needed below the log start, too: a power cut may bring
@@ -347,7 +345,7 @@ impl Log {
     }
 
     /// Closes the log and writes its files as a clean start expects them: trimmed segments, complete indexes, and a producer snapshot at
-    /// the log end. Does not sync them. Returns whether there was anything to write.
+    /// the log end. Does not sync them. Returns whether there is anything to sync.
     pub(crate) fn close(&self) -> Result<bool, Error> {
         // Wait for the cleaner, which renames files.
         let _removals = self.segments.lock_removals();
@@ -383,10 +381,11 @@ impl Log {
         }
         self.retire();
         let extended = if changed { self.extend_checksums() } else { Ok(()) };
+        let needs_sync = changed || !self.epochs.read().is_synced();
         match extended.and_then(|()| self.save_checksums(log_end)) {
             // The older checksums are still right.
-            Err(error) if error.is_disk_full() => Ok(changed),
-            other => other.map(|()| changed),
+            Err(error) if error.is_disk_full() => Ok(needs_sync),
+            other => other.map(|()| needs_sync),
         }
     }
 
