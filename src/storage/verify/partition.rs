@@ -48,7 +48,7 @@ pub(super) fn verify(context: &PartitionContext<'_>, reporter: &mut Reporter<'_>
     if let Some(finding) = state.epochs.end(log_end) {
         reporter.report(finding);
     }
-    check_snapshots(context, offsets_of(&names, segment::SNAPSHOT), log_end, reporter);
+    check_snapshots(context, &offsets_of(&names, segment::SNAPSHOT), &bases, log_end, reporter);
     check_checkpoints(context, log_end, reporter);
     state.tally
 }
@@ -93,13 +93,17 @@ fn check_stray_files(context: &PartitionContext<'_>, names: &[String], bases: &[
 /// Checks that the producer snapshots are readable and match the log.
 fn check_snapshots(
     context: &PartitionContext<'_>,
-    snapshots: Vec<Offset>,
+    snapshots: &[Offset],
+    bases: &[Offset],
     log_end: Offset,
     reporter: &mut Reporter<'_>,
 ) {
-    for offset in snapshots {
+    let newest = snapshots.iter().copied().filter(|offset| Some(*offset) <= context.recovery_point).max();
+    for offset in snapshots.iter().copied() {
         let path = segment::file_path(context.directory, offset, segment::SNAPSHOT);
-        let severity = context.severity_at(offset);
+        // Such a snapshot is never read, and may be left from a failed sync.
+        let is_obsolete = Some(offset) < newest && bases.binary_search(&offset).is_err();
+        let severity = if is_obsolete { Severity::Note } else { context.severity_at(offset) };
         let mut report = |what: String| reporter.report(Finding::new(severity, &path, what).offset(offset));
         if offset > log_end {
             report(format!("the snapshot is above the log end, {log_end}"));
