@@ -172,8 +172,11 @@ impl DataDirectory {
         } else if is_new || last_stop != LastStop::Clean {
             log.durability.record_new_directory();
         }
-        if source == Source::EarlierProcess && last_stop != LastStop::Clean {
-            log.durability.set_unproven_end(log.positions().log_end.bytes);
+        // An empty segment can have a snapshot that no recovery point has covered.
+        let log_end = log.positions().log_end;
+        let is_proven = log.recovery_point() >= log_end.offset && log.active_start() < log_end.offset;
+        if source == Source::EarlierProcess && last_stop != LastStop::Clean && !is_new && !is_proven {
+            log.durability.set_unproven_end(Some(log_end.bytes));
         }
         if !is_new && last_stop != LastStop::Clean && checkpoints.recovery_point.is_none() {
             // The whole log was checked, and missing offsets were accepted. With a recovery point, the next start can do better.

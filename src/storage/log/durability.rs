@@ -19,8 +19,8 @@ pub(crate) struct Durability {
     recovery_point: AtomicI64,
     /// The bytes appended below the recovery point, counted as in [`Position`].
     recovery_point_bytes: AtomicU64,
-    /// The end of the bytes that may be only in the page cache, see [`unproven`](super::unproven).
-    unproven_end: AtomicU64,
+    /// The end of the bytes that may be only in the page cache, see [`unproven`](super::unproven). `None` if all files are proven.
+    unproven_end: Mutex<Option<u64>>,
     /// The disk was full when the recovery point was to move. Set so that the log says so only once.
     is_recovery_point_stuck: AtomicBool,
     /// The part of the active segment's index that is on disk. Locked while a sync runs.
@@ -47,7 +47,7 @@ impl Durability {
             synced: AtomicI64::new(recovery_point.offset.0),
             recovery_point: AtomicI64::new(recovery_point.offset.0),
             recovery_point_bytes: AtomicU64::new(recovery_point.bytes),
-            unproven_end: AtomicU64::new(0),
+            unproven_end: Mutex::new(None),
             is_recovery_point_stuck: AtomicBool::new(false),
             saved_index: Mutex::new(saved_index),
             snapshots: Mutex::new(snapshots),
@@ -78,13 +78,13 @@ impl Durability {
         self.recovery_point_bytes.load(Ordering::Acquire)
     }
 
-    /// The bytes above the recovery point that must be written again before a sync.
+    /// The bytes above the recovery point that must be written again before a sync. If the range is empty, only the small files must.
     pub(super) fn unproven_bytes(&self) -> Option<Range<u64>> {
-        Some(self.recovery_point_bytes()..self.unproven_end.load(Ordering::Relaxed)).filter(|bytes| !bytes.is_empty())
+        self.unproven_end.lock().map(|end| self.recovery_point_bytes()..end)
     }
 
-    pub(crate) fn set_unproven_end(&self, bytes: u64) {
-        self.unproven_end.store(bytes, Ordering::Relaxed);
+    pub(crate) fn set_unproven_end(&self, bytes: Option<u64>) {
+        *self.unproven_end.lock() = bytes;
     }
 
     pub(super) fn is_recovery_point_stuck(&self) -> bool {

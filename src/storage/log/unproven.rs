@@ -25,7 +25,7 @@ impl Log {
         let Some(bytes) = self.durability.unproven_bytes() else { return Ok(()) };
         match self.rewrite_segments(bytes).and_then(|()| self.rewrite_small_files()) {
             Ok(()) => {
-                self.durability.set_unproven_end(0);
+                self.durability.set_unproven_end(None);
                 Ok(())
             }
             // A file system that copies on write needs space even for this.
