@@ -352,6 +352,13 @@ impl Log {
         let saved = {
             let saved = self.durability.lock();
             self.prepare_sync()?;
+            if self.durability.is_recovery_point_stuck() {
+                // It may have been a sync that found the disk full.
+                match self.rewrite_index_files() {
+                    Err(error) if error.is_disk_full() => {}
+                    other => other?,
+                }
+            }
             *saved
         };
         let mut appender = self.lock();
