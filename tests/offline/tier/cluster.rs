@@ -13,7 +13,8 @@ use crate::support::files::directory::LATEST;
 use crate::support::nodes::{COMBINED_SETTINGS, id_of, partitions, quick_cluster, wait_until_in_sync};
 use crate::support::requests::{Topic, create_request_on, new_producer, produce_at, set, topic_name};
 use crate::support::tiered::{
-    SMALL_SEGMENTS, TIERED, flush, list_offset, value, wait_until_offloaded, with_backup, with_bucket, write,
+    LATEST_TIERED, SMALL_SEGMENTS, TIERED, flush, list_offset, value, wait_until_offloaded, with_backup, with_bucket,
+    write,
 };
 use crate::support::wait_until;
 
@@ -225,6 +226,8 @@ fn the_end_of_tiering_moves_the_log_start_only_once() {
     let topic = create_on(&one, "events", &[1], &[TIERED[0], SMALL_SEGMENTS]);
     write(&mut one.client(), &topic, 0, 0..6);
     bucket.wait_for_upload(&topic, 5);
+    // The bucket has the manifest before the leader has seen its upload succeed.
+    wait_until("the leader reports the upload", || offset(&one, &topic, LATEST_TIERED) >= 4);
     elect(&one, &topic, 2);
     wait_for_local_start(&two, &topic, 5);
     shell(&one).output("klamm config set topic events remote.storage.enable=false remote.log.delete.on.disable=true");
