@@ -12,6 +12,7 @@
 
 use klamm::internal::config::{BrokerConfig, Flags, GROUP_SETTINGS, TOPIC_SETTINGS, broker_settings};
 use klamm::internal::wire::api::{APIS, NodeRole};
+use klamm::internal::wire::extensions::{EXTENSIONS, Extension};
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
@@ -402,21 +403,40 @@ fn the_rust_example_of_the_guide_is_the_tested_one() {
 #[test]
 fn rendered_documents_match_the_tables() {
     let rendered = [
-        ("cli.md", command_line::command_line_document()),
-        ("configuration.md", configuration::configuration_document()),
+        ("internals/protocol-extensions.md", extensions_document()),
+        ("reference/cli.md", command_line::command_line_document()),
+        ("reference/configuration.md", configuration::configuration_document()),
     ];
     for (name, text) in rendered {
-        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/reference").join(name);
+        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs").join(name);
         if std::env::var("KLAMM_DOCUMENTS").is_ok_and(|wish| wish == "write") {
             std::fs::write(&path, &text).unwrap();
         }
         let committed = std::fs::read_to_string(&path).unwrap();
         let differs = committed.lines().zip(text.lines()).find(|(theirs, ours)| theirs != ours);
-        assert!(
-            committed == text,
-            "docs/reference/{name} differs at {differs:?}: update it with KLAMM_DOCUMENTS=write"
-        );
+        assert!(committed == text, "docs/{name} differs at {differs:?}: update it with KLAMM_DOCUMENTS=write");
     }
+}
+
+fn extensions_document() -> String {
+    let mut page = String::from(
+        "# Protocol extensions
+
+Klamm adds these tagged fields to Kafka's messages. Apache Kafka, its clients and earlier versions of Klamm skip them. This page is
+generated from the table in `src/protocol/wire/extensions/mod.rs`.
+
+A *query* has JSON in the request and in the response, which then describes no directory. Permissions are on the cluster, unless another
+resource is named. Pings and the messages between controllers are no fields: they travel in Envelope requests.
+
+| tag | API | contents | permission | since |
+|---:|---|---|---|---|
+",
+    );
+    for Extension { apis, tag, permission, since, contents } in EXTENSIONS {
+        let apis: Vec<&str> = apis.iter().map(|api| api.name()).collect();
+        page += &format!("| {tag} | {} | {} | {permission} | {since} |\n", apis.join(", "), contents.trim());
+    }
+    page
 }
 
 /// The table of a broker's APIs.

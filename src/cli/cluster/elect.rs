@@ -6,7 +6,8 @@ use crate::client::{Cluster, Destination, Error, LeaderlessPartition, check, top
 use crate::output::{Output, Table, cells};
 use crate::types::{BrokerId, LeaderEpoch, PartitionIndex, TopicId};
 use crate::wire::ErrorCode;
-use crate::wire::replica_logs::{ReplicaLog, TAG};
+use crate::wire::extensions::ACCEPTED_LOGS_TAG;
+use crate::wire::replica_logs::ReplicaLog;
 use crate::{Confirmation, FAILED, Failure, printable, units, usage};
 use clap::Args;
 use kafka_protocol::messages::ElectLeadersRequest;
@@ -171,7 +172,7 @@ fn table(offline: &[Offline]) -> Table {
 async fn electable<'a>(cluster: &mut Cluster, offline: &'a [Offline]) -> Result<Vec<&'a Offline>, Failure> {
     let response = cluster.ask(Destination::AnyBroker, |_| request(&[])).await?;
     check(response.error_code, None, "could not elect leaders")?;
-    let accepts_choice = response.unknown_tagged_fields.contains_key(&TAG);
+    let accepts_choice = response.unknown_tagged_fields.contains_key(&ACCEPTED_LOGS_TAG);
     let is_electable = |one: &&Offline| {
         let name = one.name();
         match one.best().first().map(|log| log.broker) {
@@ -218,7 +219,7 @@ fn request(partitions: &[&Offline]) -> ElectLeadersRequest {
     ElectLeadersRequest::default()
         .with_election_type(UNCLEAN)
         .with_topic_partitions(Some(topics.collect()))
-        .with_unknown_tagged_field(TAG, ReplicaLog::encode(&accepted))
+        .with_unknown_tagged_field(ACCEPTED_LOGS_TAG, ReplicaLog::encode(&accepted))
 }
 
 /// Returns whether all these partitions have leaders now.

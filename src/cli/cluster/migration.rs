@@ -7,7 +7,8 @@
 use super::controllers::{add_voter, find, members, remove_voter};
 use crate::client::{Cluster, Connection, Destination, Settings, check, text};
 use crate::tools::balance::is_caught_up;
-use crate::wire::api::{FORCE_TAKEOVER, SUCCESSORS_TAG};
+use crate::wire::api::FORCE_TAKEOVER;
+use crate::wire::extensions::SUCCESSORS_TAG;
 use crate::wire::messages::add_raft_voter_request::Listener;
 use crate::wire::messages::{AddRaftVoterRequest, EnvelopeRequest};
 use crate::{FAILED, Failure, usage};

@@ -4,7 +4,7 @@ use super::offsets::{OffsetSpec, brokers_for};
 use super::{Admin, LeaderIds, Partial, ask_each, by_topic};
 use crate::record::BatchInfo;
 use crate::wire::ErrorCode;
-use crate::wire::fetch::INTERNAL_READ_TAG;
+use crate::wire::extensions::INTERNAL_READ_TAG;
 use crate::{Chunk, Destination, Error, Isolation, Partition, check};
 use bytes::Bytes;
 use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
@@ -110,7 +110,7 @@ impl Admin {
     /// Fails if the throttling outlasts `quota_wait`.
     async fn fetch_within_quota(&self, leader: i32, mut request: FetchRequest) -> Result<FetchResponse, Error> {
         if self.router.is_internal {
-            request.unknown_tagged_fields.insert(i32::from(INTERNAL_READ_TAG), Bytes::new());
+            request.unknown_tagged_fields.insert(INTERNAL_READ_TAG, Bytes::new());
         }
         let since = Instant::now();
         loop {

@@ -2,9 +2,10 @@
 
 use super::{Admin, Partial, ask_each, by_topic, is_transient, topic_partition};
 use crate::types::{GroupId, Offset, TopicPartition};
+use crate::wire::extensions::SHARE_STATUS_TAG;
 use crate::wire::messages::DescribeShareGroupOffsetsRequest;
 use crate::wire::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
-use crate::wire::share_status::{STATUS_TAG, ShareStatus};
+use crate::wire::share_status::ShareStatus;
 use crate::{Destination, Error, Partition, check, text, topic_name};
 use kafka_protocol::messages::alter_share_group_offsets_request::{
     AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
@@ -99,13 +100,13 @@ impl Admin {
     }
 
     async fn fetch_statuses(&self, leader: i32, ids: &[GroupId]) -> Result<Vec<(GroupId, ShareStatuses)>, Error> {
-        let request = positions_request(ids).with_unknown_tagged_field(STATUS_TAG, Default::default());
+        let request = positions_request(ids).with_unknown_tagged_field(SHARE_STATUS_TAG, Default::default());
         let mut groups = Vec::new();
         for group in self.ask(Destination::Broker(leader), |_| request).await?.groups {
             let mut statuses = ShareStatuses::new();
             for topic in group.topics {
                 statuses.extend(topic.partitions.iter().filter_map(|found| {
-                    let status = serde_json::from_slice(found.unknown_tagged_fields.get(&STATUS_TAG)?).ok()?;
+                    let status = serde_json::from_slice(found.unknown_tagged_fields.get(&SHARE_STATUS_TAG)?).ok()?;
                     Some((topic_partition(&topic.topic_name, found.partition_index)?, status))
                 }));
             }

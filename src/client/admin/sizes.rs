@@ -1,7 +1,7 @@
 //! The sizes of replicas and the free space of brokers (DescribeLogDirs).
 
 use super::{Admin, ask_each};
-use crate::wire::console_report::REPORT_TAG;
+use crate::wire::extensions::REPORT_TAG;
 use crate::{Destination, Error};
 use bytes::Bytes;
 use kafka_protocol::messages::describe_log_dirs_request::DescribableLogDirTopic;
@@ -9,7 +9,7 @@ use kafka_protocol::messages::{DescribeLogDirsRequest, DescribeLogDirsResponse};
 use std::time::Duration;
 use tokio::time::timeout;
 
-/// The response to a query for a [report](crate::wire::console_report).
+/// The response to a query for a [report](REPORT_TAG).
 pub enum ReportResponse {
     Report(Bytes),
     /// The broker has no reports.

@@ -3,7 +3,7 @@
 use super::groups::{Group, Member, Task, address};
 use super::{Admin, partition_key, topic_partition};
 use crate::types::{GroupId, GroupKind, TopicPartition};
-use crate::wire::STREAMS_OBSTACLE_TAG;
+use crate::wire::extensions::STREAMS_OBSTACLE_TAG;
 use crate::wire::messages::streams_group_describe_response::{DescribedGroup, TaskIds};
 use crate::wire::messages::{self, StreamsGroupDescribeRequest};
 use crate::{Destination, Error, check};

@@ -7,11 +7,9 @@
 
 use super::state::ShareState;
 use crate::types::{LeaderEpoch, TimestampMs};
+use crate::wire::extensions::SHARE_STATE_TAG;
 use bytes::{BufMut, Bytes};
 use std::collections::BTreeMap;
-
-/// The tag of the field.
-pub(super) const EXTENSION_TAG: i32 = 10_000;
 
 impl ShareState {
     /// The tagged fields that Klamm adds to this state.
@@ -25,13 +23,13 @@ impl ShareState {
         if has_backoffs {
             self.ranges.iter().for_each(|(_, delivery)| field.put_i64(delivery.backoff_ends.map_or(-1, |ends| ends.0)));
         }
-        BTreeMap::from([(EXTENSION_TAG, field.into())])
+        BTreeMap::from([(SHARE_STATE_TAG, field.into())])
     }
 
     /// Adds the content of the tagged fields that [`extension`](ShareState::extension) has written.
     #[must_use]
     pub fn with_extension(mut self, tagged: &BTreeMap<i32, Bytes>) -> ShareState {
-        if let Some(field) = tagged.get(&EXTENSION_TAG) {
+        if let Some(field) = tagged.get(&SHARE_STATE_TAG) {
             self.read_extension(field);
         }
         self

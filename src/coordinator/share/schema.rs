@@ -5,12 +5,12 @@
 //!
 //! Source: `share-coordinator/src/main/resources/common/message/*.json` of Kafka 4.4.
 
-use super::extension::EXTENSION_TAG;
 use super::state::{ShareKey, ShareState, state_range};
 use crate::runtime::record_table::{Value, Versions, record_table};
 use crate::runtime::shard::LogRecord;
 use crate::types::{LeaderEpoch, Offset, TimestampMs};
 use crate::wire::codec::{DecodeError, Field, Format, RawTags, Reader, Writer, layouts};
+use crate::wire::extensions::SHARE_STATE_TAG;
 use bytes::Bytes;
 
 const UNKNOWN: i32 = -1;
@@ -120,7 +120,7 @@ fn read_rest(
         let (tag, mut content) = reader.tagged_field("a state")?;
         match tag.cast_signed() {
             0 => state.finished = content.read()?,
-            EXTENSION_TAG => state.read_extension(content.rest()),
+            SHARE_STATE_TAG => state.read_extension(content.rest()),
             _ => {}
         }
     }

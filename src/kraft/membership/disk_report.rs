@@ -5,6 +5,7 @@
 
 use crate::runtime::DiskCondition;
 use crate::types::{PartitionEpoch, PartitionIndex, TopicId};
+use crate::wire::extensions::ISR_EXITS_TAG;
 use bytes::{Buf, BufMut, Bytes};
 use std::collections::BTreeMap;
 use uuid::Uuid;
@@ -32,8 +33,6 @@ pub struct IsrExit {
 }
 
 impl IsrExit {
-    /// The tagged field of BrokerHeartbeat. Apache Kafka numbers its own from 0, and ignores others.
-    pub const TAG: i32 = 10_002;
     /// The number of exits in one heartbeat.
     pub const AT_ONCE_MAX: usize = 2000;
     const BYTES: usize = 24;
@@ -46,13 +45,13 @@ impl IsrExit {
             field.put_i32(exit.index.0);
             field.put_i32(exit.partition_epoch.0);
         }
-        if exits.is_empty() { BTreeMap::new() } else { BTreeMap::from([(IsrExit::TAG, field.into())]) }
+        if exits.is_empty() { BTreeMap::new() } else { BTreeMap::from([(ISR_EXITS_TAG, field.into())]) }
     }
 
     /// The exits in the tagged fields of a heartbeat.
     pub fn from_fields(fields: &BTreeMap<i32, Bytes>) -> impl Iterator<Item = IsrExit> {
         let (exits, _) =
-            fields.get(&IsrExit::TAG).map_or(&[][..], |field| &field[..]).as_chunks::<{ IsrExit::BYTES }>();
+            fields.get(&ISR_EXITS_TAG).map_or(&[][..], |field| &field[..]).as_chunks::<{ IsrExit::BYTES }>();
         exits.iter().take(IsrExit::AT_ONCE_MAX).map(|exit| {
             let mut rest = &exit[..];
             IsrExit {
@@ -65,6 +64,6 @@ impl IsrExit {
 
     /// The tagged fields of the response to a heartbeat with these.
     pub fn confirmation(fields: &BTreeMap<i32, Bytes>) -> BTreeMap<i32, Bytes> {
-        fields.get(&IsrExit::TAG).map(|_| (IsrExit::TAG, Bytes::new())).into_iter().collect()
+        fields.get(&ISR_EXITS_TAG).map(|_| (ISR_EXITS_TAG, Bytes::new())).into_iter().collect()
     }
 }

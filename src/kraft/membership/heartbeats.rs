@@ -11,6 +11,7 @@ use crate::client::Connections;
 use crate::metadata::ClusterImage;
 use crate::runtime::DiskCondition;
 use crate::types::BrokerId;
+use crate::wire::extensions::ISR_EXITS_TAG;
 use futures_util::future::select_all;
 use kafka_protocol::messages::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
 use std::sync::Arc;
@@ -67,7 +68,7 @@ impl Heartbeats {
             response = self.send_to_all(&request, disk) => response,
         };
         let has_exits = response.error_code == 0 && !disk.exits.is_empty();
-        self.were_exits_ignored = has_exits && !response.unknown_tagged_fields.contains_key(&IsrExit::TAG);
+        self.were_exits_ignored = has_exits && !response.unknown_tagged_fields.contains_key(&ISR_EXITS_TAG);
         if self.were_exits_ignored && request.want_fence {
             self.fenced_at = Some(Instant::now());
         }

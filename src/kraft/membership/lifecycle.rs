@@ -16,7 +16,8 @@ use crate::metadata::{BUCKET, CLUSTER_FEATURES, IGNORES_CASE, LINK_PROBES, LOG_R
 use crate::metadata::{Broker, Published};
 use crate::runtime::logging::{debug, info, warn};
 use crate::types::{BrokerEpoch, Offset};
-use crate::wire::{ErrorCode, name_of, replica_logs};
+use crate::wire::extensions::RETAINED_RECORDS_TAG;
+use crate::wire::{ErrorCode, name_of};
 use kafka_protocol::messages::broker_registration_request::{Feature, Listener};
 use kafka_protocol::messages::{self, BrokerHeartbeatRequest, BrokerHeartbeatResponse, BrokerRegistrationRequest};
 use std::sync::Arc;
@@ -277,7 +278,7 @@ impl Lifecycle {
                     .with_min_supported_version(*feature.levels.start())
                     .with_max_supported_version(*feature.levels.end())
             });
-        let retained = self.membership.retained.iter().map(|retained| (replica_logs::TAG, retained.encode()));
+        let retained = self.membership.retained.iter().map(|retained| (RETAINED_RECORDS_TAG, retained.encode()));
         BrokerRegistrationRequest::default()
             .with_unknown_tagged_fields(retained.collect())
             .with_broker_id(messages::BrokerId(node_id.0))

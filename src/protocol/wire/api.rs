@@ -29,8 +29,6 @@ pub const TAKEOVER_MESSAGE: &[u8] = b"KLT1";
 pub const PING_MESSAGE: &[u8] = b"KLP1";
 /// The contents of an Envelope that forces a takeover. The response is empty, or the reason for a refusal.
 pub const FORCE_TAKEOVER: &[u8] = b"KLF1";
-/// Klamm's tagged field of AddRaftVoter: the ids of the controllers of Apache Kafka that replace all voters, with four bytes each.
-pub const SUCCESSORS_TAG: i32 = 10_000;
 
 /// A request that [`decode`](super::decode) can read. It is bound to its API, so that the guard and the decoder always use the same
 /// definition.

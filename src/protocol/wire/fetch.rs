@@ -26,13 +26,11 @@
 //! Missing: the snapshot id of the response (tag 2), which only replicas of a Raft log use.
 
 use super::codec::{Format, Reader, Writer, end_frame};
+use super::extensions::INTERNAL_READ_TAG;
 use super::{CurrentLeader, Malformed, NodeEndpoint, TopicRef};
 use crate::types::TopicId;
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
-
-/// Klamm's tagged field, without content, in a request by which a broker reads records for its console. Other brokers skip it.
-pub const INTERNAL_READ_TAG: u16 = 10_007;
 
 const VERSION_FLEXIBLE: i16 = 12;
 const VERSION_TOPIC_IDS: i16 = 13;
@@ -179,7 +177,7 @@ impl Request {
                     field.skip_tagged_fields("the replica state")?;
                 }
                 _ => {
-                    request.is_internal |= tag == u32::from(INTERNAL_READ_TAG);
+                    request.is_internal |= tag == INTERNAL_READ_TAG.unsigned_abs();
                     field.skip_rest();
                 }
             }

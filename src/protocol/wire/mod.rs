@@ -6,6 +6,7 @@
 //! * [`guard`] checks every request body before the decoder of the `kafka-protocol` crate sees it, and [`decode`] is the only way to
 //!   decode one. The frequent requests [`produce`], [`fetch`] and [`offset_commit`] have their own codecs;
 //! * [`messages`] contains all messages. Where the crate lacks a version, a generated type replaces the crate's;
+//! * [`extensions`] lists the tagged fields that Klamm adds;
 //! * `codec` alone defines how fields are encoded, also for the records of the metadata log and of the coordinators;
 //! * bytes from the network never cause a panic, or an allocation of more than a documented multiple of their size.
 //!
@@ -15,13 +16,11 @@ pub mod api;
 pub mod api_versions;
 mod assignment;
 pub mod codec;
-pub mod console_report;
 pub mod dead_letter_headers;
 mod definitions;
 pub mod error;
-pub mod failed_links;
+pub mod extensions;
 pub mod fetch;
-pub mod founding;
 mod frame;
 pub mod guard;
 pub mod header;
@@ -30,19 +29,14 @@ pub mod messages;
 pub mod offset_commit;
 mod partition_fields;
 pub mod produce;
-pub mod refused_leads;
-pub mod replica_logs;
 mod shape;
-pub mod share_status;
 
 pub use api::ApiKey;
 pub use assignment::{assigned_partitions, subscription_topics};
 pub use definitions::Response;
 pub use error::{ErrorCode, NONE, name_of};
+pub use extensions::{failed_links, founding, refused_leads, replica_logs, share_status};
 pub use frame::{EncodeError, decode, encode_response};
 pub use header::{HeaderError, RequestHeader, parse_header};
 pub use malformed::Malformed;
 pub use partition_fields::{CurrentLeader, NodeEndpoint, TopicRef};
-
-/// Klamm's tagged field of a group in StreamsGroupDescribe: why the group is not ready, as text.
-pub const STREAMS_OBSTACLE_TAG: i32 = 10_000;

@@ -16,7 +16,8 @@ use crate::runtime::logging::warn;
 use crate::runtime::on_blocking_pool;
 use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, TopicPartition};
 use crate::wire::ErrorCode;
-use crate::wire::replica_logs::{COMPARED_TAG, LogEnd, ReplicaLog, TAG};
+use crate::wire::extensions::{COMPARED_TAG, REPLICA_LOGS_TAG};
+use crate::wire::replica_logs::{LogEnd, ReplicaLog};
 use kafka_protocol::messages::{AlterPartitionRequest, AlterPartitionResponse};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -140,13 +141,13 @@ fn own_logs(
 /// The request that reports these logs. It changes no ISR.
 fn request(logs: &[ReplicaLog], compared: &[ReplicaLog]) -> AlterPartitionRequest {
     AlterPartitionRequest::default()
-        .with_unknown_tagged_field(TAG, ReplicaLog::encode(logs))
+        .with_unknown_tagged_field(REPLICA_LOGS_TAG, ReplicaLog::encode(logs))
         .with_unknown_tagged_field(COMPARED_TAG, ReplicaLog::encode(compared))
 }
 
 /// The logs of other replicas that start after the reported ones; `None` if the controller has not read the report.
 fn later_starts(response: &AlterPartitionResponse) -> Option<Vec<ReplicaLog>> {
-    ReplicaLog::decode(response.unknown_tagged_fields.get(&TAG)?)
+    ReplicaLog::decode(response.unknown_tagged_fields.get(&REPLICA_LOGS_TAG)?)
 }
 
 /// Deletes from the local logs what these logs of other replicas have deleted. Blocks on the disk.

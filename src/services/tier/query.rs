@@ -1,14 +1,11 @@
 //! A tagged field of DescribeLogDirs, with which a command or a broker asks a broker about its bucket. Both directions are JSON.
 
 use super::report::Report;
-use crate::client::{Destination, Error, Router, check};
+use crate::client::{Error, Router};
 use crate::types::{BrokerId, TopicId};
+use crate::wire::extensions::TIER_TAG;
 use futures_util::future::join_all;
-use kafka_protocol::messages::DescribeLogDirsRequest;
 use serde::{Deserialize, Serialize};
-
-/// The tag of the field in the request and in the response.
-pub const TIER_TAG: i32 = 10_040;
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub enum Query {
@@ -43,13 +40,7 @@ pub enum Reply {
 /// # Errors
 /// The broker does not respond, refuses the query, has no bucket, or has failed.
 pub async fn ask(router: &Router, broker: i32, query: Query) -> Result<Reply, Error> {
-    let query = serde_json::to_vec(&query).expect("a query is valid JSON");
-    let request = DescribeLogDirsRequest::default()
-        .with_topics(Some(Vec::new()))
-        .with_unknown_tagged_field(TIER_TAG, query.into());
-    let response = router.ask(Destination::Broker(broker), |_| request).await?;
-    check(response.error_code, None, "could not access the bucket")?;
-    match response.unknown_tagged_fields.get(&TIER_TAG).and_then(|reply| serde_json::from_slice(reply).ok()) {
+    match router.query(broker, TIER_TAG, &query, "could not access the bucket").await? {
         Some(Reply::Failed(cause)) => Err(Error::Usage(cause)),
         Some(reply) => Ok(reply),
         None => {

@@ -3,9 +3,10 @@
 use kafka_protocol::messages::create_partitions_request::{CreatePartitionsAssignment, CreatePartitionsTopic};
 use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::messages::{CreatePartitionsRequest, GroupId, ShareGroupHeartbeatRequest};
+use klamm::internal::wire::extensions::SHARE_STATUS_TAG;
 use klamm::internal::wire::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
 use klamm::internal::wire::messages::{DescribeShareGroupOffsetsRequest, ShareFetchRequest};
-use klamm::internal::wire::share_status::{STATUS_TAG, ShareStatus, Unfinished};
+use klamm::internal::wire::share_status::{ShareStatus, Unfinished};
 
 use crate::support::batch::Batch;
 use crate::support::broker::Broker;
@@ -69,8 +70,9 @@ impl Fixture {
     fn status(&mut self) -> ShareStatus {
         let group = DescribeShareGroupOffsetsRequestGroup::default().with_group_id(GroupId(text(GROUP)));
         let request = DescribeShareGroupOffsetsRequest::default().with_groups(vec![group]);
-        let response = self.client.call(&request.with_unknown_tagged_field(STATUS_TAG, Default::default()), 1);
-        serde_json::from_slice(&response.groups[0].topics[0].partitions[0].unknown_tagged_fields[&STATUS_TAG]).unwrap()
+        let response = self.client.call(&request.with_unknown_tagged_field(SHARE_STATUS_TAG, Default::default()), 1);
+        serde_json::from_slice(&response.groups[0].topics[0].partitions[0].unknown_tagged_fields[&SHARE_STATUS_TAG])
+            .unwrap()
     }
 }
 
@@ -399,7 +401,7 @@ fn a_member_that_acknowledges_between_its_fetches_gets_records_of_all_partitions
     wait_until("both states are loaded", || {
         let group = DescribeShareGroupOffsetsRequestGroup::default().with_group_id(GroupId(text(GROUP)));
         let request = DescribeShareGroupOffsetsRequest::default().with_groups(vec![group]);
-        let response = fixture.client.call(&request.with_unknown_tagged_field(STATUS_TAG, Default::default()), 1);
+        let response = fixture.client.call(&request.with_unknown_tagged_field(SHARE_STATUS_TAG, Default::default()), 1);
         response.groups[0].topics[0].partitions.iter().all(|partition| partition.start_offset == 0)
     });
     let mut counts = [0, 0];

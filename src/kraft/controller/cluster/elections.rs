@@ -12,7 +12,8 @@ use crate::controller::Decision;
 use crate::metadata::{ClusterImage, PartitionRegistration, Topic};
 use crate::types::{PartitionIndex, QUOTED_BYTES_MAX, TopicId, shortened};
 use crate::wire::ErrorCode;
-use crate::wire::replica_logs::{ReplicaLog, TAG};
+use crate::wire::extensions::ACCEPTED_LOGS_TAG;
+use crate::wire::replica_logs::ReplicaLog;
 use kafka_protocol::messages::ElectLeadersRequest;
 use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
 use kafka_protocol::messages::elect_leaders_response::{PartitionResult, ReplicaElectionResult};
@@ -42,7 +43,7 @@ pub(super) fn decide(
         1 => Election::Forced,
         other => return Err(RequestError::new(ErrorCode::InvalidRequest, format!("Unknown election type {other}"))),
     };
-    let accepted = request.unknown_tagged_fields.get(&TAG).and_then(|field| ReplicaLog::decode(field));
+    let accepted = request.unknown_tagged_fields.get(&ACCEPTED_LOGS_TAG).and_then(|field| ReplicaLog::decode(field));
     let needs_log = election == Election::Forced && accepted.is_some();
     let mut requested = Requested { election, logs: HashMap::new(), needs_log };
     for log in logs.iter().filter(|_| election == Election::Forced) {

@@ -39,8 +39,9 @@ use crate::metadata::{CLUSTER_FEATURES, ClusterImage, Feature};
 use crate::runtime::logging::info;
 use crate::types::{BrokerEpoch, BrokerId, Offset, TimestampMs};
 use crate::wire::ErrorCode;
+use crate::wire::extensions::{ACCEPTED_LOGS_TAG, REPLICA_LOGS_TAG};
 use crate::wire::messages::{UnregisterControllerRequest, UnregisterControllerResponse};
-use crate::wire::replica_logs::{self, ReplicaLog};
+use crate::wire::replica_logs::ReplicaLog;
 use best_replica::ReportedLogs;
 use bytes::Bytes;
 use changes::{BrokerEvent, Changes};
@@ -211,9 +212,9 @@ impl Controller {
 
     /// AlterPartition: changes the ISRs of partitions that the sender leads, or reports the logs of partitions without a leader.
     pub async fn alter_partition(&self, request: AlterPartitionRequest) -> AlterPartitionResponse {
-        if let Some(logs) = request.unknown_tagged_fields.get(&replica_logs::TAG) {
+        if let Some(logs) = request.unknown_tagged_fields.get(&REPLICA_LOGS_TAG) {
             return match self.compare_logs(&request, logs).await {
-                Ok(field) => AlterPartitionResponse::default().with_unknown_tagged_field(replica_logs::TAG, field),
+                Ok(field) => AlterPartitionResponse::default().with_unknown_tagged_field(REPLICA_LOGS_TAG, field),
                 Err(error) => AlterPartitionResponse::default().with_error_code(error.code.code()),
             };
         }
@@ -271,14 +272,14 @@ impl Controller {
     /// ElectLeaders: elects preferred leaders, or any leaders for partitions without one.
     pub async fn elect_leaders(&self, request: ElectLeadersRequest) -> ElectLeadersResponse {
         let accepted =
-            request.unknown_tagged_fields.get(&replica_logs::TAG).and_then(|field| ReplicaLog::decode(field));
+            request.unknown_tagged_fields.get(&ACCEPTED_LOGS_TAG).and_then(|field| ReplicaLog::decode(field));
         let decided = self.answer_user(|image| {
             let logs = accepted.clone().unwrap_or_else(|| self.cluster.reported_logs.lock().current(image));
             elections::decide(image, &self.cluster.settings, &request, &logs)
         });
         match decided.await {
             Ok(decided) => ElectLeadersResponse::default()
-                .with_unknown_tagged_fields(accepted.iter().map(|_| (replica_logs::TAG, Bytes::new())).collect())
+                .with_unknown_tagged_fields(accepted.iter().map(|_| (ACCEPTED_LOGS_TAG, Bytes::new())).collect())
                 .with_replica_election_results(decided.reply),
             Err(error) => ElectLeadersResponse::default()
                 .with_error_code(error.code.code())

@@ -23,7 +23,8 @@ use crate::metadata::{
 use crate::types::{BrokerEpoch, BrokerId};
 use crate::wire::ErrorCode;
 use crate::wire::error::CONTROLLER_ID_NOT_REGISTERED;
-use crate::wire::replica_logs::{self, RetainedRecords};
+use crate::wire::extensions::RETAINED_RECORDS_TAG;
+use crate::wire::replica_logs::RetainedRecords;
 use kafka_protocol::messages::{BrokerRegistrationRequest, ControllerRegistrationRequest};
 use std::collections::HashSet;
 
@@ -125,7 +126,7 @@ fn remove_replicas(changes: &mut Changes<'_>, previous: Option<&Broker>, request
     let id = BrokerId(request.broker_id.0);
     let stopped_cleanly = previous.is_some_and(|broker| broker.epoch.0 == request.previous_broker_epoch);
     let retained =
-        request.unknown_tagged_fields.get(&replica_logs::TAG).and_then(|field| RetainedRecords::decode(field));
+        request.unknown_tagged_fields.get(&RETAINED_RECORDS_TAG).and_then(|field| RetainedRecords::decode(field));
     let retained =
         retained.filter(|retained| previous.is_some_and(|broker| broker.incarnation == retained.incarnation));
     let has_lost_nothing = |topic: &Topic, partition: &PartitionRegistration| match partition.directory(id) {

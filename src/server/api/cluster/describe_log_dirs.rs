@@ -12,20 +12,16 @@
 //! this error only if the file system cannot be queried.
 //!
 //! The response to a request for no topics has the fields of [`refused_leads`] and [`failed_links`], for `klamm cluster health`.
-//! If another broker sends the field of [`console_report`](crate::wire::console_report), the response has only the report for its console.
-//! The same holds for a [query](crate::mirror::query) about mirrors, or [about the bucket](crate::tier::query).
+//! A request with one of Klamm's [`queries`] gets only the reply to that.
 //!
 //! Source: `KafkaApis.handleDescribeLogDirsRequest`, `ReplicaManager.describeLogDirs` (KIP-113, KIP-827).
 
+use super::queries;
 use crate::api::names::wire_name;
 use crate::api::{Call, Services};
-use crate::mirror::query::{MIRROR_TAG, Query, Reply};
 use crate::partition::{HostedTopic, Partition};
-use crate::runtime::on_blocking_pool;
 use crate::security::{Operation, Resource};
-use crate::tier::query::{self as tier, TIER_TAG};
 use crate::types::PartitionIndex;
-use crate::wire::console_report::REPORT_TAG;
 use crate::wire::messages::{
     DescribeLogDirsRequest, DescribeLogDirsResponse,
     describe_log_dirs_response::{DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic},
@@ -40,21 +36,11 @@ pub(crate) async fn handle(
     call: &Call<'_>,
     request: DescribeLogDirsRequest,
 ) -> DescribeLogDirsResponse {
-    if let Some(report) = report(services, call, &request).await {
-        return DescribeLogDirsResponse::default().with_unknown_tagged_field(REPORT_TAG, report.into());
-    }
-    if let Some(query) = request.unknown_tagged_fields.get(&TIER_TAG) {
-        let response = Box::pin(describe_bucket(services, call, query)).await;
-        return response.unwrap_or_else(|code| DescribeLogDirsResponse::default().with_error_code(code.code()));
+    if let Some(response) = queries::answer(services, call, &request.unknown_tagged_fields).await {
+        return response;
     }
     if let Err(code) = call.authorize(Operation::Describe, Resource::Cluster) {
         return DescribeLogDirsResponse::default().with_error_code(code.code());
-    }
-    if let Some(query) = request.unknown_tagged_fields.get(&MIRROR_TAG) {
-        return match describe_mirrors(services, call, query).await {
-            Ok(reply) => DescribeLogDirsResponse::default().with_unknown_tagged_field(MIRROR_TAG, reply.into()),
-            Err(code) => DescribeLogDirsResponse::default().with_error_code(code.code()),
-        };
     }
     let path = services.data_directory();
     let directory = DescribeLogDirsResult::default().with_log_dir(StrBytes::from_string(path.display().to_string()));
@@ -73,46 +59,6 @@ pub(crate) async fn handle(
         response.unknown_tagged_fields.extend(failed_links::encode(&services.partitions.link_faults().unreachable));
     }
     response
-}
-
-/// The report that the request asks for; `None` also if this broker has no console, or the client is no broker.
-async fn report(services: &Services, call: &Call<'_>, request: &DescribeLogDirsRequest) -> Option<Vec<u8>> {
-    let query = request.unknown_tagged_fields.get(&REPORT_TAG)?.clone();
-    call.authorize(Operation::ClusterAction, Resource::Cluster).ok()?;
-    let reporter = services.reporter.get()?.upgrade()?;
-    on_blocking_pool(move || reporter.report(&query)).await
-}
-
-async fn describe_mirrors(services: &Services, call: &Call<'_>, query: &[u8]) -> Result<Vec<u8>, ErrorCode> {
-    let query = serde_json::from_slice(query).map_err(|_| ErrorCode::InvalidRequest)?;
-    if let Query::Check(_) = query {
-        // It uses the mirror's login at the source.
-        call.authorize(Operation::Alter, Resource::Cluster)?;
-    }
-    let mut reply = services.mirrors.answer(&query).await;
-    if let (Query::UsedIds(ids), Reply::UsedIds(used), Some(bucket)) = (&query, &mut reply, services.tier.get()) {
-        // A new copy must not continue the objects of a deleted one.
-        let listed = bucket.topics().await.ok_or(ErrorCode::RequestTimedOut)?;
-        used.extend(ids.iter().filter(|id| listed.contains(id)));
-    }
-    Ok(serde_json::to_vec(&reply).expect("a reply is valid JSON"))
-}
-
-async fn describe_bucket(
-    services: &Services,
-    call: &Call<'_>,
-    query: &[u8],
-) -> Result<DescribeLogDirsResponse, ErrorCode> {
-    let Some(bucket) = services.tier.get() else { return Ok(DescribeLogDirsResponse::default()) };
-    let query = serde_json::from_slice(query).map_err(|_| ErrorCode::InvalidRequest)?;
-    let operation = match query {
-        tier::Query::Report if !call.allows(Operation::ClusterAction, Resource::Cluster) => Operation::Describe,
-        tier::Query::Report | tier::Query::Vouch { .. } => Operation::ClusterAction,
-        tier::Query::Flush | tier::Query::PreviewClaim | tier::Query::Claim => Operation::Alter,
-    };
-    call.authorize(operation, Resource::Cluster)?;
-    let reply = serde_json::to_vec(&bucket.answer(query).await).expect("a reply is valid JSON");
-    Ok(DescribeLogDirsResponse::default().with_unknown_tagged_field(TIER_TAG, reply.into()))
 }
 
 fn topics(services: &Services, request: &DescribeLogDirsRequest) -> Vec<DescribeLogDirsTopic> {

@@ -9,6 +9,7 @@ pub(super) mod elections;
 mod hand_over;
 pub(super) mod members;
 pub(super) mod metadata_log;
+mod queries;
 pub(super) mod raft_voters;
 pub(super) mod unregister_broker;
 pub(super) mod unregister_controller;

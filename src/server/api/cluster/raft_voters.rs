@@ -12,7 +12,7 @@ use crate::kraft::controller::{Quorum, VoterError};
 use crate::security::{Operation, Resource};
 use crate::types::BrokerId;
 use crate::wire::ErrorCode;
-use crate::wire::api::SUCCESSORS_TAG;
+use crate::wire::extensions::SUCCESSORS_TAG;
 use crate::wire::messages::{
     AddRaftVoterRequest, AddRaftVoterResponse, RemoveRaftVoterRequest, RemoveRaftVoterResponse,
 };

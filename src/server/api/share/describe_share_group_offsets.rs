@@ -17,13 +17,14 @@ use crate::coordinator::share::StateError;
 use crate::security::{Operation, Resource};
 use crate::types::{GroupId, LeaderEpoch, PartitionIndex};
 use crate::wire::ErrorCode;
+use crate::wire::extensions::SHARE_STATUS_TAG;
 use crate::wire::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestTopic as WantedTopic;
 use crate::wire::messages::describe_share_group_offsets_response::{
     DescribeShareGroupOffsetsResponseGroup as Group, DescribeShareGroupOffsetsResponsePartition as Partition,
     DescribeShareGroupOffsetsResponseTopic as Topic,
 };
 use crate::wire::messages::{DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse};
-use crate::wire::share_status::{STATUS_TAG, ShareStatus};
+use crate::wire::share_status::ShareStatus;
 use std::collections::BTreeMap;
 
 const UNKNOWN: SharePosition = SharePosition { start: None, leader_epoch: LeaderEpoch(0), lag: None };
@@ -33,7 +34,7 @@ pub(crate) async fn handle(
     call: &Call<'_>,
     request: DescribeShareGroupOffsetsRequest,
 ) -> DescribeShareGroupOffsetsResponse {
-    let wants_status = request.unknown_tagged_fields.contains_key(&STATUS_TAG);
+    let wants_status = request.unknown_tagged_fields.contains_key(&SHARE_STATUS_TAG);
     let mut groups = Vec::with_capacity(request.groups.len());
     for group in
         limit_repeats(request.groups, |group| (wants_status || group.topics.is_none()).then(|| group.group_id.clone()))
@@ -144,7 +145,7 @@ fn statuses(services: &Services, call: &Call<'_>, id: &GroupId) -> Vec<Topic> {
             topics
                 .entry(led.partition.topic)
                 .or_default()
-                .push(described.with_lag(status.lag).with_unknown_tagged_field(STATUS_TAG, json.into()));
+                .push(described.with_lag(status.lag).with_unknown_tagged_field(SHARE_STATUS_TAG, json.into()));
         }
     }
     topics

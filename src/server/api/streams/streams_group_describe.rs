@@ -19,11 +19,12 @@ use crate::coordinator::{
 };
 use crate::security::{Operation, Resource};
 use crate::types::{GroupId, PartitionIndex};
+use crate::wire::ErrorCode;
+use crate::wire::extensions::STREAMS_OBSTACLE_TAG;
 use crate::wire::messages::streams_group_describe_response::{
     self as response, Assignment, DescribedGroup, Endpoint, KeyValue, Member, TaskIds, TaskOffset, TopicInfo,
 };
 use crate::wire::messages::{StreamsGroupDescribeRequest, StreamsGroupDescribeResponse};
-use crate::wire::{ErrorCode, STREAMS_OBSTACLE_TAG};
 use kafka_protocol::protocol::StrBytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

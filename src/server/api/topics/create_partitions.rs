@@ -10,11 +10,11 @@
 use crate::api::errors::{controller_error, topic_error, topic_error_text};
 use crate::api::{Call, NodeContext, mutation_quota, throttle_ms};
 use crate::kraft::controller::{Mode, NewPartitions, TopicError};
-use crate::mirror::query::FROM_MIRROR_TAG;
 use crate::runtime::logging::{info, warn};
 use crate::security::{Operation, Resource};
 use crate::types::OFFSETS_TOPIC;
 use crate::wire::ErrorCode;
+use crate::wire::extensions::FROM_MIRROR_TAG;
 use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use kafka_protocol::messages::create_partitions_response::CreatePartitionsTopicResult;
 use kafka_protocol::messages::{CreatePartitionsRequest, CreatePartitionsResponse, TopicName as WireName};

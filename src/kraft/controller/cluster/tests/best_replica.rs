@@ -3,6 +3,7 @@
 use super::*;
 use crate::metadata::LOG_REPORTS;
 use crate::types::LeaderEpoch;
+use crate::wire::extensions::{ACCEPTED_LOGS_TAG, RETAINED_RECORDS_TAG};
 use crate::wire::replica_logs::{LogEnd, RetainedRecords, RetainedTopics};
 use kafka_protocol::messages::assign_replicas_to_dirs_request::{DirectoryData, PartitionData, TopicData};
 
@@ -36,7 +37,7 @@ impl Outage {
         let incarnation = self.cluster.broker(id).incarnation;
         let mut request = registration(id, incarnation.as_u128() + 1).with_previous_broker_epoch(-1);
         request.features.extend(features(&[(LOG_REPORTS.name, 0, 1)]));
-        let retained = retained.map(|topics| (replica_logs::TAG, RetainedRecords { incarnation, topics }.encode()));
+        let retained = retained.map(|topics| (RETAINED_RECORDS_TAG, RetainedRecords { incarnation, topics }.encode()));
         request.with_unknown_tagged_fields(retained.into_iter().collect())
     }
 
@@ -254,7 +255,7 @@ fn evidence_counts_only_for_its_topics_its_process_and_its_directory() {
         |outage: &Outage| outage.registration(2, Some(RetainedTopics::All)).with_log_dirs(vec![directory(9)]);
     let other_process = |outage: &Outage| {
         let earlier = RetainedRecords { incarnation: Uuid::from_u128(1), topics: RetainedTopics::All };
-        outage.registration(2, None).with_unknown_tagged_field(replica_logs::TAG, earlier.encode())
+        outage.registration(2, None).with_unknown_tagged_field(RETAINED_RECORDS_TAG, earlier.encode())
     };
     for request in [other_topic, other_directory, other_process] {
         let mut outage = Outage::new();
@@ -345,7 +346,7 @@ fn a_choice_among_the_logs_of_a_deleted_topic_elects_nobody_in_its_successor() {
     let current = outage.log(2, 1, 80);
     let deleted = ReplicaLog { topic: TopicId(Uuid::from_u128(u128::MAX)), ..current };
     for (log, leader) in [(deleted, NO_LEADER), (current, 2)] {
-        let request = leaders::request(1, "a").with_unknown_tagged_field(replica_logs::TAG, ReplicaLog::encode(&[log]));
+        let request = leaders::request(1, "a").with_unknown_tagged_field(ACCEPTED_LOGS_TAG, ReplicaLog::encode(&[log]));
         let decision = elections::decide(&outage.cluster.image, &outage.cluster.settings, &request, &[log]);
         outage.cluster.apply(decision.unwrap());
         assert_eq!(outage.cluster.state("a").0, leader);

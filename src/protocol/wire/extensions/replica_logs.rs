@@ -9,19 +9,13 @@
 //! | ElectLeaders | a [`ReplicaLog`] for each replica that the operator accepts as the leader |
 //!
 //! The responses to the last two have the field if the controller has read that of the request. For ElectLeaders it is empty. For
-//! AlterPartition it has the logs that start after the sender's own, which its next report returns under [`COMPARED_TAG`].
+//! AlterPartition it has the logs that start after the sender's own, which its next report returns under `COMPARED_TAG`.
 
 use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionIndex, TopicId};
 use bytes::{Buf, BufMut, Bytes};
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use uuid::Uuid;
-
-/// The tag of the fields in the table.
-pub const TAG: i32 = 10_001;
-
-/// The tag of the logs whose deletions the sender of a report has repeated in its own.
-pub const COMPARED_TAG: i32 = 10_006;
 
 /// The end of a log. The better of two logs is the greater: it has the higher epoch, or the same one and more records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -1,13 +1,10 @@
 //! What the leader of a partition knows about a share group's records. Klamm's extension of DescribeShareGroupOffsets.
 //!
-//! If the request has the tagged field [`STATUS_TAG`], any broker of Klamm answers it, with the partitions that it leads and that members
+//! If the request has the tagged field, any broker of Klamm answers it, with the partitions that it leads and that members
 //! fetch from. Each has this field too, with a [`ShareStatus`] in JSON. Apache Kafka ignores the field.
 
 use serde::{Deserialize, Serialize};
 use std::fmt;
-
-/// The tag of the field in the request, and in each partition of the response.
-pub const STATUS_TAG: i32 = 10_000;
 
 /// The records of one partition, as one share group sees them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

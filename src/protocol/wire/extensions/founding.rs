@@ -1,13 +1,9 @@
 //! Tagged fields with which Klamm's controllers distinguish clusters that have one ID. Apache Kafka ignores them.
 
+use super::{FOUNDED_AT_TAG, NAMESAKES_TAG};
 use crate::types::TimestampMs;
 use bytes::Bytes;
 use std::collections::BTreeMap;
-
-/// In a response to a fetch of the metadata log: when the cluster was founded.
-const FOUNDED_AT_TAG: i32 = 10_003;
-/// In a partition of DescribeQuorum: the controllers of another cluster with the same ID, as addresses with commas between them.
-const NAMESAKES_TAG: i32 = 10_004;
 
 type Fields = BTreeMap<i32, Bytes>;
 

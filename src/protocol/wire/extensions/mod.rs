@@ -1,0 +1,101 @@
+//! The tagged fields that Klamm adds to Kafka's requests and responses. `docs/internals/protocol-extensions.md` is rendered from the table.
+//!
+//! Invariants:
+//! * no other file gives a private tag of the protocol its number;
+//! * tags begin at 10,000, because Apache Kafka numbers its own from 0. Within an API, a tag has one meaning;
+//! * a sender works with a receiver that skips the field, as Apache Kafka and earlier versions of Klamm do.
+//!
+//! A *query* is a field that turns DescribeLogDirs into another request. `Router::query` sends it, and `server/api/cluster/queries.rs`
+//! answers it.
+
+pub mod failed_links;
+pub mod founding;
+pub mod refused_leads;
+pub mod replica_logs;
+pub mod share_status;
+
+use super::ApiKey;
+
+/// A row of the table.
+#[derive(Debug)]
+pub struct Extension {
+    /// The APIs whose messages can have the field.
+    pub apis: &'static [ApiKey],
+    /// The tag of the field.
+    pub tag: i32,
+    /// What the sender of the request must be allowed to do, on the cluster unless another resource is named.
+    pub permission: &'static str,
+    /// The first release with the field.
+    pub since: &'static str,
+    /// What the request and the response have in the field.
+    pub contents: &'static str,
+}
+
+macro_rules! extensions {
+    ($($(#[doc = $contents:literal])+ $name:ident = $tag:literal, $($api:ident)|+, $permission:literal, $since:literal;)+) => {
+        $($(#[doc = $contents])+ pub const $name: i32 = $tag;)+
+
+        /// All fields.
+        pub const EXTENSIONS: &[Extension] = &[$(Extension {
+            apis: &[$(ApiKey::$api),+],
+            tag: $name,
+            permission: $permission,
+            since: $since,
+            contents: concat!($($contents),+),
+        }),+];
+    };
+}
+
+extensions! {
+    /// Request: the ids of Apache Kafka's controllers that replace all voters, with four bytes each
+    SUCCESSORS_TAG = 10_000, AddRaftVoter, "Alter", "0.2.0";
+    /// Request: empty. Response, for each partition that the broker leads: a `ShareStatus` in JSON
+    SHARE_STATUS_TAG = 10_000, DescribeShareGroupOffsets, "Describe on group and topic", "0.2.0";
+    /// With each state: its log epoch and the ends of its backoffs, as in `__share_group_state`
+    SHARE_STATE_TAG = 10_000, ReadShareGroupState | WriteShareGroupState, "ClusterAction", "0.3.0";
+    /// Response, for each group: why it is not ready, as text
+    STREAMS_OBSTACLE_TAG = 10_000, StreamsGroupDescribe, "Describe on the group", "0.3.0";
+    /// Request: the records that a broker has kept (`RetainedRecords`)
+    RETAINED_RECORDS_TAG = 10_001, BrokerRegistration, "ClusterAction", "0.3.0";
+    /// Request: the replicas of partitions without a leader (`ReplicaLog`). Response: those that start after the sender's
+    REPLICA_LOGS_TAG = 10_001, AlterPartition, "ClusterAction", "0.3.0";
+    /// Request: the replicas that the operator accepts as leaders (`ReplicaLog`). Response: empty
+    ACCEPTED_LOGS_TAG = 10_001, ElectLeaders, "Alter", "0.3.0";
+    /// Request: the ISRs that the broker wants to leave (`IsrExit`). Response: empty
+    ISR_EXITS_TAG = 10_002, BrokerHeartbeat, "ClusterAction", "0.3.0";
+    /// Response from the metadata log: when the cluster was founded, in milliseconds since 1970, with eight bytes
+    FOUNDED_AT_TAG = 10_003, Fetch, "ClusterAction", "0.3.0";
+    /// Response: the controllers of another cluster with the same id, as addresses with commas between them
+    NAMESAKES_TAG = 10_004, DescribeQuorum, "Describe", "0.3.0";
+    /// Response to a request for no topics: each `TOPIC-PARTITION` that the broker refuses to lead, with commas between them
+    REFUSED_LEADS_TAG = 10_005, DescribeLogDirs, "Describe", "0.3.0";
+    /// Request: the replicas whose deletions the sender has repeated in its own (`ReplicaLog`)
+    COMPARED_TAG = 10_006, AlterPartition, "ClusterAction", "0.3.0";
+    /// Request: empty. The console of a broker reads, and not a consumer
+    INTERNAL_READ_TAG = 10_007, Fetch, "ClusterAction", "0.3.0";
+    /// Query for the console of another broker: rates, clients and history
+    REPORT_TAG = 10_007, DescribeLogDirs, "ClusterAction", "0.3.0";
+    /// Response to a request for no topics: the ids of the brokers that do not answer this one's probes, with four bytes each
+    FAILED_LINKS_TAG = 10_008, DescribeLogDirs, "Describe", "0.3.0";
+    /// Query about mirrors (`mirror::query`)
+    MIRROR_TAG = 10_030, DescribeLogDirs, "Describe; also Alter to check a source", "0.3.0";
+    /// Request, for each topic: empty. A mirror extends its own topic. The field prevents mistakes, and replaces no permission
+    FROM_MIRROR_TAG = 10_031, CreatePartitions, "Alter on the topic", "0.3.0";
+    /// Query about the bucket (`tier::query`)
+    TIER_TAG = 10_040, DescribeLogDirs, "Describe or ClusterAction for a report, ClusterAction to vouch, Alter to flush or claim", "0.3.0";
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::collections::HashSet;
+
+    #[test]
+    fn tags_collide_neither_with_each_other_nor_with_kafkas() {
+        let mut taken = HashSet::new();
+        for extension in EXTENSIONS {
+            assert!(extension.tag >= 10_000, "{extension:?}");
+            assert!(extension.apis.iter().all(|api| taken.insert((api.code(), extension.tag))), "{extension:?}");
+        }
+    }
+}

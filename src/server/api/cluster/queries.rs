@@ -1,0 +1,71 @@
+//! Answers the queries of [`extensions`](crate::wire::extensions), which travel in DescribeLogDirs. Both directions are JSON.
+
+use crate::api::{Call, Services};
+use crate::mirror::query as mirror;
+use crate::runtime::on_blocking_pool;
+use crate::security::{Operation, Resource};
+use crate::tier::{Tier, query as tier};
+use crate::wire::ErrorCode;
+use crate::wire::extensions::{MIRROR_TAG, REPORT_TAG, TIER_TAG};
+use crate::wire::messages::DescribeLogDirsResponse;
+use bytes::Bytes;
+use std::collections::BTreeMap;
+
+/// The response to the query among the tagged fields of a request. `None` if the request is to be handled as Apache Kafka would.
+pub(super) async fn answer(
+    services: &Services,
+    call: &Call<'_>,
+    fields: &BTreeMap<i32, Bytes>,
+) -> Option<DescribeLogDirsResponse> {
+    let response = DescribeLogDirsResponse::default();
+    let (tag, reply) = if let Some(query) = fields.get(&REPORT_TAG)
+        && let Some(report) = report(services, call, query.clone()).await
+    {
+        (REPORT_TAG, Ok(report))
+    } else if let Some(query) = fields.get(&TIER_TAG) {
+        let Some(bucket) = services.tier.get() else { return Some(response) };
+        (TIER_TAG, Box::pin(describe_bucket(bucket, call, query)).await)
+    } else {
+        (MIRROR_TAG, describe_mirrors(services, call, fields.get(&MIRROR_TAG)?).await)
+    };
+    Some(match reply {
+        Ok(reply) => response.with_unknown_tagged_field(tag, reply.into()),
+        Err(code) => response.with_error_code(code.code()),
+    })
+}
+
+/// `None` if this broker has no console, or the client is no broker.
+async fn report(services: &Services, call: &Call<'_>, query: Bytes) -> Option<Vec<u8>> {
+    call.authorize(Operation::ClusterAction, Resource::Cluster).ok()?;
+    let reporter = services.reporter.get()?.upgrade()?;
+    on_blocking_pool(move || reporter.report(&query)).await
+}
+
+async fn describe_bucket(bucket: &Tier, call: &Call<'_>, query: &[u8]) -> Result<Vec<u8>, ErrorCode> {
+    let query = serde_json::from_slice(query).map_err(|_| ErrorCode::InvalidRequest)?;
+    let operation = match query {
+        tier::Query::Report if !call.allows(Operation::ClusterAction, Resource::Cluster) => Operation::Describe,
+        tier::Query::Report | tier::Query::Vouch { .. } => Operation::ClusterAction,
+        tier::Query::Flush | tier::Query::PreviewClaim | tier::Query::Claim => Operation::Alter,
+    };
+    call.authorize(operation, Resource::Cluster)?;
+    Ok(serde_json::to_vec(&bucket.answer(query).await).expect("a reply is valid JSON"))
+}
+
+async fn describe_mirrors(services: &Services, call: &Call<'_>, query: &[u8]) -> Result<Vec<u8>, ErrorCode> {
+    call.authorize(Operation::Describe, Resource::Cluster)?;
+    let query = serde_json::from_slice(query).map_err(|_| ErrorCode::InvalidRequest)?;
+    if let mirror::Query::Check(_) = query {
+        // It uses the mirror's login at the source.
+        call.authorize(Operation::Alter, Resource::Cluster)?;
+    }
+    let mut reply = services.mirrors.answer(&query).await;
+    if let (mirror::Query::UsedIds(ids), mirror::Reply::UsedIds(used), Some(bucket)) =
+        (&query, &mut reply, services.tier.get())
+    {
+        // A new copy must not continue the objects of a deleted one.
+        let listed = bucket.topics().await.ok_or(ErrorCode::RequestTimedOut)?;
+        used.extend(ids.iter().filter(|id| listed.contains(id)));
+    }
+    Ok(serde_json::to_vec(&reply).expect("a reply is valid JSON"))
+}
