@@ -17,7 +17,7 @@ use crate::runtime::shard::Unavailable;
 use crate::runtime::{Done, Runtime, Slot};
 use crate::types::{GroupId, Offset, PartitionIndex};
 use arc_swap::ArcSwap;
-use klamm_base::runtime::{BlockingPermits, Clock};
+use klamm_base::runtime::{BlockingPermits, Clock, spawn};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::watch;
@@ -136,7 +136,7 @@ impl GroupCoordinator {
         if !replies.is_empty() {
             let slot = slot.clone();
             let runtime = self.runtime.clone();
-            tokio::spawn(async move {
+            spawn(async move {
                 match runtime.wait_until_replicated(&slot, end).await {
                     Ok(()) => replies.into_iter().for_each(PendingReply::send),
                     Err(error) => replies.into_iter().for_each(|reply| reply.failed(error.into()).send()),

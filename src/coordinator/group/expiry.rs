@@ -7,6 +7,7 @@ use crate::runtime::grace::GracePeriod;
 use crate::runtime::shard::Shard as _;
 use crate::runtime::timers::Wake;
 use klamm_base::runtime::logging::{info, warn};
+use klamm_base::runtime::spawn_blocking;
 use std::sync::Arc;
 use tokio::time::Instant;
 
@@ -40,7 +41,7 @@ impl GroupCoordinator {
         loop {
             tokio::time::sleep(self.config.offset_expiry_check_interval).await;
             let coordinator = self.clone();
-            let expired = tokio::task::spawn_blocking(move || coordinator.expire_offsets_now()).await;
+            let expired = spawn_blocking(move || coordinator.expire_offsets_now()).await;
             expired.unwrap_or_else(|e| std::panic::resume_unwind(e.into_panic()));
         }
     }

@@ -33,7 +33,7 @@ use crate::types::{BrokerId, LeaderEpoch, Offset, PartitionIndex, TopicPartition
 use arc_swap::{ArcSwap, Guard};
 use journal::Writer;
 use klamm_base::runtime::logging::{error, info};
-use klamm_base::runtime::{Clock, DiskMutex, Task};
+use klamm_base::runtime::{Clock, DiskMutex, Task, spawn_blocking};
 use parking_lot::{Mutex, MutexGuard};
 use result::CoordinatorResult;
 use shard::{JavaHash, Now, Shard, Unavailable};
@@ -235,7 +235,7 @@ impl<S: Shard> Runtime<S> {
             filled.is_loading.store(false, Ordering::Release);
             runtime.slots_changed.notify_waiters();
         };
-        (slot, tokio::task::spawn_blocking(fill))
+        (slot, spawn_blocking(fill))
     }
 
     fn fill(&self, slot: &Slot<S>) {

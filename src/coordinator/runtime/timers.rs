@@ -57,6 +57,7 @@ impl<Id: Ord> Timers<Id> {
             let wake_at = at.checked_sub(READ_WITHIN).filter(|before| *before > now).unwrap_or(at);
             if wake_at > now {
                 tokio::select! {
+                    biased;
                     () = sleep_until(wake_at) => {}
                     () = self.earlier.notified() => continue,
                 }

@@ -28,7 +28,7 @@ use crate::partition::{PartitionManager, ReadError};
 use crate::types::{LeaderEpoch, Offset, PartitionIndex, TopicPartition};
 use arc_swap::ArcSwap;
 use klamm_base::runtime::logging::warn;
-use klamm_base::runtime::{Clock, Task};
+use klamm_base::runtime::{Clock, Task, spawn_blocking};
 use shard::ShareStates;
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -141,7 +141,7 @@ impl ShareCoordinator {
                 // If this fails, the next round does it.
                 let Some(before) = self.write_snapshots(&slot).await else { continue };
                 let partition = slot.partition.clone();
-                let deleted = tokio::task::spawn_blocking(move || {
+                let deleted = spawn_blocking(move || {
                     // A power failure must not lose the snapshots and keep the new log start offset.
                     partition.sync().map_err(ReadError::Failed)?;
                     partition.delete_records(Some(before))

@@ -6,6 +6,7 @@ use crate::runtime::Done;
 use crate::runtime::result::CoordinatorResult;
 use crate::runtime::timers::Wake;
 use klamm_base::runtime::logging::info;
+use klamm_base::runtime::spawn;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -28,7 +29,7 @@ impl TransactionCoordinator {
             match expired {
                 Ok(Done { value: true, end }) => {
                     info!(transactional_id = %id, "transaction timed out; aborting it");
-                    tokio::spawn(self.clone().complete_when_replicated(id, slot, end));
+                    spawn(self.clone().complete_when_replicated(id, slot, end));
                 }
                 // A deadline is reported only once.
                 Err(_) if slot.is_current() => self.runtime.timers.add(Instant::now() + RETRY_PAUSE, id),

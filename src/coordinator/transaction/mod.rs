@@ -43,7 +43,7 @@ use crate::record::TransactionEnd;
 use crate::types::{PartitionIndex, ProducerId, TopicPartition, TransactionalId};
 use futures_util::future::BoxFuture;
 use klamm_base::runtime::logging::warn;
-use klamm_base::runtime::{Clock, Task};
+use klamm_base::runtime::{Clock, Task, spawn};
 use schema::TransactionRecord;
 use shard::Transactions;
 use state::{BeginOutcome, EndOutcome};
@@ -87,7 +87,7 @@ impl TransactionCoordinator {
         self.load(|completion| completions.push(completion)).await;
         // Search first: a repeated abort marker also ends the producer's next transaction, and would hide it.
         let unknown = self.find_unknown_transactions();
-        completions.into_iter().for_each(|completion| drop(tokio::spawn(completion)));
+        completions.into_iter().for_each(|completion| drop(spawn(completion)));
         if let Some(unknown) = unknown {
             self.abort_unknown_transactions(unknown, groups).await;
         }
@@ -96,7 +96,7 @@ impl TransactionCoordinator {
     /// Starts to coordinate the partitions of `__transaction_state` that this broker leads now, and completes the transactions there whose
     /// decisions are in the log.
     pub async fn host(self: &Arc<Self>) {
-        self.load(|completion| drop(tokio::spawn(completion))).await;
+        self.load(|completion| drop(spawn(completion))).await;
     }
 
     /// Loads the newly led partitions. For each transaction that is decided there, `on_decided` gets the work that completes it.
@@ -281,8 +281,7 @@ impl TransactionCoordinator {
             Ok::<_, TransactionError>(result(id, next, (reply, is_ending)))
         };
         let Done { value: (reply, is_ending), end } = self.runtime.update_or_refuse(&slot, id, decide).await?;
-        let completed =
-            is_ending.then(|| tokio::spawn(self.clone().complete_when_replicated(id.clone(), slot.clone(), end)));
+        let completed = is_ending.then(|| spawn(self.clone().complete_when_replicated(id.clone(), slot.clone(), end)));
         self.runtime.wait_until_replicated(&slot, end).await?;
         Ok((reply, completed))
     }

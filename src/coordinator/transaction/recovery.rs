@@ -11,6 +11,7 @@ use crate::partition::ActiveProducer;
 use crate::record::{EndMarker, TransactionEnd};
 use crate::types::{OFFSETS_TOPIC, ProducerEpoch, ProducerId, TopicPartition, TransactionalId};
 use klamm_base::runtime::logging::warn;
+use klamm_base::runtime::spawn;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
@@ -92,7 +93,7 @@ impl TransactionCoordinator {
             }
             if aborted.is_err() {
                 // A previous transaction is being completed.
-                tokio::spawn(self.clone().abort_later(id.clone(), seen, partitions));
+                spawn(self.clone().abort_later(id.clone(), seen, partitions));
             }
         }
     }
