@@ -16,6 +16,7 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 use tokio::io::DuplexStream;
 use tokio::net::TcpStream;
+use tokio::task::AbortHandle;
 use uuid::Uuid;
 
 thread_local! {
@@ -79,6 +80,7 @@ pub enum PlantedFault {
 pub struct Freezer {
     /// While the process is frozen: the tasks that are ready to run.
     ready: Mutex<Option<Vec<Waker>>>,
+    spawned: Mutex<Vec<AbortHandle>>,
 }
 
 /// A task that runs only while its process is not frozen.
@@ -95,6 +97,11 @@ impl Freezer {
     pub fn thaw(&self) {
         let ready = self.ready.lock().take();
         ready.into_iter().flatten().for_each(Waker::wake);
+    }
+
+    /// Drops the tasks that are left when the process exits.
+    pub fn abort_tasks(&self) {
+        std::mem::take(&mut *self.spawned.lock()).iter().for_each(AbortHandle::abort);
     }
 
     pub fn is_frozen(&self) -> bool {
@@ -129,6 +136,13 @@ impl<F: Future> Future for InProcess<F> {
         let polled = task.as_mut().poll(context);
         PROCESS.set(None);
         polled
+    }
+}
+
+/// Lets a new task end with the process that is running.
+pub(super) fn adopt(task: AbortHandle) {
+    if let Some(process) = PROCESS.with_borrow(Clone::clone) {
+        process.spawned.lock().push(task);
     }
 }
 

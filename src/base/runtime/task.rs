@@ -8,7 +8,10 @@ pub type Task = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 /// Starts a task. Unlike with tokio's function, it belongs to the caller's process in a simulation.
 pub fn spawn<T: Send + 'static>(task: impl Future<Output = T> + Send + 'static) -> JoinHandle<T> {
-    tokio::spawn(in_process(task))
+    let task = tokio::spawn(in_process(task));
+    #[cfg(debug_assertions)]
+    super::simulation::adopt(task.abort_handle());
+    task
 }
 
 /// Prepares a task for another way to [`spawn`] it. Outside of a simulation, this does nothing.

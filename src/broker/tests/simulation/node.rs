@@ -297,9 +297,12 @@ impl Life {
         if let Some(quorum) = self.process.quorum.get() {
             quorum.shutdown().await;
         }
+        let freezer = self.process.freezer.clone();
         drop(self);
         // Work that waits for the disk still holds the data directory.
         sleep(BLOCKING_DELAY_MAX + TIMEOUT / 100).await;
+        freezer.abort_tasks();
+        sleep(TIMEOUT / 1000).await;
         exit
     }
 
