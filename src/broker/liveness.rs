@@ -56,8 +56,10 @@ pub(super) fn start_for_controller(
         use crate::kraft::controller::FailoverCause;
         let (controller, id) = (controller.clone(), config.node_id);
         supervisor.run(async move {
-            for cause in [FailoverCause::Died, FailoverCause::Silent].into_iter().cycle() {
-                controller.accuse(simulation.clone().false_accusation(id).await, cause).await;
+            loop {
+                let accused = simulation.clone().false_accusation(id).await;
+                let cause = if simulation.fakes_death() { FailoverCause::Died } else { FailoverCause::Silent };
+                controller.accuse(accused, cause).await;
             }
         });
     }

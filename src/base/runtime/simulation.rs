@@ -37,6 +37,9 @@ pub trait Simulation: Send + Sync {
     /// that broker, as if it had died or were silent; a follower stops following that leader.
     fn false_accusation(self: Arc<Self>, accuser: BrokerId) -> BoxFuture<'static, BrokerId>;
 
+    /// Whether the latest false accusation is that of a death.
+    fn fakes_death(&self) -> bool;
+
     /// Waits for the next connection to an address.
     fn accept(&self, address: SocketAddr) -> BoxFuture<'static, (TcpStream, SocketAddr)>;
 
@@ -73,6 +76,8 @@ pub enum PlantedFault {
     DeletesOnLeaderOnly,
     /// The disk only pretends to sync segments.
     IgnoresSyncs,
+    /// A node leads and coordinates without proof that nobody has replaced it.
+    ActsWithoutProof,
 }
 
 /// Suspends the tasks of one process, as SIGSTOP does. Their timers expire meanwhile, and their sockets receive bytes.

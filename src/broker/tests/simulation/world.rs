@@ -166,6 +166,10 @@ impl Simulation for World {
         })
     }
 
+    fn fakes_death(&self) -> bool {
+        self.below("cause", 2) == 0
+    }
+
     fn accept(&self, address: SocketAddr) -> BoxFuture<'static, (TcpStream, SocketAddr)> {
         network::accept(self, address)
     }
