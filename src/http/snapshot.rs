@@ -5,7 +5,7 @@ use super::{AdminContext, RunningBroker};
 use crate::client::admin::GroupLag;
 use crate::kraft::controller::QuorumState;
 use crate::metadata::{self, ClusterImage};
-use crate::partition::{Leadership, LookupError, Partition};
+use crate::partition::{Leadership, LookupError, Partition, Role};
 use crate::runtime::Space;
 use crate::storage::Positions;
 use crate::types::{BrokerId, PartitionIndex, TopicPartition};
@@ -18,6 +18,7 @@ pub(super) struct PartitionState {
     pub(super) partition: Arc<Partition>,
     pub(super) positions: Positions,
     pub(super) leadership: Arc<Leadership>,
+    pub(super) role: Role,
     insync_min: usize,
 }
 
@@ -27,6 +28,7 @@ impl PartitionState {
             partition: partition.clone(),
             positions: partition.positions(),
             leadership: partition.leadership(),
+            role: partition.role(),
             insync_min: partition.config().insync_replicas_min as usize,
         }
     }
@@ -42,7 +44,7 @@ impl PartitionState {
 
     /// Whether this broker leads the partition and some of its replicas are not in sync.
     pub(super) fn is_under_replicated(&self) -> bool {
-        self.leadership.is_local && self.leadership.isr.len() < self.leadership.replicas.len()
+        self.role.is_elected() && self.leadership.isr.len() < self.leadership.replicas.len()
     }
 }
 

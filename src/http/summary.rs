@@ -147,10 +147,11 @@ impl Figures {
         let leadership = partition.leadership();
         let in_sync = leadership.isr.len();
         let required = (partition.config().insync_replicas_min as usize).min(leadership.replicas.len());
-        let if_led = |condition: bool| u64::from(leadership.is_local && condition);
+        let is_led = partition.role().is_elected();
+        let if_led = |condition: bool| u64::from(is_led && condition);
         Figures([
             1,
-            u64::from(leadership.is_local),
+            u64::from(is_led),
             if_led(in_sync < leadership.replicas.len()),
             if_led(in_sync < required),
             if_led(in_sync == required),

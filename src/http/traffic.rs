@@ -129,7 +129,7 @@ impl Traffic {
             let new = || Topic { name: name.topic.clone(), sum: Volume::default(), last: HashMap::new() };
             let topic = self.topics.entry(partition.topic_id()).or_insert_with(new);
             let before = topic.last.insert(name.partition.0, now).unwrap_or_default();
-            let more = now.since(&before, partition.leadership().is_local);
+            let more = now.since(&before, partition.role().is_elected());
             topic.sum.add(&more);
             self.sum.add(&more);
         }

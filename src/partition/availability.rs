@@ -1,4 +1,4 @@
-//! What a replica depends on besides its log and its metadata. `giving_way` acts on it.
+//! What a replica depends on besides its log and its metadata. `role` and `full_disk` act on it.
 
 use crate::runtime::Disk;
 use crate::storage::DiskReserve;

@@ -21,7 +21,7 @@ use super::replicas::full_copy::FullCopy;
 use super::replicas::isr_queue::IsrQueue;
 use super::usage::Usage;
 use super::waits::Waits;
-use super::{AppendError, ReadError};
+use super::{AppendError, ReadError, Role};
 use crate::config::LogConfig;
 use crate::metadata;
 use crate::remote::RemoteLog;
@@ -66,7 +66,7 @@ pub struct Partition {
     topic_partition: TopicPartition,
     topic_id: TopicId,
     pub(super) log: Arc<Log>,
-    leadership: ArcSwap<Leadership>,
+    pub(super) leadership: ArcSwap<Leadership>,
     followers: Mutex<Followers>,
     waits: Waits,
     /// Batches from producers. One counter for all threads, because an append changes the partition in any case.
@@ -358,7 +358,8 @@ impl Partition {
         acks: Acks,
         now: TimestampMs,
     ) -> Result<(), AppendError> {
-        if self.refuses_records() {
+        // The holder of the append lock may be waiting for the disk.
+        if self.disk().is_stuck() {
             return Err(AppendError::NotLeader);
         }
         self.disk().run_append(|| self.lock_and_append(epoch, batches, acks, now))
@@ -374,12 +375,11 @@ impl Partition {
         let (before, after, appended, sync) = {
             let mut log = self.log.lock();
             let leadership = self.leadership.load();
-            if !leadership.is_local || leadership.is_behind_logs || epoch.is_some_and(|epoch| epoch != leadership.epoch)
-            {
-                return Err(AppendError::NotLeader);
-            }
-            if leadership.leads_mirror {
-                return Err(AppendError::for_mirror(log.config()));
+            match self.role_in(&leadership) {
+                _ if epoch.is_some_and(|epoch| epoch != leadership.epoch) => return Err(AppendError::NotLeader),
+                Role::Leader(_) => {}
+                Role::MirrorLeader(_) => return Err(AppendError::for_mirror(log.config())),
+                Role::Suspended(..) | Role::Follower => return Err(AppendError::NotLeader),
             }
             // `min.insync.replicas` may exceed the number of replicas (Kafka's `Partition.effectiveMinIsr`).
             let required = (log.config().insync_replicas_min as usize).min(leadership.replicas.len());
@@ -472,7 +472,7 @@ impl Partition {
                 if self.is_acknowledged(end, acks) {
                     return Ok(());
                 }
-                if !self.leadership.load().is_local || self.is_giving_way() {
+                if !self.role().is_acting() {
                     return Err(Unacknowledged::NotLeader);
                 }
                 if self.log.is_offline() {
@@ -490,7 +490,7 @@ impl Partition {
     pub fn is_acknowledged(&self, end: Offset, acks: Acks) -> bool {
         match acks {
             Acks::None => true,
-            Acks::Leader => self.durability.end() >= end && !self.is_giving_way(),
+            Acks::Leader => self.durability.end() >= end && self.role().is_acting(),
             Acks::All => self.log.high_watermark() >= end,
         }
     }
@@ -525,7 +525,7 @@ impl Partition {
         mut cleanable: Option<storage::Cleanable>,
     ) -> Result<usize, storage::Error> {
         if let Some(cleanable) = &mut cleanable
-            && (self.check_leader(None).is_err() || self.refuses_records())
+            && !self.role().is_acting()
         {
             cleanable.end = self.log.log_start();
         }

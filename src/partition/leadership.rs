@@ -21,8 +21,8 @@ pub struct Leadership {
     pub replicas: Arc<[BrokerId]>,
     /// The replicas that a reassignment adds.
     pub(super) adding: Vec<BrokerId>,
-    /// Whether this broker is the leader.
-    pub is_local: bool,
+    /// Whether this broker is the elected leader. `role` decides whether it may act as one.
+    pub(super) is_local: bool,
     /// Whether this broker is an eligible leader replica: outside the ISR, but trusted to have all committed records (KIP-966).
     pub(super) is_eligible: bool,
     /// This broker is the leader, but a replica has records of a later epoch. It serves nothing (`old_metadata`).
@@ -47,6 +47,11 @@ impl Leadership {
             is_behind_logs: false,
             leads_mirror: false,
         }
+    }
+
+    /// The leader, if it is another broker.
+    pub fn remote_leader(&self) -> Option<BrokerId> {
+        self.leader.filter(|_| !self.is_local)
     }
 
     /// Whether this broker is the leader and the only replica.

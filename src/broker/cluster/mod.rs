@@ -368,7 +368,7 @@ fn is_in_sync(image: &ClusterImage, id: BrokerId) -> bool {
 fn log_ends(broker: &Broker) -> Vec<((TopicId, PartitionIndex), Offset, Offset, bool)> {
     let end = |one: &Arc<Partition>| {
         let (partition, positions) = ((one.topic_id(), one.topic_partition().partition), one.positions());
-        (partition, positions.log_end.offset, positions.high_watermark.offset, one.leadership().is_local)
+        (partition, positions.log_end.offset, positions.high_watermark.offset, one.role().is_elected())
     };
     broker.partitions.hosted().partitions().map(end).collect()
 }

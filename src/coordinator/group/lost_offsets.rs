@@ -80,7 +80,7 @@ impl GroupCoordinator {
             };
             let log_end = found.positions().log_end.offset;
             let is_beyond_end = committed.offset > log_end;
-            if !(is_beyond_end || follows_failure) || !found.leadership().is_local {
+            if !(is_beyond_end || follows_failure) || !found.role().is_elected() {
                 continue;
             }
             // Each loss begins a leader epoch. A commit without an epoch is suspect only until the next restart.

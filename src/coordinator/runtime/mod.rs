@@ -187,15 +187,12 @@ impl<S: Shard> Runtime<S> {
         let before = self.slots.load();
         let mut new = Vec::new();
         let mut slot = |index: usize, partition: &Arc<Partition>| {
-            let leadership = partition.leadership();
+            let epoch = partition.role().elected_epoch()?;
             let known = before.get(index).and_then(Option::as_ref);
             match known {
-                _ if !leadership.is_local => None,
-                Some(known) if Arc::ptr_eq(&known.partition, partition) && known.epoch == leadership.epoch => {
-                    Some(known.clone())
-                }
+                Some(known) if Arc::ptr_eq(&known.partition, partition) && known.epoch == epoch => Some(known.clone()),
                 _ => {
-                    let slot = Arc::new(Slot::new(partition.clone(), leadership.epoch));
+                    let slot = Arc::new(Slot::new(partition.clone(), epoch));
                     new.push(slot.clone());
                     Some(slot)
                 }
@@ -458,13 +455,12 @@ impl<S: Default> Slot<S> {
 
     /// Whether this broker still leads the partition in the epoch in which it loaded the shard.
     pub(super) fn is_current(&self) -> bool {
-        let leadership = self.partition.leadership();
-        leadership.is_local && leadership.epoch == self.epoch && !self.partition.is_replaced()
+        self.partition.role().lasting_epoch() == Some(self.epoch)
     }
 
     /// Locks the shard, unless another broker coordinates by now, or the holder of the lock is stuck in an append.
     fn lock(&self) -> Result<MutexGuard<'_, Content<S>>, Unavailable> {
-        if self.partition.is_replaced() {
+        if !self.is_current() {
             return Err(Unavailable::NotCoordinator);
         }
         self.content.lock_unless(|| self.partition.disk().is_stuck()).ok_or(Unavailable::NotCoordinator)

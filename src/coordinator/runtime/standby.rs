@@ -76,7 +76,7 @@ impl<S: Shard> Standbys<S> {
         let mut count = 0;
         for partition in hosted {
             let leadership = partition.leadership();
-            if leadership.is_local || !leadership.isr.contains(&local) {
+            if partition.role().is_elected() || !leadership.isr.contains(&local) {
                 continue;
             }
             count += 1;
@@ -107,7 +107,7 @@ impl<S: Shard> Standby<S> {
     fn catch_up(&self, partition: &Partition, now: Now) {
         let mut state = self.state.lock();
         let leadership = partition.leadership();
-        if leadership.is_local {
+        if partition.role().is_elected() {
             return;
         }
         match journal::load(partition, Bound::HighWatermark, state.replayed.take(), now) {

@@ -130,9 +130,7 @@ impl AnyPartition {
         let Location::Local(replica) = &self.location else { return false };
         let leadership = replica.leadership();
         let positions = replica.positions();
-        leadership.leader.is_some()
-            && !leadership.is_local
-            && positions.high_watermark.offset < positions.log_end.offset
+        leadership.remote_leader().is_some() && positions.high_watermark.offset < positions.log_end.offset
     }
 
     /// Fails if the replica on this broker may have committed records after [`Self::offsets`].

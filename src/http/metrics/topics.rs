@@ -58,7 +58,7 @@ pub(super) fn write_partitions(page: &mut Page<'_>, running: &RunningBroker, sna
     all.write(page, &name("underminisr"), help, |state| i64::from(state.in_sync().is_lt()))?;
     let help = "1 if a partition has exactly min.insync.replicas in-sync replicas";
     all.write(page, &name("atminisr"), help, |state| i64::from(state.in_sync().is_eq()))?;
-    let led = Partitions::new(&online, |state| state.leadership.is_local);
+    let led = Partitions::new(&online, |state| state.role.is_elected());
     let name = |name| format!("kafka_topic_partition_{name}");
     let help = "The high watermark of a partition: the end of what consumers can read";
     led.write(page, &name("current_offset"), help, |state| state.positions.high_watermark.offset.0)?;

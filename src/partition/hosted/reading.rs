@@ -1,10 +1,10 @@
 //! Reads from a partition: records, offsets by timestamp, ends of leader epochs.
 
 use super::Partition;
-use crate::ReadError;
 use crate::runtime::ReadMode;
 use crate::storage::{Bound, FoundRecord, LogRead, LogReadError, Minimum, Positions, Slice};
 use crate::types::{LeaderEpoch, Offset, TimestampMs};
+use crate::{ReadError, Role};
 use std::cmp::Ordering;
 
 /// Which replicas may serve a read.
@@ -93,14 +93,16 @@ impl Partition {
     /// Checks that this replica may serve a client with the leader epoch `known`.
     fn check_replica(&self, wanted: Replica, known: Option<LeaderEpoch>) -> Result<(), ReadError> {
         let leadership = self.leadership.load();
-        let is_wanted = match wanted {
-            Replica::Leader => leadership.is_local,
-            Replica::Any => !leadership.replicas.is_empty(),
+        let may_serve = match self.role_in(&leadership) {
+            Role::Follower => {
+                wanted == Replica::Any && !leadership.replicas.is_empty() && !self.has_newer_epoch(&leadership)
+            }
+            elected => elected.lasting_epoch().is_some(),
         };
         match known.map(|known| known.cmp(&leadership.epoch)) {
             Some(Ordering::Less) => Err(ReadError::FencedEpoch),
             Some(Ordering::Greater) => Err(ReadError::UnknownEpoch),
-            _ if !is_wanted || self.is_outdated(&leadership) => Err(ReadError::NotLeader),
+            _ if !may_serve => Err(ReadError::NotLeader),
             _ => Ok(()),
         }
     }

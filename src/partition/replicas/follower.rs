@@ -130,7 +130,7 @@ impl Partition {
     /// The state for the next fetch; `None` if this broker is the leader, there is none, or the log must be synced first.
     pub fn fetch_state(&self, local: BrokerId) -> Option<FetchState> {
         let leadership = self.leadership();
-        let leader = leadership.leader.filter(|_| !leadership.is_local)?;
+        let leader = leadership.remote_leader()?;
         let positions = Some(self.positions()).filter(|positions| self.durability.end() >= positions.log_end.offset)?;
         let last = positions.log_end.offset.0.checked_sub(1).filter(|last| *last >= positions.log_start.0);
         let last_epoch = match last {

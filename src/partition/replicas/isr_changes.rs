@@ -22,7 +22,7 @@ impl Partition {
     pub fn isr_change(&self) -> Option<IsrChange> {
         let log = self.log().lock();
         let leadership = self.leadership();
-        let leader = leadership.leader.filter(|_| leadership.is_local && !leadership.is_behind_logs)?;
+        let leader = leadership.leader.filter(|_| self.role_in(&leadership).lasting_epoch().is_some())?;
         let positions = log.positions();
         let mut followers = self.followers().lock();
         match std::mem::replace(&mut followers.proposal, Proposal::Pending) {

@@ -154,7 +154,7 @@ impl Partition {
     /// Advances the high watermark to the smallest log end offset of the replicas that it waits for (`Partition.maybeIncrementLeaderHW`).
     pub(crate) fn advance_by_followers(&self, log: &mut storage::Appender<'_>, own: Position) {
         let leadership = self.leadership();
-        if !leadership.is_local || leadership.is_behind_logs || !self.has_min_insync_replicas(&leadership) {
+        if self.role_in(&leadership).lasting_epoch().is_none() || !self.has_min_insync_replicas(&leadership) {
             return;
         }
         let is_about_to_join = |follower: &Follower| {

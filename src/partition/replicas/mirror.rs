@@ -4,11 +4,11 @@
 //! * until the promotion, the log has only the leader epochs of the source. Those of the partition are higher;
 //! * a response of the source is appended only in the leader epoch, and at the log end, for which it was requested.
 
-use crate::ReadError;
 use crate::hosted::Partition;
 use crate::record::BatchInfo;
 use crate::storage::FollowError;
 use crate::types::{LeaderEpoch, Offset, TimestampMs};
+use crate::{ReadError, Role};
 use std::sync::Arc;
 
 impl Partition {
@@ -46,15 +46,13 @@ impl Partition {
         records: &[u8],
         now: TimestampMs,
     ) -> Result<bool, FollowError> {
-        if self.refuses_records() {
+        if self.disk().is_stuck() {
             return Ok(false);
         }
         let (before, after, appended) = {
             let mut log = self.log().lock();
-            let leadership = self.leadership();
             let before = log.positions();
-            let is_leading = leadership.leads_mirror && leadership.epoch == epoch && !leadership.is_behind_logs;
-            if !is_leading || before.log_end.offset != end {
+            if self.role() != Role::MirrorLeader(epoch) || before.log_end.offset != end {
                 return Ok(false);
             }
             let appended = self.append_copied(&mut log, epoch, records, now);

@@ -13,11 +13,6 @@ use crate::runtime::logging::error;
 use crate::types::{BrokerId, LeaderEpoch, TopicPartition};
 
 impl Partition {
-    /// Whether the metadata makes this broker the leader, but it serves nothing because a replica has records of a later epoch.
-    pub fn refuses_to_lead(&self) -> bool {
-        self.leadership().is_behind_logs
-    }
-
     /// Whether this broker is to lead in an earlier epoch than that of its last record. If so, this is logged.
     pub(crate) fn is_behind_own_log(&self, leadership: &Leadership) -> bool {
         let Some(local) = leadership.leader.filter(|_| leadership.is_local && !leadership.is_alone()) else {
@@ -39,7 +34,7 @@ impl Partition {
         }
         let _log = self.log().lock();
         let leadership = self.leadership();
-        let is_leading = leadership.is_local && leadership.epoch == current && !leadership.is_behind_logs;
+        let is_leading = self.role_in(&leadership).lasting_epoch() == Some(current);
         if is_leading && leadership.leader != Some(follower) && leadership.isr.contains(&follower) {
             self.set_leadership(Leadership { is_behind_logs: true, ..Leadership::clone(&leadership) });
             self.report_later_epoch(&leadership, follower, last);

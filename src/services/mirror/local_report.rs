@@ -86,7 +86,7 @@ fn unconfigured(local: &LocalCluster, name: String, topics: &[LocalTopic]) -> Mi
 /// What the metadata and the logs say about a topic.
 fn stored(local: &LocalCluster, LocalTopic { topic, mirrored }: &LocalTopic) -> TopicReport {
     let hosted = local.partitions.hosted().topic_by_id(topic.id).cloned();
-    let led = hosted.iter().flat_map(|hosted| hosted.online_partitions()).filter(|one| one.leadership().is_local);
+    let led = hosted.iter().flat_map(|hosted| hosted.online_partitions()).filter(|one| one.role().is_elected());
     let led: Vec<_> = led.collect();
     let open_transactions = led.iter().filter_map(|partition| {
         let positions = partition.positions();

@@ -45,7 +45,7 @@ pub(super) async fn abort_transactions(local: Arc<LocalCluster>) {
 }
 
 fn abort(log: &Arc<Partition>, image: &ClusterImage, now: TimestampMs) -> Result<(), MarkerError> {
-    let Some(mirrored) = log.config().mirrored.clone().filter(|_| log.leadership().is_local) else { return Ok(()) };
+    let Some(mirrored) = log.config().mirrored.clone().filter(|_| log.role().is_elected()) else { return Ok(()) };
     for producer in log.producers() {
         let Some(offset) = producer.transaction_start else { continue };
         let is_copied = match log.epoch_at(offset) {

@@ -82,7 +82,7 @@ impl Replication {
         let mut exits = Vec::new();
         for partition in self.partitions.online() {
             let ((topic, index), leadership) = (key(&partition), partition.leadership());
-            let first_epoch = if leadership.is_local {
+            let first_epoch = if partition.role().is_elected() {
                 *first_epochs.entry((topic, index)).or_insert(leadership.epoch)
             } else {
                 LeaderEpoch::NONE

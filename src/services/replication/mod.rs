@@ -178,7 +178,7 @@ impl Replication {
         }
         let (leadership, (topic, index)) = (partition.leadership(), key(partition));
         let number = (topic.0.as_u128() as u32).wrapping_add(index.0.unsigned_abs()) % self.cluster.replicas.fetchers;
-        Some((leadership.leader.filter(|_| !leadership.is_local)?, number))
+        Some((leadership.remote_leader()?, number))
     }
 }
 

@@ -50,7 +50,7 @@ impl Replication {
         let mut paused: BTreeMap<BrokerId, Followers> = BTreeMap::new();
         for partition in self.partitions.online().into_iter().filter(|one| one.waits_for_space(local)) {
             let leadership = partition.leadership();
-            if let Some(leader) = leadership.leader.filter(|_| !leadership.is_local) {
+            if let Some(leader) = leadership.remote_leader() {
                 paused.entry(leader).or_default().push((Arc::clone(&partition), leadership.epoch));
             }
         }

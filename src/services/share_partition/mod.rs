@@ -208,7 +208,7 @@ impl SharePartitions {
         partition: &Partition,
         acks: &[Acknowledgement],
     ) -> Result<(), ShareError> {
-        if !partition.leadership().is_local {
+        if !partition.role().is_elected() {
             return Err(ReadError::NotLeader.into());
         }
         let share = self.with_group(&consumer.group, |group| {
@@ -270,7 +270,7 @@ impl SharePartitions {
                 group.update_settings(self.settings(id, &image), &image);
                 let is_kept = group.unused_since.is_none_or(|since| since.elapsed() < TOTALS_KEPT_FOR);
                 group.shares.retain(|_, share| {
-                    share.refresh(&group.settings) || (is_kept && share.partition.leadership().is_local)
+                    share.refresh(&group.settings) || (is_kept && share.partition.role().is_elected())
                 });
                 !group.shares.is_empty()
             });
@@ -289,7 +289,7 @@ impl SharePartitions {
                 if let Some(share) = known.filter(|share| share.refresh(&group.settings) && share.resume()) {
                     return Some(share.clone());
                 }
-                if !partition.leadership().is_local {
+                if !partition.role().is_elected() {
                     return None;
                 }
                 let (topic, index) = id_of(partition);

@@ -209,7 +209,7 @@ impl Context {
         let problem = status.problem.map(|problem| format!("partition {index} on broker {}: {problem}", self.node_id));
         let mut report = TopicReport { problem, ..TopicReport::default() };
         let leadership = partition.leadership();
-        if !leadership.is_local {
+        if !partition.role().is_elected() {
             return report;
         }
         report.led = 1;

@@ -54,7 +54,7 @@ where
 
 /// Writes a batch with `acks=all`. `None` unless it was acknowledged.
 pub(super) async fn produce(world: Arc<World>, process: Arc<Process>) -> Option<()> {
-    let partition = process.partition().filter(|partition| partition.leadership().is_local)?;
+    let partition = process.partition().filter(|partition| partition.role().is_elected())?;
     world.ledger.lock().check_partition(process.id, &partition);
     let first = partition.positions().log_end.offset;
     let end = first.plus(world.pick("records", &[1, 2, 3]));
@@ -80,7 +80,7 @@ pub(super) async fn produce(world: Arc<World>, process: Arc<Process>) -> Option<
 
 /// Takes the steps of DeleteRecords. The new log start may lie inside a batch, or at the end of the log.
 async fn trim(world: Arc<World>, process: Arc<Process>) -> Option<()> {
-    let partition = process.partition().filter(|partition| partition.leadership().is_local)?;
+    let partition = process.partition().filter(|partition| partition.role().is_elected())?;
     let partitions = process.serving()?.partitions.clone();
     let positions = partition.positions();
     let committed = positions.high_watermark.offset.0 - positions.log_start.0;

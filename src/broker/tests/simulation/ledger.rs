@@ -102,11 +102,13 @@ impl Ledger {
     pub(super) fn check_partition(&mut self, id: BrokerId, partition: &Partition) {
         self.hosts.insert(id);
         let leadership = partition.leadership();
-        if !leadership.is_local {
+        if !partition.role().is_elected() {
             return;
         }
         self.check_only_leader("partition", leadership.epoch, id);
-        self.expect(!partition.refuses_to_lead(), || format!("leader {id} has found records of a later epoch"));
+        self.expect(partition.role().suspension() != Some(crate::partition::Suspension::LogAheadOfMetadata), || {
+            format!("leader {id} has found records of a later epoch")
+        });
         self.check_replica(id, partition);
         let last = self.records.iter().rfind(|(_, (epoch, _))| *epoch <= leadership.epoch).map(|(offset, _)| *offset);
         if let Ok(latest) = partition.latest(Bound::HighWatermark, crate::partition::Replica::Leader, None) {

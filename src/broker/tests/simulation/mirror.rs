@@ -85,7 +85,7 @@ async fn write_and_check(world: Arc<World>) {
             let foreign = stored.iter().find(|(offset, record)| written.get(offset) != Some(record));
             ledger.expect(foreign.is_none(), || format!("the source never had {foreign:?}"));
             let high_watermark = replica.positions().high_watermark.offset;
-            if replica.leadership().is_local {
+            if replica.role().is_elected() {
                 stored.retain(|offset, _| (committed_end..high_watermark).contains(offset));
                 ledger.acknowledge(&stored, replica.leadership().epoch);
                 committed_end = committed_end.max(high_watermark);

@@ -61,7 +61,7 @@ async fn interrupt_store(world: Arc<World>) {
 async fn consume(world: Arc<World>) {
     loop {
         for process in world.running() {
-            if let Some(partition) = process.partition().filter(|partition| partition.leadership().is_local) {
+            if let Some(partition) = process.partition().filter(|partition| partition.role().is_elected()) {
                 process.spawn(check_read(world.clone(), partition));
             }
         }

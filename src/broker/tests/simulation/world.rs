@@ -93,10 +93,7 @@ impl World {
 
     /// The leader of the partition with the highest epoch.
     pub(super) fn leader(&self) -> Option<Arc<Process>> {
-        let epoch = |process: &Arc<Process>| {
-            let leadership = process.partition()?.leadership();
-            leadership.is_local.then_some(leadership.epoch)
-        };
+        let epoch = |process: &Arc<Process>| process.partition()?.role().elected_epoch();
         self.running().into_iter().filter(|process| epoch(process).is_some()).max_by_key(epoch)
     }
 

@@ -253,7 +253,7 @@ fn try_send(submission: &Submission, topic: &str) -> Result<String, HttpError> {
         *value = encode(request, submission.text("schema"), value)?;
     }
     let is_led = |index: &PartitionIndex| {
-        request.services().partitions.find(topic, *index).is_ok_and(|found| found.leadership().is_local)
+        request.services().partitions.find(topic, *index).is_ok_and(|found| found.role().is_elected())
     };
     let partition = match (submission.number::<i32>("partition", "the partition")?, &record.key) {
         (Some(index), _) if usize::try_from(index).is_ok_and(|index| index < partitions) => PartitionIndex(index),

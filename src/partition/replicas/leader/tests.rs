@@ -448,3 +448,5 @@ fn silence_does_not_leave_one_of_three_replicas_to_acknowledge_alone() {
     let remedy = silent(&[2], Missing::Probes).remedy(&partition.followers().lock(), &ids(&[1, 2]), 1);
     assert_eq!(remedy, None);
 }
+
+mod roles;

@@ -54,7 +54,9 @@ pub(crate) async fn handle(
     let mut response = DescribeLogDirsResponse::default().with_results(vec![directory]);
     if request.topics.as_ref().is_some_and(Vec::is_empty) {
         let online = services.partitions.online();
-        let refused = online.iter().filter(|partition| partition.refuses_to_lead());
+        let refused = online.iter().filter(|partition| {
+            partition.role().suspension() == Some(crate::partition::Suspension::LogAheadOfMetadata)
+        });
         response.unknown_tagged_fields = refused_leads::encode(refused.map(|partition| partition.topic_partition()));
         response.unknown_tagged_fields.extend(failed_links::encode(&services.partitions.link_faults().unreachable));
     }

@@ -38,7 +38,7 @@ pub(crate) fn handle(
 fn find(services: &Services, call: &Call<'_>, topic: &str, index: i32) -> Result<Vec<ActiveProducer>, ErrorCode> {
     call.authorize(Operation::Read, Resource::Topic(topic))?;
     let partition = services.partitions.find(topic, PartitionIndex(index)).map_err(lookup_error)?;
-    if !partition.leadership().is_local {
+    if !partition.role().is_elected() {
         return Err(ErrorCode::NotLeaderOrFollower);
     }
     Ok(partition.producers())

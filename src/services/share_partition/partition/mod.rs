@@ -119,11 +119,9 @@ impl SharePartition {
 
     /// Whether it can still serve requests with these settings. If not, it retires.
     pub(super) fn refresh(&self, settings: &Arc<ShareGroupSettings>) -> bool {
-        let leadership = self.partition.leadership();
         let mut state = self.state.lock();
         // Keys and delivery times are read when records are admitted, so other ones need a new window.
-        if !leadership.is_local
-            || leadership.epoch != self.leader_epoch
+        if self.partition.role().elected_epoch() != Some(self.leader_epoch)
             || state.settings.selection != settings.selection
         {
             self.retire(&mut state);

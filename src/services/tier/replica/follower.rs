@@ -16,7 +16,7 @@ const READ_PAUSE: Duration = Duration::from_secs(2);
 
 impl Session {
     pub(super) async fn follow(&mut self, occasion: Occasion) -> Result<(), Failure> {
-        if self.partition.needs_seed() && !self.partition.leadership().is_local {
+        if self.partition.needs_seed() && !self.partition.role().is_elected() {
             return self.seed().await;
         }
         let has_failed = self.failing.is_some() && self.log().has_offloaded();

@@ -85,7 +85,7 @@ impl Session {
 
     pub(super) fn current_role(&self) -> Role {
         let leadership = self.partition.leadership();
-        let is_leader = leadership.is_local && !self.partition.refuses_to_lead() && !self.partition.is_replaced();
+        let is_leader = self.partition.role().lasting_epoch() == Some(leadership.epoch);
         Role { epoch: leadership.epoch, is_leader, access: self.cx.access() }
     }
 

@@ -26,7 +26,7 @@ pub(super) fn preferred_read_replica(
     rack: &str,
 ) -> Option<BrokerId> {
     let leadership = partition.leadership();
-    let leader = leadership.leader.filter(|_| leadership.is_local && leadership.replicas.len() > 1)?;
+    let leader = leadership.leader.filter(|_| partition.role().is_elected() && leadership.replicas.len() > 1)?;
     let is_near = |id: &BrokerId| {
         let broker = image.brokers.get(id);
         broker.is_some_and(|broker| broker.rack.as_deref() == Some(rack) && call.endpoint(broker).is_some())

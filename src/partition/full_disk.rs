@@ -1,4 +1,4 @@
-//! When a replica must not do what its metadata says: the disk hangs or is full, or the metadata is out of date.
+//! What a replica does while its disk is full: it stops fetching, and leaves the ISR.
 //!
 //! Invariants:
 //! * nothing here takes the append lock, whose holder may be waiting for the disk;
@@ -20,38 +20,6 @@ impl Partition {
     /// The disk of the log.
     pub fn disk(&self) -> &Disk {
         &self.background.availability.disk
-    }
-
-    /// Sets the epoch of another leader, which the applied metadata lacks. Until it has this epoch, clients get "not the leader".
-    pub fn set_newer_epoch(&self, epoch: Option<LeaderEpoch>) {
-        let newer = epoch.unwrap_or(LeaderEpoch::NONE);
-        if self.newer_epoch.set(newer) < newer {
-            self.wake_all();
-        }
-    }
-
-    /// Whether a leader has been elected that `leadership` does not name.
-    pub(super) fn is_outdated(&self, leadership: &Leadership) -> bool {
-        leadership.is_behind_logs || leadership.epoch < self.newer_epoch.get()
-    }
-
-    /// Whether the records that this replica appends may be lost, because it has been replaced as the leader or is about to be.
-    pub(super) fn is_giving_way(&self) -> bool {
-        self.disk().is_stuck() || self.is_replaced()
-    }
-
-    /// Whether another broker leads in a [newer epoch](Partition::set_newer_epoch).
-    pub fn is_replaced(&self) -> bool {
-        self.newer_epoch.get() != LeaderEpoch::NONE && {
-            let leadership = self.leadership();
-            !leadership.is_local || self.is_outdated(&leadership)
-        }
-    }
-
-    /// Whether a leader must refuse records for now. A stored ISR may be old, so another replica may lead by now.
-    pub(super) fn refuses_records(&self) -> bool {
-        let is_unconfirmed = self.background.availability.is_unconfirmed.load(Ordering::Relaxed);
-        self.is_giving_way() || (is_unconfirmed && self.leadership().replicas.len() > 1)
     }
 
     /// Whether this follower must not fetch, because its disk is full, and the partition works without it or has records that do not fit.
@@ -109,15 +77,5 @@ impl PartitionManager {
             self.versions.reset();
             self.applied.send_modify(|_| {});
         }
-    }
-
-    /// Refuses records for partitions with other replicas, until [`confirm_metadata`](PartitionManager::confirm_metadata).
-    pub fn distrust_metadata(&self) {
-        self.background.availability.is_unconfirmed.store(true, Ordering::Relaxed);
-    }
-
-    /// Accepts records again, because the applied metadata comes from the active controller.
-    pub fn confirm_metadata(&self) {
-        self.background.availability.is_unconfirmed.store(false, Ordering::Relaxed);
     }
 }
