@@ -4,15 +4,12 @@ use super::controllers::other_controllers::connection_settings;
 use super::supervisor::Supervisor;
 use crate::config::BrokerConfig;
 use crate::kraft::controller::Controller;
+use crate::kraft::liveness::timings::CLOSED_AFTER_CRASH;
 use crate::kraft::liveness::{Liveness, Loss, Pinger, Target, Witness};
 use crate::kraft::membership::{ActiveController, ClusterMembership, MembershipConfig};
 use crate::kraft::quorum::Leader;
 use crate::runtime::{Disk, DiskCondition};
 use std::sync::Arc;
-use std::time::Duration;
-
-/// How long the ports stay closed after a crash. The other nodes need about 60 ms to find them closed twice, and to agree on that.
-const CLOSED_AFTER_CRASH: Duration = Duration::from_millis(150);
 
 /// Delays the listeners if the previous process has crashed, so that the other nodes fail over as from a dead one. Otherwise this process
 /// would accept their probes, and the fence would wait for its registration. Clients would connect too, and wait until it serves them.
@@ -53,7 +50,7 @@ pub(super) fn start_for_controller(
     supervisor.run(pinger.run(liveness, leaders, target_of));
     #[cfg(debug_assertions)]
     if let Some(simulation) = crate::runtime::simulation::current() {
-        use crate::kraft::controller::FailoverCause;
+        use crate::kraft::liveness::FailoverCause;
         let (controller, id) = (controller.clone(), config.node_id);
         supervisor.run(async move {
             loop {

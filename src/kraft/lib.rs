@@ -32,8 +32,8 @@
 //! name outdated leaders, so the restarted broker rejects writes to replicated partitions until a controller returns. In some cases
 //! (`docs/operations/cluster-setup.md`), such as after a power failure, it serves no clients until then.
 //!
-//! `kraft::liveness` pings the active controller and probes brokers that may have failed. `kraft/controller/cluster/suspicions.rs`
-//! evaluates the results, and `detection.rs` ends the session of a failed broker early (decision 0020).
+//! `kraft::liveness` pings the active controller and probes brokers that may have failed. On its verdict,
+//! `kraft/controller/cluster/detection.rs` ends the session of a failed broker early (decision 0020).
 //!
 //! `kraft::migration` converts data directories from and to Apache Kafka, without copying records. `kraft/controller/takeover/` and
 //! `server/api/cluster/hand_over.rs` replace the controllers of a running cluster: Kafka's with Klamm's, and the reverse (decision 0016).
@@ -56,5 +56,5 @@ pub mod quorum;
 use klamm_base::{record, runtime, system, types};
 use klamm_client as client;
 use klamm_config as config;
-use klamm_protocol::{metadata, quota, wire};
+use klamm_protocol::{metadata, peers, quota, wire};
 use klamm_storage as storage;

@@ -47,7 +47,7 @@ mod waits;
 
 use klamm_base::{record, runtime, system, types};
 use klamm_config as config;
-use klamm_protocol::metadata;
+use klamm_protocol::{metadata, peers};
 use klamm_storage as storage;
 
 pub use crate::storage::{
@@ -64,7 +64,7 @@ pub use manager::PartitionManager;
 pub use replicas::follower::{Branch, Continuation, FetchState, FetchedRecords};
 pub use replicas::follower_state::{Fetcher, IsrChange, IsrChangeResult};
 pub use replicas::isr_queue::IsrCriteria;
-pub use replicas::link_faults::{LinkFaults, Missing, Remedy};
+pub use replicas::link_faults::Remedy;
 pub use replicas::truncation::FollowerTruncation;
 pub use role::{Role, Suspension};
 pub use topic_cursor::TopicCursor;

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | [`wire`] | requests and responses as structs and bytes; the encoding of fields |
 //! | [`metadata`] | the cluster image, and the records that change it |
+//! | [`peers`] | what a broker has found out from other nodes |
 //! | [`quota`] | client quotas |
 //! | [`client_metrics`] | the metrics that clients push |
 //!
@@ -23,6 +24,7 @@
 
 pub mod client_metrics;
 pub mod metadata;
+pub mod peers;
 pub mod quota;
 pub mod wire;
 

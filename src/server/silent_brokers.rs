@@ -31,8 +31,8 @@ const TURN_INTERVAL: Duration = Duration::from_millis(500);
 impl Server {
     /// Handles each [`Silence`]. Never returns.
     pub async fn disconnect_clients_of_silent_brokers(self) {
-        let Some(suspects) = self.handlers.services().suspects() else { return std::future::pending().await };
-        let mut silent = suspects.subscribe_silent();
+        let Some(health) = self.handlers.services().peer_health() else { return std::future::pending().await };
+        let mut silent = health.subscribe_silent();
         loop {
             match silent.recv().await {
                 Ok(Silence::Fenced(broker, since)) => self.take_turns(broker, since, drops_unlisted_brokers).await,
@@ -72,7 +72,7 @@ impl Server {
     fn disconnect_in_turn(&self, silent: BrokerId, turn: usize, is_selected: impl Fn(&Client) -> bool) {
         let services = self.handlers.services();
         let image = services.image();
-        let is_unreachable = services.partitions.link_faults().unreachable.contains(&silent);
+        let is_unreachable = services.link_faults().unreachable.contains(&silent);
         if image.brokers.get(&silent).is_some_and(|broker| !broker.fenced && !is_unreachable) {
             return;
         }

@@ -1,4 +1,4 @@
-//! The names that modules had up to version 0.2, as aliases in log filters.
+//! The names that modules had in earlier versions, as aliases in log filters.
 //!
 //! Invariants:
 //! * a former name selects the lines that it selected then, even if a larger module has that name today;
@@ -31,6 +31,7 @@ const RENAMED: &[(&str, &str)] = &[
     ("metrics", "runtime::metrics"),
     ("quorum", "kraft::quorum"),
     ("redrive", "tools::redrive"),
+    ("replication::links::probe", "kraft::liveness::prober::probe"),
     ("runtime", "runtime"),
     ("schema", "tools::schema"),
     ("server", "server"),

@@ -8,7 +8,8 @@ use crate::config::{BrokerConfig, Password};
 use crate::kraft::controller::{
     BrokerRegistration, ClusterSettings, Controller, Created, Decided, Error, Membership, Mode, NewTopic, QuorumState,
 };
-use crate::kraft::membership::{BrokerState, NewerLeaders, Requester, Suspects};
+use crate::kraft::liveness::PeerHealth;
+use crate::kraft::membership::{BrokerState, Requester};
 use crate::metadata::{
     CLUSTER_FEATURES, ClusterImage, ELR_VERSION, Endpoint, Feature, MIRRORS, Published, RECORD_SELECTION,
     SupportedFeature,
@@ -146,11 +147,7 @@ impl Membership for DirectMembership {
         false
     }
 
-    fn newer_leaders(&self) -> Option<Arc<NewerLeaders>> {
-        None
-    }
-
-    fn suspects(&self) -> Option<&Suspects> {
+    fn peer_health(&self) -> Option<&PeerHealth> {
         None
     }
 

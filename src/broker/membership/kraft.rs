@@ -4,7 +4,8 @@ use super::{Lifecycle, StartingBroker, auto_topic_creation, cluster_warnings};
 use crate::client::Transport;
 use crate::config::ClusterConfig;
 use crate::kraft::controller::{Created, Decided, Error, Membership, NewTopic, QuorumState};
-use crate::kraft::membership::{BrokerState, ClusterMembership, NewerLeaders, Requester, Suspects};
+use crate::kraft::liveness::{PeerHealth, Prober};
+use crate::kraft::membership::{BrokerState, ClusterMembership, Requester};
 use crate::metadata::{CLUSTER_FEATURES, ClusterImage, Endpoint, Feature, Published};
 use crate::quota::MutationQuota;
 use crate::replication::{Replication, await_confirmation};
@@ -28,13 +29,14 @@ const ELECTIONS_WAIT_MAX: Duration = Duration::from_secs(5);
 
 pub(crate) struct KraftMembership {
     member: ClusterMembership,
+    prober: Arc<Prober>,
     cluster: ClusterConfig,
     is_replicating: AtomicBool,
 }
 
 impl KraftMembership {
     pub(crate) fn new(member: ClusterMembership, cluster: ClusterConfig) -> KraftMembership {
-        KraftMembership { member, cluster, is_replicating: AtomicBool::new(false) }
+        KraftMembership { prober: Prober::new(member.clone()), member, cluster, is_replicating: AtomicBool::new(false) }
     }
 
     /// Starts replication, and waits until the controllers let this broker lead partitions. Does nothing the second time.
@@ -60,7 +62,7 @@ impl KraftMembership {
     /// Starts replication: fetches from other leaders, and serves followers of the partitions led here.
     async fn replicate(&self, StartingBroker { services, server, supervisor }: StartingBroker<'_>) {
         let replication = Replication::new(
-            self.member.clone(),
+            self.prober.clone(),
             services.partitions.clone(),
             self.cluster.clone(),
             services.replication.clone(),
@@ -143,12 +145,8 @@ impl Membership for KraftMembership {
         !self.member.has_contact() || self.member.state() != BrokerState::Serving
     }
 
-    fn newer_leaders(&self) -> Option<Arc<NewerLeaders>> {
-        Some(self.member.newer_leaders()).filter(|newer| newer.is_outdated())
-    }
-
-    fn suspects(&self) -> Option<&Suspects> {
-        Some(self.member.suspects())
+    fn peer_health(&self) -> Option<&PeerHealth> {
+        Some(self.prober.health())
     }
 
     fn features(&self) -> &'static [Feature] {

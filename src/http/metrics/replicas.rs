@@ -53,7 +53,7 @@ fn links(page: &mut Page<'_>, running: &RunningBroker) -> fmt::Result {
     let partitions = &running.context.services.partitions;
     let help = "Failovers that this broker has asked for because of a failed link";
     page.counter("klamm_link_failovers", help, partitions.isr_changes().link_failovers.get())?;
-    let faults = partitions.link_faults();
+    let faults = running.context.services.link_faults();
     let incoming = faults.silent.keys().map(|id| (id, "in"));
     let failed = incoming.chain(faults.unreachable.iter().map(|id| (id, "out")));
     let failed = failed.map(|(id, direction)| ([("broker", id.to_string()), ("direction", direction.to_owned())], 1));

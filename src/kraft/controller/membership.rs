@@ -5,7 +5,8 @@
 
 use super::{Created, Decided, Error, NewTopic, QuorumState};
 use crate::client::Transport;
-use crate::membership::{BrokerState, NewerLeaders, Requester, Suspects};
+use crate::liveness::PeerHealth;
+use crate::membership::{BrokerState, Requester};
 use crate::metadata::{ClusterImage, Endpoint, Feature, Published};
 use crate::quota::MutationQuota;
 use futures_util::future::BoxFuture;
@@ -30,11 +31,8 @@ pub trait Membership: Send + Sync {
     /// Whether the controllers may have given this broker's partitions to others without its knowledge.
     fn may_be_replaced(&self) -> bool;
 
-    /// The elections that the image lacks; `None` if it is up to date, as far as this broker can tell.
-    fn newer_leaders(&self) -> Option<Arc<NewerLeaders>>;
-
-    /// The other brokers that seem to have failed; `None` if this node connects to none.
-    fn suspects(&self) -> Option<&Suspects>;
+    /// What this broker has observed of the others; `None` if it connects to none.
+    fn peer_health(&self) -> Option<&PeerHealth>;
 
     /// The features that this node supports.
     fn features(&self) -> &'static [Feature];

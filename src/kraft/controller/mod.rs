@@ -38,9 +38,7 @@ pub use crate::quorum::{
 };
 pub use acls::{AclFilter, DeletedAcls, PatternFilter};
 pub use broker::BrokerRegistration;
-#[cfg(debug_assertions)]
-pub use cluster::FailoverCause;
-pub use cluster::{ClusterSettings, Link};
+pub use cluster::ClusterSettings;
 pub use configs::{Changed, ConfigChanges, ConfigOperation, ConfiguredResource, OtherOverrides};
 pub use error::{Error, TopicError};
 pub use features::{Direction, FeatureUpdate, InvalidUpdate, check_finalized};

@@ -4,11 +4,14 @@
 //! * a refused connection counts only after this controller has responded at the same address, and while no connection is open;
 //! * a pause of this process does not count as silence of the controller.
 
-use super::examinations::Examinations;
 use super::messages::{Ping, Pong, decode, encode};
+use super::prober::Examinations;
 use super::thread::{Liveness, OwnedTask};
-use super::{LANES, LATENESS_MAX, PAUSE, QUICK_ATTEMPTS, QUICK_PAUSE, SILENCE_MAX, SUSPICIOUS_SILENCE};
 use crate::client::{Connection, Probe, Settings, address, probe};
+use crate::liveness::timings::{
+    CONNECT_PAUSE, ELECTION_WITHIN, LANES, LATENESS_MAX, PING_CHECK_INTERVAL, PING_TIMEOUT, PORT_TIMEOUT,
+    QUICK_ATTEMPTS, QUICK_PAUSE, SILENCE_MAX, SUSPICIOUS_SILENCE,
+};
 use crate::metadata::Published;
 use crate::runtime::DiskCondition;
 use crate::types::{BrokerId, TopicId};
@@ -17,19 +20,10 @@ use futures_util::future::{BoxFuture, join, join_all};
 use kafka_protocol::messages::EnvelopeRequest;
 use parking_lot::Mutex;
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, sleep_until};
 use uuid::Uuid;
-
-/// A connection without a response is replaced after this time, because TCP would retransmit ever more rarely.
-const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
-const PROBE_TIMEOUT: Duration = Duration::from_millis(100);
-/// The interval of checks while the controller is silent.
-const TICK: Duration = Duration::from_millis(100);
-/// A later election did not follow from the loss. The whole network may have been down.
-const ELECTION_WITHIN: Duration = Duration::from_millis(3500);
 
 /// The active controller.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -119,7 +113,7 @@ impl Pinger {
         (published, disk): (Arc<Published>, watch::Receiver<DiskCondition>),
         listener: Listener,
     ) -> Arc<Pinger> {
-        let to_controllers = Settings { timeout: RESPONSE_TIMEOUT, ..to_controllers };
+        let to_controllers = Settings { timeout: PING_TIMEOUT, ..to_controllers };
         let witness = OnceLock::new();
         Arc::new(Pinger { node, to_controllers, published, disk, listener, witness, contact: Mutex::default() })
     }
@@ -217,7 +211,7 @@ impl Pinger {
                 }
                 contact.count_lane(-1);
             }
-            sleep(if failures < QUICK_ATTEMPTS { QUICK_PAUSE } else { PAUSE }).await;
+            sleep(if failures < QUICK_ATTEMPTS { QUICK_PAUSE } else { CONNECT_PAUSE }).await;
             failures = failures.saturating_add(1);
         }
     }
@@ -273,13 +267,13 @@ impl Pinger {
             if now >= silent_since + SILENCE_MAX {
                 self.report(contact, Loss::Silent);
             }
-            let mut next = (silent_since + SUSPICIOUS_SILENCE).max(now + TICK);
+            let mut next = (silent_since + SUSPICIOUS_SILENCE).max(now + PING_CHECK_INTERVAL);
             if closed_at.is_none() {
                 probes = 0;
                 previous = Probe::Unknown;
             } else if probes < QUICK_ATTEMPTS {
                 probes += 1;
-                let probed = probe(&self.to_controllers.client_id, &contact.target.address, PROBE_TIMEOUT).await;
+                let probed = probe(&self.to_controllers.client_id, &contact.target.address, PORT_TIMEOUT).await;
                 if std::mem::replace(&mut previous, probed) == Probe::Refused && probed == Probe::Refused {
                     // Repeated, because the quorum may handle a last message of the controller after the first report.
                     self.report(contact, Loss::Died);

@@ -20,13 +20,11 @@ mod heartbeats;
 mod join_errors;
 mod lifecycle;
 mod log_reader;
-mod newer_leaders;
 mod observer;
 mod own_controller;
 mod peers;
 mod repeated_errors;
 mod stored_log;
-mod suspects;
 mod tail;
 
 pub use active_controller::ActiveController;
@@ -36,18 +34,15 @@ pub use disk_report::{DiskReport, IsrExit};
 pub use join_errors::{CLOSED_LISTENER, only_brokers_error, unsupported_features_error};
 pub use lifecycle::BrokerState;
 pub use log_reader::LogReader;
-pub use newer_leaders::NewerLeaders;
 pub use own_controller::OwnController;
 pub use repeated_errors::RepeatedErrors;
 pub use stored_log::StoredLog;
-pub use suspects::{Silence, Suspects, VERDICT_WAIT_MAX};
 
 use crate::client::{Connections, Settings};
 use crate::metadata::{ClusterImage, Endpoint, Published, Replay};
 use crate::runtime::logging::warn;
 use crate::types::{BrokerEpoch, BrokerId, ClusterId, Offset, OffsetAndEpoch};
 use crate::wire::replica_logs::{RetainedRecords, RetainedTopics};
-use arc_swap::ArcSwap;
 use controllers::ControllerChannel;
 use lifecycle::{DesiredState, Lifecycle};
 use observer::Observer;
@@ -126,8 +121,6 @@ struct Inner {
     /// When a controller last accepted a heartbeat.
     contact: watch::Receiver<Option<Instant>>,
     disk: watch::Sender<DiskReport>,
-    newer_leaders: ArcSwap<NewerLeaders>,
-    suspects: Suspects,
     failure: watch::Sender<Option<String>>,
     tasks: [AbortHandle; 2],
 }
@@ -250,8 +243,6 @@ impl ClusterMembership {
             epoch: seen_epoch,
             contact: seen_contact,
             disk,
-            newer_leaders: ArcSwap::default(),
-            suspects: Suspects::default(),
             failure,
             tasks: [task, living.abort_handle()],
         }));
@@ -320,16 +311,6 @@ impl ClusterMembership {
     pub fn has_contact(&self) -> bool {
         let silence_max = self.membership().heartbeat_interval + HEARTBEAT_GRACE;
         self.time_since_heartbeat().is_some_and(|silence| silence <= silence_max)
-    }
-
-    /// The leaders that other brokers have reported, and that the image lacks. Takes no lock.
-    pub fn newer_leaders(&self) -> Arc<NewerLeaders> {
-        self.0.newer_leaders.load_full()
-    }
-
-    /// Replaces the [newer leaders](ClusterMembership::newer_leaders), and returns the previous ones.
-    pub fn set_newer_leaders(&self, newer: NewerLeaders) -> Arc<NewerLeaders> {
-        self.0.newer_leaders.swap(Arc::new(newer))
     }
 
     /// Waits until the controllers have registered this process, and returns its epoch.

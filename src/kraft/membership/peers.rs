@@ -4,7 +4,7 @@
 //! * a name may lead to the wrong node for a while. Such a connection is closed, so that the name is resolved again;
 //! * each request of the router has a connection of its own, so their number is limited for each broker.
 
-use super::{ClusterMembership, Suspects};
+use super::ClusterMembership;
 use crate::client::{Connection, Error, RawRequest, RawResponse, Transport, address, text};
 use crate::metadata::records::resource_type;
 use crate::system::descriptor_limit;
@@ -44,11 +44,6 @@ impl RequestPermits {
 }
 
 impl ClusterMembership {
-    /// The other brokers that seem to have failed.
-    pub fn suspects(&self) -> &Suspects {
-        &self.0.suspects
-    }
-
     /// The address of another broker, on the listener for connections between brokers.
     ///
     /// # Errors

@@ -9,11 +9,12 @@
 
 use super::follower_fetches::FollowerFetches;
 use super::follower_state::{Follower, Followers, IsrChange, IsrChangeResult, Proposal};
-use super::link_faults::{LinkFaults, Remedy};
+use super::link_faults::{self, Remedy};
 use crate::chores::Chore;
 use crate::hosted::Partition;
 use crate::leadership::Leadership;
 use crate::manager::PartitionManager;
+use crate::peers::LinkFaults;
 use crate::types::PartitionEpoch;
 use std::sync::Arc;
 
@@ -82,7 +83,8 @@ impl Partition {
 
     /// What this leader must do about silent followers.
     pub(super) fn remedy(&self, followers: &Followers, leadership: &Leadership) -> Option<Remedy> {
-        self.background.isr.link_faults.load().remedy(followers, &leadership.isr, self.required_in_sync(leadership))
+        let faults = self.background.isr.link_faults.load();
+        link_faults::remedy(&faults, followers, &leadership.isr, self.required_in_sync(leadership))
     }
 
     /// Handles the result of a proposed change (`Partition.handleAlterPartitionError`).
@@ -134,20 +136,15 @@ impl PartitionManager {
         &self.background.isr.fetches
     }
 
-    /// The faults of the links to other brokers.
-    pub fn link_faults(&self) -> Arc<LinkFaults> {
-        self.background.isr.link_faults.load_full()
-    }
-
     /// Sets the faults of the links to other brokers.
-    pub fn set_link_faults(&self, faults: LinkFaults) {
-        self.background.isr.link_faults.store(Arc::new(faults));
+    pub fn set_link_faults(&self, faults: Arc<LinkFaults>) {
+        self.background.isr.link_faults.store(faults);
     }
 
     /// The partitions led here whose silent followers call for a remedy, each with the epoch that it applies to. Those whose ISR must
     /// shrink become [partitions to sync](PartitionManager::partitions_to_sync). Takes no append lock.
     pub fn find_remedies(&self) -> Vec<(Arc<Partition>, PartitionEpoch, Remedy)> {
-        if self.link_faults().silent.is_empty() {
+        if self.background.isr.link_faults.load().silent.is_empty() {
             return Vec::new();
         }
         let with_remedy = |partition: Arc<Partition>| {

@@ -3,7 +3,7 @@
 
 use super::follower_fetches::FollowerFetches;
 use super::follower_state::Fetcher;
-use super::link_faults::LinkFaults;
+use crate::peers::LinkFaults;
 use crate::runtime::metrics::Counter;
 use crate::types::{BrokerEpoch, BrokerId};
 use arc_swap::ArcSwap;

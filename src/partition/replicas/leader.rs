@@ -9,6 +9,7 @@
 
 use super::follower_state::{Fetcher, Follower, Proposal};
 use super::full_copy::FULL_COPY_PAUSE_MAX;
+use super::link_faults;
 use crate::ReadError;
 use crate::chores::Chore;
 use crate::hosted::{Partition, Read, ReadOutcome};
@@ -204,7 +205,8 @@ impl Partition {
 
     /// Whether the link to a follower lets it join the ISR.
     pub(super) fn admits(&self, follower: BrokerId, leadership: &Leadership) -> bool {
-        self.background.isr.link_faults.load().admits(follower, &leadership.isr, self.required_in_sync(leadership))
+        let faults = self.background.isr.link_faults.load();
+        link_faults::admits(&faults, follower, &leadership.isr, self.required_in_sync(leadership))
     }
 }
 

@@ -6,39 +6,15 @@
 //! * a leader that no broker reaches does not shrink the ISR, because no other replica could be elected then;
 //! * a broker that is held back still joins an ISR that has too few members, or only one.
 //!
-//! This is pure. `replication/links` finds the faults, and `isr_changes` acts on them.
+//! This is pure. `kraft::liveness` finds the faults, and `isr_changes` acts on them.
 
 use super::follower_state::{Follower, Followers};
+use crate::peers::{LinkFaults, Missing};
 use crate::types::BrokerId;
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// A fetch within this time is newer than the faults, which are updated a few times a second.
 const RECENT: Duration = Duration::from_secs(1);
-
-/// The faults of the links between this broker and the other active ones.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct LinkFaults {
-    /// The brokers whose requests no longer arrive.
-    pub silent: BTreeMap<BrokerId, Missing>,
-    /// The brokers that do not answer the probes of this one.
-    pub unreachable: BTreeSet<BrokerId>,
-    /// The brokers that join an ISR only if it needs them.
-    pub held_back: BTreeSet<BrokerId>,
-    /// The silent brokers that still answer the probes of this one.
-    pub answering: BTreeSet<BrokerId>,
-    /// Whether the fault is at this broker: no other one reaches it.
-    pub is_cut_off: bool,
-}
-
-/// The requests that a silent broker was expected to send.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Missing {
-    /// Probes, which it sends whatever it has to do.
-    Probes,
-    /// Fetches. It sends no probes, so its silence says nothing about a partition that it has not fetched yet.
-    Fetches,
-}
 
 /// How a partition with silent followers can commit records again.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -49,41 +25,39 @@ pub enum Remedy {
     GiveWay(Vec<BrokerId>),
 }
 
-impl LinkFaults {
-    /// The remedy for a partition that needs `required` replicas in its `isr`; `None` if it needs none, or none would help.
-    pub(super) fn remedy(&self, followers: &Followers, isr: &[BrokerId], required: usize) -> Option<Remedy> {
-        let in_isr = || followers.known.iter().filter(|follower| isr.contains(&follower.fetcher.id));
-        let silent: Vec<_> = in_isr().filter(|one| self.is_silent(one)).map(|one| one.fetcher.id).collect();
-        if silent.is_empty() {
-            return None;
-        }
-        if self.is_cut_off && !in_isr().any(|follower| follower.has_fetched_within(RECENT)) {
-            return Some(Remedy::GiveWay(in_isr().map(|follower| follower.fetcher.id).collect()));
-        }
-        let remaining = isr.len() - silent.len();
-        // Brokers that fail one after the other must not leave one of three replicas to acknowledge alone.
-        let copies_min = if followers.known.len() > 1 { 2 } else { 1 };
-        if remaining >= required.max(copies_min) {
-            return Some(Remedy::Remove(silent));
-        }
-        // The link works in the other direction, so this broker can follow.
-        let can_follow = remaining == 1 && silent.iter().all(|id| self.answering.contains(id));
-        can_follow.then_some(Remedy::GiveWay(silent))
+/// The remedy for a partition that needs `required` replicas in its `isr`; `None` if it needs none, or none would help.
+pub(super) fn remedy(faults: &LinkFaults, followers: &Followers, isr: &[BrokerId], required: usize) -> Option<Remedy> {
+    let in_isr = || followers.known.iter().filter(|follower| isr.contains(&follower.fetcher.id));
+    let silent: Vec<_> = in_isr().filter(|one| is_silent(faults, one)).map(|one| one.fetcher.id).collect();
+    if silent.is_empty() {
+        return None;
     }
+    if faults.is_cut_off && !in_isr().any(|follower| follower.has_fetched_within(RECENT)) {
+        return Some(Remedy::GiveWay(in_isr().map(|follower| follower.fetcher.id).collect()));
+    }
+    let remaining = isr.len() - silent.len();
+    // Brokers that fail one after the other must not leave one of three replicas to acknowledge alone.
+    let copies_min = if followers.known.len() > 1 { 2 } else { 1 };
+    if remaining >= required.max(copies_min) {
+        return Some(Remedy::Remove(silent));
+    }
+    // The link works in the other direction, so this broker can follow.
+    let can_follow = remaining == 1 && silent.iter().all(|id| faults.answering.contains(id));
+    can_follow.then_some(Remedy::GiveWay(silent))
+}
 
-    /// Whether a follower that has caught up may join an `isr` that needs `required` replicas.
-    pub(super) fn admits(&self, follower: BrokerId, isr: &[BrokerId], required: usize) -> bool {
-        let is_needed = || isr.iter().filter(|id| !self.silent.contains_key(id)).count() < required.max(2);
-        let is_silent = self.silent.get(&follower) == Some(&Missing::Probes);
-        !is_silent && (!self.held_back.contains(&follower) || is_needed())
-    }
+/// Whether a follower that has caught up may join an `isr` that needs `required` replicas.
+pub(super) fn admits(faults: &LinkFaults, follower: BrokerId, isr: &[BrokerId], required: usize) -> bool {
+    let is_needed = || isr.iter().filter(|id| !faults.silent.contains_key(id)).count() < required.max(2);
+    let is_silent = faults.silent.get(&follower) == Some(&Missing::Probes);
+    !is_silent && (!faults.held_back.contains(&follower) || is_needed())
+}
 
-    fn is_silent(&self, follower: &Follower) -> bool {
-        let is_missed = match self.silent.get(&follower.fetcher.id) {
-            None => false,
-            Some(Missing::Probes) => true,
-            Some(Missing::Fetches) => follower.last.is_some(),
-        };
-        is_missed && !follower.has_fetched_within(RECENT)
-    }
+fn is_silent(faults: &LinkFaults, follower: &Follower) -> bool {
+    let is_missed = match faults.silent.get(&follower.fetcher.id) {
+        None => false,
+        Some(Missing::Probes) => true,
+        Some(Missing::Fetches) => follower.last.is_some(),
+    };
+    is_missed && !follower.has_fetched_within(RECENT)
 }

@@ -2,7 +2,8 @@
 
 use super::Activity;
 use super::presence::Presence;
-use crate::kraft::controller::{Controller, Link};
+use crate::kraft::controller::Controller;
+use crate::kraft::liveness::OpenConnection;
 use crate::kraft::membership::Requester;
 use crate::metadata::Endpoint;
 use crate::quota::ClientIdentity;
@@ -40,7 +41,7 @@ pub struct Client {
     /// The position in the metadata log of the last Metadata response.
     pub metadata_offset: AtomicI64,
     /// Present if the connection carries heartbeats or pings. The controller notices when it is dropped.
-    pub link: OnceLock<Arc<Link>>,
+    pub link: OnceLock<Arc<OpenConnection>>,
     /// Whether the connection has carried a ping.
     pub has_pinged: AtomicBool,
     /// Tells a late EndTxn request from a current one.
@@ -68,7 +69,7 @@ impl Client {
     }
 
     /// The connection as a link between a broker and this controller.
-    pub fn link(&self, controller: &Controller) -> &Arc<Link> {
+    pub fn link(&self, controller: &Controller) -> &Arc<OpenConnection> {
         self.link.get_or_init(|| controller.new_link(self.host()))
     }
 }

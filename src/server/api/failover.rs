@@ -24,17 +24,17 @@ const OWN_NAME: &str = "klamm";
 
 /// While this broker suspects a leader, waits until that leader is replaced or has responded; for less than a second.
 pub(super) async fn wait_for_new_leaders(services: &Services, call: &Call<'_>) {
-    let Some(suspects) = services.suspects() else { return };
+    let Some(health) = services.peer_health() else { return };
     if call.api == ApiKey::Metadata && has_name(call, FRANZ_GO_NAME) {
         Box::pin(sleep(FRANZ_GO_DELAY)).await;
     }
-    let Some(deadline) = suspects.verdict_deadline(&services.image()) else { return };
+    let Some(deadline) = health.verdict_deadline(&services.image()) else { return };
     if has_name(call, OWN_NAME) {
         return;
     }
     // Boxed, because every connection has room for the futures of all handlers.
     Box::pin(async {
-        suspects.wait_for_verdict(services.membership.published(), deadline).await;
+        health.wait_for_verdict(services.membership.published(), deadline).await;
         // A client that reaches a new leader too early backs off, too. The other brokers need about as long as this one.
         let _ = timeout_at(deadline, services.partitions.wait_applied(services.image().position.offset)).await;
     })
@@ -44,7 +44,7 @@ pub(super) async fn wait_for_new_leaders(services: &Services, call: &Call<'_>) {
 /// Whether Metadata lists this fenced broker. If one response moves a partition and omits its former leader, librdkafka's thread for that
 /// broker takes the partition from the new leader when it ends. The partition then waits for the next scan, for up to a second.
 pub(super) fn is_still_listed(services: &Services, call: &Call<'_>, fenced: BrokerId) -> bool {
-    let since = services.suspects().and_then(|suspects| suspects.suspected_since(fenced));
+    let since = services.peer_health().and_then(|health| health.suspected_since(fenced));
     since.is_some_and(|since| since.elapsed() < LISTED_AFTER_DEATH)
         && call.client.software.lock().as_ref().is_some_and(Software::is_recent_librdkafka)
 }
@@ -52,7 +52,7 @@ pub(super) fn is_still_listed(services: &Services, call: &Call<'_>, fenced: Brok
 /// Whether Metadata omits this broker, although it is not fenced: it answers no probes, and has given up all its partitions. Java's share
 /// consumer keeps a leader until that responds or is no longer listed, and other clients would keep it as a coordinator or ask it for metadata.
 pub(super) fn is_omitted(services: &Services, call: &Call<'_>, image: &ClusterImage, broker: BrokerId) -> bool {
-    services.partitions.link_faults().unreachable.contains(&broker)
+    services.peer_health().is_some_and(|health| health.is_unreachable(broker))
         && !has_name(call, OWN_NAME)
         && !image.is_a_leader(broker)
 }

@@ -42,7 +42,7 @@ use std::pin::pin;
 use std::time::{Duration, Instant};
 
 pub use super::context::{ClusterAccess, ControllerRoute, Fault, Forwarder, Handlers, NodeContext, Reporter, Services};
-pub(super) use crate::kraft::membership::Silence;
+pub(super) use crate::kraft::liveness::Silence;
 pub use activity::{Activity, TopicAccess};
 pub use call::{Call, Client, Software};
 pub use cluster::describe_quorum::describe_active_quorum;

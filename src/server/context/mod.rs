@@ -16,7 +16,8 @@ use crate::coordinator::GroupCoordinator;
 use crate::coordinator::share::{ShareCoordinator, StateStore};
 use crate::coordinator::transaction::TransactionCoordinator;
 use crate::kraft::controller::{self, Controller, Membership, NewTopic, Quorum};
-use crate::kraft::membership::{NewerLeaders, Requester, Suspects};
+use crate::kraft::liveness::{NewerLeaders, PeerHealth};
+use crate::kraft::membership::Requester;
 use crate::metadata::ClusterImage;
 use crate::mirror::{LocalCluster, Mirrors};
 use crate::partition::PartitionManager;
@@ -35,6 +36,7 @@ pub use faults::Fault;
 use faults::Faults;
 use fetch_sessions::FetchSessions;
 use futures_util::future::BoxFuture;
+use klamm_protocol::peers::LinkFaults;
 use observers::Observers;
 use producer_ids::ProducerIds;
 use std::num::NonZeroUsize;
@@ -344,12 +346,17 @@ impl NodeContext {
 
     /// The elections that the [image](NodeContext::image) lacks; `None` if it is up to date, as far as this broker can tell.
     pub fn newer_leaders(&self) -> Option<Arc<NewerLeaders>> {
-        self.membership.newer_leaders()
+        Some(self.membership.peer_health()?.newer_leaders()).filter(|newer| newer.is_outdated())
     }
 
-    /// The other brokers that seem to have failed; `None` if there are none to watch, or without `fast_failover`.
-    pub(super) fn suspects(&self) -> Option<&Suspects> {
-        self.membership.suspects().filter(|_| self.config.fast_failover)
+    /// The faults of the links to other brokers.
+    pub fn link_faults(&self) -> Arc<LinkFaults> {
+        self.peer_health().map(PeerHealth::link_faults).unwrap_or_default()
+    }
+
+    /// What this broker has observed of the others; `None` if there are none to watch, or without `fast_failover`.
+    pub(super) fn peer_health(&self) -> Option<&PeerHealth> {
+        self.membership.peer_health().filter(|_| self.config.fast_failover)
     }
 
     /// Whether the controllers may have given this broker's partitions to others without its knowledge.

@@ -111,7 +111,7 @@ impl Fetcher {
                 Err(error) => {
                     let leader = self.id.0;
                     if connection.is_some() && matches!(error, Error::Unreachable { .. }) {
-                        self.replication.suspect(leader);
+                        self.replication.prober.suspect(leader);
                     }
                     if self.repeated_errors.is_new(&error) {
                         warn!(broker = %leader, %error, "could not fetch from a leader; retrying");
@@ -203,7 +203,7 @@ impl Fetcher {
             tokio::select! {
                 biased;
                 () = has_moved => {}
-                () = self.replication.link_repaired.notified() => {}
+                () = self.replication.prober.health().next_repair() => {}
             }
         };
         let response: FetchResponse = tokio::select! {
@@ -242,7 +242,7 @@ impl Fetcher {
                 let mut opened = self.replication.member.connect(self.id.0, timeout).await?;
                 opened.reuse_memory();
                 debug!(broker = %self.id.0, peer = opened.address(), "connected to a leader");
-                self.replication.member.suspects().clear(self.id.0);
+                self.replication.prober.health().clear(self.id.0);
                 Ok(kept.insert(opened))
             }
         }

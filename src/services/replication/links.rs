@@ -1,28 +1,24 @@
-//! Finds failed links between brokers that are all alive, long before `replica.lag.time.max.ms`.
+//! Acts on failed links between brokers that are all alive, long before `replica.lag.time.max.ms`.
 //!
-//! Brokers probe each other (`probe`). `link` turns what arrives into faults, and each partition finds its [`Remedy`] for them.
+//! `kraft::liveness` finds the faults, and each partition finds its [`Remedy`] for them.
 //! `coordinators` moves the coordinators that need the link.
 //!
 //! Invariants:
 //! * only the controllers change an ISR, so a wrong suspicion loses no record that was acknowledged with `acks=all`;
-//! * a leader gives way only to followers that are known to be alive. Dead ones are silent too, and not fenced for a while;
-//! * a process that has not reached a controller probes nobody: its stored addresses may be those of another cluster.
+//! * a leader gives way only to followers that are known to be alive. Dead ones are silent too, and not fenced for a while.
 
 mod coordinators;
-mod link;
-mod probe;
 mod report;
 
 use super::{Replication, key};
-use crate::kraft::membership::{IsrExit, Silence};
-use crate::metadata::{Broker, ClusterImage};
+use crate::kraft::liveness::{Links, Silence};
+use crate::kraft::membership::IsrExit;
+use crate::metadata::ClusterImage;
 use crate::partition::Remedy;
 use crate::runtime::logging::warn;
-use crate::types::{BrokerEpoch, BrokerId};
+use crate::types::BrokerId;
 use coordinators::CoordinatorMoves;
 use kafka_protocol::messages::describe_quorum_response::PartitionData as QuorumDescription;
-use link::{Arrivals, Link};
-use probe::Prober;
 use report::{Leaver, Reports};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -33,30 +29,11 @@ const ROUND_PAUSE: Duration = Duration::from_millis(250);
 const CONTROLLER_TIMEOUT: Duration = Duration::from_millis(500);
 /// A broker is alive if the active controller has had contact with it within this time.
 const ALIVE_WITHIN_MS: i64 = 1500;
-/// A broker has lost the controllers if they have answered no heartbeat for this long.
-const ISOLATED_AFTER: Duration = Duration::from_secs(3);
-/// A broker that is held back for this long is logged. The two directions of a link recover at different times.
-const LOGGED_AFTER: Duration = Duration::from_secs(3);
 
-/// One process of another broker.
-#[derive(Debug)]
-struct Peer {
-    epoch: BrokerEpoch,
-    link: Link,
-    prober: Option<Prober>,
-    /// Whether it is active, and this broker too.
-    is_watched: bool,
-    held_back_for: Duration,
-    /// Whether it is unreachable, and leads no partition.
-    has_given_way: bool,
-}
-
-/// The links of this broker.
-struct Links {
+/// The failovers that this broker asks for because of its links.
+struct LinkFailovers {
     replication: Arc<Replication>,
-    peers: BTreeMap<BrokerId, Peer>,
-    /// Whether this broker also lost the controllers while it was cut off. If not, the other brokers may have failed instead.
-    was_isolated: bool,
+    links: Links,
     moves: CoordinatorMoves,
     reports: Reports,
 }
@@ -68,21 +45,16 @@ impl Replication {
             return std::future::pending().await;
         }
         let mut applied = self.partitions.subscribe_applied();
-        let mut links = Links {
+        let mut failovers = LinkFailovers {
+            links: Links::new(self.prober.clone()),
             replication: self,
-            peers: BTreeMap::new(),
-            was_isolated: false,
             moves: CoordinatorMoves::default(),
             reports: Reports::default(),
         };
-        let mut previous_round = Instant::now();
         loop {
-            let image = links.replication.member.image();
-            let now = Instant::now();
-            links.update(&image, now - std::mem::replace(&mut previous_round, now));
-            links.report_unreachable(&image);
-            links.apply_remedies().await;
-            let has_peers = !links.peers.is_empty();
+            failovers.update_links();
+            failovers.apply_remedies().await;
+            let has_peers = failovers.links.all().next().is_some();
             tokio::select! {
                 biased;
                 () = sleep(ROUND_PAUSE), if has_peers => {}
@@ -93,58 +65,27 @@ impl Replication {
     }
 }
 
-impl Links {
-    /// Lets time pass on all links, and publishes their faults.
-    fn update(&mut self, image: &ClusterImage, elapsed: Duration) {
-        let Replication { member, partitions, .. } = &*self.replication;
-        let local = member.membership().node_id;
-        let has_joined = member.time_since_heartbeat().is_some();
-        let is_active = has_joined && image.brokers.get(&local).is_some_and(Broker::is_active);
-        let others = || image.brokers.values().filter(|broker| broker.id != local);
-        let fetches = partitions.follower_fetches().take(others().map(|broker| broker.id));
-        self.peers.retain(|id, peer| image.brokers.get(id).is_some_and(|broker| broker.epoch == peer.epoch));
-        for broker in others() {
-            let peer = self.peers.entry(broker.id).or_insert_with(|| Peer::new(broker));
-            if has_joined && broker.is_active() && broker.sends_probes() {
-                peer.prober.get_or_insert_with(|| Prober::start(self.replication.clone(), broker.id));
-            } else {
-                peer.prober = None;
-            }
-            let was_watched = std::mem::replace(&mut peer.is_watched, is_active && broker.is_active());
-            if peer.is_watched {
-                let step = if was_watched { elapsed } else { Duration::ZERO };
-                peer.advance(broker.id, step, fetches.get(&broker.id).copied());
-            } else {
-                peer.link.suspend();
-                self.reports.cancel(Leaver::Follower(broker.id));
-            }
+impl LinkFailovers {
+    /// Passes the fetches of followers to the links, and their faults to the partitions.
+    fn update_links(&mut self) {
+        let Replication { member, partitions, prober, .. } = &*self.replication;
+        let image = member.image();
+        let fetches = partitions.follower_fetches().take(image.brokers.keys().copied());
+        for (broker, reason) in self.links.update(&image, &fetches) {
+            warn!(%broker, reason, "another broker joins the ISRs of this one only where they have too few replicas");
         }
-        let watched = self.peers.iter().filter(|(_, peer)| peer.is_watched);
-        let faults = link::faults(&watched.map(|(id, peer)| (*id, &peer.link)).collect());
-        if faults.is_cut_off {
-            self.was_isolated |= member.time_since_heartbeat().is_some_and(|time| time >= ISOLATED_AFTER);
-        } else if std::mem::take(&mut self.was_isolated) {
-            member.suspects().report_silent(Silence::Returned);
+        let watched = self.links.watched();
+        for broker in image.brokers.keys().filter(|id| !watched.contains_key(id)) {
+            self.reports.cancel(Leaver::Follower(*broker));
         }
-        partitions.set_link_faults(faults);
-    }
-
-    /// Reports each unreachable broker once, when it has given up its partitions. Its clients may still wait for it.
-    fn report_unreachable(&mut self, image: &ClusterImage) {
-        let faults = self.replication.partitions.link_faults();
-        for (id, peer) in &mut self.peers {
-            let has_given_way = faults.unreachable.contains(id) && !image.is_a_leader(*id);
-            if !std::mem::replace(&mut peer.has_given_way, has_given_way) && has_given_way {
-                self.replication.member.suspects().report_silent(Silence::Unreachable(*id, image.position.offset));
-            }
-        }
+        partitions.set_link_faults(prober.health().link_faults());
     }
 
     /// Asks the controllers for the changes that let the partitions led here commit records again.
     async fn apply_remedies(&mut self) {
         let remedies = self.replication.partitions.find_remedies();
         let mut alive: BTreeSet<BrokerId> =
-            self.peers.iter().filter(|(_, peer)| peer.link.is_answering()).map(|(id, _)| *id).collect();
+            self.links.all().filter(|(_, link)| link.is_answering()).map(|(id, _)| id).collect();
         let is_uncertain = |remedy: &Remedy| match remedy {
             Remedy::Remove(_) => false,
             Remedy::GiveWay(successors) => !successors.iter().all(|id| alive.contains(id)),
@@ -154,7 +95,8 @@ impl Links {
         {
             alive.extend(in_contact(&quorum));
         }
-        let silence = |id: &BrokerId| self.peers.get(id).map(|peer| peer.link.silence).unwrap_or_default();
+        let watched = self.links.watched();
+        let silence = |id: &BrokerId| watched.get(id).map(|link| link.silence).unwrap_or_default();
         let mut exits = Vec::new();
         for (partition, partition_epoch, remedy) in remedies {
             match remedy {
@@ -174,11 +116,11 @@ impl Links {
         let local = self.replication.member.membership().node_id;
         exits.extend(self.coordinator_exits(&image, local));
         self.replication.report_exits(|all| all.for_links = exits);
-        let Replication { member, partitions, .. } = &*self.replication;
+        let Replication { prober, partitions, .. } = &*self.replication;
         let completed = self.reports.end_round(&image, local);
         partitions.isr_changes().link_failovers.add(completed.len() as u64);
-        if completed.contains(&Leaver::Leader) && partitions.link_faults().is_cut_off {
-            member.suspects().report_silent(Silence::GaveWay);
+        if completed.contains(&Leaver::Leader) && prober.health().link_faults().is_cut_off {
+            prober.health().report_silent(Silence::GaveWay);
         }
     }
 
@@ -188,40 +130,12 @@ impl Links {
         if !image.controllers.keys().all(|id| image.answers_pings(*id)) {
             return Vec::new();
         }
-        let watched = self.peers.iter().filter(|(_, peer)| peer.is_watched);
-        let ends: BTreeMap<_, _> = watched.filter_map(|(id, peer)| Some((*id, peer.link.broken_end()?))).collect();
+        let watched = self.links.watched();
+        let ends: BTreeMap<_, _> = watched.iter().filter_map(|(id, link)| Some((*id, link.broken_end()?))).collect();
         let exits = self.moves.exits(image, local, &ends, Instant::now());
-        let longest = ends.keys().map(|id| self.peers[id].link.broken_for()).max().unwrap_or_default();
+        let longest = ends.keys().map(|id| watched[id].broken_for()).max().unwrap_or_default();
         exits.iter().for_each(|exit| self.reports.add(Leaver::Coordinator, longest, (exit.topic, exit.index)));
         exits
-    }
-}
-
-impl Peer {
-    fn new(broker: &Broker) -> Peer {
-        let link = if broker.sends_probes() { Link::with_probes() } else { Link::default() };
-        Peer {
-            epoch: broker.epoch,
-            link,
-            prober: None,
-            is_watched: false,
-            held_back_for: Duration::ZERO,
-            has_given_way: false,
-        }
-    }
-
-    fn advance(&mut self, broker: BrokerId, elapsed: Duration, fetch: Option<Duration>) {
-        let has_answered = self.prober.as_ref().is_some_and(Prober::take_answer);
-        self.link.advance(elapsed, Arrivals { fetch, has_answered });
-        let Some(reason) = self.link.reason_to_hold_back() else {
-            self.held_back_for = Duration::ZERO;
-            return;
-        };
-        let was_logged = self.held_back_for >= LOGGED_AFTER;
-        self.held_back_for += elapsed;
-        if !was_logged && self.held_back_for >= LOGGED_AFTER {
-            warn!(%broker, reason, "another broker joins the ISRs of this one only where they have too few replicas");
-        }
     }
 }
 

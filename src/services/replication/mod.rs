@@ -21,13 +21,13 @@ mod outdated;
 mod paused_followers;
 mod session;
 mod stalls;
-mod suspects;
 
 pub use leader_offsets::{OffsetQuery, list_offsets};
 pub use outdated::await_confirmation;
 pub use session::{FetchSession, Key};
 
 use crate::config::ClusterConfig;
+use crate::kraft::liveness::Prober;
 use crate::kraft::membership::{ClusterMembership, RepeatedErrors};
 use crate::partition::{HostedTopic, Partition, PartitionManager, TopicCursor};
 use crate::quota::ReplicationTraffic;
@@ -45,13 +45,12 @@ use tokio::task::JoinHandle;
 #[derive(Debug)]
 pub struct Replication {
     member: ClusterMembership,
+    prober: Arc<Prober>,
     partitions: Arc<PartitionManager>,
     cluster: ClusterConfig,
     traffic: Arc<ReplicationTraffic>,
     /// A follower has a log start offset to save.
     log_start_moved: Notify,
-    /// Another broker is reachable again.
-    link_repaired: Notify,
     exits: Mutex<disk::Exits>,
 }
 
@@ -61,18 +60,18 @@ type FetcherId = (BrokerId, u32);
 impl Replication {
     /// Creates the tasks without running them. `traffic` counts the copied bytes of throttled replicas.
     pub fn new(
-        member: ClusterMembership,
+        prober: Arc<Prober>,
         partitions: Arc<PartitionManager>,
         cluster: ClusterConfig,
         traffic: Arc<ReplicationTraffic>,
     ) -> Arc<Replication> {
         Arc::new(Replication {
-            member,
+            member: prober.member().clone(),
+            prober,
             partitions,
             cluster,
             traffic,
             log_start_moved: Notify::new(),
-            link_repaired: Notify::new(),
             exits: Mutex::default(),
         })
     }
@@ -81,7 +80,7 @@ impl Replication {
     pub fn tasks(self: &Arc<Self>) -> Vec<Task> {
         vec![
             Box::pin(self.clone().follow_leaders()),
-            Box::pin(self.clone().watch_suspects()),
+            Box::pin(self.prober.clone().watch_suspects()),
             Box::pin(self.clone().keep_in_sync()),
             Box::pin(self.clone().watch_disk()),
             Box::pin(self.clone().watch_leaders()),

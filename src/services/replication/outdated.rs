@@ -6,14 +6,13 @@
 //! * a broker stops leading only after another one has shown a newer leader epoch. The loss of all controllers stops nothing.
 
 use super::Replication;
-use crate::kraft::membership::{BrokerState, ClusterMembership, NewerLeaders};
+use crate::kraft::liveness::NewerLeaders;
+use crate::kraft::membership::{BrokerState, ClusterMembership};
 use crate::partition::PartitionManager;
 use crate::runtime::DiskCondition;
 use crate::runtime::logging::{debug, info, warn};
-use crate::types::{BrokerId, Offset, TopicPartition};
+use crate::types::{Offset, TopicPartition};
 use futures_util::StreamExt;
-use futures_util::stream::FuturesUnordered;
-use kafka_protocol::messages::MetadataRequest;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -21,8 +20,6 @@ use tokio::time::{Instant, sleep};
 const ROUND_PAUSE: Duration = Duration::from_millis(500);
 /// Each response has all partitions of the cluster, so the pause grows by this much for each of them.
 const PAUSE_PER_PARTITION: Duration = Duration::from_micros(100);
-const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
-const ASKED_AT_ONCE_MAX: usize = 3;
 /// An election that the controllers do not confirm within this time of contact has not happened in this cluster.
 const CONFIRMED_WITHIN: Duration = Duration::from_secs(30);
 
@@ -79,19 +76,8 @@ impl Replication {
 
     /// Asks a few brokers, others in each round, and acts on each response as it arrives.
     async fn ask_other_brokers(&self, round: usize, newer: &mut NewerLeaders) {
-        let image = self.member.image();
         let local = self.member.membership().node_id;
-        let others = image.brokers.values().filter(|broker| broker.id != local && !broker.fenced);
-        // A broker that does not respond would delay the next round.
-        let faults = self.partitions.link_faults();
-        let others: Vec<BrokerId> =
-            others.map(|broker| broker.id).filter(|id| !faults.unreachable.contains(id)).collect();
-        let mut responses = FuturesUnordered::new();
-        for place in 0..others.len().min(ASKED_AT_ONCE_MAX) {
-            let broker = others[(round * ASKED_AT_ONCE_MAX + place) % others.len()];
-            let all_topics = |_| MetadataRequest::default().with_topics(None);
-            responses.push(self.member.send_to_broker(broker, RESPONSE_TIMEOUT, all_topics));
-        }
+        let mut responses = self.prober.ask_for_leaders(round);
         while let Some(response) = responses.next().await {
             match response {
                 Ok(response) => {
@@ -109,7 +95,7 @@ impl Replication {
         let image = self.member.image();
         let local = self.member.membership().node_id;
         newer.remove_known(&image);
-        match (self.member.set_newer_leaders(newer.clone()).is_outdated(), newer.is_outdated()) {
+        match (self.prober.health().set_newer_leaders(newer.clone()).is_outdated(), newer.is_outdated()) {
             (false, true) => {
                 warn!("other brokers have newer metadata from the controllers; sending clients to the new leaders")
             }

@@ -7,12 +7,14 @@
 //! * only the end of a process ends its session, so that a copy cannot register in place of a silent original.
 
 use super::changes::{BrokerEvent, Changes};
-use super::failovers::{Failover, FailoverCause, Failovers};
+use super::failovers::{Failover, Failovers};
 use super::heartbeat;
-use super::suspicions::{Link, Sign, Suspicions};
 use crate::client::address;
 use crate::controller::{Controller, Decided, Error, ProposeError};
-use crate::liveness::{Examinations, LANES, LATENESS_MAX, Liveness, Loss, PING_INTERVAL, Ping, Pinger, Pong};
+use crate::liveness::timings::{LANES, LATENESS_MAX, PING_INTERVAL, URGENT_PING_INTERVAL};
+use crate::liveness::{
+    Examinations, FailoverCause, Liveness, Loss, OpenConnection, Ping, Pinger, Pong, Sign, Suspicions,
+};
 use crate::metadata::{Broker, ClusterImage, Endpoint};
 use crate::runtime::logging::warn;
 use crate::types::BrokerId;
@@ -24,8 +26,6 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-/// How long the response to a ping waits while findings are urgent.
-const URGENT_PING_INTERVAL: Duration = Duration::from_millis(15);
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// The state of the failure detector.
@@ -85,19 +85,19 @@ impl Controller {
     }
 
     /// A token for a connection from this host. The caller keeps it as long as the connection is open.
-    pub fn new_link(&self, host: IpAddr) -> Arc<Link> {
-        Link::new(host, self.cluster.detection.review_due.clone())
+    pub fn new_link(&self, host: IpAddr) -> Arc<OpenConnection> {
+        OpenConnection::new(host, self.cluster.detection.review_due.clone())
     }
 
     /// Records the connection on which a heartbeat has arrived.
-    pub fn record_heartbeat(&self, request: &BrokerHeartbeatRequest, link: &Arc<Link>) {
+    pub fn record_heartbeat(&self, request: &BrokerHeartbeatRequest, link: &Arc<OpenConnection>) {
         let image = self.image();
         if let Ok(broker) = heartbeat::check_epoch(&image, BrokerId(request.broker_id.0), request.broker_epoch) {
             self.record_sign(broker, link, Sign::Heartbeat);
         }
     }
 
-    fn record_sign(&self, broker: &Broker, link: &Arc<Link>, sign: Sign) {
+    fn record_sign(&self, broker: &Broker, link: &Arc<OpenConnection>, sign: Sign) {
         let detection = &self.cluster.detection;
         if detection.running.get().is_some()
             && broker.id != self.config_rules.local
@@ -108,7 +108,7 @@ impl Controller {
     }
 
     /// Records a ping.
-    pub fn record_ping(&self, ping: &Ping, link: &Arc<Link>) {
+    pub fn record_ping(&self, ping: &Ping, link: &Arc<OpenConnection>) {
         if ping.has_slow_disk || self.pinger().is_some_and(Pinger::has_slow_disk) {
             self.quorum.report_slow_disk(ping.node);
         }

@@ -8,9 +8,10 @@
 //! Source: the periodic tasks of `QuorumController`.
 
 use super::changes::Changes;
-use super::failovers::{Failover, FailoverCause};
+use super::failovers::Failover;
 use super::{ClusterSettings, elections, heartbeat};
 use crate::controller::{Controller, Decided, Error, ProposeError};
+use crate::liveness::FailoverCause;
 use crate::metadata::ClusterImage;
 use crate::runtime::logging::warn;
 use crate::types::{BrokerId, TimestampMs};

@@ -23,14 +23,9 @@ mod reassignment;
 mod registration;
 mod request_error;
 mod sessions;
-mod suspicions;
 
 #[cfg(test)]
 mod tests;
-
-#[cfg(debug_assertions)]
-pub use failovers::FailoverCause;
-pub use suspicions::Link;
 
 use super::{Controller, Decided, Decision, Error, MIN_INSYNC_REPLICAS, broker, limits};
 use crate::membership::{IsrExit, RepeatedErrors};

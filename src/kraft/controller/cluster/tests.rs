@@ -7,7 +7,6 @@ mod leaders;
 mod reassignments;
 mod refusals;
 mod running;
-mod suspicions;
 
 use super::registration::decide_broker;
 use super::*;

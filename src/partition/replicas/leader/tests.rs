@@ -5,13 +5,14 @@ use crate::config::LogConfig;
 use crate::hosted::Background;
 use crate::maintenance::flushes::FlushQueue;
 use crate::metadata;
+use crate::peers::{LinkFaults, Missing};
 use crate::record::{BatchBuilder, BatchInfo};
 use crate::replicas::follower_state::{IsrChange, IsrChangeResult};
 use crate::runtime::{Clock, ReadMode};
 use crate::storage::{DataDirectory, LeaderBatch};
 use crate::tests::registration;
 use crate::types::{BrokerEpoch, PartitionEpoch, PartitionIndex, TimestampMs, TopicId, TopicName};
-use crate::{Acks, IsrCriteria, LinkFaults, Minimum, Missing, Remedy, Replica};
+use crate::{Acks, IsrCriteria, Minimum, Remedy, Replica};
 
 const EPOCH: BrokerEpoch = BrokerEpoch(70);
 
@@ -445,7 +446,7 @@ fn a_follower_that_is_held_back_delays_nothing_and_joins_only_if_it_is_needed() 
 fn silence_does_not_leave_one_of_three_replicas_to_acknowledge_alone() {
     let (_root, _directory, partition) = led(&[1, 2]);
     fetch(&partition, 3, 0).unwrap();
-    let remedy = silent(&[2], Missing::Probes).remedy(&partition.followers().lock(), &ids(&[1, 2]), 1);
+    let remedy = link_faults::remedy(&silent(&[2], Missing::Probes), &partition.followers().lock(), &ids(&[1, 2]), 1);
     assert_eq!(remedy, None);
 }
 

@@ -58,7 +58,7 @@ pub(crate) async fn handle(
             partition.role().suspension() == Some(crate::partition::Suspension::LogAheadOfMetadata)
         });
         response.unknown_tagged_fields = refused_leads::encode(refused.map(|partition| partition.topic_partition()));
-        response.unknown_tagged_fields.extend(failed_links::encode(&services.partitions.link_faults().unreachable));
+        response.unknown_tagged_fields.extend(failed_links::encode(&services.link_faults().unreachable));
     }
     response
 }

@@ -7,6 +7,7 @@
 //! * nothing moves because of a broker that may be dead, or whose listener nobody reaches. That broker loses its partitions instead;
 //! * a broker gives a partition away at most every ten seconds, because its successor may have a failed link too.
 
+use crate::kraft::liveness::OtherEnd;
 use crate::kraft::membership::IsrExit;
 use crate::metadata::{ClusterImage, PartitionRegistration};
 use crate::replication::session::Key;
@@ -17,15 +18,6 @@ use tokio::time::Instant;
 
 const TOPICS: [&str; 2] = [TRANSACTIONS_TOPIC, SHARE_STATE_TOPIC];
 const MOVE_INTERVAL: Duration = Duration::from_secs(10);
-
-/// The other end of a broken link.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum OtherEnd {
-    /// Its requests do not arrive.
-    Silent,
-    /// Its requests arrive, but it does not respond to probes.
-    Unreachable,
-}
 
 /// The partitions that this broker has recently given up, with the epoch in which it led them.
 #[derive(Debug, Default)]

@@ -2,36 +2,32 @@
 //!
 //! Invariant: a probe waits for no disk and no log. So the other broker can tell a follower that is busy from one that cannot reach it.
 
+use super::Prober;
 use crate::client::{Connection, Error};
-use crate::replication::Replication;
+use crate::liveness::timings::{OUTAGE_MIN, PROBE_INTERVAL, PROBE_TIMEOUT};
 use crate::runtime::logging::debug;
 use crate::types::BrokerId;
 use kafka_protocol::messages::fetch_request::ReplicaState;
 use kafka_protocol::messages::{self, FetchRequest};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep_until};
 
-const INTERVAL: Duration = Duration::from_millis(500);
-const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
-/// After a failure of this length, the connections of fetchers may be dead, or wait long for their next retransmission.
-const OUTAGE_MIN: Duration = Duration::from_secs(1);
 /// The session epoch of a fetch without a session.
 const NO_SESSION: i32 = -1;
 
 /// The task that probes one broker. It ends when this is dropped.
 #[derive(Debug)]
-pub(super) struct Prober {
+pub(super) struct LinkProbe {
     has_answered: Arc<AtomicBool>,
     task: JoinHandle<()>,
 }
 
-impl Prober {
-    pub(super) fn start(replication: Arc<Replication>, broker: BrokerId) -> Prober {
+impl LinkProbe {
+    pub(super) fn start(prober: Arc<Prober>, broker: BrokerId) -> LinkProbe {
         let has_answered = Arc::new(AtomicBool::new(false));
-        Prober { has_answered: has_answered.clone(), task: tokio::spawn(run(replication, broker, has_answered)) }
+        LinkProbe { has_answered: has_answered.clone(), task: tokio::spawn(run(prober, broker, has_answered)) }
     }
 
     /// Whether the broker has answered since the last call.
@@ -40,23 +36,23 @@ impl Prober {
     }
 }
 
-impl Drop for Prober {
+impl Drop for LinkProbe {
     fn drop(&mut self) {
         self.task.abort();
     }
 }
 
-async fn run(replication: Arc<Replication>, broker: BrokerId, has_answered: Arc<AtomicBool>) {
+async fn run(prober: Arc<Prober>, broker: BrokerId, has_answered: Arc<AtomicBool>) {
     let mut connection = None;
     let mut failing_since: Option<Instant> = None;
     loop {
         let sent_at = Instant::now();
-        match send(&replication, broker, connection.take()).await {
+        match send(&prober, broker, connection.take()).await {
             Ok(open) => {
                 connection = Some(open);
                 has_answered.store(true, Ordering::Relaxed);
                 if failing_since.take().is_some_and(|since| since.elapsed() >= OUTAGE_MIN) {
-                    replication.link_repaired.notify_waiters();
+                    prober.health.link_repaired.notify_waiters();
                 }
             }
             Err(error) => {
@@ -64,15 +60,15 @@ async fn run(replication: Arc<Replication>, broker: BrokerId, has_answered: Arc<
                 failing_since.get_or_insert(sent_at);
             }
         }
-        sleep_until(sent_at + INTERVAL).await;
+        sleep_until(sent_at + PROBE_INTERVAL).await;
     }
 }
 
-async fn send(replication: &Replication, broker: BrokerId, kept: Option<Connection>) -> Result<Connection, Error> {
-    let member = &replication.member;
+async fn send(prober: &Prober, broker: BrokerId, kept: Option<Connection>) -> Result<Connection, Error> {
+    let member = &prober.member;
     let mut connection = match kept {
         Some(connection) => connection,
-        None => member.connect(broker, RESPONSE_TIMEOUT).await?,
+        None => member.connect(broker, PROBE_TIMEOUT).await?,
     };
     let local = messages::BrokerId(member.membership().node_id.0);
     let state = ReplicaState::default().with_replica_id(local).with_replica_epoch(member.epoch().0);

@@ -1,47 +1,38 @@
 //! The state of the link to one other broker, in both directions. This is pure: time passes only in [`Link::advance`].
 
-use super::coordinators::OtherEnd;
-use crate::partition::{LinkFaults, Missing};
+use crate::liveness::timings::{
+    ANSWERED_WITHIN, FIRST_HOLD, FLAPS_WITHIN, HOLD_MAX, IN_DOUBT, LINK_SILENCE_MAX, OVERDUE, PATIENT_SILENCE_LASTS,
+    PATIENT_SILENCE_MAX, STEP_MAX,
+};
+use crate::peers::{LinkFaults, Missing};
 use crate::types::BrokerId;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// A broker that sends probes is silent after this time without a request.
-const SILENCE_MAX: Duration = Duration::from_millis(3500);
-/// The limit for a broker that sends no probes, and may be collecting garbage, or that has not sent its first one. It is the default of
-/// `broker.session.timeout.ms`.
-const PATIENT_SILENCE_MAX: Duration = Duration::from_secs(9);
-/// How long a broker without probes counts as silent. It may only have nothing to fetch.
-const PATIENT_SILENCE_LASTS: Duration = Duration::from_secs(10);
-/// A direction of a link is in doubt after this time. When a fault begins, all links that it affects are in doubt before one is silent.
-const IN_DOUBT: Duration = Duration::from_millis(2500);
-/// A broker that has answered a probe within this time is alive.
-const ANSWERED_WITHIN: Duration = Duration::from_millis(1250);
-/// A broker that has answered no probe for this long is unlikely to answer another request.
-const OVERDUE: Duration = Duration::from_millis(1750);
-/// The longest step of time. After a pause of this process, requests may be waiting in its sockets.
-const STEP_MAX: Duration = Duration::from_secs(1);
-/// A link flaps if it fails again within this time.
-const FLAPS_WITHIN: Duration = Duration::from_secs(5 * 60);
-/// How long a link that flaps must work before its broker joins ISRs. Each further failure doubles the time.
-const FIRST_HOLD: Duration = Duration::from_secs(10);
-const HOLD_MAX: Duration = Duration::from_secs(80);
+/// The other end of a broken link.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OtherEnd {
+    /// Its requests do not arrive.
+    Silent,
+    /// Its requests arrive, but it does not respond to probes.
+    Unreachable,
+}
 
 /// What has arrived from a broker since the last step.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Arrivals {
+pub(crate) struct Arrivals {
     /// A fetch or a probe, with the time for which it may wait here.
-    pub(super) fetch: Option<Duration>,
+    pub(crate) fetch: Option<Duration>,
     /// The response to a probe of this broker.
-    pub(super) has_answered: bool,
+    pub(crate) has_answered: bool,
 }
 
 /// The link to one process of another broker.
 #[derive(Debug, Default)]
-pub(super) struct Link {
+pub struct Link {
     has_probes: bool,
     /// The time since its last request, while both brokers were active.
-    pub(super) silence: Duration,
+    pub silence: Duration,
     /// The wait of that request; `None` before the first one.
     wait: Option<Duration>,
     /// The time since its last response to a probe.
@@ -54,12 +45,12 @@ pub(super) struct Link {
 
 impl Link {
     /// The link to a broker that sends and gets probes.
-    pub(super) fn with_probes() -> Link {
+    pub(crate) fn with_probes() -> Link {
         Link { has_probes: true, ..Link::default() }
     }
 
     /// Lets time pass while both brokers are active.
-    pub(super) fn advance(&mut self, elapsed: Duration, arrivals: Arrivals) {
+    pub(crate) fn advance(&mut self, elapsed: Duration, arrivals: Arrivals) {
         let step = elapsed.min(STEP_MAX);
         let was_silent = self.missing().is_some();
         self.silence = if arrivals.fetch.is_some() { Duration::ZERO } else { self.silence + step };
@@ -77,13 +68,13 @@ impl Link {
     }
 
     /// Ends the silence, because one of the brokers is fenced or stopping. The controllers have removed it from the ISRs.
-    pub(super) fn suspend(&mut self) {
+    pub(crate) fn suspend(&mut self) {
         self.silence = Duration::ZERO;
         self.wait = None;
     }
 
     /// Why the broker joins only ISRs that need it, although its requests arrive.
-    pub(super) fn reason_to_hold_back(&self) -> Option<&'static str> {
+    pub(crate) fn reason_to_hold_back(&self) -> Option<&'static str> {
         if self.silence >= IN_DOUBT {
             None
         } else if self.is_unreachable() {
@@ -94,27 +85,27 @@ impl Link {
     }
 
     /// Whether the broker has just answered a probe.
-    pub(super) fn is_answering(&self) -> bool {
+    pub fn is_answering(&self) -> bool {
         self.has_probes && self.unanswered < ANSWERED_WITHIN
     }
 
     /// The state of the other end; `None` if the link works in both directions.
-    pub(super) fn broken_end(&self) -> Option<OtherEnd> {
+    pub fn broken_end(&self) -> Option<OtherEnd> {
         if self.missing() == Some(Missing::Probes) {
             return Some(OtherEnd::Silent);
         }
         // If both directions fail, the silence can begin a moment later.
-        (self.unanswered >= SILENCE_MAX && !self.is_in_doubt()).then_some(OtherEnd::Unreachable)
+        (self.unanswered >= LINK_SILENCE_MAX && !self.is_in_doubt()).then_some(OtherEnd::Unreachable)
     }
 
     /// The time since the last request or the last response, whichever is longer.
-    pub(super) fn broken_for(&self) -> Duration {
+    pub fn broken_for(&self) -> Duration {
         self.silence.max(self.unanswered)
     }
 
     fn missing(&self) -> Option<Missing> {
         if self.has_probes {
-            let limit = if self.wait.is_some() { SILENCE_MAX } else { PATIENT_SILENCE_MAX };
+            let limit = if self.wait.is_some() { LINK_SILENCE_MAX } else { PATIENT_SILENCE_MAX };
             return (self.silence >= limit).then_some(Missing::Probes);
         }
         let limit = self.wait? + PATIENT_SILENCE_MAX;
@@ -136,7 +127,7 @@ impl Link {
 }
 
 /// The faults of the links to all other active brokers.
-pub(super) fn faults(links: &BTreeMap<BrokerId, &Link>) -> LinkFaults {
+pub(crate) fn faults(links: &BTreeMap<BrokerId, &Link>) -> LinkFaults {
     let those = |is: fn(&Link) -> bool| links.iter().filter(|(_, link)| is(link)).map(|(id, _)| *id).collect();
     let silent: BTreeMap<_, _> = links.iter().filter_map(|(id, link)| Some((*id, link.missing()?))).collect();
     // Of two brokers, each would blame itself for a link that has failed in both directions.

@@ -1,7 +1,7 @@
 //! The evidence that ends a session early, and the evidence that does not.
 
-use crate::controller::cluster::failovers::FailoverCause;
-use crate::controller::cluster::suspicions::{Link, Sign, Suspicions};
+use super::{OpenConnection, Sign, Suspicions};
+use crate::liveness::FailoverCause;
 use crate::liveness::Finding;
 use crate::types::BrokerId;
 use std::collections::BTreeMap;
@@ -18,14 +18,14 @@ const SUSPECT: (BrokerId, Uuid) = (BrokerId(1), Uuid::from_u128(1));
 /// A controller with the brokers 1, 2 and 3. Broker 1 is the suspect.
 struct Cluster {
     suspicions: Suspicions,
-    links: BTreeMap<i32, Arc<Link>>,
+    links: BTreeMap<i32, Arc<OpenConnection>>,
     now: Instant,
 }
 
 impl Cluster {
     fn new(sign: Sign) -> Cluster {
         let suspicions = Suspicions::new(BrokerId(CONTROLLER), Duration::from_secs(9));
-        let links = (1..=3).map(|id| (id, Link::new(HOST, Arc::default()))).collect();
+        let links = (1..=3).map(|id| (id, OpenConnection::new(HOST, Arc::default()))).collect();
         let mut cluster = Cluster { suspicions, links, now: Instant::now() };
         cluster.suspicions.record_sign(SUSPECT, &cluster.links[&1], sign, cluster.now);
         cluster.pass(0, &[2, 3]);
@@ -71,7 +71,7 @@ fn a_refused_probe_counts_after_an_accepted_one_and_a_second_opinion() {
 fn a_connection_that_was_abandoned_in_an_outage_does_not_hide_a_death() {
     let mut cluster = Cluster::new(Sign::Ping);
     cluster.find(CONTROLLER, Finding::Accepts);
-    let _abandoned = cluster.links.insert(1, Link::new(HOST, Arc::default()));
+    let _abandoned = cluster.links.insert(1, OpenConnection::new(HOST, Arc::default()));
     cluster.pass(1000, &[1, 2, 3]);
     cluster.close();
     cluster.find(CONTROLLER, Finding::Refuses);

@@ -11,8 +11,12 @@
 //! * only a process that has contacted this controller is examined, so a copy of a cluster never probes the original;
 //! * every sign of life withdraws a verdict.
 
-use super::failovers::FailoverCause;
-use crate::liveness::{Case, Finding, Loss, Predecessor, SILENCE_MAX, SUSPICIOUS_SILENCE};
+use super::cause::FailoverCause;
+use crate::liveness::timings::{
+    ABANDONED_AFTER, BACKOFF_TIME, CALIBRATION_INTERVAL, CALIBRATION_TIME_MAX, CUT_OFF_PATIENCE, RECONNECT_TIME,
+    REVIEW_INTERVAL, SILENCE_MAX, SUSPICIOUS_SILENCE, URGENT_FOR, URGENT_REVIEW_INTERVAL, WITNESS_WAIT,
+};
+use crate::liveness::{Case, Finding, Loss, Predecessor};
 use crate::types::BrokerId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -22,39 +26,20 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 use uuid::Uuid;
 
-/// How long a new case has priority: findings are then collected at short intervals.
-const URGENT_FOR: Duration = Duration::from_millis(300);
-const URGENT_TICK: Duration = Duration::from_millis(10);
-const TICK: Duration = Duration::from_millis(50);
-/// How long the controller waits for a second opinion on a refused probe.
-const WITNESS_WAIT: Duration = Duration::from_millis(150);
-/// A running broker whose connections were reset has new ones within this time.
-const RECONNECT_TIME: Duration = Duration::from_millis(200);
-/// A connection no longer counts when others have carried the signs for this long. If its process has left it while the network was down,
-/// it stays open here even after the death of that process.
-const ABANDONED_AFTER: Duration = Duration::from_secs(1);
-/// How often, and for how long at most, the controller finds out who can reach a running broker.
-const CALIBRATION_INTERVAL: Duration = Duration::from_secs(30);
-const CALIBRATION_TIME_MAX: Duration = Duration::from_secs(1);
-/// How much longer a broker may be silent if another one reaches it. Without this controller, it cannot remove a follower from an ISR.
-const CUT_OFF_PATIENCE: Duration = Duration::from_secs(2);
-/// How long a false failover raises the bar.
-const BACKOFF_TIME: Duration = Duration::from_secs(300);
-
 /// A connection that carries the heartbeats or pings of a broker. Its owner drops it when the connection closes.
 #[derive(Debug)]
-pub struct Link {
+pub struct OpenConnection {
     host: IpAddr,
     closed: Arc<Notify>,
 }
 
-impl Link {
-    pub(super) fn new(host: IpAddr, closed: Arc<Notify>) -> Arc<Link> {
-        Arc::new(Link { host, closed })
+impl OpenConnection {
+    pub(crate) fn new(host: IpAddr, closed: Arc<Notify>) -> Arc<OpenConnection> {
+        Arc::new(OpenConnection { host, closed })
     }
 }
 
-impl Drop for Link {
+impl Drop for OpenConnection {
     fn drop(&mut self) {
         self.closed.notify_one();
     }
@@ -62,23 +47,23 @@ impl Drop for Link {
 
 /// The kind of a sign of life.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Sign {
+pub(crate) enum Sign {
     Heartbeat,
     Ping,
 }
 
 /// The conclusion that a process has failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Verdict {
-    pub(super) incarnation: Uuid,
-    pub(super) cause: FailoverCause,
+pub(crate) struct Verdict {
+    pub(crate) incarnation: Uuid,
+    pub(crate) cause: FailoverCause,
     /// The end of its connections, or its last sign of life.
-    pub(super) since: Instant,
+    pub(crate) since: Instant,
 }
 
 /// The evidence about all brokers.
 #[derive(Debug)]
-pub(super) struct Suspicions {
+pub(crate) struct Suspicions {
     local: BrokerId,
     session_timeout: Duration,
     processes: BTreeMap<BrokerId, Process>,
@@ -94,7 +79,7 @@ struct Process {
     incarnation: Uuid,
     host: Option<IpAddr>,
     /// Its connections, each with the time of its last sign.
-    links: Vec<(Weak<Link>, Instant)>,
+    links: Vec<(Weak<OpenConnection>, Instant)>,
     closed_at: Option<Instant>,
     last_sign: Instant,
     sends_pings: bool,
@@ -150,7 +135,7 @@ impl Process {
 }
 
 impl Suspicions {
-    pub(super) fn new(local: BrokerId, session_timeout: Duration) -> Suspicions {
+    pub(crate) fn new(local: BrokerId, session_timeout: Duration) -> Suspicions {
         Suspicions {
             local,
             session_timeout,
@@ -162,7 +147,7 @@ impl Suspicions {
     }
 
     /// Removes the evidence from earlier terms of this controller, and adds that about its predecessor.
-    pub(super) fn activate(&mut self, predecessor: Option<Predecessor>, now: Instant) {
+    pub(crate) fn activate(&mut self, predecessor: Option<Predecessor>, now: Instant) {
         self.processes.retain(|_, process| process.is_linked() && now < process.last_sign + SUSPICIOUS_SILENCE);
         let Some(Predecessor { id, incarnation, loss, last_sign, closed_at }) = predecessor else { return };
         let mut process = Process { closed_at, ..Process::new(incarnation, last_sign) };
@@ -175,12 +160,18 @@ impl Suspicions {
     }
 
     /// Counts all silences from now, because this controller may have missed signs of life.
-    pub(super) fn forgive(&mut self, now: Instant) {
+    pub(crate) fn forgive(&mut self, now: Instant) {
         self.attentive_since = Some(now);
     }
 
     /// Records a message of a registered process. Returns whether a review is due.
-    pub(super) fn record_sign(&mut self, id: (BrokerId, Uuid), link: &Arc<Link>, sign: Sign, now: Instant) -> bool {
+    pub(crate) fn record_sign(
+        &mut self,
+        id: (BrokerId, Uuid),
+        link: &Arc<OpenConnection>,
+        sign: Sign,
+        now: Instant,
+    ) -> bool {
         let (id, incarnation) = id;
         let process = self.processes.entry(id).or_insert_with(|| Process::new(incarnation, now));
         if process.incarnation != incarnation {
@@ -198,7 +189,7 @@ impl Suspicions {
     }
 
     /// Records what an observer has found.
-    pub(super) fn record_findings(&mut self, observer: BrokerId, findings: &[(u64, Finding)]) {
+    pub(crate) fn record_findings(&mut self, observer: BrokerId, findings: &[(u64, Finding)]) {
         for process in self.processes.values_mut() {
             let Some(case) = &mut process.case else { continue };
             let Some((_, finding)) = findings.iter().find(|(number, _)| *number == case.number) else { continue };
@@ -212,7 +203,7 @@ impl Suspicions {
     }
 
     /// The brokers that an observer should examine.
-    pub(super) fn cases_for(&self, observer: BrokerId) -> Vec<Case> {
+    pub(crate) fn cases_for(&self, observer: BrokerId) -> Vec<Case> {
         let cases = self.processes.iter().filter_map(|(id, process)| Some((*id, process.case.as_ref()?)));
         // Other brokers are calibrated only if this controller cannot reach the listener.
         let is_needed = |case: &OpenCase| {
@@ -225,13 +216,13 @@ impl Suspicions {
     }
 
     /// Whether findings are awaited that may lead to a verdict at once.
-    pub(super) fn is_urgent(&self, now: Instant) -> bool {
+    pub(crate) fn is_urgent(&self, now: Instant) -> bool {
         let mut cases = self.processes.values().filter_map(|process| process.case.as_ref());
         cases.any(|case| case.reason == Reason::Closed && now < case.opened_at + URGENT_FOR)
     }
 
     /// The brokers whose failover has proved false since the last call.
-    pub(super) fn take_returned(&mut self, now: Instant) -> Vec<BrokerId> {
+    pub(crate) fn take_returned(&mut self, now: Instant) -> Vec<BrokerId> {
         let mut returned = Vec::new();
         for (id, process) in &mut self.processes {
             let last_sign = process.last_sign;
@@ -246,7 +237,7 @@ impl Suspicions {
     }
 
     /// Opens and closes cases, and reaches verdicts. Returns the time of the next review, unless there is nothing to watch.
-    pub(super) fn review(&mut self, is_fenced: impl Fn(BrokerId) -> bool, now: Instant) -> Option<Instant> {
+    pub(crate) fn review(&mut self, is_fenced: impl Fn(BrokerId) -> bool, now: Instant) -> Option<Instant> {
         self.backoffs.retain(|_, (_, since)| now < *since + BACKOFF_TIME);
         let timeout = self.session_timeout;
         self.processes.retain(|id, process| !is_fenced(*id) || now < process.last_sign + timeout);
@@ -262,9 +253,9 @@ impl Suspicions {
             }
         }
         let due = |process: &Process| match &process.case {
-            Some(case) if now < case.opened_at + URGENT_FOR => now + URGENT_TICK,
-            Some(_) => now + TICK,
-            None if process.sends_pings => (self.silent_since(process) + SUSPICIOUS_SILENCE).max(now + TICK),
+            Some(case) if now < case.opened_at + URGENT_FOR => now + URGENT_REVIEW_INTERVAL,
+            Some(_) => now + REVIEW_INTERVAL,
+            None if process.sends_pings => (self.silent_since(process) + SUSPICIOUS_SILENCE).max(now + REVIEW_INTERVAL),
             None => now + CALIBRATION_TIME_MAX,
         };
         self.processes.values().map(due).min()
@@ -341,7 +332,7 @@ impl Suspicions {
     }
 
     /// Judges a process whose successor, with the same directories and addresses, registers from `host`.
-    pub(super) fn record_successor(&mut self, (id, incarnation): (BrokerId, Uuid), host: IpAddr, now: Instant) {
+    pub(crate) fn record_successor(&mut self, (id, incarnation): (BrokerId, Uuid), host: IpAddr, now: Instant) {
         if let Some(process) = self.processes.get_mut(&id)
             && process.incarnation == incarnation
             && process.host.is_none_or(|known| known == host)
@@ -354,23 +345,23 @@ impl Suspicions {
 
     /// Reaches a verdict without evidence.
     #[cfg(debug_assertions)]
-    pub(super) fn convict(&mut self, (id, incarnation): (BrokerId, Uuid), cause: FailoverCause, now: Instant) {
+    pub(crate) fn convict(&mut self, (id, incarnation): (BrokerId, Uuid), cause: FailoverCause, now: Instant) {
         let process = self.processes.entry(id).or_insert_with(|| Process::new(incarnation, now));
         process.convict(cause);
     }
 
     /// The verdict about a broker that has not been carried out.
-    pub(super) fn verdict(&self, id: BrokerId) -> Option<Verdict> {
+    pub(crate) fn verdict(&self, id: BrokerId) -> Option<Verdict> {
         self.processes.get(&id)?.verdict
     }
 
     /// A broker with such a verdict.
-    pub(super) fn convicted(&self) -> Option<BrokerId> {
+    pub(crate) fn convicted(&self) -> Option<BrokerId> {
         self.processes.iter().find(|(_, process)| process.verdict.is_some()).map(|(id, _)| *id)
     }
 
     /// Records that a verdict was carried out. Returns whether it still holds.
-    pub(super) fn record_failover(&mut self, id: BrokerId, verdict: Verdict, has_changed: bool) -> bool {
+    pub(crate) fn record_failover(&mut self, id: BrokerId, verdict: Verdict, has_changed: bool) -> bool {
         let Some(process) = self.processes.get_mut(&id).filter(|known| known.incarnation == verdict.incarnation) else {
             return false;
         };
@@ -384,3 +375,6 @@ impl Suspicions {
         holds
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -1,18 +1,14 @@
 //! Examines suspected brokers at their listeners, until the controller closes their cases.
 
-use super::messages::{Case, Finding};
-use super::thread::OwnedTask;
-use super::{PAUSE, QUICK_ATTEMPTS, QUICK_PAUSE};
 use crate::client::{Connection, Probe, Settings, probe};
+use crate::liveness::messages::{Case, Finding};
+use crate::liveness::thread::OwnedTask;
+use crate::liveness::timings::{CONNECT_PAUSE, EXAMINATION_TIMEOUT, QUICK_ATTEMPTS, QUICK_PAUSE};
 use crate::types::BrokerId;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::time::{sleep, timeout};
-
-/// How long a broker has for accepting a connection, and for its response.
-const RESPONSE_TIME_MAX: Duration = Duration::from_millis(500);
 
 type Latest = Arc<Mutex<Option<Finding>>>;
 
@@ -31,7 +27,7 @@ impl Examinations {
     }
 
     /// For a broker, which connects to the others with these settings.
-    pub(super) fn by_requests(settings: Settings) -> Examinations {
+    pub(crate) fn by_requests(settings: Settings) -> Examinations {
         Examinations { client_id: settings.client_id.clone(), settings: Some(settings), running: BTreeMap::new() }
     }
 
@@ -59,7 +55,7 @@ impl Examinations {
 async fn examine(client_id: String, address: String, settings: Option<Settings>, latest: Latest) {
     let mut previous = Probe::Unknown;
     for attempt in 0.. {
-        let probed = probe(&client_id, &address, RESPONSE_TIME_MAX).await;
+        let probed = probe(&client_id, &address, EXAMINATION_TIMEOUT).await;
         let finding = match (probed, &settings) {
             (Probe::Refused, _) => (previous == Probe::Refused).then_some(Finding::Refuses),
             (Probe::Unknown, _) => Some(Finding::Silent),
@@ -68,7 +64,7 @@ async fn examine(client_id: String, address: String, settings: Option<Settings>,
                 if previous != Probe::Accepted {
                     *latest.lock() = Some(Finding::Accepts);
                 }
-                let opened = timeout(RESPONSE_TIME_MAX, Connection::open(&address, settings)).await;
+                let opened = timeout(EXAMINATION_TIMEOUT, Connection::open(&address, settings)).await;
                 Some(if matches!(opened, Ok(Ok(_))) { Finding::Responds } else { Finding::Silent })
             }
         };
@@ -77,6 +73,6 @@ async fn examine(client_id: String, address: String, settings: Option<Settings>,
         }
         previous = probed;
         let is_quick = attempt < QUICK_ATTEMPTS && finding != Some(Finding::Responds);
-        sleep(if is_quick { QUICK_PAUSE } else { PAUSE }).await;
+        sleep(if is_quick { QUICK_PAUSE } else { CONNECT_PAUSE }).await;
     }
 }

@@ -1,27 +1,30 @@
-//! The leaders that this broker suspects to have failed, and those that were fenced while they did not respond.
+//! A broker's view of the other brokers: failed links, suspected leaders, and elections that its metadata lacks.
 //!
-//! Invariant: this state only helps clients to find new leaders. It never causes a fence or an election.
-//!
-//! `replication` writes it, and `server` reads it.
+//! Invariant: a suspicion only helps clients to find new leaders. It never causes a fence or an election.
 
+use super::rules::newer_leaders::NewerLeaders;
+use crate::liveness::timings::VERDICT_WAIT_MAX;
 use crate::metadata::{Broker, ClusterImage, Published};
+use crate::peers::LinkFaults;
 use crate::types::{BrokerEpoch, BrokerId, Offset};
+use arc_swap::ArcSwap;
 use std::collections::BTreeMap;
-use std::time::Duration;
-use tokio::sync::{broadcast, watch};
+use std::sync::Arc;
+use tokio::sync::futures::Notified;
+use tokio::sync::{Notify, broadcast, watch};
 use tokio::time::{Instant, sleep_until};
 
-/// How long after the start of a suspicion a fence is expected. It leaves time for the election of a controller, and is below the
-/// shortest request timeout that the manual recommends.
-pub const VERDICT_WAIT_MAX: Duration = Duration::from_millis(800);
 /// How many silent brokers may wait to be handled.
 const SILENT_MAX: usize = 16;
 
 /// What this broker has observed of other brokers.
 #[derive(Debug)]
-pub struct Suspects {
+pub struct PeerHealth {
     suspicions: watch::Sender<BTreeMap<BrokerId, Suspicion>>,
     silent: broadcast::Sender<Silence>,
+    pub(super) link_faults: ArcSwap<LinkFaults>,
+    pub(super) link_repaired: Notify,
+    newer_leaders: ArcSwap<NewerLeaders>,
 }
 
 /// A connection to a broker has broken, and no new one has succeeded.
@@ -45,13 +48,44 @@ pub enum Silence {
     Returned,
 }
 
-impl Default for Suspects {
-    fn default() -> Suspects {
-        Suspects { suspicions: watch::Sender::default(), silent: broadcast::Sender::new(SILENT_MAX) }
+impl Default for PeerHealth {
+    fn default() -> PeerHealth {
+        PeerHealth {
+            suspicions: watch::Sender::default(),
+            silent: broadcast::Sender::new(SILENT_MAX),
+            link_faults: ArcSwap::default(),
+            link_repaired: Notify::new(),
+            newer_leaders: ArcSwap::default(),
+        }
     }
 }
 
-impl Suspects {
+impl PeerHealth {
+    /// The faults of the links to other brokers.
+    pub fn link_faults(&self) -> Arc<LinkFaults> {
+        self.link_faults.load_full()
+    }
+
+    /// Whether an active broker answers no probes.
+    pub fn is_unreachable(&self, broker: BrokerId) -> bool {
+        self.link_faults.load().unreachable.contains(&broker)
+    }
+
+    /// Completes when another broker is reachable again.
+    pub fn next_repair(&self) -> Notified<'_> {
+        self.link_repaired.notified()
+    }
+
+    /// The leaders that other brokers have reported, and that the image lacks. Takes no lock.
+    pub fn newer_leaders(&self) -> Arc<NewerLeaders> {
+        self.newer_leaders.load_full()
+    }
+
+    /// Replaces the [newer leaders](PeerHealth::newer_leaders), and returns the previous ones.
+    pub fn set_newer_leaders(&self, newer: NewerLeaders) -> Arc<NewerLeaders> {
+        self.newer_leaders.swap(Arc::new(newer))
+    }
+
     /// Records that a connection to this broker has broken.
     pub fn suspect(&self, broker: &Broker) {
         self.suspicions.send_if_modified(|all| {
@@ -74,7 +108,7 @@ impl Suspects {
     }
 
     /// Subscribes to the suspicions.
-    pub fn subscribe(&self) -> watch::Receiver<BTreeMap<BrokerId, Suspicion>> {
+    pub(super) fn subscribe(&self) -> watch::Receiver<BTreeMap<BrokerId, Suspicion>> {
         self.suspicions.subscribe()
     }
 
@@ -110,7 +144,7 @@ impl Suspects {
         let _ = self.silent.send(silence);
     }
 
-    /// Subscribes to the reports of [`report_silent`](Suspects::report_silent).
+    /// Subscribes to the reports of [`report_silent`](PeerHealth::report_silent).
     pub fn subscribe_silent(&self) -> broadcast::Receiver<Silence> {
         self.silent.subscribe()
     }

@@ -1,40 +1,36 @@
-//! Maintains the [`Suspects`], with which the server helps clients to find new leaders.
+//! Checks suspected and fenced brokers, so that the server helps clients to find new leaders.
 //!
 //! A fetcher suspects its leader as soon as the connection breaks, because the leader's clients request metadata at the same moment. One new
 //! connection then clears a leader that is alive.
 
-use super::Replication;
-use crate::kraft::membership::{Silence, Suspects, VERDICT_WAIT_MAX};
+use super::Prober;
+use crate::liveness::Silence;
+use crate::liveness::timings::{FENCED_SILENCE, VERDICT_WAIT_MAX};
 use crate::metadata::ClusterImage;
 use crate::types::BrokerId;
 use futures_util::future::join_all;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::time::timeout;
 
-/// A fenced broker is silent if it neither responds nor refuses a connection within this time.
-const SILENCE: Duration = Duration::from_millis(200);
-
-impl Replication {
+impl Prober {
     /// Records that the connection to a leader has broken.
-    pub(super) fn suspect(&self, leader: BrokerId) {
+    pub fn suspect(&self, leader: BrokerId) {
         if let Some(broker) = self.member.image().brokers.get(&leader) {
-            self.member.suspects().suspect(broker);
+            self.health.suspect(broker);
         }
     }
 
     /// Checks new suspects and newly fenced brokers. Never returns.
-    pub(super) async fn watch_suspects(self: Arc<Self>) {
-        if self.partitions.config().fast_failover {
-            let suspects = self.member.suspects();
-            tokio::join!(self.clear_living(suspects), self.report_silent(suspects));
+    pub async fn watch_suspects(self: Arc<Self>) {
+        if self.member.membership().probes_links {
+            tokio::join!(self.clear_living(), self.report_silent());
         }
         std::future::pending().await
     }
 
-    async fn clear_living(&self, suspects: &Suspects) {
-        let mut suspicions = suspects.subscribe();
+    async fn clear_living(&self) {
+        let mut suspicions = self.health.subscribe();
         let mut checked = BTreeMap::new();
         while suspicions.changed().await.is_ok() {
             let current = suspicions.borrow_and_update().clone();
@@ -47,11 +43,11 @@ impl Replication {
 
     async fn clear_if_alive(&self, id: BrokerId) {
         if self.member.connect(id, VERDICT_WAIT_MAX).await.is_ok() {
-            self.member.suspects().clear(id);
+            self.health.clear(id);
         }
     }
 
-    async fn report_silent(&self, suspects: &Suspects) {
+    async fn report_silent(&self) {
         let local = self.member.membership().node_id;
         let mut images = self.member.subscribe();
         let mut active = active_brokers(&images.borrow_and_update());
@@ -62,10 +58,10 @@ impl Replication {
             let position = image.position.offset;
             drop(image);
             // If this broker's connection has broken, so have those of clients.
-            fenced.retain(|id| *id != local && suspects.suspected_since(*id).is_none());
+            fenced.retain(|id| *id != local && self.health.suspected_since(*id).is_none());
             for id in fenced {
-                if timeout(SILENCE, self.member.connect(id, 2 * SILENCE)).await.is_err() {
-                    suspects.report_silent(Silence::Fenced(id, position));
+                if timeout(FENCED_SILENCE, self.member.connect(id, 2 * FENCED_SILENCE)).await.is_err() {
+                    self.health.report_silent(Silence::Fenced(id, position));
                 }
             }
         }
