@@ -144,7 +144,8 @@ impl PartitionManager {
     /// The partitions led here whose silent followers call for a remedy, each with the epoch that it applies to. Those whose ISR must
     /// shrink become [partitions to sync](PartitionManager::partitions_to_sync). Takes no append lock.
     pub fn find_remedies(&self) -> Vec<(Arc<Partition>, PartitionEpoch, Remedy)> {
-        if self.background.isr.link_faults.load().silent.is_empty() {
+        let faults = self.background.isr.link_faults.load_full();
+        if faults.silent.is_empty() && !faults.cannot_connect {
             return Vec::new();
         }
         let with_remedy = |partition: Arc<Partition>| {

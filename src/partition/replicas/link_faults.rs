@@ -29,6 +29,12 @@ pub enum Remedy {
 pub(super) fn remedy(faults: &LinkFaults, followers: &Followers, isr: &[BrokerId], required: usize) -> Option<Remedy> {
     let in_isr = || followers.known.iter().filter(|follower| isr.contains(&follower.fetcher.id));
     let silent: Vec<_> = in_isr().filter(|one| is_silent(faults, one)).map(|one| one.fetcher.id).collect();
+    // Brokers that fail one after the other must not leave one of three replicas to acknowledge alone.
+    let copies_min = if followers.known.len() > 1 { 2 } else { 1 };
+    // Transactions and share groups need the leader's requests. It cannot follow either, so the others must be enough.
+    if faults.cannot_connect && isr.len() > required.max(copies_min) {
+        return Some(Remedy::GiveWay(in_isr().map(|follower| follower.fetcher.id).collect()));
+    }
     if silent.is_empty() {
         return None;
     }
@@ -36,8 +42,6 @@ pub(super) fn remedy(faults: &LinkFaults, followers: &Followers, isr: &[BrokerId
         return Some(Remedy::GiveWay(in_isr().map(|follower| follower.fetcher.id).collect()));
     }
     let remaining = isr.len() - silent.len();
-    // Brokers that fail one after the other must not leave one of three replicas to acknowledge alone.
-    let copies_min = if followers.known.len() > 1 { 2 } else { 1 };
     if remaining >= required.max(copies_min) {
         return Some(Remedy::Remove(silent));
     }

@@ -16,6 +16,8 @@ pub struct LinkFaults {
     pub answering: BTreeSet<BrokerId>,
     /// Whether the fault is at this broker: no other one reaches it.
     pub is_cut_off: bool,
+    /// Whether the fault is at this broker in the other direction: the others reach it, but it reaches none.
+    pub cannot_connect: bool,
 }
 
 /// The requests that a silent broker was expected to send.

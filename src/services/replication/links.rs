@@ -85,7 +85,7 @@ impl LinkFailovers {
     async fn apply_remedies(&mut self) {
         let remedies = self.replication.partitions.find_remedies();
         let mut alive: BTreeSet<BrokerId> =
-            self.links.all().filter(|(_, link)| link.is_answering()).map(|(id, _)| id).collect();
+            self.links.all().filter(|(_, link)| link.is_alive()).map(|(id, _)| id).collect();
         let is_uncertain = |remedy: &Remedy| match remedy {
             Remedy::Remove(_) => false,
             Remedy::GiveWay(successors) => !successors.iter().all(|id| alive.contains(id)),
@@ -97,6 +97,8 @@ impl LinkFailovers {
         }
         let watched = self.links.watched();
         let silence = |id: &BrokerId| watched.get(id).map(|link| link.silence).unwrap_or_default();
+        let cannot_connect = self.replication.prober.health().link_faults().cannot_connect;
+        let leader = if cannot_connect { Leaver::UnconnectedLeader } else { Leaver::Leader };
         let mut exits = Vec::new();
         for (partition, partition_epoch, remedy) in remedies {
             match remedy {
@@ -106,8 +108,12 @@ impl LinkFailovers {
                 Remedy::GiveWay(successors) if successors.iter().all(|id| alive.contains(id)) => {
                     let (topic, index) = key(&partition);
                     exits.push(IsrExit { topic, index, partition_epoch });
-                    let longest = successors.iter().map(silence).max().unwrap_or_default();
-                    self.reports.add(Leaver::Leader, longest, (topic, index));
+                    let longest = successors
+                        .iter()
+                        .filter_map(|id| Some(watched.get(id)?.broken_for()))
+                        .max()
+                        .unwrap_or_default();
+                    self.reports.add(leader, longest, (topic, index));
                 }
                 Remedy::GiveWay(_) => {}
             }

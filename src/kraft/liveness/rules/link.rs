@@ -85,8 +85,13 @@ impl Link {
     }
 
     /// Whether the broker has just answered a probe.
-    pub fn is_answering(&self) -> bool {
+    fn is_answering(&self) -> bool {
         self.has_probes && self.unanswered < ANSWERED_WITHIN
+    }
+
+    /// Whether the broker has just sent a probe or answered one.
+    pub fn is_alive(&self) -> bool {
+        self.is_answering() || (self.has_probes && self.wait.is_some() && self.silence < ANSWERED_WITHIN)
     }
 
     /// The state of the other end; `None` if the link works in both directions.
@@ -134,6 +139,8 @@ pub(crate) fn faults(links: &BTreeMap<BrokerId, &Link>) -> LinkFaults {
     let is_own_fault = links.len() > 1 || links.values().all(|link| link.is_answering());
     LinkFaults {
         is_cut_off: !silent.is_empty() && is_own_fault && links.values().all(|link| link.is_in_doubt()),
+        // Of two brokers, the other one gives way, because nobody reaches it.
+        cannot_connect: links.len() > 1 && links.values().all(|link| link.broken_end() == Some(OtherEnd::Unreachable)),
         silent,
         unreachable: those(|link| link.unanswered >= OVERDUE),
         held_back: those(|link| link.is_unreachable() || link.is_on_probation()),
@@ -224,6 +231,16 @@ mod tests {
         assert!(faults_of(&[&link]).held_back.contains(&BrokerId(2)) && link.reason_to_hold_back().is_some());
         link.advance(STEP, BOTH_WAYS);
         assert_eq!(faults_of(&[&link]), LinkFaults::default());
+    }
+
+    #[test]
+    fn a_broker_cannot_connect_if_several_others_reach_it_and_none_answers() {
+        let cannot_connect = |links: &[&Link]| faults_of(links).cannot_connect;
+        let one_way = after(3500, ONLY_FETCHES);
+        assert!(cannot_connect(&[&one_way, &one_way]));
+        assert!(!cannot_connect(&[&one_way]));
+        assert!(!cannot_connect(&[&one_way, &after(3500, BOTH_WAYS)]));
+        assert!(!cannot_connect(&[&one_way, &after(3500, NOTHING)]));
     }
 
     #[test]

@@ -422,6 +422,15 @@ fn a_leader_that_is_cut_off_gives_way_instead_of_shrinking_the_isr() {
 }
 
 #[test]
+fn a_leader_that_cannot_connect_gives_way_if_the_others_can_commit_without_it() {
+    for (isr, expected) in [(&[1, 2, 3][..], Some(Remedy::GiveWay(ids(&[2, 3])))), (&[1, 2], None)] {
+        let (_root, _directory, partition) = led(isr);
+        let faults = LinkFaults { cannot_connect: true, ..LinkFaults::default() };
+        assert_eq!(with_faults(&partition, faults), (expected, None));
+    }
+}
+
+#[test]
 fn silence_does_not_shrink_the_isr_below_min_insync_replicas() {
     let (_root, _directory, partition) = led(&[1, 2]);
     assert_eq!(with_faults(&partition, silent(&[2], Missing::Probes)), (None, None));

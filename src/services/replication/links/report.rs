@@ -14,6 +14,8 @@ pub(super) enum Leaver {
     Follower(BrokerId),
     /// This broker.
     Leader,
+    /// This broker, which cannot connect to the others.
+    UnconnectedLeader,
     /// This broker, as the coordinator of transactions and share groups.
     Coordinator,
 }
@@ -66,7 +68,7 @@ impl Report {
     fn count_changed(&self, leaver: Leaver, image: &ClusterImage, local: BrokerId) -> usize {
         let has_left = |partition: &&PartitionRegistration| match leaver {
             Leaver::Follower(broker) => partition.leader == Some(local) && !partition.isr.contains(&broker),
-            Leaver::Leader | Leaver::Coordinator => partition.leader != Some(local),
+            Leaver::Leader | Leaver::UnconnectedLeader | Leaver::Coordinator => partition.leader != Some(local),
         };
         let found = self.partitions.iter().filter_map(|(topic, index)| image.topic_by_id(*topic)?.partition(*index));
         found.filter(has_left).count()
@@ -83,6 +85,11 @@ impl Report {
             Leaver::Follower(broker) => warn!(
                 %broker, milliseconds, partitions,
                 "removed a follower from ISRs because none of its requests arrive; check the network between the brokers"
+            ),
+            Leaver::UnconnectedLeader => warn!(
+                milliseconds,
+                partitions,
+                "gave up leaderships because this broker reaches no other one; check its outgoing connections"
             ),
             Leaver::Leader => warn!(
                 milliseconds,
