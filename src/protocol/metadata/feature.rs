@@ -88,6 +88,8 @@ pub const BUCKET: Feature = Feature { name: "klamm.bucket.version", levels: 0..=
 pub const PINGS: Feature = Feature { name: "klamm.pings.version", levels: 0..=1, initial: 0 };
 /// A feature that a broker names when it registers in a cluster if it probes its links to other brokers. It is never finalized.
 pub const LINK_PROBES: Feature = Feature { name: "klamm.link.probes.version", levels: 0..=1, initial: 0 };
+/// A feature that a broker or controller names when it registers if it grants leases and respects them. It is never finalized.
+pub const LEASES: Feature = Feature { name: "klamm.leases.version", levels: 0..=1, initial: 0 };
 /// A feature that a broker names when it registers in a cluster if its file system ignores upper and lower case. It is never finalized.
 pub const IGNORES_CASE: Feature = Feature { name: "klamm.ignores.case.version", levels: 0..=1, initial: 0 };
 

@@ -129,8 +129,17 @@ impl ClusterImage {
 
     /// Whether this controller has registered as one that responds to pings.
     pub fn answers_pings(&self, controller: BrokerId) -> bool {
+        self.controller_supports(controller, PINGS.name)
+    }
+
+    /// Whether this controller has registered as one that grants leases.
+    pub fn grants_leases(&self, controller: BrokerId) -> bool {
+        self.controller_supports(controller, super::LEASES.name)
+    }
+
+    fn controller_supports(&self, controller: BrokerId, name: &str) -> bool {
         let registered = self.controllers.get(&controller);
-        registered.is_some_and(|registered| registered.features.iter().any(|feature| feature.name == PINGS.name))
+        registered.is_some_and(|registered| registered.features.iter().any(|feature| feature.name == name))
     }
 
     /// The topic with this name.

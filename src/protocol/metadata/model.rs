@@ -46,6 +46,11 @@ impl Broker {
         self.supports(BUCKET.name, 1)
     }
 
+    /// Whether the broker grants leases, and leads only with them.
+    pub fn uses_leases(&self) -> bool {
+        self.supports(super::LEASES.name, 1)
+    }
+
     /// Whether the broker probes its links to other brokers, however busy it is.
     pub fn sends_probes(&self) -> bool {
         self.supports(LINK_PROBES.name, 1)

@@ -3,10 +3,10 @@
 //! `kraft::quorum` publishes the images of a single broker, `kraft` those of a cluster.
 
 use super::{ClusterImage, Replay, Timeline};
+use crate::types::BrokerId;
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::watch;
 
 /// The newest image, and notifications of new ones.
@@ -15,19 +15,14 @@ pub struct Published {
     current: Arc<ArcSwap<ClusterImage>>,
     changes: watch::Sender<Arc<ClusterImage>>,
     timeline: Mutex<Timeline>,
-    has_dynamic_quorum: AtomicBool,
+    voters: Mutex<Vec<BrokerId>>,
 }
 
 impl Published {
     /// Starts with this image.
     pub fn new(image: Arc<ClusterImage>) -> Published {
         let current = Arc::new(ArcSwap::new(image.clone()));
-        Published {
-            current,
-            changes: watch::Sender::new(image),
-            timeline: Mutex::default(),
-            has_dynamic_quorum: AtomicBool::new(false),
-        }
+        Published { current, changes: watch::Sender::new(image), timeline: Mutex::default(), voters: Mutex::default() }
     }
 
     /// The newest image.
@@ -52,12 +47,17 @@ impl Published {
 
     /// Whether the metadata log lists its voters, which means `kraft.version` 1 (KIP-853).
     pub fn has_dynamic_quorum(&self) -> bool {
-        self.has_dynamic_quorum.load(Ordering::Relaxed)
+        !self.voters.lock().is_empty()
     }
 
-    /// Replaces what is not part of the image: the events, and the kind of quorum.
+    /// The voters that the metadata log lists.
+    pub fn voters(&self) -> Vec<BrokerId> {
+        self.voters.lock().clone()
+    }
+
+    /// Replaces what is not part of the image: the events, and the voters.
     pub fn publish_log_state(&self, replay: &Replay) {
-        self.has_dynamic_quorum.store(!replay.voters().is_empty(), Ordering::Relaxed);
+        replay.voters().clone_into(&mut self.voters.lock());
         self.timeline.lock().clone_from(replay.timeline());
     }
 

@@ -27,6 +27,8 @@ pub const QUORUM_MESSAGE: &[u8] = b"KLQ1";
 pub const TAKEOVER_MESSAGE: &[u8] = b"KLT1";
 /// As [`QUORUM_MESSAGE`], for a ping of any node to the active controller.
 pub const PING_MESSAGE: &[u8] = b"KLP1";
+/// As [`QUORUM_MESSAGE`], for a broker's request for a lease to any voter.
+pub const LEASE_MESSAGE: &[u8] = b"KLL1";
 /// The contents of an Envelope that forces a takeover. The response is empty, or the reason for a refusal.
 pub const FORCE_TAKEOVER: &[u8] = b"KLF1";
 

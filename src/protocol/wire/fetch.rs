@@ -26,7 +26,7 @@
 //! Missing: the snapshot id of the response (tag 2), which only replicas of a Raft log use.
 
 use super::codec::{Format, Reader, Writer, end_frame};
-use super::extensions::INTERNAL_READ_TAG;
+use super::extensions::{INTERNAL_READ_TAG, LEASE_TAG};
 use super::{CurrentLeader, Malformed, NodeEndpoint, TopicRef};
 use crate::types::TopicId;
 use std::hash::{Hash, Hasher};
@@ -70,6 +70,8 @@ pub struct Request {
     pub rack_id: Box<str>,
     /// Whether the request has the field [`INTERNAL_READ_TAG`]; from version 12 on.
     pub is_internal: bool,
+    /// The field [`LEASE_TAG`]; from version 12 on.
+    pub lease: Option<Box<[u8]>>,
 }
 
 /// A topic, by name or id.
@@ -167,6 +169,7 @@ impl Request {
             forgotten_topics: if version >= 7 { parse_forgotten(reader, version)? } else { Vec::new() },
             rack_id: if version >= 11 { reader.string("the rack")?.into() } else { "".into() },
             is_internal: false,
+            lease: None,
         };
         reader.tagged_fields("the request", |tag, field| {
             match tag {
@@ -178,6 +181,9 @@ impl Request {
                 }
                 _ => {
                     request.is_internal |= tag == INTERNAL_READ_TAG.unsigned_abs();
+                    if tag == LEASE_TAG.unsigned_abs() {
+                        request.lease = Some(field.rest().into());
+                    }
                     field.skip_rest();
                 }
             }

@@ -77,6 +77,8 @@ extensions! {
     REPORT_TAG = 10_007, DescribeLogDirs, "ClusterAction", "0.3.0";
     /// Response to a request for no topics: the ids of the brokers that do not answer this one's probes, with four bytes each
     FAILED_LINKS_TAG = 10_008, DescribeLogDirs, "Describe", "0.3.0";
+    /// In a probe of another broker: the request for a lease, and its response, in JSON
+    LEASE_TAG = 10_010, Fetch, "ClusterAction", "unreleased";
     /// Query about mirrors (`mirror::query`)
     MIRROR_TAG = 10_030, DescribeLogDirs, "Describe; also Alter to check a source", "0.3.0";
     /// Request, for each topic: empty. A mirror extends its own topic. The field prevents mistakes, and replaces no permission

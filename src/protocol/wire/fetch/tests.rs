@@ -176,6 +176,7 @@ fn expected(request: &FetchRequest, version: i16) -> Request {
             .collect(),
         rack_id: request.rack_id.as_str().into(),
         is_internal: false,
+        lease: None,
     }
 }
 
