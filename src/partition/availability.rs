@@ -1,10 +1,12 @@
 //! What a replica depends on besides its log and its metadata. `role` and `full_disk` act on it.
 
-use crate::runtime::Disk;
+use crate::peers::Proof;
+use crate::runtime::{Clock, Disk};
 use crate::storage::DiskReserve;
 use crate::types::LeaderEpoch;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI32, Ordering};
+use tokio::sync::Notify;
 
 /// The state that all partitions of a broker share.
 #[derive(Debug, Default)]
@@ -14,6 +16,9 @@ pub(super) struct Availability {
     pub(super) is_full: AtomicBool,
     /// The broker has started with stored metadata, which no controller has confirmed yet.
     pub(super) is_unconfirmed: AtomicBool,
+    pub(super) proof: Arc<Proof>,
+    /// Notifies, repeatedly, while a partition lacks proof.
+    pub(super) proof_ended: Notify,
 }
 
 /// A leader epoch, or none, that any thread can read and set.
@@ -21,8 +26,8 @@ pub(super) struct Availability {
 pub(super) struct AtomicEpoch(AtomicI32);
 
 impl Availability {
-    pub(super) fn new(disk: Disk, reserve: Arc<DiskReserve>) -> Availability {
-        Availability { disk, reserve: Some(reserve), ..Availability::default() }
+    pub(super) fn new(disk: Disk, reserve: Arc<DiskReserve>, clock: Clock) -> Availability {
+        Availability { disk, reserve: Some(reserve), proof: Arc::new(Proof::new(clock)), ..Availability::default() }
     }
 }
 

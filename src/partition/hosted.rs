@@ -86,6 +86,8 @@ pub struct Partition {
     pub(super) full_copy: Mutex<Option<FullCopy>>,
     /// The epoch of another leader that the applied metadata lacks.
     pub(super) newer_epoch: AtomicEpoch,
+    /// The leader epoch that has ended according to the image that is about to be applied.
+    pub(super) resigned_in: AtomicEpoch,
     /// The leader epoch in which an append found the disk full.
     pub(super) refused_in: AtomicEpoch,
     /// The last epoch whose leader is known to have all committed records of this replica.
@@ -157,6 +159,7 @@ impl Partition {
             leader_end: AtomicI64::default(),
             full_copy: Mutex::default(),
             newer_epoch: AtomicEpoch::default(),
+            resigned_in: AtomicEpoch::default(),
             refused_in: AtomicEpoch::default(),
             matched_in: AtomicEpoch::default(),
             electable_in: AtomicEpoch::default(),
@@ -502,6 +505,7 @@ impl Partition {
     /// [`ReadError`]: out of range if `to` is negative or above the high watermark.
     pub fn delete_records(&self, to: Option<Offset>) -> Result<Offset, ReadError> {
         self.check_leader(None)?;
+        self.check_proof()?;
         let positions = self.positions();
         let to = to.unwrap_or(positions.high_watermark.offset);
         if to < Offset::ZERO || to > positions.high_watermark.offset {

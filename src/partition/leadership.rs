@@ -25,6 +25,8 @@ pub struct Leadership {
     pub(super) is_local: bool,
     /// Whether this broker is an eligible leader replica: outside the ISR, but trusted to have all committed records (KIP-966).
     pub(super) is_eligible: bool,
+    /// All eligible leader replicas.
+    pub(super) eligible: Box<[BrokerId]>,
     /// This broker is the leader, but a replica has records of a later epoch. It serves nothing (`old_metadata`).
     pub(super) is_behind_logs: bool,
     /// This broker is the leader, and appends only the batches of a mirror's source.
@@ -44,6 +46,7 @@ impl Leadership {
             adding: Vec::new(),
             is_local: false,
             is_eligible: false,
+            eligible: Box::default(),
             is_behind_logs: false,
             leads_mirror: false,
         }
@@ -52,6 +55,11 @@ impl Leadership {
     /// The leader, if it is another broker.
     pub fn remote_leader(&self) -> Option<BrokerId> {
         self.leader.filter(|_| !self.is_local)
+    }
+
+    /// The replicas that a clean election could choose instead of the leader.
+    pub(super) fn successors(&self) -> impl Iterator<Item = BrokerId> {
+        self.maximal_isr.iter().chain(&self.eligible).copied().filter(|id| Some(*id) != self.leader)
     }
 
     /// Whether this broker is the leader and the only replica.
@@ -70,6 +78,7 @@ impl Leadership {
             adding: partition.placement.adding.to_vec(),
             is_local: partition.leader == Some(local),
             is_eligible: partition.placement.eligible.contains(&local),
+            eligible: partition.placement.eligible[..].into(),
             is_behind_logs: false,
             leads_mirror: false,
         }
@@ -87,12 +96,14 @@ impl Leadership {
             adding,
             is_local,
             is_eligible,
+            eligible,
             is_behind_logs: _,
             leads_mirror,
         } = self;
         (leader, epoch, partition_epoch, is_local)
             == (&other.leader, &other.epoch, &other.partition_epoch, &other.is_local)
             && (isr, replicas, adding, is_eligible) == (&other.isr, &other.replicas, &other.adding, &other.is_eligible)
+            && *eligible == other.eligible
             && *leads_mirror == other.leads_mirror
     }
 }

@@ -36,6 +36,7 @@ mod registration;
 pub mod remote;
 mod replicas;
 mod role;
+mod succession;
 mod sync;
 #[cfg(test)]
 mod tests;

@@ -77,7 +77,11 @@ impl PartitionManager {
             recovery_points: Arc::default(),
             deletions: Arc::default(),
             isr: Arc::default(),
-            availability: Arc::new(Availability::new(directory.disk().clone(), directory.disk_reserve())),
+            availability: Arc::new(Availability::new(
+                directory.disk().clone(),
+                directory.disk_reserve(),
+                clock.clone(),
+            )),
             chores: Arc::default(),
         };
         PartitionManager {

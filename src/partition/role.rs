@@ -28,6 +28,8 @@ pub enum Suspension {
     LogAheadOfMetadata,
     /// There was an election that the applied metadata lacks.
     Replaced,
+    /// Its leases have ended, so it may have been replaced.
+    NoProof,
     /// The disk hangs, so that another replica is about to take over.
     DiskStuck,
     /// The broker has started with stored metadata, which no controller has confirmed.
@@ -57,9 +59,21 @@ impl Role {
     pub fn lasting_epoch(self) -> Option<LeaderEpoch> {
         match self {
             Role::Leader(epoch) | Role::MirrorLeader(epoch) => Some(epoch),
-            Role::Suspended(epoch, Suspension::DiskStuck | Suspension::MetadataUnconfirmed) => Some(epoch),
+            Role::Suspended(epoch, Suspension::NoProof | Suspension::DiskStuck | Suspension::MetadataUnconfirmed) => {
+                Some(epoch)
+            }
             Role::Suspended(_, Suspension::LogAheadOfMetadata | Suspension::Replaced) | Role::Follower => None,
         }
+    }
+
+    /// Whether it may answer from the state that it has as the leader, even if it cannot append now.
+    pub fn may_answer(self) -> bool {
+        self.lasting_epoch().is_some() && !self.lacks_proof()
+    }
+
+    /// Whether it must give no answer that a successor could have outdated.
+    pub fn lacks_proof(self) -> bool {
+        self.suspension() == Some(Suspension::NoProof)
     }
 
     /// The reason for a suspension.
@@ -95,8 +109,10 @@ impl Partition {
         let availability = &self.background.availability;
         if leadership.is_behind_logs {
             Some(Suspension::LogAheadOfMetadata)
-        } else if self.has_newer_epoch(leadership) {
+        } else if self.has_newer_epoch(leadership) || self.resigned_in.get() == leadership.epoch {
             Some(Suspension::Replaced)
+        } else if leadership.replicas.len() > 1 && !availability.proof.covers(leadership.successors()) {
+            Some(Suspension::NoProof)
         } else if availability.disk.is_stuck() {
             Some(Suspension::DiskStuck)
         } else if leadership.replicas.len() > 1 && availability.is_unconfirmed.load(Ordering::Relaxed) {

@@ -245,7 +245,11 @@ impl Partition {
         current_epoch: Option<LeaderEpoch>,
     ) -> Result<Option<TimestampOffset>, ReadError> {
         self.check_replica(replica, current_epoch)?;
-        Ok(self.first_record_since(at, up_to)?.map(TimestampOffset::from))
+        let found = self.first_record_since(at, up_to)?;
+        if found.is_none() && replica == Replica::Leader {
+            self.check_proof()?;
+        }
+        Ok(found.map(TimestampOffset::from))
     }
 
     /// Like [`Self::offset_for_timestamp`] up to the high watermark, but also on a follower.
@@ -266,6 +270,9 @@ impl Partition {
         current_epoch: Option<LeaderEpoch>,
     ) -> Result<Option<TimestampOffset>, ReadError> {
         self.check_replica(replica, current_epoch)?;
+        if replica == Replica::Leader {
+            self.check_proof()?;
+        }
         Ok(self.newest_record()?.map(TimestampOffset::from))
     }
 
@@ -289,6 +296,9 @@ impl Partition {
         current_epoch: Option<LeaderEpoch>,
     ) -> Result<TimestampOffset, ReadError> {
         self.check_replica(replica, current_epoch)?;
+        if replica == Replica::Leader {
+            self.check_proof()?;
+        }
         let offset =
             if up_to == Bound::LastStable { self.log.stable_end() } else { self.log.positions().bound(up_to).offset };
         if self.is_end_unknown(up_to) {
@@ -319,6 +329,10 @@ impl Partition {
         // First, because a promotion adds an epoch to the log before it changes the leadership.
         let uncopied = self.end_of_uncopied_epoch(epoch, self.log.high_watermark());
         let found = self.log.end_offset_for_epoch(epoch);
+        if found.is_none() {
+            // A successor may have the epoch.
+            self.check_proof()?;
+        }
         if found.is_none() && uncopied.is_some() && self.is_end_unknown(Bound::HighWatermark) {
             return Err(ReadError::HighWatermarkUnknown);
         }
