@@ -5,7 +5,7 @@ use super::supervisor::Supervisor;
 use crate::config::BrokerConfig;
 use crate::kraft::controller::Controller;
 use crate::kraft::liveness::timings::CLOSED_AFTER_CRASH;
-use crate::kraft::liveness::{Liveness, Loss, Pinger, Target, Witness};
+use crate::kraft::liveness::{Grantor, Liveness, Loss, Pinger, Target, Witness};
 use crate::kraft::membership::{ActiveController, ClusterMembership, MembershipConfig};
 use crate::kraft::quorum::Leader;
 use crate::runtime::{Disk, DiskCondition};
@@ -62,15 +62,15 @@ pub(super) fn start_for_controller(
     }
 }
 
-/// For a broker whose controllers are all in other processes.
+/// For a broker whose controllers are all in other processes. Returns the grantor of leases, unless the fast path is off.
 pub(super) fn start_for_broker(
     config: &BrokerConfig,
     member: &ClusterMembership,
     disk: &Disk,
     supervisor: &Supervisor,
-) {
+) -> Option<Arc<Grantor>> {
     if !config.fast_failover {
-        return;
+        return None;
     }
     let sources = (member.shared_metadata(), disk.subscribe_condition());
     let reported = member.clone();
@@ -81,7 +81,9 @@ pub(super) fn start_for_broker(
     pinger.set_witness(witness(member.membership()));
     let target_of =
         |active: &ActiveController| Target { id: active.id, epoch: active.epoch, address: active.address.clone() };
-    supervisor.run(pinger.run(Arc::default(), member.subscribe_controller(), target_of));
+    let liveness = Arc::new(Liveness::default());
+    supervisor.run(pinger.run(liveness.clone(), member.subscribe_controller(), target_of));
+    Some(Grantor::new(config.node_id, member.shared_metadata(), None, liveness))
 }
 
 /// This broker as a witness for the active controller.

@@ -17,6 +17,7 @@ use super::membership::{self, Lifecycle};
 use super::supervisor::Supervisor;
 use crate::config::{BrokerConfig, ClusterConfig, Password};
 use crate::kraft::controller::Controller;
+use crate::kraft::liveness::{Grantor, Leases};
 use crate::kraft::membership::ClusterMembership;
 use crate::partition::PartitionManager;
 use crate::runtime::{Clock, Disk};
@@ -80,10 +81,11 @@ impl Node<'_> {
         for_nodes.into_iter().for_each(|opened| own.server.serve(opened.socket, opened.security));
         let member =
             self.supervisor.unless_failed(own.join(identity, self.supervisor)).await.map_err(Error::Cluster)?;
+        let grantor = controller.grantor().cloned();
         Ok(Roles {
             controller: Some(controller),
             own_controller: Some(own),
-            ..broker_role(member, cluster, partitions)
+            ..broker_role(member, cluster, partitions, grantor)
         })
     }
 
@@ -101,8 +103,8 @@ impl Node<'_> {
         }
         let registration = registration(self.config, self.listeners);
         let (directory, member) = membership::join(self.config, cluster, disk.clone(), registration).await?;
-        liveness::start_for_broker(self.config, &member, &disk, self.supervisor);
-        Ok(broker_role(member, cluster, self.partitions(directory)))
+        let grantor = liveness::start_for_broker(self.config, &member, &disk, self.supervisor);
+        Ok(broker_role(member, cluster, self.partitions(directory), grantor))
     }
 
     /// Opens the metadata log. A controller with settings for other nodes registers itself, and waits for brokers. Any other registers the
@@ -135,9 +137,15 @@ impl Node<'_> {
 }
 
 /// A broker that sends heartbeats, and forwards changes to the listeners of its controllers.
-fn broker_role(member: ClusterMembership, cluster: &ClusterConfig, partitions: Arc<PartitionManager>) -> Roles {
+fn broker_role(
+    member: ClusterMembership,
+    cluster: &ClusterConfig,
+    partitions: Arc<PartitionManager>,
+    grantor: Option<Arc<Grantor>>,
+) -> Roles {
     partitions.set_incarnation(member.membership().incarnation);
-    let membership = Arc::new(KraftMembership::new(member, cluster.clone()));
+    let leases = grantor.map(|grantor| Leases::new(member.clone(), grantor, partitions.proof().clone()));
+    let membership = Arc::new(KraftMembership::new(member, cluster.clone(), leases));
     let to_controller = ControllerRoute::Forwarded(membership.clone());
     let access = ClusterAccess { role: NodeRole::Broker, membership: membership.clone(), to_controller };
     Roles { partitions, access, lifecycle: membership, controller: None, own_controller: None }

@@ -93,7 +93,7 @@ impl Broker {
     async fn start_tasks(&self) -> Result<(), Error> {
         let Broker { supervisor, services, .. } = self;
         supervisor.run(metadata_updates::follow_metadata(
-            services.membership.published().subscribe(),
+            services.membership.clone(),
             services.quotas.clone(),
             self.own_controller.as_ref().map(|own| own.quotas.clone()),
             self.partitions.clone(),

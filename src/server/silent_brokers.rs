@@ -46,6 +46,10 @@ impl Server {
                 }
                 // The other brokers have disconnected these clients. This may be their last connection.
                 Ok(Silence::Returned) => self.reset_if(|client| !drops_unlisted_brokers(client)),
+                // A client requests metadata where it is connected, and may be connected only here.
+                Ok(Silence::Unproven) => {
+                    _ = self.clients.finish_if(|client: &Client| client.was_refused.load(Ordering::Relaxed))
+                }
                 Err(RecvError::Lagged(_)) => {}
                 Err(RecvError::Closed) => unreachable!("the membership holds the sender"),
             }

@@ -10,7 +10,7 @@ use crate::config::{BrokerConfig, Password};
 use crate::kraft::controller::{self, BrokerRegistration, Controller};
 use crate::kraft::quorum::{Leader, PeerSettings};
 use crate::listeners::{Opened, registration};
-use crate::metadata::{CLUSTER_FEATURES, PINGS};
+use crate::metadata::{CLUSTER_FEATURES, LEASES, PINGS};
 use crate::runtime::logging::debug;
 use crate::runtime::spawn_blocking;
 use crate::storage::RestoreMark;
@@ -125,7 +125,8 @@ impl ClusterController {
             let listener = Listener::default().with_name(text(&endpoint.name)).with_host(text(&endpoint.host));
             listener.with_port(endpoint.port).with_security_protocol(endpoint.protocol.code())
         });
-        let features = CLUSTER_FEATURES.iter().chain(controller.liveness().map(|_| &PINGS)).map(|feature| {
+        let fast_failover = controller.liveness().into_iter().flat_map(|_| [&PINGS, &LEASES]);
+        let features = CLUSTER_FEATURES.iter().chain(fast_failover).map(|feature| {
             let (lowest, highest) = feature.levels.clone().into_inner();
             let named = Feature::default().with_name(text(feature.name));
             named.with_min_supported_version(lowest).with_max_supported_version(highest)

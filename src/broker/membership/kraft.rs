@@ -4,7 +4,7 @@ use super::{Lifecycle, StartingBroker, auto_topic_creation, cluster_warnings};
 use crate::client::Transport;
 use crate::config::ClusterConfig;
 use crate::kraft::controller::{Created, Decided, Error, Membership, NewTopic, QuorumState};
-use crate::kraft::liveness::{PeerHealth, Prober};
+use crate::kraft::liveness::{Leases, PeerHealth, Prober};
 use crate::kraft::membership::{BrokerState, ClusterMembership, Requester};
 use crate::metadata::{CLUSTER_FEATURES, ClusterImage, Endpoint, Feature, Published};
 use crate::quota::MutationQuota;
@@ -30,13 +30,24 @@ const ELECTIONS_WAIT_MAX: Duration = Duration::from_secs(5);
 pub(crate) struct KraftMembership {
     member: ClusterMembership,
     prober: Arc<Prober>,
+    leases: Option<Arc<Leases>>,
     cluster: ClusterConfig,
     is_replicating: AtomicBool,
 }
 
 impl KraftMembership {
-    pub(crate) fn new(member: ClusterMembership, cluster: ClusterConfig) -> KraftMembership {
-        KraftMembership { prober: Prober::new(member.clone()), member, cluster, is_replicating: AtomicBool::new(false) }
+    pub(crate) fn new(
+        member: ClusterMembership,
+        cluster: ClusterConfig,
+        leases: Option<Arc<Leases>>,
+    ) -> KraftMembership {
+        KraftMembership {
+            prober: Prober::new(member.clone(), leases.clone()),
+            leases,
+            member,
+            cluster,
+            is_replicating: AtomicBool::new(false),
+        }
     }
 
     /// Starts replication, and waits until the controllers let this broker lead partitions. Does nothing the second time.
@@ -45,6 +56,9 @@ impl KraftMembership {
             return Ok(());
         }
         self.replicate(broker).await;
+        if let Some(leases) = self.leases.as_ref().filter(|_| self.member.state() != BrokerState::Alone) {
+            leases.wait_for_proof().await;
+        }
         broker.supervisor.unless_failed(self.member.serve()).await.map_err(crate::Error::Cluster)
     }
 
@@ -90,6 +104,9 @@ impl Lifecycle for KraftMembership {
         &'a self,
         StartingBroker { services, supervisor, .. }: StartingBroker<'a>,
     ) -> BoxFuture<'a, Result<(), crate::Error>> {
+        if let Some(leases) = &self.leases {
+            supervisor.run(leases.clone().renew());
+        }
         supervisor.run(await_confirmation(&self.member, &services.partitions));
         services.groups.host();
         Box::pin(services.transactions.host().map(Ok))
@@ -147,6 +164,10 @@ impl Membership for KraftMembership {
 
     fn peer_health(&self) -> Option<&PeerHealth> {
         Some(self.prober.health())
+    }
+
+    fn leases(&self) -> Option<&Leases> {
+        self.leases.as_deref()
     }
 
     fn features(&self) -> &'static [Feature] {

@@ -5,7 +5,7 @@
 
 use super::{Created, Decided, Error, NewTopic, QuorumState};
 use crate::client::Transport;
-use crate::liveness::PeerHealth;
+use crate::liveness::{Leases, PeerHealth};
 use crate::membership::{BrokerState, Requester};
 use crate::metadata::{ClusterImage, Endpoint, Feature, Published};
 use crate::quota::MutationQuota;
@@ -33,6 +33,11 @@ pub trait Membership: Send + Sync {
 
     /// What this broker has observed of the others; `None` if it connects to none.
     fn peer_health(&self) -> Option<&PeerHealth>;
+
+    /// The leases of this broker; `None` if it needs none.
+    fn leases(&self) -> Option<&Leases> {
+        None
+    }
 
     /// The features that this node supports.
     fn features(&self) -> &'static [Feature];

@@ -46,6 +46,8 @@ pub enum Silence {
     GaveWay,
     /// This broker was cut off from all other nodes, and the network is back.
     Returned,
+    /// This broker has lacked proof for a while, so its metadata may be outdated. The report repeats.
+    Unproven,
 }
 
 impl Default for PeerHealth {

@@ -6,6 +6,7 @@
 //! | `prober` | every request that tests another broker |
 //! | `rules` | turns their results into verdicts of the controller, and into a leader's failed links. Pure |
 //! | `health` | [`PeerHealth`]: a broker's view of the others, which replication and the server read |
+//! | `leases` | a leader's proof that it has not been replaced |
 //! | [`timings`] | all intervals and timeouts |
 //!
 //! Invariants:
@@ -16,6 +17,7 @@
 //! `kraft::controller` carries out the verdicts, and `broker` passes the loss of the active controller on. Decision 0020 has the design.
 
 mod health;
+mod leases;
 mod messages;
 mod pings;
 mod prober;
@@ -24,6 +26,7 @@ mod thread;
 pub mod timings;
 
 pub use health::{PeerHealth, Silence};
+pub use leases::{Grantor, Leases};
 pub use messages::{Case, Finding, Ping, Pong, decode, encode};
 pub use pings::{Loss, Pinger, Predecessor, Target, Witness};
 pub(crate) use prober::Examinations;

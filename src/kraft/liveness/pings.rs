@@ -20,7 +20,6 @@ use futures_util::future::{BoxFuture, join, join_all};
 use kafka_protocol::messages::EnvelopeRequest;
 use parking_lot::Mutex;
 use std::sync::{Arc, OnceLock};
-use tokio::runtime::Handle;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, sleep_until};
 use uuid::Uuid;
@@ -179,8 +178,7 @@ impl Pinger {
             examinations: Mutex::default(),
         });
         *self.contact.lock() = Some(contact.clone());
-        let runtime = liveness.thread().cloned().unwrap_or_else(Handle::current);
-        OwnedTask(runtime.spawn(crate::runtime::in_process(self.follow(contact))).abort_handle())
+        liveness.spawn(self.follow(contact))
     }
 
     fn follow(self: Arc<Self>, contact: Arc<Contact>) -> BoxFuture<'static, ()> {

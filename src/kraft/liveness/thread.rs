@@ -42,6 +42,12 @@ impl Liveness {
         self.thread.get_or_init(start).as_ref()
     }
 
+    /// Starts a task on the thread.
+    pub(super) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) -> OwnedTask {
+        let runtime = self.thread().cloned().unwrap_or_else(Handle::current);
+        OwnedTask(runtime.spawn(crate::runtime::in_process(task)).abort_handle())
+    }
+
     fn start(&self) -> std::io::Result<Handle> {
         let (started, start) = std::sync::mpsc::sync_channel(1);
         let stop = self.stop.clone();

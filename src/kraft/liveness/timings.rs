@@ -92,3 +92,17 @@ pub const HOLD_LOGGED_AFTER: Duration = Duration::from_secs(3);
 pub const VERDICT_WAIT_MAX: Duration = Duration::from_millis(800);
 /// A fenced broker is silent if it neither responds nor refuses a connection within this time.
 pub const FENCED_SILENCE: Duration = Duration::from_millis(200);
+
+// Leases
+
+/// How long a lease binds its grantor. A silent node may have got one up to a ping's interval after its last ping, and its failover must
+/// not wait for that.
+pub const LEASE_TIME: Duration = SILENCE_MAX.saturating_sub(PING_INTERVAL);
+/// How much earlier the holder lets it end, because its clock may be slower.
+pub const LEASE_MARGIN: Duration = Duration::from_millis(30);
+/// The interval of a broker's requests to each controller. Those to other brokers go with the probes.
+pub const RENEWAL_INTERVAL: Duration = Duration::from_millis(300);
+/// The first pause between the requests of a broker that waits for a lease to end or to begin. It doubles up to [`LEASE_POLL_MAX`].
+pub const LEASE_POLL_MIN: Duration = Duration::from_millis(2);
+/// The longest of these pauses.
+pub const LEASE_POLL_MAX: Duration = Duration::from_millis(100);

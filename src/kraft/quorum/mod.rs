@@ -324,6 +324,19 @@ impl Quorum {
         self.0.node.describe_members()
     }
 
+    /// The newest voters in this node's log: one set, or two during a change. Empty if this node has no vote.
+    pub(crate) fn voter_sets(&self) -> Vec<Vec<BrokerId>> {
+        let members = self.0.node.members();
+        let sets =
+            members.membership().get_joint_config().iter().filter(|_| self.0.node.has_vote(members.membership()));
+        sets.map(|set| set.iter().copied().map(node_id).collect()).collect()
+    }
+
+    /// The end of this node's log, with the records that are not in the image yet. Does not wait for the disk.
+    pub(crate) fn stored_end(&self) -> Offset {
+        self.0.node.peers.log.end()
+    }
+
     /// When the cluster was founded, if that is known. It distinguishes clusters with one ID.
     pub fn founded_at(&self) -> Option<TimestampMs> {
         Some(self.0.node.peers.log.origin().founded_at).filter(|time| *time != 0).map(TimestampMs)

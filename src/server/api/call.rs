@@ -6,6 +6,7 @@ use crate::kraft::controller::Controller;
 use crate::kraft::liveness::OpenConnection;
 use crate::kraft::membership::Requester;
 use crate::metadata::Endpoint;
+use crate::partition::Partition;
 use crate::quota::ClientIdentity;
 use crate::record::Sampler;
 use crate::runtime::logging::debug;
@@ -13,7 +14,7 @@ use crate::security::{Authorizer, Operation, Principal, Resource};
 use crate::wire::{ApiKey, ErrorCode, RequestHeader};
 use parking_lot::Mutex;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::atomic::{AtomicBool, AtomicI64};
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, OnceLock};
 use tokio::time::Instant;
 
@@ -44,6 +45,8 @@ pub struct Client {
     pub link: OnceLock<Arc<OpenConnection>>,
     /// Whether the connection has carried a ping.
     pub has_pinged: AtomicBool,
+    /// Whether a request was refused because this broker has no proof that it still leads.
+    pub was_refused: AtomicBool,
     /// Tells a late EndTxn request from a current one.
     pub presence: Presence,
 }
@@ -64,6 +67,7 @@ impl Client {
             sampler: Sampler::default(),
             link: OnceLock::new(),
             has_pinged: AtomicBool::new(false),
+            was_refused: AtomicBool::new(false),
             presence: Presence::new(),
         }
     }
@@ -71,6 +75,13 @@ impl Client {
     /// The connection as a link between a broker and this controller.
     pub fn link(&self, controller: &Controller) -> &Arc<OpenConnection> {
         self.link.get_or_init(|| controller.new_link(self.host()))
+    }
+
+    /// Whether this broker lacks proof for a partition that the client needs. If that lasts, the client is disconnected.
+    pub(crate) fn is_refused_by(&self, partition: &Partition) -> bool {
+        let lacks_proof = partition.role().lacks_proof();
+        self.was_refused.fetch_or(lacks_proof, Ordering::Relaxed);
+        lacks_proof
     }
 }
 

@@ -1,7 +1,7 @@
 //! Envelope (key 58), version 0: a request that a broker forwards to the controller for a client (KIP-590).
 //!
 //! The controller handles the request as if the client had sent it: with its permissions, its quotas and its address. The sender needs
-//! ClusterAction on the cluster. Klamm's controllers also use envelopes for the messages of their quorum, and for pings.
+//! ClusterAction on the cluster. Klamm's controllers also use envelopes for the messages of their quorum, for pings and for leases.
 //!
 //! Source: `EnvelopeUtils.handleEnvelopeRequest`.
 
@@ -10,7 +10,9 @@ use crate::kraft::controller::Controller;
 use crate::kraft::liveness;
 use crate::runtime::Outgoing;
 use crate::security::{Operation, Principal, Resource};
-use crate::wire::api::{FORCE_TAKEOVER, HandledBy, NodeRole, PING_MESSAGE, QUORUM_MESSAGE, TAKEOVER_MESSAGE};
+use crate::wire::api::{
+    FORCE_TAKEOVER, HandledBy, LEASE_MESSAGE, NodeRole, PING_MESSAGE, QUORUM_MESSAGE, TAKEOVER_MESSAGE,
+};
 use crate::wire::{self, ApiKey, ErrorCode, parse_header};
 use bytes::{Buf, Bytes};
 use kafka_protocol::messages::{DefaultPrincipalData, EnvelopeRequest, EnvelopeResponse};
@@ -39,6 +41,12 @@ async fn answer(handlers: &Handlers, call: &Call<'_>, request: &EnvelopeRequest)
     let controller = handlers.controller().map_err(|_| ErrorCode::NotController)?;
     if let Some(ping) = request.request_data.strip_prefix(PING_MESSAGE) {
         return Box::pin(answer_ping(controller, call.client, ping)).await.ok_or(ErrorCode::InvalidRequest);
+    }
+    if let Some(lease) = request.request_data.strip_prefix(LEASE_MESSAGE) {
+        let grantor = controller.grantor().ok_or(ErrorCode::InvalidRequest)?;
+        // The connection moves to the thread for pings.
+        call.client.has_pinged.store(true, Ordering::Relaxed);
+        return Ok(grantor.answer(lease));
     }
     if let Some(response) = Box::pin(between_controllers(controller, &request.request_data)).await {
         return response.ok_or(ErrorCode::NotController);

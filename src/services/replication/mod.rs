@@ -21,6 +21,7 @@ mod outdated;
 mod paused_followers;
 mod session;
 mod stalls;
+mod unproven;
 
 pub use leader_offsets::{OffsetQuery, list_offsets};
 pub use outdated::await_confirmation;
@@ -85,6 +86,7 @@ impl Replication {
             Box::pin(self.clone().watch_disk()),
             Box::pin(self.clone().watch_leaders()),
             Box::pin(self.clone().watch_links()),
+            Box::pin(self.clone().watch_proof()),
         ]
     }
 

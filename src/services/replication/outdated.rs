@@ -3,7 +3,7 @@
 //! Invariants:
 //! * other brokers are asked only while heartbeats fail or the disk is in trouble, and never by a process that has not reached a controller:
 //!   its stored addresses may be those of the cluster from which its directory was copied;
-//! * a broker stops leading only after another one has shown a newer leader epoch. The loss of all controllers stops nothing.
+//! * only a newer leader epoch counts. It shows clients the way, and stops a former leader in clusters without leases.
 
 use super::Replication;
 use crate::kraft::liveness::NewerLeaders;

@@ -13,7 +13,7 @@ use crate::client::address;
 use crate::controller::{Controller, Decided, Error, ProposeError};
 use crate::liveness::timings::{LANES, LATENESS_MAX, PING_INTERVAL, URGENT_PING_INTERVAL};
 use crate::liveness::{
-    Examinations, FailoverCause, Liveness, Loss, OpenConnection, Ping, Pinger, Pong, Sign, Suspicions,
+    Examinations, FailoverCause, Grantor, Liveness, Loss, OpenConnection, Ping, Pinger, Pong, Sign, Suspicions,
 };
 use crate::metadata::{Broker, ClusterImage, Endpoint};
 use crate::runtime::logging::warn;
@@ -32,6 +32,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(100);
 pub(super) struct Detection {
     /// Present if the fast path is on.
     running: OnceLock<(Arc<Liveness>, Arc<Pinger>)>,
+    grantor: OnceLock<Arc<Grantor>>,
     suspicions: Mutex<Suspicions>,
     pub(super) failovers: Mutex<Failovers>,
     review_due: Arc<Notify>,
@@ -45,6 +46,7 @@ impl Detection {
     pub(super) fn new(local: BrokerId, session_timeout: Duration) -> Detection {
         Detection {
             running: OnceLock::new(),
+            grantor: OnceLock::new(),
             suspicions: Mutex::new(Suspicions::new(local, session_timeout)),
             failovers: Mutex::default(),
             review_due: Arc::default(),
@@ -82,6 +84,11 @@ impl Controller {
     /// The sender of this node's pings; `None` if the fast path is off.
     pub fn pinger(&self) -> Option<&Pinger> {
         self.cluster.detection.running.get().map(|(_, pinger)| &**pinger)
+    }
+
+    /// This node as the grantor of leases; `None` if the fast path is off.
+    pub fn grantor(&self) -> Option<&Arc<Grantor>> {
+        self.cluster.detection.grantor.get()
     }
 
     /// A token for a connection from this host. The caller keeps it as long as the connection is open.
@@ -166,6 +173,9 @@ impl Controller {
         liveness: Arc<Liveness>,
         pinger: Arc<Pinger>,
     ) -> impl Future<Output = ()> + Send {
+        let grantor =
+            Grantor::new(self.config_rules.local, self.quorum.published(), Some(self.quorum.clone()), liveness.clone());
+        self.cluster.detection.grantor.get_or_init(|| grantor);
         self.cluster.detection.running.get_or_init(|| (liveness, pinger));
         async move {
             let mut leaders = self.quorum.subscribe_leader();
@@ -258,6 +268,10 @@ impl Controller {
             let mut changes = Changes::new(image, &self.cluster.settings);
             let Some(verdict) = detection.suspicions.lock().verdict(id) else { return Ok(changes.with_reply(None)) };
             let broker = image.brokers.get(&id).filter(|broker| broker.incarnation == verdict.incarnation);
+            if let Some(grantor) = self.grantor().filter(|_| broker.is_some() && verdict.cause != FailoverCause::Silent)
+            {
+                grantor.record_death(id);
+            }
             match broker.filter(|broker| !broker.fenced && !changes.is_needed_as_second_copy(id)) {
                 Some(_) if verdict.cause == FailoverCause::Silent && is_last_in_an_isr(image, id) => changes
                     .update_leaders_and_isrs(BrokerEvent::Leaves(id), |led| led.isr.len() > 1 && led.isr.contains(&id)),

@@ -11,7 +11,7 @@ mod suspects;
 pub use examinations::Examinations;
 pub use links::Links;
 
-use super::PeerHealth;
+use super::{Leases, PeerHealth};
 use crate::client::Error;
 use crate::liveness::timings::PROBE_TIMEOUT;
 use crate::membership::ClusterMembership;
@@ -28,12 +28,13 @@ const ASKED_AT_ONCE_MAX: usize = 3;
 pub struct Prober {
     member: ClusterMembership,
     health: PeerHealth,
+    leases: Option<Arc<Leases>>,
 }
 
 impl Prober {
-    /// Sends nothing yet.
-    pub fn new(member: ClusterMembership) -> Arc<Prober> {
-        Arc::new(Prober { member, health: PeerHealth::default() })
+    /// The probes also renew the `leases`.
+    pub fn new(member: ClusterMembership, leases: Option<Arc<Leases>>) -> Arc<Prober> {
+        Arc::new(Prober { member, health: PeerHealth::default(), leases })
     }
 
     /// The membership of this broker.

@@ -1,18 +1,20 @@
-//! Sends probes to another broker: fetches without partitions, on a connection of their own.
+//! Sends probes to another broker: fetches without partitions, on a connection of their own. Each one also requests a lease.
 //!
 //! Invariant: a probe waits for no disk and no log. So the other broker can tell a follower that is busy from one that cannot reach it.
 
 use super::Prober;
 use crate::client::{Connection, Error};
+use crate::liveness::Leases;
 use crate::liveness::timings::{OUTAGE_MIN, PROBE_INTERVAL, PROBE_TIMEOUT};
 use crate::runtime::logging::debug;
 use crate::types::BrokerId;
+use crate::wire::extensions::LEASE_TAG;
 use kafka_protocol::messages::fetch_request::ReplicaState;
 use kafka_protocol::messages::{self, FetchRequest};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::task::JoinHandle;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, timeout_at};
 
 /// The session epoch of a fetch without a session.
 const NO_SESSION: i32 = -1;
@@ -27,7 +29,7 @@ pub(super) struct LinkProbe {
 impl LinkProbe {
     pub(super) fn start(prober: Arc<Prober>, broker: BrokerId) -> LinkProbe {
         let has_answered = Arc::new(AtomicBool::new(false));
-        LinkProbe { has_answered: has_answered.clone(), task: tokio::spawn(run(prober, broker, has_answered)) }
+        LinkProbe { has_answered: has_answered.clone(), task: crate::runtime::spawn(run(prober, broker, has_answered)) }
     }
 
     /// Whether the broker has answered since the last call.
@@ -43,11 +45,13 @@ impl Drop for LinkProbe {
 }
 
 async fn run(prober: Arc<Prober>, broker: BrokerId, has_answered: Arc<AtomicBool>) {
+    let Some(leases) = &prober.leases else { return };
     let mut connection = None;
     let mut failing_since: Option<Instant> = None;
     loop {
+        let due = leases.brokers_due.notified();
         let sent_at = Instant::now();
-        match send(&prober, broker, connection.take()).await {
+        match send(&prober, leases, broker, connection.take()).await {
             Ok(open) => {
                 connection = Some(open);
                 has_answered.store(true, Ordering::Relaxed);
@@ -60,11 +64,16 @@ async fn run(prober: Arc<Prober>, broker: BrokerId, has_answered: Arc<AtomicBool
                 failing_since.get_or_insert(sent_at);
             }
         }
-        sleep_until(sent_at + PROBE_INTERVAL).await;
+        let _ = timeout_at(sent_at + PROBE_INTERVAL, due).await;
     }
 }
 
-async fn send(prober: &Prober, broker: BrokerId, kept: Option<Connection>) -> Result<Connection, Error> {
+async fn send(
+    prober: &Prober,
+    leases: &Leases,
+    broker: BrokerId,
+    kept: Option<Connection>,
+) -> Result<Connection, Error> {
     let member = &prober.member;
     let mut connection = match kept {
         Some(connection) => connection,
@@ -72,11 +81,14 @@ async fn send(prober: &Prober, broker: BrokerId, kept: Option<Connection>) -> Re
     };
     let local = messages::BrokerId(member.membership().node_id.0);
     let state = ReplicaState::default().with_replica_id(local).with_replica_epoch(member.epoch().0);
-    let request = FetchRequest::default().with_session_epoch(NO_SESSION);
+    let (lease, sent_at) = leases.encode_request(&[]);
+    let request = FetchRequest::default().with_session_epoch(NO_SESSION).with_unknown_tagged_field(LEASE_TAG, lease);
     let probe = |version| match version {
         ..15 => request.with_replica_id(local),
         15.. => request.with_replica_state(state),
     };
-    connection.ask(probe).await?;
+    if let Some(lease) = connection.ask(probe).await?.unknown_tagged_fields.get(&LEASE_TAG) {
+        leases.record(lease, sent_at);
+    }
     Ok(connection)
 }

@@ -26,7 +26,7 @@ use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::io;
 use std::ops::RangeBounds;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -39,12 +39,16 @@ const MESSAGE_BYTES: usize = 1 << 20;
 #[derive(Clone)]
 pub(in crate::quorum) struct LogStore {
     log: Arc<Mutex<Log>>,
+    end: Arc<AtomicI64>,
     _lifeline: Arc<Lifeline>,
 }
 
 /// Access to the log beside openraft, which does not keep it open.
 #[derive(Clone)]
-pub(in crate::quorum) struct LogHandle(Weak<Mutex<Log>>);
+pub(in crate::quorum) struct LogHandle {
+    log: Weak<Mutex<Log>>,
+    end: Arc<AtomicI64>,
+}
 
 /// The durable state of a log.
 #[derive(Clone, Copy, Debug)]
@@ -109,17 +113,23 @@ pub(super) fn read_entries(
 
 impl LogStore {
     pub(in crate::quorum) fn new(log: Log, lifeline: Lifeline) -> LogStore {
-        LogStore { log: Arc::new(Mutex::new(log)), _lifeline: Arc::new(lifeline) }
+        let end = Arc::new(AtomicI64::new(log.stored.end().offset.0));
+        LogStore { log: Arc::new(Mutex::new(log)), end, _lifeline: Arc::new(lifeline) }
     }
 
     pub(in crate::quorum) fn handle(&self) -> LogHandle {
-        LogHandle(Arc::downgrade(&self.log))
+        LogHandle { log: Arc::downgrade(&self.log), end: self.end.clone() }
     }
 }
 
 impl LogHandle {
+    /// The end of the entries that this node may have acknowledged. Does not wait for a write.
+    pub(in crate::quorum) fn end(&self) -> Offset {
+        Offset(self.end.load(Ordering::SeqCst))
+    }
+
     pub(in crate::quorum) fn state(&self) -> DurableState {
-        let Some(log) = self.0.upgrade() else {
+        let Some(log) = self.log.upgrade() else {
             return DurableState {
                 vote: Vote::default(),
                 last: None,
@@ -135,7 +145,7 @@ impl LogHandle {
     }
 
     pub(in crate::quorum) fn origin(&self) -> LogOrigin {
-        let origin = self.0.upgrade().and_then(|log| Some(log.lock().state.klamm.as_ref()?.origin.clone()));
+        let origin = self.log.upgrade().and_then(|log| Some(log.lock().state.klamm.as_ref()?.origin.clone()));
         origin.unwrap_or_default()
     }
 
@@ -156,7 +166,7 @@ impl LogHandle {
 
     /// From now on, writes wait on a full disk instead of failing.
     pub(in crate::quorum) fn wait_when_full(&self, failure: &Failure) {
-        if let Some(log) = self.0.upgrade() {
+        if let Some(log) = self.log.upgrade() {
             log.lock().waits_until = Some(failure.clone());
         }
     }
@@ -187,11 +197,13 @@ impl LogHandle {
     async fn write(&self, mut change: impl FnMut(&mut Log) -> io::Result<()>) -> io::Result<()> {
         loop {
             {
-                let log = self.0.upgrade().ok_or(io::ErrorKind::BrokenPipe)?;
+                let log = self.log.upgrade().ok_or(io::ErrorKind::BrokenPipe)?;
                 let mut log = log.lock();
                 let was_full = std::mem::take(&mut log.is_full);
                 let may_wait = log.waits_until.as_ref().is_some_and(|failure| !failure.is_ending());
-                match change(&mut log) {
+                let changed = change(&mut log);
+                self.end.store(log.stored.end().offset.0, Ordering::SeqCst);
+                match changed {
                     Err(error) if is_disk_full(&error) && may_wait => log.is_full = true,
                     result => return result,
                 }
@@ -205,12 +217,12 @@ impl LogHandle {
 
     /// Makes sure that this many bytes can be appended.
     pub(in crate::quorum) fn reserve(&self, bytes: u64) -> io::Result<()> {
-        self.0.upgrade().map_or(Ok(()), |log| log.lock().stored.reserve(bytes))
+        self.log.upgrade().map_or(Ok(()), |log| log.lock().stored.reserve(bytes))
     }
 
     /// Saves where the log ends, so that the next start detects a shorter one.
     pub(in crate::quorum) fn save_log_end(&self) -> io::Result<()> {
-        let Some(log) = self.0.upgrade() else { return Ok(()) };
+        let Some(log) = self.log.upgrade() else { return Ok(()) };
         let mut log = log.lock();
         let end = log.stored.end().offset;
         log.save_state(end)

@@ -111,6 +111,9 @@ async fn find(services: &Services, call: &Call<'_>, key_type: i8, key: &str) -> 
         _ => return Err(ErrorCode::InvalidRequest),
     };
     let partition = partition.ok_or(ErrorCode::CoordinatorNotAvailable)?;
+    if services.partitions.find(topic, partition).is_ok_and(|here| call.client.is_refused_by(&here)) {
+        return Err(ErrorCode::CoordinatorNotAvailable);
+    }
     let image = services.image();
     let leader = image.topic(topic).and_then(|topic| {
         let (known, newer) = (topic.partition(partition)?, services.newer_leaders());

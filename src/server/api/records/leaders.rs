@@ -69,7 +69,12 @@ impl Leaders {
     ) -> CurrentLeader {
         let leadership = partition.leadership();
         let id = (partition.topic_id(), partition.topic_partition().partition);
-        self.add(services, listener, id, (leadership.leader, leadership.epoch))
+        // A leader resigns before the image with its successor is applied.
+        let image = services.image();
+        let newest = image.topic_by_id(id.0).and_then(|topic| topic.partition(id.1));
+        let newer = newest.filter(|newest| newest.leader_epoch > leadership.epoch);
+        let known = newer.map_or((leadership.leader, leadership.epoch), |newer| (newer.leader, newer.leader_epoch));
+        self.add(services, listener, id, known)
     }
 
     /// Like [`name`](Leaders::name), for a partition that may have no replica here.

@@ -115,6 +115,11 @@ pub(crate) async fn handle(services: &Services, call: &Call<'_>, request: ListOf
             } else {
                 find(services, name, wanted, query).await
             };
+            if found == Err(ErrorCode::NotLeaderOrFollower)
+                && let Ok(partition) = services.partitions.find(name, PartitionIndex(wanted.partition_index))
+            {
+                call.client.is_refused_by(&partition);
+            }
             if found == Err(ErrorCode::RequestTimedOut) {
                 downloading.push((topics.len(), partitions.len(), name, wanted));
             }

@@ -24,6 +24,7 @@
 
 mod follower;
 mod preferred_read_replica;
+mod probe;
 mod read;
 mod response;
 mod throttle;
@@ -65,6 +66,9 @@ pub struct Handled {
 /// Handles a Fetch request, and waits for records if it asks for that. Earlier responses must have been sent. A client that exceeds
 /// its quota gets a response without records, and its connection must be muted for the returned time.
 pub async fn handle(services: &Services, call: &Call<'_>, request: Request, out: &mut Outgoing) -> Handled {
+    if request.lease.is_some() && probe::respond(services, call, &request, out).is_some() {
+        return Handled { pause: None, waited: Duration::ZERO };
+    }
     let is_limited = services.quotas.has(QuotaKind::Fetch) || services.quotas.has(QuotaKind::Request);
     let mut limits = Limits::new(services, call, &request);
     let read = async {

@@ -264,6 +264,23 @@ impl<'a> Reader<'a> {
         known.zip(follower.epoch).is_some_and(|(broker, epoch)| epoch < broker.epoch)
     }
 
+    /// A leader without proof serves the records that it has committed. What follows them is for its successor to say.
+    #[inline]
+    fn read_for_consumer(&self, partition: &Partition, read: &Read) -> Result<ReadOutcome, ReadError> {
+        // The largest offset asks for the end of this very log.
+        if !self.services.partitions.proof().is_complete()
+            && self.limits.is_consumer
+            && (partition.positions().bound(read.bound).offset.0..i64::MAX).contains(&read.from.0)
+            && self.call.client.is_refused_by(partition)
+        {
+            return Err(ReadError::NotLeader);
+        }
+        partition.read(read).or_else(|e| match e {
+            ReadError::Downloading => Ok(partition.no_records()),
+            e => Err(self.consumer_error(e, partition, read)),
+        })
+    }
+
     /// Keeps a consumer from resetting its position because of a former leader, whose successor may have the offset. A reader that sends
     /// its last fetched epoch asks about this very log, and gets the error unchanged.
     #[cold]
@@ -319,10 +336,7 @@ impl<'a> Reader<'a> {
             (read.bytes_max, read.minimum) = (0, Minimum::Nothing);
         }
         let read = match self.limits.follower {
-            None => partition.read(&read).or_else(|e| match e {
-                ReadError::Downloading => Ok(partition.no_records()),
-                e => Err(self.consumer_error(e, &partition, &read)),
-            }),
+            None => self.read_for_consumer(&partition, &read),
             Some(follower) if self.is_outdated(follower) => Err(ReadError::NotLeader),
             Some(follower) => partition.read_for_follower(&read, follower, Offset(wanted.log_start_offset)),
         };

@@ -211,7 +211,8 @@ fn name_leaders(
     let mut leaders = Leaders::default();
     for checked in batches {
         let answer = &mut partitions[checked.at].answer;
-        if answer.error_code == not_leader {
+        // Without proof, this broker cannot say who leads.
+        if answer.error_code == not_leader && !call.client.is_refused_by(checked.partition) {
             let leader = leaders.name(services, call, checked.partition);
             answer.explanation.get_or_insert_default().current_leader = Some(leader);
         }

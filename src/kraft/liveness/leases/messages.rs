@@ -1,0 +1,30 @@
+//! The request for a lease and its response, as JSON: in an Envelope for a controller, and in a probe for a broker.
+
+use crate::types::{BrokerId, TopicId};
+use serde::{Deserialize, Serialize};
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct LeaseRequest {
+    pub(super) broker: BrokerId,
+    pub(super) incarnation: TopicId,
+    /// The broker has given up each partition that it lost before this offset of the metadata log.
+    pub(super) resigned_to: i64,
+}
+
+/// A process that is not registered at the grantor gets no response: it may belong to another cluster.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct LeaseResponse {
+    /// The grantor.
+    pub(super) node: BrokerId,
+    pub(super) is_granted: bool,
+    /// The end of the grantor's metadata.
+    pub(super) offset: i64,
+    /// The brokers that have lost a partition, and may still lead it with a lease from the grantor.
+    pub(super) outdated: Vec<BrokerId>,
+    /// The brokers whose death the grantor has detected as the active controller.
+    pub(super) dead: Vec<BrokerId>,
+    /// The voters: one set, or two during a change. Empty if the grantor has no vote.
+    pub(super) voters: Vec<Vec<BrokerId>>,
+    /// Whether the grantor's log continues after `offset`, possibly with an election.
+    pub(super) has_unapplied: bool,
+}
