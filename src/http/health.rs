@@ -24,6 +24,8 @@ enum Status {
     Full,
     /// Other brokers have newer metadata, which this one does not get from the controllers.
     Outdated,
+    /// No other node confirms that this broker still leads.
+    Isolated,
     /// A node that is only a controller has no leader.
     Electing,
     /// A listener refuses all clients.
@@ -61,6 +63,8 @@ struct Details {
     #[serde(skip)]
     is_outdated: bool,
     #[serde(skip)]
+    has_no_proof: bool,
+    #[serde(skip)]
     lacks_leader: bool,
 }
 
@@ -74,6 +78,7 @@ pub(super) async fn check(state: Arc<AdminState>) -> Health {
         Some(details) if details.is_full => Status::Full,
         Some(details) if details.is_fenced => Status::Fenced,
         Some(details) if details.is_outdated => Status::Outdated,
+        Some(details) if details.has_no_proof => Status::Isolated,
         Some(details) if details.lacks_leader => Status::Electing,
         Some(details) if !details.closed_listeners.is_empty() => Status::Refusing,
         Some(_) => Status::Running,
@@ -97,6 +102,7 @@ fn details(running: &Arc<RunningBroker>) -> Details {
         is_fenced: context.is_fenced(),
         is_full: context.services.partitions.is_disk_full() && context.services.image().brokers.len() > 1,
         is_outdated: context.services.newer_leaders().is_some(),
+        has_no_proof: context.services.partitions.has_no_proof(),
         lacks_leader: context.services.config.roles() == [CONTROLLER] && context.quorum_state().leader.is_none(),
     }
 }
@@ -123,6 +129,7 @@ impl Health {
             Status::Outdated => {
                 "the broker gets no metadata from the active controller, and the cluster has continued without it"
             }
+            Status::Isolated => "the broker reaches neither a majority of the controllers nor its in-sync replicas",
             Status::Electing => "the controller has no contact with an active controller",
             Status::Refusing => "a listener refuses all clients, because its key store or trust store cannot be used",
             Status::Stopping => "the broker is stopping",

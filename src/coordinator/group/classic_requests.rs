@@ -29,7 +29,11 @@ impl GroupCoordinator {
         let created = self.create(group, &request.member_id);
         let image = self.images.load_full();
         match created.and_then(|()| self.start(group, &image, |shard, _, cx| shard.join(group, request, sender, cx))) {
-            Ok(()) => reply.await.unwrap_or_else(|_| refused(GroupError::Unavailable(Unavailable::NotCoordinator))),
+            Ok(()) => self
+                .runtime
+                .wait_for_reply(group, reply)
+                .await
+                .unwrap_or_else(|| refused(GroupError::Unavailable(Unavailable::NotCoordinator))),
             Err(error) => refused(error),
         }
     }
@@ -49,9 +53,11 @@ impl GroupCoordinator {
         let (sender, reply) = oneshot::channel();
         let image = self.images.load_full();
         match self.start(group, &image, |shard, _, cx| shard.sync(group, request, sender, &image, cx)) {
-            Ok(()) => {
-                reply.await.unwrap_or_else(|_| SyncReply::refused(GroupError::Unavailable(Unavailable::NotCoordinator)))
-            }
+            Ok(()) => self
+                .runtime
+                .wait_for_reply(group, reply)
+                .await
+                .unwrap_or_else(|| SyncReply::refused(GroupError::Unavailable(Unavailable::NotCoordinator))),
             Err(error) => SyncReply::refused(error),
         }
     }

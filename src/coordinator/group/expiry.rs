@@ -1,15 +1,19 @@
 //! The tasks that remove expired members and offsets.
 
 use super::shard::Groups;
-use crate::GroupCoordinator;
 use crate::runtime::Done;
 use crate::runtime::grace::GracePeriod;
 use crate::runtime::shard::Shard as _;
 use crate::runtime::timers::Wake;
+use crate::{GroupCoordinator, GroupError, Unavailable};
 use klamm_base::runtime::logging::{info, warn};
 use klamm_base::runtime::spawn_blocking;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::time::Instant;
+
+/// How much later a deadline applies while the coordinator is suspended.
+const SUSPENDED_PAUSE: Duration = Duration::from_secs(1);
 
 impl GroupCoordinator {
     /// Removes members whose sessions have ended, and continues rebalances after their timeouts. Never returns.
@@ -30,9 +34,14 @@ impl GroupCoordinator {
             };
             let image = self.images.load_full();
             // If the append fails, the group is due again. If the broker is no longer the coordinator, the next one removes the members.
-            let _ = self.start(&group, &image, |shard, cx, classic_cx| {
+            let expired = self.start(&group, &image, |shard, cx, classic_cx| {
                 shard.expire(&group, grace.ends_after(cx.now.instant), cx, classic_cx)
             });
+            if matches!(expired, Err(GroupError::Unavailable(Unavailable::NotCoordinator)))
+                && self.runtime.hosted_slot(&group).is_ok()
+            {
+                self.runtime.timers.add(Instant::now() + SUSPENDED_PAUSE, group);
+            }
         }
     }
 

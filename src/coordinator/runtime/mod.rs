@@ -12,6 +12,7 @@
 //!   has them in the order in which they were applied.
 //! * Stored state changes only by records, which are appended and then [applied](Shard::apply). If the append fails, nothing changes.
 //! * A reply waits until the high watermark covers all that it depends on.
+//! * Without proof that this broker still leads, requests are refused, and the shard stays as it is.
 //!
 //! Called by the coordinators. Source: `CoordinatorRuntime`.
 
@@ -42,7 +43,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use timers::Timers;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, oneshot};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout_at};
 
@@ -270,8 +271,25 @@ impl<S: Shard> Runtime<S> {
         Some(PartitionIndex(partition_for(id, count)))
     }
 
-    /// The slot that stores an id.
+    /// The slot that stores an id, if this broker has proof that it is still the coordinator.
     pub(super) fn slot(&self, id: &S::Id) -> Result<Arc<Slot<S>>, Unavailable> {
+        let slot = self.hosted_slot(id)?;
+        if slot.partition.role().lacks_proof() { Err(Unavailable::NotCoordinator) } else { Ok(slot) }
+    }
+
+    /// Waits for a reply that depends on other clients; `None` if this broker stops coordinating `id` meanwhile.
+    pub(super) async fn wait_for_reply<T>(&self, id: &S::Id, reply: oneshot::Receiver<T>) -> Option<T> {
+        // Without the slot, whose end drops the sender.
+        let partition = self.hosted_slot(id).ok()?.partition.clone();
+        tokio::select! {
+            biased;
+            reply = reply => reply.ok(),
+            () = partition.wait_until_unproven() => None,
+        }
+    }
+
+    /// The slot that stores an id, even without proof. No client may get an answer from it.
+    pub(super) fn hosted_slot(&self, id: &S::Id) -> Result<Arc<Slot<S>>, Unavailable> {
         let slots = self.slots.load();
         if slots.is_empty() {
             return Err(Unavailable::NotCoordinator);

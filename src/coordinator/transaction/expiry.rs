@@ -19,7 +19,7 @@ impl TransactionCoordinator {
     pub(super) async fn expire(self: Arc<Self>) {
         loop {
             let Wake::Due(id) = self.runtime.timers.next().await else { continue };
-            let Ok(slot) = self.runtime.slot(&id) else { continue };
+            let Ok(slot) = self.runtime.hosted_slot(&id) else { continue };
             let protocol = self.protocol();
             let expired = self.runtime.update(&slot, Some(&id), |shard, now| {
                 let fenced = shard.expired(&id, now.instant).map(|known| known.fenced(protocol, now.time));

@@ -45,6 +45,7 @@ impl SharePartitions {
             let mut results = Vec::with_capacity(shares.len());
             for share in &shares {
                 results.push(match share {
+                    Some(share) if share.partition.role().lacks_proof() => Err(ReadError::NotLeader.into()),
                     Some(_) if budget.records <= 0 => Ok(AcquiredRecords::default()),
                     Some(share) => share.acquire(&consumer.member, &mut budget).await,
                     None => Err(ReadError::NotLeader.into()),

@@ -208,7 +208,7 @@ impl SharePartitions {
         partition: &Partition,
         acks: &[Acknowledgement],
     ) -> Result<(), ShareError> {
-        if !partition.role().is_elected() {
+        if !partition.role().may_answer() {
             return Err(ReadError::NotLeader.into());
         }
         let share = self.with_group(&consumer.group, |group| {
@@ -285,12 +285,12 @@ impl SharePartitions {
         self.with_group(id, |group| {
             group.unused_since = None;
             let open = |partition: &Arc<Partition>| {
+                if !partition.role().may_answer() {
+                    return None;
+                }
                 let known = group.shares.get(&id_of(partition));
                 if let Some(share) = known.filter(|share| share.refresh(&group.settings) && share.resume()) {
                     return Some(share.clone());
-                }
-                if !partition.role().is_elected() {
-                    return None;
                 }
                 let (topic, index) = id_of(partition);
                 let named = (ShareKey { group: id.clone(), topic, partition: index }, partition.clone());

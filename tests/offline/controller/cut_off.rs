@@ -96,7 +96,8 @@ fn a_replaced_leader_learns_from_other_brokers_and_sends_clients_on() {
         |broker: &Broker| partitions(&mut Client::connect(broker.address()), &topic)[index as usize].leader_id.0;
     wait_until("another leader is elected", || leader(two) != 1);
     wait_until("the former leader refuses records", || write_to_leader_alone(one, &topic, index) == NOT_LEADER);
-    assert_eq!(fetch(&mut Client::connect(one.address()), 12, &topic, index, 0).error_code, NOT_LEADER);
+    // Its lease can end before it has found the successor.
+    wait_until("it sends consumers on", || fetch(&mut one.client(), 12, &topic, index, 0).error_code == NOT_LEADER);
     assert_eq!(leader(one), leader(two));
     assert!(readiness(&one.console()).contains("503"));
 

@@ -9,6 +9,7 @@ mod fetch_sessions;
 mod followers;
 mod forwarding;
 mod kills;
+mod leases;
 mod operating;
 mod other_brokers;
 mod outages;
