@@ -9,6 +9,7 @@ use crate::net::Listener;
 use crate::runtime::logging::{info, warn};
 use crate::security::{ListenerSecurity, TlsError};
 use crate::system::host_name;
+use futures_util::future::join_all;
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
@@ -72,6 +73,21 @@ pub(super) async fn bind(
         if is_of_own_controller { for_nodes.push(opened) } else { listeners.push(opened) }
     }
     Ok((listeners, for_nodes))
+}
+
+/// Closes each new connection until `work` is done, so that clients try their next address at once. The ports stay open, because other
+/// nodes take a refused connection for the death of the process.
+pub(super) async fn disconnect_clients_during<T>(listeners: &[Opened], work: impl Future<Output = T>) -> T {
+    let closing = listeners.iter().map(|listener| async {
+        loop {
+            drop(listener.socket.accept().await);
+        }
+    });
+    tokio::select! {
+        biased;
+        done = work => done,
+        _ = join_all(closing), if !listeners.is_empty() => unreachable!("a listener never stops accepting"),
+    }
 }
 
 /// Opens the admin listener. If its address is in use and was not configured explicitly, the broker starts without it.

@@ -12,7 +12,7 @@ use crate::runtime::{Disk, DiskCondition};
 use std::sync::Arc;
 
 /// Delays the listeners if the previous process has crashed, so that the other nodes fail over as from a dead one. Otherwise this process
-/// would accept their probes, and the fence would wait for its registration. Clients would connect too, and wait until it serves them.
+/// would accept their probes, and the fence would wait for its registration.
 pub(super) async fn wait_after_crash(config: &BrokerConfig) {
     // The directory is opened only after the listeners. A wrong guess costs nothing but time.
     let has_file = |name: &str| config.data_dir.join(name).exists();

@@ -2,10 +2,10 @@
 //!
 //! Invariants:
 //! * the listeners are bound first, so that a port in use changes nothing;
-//! * no client is served before the partitions and coordinators are loaded;
+//! * no client is served before the partitions and coordinators are loaded. Until then, the broker of a cluster disconnects them;
 //! * if a step fails, all tasks of the node stop.
 
-use super::listeners::{Opened, bind, listener_security, serve_admin};
+use super::listeners::{Opened, bind, disconnect_clients_during, listener_security, serve_admin};
 use super::membership::{self, StartingBroker};
 use super::roles::{Node, Roles};
 use super::supervisor::Supervisor;
@@ -35,42 +35,50 @@ impl Broker {
         let bound = listeners.iter().chain(&for_nodes).map(|opened| opened.bound.clone()).collect();
         let admin = serve_admin(&config, &listener_security, &supervisor.stop).await?;
         let unless_started = supervisor.stop.clone().drop_guard();
-        let node = Node { config: &config, clock: &clock, listeners: &listeners, first_users, supervisor: &supervisor };
-        let Roles { partitions, access, lifecycle, controller, own_controller } = node.start(disk, for_nodes).await?;
-        open_partitions(&partitions, access.membership.image()).await?;
-        let services = Handlers::new(config.clone(), clock, partitions.clone(), access);
-        if let Some(broker) = &services.broker {
-            let local = LocalBroker {
-                membership: broker.membership.clone(),
-                partitions: partitions.clone(),
-                router: broker.router.clone(),
-                clock: broker.clock.clone(),
-            };
-            if let Some(tier) = Tier::new(store, local).map_err(|failure| bucket_error(&config, failure))? {
-                broker.tier.get_or_init(|| tier);
+        // The clients of a single broker have no other address, so they wait. The listeners of a controller are for nodes.
+        let closing = if config.cluster.is_some() { &listeners[..] } else { &[] };
+        let prepare = async {
+            let node =
+                Node { config: &config, clock: &clock, listeners: &listeners, first_users, supervisor: &supervisor };
+            let Roles { partitions, access, lifecycle, controller, own_controller } =
+                node.start(disk, for_nodes).await?;
+            open_partitions(&partitions, access.membership.image()).await?;
+            let services = Handlers::new(config.clone(), clock, partitions.clone(), access);
+            if let Some(broker) = &services.broker {
+                let local = LocalBroker {
+                    membership: broker.membership.clone(),
+                    partitions: partitions.clone(),
+                    router: broker.router.clone(),
+                    clock: broker.clock.clone(),
+                };
+                if let Some(tier) = Tier::new(store, local).map_err(|failure| bucket_error(&config, failure))? {
+                    broker.tier.get_or_init(|| tier);
+                }
             }
-        }
-        let broker = Broker {
-            config,
-            cluster_id: services.image().cluster_id.clone(),
-            bound,
-            lifecycle,
-            controller,
-            own_controller,
-            maintenance: Arc::new(Maintenance::new(partitions.clone())),
-            server: Server::new(services.clone(), partitions.subscribe_config(), supervisor.stop.clone()),
-            partitions,
-            services,
-            listener_security,
-            admin,
-            supervisor,
-            temporary: None,
-            authority: None,
-            threads: None,
+            let broker = Broker {
+                config,
+                cluster_id: services.image().cluster_id.clone(),
+                bound,
+                lifecycle,
+                controller,
+                own_controller,
+                maintenance: Arc::new(Maintenance::new(partitions.clone())),
+                server: Server::new(services.clone(), partitions.subscribe_config(), supervisor.stop.clone()),
+                partitions,
+                services,
+                listener_security,
+                admin,
+                supervisor,
+                temporary: None,
+                authority: None,
+                threads: None,
+            };
+            broker.load().await?;
+            broker.start_tasks().await?;
+            broker.prepare_logins().await;
+            Ok::<_, Error>(broker)
         };
-        broker.load().await?;
-        broker.start_tasks().await?;
-        broker.prepare_logins().await;
+        let broker = disconnect_clients_during(closing, Box::pin(prepare)).await?;
         broker.serve(listeners).await?;
         unless_started.disarm();
         Ok(broker)

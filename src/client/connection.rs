@@ -419,8 +419,8 @@ impl Connection {
     async fn read_frame(&mut self) -> std::io::Result<Bytes> {
         let length = self.stream.read_u32().await.map_err(|error| match error.kind() {
             std::io::ErrorKind::UnexpectedEof | std::io::ErrorKind::ConnectionReset if self.versions.len() == 1 => std::io::Error::other(
-                "the connection was closed immediately: the listener may need another security.protocol, such as SSL, or this \
-                 client's address may have reached max.connections.per.ip",
+                "the connection was closed immediately: the node may still be starting, the listener may need another security.protocol, \
+                 such as SSL, or this client's address may have reached max.connections.per.ip",
             ),
             _ => error,
         })?;

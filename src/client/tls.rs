@@ -48,7 +48,7 @@ pub(super) fn explain(error: &std::io::Error) -> String {
         )) => ": connect by a name that the certificate contains",
         Some(Error::InvalidMessage(_)) => ": this listener may not use TLS (security.protocol)",
         None if error.to_string() == "tls handshake eof" => {
-            ": this listener may not use TLS (security.protocol), or this client's address may have reached max.connections.per.ip"
+            ": the node may still be starting, this listener may not use TLS (security.protocol), or this client's address may have reached max.connections.per.ip"
         }
         Some(Error::AlertReceived(
             Alert::CertificateRequired

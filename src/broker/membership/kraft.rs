@@ -117,7 +117,7 @@ impl Lifecycle for KraftMembership {
             let checks_offsets = lost_offsets::may_exist(&self.member, broker.services);
             let checks_transactions = lost_transactions::may_exist(&self.member, &broker.services.partitions);
             if checks_offsets || checks_transactions {
-                // No other broker sends clients here. Those that connect wait until the listeners are served.
+                // No other broker sends clients here, and the listeners are not served yet.
                 self.lead(broker).await?;
                 self.wait_for_elections(broker).await;
             }

@@ -25,6 +25,7 @@ mod runner;
 mod tier;
 mod world;
 
+use crate::client::{Connection, Settings};
 use crate::runtime::simulation::PlantedFault;
 use crate::types::BrokerId;
 use cluster::Cluster;
@@ -236,6 +237,21 @@ fn a_broker_registers_again_after_a_late_registration_of_its_previous_process() 
             .with_log_dirs(previous.log_dirs.to_vec());
         assert_eq!(active.serving().unwrap().controller.broker_registration(late).await.error_code, 0);
         cluster.finish().await;
+    });
+}
+
+#[test]
+fn a_node_that_cannot_serve_yet_disconnects_clients() {
+    simulate(async {
+        let mut cluster = Cluster::start(Plan::plain()).await;
+        cluster.kill(&NODES).await;
+        cluster.restart(NODES[0]).await;
+        let address = format!("{}:{}", network::host(NODES[0]), network::BROKER_PORT);
+        let settings = Settings { client_id: format!("client-{}", NODES[0]), ..Settings::default() };
+        let opened = timeout(TIMEOUT / 2, Connection::open(&address, &settings)).await.expect("the client is not held");
+        assert!(opened.unwrap_err().to_string().contains("may still be starting"));
+        cluster.recover().await;
+        Connection::open(&address, &settings).await.unwrap();
     });
 }
 
