@@ -1,12 +1,13 @@
 //! A cluster of three nodes on one thread, with a simulated clock, network and disk. Each history follows from its seed.
 //!
 //! Each node is a whole `Broker` with both roles, so it starts, registers, fetches, truncates and stops with the code of a real one.
-//! `runtime/simulation.rs` lists what is replaced. `plan.rs` and `history.rs` have the draws, and `ledger.rs` and `recovery.rs` the
-//! invariants. `KLAMM_TEST_SEED` repeats a history and prints its events; `KLAMM_TEST_ROUNDS` sets the number of histories.
+//! `runtime/simulation.rs` lists what is replaced. `plan.rs` and `history.rs` have the draws, and `ledger.rs`, `recovery.rs` and
+//! `applications` the invariants. `KLAMM_TEST_SEED` repeats a history and prints its events; `KLAMM_TEST_ROUNDS` sets the number of them.
 //!
 //! tokio wakes the receivers of a watch channel in an order that cannot be seeded. Delays separate the tasks that are known to race, so a
 //! history that does not repeat shows another such race within one millisecond.
 
+mod applications;
 mod bucket;
 mod clients;
 mod cluster;
@@ -98,6 +99,16 @@ fn the_histories_find_a_deletion_that_only_the_leader_has() {
 #[test]
 fn the_histories_find_disks_that_only_pretend_to_sync() {
     expect_found(PlantedFault::IgnoresSyncs, |plan| plan.flush == Flush::EachRecord, "lacks the acknowledged");
+}
+
+#[test]
+fn the_histories_find_a_former_coordinator_that_serves_an_old_offset() {
+    expect_found(PlantedFault::ActsWithoutProof, |plan| !plan.fakes_deaths, "served the old offset");
+}
+
+#[test]
+fn the_histories_find_a_replaced_leader_that_acknowledges_records() {
+    expect_found(PlantedFault::ActsWithoutProof, |plan| !plan.fakes_deaths, "the replaced leader");
 }
 
 #[test]

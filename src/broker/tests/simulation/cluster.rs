@@ -6,8 +6,7 @@ use super::node::{Exit, Node};
 use super::plan::{Flush, Plan};
 use super::process::{Process, TOPIC};
 use super::world::{NODES, World};
-use crate::kraft::controller::{Mode, NewTopic};
-use crate::quota::MutationQuota;
+use crate::kraft::controller::NewTopic;
 use crate::runtime::simulation;
 use crate::types::{BrokerId, TimestampMs};
 use std::collections::{BTreeMap, BTreeSet};
@@ -59,8 +58,7 @@ impl Cluster {
             configs: plan.topic_settings().into_iter().map(|(name, value)| (name.into(), Some(value.into()))).collect(),
             ..NewTopic::default()
         };
-        let controller = controller.serving().unwrap().controller.clone();
-        controller.create_topics(vec![topic], Mode::Apply, &mut MutationQuota::unlimited()).await.unwrap();
+        controller.create_topics(vec![topic]).await;
     }
 
     fn node(&mut self, id: BrokerId) -> &mut Node {
@@ -153,6 +151,7 @@ impl Cluster {
         if self.have_lost_data.len() < 2 {
             return;
         }
+        self.world.ledger.lock().excuses_responses = true;
         let disks: Vec<_> = self.nodes.values().map(Node::records_on_disk).collect();
         if let Some(first) = self.world.ledger.lock().give_up_lost_records(&disks) {
             self.world.record(format_args!("no disk has the records from offset {first} on"));
@@ -162,6 +161,7 @@ impl Cluster {
     pub(super) fn jump_clock(&self, id: BrokerId) {
         let time = TimestampMs(self.world.below("clock", 1 << 40) as i64);
         self.world.record(format_args!("the clock of node {id} jumps to {time:?}"));
+        self.world.ledger.lock().has_clock_jumped = true;
         self.world.process(id).inspect(|process| process.clock.set(time));
     }
 

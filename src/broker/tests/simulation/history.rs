@@ -2,6 +2,7 @@
 //!
 //! At the end, either all faults are repaired, or those of one node remain.
 
+use super::applications::Applications;
 use super::clients;
 use super::cluster::Cluster;
 use super::network::Link;
@@ -28,6 +29,10 @@ pub(super) enum Fault {
     FillDisk,
     Isolate(Link),
     CutLink,
+    /// An isolation that lasts until the node may have been replaced, while the others have no fault.
+    LongCut,
+    /// The same for a frozen process, which then continues.
+    LongFreeze,
     JumpClock,
     /// What the [`Operator`] of the plan does.
     Operate,
@@ -50,6 +55,8 @@ const FAULTS: &[Fault] = &[
     Fault::Isolate(Link::Slow),
     Fault::CutLink,
     Fault::CutLink,
+    Fault::LongCut,
+    Fault::LongFreeze,
     Fault::JumpClock,
     Fault::Operate,
     Fault::Operate,
@@ -60,17 +67,24 @@ const FAULTS: &[Fault] = &[
 pub(super) async fn run(plan: Plan) -> Vec<String> {
     let mut cluster = Cluster::start(plan).await;
     let world = cluster.world.clone();
+    world.active().unwrap().0.create_topics(Applications::topics(&world).into()).await;
     let clients = tokio::spawn(clients::run(world.clone()));
+    let applications = Applications::start(&world);
+    // The first fault meets new topics, or a transaction.
+    sleep(TIMEOUT * world.pick("before the faults", &[0, 1])).await;
     inject_faults(&mut cluster).await;
     pause(&world).await;
     let abandoned = cluster.can_be_abandoned();
     if !abandoned.is_empty() && world.below("abandon", 3) > 0 {
         cluster.expect_service_without(world.pick("abandoned", &abandoned)).await;
+        // The applications now reach both the abandoned node and its successors.
+        pause(&world).await;
         if world.below("for good", 2) == 0 {
             return cluster.into_events();
         }
     }
     clients.abort();
+    applications.finish(&mut cluster).await;
     cluster.finish().await
 }
 
@@ -104,6 +118,11 @@ pub(super) async fn pause(world: &World) {
     world.expect_no_violation();
 }
 
+async fn outlast_detection(world: &World) {
+    pause(world).await;
+    sleep(TIMEOUT * 3 / 2 + world.pause("absence", TIMEOUT)).await;
+}
+
 pub(super) async fn inject(cluster: &mut Cluster, fault: Fault) {
     let world = cluster.world.clone();
     let leaders = [world.active().map(|(process, _)| process.id), world.leader().map(|process| process.id), None];
@@ -125,6 +144,17 @@ pub(super) async fn inject(cluster: &mut Cluster, fault: Fault) {
         Fault::FillDisk => cluster.disk(node).set_full(true),
         Fault::Isolate(link) => world.isolate(node, link),
         Fault::CutLink => world.set_link(node, world.pick("other", &others), Link::Cut),
+        Fault::LongCut => {
+            cluster.repair_all_but(None).await;
+            world.isolate(node, Link::Cut);
+            outlast_detection(&world).await;
+        }
+        Fault::LongFreeze => {
+            cluster.repair_all_but(None).await;
+            cluster.freeze(node);
+            outlast_detection(&world).await;
+            cluster.repair_all_but(None).await;
+        }
         // Compaction needs clocks that differ by less than half of `delete.retention.ms`.
         Fault::JumpClock if world.plan.is_compacted => cluster.freeze(node),
         Fault::JumpClock => cluster.jump_clock(node),

@@ -36,6 +36,9 @@ pub(super) struct Ledger {
     pub(super) settings: BTreeSet<String>,
     /// The highest offset at which a command has finished.
     pub(super) metadata_end: Option<Offset>,
+    /// Whether a fault has exceeded what the cluster tolerates, so that applications can get wrong responses.
+    pub(super) excuses_responses: bool,
+    pub(super) has_clock_jumped: bool,
     pub(super) violations: Vec<String>,
 }
 
@@ -48,6 +51,11 @@ impl Ledger {
         if !holds {
             self.violations.push(violation());
         }
+    }
+
+    /// The same for the response to an application.
+    pub(super) fn expect_response(&mut self, holds: bool, violation: impl FnOnce() -> String) {
+        self.expect(holds || self.excuses_responses, violation);
     }
 
     pub(super) fn check_image(&mut self, image: &Arc<ClusterImage>) {

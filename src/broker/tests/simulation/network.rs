@@ -22,6 +22,8 @@ use tokio_util::sync::CancellationToken;
 
 pub(super) const BROKER_PORT: u16 = 9092;
 pub(super) const CONTROLLER_PORT: u16 = 9093;
+/// The machine of the applications. Its links never fail.
+const CLIENT: BrokerId = BrokerId(9);
 const BACKLOG_MAX: usize = 1024;
 /// The most bytes that travel together.
 const PACKET_BYTES_MAX: usize = 16 << 10;
@@ -91,6 +93,13 @@ pub(super) fn connect(world: Arc<World>, client_id: &str, address: &str) -> Dupl
     if let Some(client) = world.process(route.from).map(|process| process.killed.clone()) {
         tokio::spawn(async move { run_connection(&world, route, far, client).await });
     }
+    near
+}
+
+pub(super) fn connect_client(world: Arc<World>, to: BrokerId) -> DuplexStream {
+    let route = Route { from: CLIENT, to, port: BROKER_PORT };
+    let (near, far) = tokio::io::duplex(PACKET_BYTES_MAX);
+    tokio::spawn(async move { run_connection(&world, route, far, CancellationToken::new()).await });
     near
 }
 

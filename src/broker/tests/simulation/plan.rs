@@ -1,5 +1,6 @@
 //! What a seed decides before a history begins: the settings of the topic, and what its operator does.
 
+use crate::coordinator::transaction::TransactionProtocol;
 use crate::runtime::simulation::PlantedFault;
 use crate::types::BrokerId;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
@@ -12,6 +13,9 @@ pub(super) struct Plan {
     pub(super) is_tiered: bool,
     /// Whether clients send DeleteRecords.
     pub(super) has_trims: bool,
+    /// Whether the failure detector takes running nodes for dead, and not only for silent.
+    pub(super) fakes_deaths: bool,
+    pub(super) transactions: TransactionProtocol,
     pub(super) operator: Operator,
     pub(super) planted: Option<PlantedFault>,
 }
@@ -45,6 +49,8 @@ impl Plan {
             is_compacted: below("compaction", 3) == 0,
             is_tiered: false,
             has_trims: below("trims", 2) == 0,
+            fakes_deaths: below("lies", 4) == 0,
+            transactions: if below("transactions", 2) == 0 { TransactionProtocol::V1 } else { TransactionProtocol::V2 },
             operator: operators[below("operator", 3) as usize],
             planted: None,
         }

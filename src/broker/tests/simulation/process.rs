@@ -2,9 +2,11 @@
 
 use super::network::{BROKER_PORT, Backlog, CONTROLLER_PORT};
 use crate::Broker;
-use crate::kraft::controller::Controller;
+use crate::client::Router;
+use crate::kraft::controller::{Controller, Mode, NewTopic};
 use crate::kraft::quorum::Quorum;
 use crate::partition::{Partition, PartitionManager};
+use crate::quota::MutationQuota;
 use crate::runtime::Clock;
 use crate::runtime::simulation::{Freezer, InProcess};
 use crate::types::{BrokerId, PartitionIndex, TimestampMs};
@@ -32,6 +34,7 @@ pub(super) struct Process {
 pub(super) struct Started {
     pub(super) controller: Arc<Controller>,
     pub(super) partitions: Arc<PartitionManager>,
+    pub(super) router: Router,
     /// The broker has closed the connections of its clients.
     pub(super) stopped: CancellationToken,
 }
@@ -66,6 +69,7 @@ impl Process {
         self.started.get_or_init(|| Started {
             controller: broker.controller.clone().unwrap(),
             partitions: broker.partitions.clone(),
+            router: broker.services.router.clone(),
             stopped: broker.supervisor.stop.clone(),
         })
     }
@@ -80,6 +84,17 @@ impl Process {
     }
 
     pub(super) fn partition(&self) -> Option<Arc<Partition>> {
-        self.serving()?.partitions.find(TOPIC, PartitionIndex(0)).ok()
+        self.replica(TOPIC)
+    }
+
+    pub(super) fn replica(&self, topic: &str) -> Option<Arc<Partition>> {
+        self.serving()?.partitions.find(topic, PartitionIndex(0)).ok()
+    }
+
+    /// The process must be the active controller.
+    pub(super) async fn create_topics(&self, topics: Vec<NewTopic>) {
+        let controller = &self.serving().unwrap().controller;
+        let created = controller.create_topics(topics, Mode::Apply, &mut MutationQuota::unlimited()).await.unwrap();
+        assert!(created.reply.iter().all(|(_, topic)| topic.is_ok()));
     }
 }

@@ -83,6 +83,11 @@ impl Cluster {
         };
         let voters = || active.members().iter().filter(|member| member.is_voter).count();
         NODES.into_iter().all(|id| self.world.process(id).is_some_and(is_in_sync))
+            && active
+                .image()
+                .topics()
+                .flat_map(|topic| &topic.partitions)
+                .all(|partition| partition.isr.len() == partition.replicas.len())
             && (self.world.plan.operator == Operator::ChangesVoters || voters() == NODES.len())
     }
 

@@ -164,7 +164,8 @@ impl Simulation for World {
     }
 
     fn fakes_death(&self) -> bool {
-        self.below("cause", 2) == 0
+        self.ledger.lock().excuses_responses |= self.plan.fakes_deaths;
+        self.plan.fakes_deaths
     }
 
     fn accept(&self, address: SocketAddr) -> BoxFuture<'static, (TcpStream, SocketAddr)> {
