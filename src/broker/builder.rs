@@ -15,6 +15,7 @@ use std::io;
 /// Settings of an ephemeral broker. They avoid delays and large internal topics.
 pub(super) const EPHEMERAL: &str = r#"
 [storage]
+sync = "background"
 flush_delay = "0ms"
 [admin]
 listen = "127.0.0.1:0"

@@ -37,7 +37,7 @@ pub use dynamic::{DynamicConfigError, broker_list_default, is_fixed_at_start};
 pub use error::{Error, Warning};
 pub use model::admin::{ADMIN, AdminConfig, PartitionMetrics};
 pub use model::authorizer::AuthorizerConfig;
-pub use model::broker::{BrokerConfig, CleanerLimits, QuotasConfig, TransactionsConfig};
+pub use model::broker::{BrokerConfig, CleanerLimits, QuotasConfig, SyncMode, TransactionsConfig};
 pub use model::cluster::ClusterConfig;
 pub use model::compression::CompressedBatches;
 pub use model::groups::{

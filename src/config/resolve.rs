@@ -34,7 +34,7 @@ impl Default for BrokerConfig {
 impl BrokerConfig {
     /// The values of Klamm's own settings.
     pub(super) fn native(&self) -> Native {
-        let StorageConfig { reserve_bytes, flush_delay, .. } = self.storage;
+        let StorageConfig { reserve_bytes, flush_delay, sync, .. } = self.storage;
         let admin = self.admin.clone();
         let compressed_batches = self.compressed_batches;
         let first_users = self.first_users.clone();
@@ -45,6 +45,7 @@ impl BrokerConfig {
             compressed_batches,
             reserve_bytes,
             flush_delay,
+            sync,
             fast_failover,
             first_users,
             admin_speaks_tls,
@@ -133,6 +134,7 @@ impl BrokerConfig {
                 cleaner: cleaner(&settings),
                 reserve_bytes: native.reserve_bytes,
                 flush_delay: native.flush_delay,
+                sync: native.sync,
             },
             log,
             authorizer: AuthorizerConfig::from_settings(&settings)?,

@@ -192,6 +192,8 @@ fn native_keys_have_units() {
     assert_eq!((config.storage.reserve_bytes, config.storage.flush_delay), (1 << 20, Some(Duration::from_millis(20))));
     let none = from_file("[storage]\nreserve = 0\nflush_delay = \"0ms\"").unwrap().storage;
     assert_eq!((none.reserve_bytes, none.flush_delay), (0, None));
+    assert_eq!(none.sync, crate::SyncMode::Acks);
+    assert_eq!(from_file("[storage]\nsync = \"background\"").unwrap().storage.sync, crate::SyncMode::Background);
     assert_eq!(from_file("topics.retention = -1").unwrap().log.retention, None);
 }
 

@@ -42,3 +42,6 @@ pub use own::{MEMORY_DIRECTORY, boot_id, process_usage, time_since_boot};
 #[cfg(feature = "cli")]
 pub use own::{notify_service_manager, watchdog_interval};
 pub use values::{FileLock, FileStatus, ServiceState, Space, Usage};
+
+/// Whether this build is meant for production. Those for macOS and Windows are for development.
+pub const IS_FOR_PRODUCTION: bool = cfg!(target_os = "linux");

@@ -242,6 +242,23 @@ pub struct StorageConfig {
     pub reserve_bytes: u64,
     /// The delay between an append and a background flush. `None`: no background flush. Not a setting of Kafka's.
     pub flush_delay: Option<Duration>,
+    /// Whether acknowledgements wait for the disk. Not a setting of Kafka's.
+    pub sync: SyncMode,
+}
+
+/// `sync` in `[storage]`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SyncMode {
+    /// Transactions wait for the disk, and so does `acks=all` where only one replica is in sync.
+    Acks,
+    /// Only `flush.messages` makes anything wait for the disk.
+    Background,
+}
+
+impl Default for SyncMode {
+    fn default() -> Self {
+        if klamm_base::system::IS_FOR_PRODUCTION { SyncMode::Acks } else { SyncMode::Background }
+    }
 }
 
 /// The log cleaner.

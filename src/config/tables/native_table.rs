@@ -6,6 +6,7 @@ use super::broker_table::setting;
 use super::setting::Setting;
 use super::units;
 use crate::model::admin::{AdminConfig, PartitionMetrics};
+use crate::model::broker::SyncMode;
 use crate::model::compression::CompressedBatches;
 use crate::model::listeners::listener::HostPort;
 use crate::model::listeners::password::Password;
@@ -23,6 +24,7 @@ pub(crate) struct Native {
     pub(crate) compressed_batches: CompressedBatches,
     pub(crate) reserve_bytes: u64,
     pub(crate) flush_delay: Option<Duration>,
+    pub(crate) sync: SyncMode,
     pub(crate) fast_failover: bool,
     pub(crate) first_users: Option<PathBuf>,
     pub(crate) admin_speaks_tls: bool,
@@ -37,6 +39,7 @@ impl Default for Native {
             compressed_batches: CompressedBatches::default(),
             reserve_bytes: 64 << 20,
             flush_delay: Some(Duration::from_millis(100)),
+            sync: SyncMode::default(),
             fast_failover: true,
             first_users: None,
             admin_speaks_tls: false,
@@ -107,6 +110,7 @@ impl Native {
                     text.parse().map_err(|_| "write a duration, or 0 to disable background flushes")?;
                 self.flush_delay = (milliseconds > 0).then(|| Duration::from_millis(milliseconds));
             }
+            ("storage", "sync") => self.sync = if text == "acks" { SyncMode::Acks } else { SyncMode::Background },
             ("tier", key) => self.tier.set(key, text)?,
             ("cluster", "fast_failover") => self.fast_failover = text == "true",
             ("security", "first_users") => {
@@ -229,6 +233,7 @@ pub static KEYS: &[NativeKey] = &[
     key("topics", "retention_bytes", Form::Size).sets("log.retention.bytes"),
     key("topics", "segment", Form::Size).sets("log.segment.bytes"),
     key("storage", "reserve", Form::Size),
+    key("storage", "sync", Form::Word(&["acks", "background"])),
     key("storage", "flush_delay", Form::Duration),
     key("tier", "url", Form::String),
     key("tier", "backup", Form::Truth),
