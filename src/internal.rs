@@ -9,8 +9,8 @@ pub mod client {
 pub mod config {
     pub use klamm_config::{
         AuthorizerConfig, BrokerConfig, Check, CleanerLimits, Compaction, Disposition, Flags, GROUP_SETTINGS, HostPort,
-        LogConfig, NATIVE_KEYS, Password, Setting, Store, TOPIC_SETTINGS, Update, Visibility, broker_settings,
-        is_fixed_at_start,
+        LogConfig, NATIVE_KEYS, Password, Setting, Store, SyncMode, TOPIC_SETTINGS, Update, Visibility,
+        broker_settings, is_fixed_at_start,
     };
 }
 

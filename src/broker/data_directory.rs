@@ -18,7 +18,7 @@ pub(super) fn new_cluster_id(config: &BrokerConfig) -> ClusterId {
 /// Opens the data directory and determines its cluster, from `meta.properties` or else from the metadata log. A new directory has
 /// none. Changes nothing.
 pub(super) fn open_directory(config: &BrokerConfig, disk: &Disk) -> Result<(DataDirectory, Option<ClusterId>), Error> {
-    let tuning = storage::Tuning { reserve_bytes: config.storage.reserve_bytes, ..storage::Tuning::default() };
+    let tuning = storage::Tuning::for_broker(config);
     let path = || config.data_dir.clone();
     let mut directory = DataDirectory::inspect(disk.clone(), &config.data_dir, config.node_id, tuning)?;
     directory.set_metadata_directory(config.metadata_dir.as_deref())?;

@@ -10,11 +10,11 @@ use super::membership::{self, StartingBroker};
 use super::roles::{Node, Roles};
 use super::supervisor::Supervisor;
 use super::{Broker, Error, as_formatted, certificates, liveness, metadata_updates, users};
-use crate::config::BrokerConfig;
+use crate::config::{BrokerConfig, SyncMode};
 use crate::http::AdminContext;
 use crate::metadata::ClusterImage;
 use crate::partition::{Maintenance, PartitionManager};
-use crate::runtime::logging::warn;
+use crate::runtime::logging::{info, warn};
 use crate::runtime::{Clock, Disk, on_blocking_pool};
 use crate::security::Sasl;
 use crate::server::Server;
@@ -89,6 +89,7 @@ impl Broker {
         // The markers that the coordinator writes at its start may wait for a sync.
         self.supervisor.run(self.maintenance.flush_task());
         if let Some(broker) = self.starting() {
+            log_sync_mode(self.config.storage.sync);
             self.lifecycle.load(broker).await?;
             broker.services.shares.states().local().host();
         }
@@ -164,6 +165,17 @@ impl Broker {
     fn starting(&self) -> Option<StartingBroker<'_>> {
         let services = self.services.broker.as_deref()?;
         Some(StartingBroker { services, server: &self.server, supervisor: &self.supervisor })
+    }
+}
+
+fn log_sync_mode(mode: SyncMode) {
+    match mode {
+        SyncMode::Acks => {
+            info!("transactions wait for the disk, and so does acks=all where only one replica is in sync")
+        }
+        SyncMode::Background => {
+            info!("acknowledgements do not wait for the disk; a power failure can lose acknowledged records")
+        }
     }
 }
 

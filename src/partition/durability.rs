@@ -1,8 +1,9 @@
-//! Delays acknowledgements and reads until records are synced, as `flush.messages` demands.
+//! Delays acknowledgements and reads until records are synced, as `flush.messages` and `sync` in `[storage]` demand.
 //!
 //! Invariants:
 //! * fewer than `flush.messages` records below [`end`](Durability::end) are not on disk: with 1, none;
 //! * records that were appended under a stricter setting still wait for their sync after the setting has changed;
+//! * the high watermark also stays below unsynced records that were [awaited](Durability::await_sync). `acks=1` does not wait for those;
 //! * `end` never decreases. Only the holder of the append lock moves it; any thread may read it.
 //!
 //! Source: Kafka's `UnifiedLog.append` syncs within the append that reaches `flush.messages`. Here the append returns, and its
@@ -31,23 +32,63 @@ pub(super) struct Durability {
     end_bytes: AtomicU64,
     /// Records below this offset must be synced, even if the setting no longer demands it.
     required: AtomicI64,
+    /// The end of the last batch that was, or may have been, produced with `acks=all`.
+    acks_all_end: AtomicI64,
+    /// Records below this offset are committed only when they are on disk.
+    awaited_end: AtomicI64,
+    /// The position of the last sync, or the initial high watermark.
+    synced: AtomicI64,
+    synced_bytes: AtomicU64,
 }
 
 impl Durability {
     /// The state of a log whose records below `readable` are already visible to consumers.
     pub(super) fn new(readable: Position) -> Durability {
         let (end, end_bytes) = (AtomicI64::new(readable.offset.0), AtomicU64::new(readable.bytes));
-        Durability { end, end_bytes, required: AtomicI64::new(0) }
+        Durability {
+            end,
+            end_bytes,
+            required: AtomicI64::new(0),
+            acks_all_end: AtomicI64::new(0),
+            awaited_end: AtomicI64::new(0),
+            synced: AtomicI64::new(readable.offset.0),
+            synced_bytes: AtomicU64::new(readable.bytes),
+        }
     }
 
-    /// The offset up to which records may be acknowledged and read.
+    /// The offset up to which records are synced as `flush.messages` demands.
     pub(super) fn end(&self) -> Offset {
         Offset(self.end.load(Ordering::Acquire))
     }
 
-    /// As [`end`](Durability::end), with the position in bytes. Only for the holder of the append lock.
+    /// The limit of the high watermark. Only for the holder of the append lock.
     pub(super) fn end_position(&self) -> Position {
-        Position { offset: self.end(), bytes: self.end_bytes.load(Ordering::Relaxed) }
+        let (offset, bytes) =
+            if self.is_awaiting() { (&self.synced, &self.synced_bytes) } else { (&self.end, &self.end_bytes) };
+        Position { offset: Offset(offset.load(Ordering::Relaxed)), bytes: bytes.load(Ordering::Relaxed) }
+    }
+
+    /// Whether no record of a log with this end waits for a sync.
+    pub(super) fn covers(&self, log_end: Offset) -> bool {
+        self.end() >= log_end && !self.is_awaiting()
+    }
+
+    /// Whether [awaited](Durability::await_sync) records are not on disk yet.
+    pub(super) fn is_awaiting(&self) -> bool {
+        self.synced.load(Ordering::Acquire) < self.awaited_end.load(Ordering::Acquire)
+    }
+
+    /// Commits the records below `end` only after their sync.
+    pub(super) fn await_sync(&self, end: Offset) {
+        self.awaited_end.store(end.0.max(self.awaited_end.load(Ordering::Relaxed)), Ordering::Release);
+    }
+
+    pub(super) fn acks_all_end(&self) -> Offset {
+        Offset(self.acks_all_end.load(Ordering::Relaxed))
+    }
+
+    pub(super) fn set_acks_all_end(&self, end: Offset) {
+        self.acks_all_end.store(end.0, Ordering::Relaxed);
     }
 
     /// Handles an append or a changed setting.
@@ -61,6 +102,8 @@ impl Durability {
 
     /// Handles a sync up to `synced`, the end of an append.
     pub(super) fn synced(&self, synced: Position) {
+        self.synced_bytes.fetch_max(synced.bytes, Ordering::Relaxed);
+        self.synced.fetch_max(synced.offset.0, Ordering::Release);
         self.raise(synced);
     }
 

@@ -16,6 +16,7 @@ use super::chores::{Chore, Chores, Key, Marks};
 use super::durability::{ALL_SYNCED, Durability, SyncNeed};
 use super::leadership::Leadership;
 use super::maintenance::flushes::{FlushQueue, FlushState, Flushable};
+use super::maintenance::rounds::{RoundMarks, RoundQueue};
 use super::replicas::follower_state::Followers;
 use super::replicas::full_copy::FullCopy;
 use super::replicas::isr_queue::IsrQueue;
@@ -78,6 +79,7 @@ pub struct Partition {
     /// lock.
     pub(super) unsynced_since: AtomicI64,
     flush_state: Mutex<FlushState>,
+    pub(super) round_marks: RoundMarks,
     usage: PerThread<Usage>,
     pub(super) marks: Marks,
     /// The high watermark in the leader's last response.
@@ -116,6 +118,8 @@ pub(super) struct AgedEnd {
 #[derive(Clone, Debug)]
 pub(super) struct Background {
     pub(super) flushes: Arc<FlushQueue<Partition>>,
+    /// `None` if only `flush.messages` makes records wait for the disk.
+    pub(super) rounds: Option<Arc<RoundQueue>>,
     /// A sync has moved a recovery point, or a log was opened or removed, so the checkpoint files must be written.
     pub(super) recovery_points: Arc<Notify>,
     /// Files must be deleted, now or later.
@@ -154,6 +158,7 @@ impl Partition {
             durability,
             unsynced_since: AtomicI64::new(ALL_SYNCED),
             flush_state: Mutex::default(),
+            round_marks: RoundMarks::default(),
             usage: PerThread::default(),
             marks: Marks::default(),
             leader_end: AtomicI64::default(),
@@ -393,6 +398,9 @@ impl Partition {
             let appended = log.append(batches, now).map_err(AppendError::from);
             if matches!(appended, Err(AppendError::DiskFull(_))) {
                 self.refused_in.set(leadership.epoch);
+            }
+            if acks == Acks::All {
+                self.durability.set_acks_all_end(log.positions().log_end.offset);
             }
             // Even after an error: batches that were appended before it are acknowledged.
             let sync = self.move_durable_end(&log);

@@ -14,6 +14,7 @@ use super::chores::CHORES;
 use super::hosted::{Background, Partition};
 use super::hosted_topics::{HostedTopic, HostedTopics};
 use super::maintenance::flushes::FlushQueue;
+use super::maintenance::rounds::RoundQueue;
 use super::replicas::isr_queue::{IsrChanges, IsrCriteria};
 use super::topic_cursor::{ChangedTopics, Plan, TopicCursor, TopicVersions};
 use super::{Error, LookupError};
@@ -74,6 +75,7 @@ impl PartitionManager {
         }
         let background = Background {
             flushes: Arc::new(FlushQueue::new(config.storage.flush_delay)),
+            rounds: directory.journal().map(|journal| Arc::new(RoundQueue::new(journal, config.storage.flush_delay))),
             recovery_points: Arc::default(),
             deletions: Arc::default(),
             isr: Arc::default(),
@@ -370,6 +372,7 @@ impl PartitionManager {
         let mut directory = self.directory.lock();
         let hosted = self.hosted.swap(Arc::default());
         hosted.partitions().for_each(|partition| partition.deactivate());
+        self.background.rounds.iter().for_each(|rounds| rounds.stop());
         match directory.take() {
             Some(mut directory) => {
                 broker_epoch.into_iter().for_each(|epoch| directory.set_broker_epoch(epoch));
@@ -383,6 +386,7 @@ impl PartitionManager {
     pub fn abandon(&self) {
         let mut directory = self.directory.lock();
         self.hosted.swap(Arc::default()).partitions().for_each(|partition| partition.deactivate());
+        self.background.rounds.iter().for_each(|rounds| rounds.stop());
         *directory = None;
     }
 }

@@ -45,7 +45,11 @@ impl PartitionManager {
                 _ => self.open(directory, topics[i], index, &configs[i]),
             }
         };
-        let mut opened = self.open_all(directory, jobs.len(), open).into_iter();
+        let opened = self.open_all(directory, jobs.len(), open);
+        if *self.applied.borrow() == Offset::ZERO {
+            sync_recovered(&opened);
+        }
+        let mut opened = opened.into_iter();
         let hosted = |topic: &&Arc<metadata::Topic>| {
             let partitions = opened.by_ref().take(topic.partitions.len()).collect();
             HostedTopic::new((*topic).clone(), partitions, self.versions.next())
@@ -95,8 +99,7 @@ impl PartitionManager {
         });
         match opened.map(Arc::new) {
             Ok(partition) => {
-                // Records that recovery found may not be on disk yet.
-                partition.mark_synced(&partition.log().lock());
+                partition.begin_syncs();
                 self.request_checkpoint_of_directories();
                 HostedPartition::Online(partition)
             }
@@ -175,11 +178,27 @@ impl Partition {
     ) -> Result<(), storage::Error> {
         if metadata.leader == Some(local) {
             self.set_config(config);
-            return self.apply_metadata(metadata, local);
+            self.apply_metadata(metadata, local)?;
+            // The ISR may have shrunk to this replica.
+            self.request_awaited_sync();
+            return Ok(());
         }
         self.apply_metadata(metadata, local)?;
         self.set_config(config);
         Ok(())
+    }
+}
+
+/// Syncs the recovered records of partitions without other replicas, so that the first reader finds all that were committed.
+fn sync_recovered(opened: &[HostedPartition]) {
+    let online =
+        opened.iter().filter_map(|hosted| if let HostedPartition::Online(one) = hosted { Some(one) } else { None });
+    let waiting: Vec<_> =
+        online.filter(|one| one.durability.is_awaiting() && one.leadership().replicas.len() == 1).collect();
+    let logs: Vec<_> = waiting.iter().map(|partition| &**partition.log()).collect();
+    for (partition, flushed) in waiting.iter().zip(storage::Log::flush_together(&logs)) {
+        // A log that fails logs the cause itself.
+        let _ = partition.finish_move(flushed);
     }
 }
 

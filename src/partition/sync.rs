@@ -3,6 +3,8 @@
 //! Invariants:
 //! * a sync runs on a thread that may block, and holds no lock that an append takes;
 //! * records that arrive during a sync wait for the next one, which all waiting acknowledgements share;
+//! * with a journal, transactions and their coordinator wait for the disk of each replica, and `acks=all` waits for that of a leader
+//!   that is alone in the ISR;
 //! * a failed sync is never retried: the log is offline, and waiting requests get an error. One that could not open its files is.
 //!
 //! Appends request syncs, and `maintenance` performs them. See `docs/internals/decisions/0009-group-commit.md`.
@@ -10,10 +12,11 @@
 use super::chores::Chore;
 use super::durability::{ALL_SYNCED, SyncNeed};
 use super::hosted::Partition;
+use super::maintenance::flushes::{Due, FlushState, Flushable};
 use crate::config::LogConfig;
 use crate::runtime::with_awaited_syncs;
 use crate::storage::{self, Appender, Position};
-use crate::types::TimestampMs;
+use crate::types::{TRANSACTIONS_TOPIC, TimestampMs};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -44,8 +47,10 @@ impl Partition {
     /// # Errors
     /// The log is offline now, and the cause was logged; or file descriptors are lacking, and the sync is repeated later.
     pub fn sync(self: &Arc<Self>) -> Result<(), storage::Error> {
-        if self.log.synced() >= self.log.positions().log_end.offset {
-            return Ok(());
+        let log_end = self.log.positions().log_end;
+        if self.log.synced() >= log_end.offset {
+            // The log may have been synced for another reason, such as a checkpoint of the journal.
+            return self.finish_sync(Ok(log_end));
         }
         let recovery_point = self.log.recovery_point();
         let flushed = match self.awaited_sync() {
@@ -80,7 +85,10 @@ impl Partition {
         self.finish_sync(flushed)
     }
 
-    fn finish_sync(self: &Arc<Self>, flushed: Result<Position, storage::Error>) -> Result<(), storage::Error> {
+    pub(super) fn finish_sync(
+        self: &Arc<Self>,
+        flushed: Result<Position, storage::Error>,
+    ) -> Result<(), storage::Error> {
         let synced = flushed.map(|position| self.apply_sync(position));
         match &synced {
             Ok(SyncNeed::Due) => self.request_sync(),
@@ -96,7 +104,7 @@ impl Partition {
     pub(super) fn sync_if_old(self: &Arc<Self>, now: TimestampMs) -> Option<Duration> {
         let age_max = self.log.config().flush_age_max?;
         let log_end = self.log.positions().log_end.offset;
-        if self.log.synced() >= log_end {
+        if self.log.durable() >= log_end {
             return Some(age_max);
         }
         let elapsed = now.0.saturating_sub(self.log.last_sync().0);
@@ -104,7 +112,7 @@ impl Partition {
         if elapsed < age_max {
             return Some(age_max - elapsed);
         }
-        self.request_sync();
+        self.background.flushes.request(self);
         Some(age_max)
     }
 
@@ -114,18 +122,70 @@ impl Partition {
     }
 
     pub(super) fn request_sync(self: &Arc<Self>) {
-        self.background.flushes.request(self);
+        match &self.background.rounds {
+            // Its end requests the next sync, which can then be a round again.
+            Some(_) if self.is_syncing_in_place() => {}
+            Some(rounds) if self.log.has_little_to_sync() => rounds.request(self),
+            Some(_) | None => self.background.flushes.request(self),
+        }
+    }
+
+    pub(super) fn request_awaited_sync(self: &Arc<Self>) {
+        if self.awaited_sync() == SyncNeed::Due {
+            self.request_sync();
+        }
+    }
+
+    /// Requests the syncs that the rounds have left out during a sync in place.
+    pub(super) fn rejoin_rounds(self: &Arc<Self>) {
+        if self.background.rounds.is_some() {
+            if !self.durability.covers(self.log.positions().log_end.offset) {
+                self.request_sync();
+            }
+            if self.unsynced_since().is_some() {
+                self.request_background_sync();
+            }
+        }
+    }
+
+    pub(super) fn is_syncing_in_place(&self) -> bool {
+        matches!(*self.flush_state().lock(), FlushState::Running(..) | FlushState::Queued((Due::Now, _)))
+    }
+
+    /// Requests the first syncs of a log that was opened: the records that recovery has found may not be on disk yet.
+    pub(super) fn begin_syncs(self: &Arc<Self>) {
+        self.mark_synced(&self.log.lock());
+        self.request_awaited_sync();
     }
 
     /// Whether acknowledgements or readers wait for a sync of the log.
     pub(super) fn awaited_sync(&self) -> SyncNeed {
-        let (log_end, synced) = (self.log.positions().log_end.offset, self.log.synced());
-        self.durability.awaited(log_end, synced, self.log.config().flush_records)
+        let log_end = self.log.positions().log_end.offset;
+        if self.durability.is_awaiting() {
+            return SyncNeed::Due;
+        }
+        self.durability.awaited(log_end, self.log.durable(), self.log.config().flush_records)
     }
 
     /// Makes the end of the log readable, unless it must be synced first.
     pub(super) fn move_durable_end(&self, log: &Appender<'_>) -> SyncNeed {
-        self.durability.appended(log.positions().log_end, self.log.synced(), log.config().flush_records)
+        let durable = self.log.durable();
+        if self.background.rounds.is_some() {
+            if log.transactional_end() > durable {
+                self.durability.await_sync(log.transactional_end());
+            }
+            if self.durability.acks_all_end() > durable && self.does_acks_all_wait() {
+                self.durability.await_sync(self.durability.acks_all_end());
+            }
+        }
+        let sync = self.durability.appended(log.positions().log_end, durable, log.config().flush_records);
+        if self.durability.is_awaiting() { SyncNeed::Due } else { sync }
+    }
+
+    fn does_acks_all_wait(&self) -> bool {
+        let leadership = self.leadership.load();
+        (leadership.is_local && leadership.isr.len() <= 1)
+            || self.topic_partition().topic.as_str() == TRANSACTIONS_TOPIC
     }
 
     /// When the oldest unsynced record was appended, by the steady clock; `None` if all records are synced.
@@ -143,12 +203,19 @@ impl Partition {
 
     fn set_unsynced_since(self: &Arc<Self>, since: TimestampMs) {
         self.unsynced_since.store(since.0.min(ALL_SYNCED - 1), Ordering::Relaxed);
-        self.background.flushes.request_in_background(self);
+        self.request_background_sync();
+    }
+
+    fn request_background_sync(self: &Arc<Self>) {
+        match &self.background.rounds {
+            Some(rounds) => rounds.request_in_background(self),
+            None => self.background.flushes.request_in_background(self),
+        }
     }
 
     /// Updates the age of the oldest unsynced record. Only for the holder of the append lock.
-    pub(super) fn mark_synced(self: &Arc<Self>, log: &Appender<'_>) {
-        if self.log.synced() >= log.positions().log_end.offset {
+    fn mark_synced(self: &Arc<Self>, log: &Appender<'_>) {
+        if self.log.durable() >= log.positions().log_end.offset {
             self.unsynced_since.store(ALL_SYNCED, Ordering::Relaxed);
         } else {
             self.set_unsynced_since(self.log.last_sync());
@@ -175,3 +242,6 @@ impl Partition {
         sync
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -4,7 +4,8 @@
 //! * offsets have no gaps when records are appended. A batch is stored as the producer sent it, except for its offset, its leader epoch
 //!   and, with `LogAppendTime`, its timestamp;
 //! * log start ≤ last stable offset ≤ high watermark ≤ log end, and recovery point ≤ synced offset ≤ log end;
-//! * after a crash of the process, all published records are still there; after a power cut, all synced records.
+//! * after a crash of the process, all published records are still there; after a power cut, all durable records: those that are synced, or
+//!   in the [`Journal`].
 //!
 //! Everything here is synchronous and runs on the caller's thread. Appends, and reads of records in memory, take microseconds.
 //! [`Log::flush`], retention and opening a log block, so they must run where blocking is allowed. All files have Kafka's formats; see
@@ -16,6 +17,7 @@
 //! | the path of a Produce | `log/appender.rs`, `segment/writer.rs` |
 //! | the path of a Fetch | `log/reader.rs`, `segment/reader.rs` |
 //! | syncs and the recovery point | `log/sync.rs`, `log/durability.rs` |
+//! | one sync for many logs | `journal/mod.rs` |
 //! | what happens after a crash | `recovery.rs` |
 //! | retention and compaction | `log/retention.rs`, `cleaner/` |
 //! | what concerns all logs together | `directory/mod.rs` |
@@ -27,8 +29,7 @@
 //! (`docs/internals/on-disk-format.md`) checks the logs, and their first sync writes the recovered records again. Indexes and leader epochs
 //! that do not match their checksums are rebuilt from the batches.
 //!
-//! *Deliberately absent*: a write-ahead log, and a general cache of records. Appends go straight to the log, and reads rely on the page
-//! cache.
+//! *Deliberately absent*: a general cache of records. Appends go straight to the log, and reads rely on the page cache.
 
 #![deny(unsafe_code)]
 
@@ -40,6 +41,7 @@ mod directory;
 mod epochs_mark;
 mod error;
 mod file_system;
+mod journal;
 mod log;
 mod metadata_log;
 mod migration;
@@ -66,6 +68,9 @@ pub use directory::seed::Seed;
 pub use directory::stray_files::StrayFiles;
 pub use directory::{DataDirectory, Truncated, Truncation};
 pub use error::{AppendError, Error, LogReadError};
+pub use journal::Journal;
+#[cfg(debug_assertions)]
+pub use journal::replay::replayed_segment;
 pub use log::appender::Appender;
 pub use log::cleanable::Cleanable;
 pub use log::follower::FollowError;

@@ -3,6 +3,7 @@
 use crate::Tuning;
 use crate::directory::disk_reserve::DiskReserve;
 use crate::file_system::FileSystemSync;
+use crate::journal::JournalState;
 use crate::runtime::Disk;
 use crate::segment::file_cache::FileCache;
 use crate::segment::own_files::OwnFiles;
@@ -14,6 +15,7 @@ use tokio::sync::watch;
 pub(super) struct Shared {
     pub(super) disk: Disk,
     pub(super) file_system: FileSystemSync,
+    pub(super) journal: JournalState,
     pub(super) tuning: Tuning,
     pub(super) files: FileCache,
     pub(super) own_files: OwnFiles,

@@ -1,5 +1,6 @@
 //! Thresholds that were measured, and that tests and benchmarks change.
 
+use crate::config::{BrokerConfig, SyncMode};
 use crate::system::descriptor_limit;
 
 /// Thresholds of the storage layer. The defaults were measured.
@@ -35,6 +36,10 @@ pub struct Tuning {
     /// At least this many logs share one sync of the file system after a crash, and when their recovery points move. It also waits for
     /// the data of other programs.
     pub synced_together_min: usize,
+    /// The size up to which each of the journal's two files grows. With 0, there is no journal.
+    pub journal_file_bytes_max: u64,
+    /// A log with this many new bytes is synced in place, so that they are written only once.
+    pub journal_below_bytes: u64,
     /// Whether segments are preallocated. Without preallocation there is no memory map.
     pub allocation: Allocation,
     /// Disk space that records of users leave free.
@@ -48,6 +53,17 @@ pub enum Allocation {
     Ahead,
     /// The file grows with each write.
     Never,
+}
+
+impl Tuning {
+    /// The defaults, with the settings of a broker.
+    pub fn for_broker(config: &BrokerConfig) -> Tuning {
+        let journal_file_bytes_max = match config.storage.sync {
+            SyncMode::Acks => 64 << 20,
+            SyncMode::Background => 0,
+        };
+        Tuning { journal_file_bytes_max, reserve_bytes: config.storage.reserve_bytes, ..Tuning::default() }
+    }
 }
 
 impl Default for Tuning {
@@ -65,6 +81,8 @@ impl Default for Tuning {
             merged_segments_max: (descriptors / 64).max(2),
             recovery_bytes_max: 64 << 20,
             synced_together_min: 500,
+            journal_file_bytes_max: 0,
+            journal_below_bytes: 128 << 10,
             allocation: Allocation::Ahead,
             reserve_bytes: 0,
         }

@@ -25,6 +25,7 @@ use crate::directory::boot::{self, BootRecord, Origin};
 use crate::directory::last_stop::LastStop;
 use crate::directory::properties::{self, FormattedBy, MetaProperties};
 use crate::directory::{checkpoint_files, clean_shutdown, lock, partition_directory};
+use crate::journal::replay::JournalContents;
 use crate::system;
 use crate::types::{Offset, TopicId, TopicPartition};
 use crate::{Error, checkpoint, epochs_mark};
@@ -32,6 +33,8 @@ use context::PartitionContext;
 use findings::{Reporter, reason};
 use std::collections::{BTreeMap, HashMap};
 use std::path::{Path, PathBuf};
+
+const JOURNAL: &str = "klamm.journal.*";
 
 /// A data directory of Klamm or Kafka that is being verified.
 #[derive(Debug)]
@@ -152,6 +155,7 @@ impl Verifier {
             }
         }
         self.compare_topic_ids(&mut reporter);
+        self.verify_journal(&mut reporter);
         if let Some(directory) = &self.metadata_log_directory {
             let if_missing = self.was_used().then(|| metadata::missing_log(&self.path, directory));
             metadata::verify(directory, self.last_stop, if_missing, &mut reporter);
@@ -192,6 +196,23 @@ impl Verifier {
         }
         let tally = partition::verify(&context, &mut reporter);
         VerifierSummary { problems: reporter.finish(), ..tally }
+    }
+
+    fn verify_journal(&self, reporter: &mut Reporter<'_>) {
+        let journal = match JournalContents::read_directory(&self.path) {
+            Ok(journal) => journal,
+            Err(error) => return reporter.report(Finding::problem(Path::new(JOURNAL), error.to_string())),
+        };
+        let is_needed = self.last_stop == LastStop::Lost && !self.is_copy;
+        for error in &journal.damage {
+            let severity = if is_needed { Severity::Problem } else { Severity::Note };
+            reporter.report(Finding::new(severity, Path::new(JOURNAL), error.to_string()));
+        }
+        if is_needed && journal.size_bytes() > 0 {
+            let what =
+                format!("{} bytes of records, which the next start writes to their segments", journal.size_bytes());
+            reporter.report(Finding::new(Severity::Note, Path::new(JOURNAL), what));
+        }
     }
 
     /// Whether a node has run here. A directory that was only formatted has no metadata log yet.

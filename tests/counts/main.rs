@@ -33,7 +33,7 @@ use support::broker::Broker;
 use tracer::Tracer;
 
 /// No flushes in the background: their number depends on the time.
-const SETTINGS: &str = "[storage]\nflush_delay = \"0ms\"\n";
+const SETTINGS: &str = "[storage]\nsync = \"background\"\nflush_delay = \"0ms\"\n";
 /// How long a scenario is repeated: longer than the broker treats its disk as slow.
 const PATIENCE: Duration = Duration::from_secs(4);
 

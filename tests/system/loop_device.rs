@@ -9,6 +9,7 @@ use rustix::fs::{major, minor, syncfs};
 use tempfile::TempDir;
 
 use crate::support::process::works;
+use crate::support::wait_until;
 
 /// XFS needs at least 300 MiB.
 const IMAGE_BYTES: u64 = 320 << 20;
@@ -35,9 +36,24 @@ impl LoopDevice {
             "could not run mkfs.{kind}; install e2fsprogs and xfsprogs"
         );
         fs::create_dir(device.path()).expect("a directory can be made");
-        let is_mounted = works("mount", &["-o", "loop", &image, &device.path().to_string_lossy()]);
-        assert!(is_mounted, "could not mount {kind} on a loop device; a container needs --privileged");
+        device.attach();
         device
+    }
+
+    fn attach(&self) {
+        let image = self.root.path().join("image");
+        let is_mounted = works("mount", &["-o", "loop", &image.to_string_lossy(), &self.path().to_string_lossy()]);
+        assert!(is_mounted, "could not mount a loop device; a container needs --privileged");
+    }
+
+    /// Stops all writes, even those of the file system's journal. After `end_users`, mounts what has reached the device.
+    pub fn lose_power(&self, end_users: impl FnOnce()) {
+        let path = self.path().to_string_lossy().into_owned();
+        assert!(works("mountpoint", &["-q", &path]), "only the test's own file system may be shut down");
+        assert!(works("xfs_io", &["-x", "-c", "shutdown", &path]), "could not run xfs_io; install xfsprogs");
+        end_users();
+        wait_until("the file system is unmounted", || works("umount", &[&path]));
+        self.attach();
     }
 
     pub fn path(&self) -> PathBuf {

@@ -13,6 +13,7 @@ mod ipv6;
 mod loop_device;
 mod owners;
 mod page_cache;
+mod power;
 mod small_writes;
 
 /// Fails unless the test runs as root.

@@ -110,7 +110,7 @@ pub(super) async fn join(
     disk: Disk,
     registration: BrokerRegistration,
 ) -> Result<(DataDirectory, ClusterMembership), Error> {
-    let tuning = storage::Tuning { reserve_bytes: config.storage.reserve_bytes, ..storage::Tuning::default() };
+    let tuning = storage::Tuning::for_broker(config);
     let mut directory = DataDirectory::inspect(disk, &config.data_dir, config.node_id, tuning)?;
     directory.set_metadata_directory(config.metadata_dir.as_deref())?;
     if has_own_metadata(config)? && !was_removed_from_voters(config)? {

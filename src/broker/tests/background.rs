@@ -10,6 +10,7 @@ async fn start(data: &tempfile::TempDir, delay: Option<Duration>) -> (Broker, Cl
     let clock = Clock::manual(Clock::system().now());
     let mut config = config(data);
     config.storage.flush_delay = delay;
+    config.storage.sync = config::SyncMode::Background;
     let broker = Broker::start_with(config, clock.clone(), Disk::system()).await.unwrap();
     for topic in ["one", "other"] {
         create(&broker, topic, &[]).await;

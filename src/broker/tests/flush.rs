@@ -19,9 +19,10 @@ async fn broker(data: &tempfile::TempDir) -> (Broker, Arc<Partition>) {
     (broker, safe)
 }
 
-/// A configuration without background flushes.
+/// A configuration that syncs only for the settings of topics.
 fn config(data: &tempfile::TempDir) -> BrokerConfig {
     let mut config = super::config(data);
+    config.storage.sync = config::SyncMode::Background;
     config.storage.flush_delay = None;
     config
 }
@@ -35,6 +36,7 @@ fn config_with(data: &tempfile::TempDir, setting: &str) -> BrokerConfig {
         ..config::Flags::default()
     };
     let mut config = BrokerConfig::load(None, &flags).unwrap();
+    config.storage.sync = config::SyncMode::Background;
     config.storage.flush_delay = None;
     config
 }

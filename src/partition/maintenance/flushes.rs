@@ -1,4 +1,4 @@
-//! A queue of the partitions that must be synced, ordered by due time.
+//! A queue of the partitions that must be synced in place, ordered by due time.
 //!
 //! Invariants:
 //! * only one thread at a time syncs a partition. If another sync is requested meanwhile, the partition goes to the end of the queue;
@@ -101,6 +101,11 @@ impl<P: Flushable> FlushQueue<P> {
             let at = self.queue.lock().background_turn(Instant::now() + delay);
             self.enqueue(partition, Due::At(at));
         }
+    }
+
+    /// Requests a background sync whose delay has passed.
+    pub(crate) fn request_overdue(&self, partition: &Arc<P>) {
+        self.enqueue(partition, Due::At(Instant::now()));
     }
 
     /// Requests a sync after a pause, for a partition whose sync could not begin.

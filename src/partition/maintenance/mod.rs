@@ -8,6 +8,7 @@ mod cleanable;
 mod compaction;
 mod compaction_state;
 pub(super) mod flushes;
+pub(super) mod rounds;
 mod tasks;
 
 use super::chores::Chore;
@@ -134,6 +135,9 @@ impl Maintenance {
                 log_failure(partition, &e, "could not sync log");
             }
         }
+        if let Some(Err(error)) = self.partitions.background.rounds.as_ref().map(|rounds| rounds.journal.checkpoint()) {
+            error!(%error, "could not free the journal");
+        }
         self.checkpoint();
     }
 
@@ -178,11 +182,14 @@ impl Maintenance {
         let flushes = &self.partitions.background.flushes;
         while let Some(partition) = flushes.begin() {
             let since = partition.unsynced_since();
-            if !partition.log().is_offline() {
-                // The log logs its own failure.
-                let _ = partition.sync();
+            // The log logs its own failure.
+            let is_synced = !partition.log().is_offline() && partition.sync().is_ok();
+            flushes.end(partition.clone());
+            if is_synced {
+                partition.rejoin_rounds();
+            } else if partition.log().is_offline() {
+                partition.wake_all();
             }
-            flushes.end(partition);
             since.map(|since| self.age(since)).into_iter().for_each(|age| flushes.check_age(age));
         }
     }

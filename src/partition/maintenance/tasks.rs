@@ -5,12 +5,13 @@
 //! * work that blocks on the disk runs on blocking threads;
 //! * tasks only end when the broker stops.
 
-use super::Maintenance;
+use super::{Maintenance, rounds};
 use crate::runtime::logging::warn;
 use crate::runtime::{Task, on_blocking_pool, spawn_blocking};
 use crate::system::lower_thread_priority;
-use futures_util::StreamExt;
+use futures_util::future::join;
 use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt, StreamExt};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -34,7 +35,11 @@ const ROOM_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 impl Maintenance {
     /// Flushes partitions when they are due.
     pub fn flush_task(self: &Arc<Self>) -> Task {
-        Box::pin(flush_due(self.clone()))
+        let in_place = flush_due(self.clone());
+        let Some(queue) = &self.partitions.background.rounds else { return Box::pin(in_place) };
+        let journal =
+            join(rounds::run_rounds(self.clone(), queue.clone()), rounds::make_room(self.clone(), queue.clone()));
+        Box::pin(join(in_place, journal).map(drop))
     }
 
     /// The work on logs that repeats at fixed intervals.

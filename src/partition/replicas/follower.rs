@@ -1,7 +1,7 @@
 //! The follower's side of a partition: where it fetches from, and how it appends the leader's records.
 //!
 //! Invariants:
-//! * a fetch acknowledges all records before its offset, so it waits until they are synced as `flush.messages` demands;
+//! * a fetch acknowledges all records before its offset, so it waits until they are synced as `flush.messages` and transactions demand;
 //! * a fetch names the leader epoch of the last record. Later epochs without records are no divergence; the next append drops them;
 //! * a response with a batch of a later epoch than the fetch is dropped. The leader was replaced, and may have truncated and refilled its
 //!   file while it sent it. Records of both branches would then end in the new epoch, where no leader finds a divergence (KAFKA-18723);
@@ -120,7 +120,7 @@ impl Partition {
             let synced = self.may_be_acknowledged.notified();
             let leadership = self.leadership();
             let is_following = !leadership.is_local && !leadership.replicas.is_empty() && !self.log().is_offline();
-            if !is_following || self.durability.end() >= self.positions().log_end.offset {
+            if !is_following || self.durability.covers(self.positions().log_end.offset) {
                 return;
             }
             synced.await;
@@ -131,7 +131,7 @@ impl Partition {
     pub fn fetch_state(&self, local: BrokerId) -> Option<FetchState> {
         let leadership = self.leadership();
         let leader = leadership.remote_leader()?;
-        let positions = Some(self.positions()).filter(|positions| self.durability.end() >= positions.log_end.offset)?;
+        let positions = Some(self.positions()).filter(|positions| self.durability.covers(positions.log_end.offset))?;
         let last = positions.log_end.offset.0.checked_sub(1).filter(|last| *last >= positions.log_start.0);
         let last_epoch = match last {
             Some(last) => self.log().epoch_at(Offset(last)),
@@ -246,6 +246,7 @@ impl Partition {
         self.mark_changed();
         let is_refused = matches!(appended, Err(FollowError::Append(AppendError::DiskFull { .. })));
         self.refused_in.set(if is_refused { epoch } else { LeaderEpoch::NONE });
+        self.durability.set_acks_all_end(log.positions().log_end.offset);
         if self.move_durable_end(log) == SyncNeed::Due {
             self.request_sync();
         }

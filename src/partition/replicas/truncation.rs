@@ -141,7 +141,7 @@ impl PartitionManager {
         let (name, background) = (old.topic_partition().clone(), self.background.clone());
         let partition = Arc::new(Partition::new(name, old.topic_id(), log, background, metadata, self.local)?);
         partition.electable_in.set(old.electable_in.get().max(partition.electable_in.get()));
-        partition.mark_synced(&partition.log().lock());
+        partition.begin_syncs();
         Ok(partition)
     }
 }

@@ -146,6 +146,8 @@ impl Log {
         let Some(compaction) = cleanable.config.compaction else { return Ok(None) };
         let now = now.min(cleanable.as_of);
         let Some(range) = self.cleanable(&compaction, cleanable.end, now)? else { return Ok(None) };
+        let last = range.segments[range.segments.len() - 1].base_offset;
+        crate::Journal::new(&self.shared).release((self.topic_id(), self.topic_partition.partition), last.plus(1))?;
         let start = range.segments[0].base_offset;
         match self.clean_range(range, &compaction, limits, now) {
             // Retention has deleted a segment.

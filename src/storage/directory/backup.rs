@@ -6,7 +6,8 @@
 //!   one is read, and opened again if a file was added, removed or replaced meanwhile;
 //! * the checkpoints are read at that moment, too, so that they match the files: everything below the recovery point is copied, and offsets
 //!   are missing only below it;
-//! * the copy has all records that were acknowledged when it began, because these are at least in the page cache;
+//! * the copy has all records that were acknowledged when it began, because these are in the page cache or in the journal;
+//! * the copy has no journal;
 //! * committed offsets are copied before the records they refer to, and the metadata last. So no group is ahead of its topic in the copy,
 //!   and no partition is unknown;
 //! * an incomplete copy has neither `meta.properties` nor a metadata log, from which a broker would recreate that file.
@@ -18,6 +19,7 @@ use crate::directory::boot::{self, BootRecord};
 use crate::directory::checkpoint_files::{self, CheckpointFiles, LogStartsFile};
 use crate::directory::partition_directory::{self, CLUSTER_METADATA};
 use crate::directory::properties::{FILE_NAME, FormattedBy, MetaProperties};
+use crate::journal::replay::{JournalContents, Target};
 use crate::metadata_log::{directory, synced_end};
 use crate::recovery::tail::{self, Tail};
 use crate::runtime::Disk;
@@ -80,6 +82,8 @@ pub fn back_up(from: &Path, to: &Path, now: SystemTime) -> Result<Backup, Error>
         return Err(refuse("the target is not empty"));
     }
     let (from, to) = (&system::literal_path(from), &system::literal_path(to));
+    let boot = BootRecord::read(&from.join(boot::FILE_NAME))?;
+    let journal = needed_journal(from, boot.as_ref())?;
     let mut copying = Copying {
         disk: &disk,
         from,
@@ -98,6 +102,7 @@ pub fn back_up(from: &Path, to: &Path, now: SystemTime) -> Result<Backup, Error>
     for partition in &partitions {
         count += usize::from(copying.partition(partition)?);
     }
+    journal.write_to(&disk, to, Target::Copy)?;
     let metadata = directory::find(from)?.join(CLUSTER_METADATA);
     let unfinished = to.join(UNFINISHED_METADATA);
     copying
@@ -105,14 +110,25 @@ pub fn back_up(from: &Path, to: &Path, now: SystemTime) -> Result<Backup, Error>
         .ok_or_else(|| refuse("the source has no metadata log"))?;
     let Copying { copied, bytes, .. } = copying;
     CheckpointFiles::default().replace(&disk, copied, to)?;
-    let failed = BootRecord::read(&from.join(boot::FILE_NAME))?.map(|boot| boot.failed).unwrap_or_default();
+    let failed = boot.map(|boot| boot.failed).unwrap_or_default();
     let time = IsoTime::format_utc(now, 0);
     BootRecord::for_backup(time, failed).write(&disk, &to.join(boot::FILE_NAME))?;
     system::sync_tree(to).map_err(Error::io("sync", to))?;
     disk.rename(&unfinished, &to.join(CLUSTER_METADATA)).map_err(Error::io("rename", &unfinished))?;
     let (cluster_id, node_id) = (meta.cluster_id.clone(), meta.node_id);
-    meta.write(&disk, &to.join(FILE_NAME))?;
+    MetaProperties { may_have_journal: false, ..meta }.write(&disk, &to.join(FILE_NAME))?;
     Ok(Backup { cluster_id, node_id, partitions: count, bytes })
+}
+
+/// The journal, unless the page cache has all its records in the segments.
+fn needed_journal(directory: &Path, boot: Option<&BootRecord>) -> Result<JournalContents, Error> {
+    let this_boot = boot.filter(|boot| boot.is_from_boot(system::boot_id().as_deref()));
+    if this_boot.is_some_and(|boot| boot.failed.is_empty()) {
+        return Ok(JournalContents::default());
+    }
+    let mut journal = JournalContents::read_directory(directory)?;
+    // A round that a broker is writing can look like damage.
+    journal.damage.pop().filter(|_| this_boot.is_none()).map_or(Ok(journal), Err)
 }
 
 /// A partition whose directory is a link that leads nowhere, as when its disk is not mounted.

@@ -18,6 +18,7 @@ pub(super) mod checkpoint_files;
 pub(super) mod clean_shutdown;
 pub(super) mod disk_reserve;
 mod failed_partitions;
+mod journal;
 pub(super) mod last_stop;
 pub(super) mod lock;
 mod metadata;
@@ -46,6 +47,7 @@ use crate::directory::registration::Registration;
 use crate::directory::startup_reserve::StartupReserve;
 use crate::epochs_mark;
 use crate::file_system::{FileSystemSync, allocation_for};
+use crate::journal::JournalState;
 use crate::log::Log;
 use crate::log::segment_limits::milliseconds;
 use crate::metadata_log::directory::{self, MetadataDirectory};
@@ -59,7 +61,7 @@ use crate::system;
 use crate::types::{
     BrokerEpoch, BrokerId, ClusterId, LeaderEpoch, Offset, OffsetAndEpoch, TimestampMs, TopicId, TopicPartition,
 };
-use crate::{Error, Tuning, checkpoint};
+use crate::{Error, Journal, Tuning, checkpoint};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::io;
@@ -218,6 +220,7 @@ impl DataDirectory {
                 files: FileCache::new(tuning.open_segments_max),
                 own_files: OwnFiles::new(tuning.own_files_max),
                 slices: Arc::default(),
+                journal: JournalState::new(&system::literal_path(path)),
                 disk,
                 tuning,
                 failures: watch::Sender::new(()),
@@ -234,16 +237,19 @@ impl DataDirectory {
         self.startup_reserve.lock().release(&self.path)
     }
 
-    /// Marks the directory as in use, and removes the remains of deleted partitions. To be called before the first log is opened.
+    /// Marks the directory as in use, removes the remains of deleted partitions, and replays the journal. To be called before the first
+    /// log is opened.
     ///
     /// # Errors
-    /// A file or directory cannot be removed.
+    /// A file or directory cannot be changed, or the journal is damaged.
     pub fn begin(&self) -> Result<(), Error> {
         if self.last_stop == LastStop::Clean {
             checkpoint::remove(&self.shared.disk, &self.path.join(clean_shutdown::FILE_NAME))?;
             checkpoint::sync_directory(&self.shared.disk, &self.path)?;
         }
-        self.remove_leftovers()
+        self.remove_leftovers()?;
+        self.replay_journal()?;
+        self.begin_journal()
     }
 
     /// What is wrong with `meta.properties`, if it is damaged.
@@ -320,6 +326,7 @@ impl DataDirectory {
             node_id: self.node_id,
             directory_id: Some(directory_id),
             formatted_by: FormattedBy::Us,
+            may_have_journal: self.journal().is_some(),
         };
         meta.write(&self.shared.disk, &self.path.join(properties::FILE_NAME))?;
         (self.meta, self.meta_damage) = (Some(meta), None);
@@ -525,6 +532,8 @@ impl DataDirectory {
     /// The first failure of a log that was offline or could not be closed. The other logs are closed and the checkpoints are written, but
     /// the directory does not count as cleanly stopped.
     pub fn close(self, logs: &[Arc<Log>]) -> Result<(), Error> {
+        let journal = Journal::new(&self.shared);
+        journal.stop();
         let mut first_failure = None;
         let mut unsynced = Vec::new();
         logs.iter().for_each(|log| log.distrust_high_watermark());
@@ -541,17 +550,20 @@ impl DataDirectory {
         }
         let synced = close_each(&unsynced, |log| log.sync_closed_log());
         let first_failure = first_failure.or_else(|| synced.into_iter().find_map(Result::err));
+        let removed = journal.remove();
         self.checkpoint(logs)?;
         let failed = self.failed.lock().failed_in_this_process().count();
-        match first_failure {
+        let is_journal_removed = matches!(removed, Ok(true));
+        let stopped = match first_failure.or(removed.err()) {
             Some(error) => Err(error),
             // The next start must treat them as this one did.
-            None if failed > 0 => {
+            None if failed > 0 || !is_journal_removed => {
                 warn!(partitions = failed, "some partitions are offline; the next start recovers all logs");
                 Ok(())
             }
             None => self.mark_epochs_current(logs).and_then(|()| self.mark_cleanly_stopped()),
-        }
+        };
+        if is_journal_removed { stopped.and(self.allow_earlier_versions()) } else { stopped }
     }
 
     /// Creates `klamm.epochs`, if all logs have saved their epochs. Retention must not run meanwhile.

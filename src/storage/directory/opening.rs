@@ -102,6 +102,7 @@ impl DataDirectory {
             Source::EarlierProcess => (self.last_stop_of(topic_partition), None),
             Source::ThisProcess { start } => (LastStop::Killed, start),
         };
+        self.release_from_journal(topic_partition, topic_id)?;
         let disk = &self.shared.disk;
         let directory = self.path.join(topic_partition.to_string());
         let listed = partition_directory::names(&directory)?;

@@ -116,7 +116,7 @@ pub(crate) fn parse_directory_name(name: &str) -> Option<TopicPartition> {
 
 /// Whether the id in a directory is this topic's. The file has no checksum, but ids are random: one that differs in a single character
 /// is damaged.
-pub(super) fn means(found: TopicId, topic_id: TopicId) -> bool {
+pub(crate) fn means(found: TopicId, topic_id: TopicId) -> bool {
     let differences = || found.to_string().bytes().zip(topic_id.to_string().bytes()).filter(|(a, b)| a != b).count();
     found == topic_id || differences() == 1
 }

@@ -1,7 +1,7 @@
 //! `meta.properties`: the node and the cluster that a data directory belongs to.
 //!
 //! Invariants: the file is written durably before anything else in the directory is used. It is rewritten only when the directory is
-//! adopted from Apache Kafka or released to it.
+//! adopted from Apache Kafka or released to it, and when a journal begins or ends.
 //! Source: Kafka's `MetaProperties`, version 1. Only Klamm writes the line `klamm.format.version`; Kafka ignores it.
 
 use crate::runtime::Disk;
@@ -13,6 +13,8 @@ use std::path::Path;
 pub(crate) const FILE_NAME: &str = "meta.properties";
 const KAFKA_VERSION: i64 = 1;
 const FORMAT_VERSION: i64 = 1;
+/// Keeps out the versions that would ignore a journal, and lose its records.
+const FORMAT_VERSION_WITH_JOURNAL: i64 = 2;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct MetaProperties {
@@ -20,6 +22,7 @@ pub(crate) struct MetaProperties {
     pub(crate) node_id: BrokerId,
     pub(crate) directory_id: Option<TopicId>,
     pub(crate) formatted_by: FormattedBy,
+    pub(crate) may_have_journal: bool,
 }
 
 /// Which software formatted the directory.
@@ -44,7 +47,7 @@ impl MetaProperties {
             .collect();
         let value = |key: &str| lines.iter().find(|(k, _)| *k == key).map(|(_, v)| v.as_str());
         let number = |key: &str| value(key).map(str::parse::<i64>).transpose();
-        for (key, known) in [("version", KAFKA_VERSION), ("klamm.format.version", FORMAT_VERSION)] {
+        for (key, known) in [("version", KAFKA_VERSION), ("klamm.format.version", FORMAT_VERSION_WITH_JOURNAL)] {
             let found = number(key).map_err(|_| corrupt(&format!("{key} is not a number")))?;
             match found {
                 Some(found) if found > known => {
@@ -62,6 +65,7 @@ impl MetaProperties {
             cluster_id: ClusterId(value("cluster.id").ok_or_else(|| corrupt("no cluster.id"))?.into()),
             node_id: BrokerId(node_id.ok_or_else(|| corrupt("no node.id"))?),
             directory_id: value("directory.id").and_then(|id| id.parse().ok()),
+            may_have_journal: number("klamm.format.version") == Ok(Some(FORMAT_VERSION_WITH_JOURNAL)),
             formatted_by: match value("klamm.format.version") {
                 Some(_) => FormattedBy::Us,
                 None => FormattedBy::Kafka,
@@ -72,6 +76,7 @@ impl MetaProperties {
     /// Writes the file durably.
     pub(crate) fn write(&self, disk: &Disk, path: &Path) -> Result<(), Error> {
         let mut text = match self.formatted_by {
+            FormattedBy::Us if self.may_have_journal => format!("klamm.format.version={FORMAT_VERSION_WITH_JOURNAL}\n"),
             FormattedBy::Us => format!("klamm.format.version={FORMAT_VERSION}\n"),
             FormattedBy::Kafka => String::new(),
         };
@@ -117,6 +122,7 @@ mod tests {
                 node_id: BrokerId(1),
                 directory_id: Some(TopicId::random()),
                 formatted_by,
+                may_have_journal: formatted_by == FormattedBy::Us,
             };
             written.write(&Disk::system(), &path).unwrap();
             assert_eq!(MetaProperties::read(&path).unwrap(), Some(written));
@@ -126,7 +132,7 @@ mod tests {
     #[test]
     fn a_newer_version_and_missing_lines_are_refused() {
         for newer in
-            ["version=2\ncluster.id=a\nnode.id=1\n", "klamm.format.version=2\nversion=1\ncluster.id=a\nnode.id=1\n"]
+            ["version=2\ncluster.id=a\nnode.id=1\n", "klamm.format.version=3\nversion=1\ncluster.id=a\nnode.id=1\n"]
         {
             assert!(matches!(read(newer), Err(Error::NewerFormat { .. })), "{newer}");
         }

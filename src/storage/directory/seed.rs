@@ -36,6 +36,7 @@ impl DataDirectory {
         config: Arc<LogConfig>,
         clock: &Clock,
     ) -> Result<Log, Error> {
+        self.release_from_journal(name, topic_id)?;
         let disk = self.disk();
         let directory = self.path.join(name.to_string());
         let path = |ending| segment::file_path(&directory, seed.offsets.end, ending);

@@ -180,6 +180,11 @@ impl DataDirectory {
         if end < committed_end {
             complete_files(log)?;
         }
+        if self.journal().is_some() {
+            // A synced log gets no further entries.
+            log.flush()?;
+            self.release_from_journal(log.topic_partition(), log.topic_id())?;
+        }
         let (_removals, _syncs) = (log.segments.lock_removals(), log.durability.lock());
         // The new log continues with the files of this one.
         log.prepare_sync()?;
@@ -194,6 +199,8 @@ impl DataDirectory {
         let set_aside = aside.as_ref().map_or(0, |aside| report_set_aside(log, cut.end, aside, suffix));
         cut.apply(self.disk(), log, aside.as_deref())?;
         let truncated = self.reopen(log, None, clock)?;
+        // After a sync that found the disk full, the index files must be written again.
+        truncated.durability.set_recovery_point_stuck(log.durability.is_recovery_point_stuck());
         // Committed records stay committed, and deleted ones deleted. If this fails, the leader sends both offsets again.
         let _ = truncated.lock().set_high_watermark(high_watermark);
         let _ = truncated.advance_log_start(log.requested_start());

@@ -8,7 +8,7 @@ use crate::producer::unstable_transactions::UnstableTransactions;
 use crate::segment::Segment;
 use crate::segment::index::IndexProgress;
 use crate::segment::writer::Writer;
-use crate::types::TimestampMs;
+use crate::types::{Offset, TimestampMs};
 use std::sync::Arc;
 
 #[derive(Debug)]
@@ -34,6 +34,8 @@ pub(crate) struct AppendState {
     pub(super) jitter: u32,
     /// The checkpoint may lack the current leader epoch, which has no record yet.
     pub(super) has_unsaved_epoch: bool,
+    /// No batch from this offset on belongs to a transaction.
+    pub(super) transactional_end: Offset,
 }
 
 impl AppendState {

@@ -244,6 +244,9 @@ impl<'a> Appender<'a> {
                 index.push(base_offset, info.last_offset(), position, state.progress.largest);
             }
             state.first_timestamp.get_or_insert(info.max_timestamp);
+            if info.attributes.is_transactional() {
+                state.transactional_end = info.next_offset();
+            }
             if let TransactionRole::Marker(marker) = role {
                 // At once: a follower may get the producer's next transaction in the same fetch.
                 let (last, next) = (info.base_offset, info.base_offset.plus(1));
@@ -437,6 +440,12 @@ impl<'a> Appender<'a> {
         saved.map_err(|error| self.append_error(0, error))?;
         self.state.has_unsaved_epoch = false;
         Ok(())
+    }
+
+    /// No batch from this offset on belongs to a transaction. Those from before the log was opened all may.
+    #[inline]
+    pub fn transactional_end(&self) -> Offset {
+        self.state.transactional_end
     }
 
     /// The current settings.

@@ -1,8 +1,8 @@
 //! Which part of a log is on disk, and where recovery starts to read.
 //!
 //! Invariants:
-//! * recovery point ≤ synced offset ≤ log end;
-//! * only the holder of the lock ([`Durability::lock`]) syncs and moves either of them.
+//! * recovery point ≤ synced offset ≤ durable offset ≤ log end;
+//! * only the holder of the lock ([`Durability::lock`]) syncs and moves the first two. The journal moves the durable offset too.
 //!
 //! This file only keeps the state; [`sync`](super::sync) does the work.
 
@@ -16,6 +16,8 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 #[derive(Debug)]
 pub(crate) struct Durability {
     synced: AtomicI64,
+    durable: AtomicI64,
+    durable_bytes: AtomicU64,
     recovery_point: AtomicI64,
     /// The bytes appended below the recovery point, counted as in [`Position`].
     recovery_point_bytes: AtomicU64,
@@ -45,6 +47,8 @@ impl Durability {
     ) -> Durability {
         Durability {
             synced: AtomicI64::new(recovery_point.offset.0),
+            durable: AtomicI64::new(recovery_point.offset.0),
+            durable_bytes: AtomicU64::new(recovery_point.bytes),
             recovery_point: AtomicI64::new(recovery_point.offset.0),
             recovery_point_bytes: AtomicU64::new(recovery_point.bytes),
             unproven_end: Mutex::new(None),
@@ -61,6 +65,10 @@ impl Durability {
     /// While the guard lives, no other sync begins or ends.
     pub(crate) fn lock(&self) -> MutexGuard<'_, SavedIndex> {
         self.saved_index.lock()
+    }
+
+    pub(crate) fn try_lock(&self) -> Option<MutexGuard<'_, SavedIndex>> {
+        self.saved_index.try_lock()
     }
 
     /// Records below this offset are on disk.
@@ -87,7 +95,7 @@ impl Durability {
         *self.unproven_end.lock() = bytes;
     }
 
-    pub(super) fn is_recovery_point_stuck(&self) -> bool {
+    pub(crate) fn is_recovery_point_stuck(&self) -> bool {
         self.is_recovery_point_stuck.load(Ordering::Relaxed)
     }
 
@@ -100,10 +108,26 @@ impl Durability {
     }
 
     /// Records below `to` are on disk, thanks to a sync that began at `began`.
-    pub(super) fn set_synced(&self, to: Offset, began: TimestampMs) {
-        self.last_sync.store(began.0, Ordering::Relaxed);
+    pub(super) fn set_synced(&self, to: Position, began: TimestampMs) {
+        self.set_durable(to, began);
         self.syncs.fetch_add(1, Ordering::Relaxed);
-        self.synced.store(to.0, Ordering::Release);
+        self.synced.store(to.offset.0, Ordering::Release);
+    }
+
+    /// Records below `to` are in the synced part of the segments or in the journal.
+    pub(crate) fn set_durable(&self, to: Position, began: TimestampMs) {
+        self.last_sync.fetch_max(began.0, Ordering::Relaxed);
+        self.durable_bytes.fetch_max(to.bytes, Ordering::Release);
+        self.durable.fetch_max(to.offset.0, Ordering::Release);
+    }
+
+    #[inline]
+    pub(super) fn durable(&self) -> Offset {
+        Offset(self.durable.load(Ordering::Acquire))
+    }
+
+    pub(crate) fn durable_bytes(&self) -> u64 {
+        self.durable_bytes.load(Ordering::Acquire)
     }
 
     /// Everything that recovery needs to start at `position` is on disk.
@@ -113,7 +137,7 @@ impl Durability {
     }
 
     /// Notes whether a full disk keeps the recovery point from moving. Returns what was noted before.
-    pub(super) fn set_recovery_point_stuck(&self, is_stuck: bool) -> bool {
+    pub(crate) fn set_recovery_point_stuck(&self, is_stuck: bool) -> bool {
         self.is_recovery_point_stuck.swap(is_stuck, Ordering::Relaxed)
     }
 
@@ -157,7 +181,6 @@ impl Durability {
     }
 
     /// Whether the names of all files would survive a power cut.
-    #[cfg(debug_assertions)]
     pub(crate) fn has_synced_names(&self) -> bool {
         !self.has_unsynced_files.load(Ordering::Acquire) && !self.has_unsynced_directory()
     }

@@ -31,6 +31,7 @@ pub(super) mod segment_limits;
 pub(super) mod segment_list;
 mod sync;
 pub(super) mod tiered;
+pub(super) mod together;
 mod unproven;
 
 use crate::Error;
@@ -172,6 +173,7 @@ impl Log {
             created: clock.now(),
             jitter: random_jitter(),
             has_unsaved_epoch: false,
+            transactional_end: positions.log_end.offset,
         };
         Log {
             topic_partition,
@@ -297,7 +299,13 @@ impl Log {
         self.failed.load(Ordering::Acquire)
     }
 
-    /// Records below this offset are on disk.
+    /// Records below this offset survive a power failure: they are [synced](Log::synced), or in the [journal](crate::Journal).
+    #[inline]
+    pub fn durable(&self) -> Offset {
+        self.durability.durable()
+    }
+
+    /// Records below this offset are on disk in their segments.
     pub fn synced(&self) -> Offset {
         self.durability.synced()
     }

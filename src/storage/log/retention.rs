@@ -313,6 +313,10 @@ impl Appender<'_> {
             info!(%topic, %partition, %offset, bytes, reason, "deleted a segment");
             log.delete_files_at(segment, due).inspect_err(|error| log.take_offline(error))?;
         }
+        if log.synced() < first_kept.base_offset {
+            // If a power failure brought back a segment without its end, recovery would cut off the later ones.
+            log.durability.record_new_file();
+        }
         Ok(count)
     }
 

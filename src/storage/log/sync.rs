@@ -51,12 +51,15 @@ impl Log {
         self.prepare_sync()?;
         let began = self.clock.steady();
         let log_end = self.positions().log_end;
-        let is_far = log_end.bytes - self.durability.recovery_point_bytes() >= self.shared.tuning.recovery_bytes_max;
-        if is_far && self.synced() < log_end.offset {
+        if self.is_recovery_point_far(log_end) && self.synced() < log_end.offset {
             return self.move_recovery_point(&mut saved);
         }
         self.sync_to(log_end, began).inspect_err(|error| self.fail_sync(error))?;
         Ok(log_end)
+    }
+
+    pub(super) fn is_recovery_point_far(&self, log_end: Position) -> bool {
+        log_end.bytes - self.durability.recovery_point_bytes() >= self.shared.tuning.recovery_bytes_max
     }
 
     /// As [`flush`](Log::flush), but always moves the recovery point. If the disk is too full for that, the recovery point stays where
@@ -109,9 +112,7 @@ impl Log {
 
     fn complete_move(&self, pending: PendingMove) -> Option<Position> {
         let mut saved = self.durability.lock();
-        self.check_online().ok()?;
-        // Usually a background sync has done this. It also releases the files of closed segments.
-        self.sync_to(pending.position, pending.began).inspect_err(|error| self.fail_sync(error)).ok()?;
+        self.complete_shared_sync(pending.position, pending.began).ok()?;
         if self.recovery_point() < pending.position.offset {
             *saved = pending.saved;
             self.durability.set_recovery_point(pending.position);
@@ -156,7 +157,7 @@ impl Log {
     }
 
     /// Takes the log offline, unless the sync has not begun: the kernel has then dropped no data.
-    fn fail_sync(&self, error: &Error) {
+    pub(super) fn fail_sync(&self, error: &Error) {
         if !error.can_repeat_sync() {
             self.take_offline(error);
         }
@@ -224,14 +225,14 @@ impl Log {
         self.sync_if_present(state.active.base_offset, segment::TRANSACTION_INDEX)
     }
 
-    fn sync_to(&self, position: Position, began: TimestampMs) -> Result<(), Error> {
+    pub(super) fn sync_to(&self, position: Position, began: TimestampMs) -> Result<(), Error> {
         if self.synced() >= position.offset {
             return Ok(());
         }
         self.sync_segments()?;
         self.sync_names()?;
         self.epochs.write().sync()?;
-        self.durability.set_synced(position.offset, began);
+        self.durability.set_synced(position, began);
         Ok(())
     }
 
@@ -403,7 +404,7 @@ impl Log {
         let is_durable = self.epochs.read().is_saved() && self.shared.file_system.contains(&self.directory());
         if is_durable {
             let log_end = self.positions().log_end;
-            self.durability.set_synced(log_end.offset, self.clock.steady());
+            self.durability.set_synced(log_end, self.clock.steady());
             self.durability.set_recovery_point(log_end);
         }
         is_durable
@@ -423,7 +424,7 @@ impl Log {
         if !self.epochs.read().is_saved() {
             return Err(self.epochs.read().no_room());
         }
-        self.durability.set_synced(log_end.offset, self.clock.steady());
+        self.durability.set_synced(log_end, self.clock.steady());
         self.durability.set_recovery_point(log_end);
         Ok(())
     }

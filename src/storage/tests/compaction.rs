@@ -7,7 +7,7 @@ use crate::record::{BatchView, Compression};
 use proptest::prelude::*;
 use std::collections::BTreeMap;
 
-pub(super) const LIMITS: CleanerLimits =
+pub(crate) const LIMITS: CleanerLimits =
     CleanerLimits { key_memory_bytes: 1 << 20, key_load_percent_max: 90, bytes_per_second_max: None };
 /// The retention of tombstones in [`Disk::compacted`].
 const RETENTION_MS: i64 = 1000;
@@ -60,7 +60,7 @@ fn table<'a>(records: impl Iterator<Item = &'a Found>) -> BTreeMap<Vec<u8>, Vec<
     table
 }
 
-pub(super) fn clean(
+pub(crate) fn clean(
     disk: &Disk,
     directory: &DataDirectory,
     log: &Arc<Log>,

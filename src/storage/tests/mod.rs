@@ -1,7 +1,7 @@
 //! Tests of whole logs, and what they share: a directory, batches, and functions that read everything back.
 
 mod ages;
-mod compaction;
+pub(super) mod compaction;
 mod concurrency;
 mod damage;
 mod descriptors;
@@ -240,4 +240,9 @@ pub(super) fn to(end: i64) -> Truncation {
 
 pub(super) fn epoch(number: i32) -> LeaderEpoch {
     LeaderEpoch(number)
+}
+
+/// The current path of an open file.
+pub(super) fn path_of(file: &std::fs::File) -> PathBuf {
+    std::fs::read_link(format!("/proc/self/fd/{}", std::os::fd::AsRawFd::as_raw_fd(file))).unwrap()
 }

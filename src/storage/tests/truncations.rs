@@ -247,3 +247,44 @@ fn many_logs_are_truncated_with_a_few_writes_of_the_checkpoint_files() {
     assert_eq!(ends, [5, 50].repeat(6));
     assert_eq!(watcher.checkpoint_writes.load(Ordering::Relaxed), 2, "recovery points and high watermarks");
 }
+
+/// Fails the first sync of an offset index as a full thin volume does, and notes whether the file is then written from its start.
+#[derive(Debug, Default)]
+struct FullAtIndexSync {
+    has_failed: AtomicBool,
+    is_rewritten: AtomicBool,
+}
+
+impl DiskWatcher for FullAtIndexSync {
+    fn before(&self, change: &Change<'_>) -> std::io::Result<()> {
+        let is_index = |file: &fs::File| path_of(file).extension().is_some_and(|ending| ending == "index");
+        match change {
+            Change::SyncFile(file) if is_index(file) && !self.has_failed.swap(true, Ordering::Relaxed) => {
+                return Err(std::io::ErrorKind::StorageFull.into());
+            }
+            Change::Write { file, position: 0, .. } if is_index(file) => {
+                self.is_rewritten.store(self.has_failed.load(Ordering::Relaxed), Ordering::Relaxed);
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+}
+
+#[test]
+fn an_index_whose_sync_found_the_disk_full_is_written_again_after_a_truncation() {
+    let mut disk = Disk::new(1 << 20);
+    disk.config.index_interval_bytes = 1;
+    let watcher = Arc::new(FullAtIndexSync::default());
+    let directory = disk.open_watched(watcher.clone()).unwrap();
+    let log = Arc::new(disk.open_log(&directory).unwrap());
+    directory.checkpoint(std::slice::from_ref(&log)).unwrap();
+    fill(&log, 0);
+    log.flush_and_move_recovery_point().unwrap();
+    assert_eq!(log.recovery_point(), Offset(0));
+    let log = disk.truncate(&directory, &log, to(8)).log;
+    assert!(!watcher.is_rewritten.load(Ordering::Relaxed));
+    log.flush_and_move_recovery_point().unwrap();
+    assert_eq!(log.recovery_point(), Offset(8));
+    assert!(watcher.is_rewritten.load(Ordering::Relaxed));
+}

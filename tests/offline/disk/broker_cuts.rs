@@ -1,4 +1,4 @@
-//! Power failures and kills of a complete broker. Records acknowledged with `flush.messages=1` survive, and so do records that a consumer
+//! Power failures and kills of a complete broker. Records acknowledged with `acks=all` survive, and so do records that a consumer
 //! has read. Topics survive, and deleted topics stay deleted.
 //!
 //! One broker runs on a recorded disk, including its metadata log. Other brokers start on what a crash might have left.
@@ -68,7 +68,7 @@ fn run_workload(
             client = Client::connect(broker.address());
         }
         if existing.is_empty() || (existing.len() < 4 && random.one_in(15)) {
-            let topic = Topic::create(&mut client, 1, &[("flush.messages", "1")]);
+            let topic = Topic::create(&mut client, 1, &[]);
             let (acknowledged, readable) = (Vec::new(), Vec::new());
             topics.push(TopicHistory { topic, created: recorder.count(), deletion: None, acknowledged, readable });
             continue;

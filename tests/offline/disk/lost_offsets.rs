@@ -45,6 +45,7 @@ fn directory() -> TempDir {
 fn start(path: &Path, disk: Disk, settings: &[&str]) -> (InProcess, Client) {
     let mut config = config(path, &[&SETTINGS, settings].concat());
     config.storage.flush_delay = None;
+    config.storage.sync = klamm::internal::config::SyncMode::Background;
     let broker = InProcess::start(config, disk);
     let client = Client::connect(broker.address());
     (broker, client)

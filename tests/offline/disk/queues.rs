@@ -1,4 +1,4 @@
-//! Power failures while a share group works. With `flush.messages=1`, finished records stay finished, and no other record is skipped.
+//! Power failures while a share group works. Finished records stay finished, and no other record is skipped.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,7 @@ use crate::support::queues::queue::{RELEASE, create_group, timed_batch};
 use crate::support::queues::share_session::{ACCEPT, Acquired, ShareSession, VERSION, acquired};
 use crate::support::random::{Random, seed};
 use crate::support::raw::Client;
-use crate::support::requests::{Topic, produce_at, set, topic_name};
+use crate::support::requests::{Topic, produce_at};
 
 const POINTS: usize = 30;
 const RECORDS: i64 = 80;
@@ -43,10 +43,8 @@ fn acknowledgements_survive_power_failures() {
     let recorder = Recorder::new(root.path());
     let broker = InProcess::start(config(root.path(), &SETTINGS), recorder.disk());
     let mut client = Client::connect(broker.address());
-    let topic = Topic::create(&mut client, 1, &[("flush.messages", "1")]);
+    let topic = Topic::create(&mut client, 1, &[]);
     (0..RECORDS).step_by(4).for_each(|at| produce_at(&mut client, &topic, 0, timed_batch(&[(0, 0); 4]).build(), at));
-    create_group(&[broker.address().to_owned()], GROUP, &topic, &[]);
-    set(&mut client, &Topic { name: topic_name("__share_group_state"), ..topic.clone() }, "flush.messages", Some("1"));
     create_group(&[broker.address().to_owned()], GROUP, &topic, &[]);
 
     let (mut session, random) = (ShareSession::new(GROUP, topic.id, [0]), &mut Random::new(seed, 0));

@@ -1,7 +1,8 @@
-//! Power failures during transactions on topics with `flush.messages=1`. When the producer continues and commits, either all acknowledged
+//! Power failures during transactions. When the producer continues and commits, either all acknowledged
 //! records are committed or the commit is rejected.
 
 use kafka_protocol::messages::{EndTxnResponse, TransactionalId};
+use klamm::internal::config::SyncMode;
 use std::collections::BTreeSet;
 
 use super::broker::{InProcess, config};
@@ -88,13 +89,28 @@ fn run_workload(
 }
 
 #[test]
-fn after_a_power_failure_a_transaction_commits_completely_or_not_at_all() {
+fn after_a_power_failure_a_transaction_commits_completely() {
+    assert_eq!(commits_after_power_failures(SyncMode::Acks, &[]), rounds(1) * POINTS);
+}
+
+#[test]
+fn if_only_its_records_were_synced_a_transaction_commits_completely_or_not_at_all() {
+    assert!(
+        commits_after_power_failures(SyncMode::Background, &[("flush.messages", "1")]) > 0,
+        "all commits were rejected"
+    );
+}
+
+/// Returns the number of commits that succeeded.
+fn commits_after_power_failures(sync: SyncMode, settings: &[(&str, &str)]) -> usize {
     let seed = seed();
     let root = tempfile::tempdir_in(memory_directory()).expect("a temporary directory can be made");
     let recorder = Recorder::new(root.path());
-    let broker = InProcess::start(config(root.path(), &SETTINGS), recorder.disk());
+    let mut first_config = config(root.path(), &SETTINGS);
+    first_config.storage.sync = sync;
+    let broker = InProcess::start(first_config, recorder.disk());
     let mut client = Client::connect(broker.address());
-    let topics: Vec<Topic> = (0..TOPICS).map(|_| Topic::create(&mut client, 1, &[("flush.messages", "1")])).collect();
+    let topics: Vec<Topic> = (0..TOPICS).map(|_| Topic::create(&mut client, 1, settings)).collect();
     let acknowledged_states = run_workload(&recorder, &mut client, &topics, &mut Random::new(seed, 0));
     broker.stop();
     let events = recorder.take();
@@ -125,5 +141,5 @@ fn after_a_power_failure_a_transaction_commits_completely_or_not_at_all() {
         }
         broker.stop();
     }
-    assert!(committed > 0, "all commits were rejected");
+    committed
 }

@@ -54,6 +54,8 @@ pub fn tuning() -> Tuning {
         map_from_appends: 1,
         fill_bytes: 100,
         recovery_bytes_max: 15_000,
+        journal_file_bytes_max: 24 << 10,
+        journal_below_bytes: 3_000,
         ..Tuning::default()
     }
 }
@@ -241,7 +243,7 @@ impl Workload {
             self.histories.iter_mut().for_each(|history| history.is_offline = false);
             return self.reopen(Stop::Kill);
         }
-        match self.random.below(100_u64) {
+        match self.random.below(125_u64) {
             0..54 => self.append(),
             54..64 => self.with_a_log(Self::end_transaction),
             64..74 => self.with_a_log(Self::flush),
@@ -253,7 +255,9 @@ impl Workload {
             92..93 => self.reopen(Stop::Clean),
             93..94 => self.reopen(Stop::Kill),
             94..98 => self.create(),
-            _ => self.remove(),
+            98..100 => self.remove(),
+            100..123 => self.round(),
+            _ => self.seal(),
         }
     }
 
@@ -412,6 +416,29 @@ impl Workload {
         if let Some(Position { offset, .. }) = self.tolerate(Some(place), flushed) {
             self.histories[place].durable.push((self.recorder.count(), offset));
         }
+    }
+
+    /// Makes all logs durable as a broker does: through the journal, or else in place.
+    fn round(&mut self) {
+        let journal = self.directory.as_ref().and_then(DataDirectory::journal).expect("the directory has a journal");
+        let logs = self.logs.clone();
+        let durable = journal.sync(&logs.values().collect::<Vec<_>>());
+        let at = self.recorder.count();
+        for ((place, log), durable) in logs.iter().zip(durable) {
+            match durable {
+                Some(position) => self.histories[*place].durable.push((at, position.offset)),
+                None => self.flush(*place, log),
+            }
+        }
+        if journal.needs_room() {
+            self.tolerate(None, journal.make_room());
+            // Its syncs may have taken logs offline.
+            logs.keys().for_each(|place| _ = self.tolerate(Some(*place), Ok::<(), &str>(())));
+        }
+    }
+
+    fn seal(&self) {
+        self.directory.as_ref().and_then(DataDirectory::journal).expect("the directory has a journal").seal();
     }
 
     fn move_recovery_point(&mut self, place: usize, log: &Log) {

@@ -9,7 +9,7 @@ use std::collections::{HashMap, HashSet};
 use std::fs::File;
 use std::io;
 use std::os::fd::AsRawFd;
-use std::os::unix::fs::MetadataExt;
+use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::Path;
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
@@ -24,6 +24,8 @@ pub(super) struct SimulatedDisk(Mutex<State>);
 struct State {
     /// Files with unsynced writes, by inode, with the length that is durable.
     unsynced: HashMap<u64, (File, u64)>,
+    /// The unsynced writes within files of the journal, by inode, each with its position and the bytes that it has replaced.
+    replaced: HashMap<u64, Vec<(File, u64, Vec<u8>)>>,
     /// The inodes of the files that a power failure has shortened.
     torn: HashSet<u64>,
     changes_left: Option<u64>,
@@ -58,7 +60,11 @@ impl SimulatedDisk {
 
     /// Keeps only this percentage of the unsynced end of each file.
     pub(super) fn cut_power(&self, kept_percent: u64) {
-        let State { unsynced, torn, .. } = &mut *self.0.lock();
+        let State { unsynced, replaced, torn, .. } = &mut *self.0.lock();
+        for (file, position, bytes) in replaced.drain().flat_map(|(_, writes)| writes.into_iter().rev()) {
+            let kept = bytes.len() as u64 * kept_percent / 100;
+            file.write_all_at(&bytes[kept as usize..], position + kept).unwrap();
+        }
         for (inode, (file, durable)) in unsynced.drain() {
             let length = file.metadata().unwrap().len();
             file.set_len(length - length.saturating_sub(durable) * (100 - kept_percent) / 100).unwrap();
@@ -80,6 +86,11 @@ fn has_records(file: &File) -> bool {
     path.extension().is_some_and(|ending| ending == "log") && !is_metadata(&path)
 }
 
+fn is_journal(file: &File) -> bool {
+    let path = std::fs::read_link(format!("/proc/self/fd/{}", file.as_raw_fd())).unwrap();
+    path.file_stem().is_some_and(|stem| stem == "klamm.journal")
+}
+
 impl DiskWatcher for Mount {
     fn before(&self, change: &Change<'_>) -> io::Result<()> {
         let mut state = self.disk.0.lock();
@@ -99,6 +110,11 @@ impl DiskWatcher for Mount {
             Change::Reserve { .. } => return Err(rustix::io::Errno::OPNOTSUPP.into()),
             // Without allocation, segments are not mapped, and end with their last write.
             Change::Allocate { .. } => return Err(rustix::io::Errno::OPNOTSUPP.into()),
+            Change::Write { file, position, pieces } if *position < file.metadata()?.len() && is_journal(file) => {
+                let mut bytes = vec![0; pieces.iter().map(|piece| piece.len()).sum()];
+                file.read_exact_at(&mut bytes, *position)?;
+                state.replaced.entry(file.metadata()?.ino()).or_default().push((file.try_clone()?, *position, bytes));
+            }
             Change::Write { file, position, .. } => {
                 let known = state.unsynced.entry(file.metadata()?.ino());
                 let (_, durable) = known.or_insert_with(|| (file.try_clone().unwrap(), *position));
@@ -106,6 +122,7 @@ impl DiskWatcher for Mount {
             }
             Change::SyncFile(file) if !(has_planted(PlantedFault::IgnoresSyncs) && has_records(file)) => {
                 state.unsynced.remove(&file.metadata()?.ino());
+                state.replaced.remove(&file.metadata()?.ino());
             }
             Change::SyncFileSystem => {
                 state.unsynced.retain(|_, (file, _)| has_planted(PlantedFault::IgnoresSyncs) && has_records(file));

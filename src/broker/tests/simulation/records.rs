@@ -47,7 +47,7 @@ pub(super) fn on_disk(folder: &Path, disk: &SimulatedDisk) -> Records {
         if torn_at.is_some_and(|end| end < base) {
             break;
         }
-        let end = parse(&std::fs::read(&path).unwrap(), &mut records).unwrap_or(base);
+        let end = parse(&crate::storage::replayed_segment(&path), &mut records).unwrap_or(base);
         torn_at = disk.is_torn(&path).then_some(end);
     }
     records

@@ -35,6 +35,7 @@ fn led(isr: &[i32]) -> (tempfile::TempDir, DataDirectory, Arc<Partition>) {
     let log = directory.open_log(&name, id, config, &Clock::system()).unwrap();
     let background = Background {
         flushes: Arc::new(FlushQueue::new(None)),
+        rounds: None,
         recovery_points: Arc::default(),
         deletions: Arc::default(),
         isr: Arc::default(),

@@ -1,0 +1,220 @@
+//! Collects the partitions that the next round of the journal syncs, and runs the rounds.
+//!
+//! Invariants:
+//! * a round that a request waits for has no timer: it takes whatever has arrived during the previous one;
+//! * other records join the first round after `flush_delay`, however many partitions have some;
+//! * a partition that the journal leaves out goes to the [queue of syncs in place](super::flushes), and returns after its sync.
+
+use super::Maintenance;
+use crate::durability::SyncNeed;
+use crate::hosted::Partition;
+use crate::runtime::logging::warn;
+use crate::runtime::{on_blocking_pool, with_awaited_syncs};
+use crate::storage::Journal;
+use parking_lot::Mutex;
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+use tokio::sync::Notify;
+use tokio::time::{Instant, sleep, timeout_at};
+
+/// The last round is sealed when no other has followed for this long.
+const IDLE: Duration = Duration::from_secs(1);
+/// The pause after the journal could get no room.
+const RETRY_PAUSE: Duration = Duration::from_secs(5);
+/// The disk is slow if [`SLOW_ROUNDS`] consecutive rounds take this long.
+const SLOW: Duration = Duration::from_millis(10);
+const SLOW_ROUNDS: u32 = 16;
+
+/// In which lists of the [`RoundQueue`] a partition is.
+#[derive(Debug, Default)]
+pub(crate) struct RoundMarks {
+    is_awaited: AtomicBool,
+    is_in_background: AtomicBool,
+}
+
+#[derive(Debug)]
+pub(crate) struct RoundQueue {
+    pub(super) journal: Journal,
+    delay: Option<Duration>,
+    lists: Mutex<Lists>,
+    requested: Notify,
+    needs_room: Notify,
+    /// Stays at [`SLOW_ROUNDS`] after the warning.
+    slow_rounds: AtomicU32,
+}
+
+#[derive(Debug, Default)]
+struct Lists {
+    awaited: Vec<Weak<Partition>>,
+    background: Vec<Weak<Partition>>,
+    background_due: Option<Instant>,
+}
+
+impl RoundQueue {
+    pub(crate) fn new(journal: Journal, delay: Option<Duration>) -> RoundQueue {
+        RoundQueue {
+            journal,
+            delay,
+            lists: Mutex::default(),
+            requested: Notify::new(),
+            needs_room: Notify::new(),
+            slow_rounds: AtomicU32::new(0),
+        }
+    }
+
+    /// Requests a sync that acknowledgements or readers wait for.
+    pub(crate) fn request(&self, partition: &Arc<Partition>) {
+        if partition.round_marks.is_awaited.swap(true, Ordering::AcqRel) {
+            return;
+        }
+        let mut lists = self.lists.lock();
+        lists.awaited.push(Arc::downgrade(partition));
+        if lists.awaited.len() == 1 {
+            drop(lists);
+            self.requested.notify_one();
+        }
+    }
+
+    /// Requests a sync of a partition with unsynced records.
+    pub(crate) fn request_in_background(&self, partition: &Arc<Partition>) {
+        let Some(delay) = self.delay else { return };
+        if partition.round_marks.is_in_background.swap(true, Ordering::AcqRel) {
+            return;
+        }
+        let mut lists = self.lists.lock();
+        lists.background.push(Arc::downgrade(partition));
+        if lists.background_due.is_none() {
+            lists.background_due = Some(Instant::now() + delay);
+            drop(lists);
+            self.requested.notify_one();
+        }
+    }
+
+    /// Ends all writes to the journal. Blocks on the disk.
+    pub(crate) fn stop(&self) {
+        self.journal.stop();
+    }
+
+    /// When the next round is due.
+    fn due(&self) -> Option<Instant> {
+        let lists = self.lists.lock();
+        if lists.awaited.is_empty() { lists.background_due } else { Some(Instant::now()) }
+    }
+
+    /// Takes the partitions of the next round; `None` if none is due.
+    fn take(&self) -> Option<(Vec<Arc<Partition>>, SyncNeed)> {
+        let mut lists = self.lists.lock();
+        let awaited = std::mem::take(&mut lists.awaited);
+        let is_due = lists.background_due.take_if(|due| *due <= Instant::now()).is_some();
+        let background = if is_due { std::mem::take(&mut lists.background) } else { Vec::new() };
+        drop(lists);
+        let mut partitions = Vec::with_capacity(awaited.len());
+        for partition in background.iter().filter_map(Weak::upgrade) {
+            partition.round_marks.is_in_background.swap(false, Ordering::AcqRel);
+            if partition.unsynced_since().is_some() && !partition.round_marks.is_awaited.load(Ordering::Acquire) {
+                partitions.push(partition);
+            }
+        }
+        for partition in awaited.iter().filter_map(Weak::upgrade) {
+            // A swap, so that this thread sees the appends of all who found the mark set.
+            partition.round_marks.is_awaited.swap(false, Ordering::AcqRel);
+            partitions.push(partition);
+        }
+        let need = if awaited.is_empty() { SyncNeed::NotDue } else { SyncNeed::Due };
+        (!partitions.is_empty()).then_some((partitions, need))
+    }
+
+    fn check_duration(&self, duration: Duration) {
+        let before = self.slow_rounds.load(Ordering::Relaxed);
+        if before == SLOW_ROUNDS {
+            return;
+        }
+        let count = if duration >= SLOW { before + 1 } else { 0 };
+        self.slow_rounds.store(count, Ordering::Relaxed);
+        if count == SLOW_ROUNDS {
+            warn!(
+                milliseconds = duration.as_millis(),
+                "disk syncs are slow, and clients wait for them. Use a faster disk; or set sync = \"background\" in [storage], with which a \
+                 power failure can lose acknowledged records"
+            );
+        }
+    }
+}
+
+impl Maintenance {
+    /// Runs rounds until none is due. Blocks on the disk.
+    fn run_due_rounds(&self, rounds: &RoundQueue) {
+        let flushes = &self.partitions.background.flushes;
+        while let Some((mut partitions, need)) = rounds.take() {
+            partitions.retain(|partition| !partition.is_syncing_in_place());
+            let logs: Vec<_> = partitions.iter().map(|partition| partition.log()).collect();
+            let oldest = partitions.iter().filter_map(|partition| partition.unsynced_since()).min();
+            let began = Instant::now();
+            let durable = match need {
+                SyncNeed::Due => with_awaited_syncs(|| rounds.journal.sync(&logs)),
+                SyncNeed::NotDue => rounds.journal.sync(&logs),
+            };
+            if let Some(oldest) = oldest.filter(|_| durable.iter().any(Option::is_some)) {
+                flushes.check_age(self.age(oldest));
+                if need == SyncNeed::Due {
+                    rounds.check_duration(began.elapsed());
+                }
+            }
+            for (partition, durable) in partitions.iter().zip(durable) {
+                match durable {
+                    Some(position) => _ = partition.finish_sync(Ok(position)),
+                    None if partition.awaited_sync() == SyncNeed::Due => flushes.request(partition),
+                    None => flushes.request_overdue(partition),
+                }
+            }
+            if rounds.journal.needs_room() {
+                rounds.needs_room.notify_one();
+            }
+        }
+    }
+}
+
+/// Runs the rounds when they are due.
+pub(super) async fn run_rounds(maintenance: Arc<Maintenance>, rounds: Arc<RoundQueue>) {
+    let mut seal_at = None;
+    loop {
+        let due = rounds.due();
+        match due.into_iter().chain(seal_at).min() {
+            None => rounds.requested.notified().await,
+            Some(at) if at > Instant::now() => _ = timeout_at(at, rounds.requested.notified()).await,
+            Some(at) if Some(at) == due => {
+                let maintenance = maintenance.clone();
+                let rounds = rounds.clone();
+                on_blocking_pool(move || maintenance.run_due_rounds(&rounds)).await;
+                seal_at = Some(Instant::now() + IDLE);
+            }
+            Some(_) => {
+                let journal = rounds.journal.clone();
+                on_blocking_pool(move || journal.seal()).await;
+                seal_at = None;
+            }
+        }
+    }
+}
+
+/// Creates and frees the files of the journal, while the rounds continue.
+pub(super) async fn make_room(maintenance: Arc<Maintenance>, rounds: Arc<RoundQueue>) {
+    loop {
+        rounds.needs_room.notified().await;
+        if !rounds.journal.needs_room() {
+            continue;
+        }
+        let journal = rounds.journal.clone();
+        let made = on_blocking_pool(move || journal.make_room()).await;
+        if rounds.journal.take_moved_recovery_points() {
+            maintenance.partitions.background.recovery_points.notify_one();
+        }
+        if !made
+            .inspect_err(|error| warn!(%error, "could not make room in the journal; syncing each log instead"))
+            .unwrap_or(false)
+        {
+            sleep(RETRY_PAUSE).await;
+        }
+    }
+}

@@ -1,0 +1,77 @@
+//! Which records wait for the disk with default settings.
+
+use super::*;
+use crate::config::BrokerConfig;
+use crate::record::{BatchBuilder, BatchInfo};
+use crate::runtime::Clock;
+use crate::storage::{DataDirectory, LeaderBatch, Tuning};
+use crate::tests::registration;
+use crate::types::{
+    BrokerId, LeaderEpoch, Offset, PartitionIndex, ProducerEpoch, ProducerId, Sequence, TopicId, TopicName,
+    TopicPartition,
+};
+use crate::{Acks, FetchedRecords, PartitionManager};
+
+const LOCAL: BrokerId = BrokerId(1);
+const NOW: TimestampMs = TimestampMs(5);
+
+/// All replicas are in sync, and the first one leads. No task syncs the partition.
+fn hosted(topic: &str, replicas: &[i32]) -> (tempfile::TempDir, Arc<Partition>) {
+    let root = tempfile::tempdir().unwrap();
+    let clock = Clock::manual(NOW);
+    let config = BrokerConfig::default();
+    let directory = DataDirectory::open_tuned(root.path(), LOCAL, Tuning::for_broker(&config)).unwrap();
+    let name = TopicPartition { topic: TopicName::new(topic).unwrap(), partition: PartitionIndex(0) };
+    let id = TopicId::random();
+    let log = directory.open_log(&name, id, config.log.clone(), &clock).unwrap();
+    let background = PartitionManager::new(Arc::new(config), directory, clock).background;
+    (root, Arc::new(Partition::new(name, id, log, background, &registration(4, replicas, replicas), LOCAL).unwrap()))
+}
+
+fn append(partition: &Arc<Partition>, acks: Acks) {
+    let bytes = BatchBuilder::new(Offset(0)).append(NOW, None, Some(b"x"), &[]).build();
+    let batch = LeaderBatch::new(&bytes[..], BatchInfo::parse_header(&bytes).unwrap());
+    partition.append_as_leader(&mut [batch], acks, NOW).unwrap();
+}
+
+#[test]
+fn acks_1_never_waits_and_is_readable_unless_an_unsynced_acks_all_precedes_it() {
+    let (_root, partition) = hosted("orders", &[1]);
+    [Acks::Leader, Acks::All, Acks::Leader].into_iter().for_each(|acks| append(&partition, acks));
+    assert!(partition.is_acknowledged(Offset(3), Acks::Leader));
+    assert!(!partition.is_acknowledged(Offset(2), Acks::All));
+    assert_eq!(partition.log.high_watermark(), Offset(1));
+    partition.sync().unwrap();
+    append(&partition, Acks::Leader);
+    assert_eq!(partition.log.high_watermark(), Offset(4));
+}
+
+#[test]
+fn a_record_waits_for_the_disk_once_the_isr_has_shrunk_to_its_leader() {
+    let (_root, partition) = hosted("orders", &[1, 2]);
+    append(&partition, Acks::All);
+    assert_eq!(partition.awaited_sync(), SyncNeed::NotDue);
+    partition.apply_metadata(&registration(4, &[1, 2], &[1]), LOCAL).unwrap();
+    assert_eq!((partition.awaited_sync(), partition.log.high_watermark()), (SyncNeed::Due, Offset(0)));
+    // As a checkpoint of the journal does.
+    partition.log.flush().unwrap();
+    partition.sync().unwrap();
+    assert_eq!(partition.log.high_watermark(), Offset(1));
+}
+
+#[test]
+fn a_follower_syncs_only_transactions_and_their_state_before_it_fetches_again() {
+    let plain = || BatchBuilder::new(Offset(0)).leader_epoch(LeaderEpoch(4));
+    let transactional = plain().producer(ProducerId(7), ProducerEpoch(0), Sequence(0)).transactional();
+    for (topic, mut batch, waits) in
+        [("orders", plain(), false), ("orders", transactional, true), (TRANSACTIONS_TOPIC, plain(), true)]
+    {
+        let (_root, partition) = hosted(topic, &[2, 1]);
+        let records = &batch.append(NOW, None, Some(b"x"), &[]).build();
+        let fetched = FetchedRecords { records, high_watermark: Offset(0), log_start: Offset(0) };
+        partition.append_as_follower(LeaderEpoch(4), fetched, NOW).unwrap();
+        assert_eq!(partition.fetch_state(LOCAL).is_none(), waits, "{topic}");
+        partition.sync().unwrap();
+        assert!(partition.fetch_state(LOCAL).is_some());
+    }
+}

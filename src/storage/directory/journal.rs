@@ -1,0 +1,69 @@
+//! Begins and ends the journal of a data directory.
+//!
+//! Invariant: while the journal has entries, `meta.properties` has a format version that releases without a journal refuse.
+
+use super::DataDirectory;
+use super::last_stop::LastStop;
+use super::properties::{self, MetaProperties};
+use super::registration::RegistrationFile;
+use crate::journal::replay::Target;
+use crate::runtime::logging::warn;
+use crate::types::{Offset, TopicId, TopicPartition};
+use crate::{Error, Journal};
+
+impl DataDirectory {
+    /// The journal, if the directory was opened with one.
+    pub fn journal(&self) -> Option<Journal> {
+        (self.shared.tuning.journal_file_bytes_max > 0).then(|| Journal::new(&self.shared))
+    }
+
+    /// Replays the journal of the previous process, even if this one has none.
+    pub(super) fn replay_journal(&self) -> Result<(), Error> {
+        let target = if self.is_copy || self.last_stop == LastStop::Clean { Target::Copy } else { Target::Original };
+        loop {
+            match Journal::new(&self.shared).recover(self.last_stop, target) {
+                Err(error) if error.is_disk_full() && self.release_startup_reserve()? => {}
+                other => return other,
+            }
+        }
+    }
+
+    pub(super) fn begin_journal(&self) -> Result<(), Error> {
+        let Some(journal) = self.journal() else { return Ok(()) };
+        let outdated = self.meta.clone().filter(|meta| !meta.may_have_journal);
+        match outdated.map_or(Ok(()), |meta| self.replace_meta(&MetaProperties { may_have_journal: true, ..meta })) {
+            Ok(()) => journal.start(),
+            Err(error) if error.is_disk_full() => {
+                warn!(%error, "no space for a journal; syncing each log until the next start")
+            }
+            Err(error) => return Err(error),
+        }
+        Ok(())
+    }
+
+    /// Lets earlier versions open the directory again, after the journal was removed.
+    pub(super) fn allow_earlier_versions(&self) -> Result<(), Error> {
+        let marked = self.meta.clone().filter(|meta| meta.may_have_journal || self.journal().is_some());
+        match marked.map_or(Ok(()), |meta| self.replace_meta(&MetaProperties { may_have_journal: false, ..meta })) {
+            Err(error) if error.is_disk_full() => {
+                warn!(%error, "earlier versions of Klamm refuse the data directory until a stop with free disk space");
+                Ok(())
+            }
+            other => other,
+        }
+    }
+
+    /// Drops all entries of a partition from the journal, before its files are changed or replaced.
+    pub(super) fn release_from_journal(&self, name: &TopicPartition, topic_id: TopicId) -> Result<(), Error> {
+        Journal::new(&self.shared).release((topic_id, name.partition), Offset(i64::MAX))
+    }
+
+    fn replace_meta(&self, meta: &MetaProperties) -> Result<(), Error> {
+        // It is valid only together with the file that is replaced.
+        let registration = self.previous_registration();
+        meta.write(self.disk(), &self.path.join(properties::FILE_NAME))?;
+        registration.map_or(Ok(()), |found| {
+            RegistrationFile::new(self.disk().clone(), self.path.clone(), found.incarnation).save(found.synced_topics)
+        })
+    }
+}

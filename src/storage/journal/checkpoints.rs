@@ -1,0 +1,256 @@
+//! Frees the journal: at a start, when a file fills, before a log changes its bytes, and at a stop.
+//!
+//! Two files take turns. Rounds continue in one while the segments with entries in the other are synced.
+//!
+//! Invariants:
+//! * a file loses its entries only after their segments are synced;
+//! * the entries of a segment that cannot be written move to a file of their own. Its log does not open before they are restored.
+
+use super::file::{self, JournalFile};
+use super::replay::{JournalContents, Target};
+use super::{Journal, ListedLog, LogKey};
+use crate::directory::last_stop::LastStop;
+use crate::log::together::sync_each;
+use crate::runtime::logging::{info, warn};
+use crate::types::{Offset, TopicPartition};
+use crate::{Error, Log, checkpoint};
+use std::collections::BTreeSet;
+use std::slice;
+use std::sync::atomic::Ordering;
+
+/// The size of the first file. A broker with little traffic needs no more.
+const FILE_BYTES_MIN: u64 = 256 << 10;
+/// A file that has filled is replaced by one that is this many times as large.
+const GROWTH: u64 = 4;
+/// A new file takes at most this part of the free disk space.
+const FREE_SPACE_DIVISOR: u64 = 32;
+
+/// The files that get no rounds.
+#[derive(Debug, Default)]
+pub(super) struct IdleFiles {
+    spare: Option<JournalFile>,
+    /// Its checkpoint runs, or has failed.
+    closed: Option<JournalFile>,
+}
+
+impl Journal {
+    /// Creates the first file, or continues in the other one and frees the one that has filled. Returns whether the journal has a file.
+    /// Blocks.
+    ///
+    /// # Errors
+    /// A file could not be freed or created. No entry is lost.
+    pub fn make_room(&self) -> Result<bool, Error> {
+        let mut idle = self.state().idle.lock();
+        if !self.is_running() {
+            return Ok(false);
+        }
+        let filled_bytes =
+            self.state().active.lock().as_ref().filter(|file| !file.has_failed).map_or(0, |file| file.length);
+        let wanted_bytes = (filled_bytes * GROWTH).max(FILE_BYTES_MIN).min(self.shared.tuning.journal_file_bytes_max);
+        self.free_closed(&mut idle)?;
+        let prepared = if idle.spare.is_none() { self.prepare_spare(&mut idle, wanted_bytes) } else { Ok(()) };
+        self.free_all(&mut idle)?;
+        prepared?;
+        if filled_bytes > 0 {
+            self.prepare_spare(&mut idle, wanted_bytes)?;
+        }
+        Ok(self.state().active.lock().is_some())
+    }
+
+    /// Syncs the segments that have entries, and drops these. Blocks.
+    ///
+    /// # Errors
+    /// A file could not be freed. No entry is lost.
+    pub fn checkpoint(&self) -> Result<(), Error> {
+        let mut idle = self.state().idle.lock();
+        if !self.is_running() {
+            return Ok(());
+        }
+        let is_unused = self.state().listed.lock().active.is_empty();
+        if is_unused { self.free_closed(&mut idle) } else { self.free_all(&mut idle) }
+    }
+
+    /// Drops the entries of a log's segments that begin below `end`, so that their bytes may change. The caller holds no lock of a log
+    /// that has entries.
+    pub(crate) fn release(&self, key: LogKey, end: Offset) -> Result<(), Error> {
+        let has_entries = || {
+            let listed = self.state().listed.lock();
+            [&listed.active, &listed.closed]
+                .iter()
+                .any(|logs| logs.get(&key).is_some_and(|log| log.first_segment < end))
+        };
+        if has_entries() {
+            let mut idle = self.state().idle.lock();
+            if !self.is_running() {
+                return Err(Error::io("write", &self.state().directory)(std::io::Error::other(
+                    "the broker is stopping",
+                )));
+            }
+            if has_entries() {
+                self.free_all(&mut idle)?;
+            }
+        }
+        self.restore_kept(key)
+    }
+
+    /// Writes the entries that an earlier process has left to their segments, and removes its files.
+    pub(crate) fn recover(&self, last_stop: LastStop, target: Target) -> Result<(), Error> {
+        let directory = &self.state().directory;
+        let paths = file::list(directory)?;
+        let mut contents = JournalContents::read(&paths)?;
+        for error in contents.damage.drain(..) {
+            // After a kill, the page cache has all records. A copy may have caught a round half written.
+            if last_stop == LastStop::Lost && target == Target::Original {
+                return Err(error);
+            }
+            if let Error::Corrupt { path, .. } = error {
+                warn!(path = %path.display(), "ignoring damage in the journal; recovery checks the segments");
+            }
+        }
+        if !contents.segments.is_empty() {
+            self.restore(&contents, target)?;
+            info!(segments = contents.segments.len(), bytes = contents.size_bytes(), "replayed the journal");
+        }
+        let unfinished = directory.join(file::UNFINISHED);
+        if unfinished.exists() {
+            checkpoint::remove(&self.shared.disk, &unfinished)?;
+        }
+        file::remove(&self.shared.disk, &paths)
+    }
+
+    /// Allows rounds. Earlier versions must be unable to open the directory.
+    pub(crate) fn start(&self) {
+        self.state().is_running.store(true, Ordering::Release);
+    }
+
+    /// Waits for the current round and checkpoint, and allows no further ones.
+    pub fn stop(&self) {
+        self.state().is_running.store(false, Ordering::Release);
+        drop(self.state().idle.lock());
+        drop(self.state().active.lock());
+    }
+
+    /// Removes the files of a stopped journal. Returns `false` if entries of offline logs remain.
+    pub(crate) fn remove(&self) -> Result<bool, Error> {
+        let mut idle = self.state().idle.lock();
+        let spare: Vec<_> = idle.spare.take().into_iter().map(|file| file.path).collect();
+        file::remove(&self.shared.disk, &spare)?;
+        self.free_all(&mut idle)?;
+        let kept: Vec<_> = self.state().listed.lock().kept.keys().copied().collect();
+        Ok(kept.into_iter().all(|key| self.restore_kept(key).is_ok()))
+    }
+
+    fn prepare_spare(&self, idle: &mut IdleFiles, wanted_bytes: u64) -> Result<(), Error> {
+        let bytes = wanted_bytes.min(self.shared.disk_reserve.free_bytes() / FREE_SPACE_DIVISOR);
+        let bytes_min = idle.spare.as_ref().map_or(FILE_BYTES_MIN.min(wanted_bytes), |spare| spare.length * 3 / 2);
+        if bytes < bytes_min {
+            return Ok(());
+        }
+        if let Some(smaller) = idle.spare.take() {
+            checkpoint::remove(&self.shared.disk, &smaller.path)?;
+        }
+        idle.spare =
+            Some(JournalFile::create(&self.shared.disk, &self.state().directory, &self.state().numbers, bytes)?);
+        Ok(())
+    }
+
+    fn free_all(&self, idle: &mut IdleFiles) -> Result<(), Error> {
+        self.free_closed(idle)?;
+        {
+            let mut active = self.state().active.lock();
+            idle.closed = std::mem::replace(&mut *active, idle.spare.take());
+            let mut listed = self.state().listed.lock();
+            listed.closed = std::mem::take(&mut listed.active);
+            self.state().needs_room.store(false, Ordering::Relaxed);
+        }
+        self.free_closed(idle)?;
+        let mut active = self.state().active.lock();
+        if active.is_none() {
+            *active = idle.spare.take();
+        }
+        Ok(())
+    }
+
+    fn free_closed(&self, idle: &mut IdleFiles) -> Result<(), Error> {
+        let Some(closed) = &mut idle.closed else { return Ok(()) };
+        let disk = &self.shared.disk;
+        let offline = self.sync_closed_logs()?;
+        if !offline.is_empty() {
+            let mut contents = JournalContents::read(slice::from_ref(&closed.path))?;
+            contents.segments.retain(|id, _| offline.contains(&(id.topic_id, id.partition.partition)));
+            self.restore(&contents, Target::Original)?;
+        }
+        if self.is_running() && !closed.has_failed && closed.begin_lap(disk).is_ok() {
+            idle.spare = idle.closed.take();
+        } else {
+            file::remove(disk, slice::from_ref(&closed.path))?;
+            idle.closed = None;
+        }
+        self.state().listed.lock().closed.clear();
+        Ok(())
+    }
+
+    /// Syncs the logs with entries in the closed file. Returns those that have failed or were removed.
+    fn sync_closed_logs(&self) -> Result<BTreeSet<LogKey>, Error> {
+        let mut listed = self.state().listed.lock().closed.clone();
+        let is_unsynced = |_: &LogKey, one: &mut ListedLog| one.log.upgrade().is_none_or(|log| log.synced() < one.end);
+        listed.retain(is_unsynced);
+        let logs: Vec<_> =
+            listed.values().filter_map(|one| one.log.upgrade()).filter(|log| !log.is_offline()).collect();
+        let logs: Vec<&Log> = logs.iter().map(AsRef::as_ref).collect();
+        for (log, flushed) in logs.iter().zip(Log::flush_together(&logs)) {
+            if !log.is_offline() && flushed?.offset == log.recovery_point() {
+                self.state().has_moved_recovery_points.store(true, Ordering::Relaxed);
+            }
+        }
+        listed.retain(is_unsynced);
+        Ok(listed.into_keys().collect())
+    }
+
+    /// Makes entries durable in their segments, or else in files of their own.
+    fn restore(&self, contents: &JournalContents, target: Target) -> Result<(), Error> {
+        let disk = &self.shared.disk;
+        let directory = &self.state().directory;
+        let file_system = &self.shared.file_system;
+        let segments: Vec<_> = contents.segments.iter().collect();
+        if segments.len() >= self.shared.tuning.synced_together_min
+            && file_system.is_reliable()
+            && segments.iter().all(|(id, _)| file_system.contains(&directory.join(id.partition.to_string())))
+            && contents.write_to(disk, directory, target).is_ok()
+            && file_system.sync(disk)
+        {
+            return Ok(());
+        }
+        let restored = sync_each(&segments, |(id, runs)| runs.restore(disk, directory, id, target));
+        for ((id, runs), restored) in segments.into_iter().zip(restored) {
+            let Err(error) = restored else { continue };
+            let round = runs.to_round(id);
+            let mut own = JournalFile::create(disk, directory, &self.state().numbers, round.size_bytes() as u64)?;
+            // Before the write: even a failed one may leave entries.
+            self.state()
+                .listed
+                .lock()
+                .kept
+                .entry((id.topic_id, id.partition.partition))
+                .or_default()
+                .push(own.path.clone());
+            own.append(disk, round)?;
+            own.seal(disk);
+            let TopicPartition { topic, partition } = &id.partition;
+            warn!(%topic, %partition, path = %own.path.display(), %error, "keeping records in the journal until their segment can be written");
+        }
+        // A directory that was skipped as deleted must not return.
+        checkpoint::sync_directory(disk, directory)
+    }
+
+    fn restore_kept(&self, key: LogKey) -> Result<(), Error> {
+        let Some(paths) = self.state().listed.lock().kept.get(&key).cloned() else { return Ok(()) };
+        let disk = &self.shared.disk;
+        for (id, runs) in &JournalContents::read(&paths)?.segments {
+            runs.restore(disk, &self.state().directory, id, Target::Original)?;
+        }
+        file::remove(disk, &paths)?;
+        self.state().listed.lock().kept.remove(&key);
+        Ok(())
+    }
+}

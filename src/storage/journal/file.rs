@@ -1,0 +1,122 @@
+//! One file of the journal, `klamm.journal.N`. Kafka would refuse a directory that it does not know.
+//!
+//! Invariants:
+//! * a file gets its name when it is on disk with its header and its full length. So a round changes no metadata of the file system;
+//! * a round is synced before the next one is written;
+//! * after a failed write or sync, the file gets no further round.
+
+use super::format::{self, BLOCK_BYTES, Round};
+use crate::directory::partition_directory;
+use crate::runtime::Disk;
+use crate::{Error, checkpoint};
+use std::fs::File;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU32, Ordering};
+
+const PREFIX: &str = "klamm.journal.";
+/// A file that is being prepared.
+pub(super) const UNFINISHED: &str = "klamm.journal.tmp";
+/// The operator appends this to the name of a file to accept its damage.
+pub(super) const DAMAGED: &str = ".damaged";
+/// Larger writes make the kernel cache the file in larger pages, which each sync has to walk.
+static ZEROS: [u8; 64 << 10] = [0; 64 << 10];
+/// Zeros are synced in steps, so that they do not hold up the rounds in the other file for long.
+const ZEROS_PER_SYNC_BYTES: u64 = 4 << 20;
+
+#[derive(Debug)]
+pub(super) struct JournalFile {
+    pub(super) path: PathBuf,
+    pub(super) length: u64,
+    pub(super) has_failed: bool,
+    file: File,
+    lap: u64,
+    /// The position of the next round.
+    end: u64,
+}
+
+impl JournalFile {
+    /// Creates a file with room for rounds of `room_bytes` in all, under the next free one of `numbers`.
+    pub(super) fn create(
+        disk: &Disk,
+        directory: &Path,
+        numbers: &AtomicU32,
+        room_bytes: u64,
+    ) -> Result<JournalFile, Error> {
+        // The header, and the seal of the last round.
+        let length = room_bytes.next_multiple_of(BLOCK_BYTES as u64) + 2 * BLOCK_BYTES as u64;
+        let unfinished = directory.join(UNFINISHED);
+        let mut paths = std::iter::repeat_with(|| numbers.fetch_add(1, Ordering::Relaxed))
+            .map(|number| directory.join(format!("{PREFIX}{number}")));
+        let path = paths.find(|path| !path.exists()).expect("there are more numbers than files");
+        let file = disk.create(&unfinished).map_err(Error::io("create", &unfinished))?;
+        let mut new = JournalFile { path, length, has_failed: false, file, lap: 0, end: 0 };
+        let prepared =
+            new.fill(disk).and_then(|()| new.begin_lap(disk)).and_then(|()| disk.rename(&unfinished, &new.path));
+        if let Err(error) = prepared.and_then(|()| disk.sync_folder(directory)) {
+            // A file without rounds that stays does no harm.
+            let _ = disk.remove_file(&unfinished).or_else(|_| disk.remove_file(&new.path));
+            return Err(Error::io("create", &new.path)(error));
+        }
+        Ok(new)
+    }
+
+    fn fill(&self, disk: &Disk) -> io::Result<()> {
+        for position in (0..self.length).step_by(ZEROS.len()) {
+            if position > 0 && position.is_multiple_of(ZEROS_PER_SYNC_BYTES) {
+                disk.sync_data(&self.file)?;
+            }
+            disk.write_at(&self.file, &ZEROS[..ZEROS.len().min((self.length - position) as usize)], position)?;
+        }
+        Ok(())
+    }
+
+    /// Drops all rounds, durably.
+    pub(super) fn begin_lap(&mut self, disk: &Disk) -> io::Result<()> {
+        self.lap = uuid::Uuid::new_v4().as_u64_pair().1;
+        self.end = 0;
+        self.write(disk, &format::header(self.lap, self.length))
+    }
+
+    /// The size of the largest round that fits.
+    pub(super) fn room_bytes(&self) -> u64 {
+        if self.has_failed { 0 } else { self.length - self.end - BLOCK_BYTES as u64 }
+    }
+
+    /// Writes and syncs a round, which must fit.
+    pub(super) fn append(&mut self, disk: &Disk, round: Round) -> Result<(), Error> {
+        assert!(round.size_bytes() as u64 <= self.room_bytes(), "the round exceeds the journal");
+        self.write(disk, &round.into_blocks(self.lap, self.end)).map_err(|error| Error::io("write", &self.path)(error))
+    }
+
+    /// Writes an empty round, so that damage in the last one is not taken for a torn write. The kernel syncs it when it likes, and the
+    /// next round replaces it.
+    pub(super) fn seal(&mut self, disk: &Disk) {
+        if !self.has_failed {
+            self.has_failed =
+                disk.write_at(&self.file, &Round::new().into_blocks(self.lap, self.end), self.end).is_err();
+        }
+    }
+
+    fn write(&mut self, disk: &Disk, blocks: &[u8]) -> io::Result<()> {
+        let written = disk.write_at(&self.file, blocks, self.end).and_then(|()| disk.sync_data(&self.file));
+        self.has_failed |= written.is_err();
+        self.end += blocks.len() as u64;
+        written
+    }
+}
+
+/// The journal files in a data directory.
+pub(super) fn list(directory: &Path) -> Result<Vec<PathBuf>, Error> {
+    let is_journal = |name: &String| {
+        name.strip_prefix(PREFIX).is_some_and(|rest| rest.trim_end_matches(DAMAGED).parse::<u32>().is_ok())
+    };
+    let paths = partition_directory::sorted_names(directory)?.into_iter().filter(is_journal);
+    Ok(paths.map(|name| directory.join(name)).collect())
+}
+
+/// Removes files durably.
+pub(super) fn remove(disk: &Disk, paths: &[PathBuf]) -> Result<(), Error> {
+    paths.iter().try_for_each(|path| checkpoint::remove(disk, path))?;
+    paths.first().and_then(|path| path.parent()).map_or(Ok(()), |directory| checkpoint::sync_directory(disk, directory))
+}

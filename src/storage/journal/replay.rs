@@ -1,0 +1,166 @@
+//! Reads journal files, and writes their entries back into the segments.
+//!
+//! Invariants:
+//! * replay writes the bytes that a segment had at the same positions. So it can be repeated, and the order of the files does not matter;
+//! * it creates no file: a segment that is missing, or belongs to another topic id, was deleted;
+//! * it runs before the recovery of a log, which then finds the records as if the segment had been synced.
+
+use super::file::{self, DAMAGED};
+use super::format::{self, Entry, Round, SegmentId};
+use crate::directory::partition_directory;
+use crate::runtime::Disk;
+use crate::runtime::logging::warn;
+use crate::system::FileExt;
+use crate::{Error, segment};
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io;
+use std::path::{Path, PathBuf};
+
+/// The segments that a replay writes to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Target {
+    /// Those that the entries were read from.
+    Original,
+    /// Copies, perhaps from after a compaction or truncation. Only missing bytes are written.
+    Copy,
+}
+
+/// The contents of journal files.
+#[derive(Debug, Default)]
+pub(crate) struct JournalContents {
+    pub(super) segments: BTreeMap<SegmentId, Runs>,
+    /// The damage that the operator has not accepted.
+    pub(crate) damage: Vec<Error>,
+}
+
+/// Consecutive bytes of one segment, each with their position.
+#[derive(Debug, Default)]
+pub(super) struct Runs(Vec<(u64, Vec<u8>)>);
+
+impl JournalContents {
+    /// Reads the whole journal of a data directory.
+    pub(crate) fn read_directory(directory: &Path) -> Result<JournalContents, Error> {
+        JournalContents::read(&file::list(directory)?)
+    }
+
+    pub(super) fn read(paths: &[PathBuf]) -> Result<JournalContents, Error> {
+        let mut contents = JournalContents::default();
+        for path in paths {
+            let bytes = match std::fs::read(path) {
+                Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
+                other => other.map_err(Error::io("read", path))?,
+            };
+            let read = format::read(&bytes, |entry| {
+                contents.segments.entry(entry.segment).or_default().push(entry.position, entry.batches);
+            });
+            match read {
+                Ok(()) => {}
+                Err(error) if path.to_string_lossy().ends_with(DAMAGED) => {
+                    warn!(path = %path.display(), %error, "skipping the damaged part of the journal; acknowledged records may be lost");
+                }
+                Err(damage) => {
+                    let what = format!(
+                        "{damage}. It may have the only copy of acknowledged records. To continue with its intact part, run: mv {0} {0}{DAMAGED}",
+                        path.display()
+                    );
+                    contents.damage.push(Error::Corrupt { path: path.clone(), what });
+                }
+            }
+        }
+        contents.segments.values_mut().for_each(|runs| runs.0.sort_by_key(|(position, _)| *position));
+        Ok(contents)
+    }
+
+    /// The size of all batches.
+    pub(crate) fn size_bytes(&self) -> usize {
+        self.segments.values().flat_map(|runs| &runs.0).map(|(_, bytes)| bytes.len()).sum()
+    }
+
+    /// Writes all entries to the segments of a data directory, without a sync.
+    pub(crate) fn write_to(&self, disk: &Disk, directory: &Path, target: Target) -> Result<(), Error> {
+        self.segments.iter().try_for_each(|(id, runs)| runs.write_to(disk, directory, id, target).map(drop))
+    }
+}
+
+impl Runs {
+    fn push(&mut self, position: u64, batches: &[u8]) {
+        match self.0.last_mut() {
+            Some((start, bytes)) if *start + bytes.len() as u64 == position => bytes.extend_from_slice(batches),
+            Some(_) | None => self.0.push((position, batches.to_vec())),
+        }
+    }
+
+    pub(super) fn to_round(&self, id: &SegmentId) -> Round {
+        let mut round = Round::new();
+        self.0
+            .iter()
+            .for_each(|(position, batches)| round.push(&Entry { segment: id.clone(), position: *position, batches }));
+        round
+    }
+
+    /// Writes the bytes to their segment, and syncs it.
+    pub(super) fn restore(&self, disk: &Disk, directory: &Path, id: &SegmentId, target: Target) -> Result<(), Error> {
+        let Some((path, file)) = self.write_to(disk, directory, id, target)? else { return Ok(()) };
+        disk.sync_data(&file).map_err(Error::io("sync", &path))
+    }
+
+    /// Returns the segment, unless it was deleted.
+    fn write_to(
+        &self,
+        disk: &Disk,
+        directory: &Path,
+        id: &SegmentId,
+        target: Target,
+    ) -> Result<Option<(PathBuf, File)>, Error> {
+        let directory = directory.join(id.partition.to_string());
+        let path = segment::file_path(&directory, id.base_offset, segment::LOG);
+        // A link without a target leads to a disk that is not mounted.
+        let is_unmounted = || directory.is_symlink() && !directory.exists();
+        let file = match disk.open(&path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound && !is_unmounted() => return Ok(None),
+            other => other.map_err(Error::io("open", &path))?,
+        };
+        // After the segment is open, because a new topic may be taking the name.
+        let target = match partition_directory::read_topic_id(&directory) {
+            Ok(Some(found)) if partition_directory::means(found, id.topic_id) => target,
+            Ok(_) => return Ok(None),
+            Err(Error::Corrupt { .. }) => Target::Copy,
+            Err(error) => return Err(error),
+        };
+        for (position, bytes) in &self.0 {
+            if !continues(&file, *position, bytes, target).map_err(Error::io("read", &path))? {
+                warn!(path = %path.display(), position, "skipping records of the journal that do not continue their segment");
+                break;
+            }
+            disk.write_at(&file, bytes, *position).map_err(Error::io("write", &path))?;
+        }
+        Ok(Some((path, file)))
+    }
+}
+
+fn continues(file: &File, position: u64, bytes: &[u8], target: Target) -> io::Result<bool> {
+    let Some(present) = file.metadata()?.len().checked_sub(position) else { return Ok(false) };
+    if target == Target::Original {
+        return Ok(true);
+    }
+    let mut found = vec![0; present.min(bytes.len() as u64) as usize];
+    file.read_exact_at(&mut found, position)?;
+    Ok(found.iter().zip(bytes).all(|(found, byte)| found == byte || *found == 0))
+}
+
+/// The bytes that a segment will have after the next start has replayed the journal.
+#[cfg(debug_assertions)]
+pub fn replayed_segment(path: &Path) -> Vec<u8> {
+    let directory = path.ancestors().nth(2).unwrap();
+    let mut bytes = std::fs::read(path).unwrap();
+    let mut segments = JournalContents::read_directory(directory).unwrap().segments;
+    segments.retain(|id, _| {
+        segment::file_path(&directory.join(id.partition.to_string()), id.base_offset, segment::LOG) == path
+    });
+    for (position, run) in segments.into_values().flat_map(|runs| runs.0) {
+        let present = bytes.len().checked_sub(position as usize);
+        bytes.extend_from_slice(present.and_then(|present| run.get(present..)).unwrap_or_default());
+    }
+    bytes
+}

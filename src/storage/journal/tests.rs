@@ -1,0 +1,204 @@
+//! The journal with truncation, compaction, failures, backups and earlier versions. `tests/offline/disk` cuts the power at each write.
+
+use super::file;
+use crate::record::BatchBuilder;
+use crate::runtime::{Change, DiskWatcher};
+use crate::system::FileExt;
+use crate::tests::compaction::{LIMITS, clean};
+use crate::tests::{Disk, NOW, append, batch, contents, partition, path_of, to};
+use crate::types::{BrokerId, Offset, TopicId};
+use crate::{DataDirectory, Log, RegistrationFile, Truncation, Verifier, back_up};
+use parking_lot::Mutex;
+use std::fs::{self, File};
+use std::io;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+/// Fails the syncs of the files whose names contain a text.
+#[derive(Debug, Default)]
+struct FailingSyncs(Mutex<Option<&'static str>>);
+
+impl DiskWatcher for FailingSyncs {
+    fn before(&self, change: &Change<'_>) -> io::Result<()> {
+        match (change, *self.0.lock()) {
+            (Change::SyncFile(file), Some(text)) if path_of(file).to_string_lossy().contains(text) => {
+                Err(io::Error::other("failed"))
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+struct Setup {
+    disk: Disk,
+    failing: Arc<FailingSyncs>,
+    directory: DataDirectory,
+    log: Arc<Log>,
+}
+
+fn keyed(value_bytes: usize) -> bytes::Bytes {
+    BatchBuilder::new(Offset(0)).append(NOW, Some(b"key"), Some(&vec![b'v'; value_bytes]), &[]).build()
+}
+
+impl Setup {
+    /// A log with one synced record, and three in a round each.
+    fn new() -> Setup {
+        let mut disk = Disk::compacted(1 << 20);
+        disk.tuning.journal_file_bytes_max = 64 << 10;
+        disk.format();
+        let failing = Arc::new(FailingSyncs::default());
+        let directory = disk.open_watched(failing.clone()).unwrap();
+        let log = Arc::new(disk.open_log(&directory).unwrap());
+        directory.checkpoint(std::slice::from_ref(&log)).unwrap();
+        assert!(directory.journal().unwrap().make_room().unwrap());
+        let setup = Setup { disk, failing, directory, log };
+        assert!(!setup.append_in_round(100), "the name of the segment is not on disk");
+        setup.log.flush().unwrap();
+        assert!((0..3).all(|_| setup.append_in_round(100)));
+        assert_eq!((setup.log.synced(), setup.log.durable()), (Offset(1), Offset(4)));
+        setup
+    }
+
+    fn append_in_round(&self, value_bytes: usize) -> bool {
+        append(&self.log, &[keyed(value_bytes)]);
+        self.directory.journal().unwrap().sync(&[&self.log])[0].is_some()
+    }
+
+    fn crash(self) -> Disk {
+        self.disk
+    }
+
+    /// The segment keeps only its first record.
+    fn lose_power(self) -> Disk {
+        let disk = self.crash();
+        File::options().write(true).open(&disk.files(".log")[0]).unwrap().set_len(keyed(100).len() as u64).unwrap();
+        disk
+    }
+}
+
+fn files(disk: &Disk) -> Vec<PathBuf> {
+    file::list(disk.root.path()).unwrap()
+}
+
+fn keeps_earlier_versions_out(disk: &Disk) -> bool {
+    !fs::read_to_string(disk.root.path().join("meta.properties")).unwrap().contains("klamm.format.version=1")
+}
+
+#[test]
+fn a_start_replays_the_journal_even_if_it_has_none_itself() {
+    let mut disk = Setup::new().lose_power();
+    assert!(keeps_earlier_versions_out(&disk));
+    disk.tuning.journal_file_bytes_max = 0;
+    let (directory, log) = disk.open();
+    assert_eq!(contents(&log).len(), 4);
+    directory.close(&[log]).unwrap();
+    assert!(files(&disk).is_empty() && !keeps_earlier_versions_out(&disk));
+}
+
+#[test]
+fn a_clean_stop_leaves_no_journal_and_keeps_the_registration_valid() {
+    let Setup { disk, directory, log, .. } = Setup::new();
+    RegistrationFile::new(directory.disk().clone(), directory.path().into(), uuid::Uuid::new_v4())
+        .save([].into())
+        .unwrap();
+    directory.close(&[log]).unwrap();
+    assert!(files(&disk).is_empty() && !keeps_earlier_versions_out(&disk));
+    assert!(disk.open_directory().previous_registration().is_some());
+}
+
+#[test]
+fn large_appends_and_those_without_room_are_left_to_a_sync_in_place() {
+    let setup = Setup::new();
+    let journal = setup.directory.journal().unwrap();
+    assert!(!setup.append_in_round(128 << 10) && !journal.needs_room());
+    setup.log.flush().unwrap();
+    assert_eq!((0..100).take_while(|_| setup.append_in_round(100)).count(), 13);
+    assert!(journal.needs_room() && journal.make_room().unwrap());
+    assert!(setup.append_in_round(100));
+}
+
+#[test]
+fn truncated_records_do_not_return() {
+    for (truncation, kept) in [(to(2), 2), (Truncation::FullyAndStartAt(Offset(0)), 0)] {
+        let setup = Setup::new();
+        append(&setup.disk.truncate(&setup.directory, &setup.log, truncation).log, &[batch(7, 100)]);
+        assert_eq!(contents(&setup.crash().open().1)[kept as usize..], [(kept, kept + 6)]);
+    }
+}
+
+#[test]
+fn a_compacted_segment_is_not_overwritten() {
+    let setup = Setup::new();
+    setup.log.lock().roll(NOW).unwrap();
+    clean(&setup.disk, &setup.directory, &setup.log, &LIMITS).unwrap();
+    let compacted = fs::read(&setup.disk.files(".log")[0]).unwrap();
+    let disk = setup.crash();
+    assert_eq!(contents(&disk.open().1), [(3, 3)]);
+    assert_eq!(fs::read(&disk.files(".log")[0]).unwrap(), compacted);
+}
+
+#[test]
+fn a_new_topic_does_not_get_the_records_of_a_deleted_one_with_its_name() {
+    let setup = Setup::new();
+    setup.directory.remove_log(&setup.log).unwrap();
+    let id = TopicId::random();
+    let open = |disk: &Disk, directory: &DataDirectory| {
+        directory.open_log(&partition(), id, disk.config.clone(), &disk.clock).unwrap()
+    };
+    append(&open(&setup.disk, &setup.directory), &[keyed(100)]);
+    let disk = setup.crash();
+    assert_eq!(contents(&open(&disk, &disk.open_directory())), [(0, 0)]);
+}
+
+#[test]
+fn a_failed_round_makes_nothing_durable_and_its_file_is_replaced() {
+    let setup = Setup::new();
+    let failed = files(&setup.disk);
+    *setup.failing.0.lock() = Some("klamm.journal");
+    assert!(!setup.append_in_round(100));
+    *setup.failing.0.lock() = None;
+    assert!(!setup.append_in_round(100));
+    assert_eq!(setup.log.durable(), Offset(4));
+    assert!(setup.directory.journal().unwrap().make_room().unwrap());
+    assert!(!failed[0].exists() && setup.append_in_round(100));
+}
+
+#[test]
+fn the_entries_of_a_failed_segment_are_kept_until_it_can_be_written() {
+    let setup = Setup::new();
+    let failing = setup.failing.clone();
+    *failing.0.lock() = Some("0.log");
+    setup.directory.journal().unwrap().checkpoint().unwrap();
+    assert!(setup.log.is_offline());
+    let disk = setup.lose_power();
+    let directory = disk.open_watched(failing).unwrap();
+    assert!(disk.open_log(&directory).is_err());
+    directory.close(&[]).unwrap();
+    assert!(files(&disk).len() == 1 && keeps_earlier_versions_out(&disk));
+    assert_eq!(contents(&disk.open().1).len(), 4);
+}
+
+#[test]
+fn damage_in_the_sealed_last_round_is_refused_until_the_operator_accepts_it() {
+    let setup = Setup::new();
+    setup.directory.journal().unwrap().seal();
+    let disk = setup.lose_power();
+    let problems = || Verifier::open(disk.root.path()).unwrap().verify_directory(&mut |_| {}).problems;
+    let before = problems();
+    let path = files(&disk).remove(0);
+    File::options().write(true).open(&path).unwrap().write_all_at(b"?", 3 * 4096 + 200).unwrap();
+    assert_eq!(problems(), before + 1);
+    let error = DataDirectory::open(disk.root.path(), BrokerId(1)).unwrap_err().to_string();
+    fs::rename(&path, error.rsplit(' ').next().unwrap()).unwrap();
+    assert_eq!(contents(&disk.open().1).len(), 3);
+}
+
+#[test]
+fn a_backup_after_a_power_failure_has_the_records_of_the_journal() {
+    let mut disk = Setup::new().lose_power();
+    fs::create_dir(disk.root.path().join("__cluster_metadata-0")).unwrap();
+    let original = std::mem::replace(&mut disk.root, tempfile::tempdir().unwrap());
+    back_up(original.path(), disk.root.path(), std::time::UNIX_EPOCH).unwrap();
+    assert!(files(&disk).is_empty() && !keeps_earlier_versions_out(&disk));
+    assert_eq!(contents(&disk.open().1).len(), 4);
+}

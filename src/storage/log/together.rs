@@ -1,0 +1,88 @@
+//! Syncs many logs at once, and decides which ones the [journal](crate::journal) may sync instead.
+
+use crate::runtime::logging::info;
+use crate::runtime::{Parallel, in_parallel};
+use crate::segment::Segment;
+use crate::types::TimestampMs;
+use crate::{Error, Log, Position};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The disk flushes its cache once for all syncs that wait for it.
+const PARALLEL: Parallel = Parallel { threads: 8, report_interval: Duration::from_secs(5) };
+/// So few syncs are not worth threads.
+const ONE_BY_ONE_MAX: usize = 32;
+
+impl Log {
+    /// [Flushes](Log::flush) logs of one directory; many of them with one sync of the file system. Blocks.
+    pub fn flush_together(logs: &[&Log]) -> Vec<Result<Position, Error>> {
+        let mut covered: Vec<_> = logs.iter().map(|log| (*log, None)).collect();
+        if let Some(shared) = logs.first().map(|log| &log.shared)
+            && logs.len() >= shared.tuning.synced_together_min
+            && shared.file_system.is_reliable()
+        {
+            let begun = logs.iter().map(|log| (*log, log.begin_shared_sync())).collect();
+            if shared.file_system.sync(&shared.disk) {
+                covered = begun;
+            }
+        }
+        sync_each(&covered, |(log, covered)| match *covered {
+            Some((end, began)) => {
+                let _syncs = log.durability.lock();
+                log.complete_shared_sync(end, began).map(|()| end)
+            }
+            None => log.flush(),
+        })
+    }
+
+    /// Whether so few bytes are not durable that writing them twice is cheaper than a sync of their own.
+    pub fn has_little_to_sync(&self) -> bool {
+        self.positions().log_end.bytes.saturating_sub(self.durability.durable_bytes())
+            < self.shared.tuning.journal_below_bytes
+    }
+
+    /// The active segment, if its new bytes are all that a sync would have to write. Needs the lock of syncs.
+    pub(crate) fn only_unsynced_segment(&self) -> Option<Arc<Segment>> {
+        let active = self.segments.load().last()?.clone();
+        let is_all = self.synced() >= active.base_offset
+            && self.durability.has_synced_names()
+            && self.durability.unproven_bytes().is_none()
+            && self.epochs.read().is_synced();
+        is_all.then_some(active)
+    }
+
+    /// The end of the records that a sync of the file system will cover, and the time.
+    fn begin_shared_sync(&self) -> Option<(Position, TimestampMs)> {
+        let _syncs = self.durability.lock();
+        self.prepare_sync().ok()?;
+        let began = self.clock.steady();
+        let end = self.positions().log_end;
+        (!self.is_recovery_point_far(end) && self.shared.file_system.contains(&self.directory()))
+            .then_some((end, began))
+    }
+
+    /// Records that a sync of the file system has covered the log up to `end`. Needs the lock of syncs.
+    pub(super) fn complete_shared_sync(&self, end: Position, began: TimestampMs) -> Result<(), Error> {
+        self.check_online()?;
+        let active = self.segments.load().last().expect("a log has an active segment").clone();
+        if (active.base_offset..end.offset).contains(&self.synced()) {
+            active.record_sync(active.end_below(end.bytes));
+            self.durability.set_synced(end, began);
+        }
+        // Otherwise, this releases the files of closed segments.
+        self.sync_to(end, began).inspect_err(|error| self.fail_sync(error))
+    }
+}
+
+/// Runs work that ends with a sync for each item.
+pub(crate) fn sync_each<I: Sync, T: Send>(items: &[I], sync: impl Fn(&I) -> T + Sync) -> Vec<T> {
+    if items.len() <= ONE_BY_ONE_MAX {
+        return items.iter().map(sync).collect();
+    }
+    in_parallel(
+        PARALLEL,
+        items.len(),
+        |at| sync(&items[at]),
+        |done| info!(done, total = items.len(), "syncing partitions"),
+    )
+}
