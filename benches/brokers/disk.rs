@@ -209,25 +209,36 @@ fn written(bench: &mut Bench, peer: &Peer) -> Result<Vec<f64>> {
             // With the warm-up, this is 10 seconds.
             let pace = AppendSpeed { content: RECORD_100B, per_second, time: Duration::from_millis(9500) };
             std::thread::sleep(SETTLES_IN);
-            let before = bytes_written_to_device(peer.data())?;
+            let before = DeviceCounters::after_sync(peer.data())?.bytes;
             latency::acknowledgements(peer, topic, &pace)?;
-            Ok((bytes_written_to_device(peer.data())? - before) as f64 / pace.bytes() as f64)
+            Ok((DeviceCounters::after_sync(peer.data())?.bytes - before) as f64 / pace.bytes() as f64)
         };
         [5, 1000].into_iter().map(per_byte).collect()
     })
 }
 
-/// Syncs the file system of `path`, so that a broker without syncs is counted too, and returns what its device has written for all
-/// programs. The counters of a process would not do: they count a large page in full if a part of it is dirty.
-fn bytes_written_to_device(path: &Path) -> Result<u64> {
-    let directory = File::open(path)?;
-    syncfs(&directory)?;
-    let device = directory.metadata()?.dev();
-    let counters = std::fs::read_to_string(format!("/sys/dev/block/{}:{}/stat", major(device), minor(device)))
-        .map_err(|error| format!("the row needs a --directory on a block device: {error}"))?;
-    let sectors: u64 =
-        counters.split_whitespace().nth(6).ok_or("the device does not count written sectors")?.parse()?;
-    Ok(sectors * SECTOR_BYTES)
+/// What a device has done for all programs. The counters of a process would not do: they count a large page in full if a part of it is
+/// dirty.
+pub struct DeviceCounters {
+    /// Linux counts the request for a cache flush as a write too.
+    pub writes: u64,
+    pub bytes: u64,
+    pub flushes: u64,
+}
+
+impl DeviceCounters {
+    /// First syncs the file system of `path`, so that a broker without syncs is counted too.
+    pub fn after_sync(path: &Path) -> Result<DeviceCounters> {
+        let directory = File::open(path)?;
+        syncfs(&directory)?;
+        let device = directory.metadata()?.dev();
+        let counters = std::fs::read_to_string(format!("/sys/dev/block/{}:{}/stat", major(device), minor(device)))
+            .map_err(|error| format!("the row needs a --directory on a block device: {error}"))?;
+        let counter = |at| -> Result<u64> {
+            Ok(counters.split_whitespace().nth(at).ok_or("the device lacks a counter")?.parse()?)
+        };
+        Ok(DeviceCounters { writes: counter(4)?, bytes: counter(6)? * SECTOR_BYTES, flushes: counter(15)? })
+    }
 }
 
 fn p99(peer: &Peer, topic: &str, pace: &AppendSpeed) -> Result<f64> {

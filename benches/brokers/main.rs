@@ -36,6 +36,7 @@ mod share_session;
 #[allow(dead_code, reason = "the benchmark needs no internal topics")]
 #[path = "../../tests/support/streams_member.rs"]
 mod streams_member;
+mod synced;
 mod tier;
 mod tools;
 mod transactions;
@@ -117,11 +118,12 @@ fn main() -> Result<()> {
     let is_named = |row: &Row| arguments.rows.is_empty() || arguments.rows.iter().any(|key| row.key.starts_with(key));
     let is_chosen = |row: &&Row| is_named(row) && !arguments.skipped.iter().any(|part| row.key.contains(part));
     let chosen: Vec<&Row> = rows::all().filter(is_chosen).collect();
+    let synced: Vec<&Row> = synced::ROWS.iter().filter(is_chosen).collect();
     let replicated: Vec<&Row> = cluster::rows().filter(is_chosen).collect();
     let mirrored: Vec<&Row> = cluster::mirror::ROWS.iter().filter(is_chosen).collect();
     let tiered: Vec<&Row> = tier::ROWS.iter().filter(is_chosen).collect();
     if arguments.list {
-        let all = chosen.iter().chain(&replicated).chain(&mirrored).chain(&tiered);
+        let all = chosen.iter().chain(&synced).chain(&replicated).chain(&mirrored).chain(&tiered);
         all.for_each(|row| println!("{}\t{}", row.key, row.title));
         failover::list(&arguments.rows).for_each(|(key, title)| println!("{key}\t{title}"));
         return Ok(());
@@ -129,7 +131,7 @@ fn main() -> Result<()> {
     let binary = std::fs::canonicalize(&arguments.binary)?;
     // Comes first, because it may download its clients. Its failure does not cost the other rows.
     let failovers = failover::run(&arguments.rows, arguments.runs, &binary, &arguments.failover);
-    if chosen.is_empty() && replicated.is_empty() && mirrored.is_empty() && tiered.is_empty() {
+    if chosen.is_empty() && synced.is_empty() && replicated.is_empty() && mirrored.is_empty() && tiered.is_empty() {
         return failovers;
     }
     ensure_congestion_control()?;
@@ -151,11 +153,25 @@ fn main() -> Result<()> {
     for (rows, role, load) in tables.into_iter().filter(|(rows, ..)| !rows.is_empty()) {
         let mut recipes = recipes_for(&bench, role, &given);
         recipes.retain(|recipe| !rows[0].needs_tls || recipe.speaks_tls());
+        recipes[0].command = recipes::unsynced(&recipes[0]).command;
         let peers: Vec<Peer> = recipes.iter().map(start).collect::<Result<_>>()?;
         for peer in peers.iter().filter(|peer| peer.name == KAFKA || arguments.virtual_machines.contains(&peer.name)) {
             warm_up(&mut bench, peer, load)?;
         }
+        println!("Without syncs: Klamm runs with `sync = \"background\"`.\n");
         print_table(&mut bench, &rows, &peers, &arguments);
+    }
+    if !synced.is_empty() {
+        let mut recipes = recipes_for(&bench, Role::SingleBroker, &given);
+        recipes.retain(|recipe| recipe.name != report::FLOOR);
+        recipes.insert(1, recipes::unsynced(&recipes[0]));
+        let start = |recipe: &Recipe| Peer::start(recipe, &root.path().join(format!("synced-{}", recipe.name)));
+        let peers: Vec<Peer> = recipes.iter().map(start).collect::<Result<_>>()?;
+        for peer in peers.iter().filter(|peer| peer.name == KAFKA || arguments.virtual_machines.contains(&peer.name)) {
+            warm_up(&mut bench, peer, wire::warm_up)?;
+        }
+        println!("With default settings: only `{KLAMM}` waits for the disk.\n");
+        print_table(&mut bench, &synced, &peers, &arguments);
     }
     if !replicated.is_empty() {
         let mut peers = cluster::start_all(&bench)?;

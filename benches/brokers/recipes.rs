@@ -4,6 +4,8 @@ use crate::peer::Recipe;
 use std::path::Path;
 
 pub const KLAMM: &str = "klamm";
+/// Klamm with `sync = "background"`.
+pub const UNSYNCED: &str = "klamm-unsynced";
 pub const KAFKA: &str = "kafka";
 
 /// The options of Apache Kafka's start script.
@@ -46,6 +48,11 @@ pub fn klamm(binary: &Path, role: Role<'_>) -> Recipe {
     };
     let command = format!("exec '{}' serve --data-dir {{data}} --admin-listen 127.0.0.1:0 {options}", binary.display());
     Recipe { name: KLAMM.into(), command }
+}
+
+/// The same Klamm, whose acknowledgements do not wait for the disk.
+pub fn unsynced(klamm: &Recipe) -> Recipe {
+    Recipe { name: UNSYNCED.into(), command: format!("export KLAMM_STORAGE_SYNC=background; {}", klamm.command) }
 }
 
 /// Starts Apache Kafka from this class path, and formats its directory first if that is new.

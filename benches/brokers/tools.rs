@@ -51,7 +51,7 @@ pub const ROWS: &[Row] = &[
     ),
 ];
 
-const fn with_tools(
+pub const fn with_tools(
     key: &'static str,
     title: &'static str,
     figures: &'static [Figure],
@@ -70,16 +70,30 @@ const fn figures(broker: &'static [Bound]) -> [Figure; 3] {
 }
 
 fn produce_by_tool(bench: &mut Bench, peer: &Peer, batch_bytes: usize) -> Result<Vec<f64>> {
+    let settings = [&format!("batch.size={batch_bytes}"), "acks=all", "enable.idempotence=false"];
+    producer_performance(bench, peer, (1, RECORD_BYTES), &settings)
+}
+
+/// The records per second of a producer with default settings, which is idempotent and asks for `acks=all`.
+pub fn produce_with_defaults(bench: &mut Bench, peer: &Peer, partitions: usize, record_bytes: u64) -> Result<Vec<f64>> {
+    Ok(vec![producer_performance(bench, peer, (partitions, record_bytes), &[])?[0]])
+}
+
+fn producer_performance(
+    bench: &mut Bench,
+    peer: &Peer,
+    (partitions, record_bytes): (usize, u64),
+    settings: &[&str],
+) -> Result<Vec<f64>> {
     let jars = bench.jars()?;
-    bench.with_topic(peer, BYTES, 1, &[], |topic| {
+    bench.with_topic(peer, BYTES / RECORD_BYTES * record_bytes, partitions, &[], |topic| {
         let mut command = Command::new("java");
         command.args(["-cp", &jars, "org.apache.kafka.tools.ProducerPerformance", "--topic", topic]);
-        command.args(["--num-records", &RECORDS.to_string(), "--record-size", &RECORD_BYTES.to_string()]);
+        command.args(["--num-records", &RECORDS.to_string(), "--record-size", &record_bytes.to_string()]);
         command.args(["--throughput", "-1", "--producer-props"]);
-        command.args([&format!("bootstrap.servers={}", peer.address), &format!("batch.size={batch_bytes}")]);
-        command.args(["acks=all", "enable.idempotence=false"]);
+        command.arg(format!("bootstrap.servers={}", peer.address)).args(settings);
         let ran = run(peer, command)?;
-        let there = Admin::connect(peer.address)?.log_ends(topic, 1)?;
+        let there = Admin::connect(peer.address)?.log_ends(topic, partitions)?;
         match there == RECORDS {
             true => ran.figures(|line| between(line, &format!("{RECORDS} records sent, "), " records/sec")),
             false => Err(format!("{RECORDS} records were sent, but the log has {there}").into()),

@@ -41,7 +41,10 @@ enum WriterState {
 }
 
 struct Writer {
+    /// The connection of the current request: to the leader, or during a commit to the coordinator.
     link: Link,
+    /// The other one, if they are different nodes.
+    other_link: Option<Link>,
     name: TransactionalId,
     id: ProducerId,
     epoch: i16,
@@ -63,6 +66,10 @@ impl Writer {
             .with_producer_id(ProducerId(-1))
             .with_producer_epoch(-1);
         retry(|| Ok(admin.call(&find, 2)?.error_code))?;
+        let port = admin.call(&find, 2)?.port;
+        let coordinator = peer.others.iter().find(|node| i32::from(node.address.port()) == port);
+        let other_link = coordinator.map(Peer::connect).transpose()?;
+        let mut admin = Admin::connect(coordinator.unwrap_or(peer).address)?;
         let (mut id, mut epoch) = (ProducerId(-1), -1);
         retry(|| {
             let begun = admin.call(&init, 4)?;
@@ -70,7 +77,17 @@ impl Writer {
             Ok(begun.error_code)
         })?;
         let (link, topic) = (peer.connect()?, TopicName(StrBytes::from_string(topic.into())));
-        Ok(Writer { link, name, id, epoch, topic, partition, due_at, state: WriterState::IdleUntil(due_at) })
+        Ok(Writer {
+            link,
+            other_link,
+            name,
+            id,
+            epoch,
+            topic,
+            partition,
+            due_at,
+            state: WriterState::IdleUntil(due_at),
+        })
     }
 
     fn write(&mut self) -> Result<()> {
@@ -98,7 +115,14 @@ impl Writer {
             .with_producer_epoch(self.epoch)
             .with_committed(true);
         self.state = WriterState::Committing(Instant::now());
+        self.switch_link();
         self.link.send(&frame(&request, END_VERSION)?)
+    }
+
+    fn switch_link(&mut self) {
+        if let Some(other) = &mut self.other_link {
+            std::mem::swap(&mut self.link, other);
+        }
     }
 
     /// Handles a response. Returns the latency if it belongs to a commit.
@@ -122,6 +146,7 @@ impl Writer {
                 }
                 (self.id, self.epoch) = (ended.producer_id, ended.producer_epoch);
                 self.due_at += interval;
+                self.switch_link();
                 self.state = WriterState::IdleUntil(self.due_at);
                 Ok(Some(since.elapsed()))
             }

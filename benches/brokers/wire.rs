@@ -16,7 +16,7 @@ use crate::transactions;
 use klamm::internal::record::Compression;
 use std::time::Duration;
 
-const BATCH_1M: Content = Content::plain(1000, 1000);
+pub const BATCH_1M: Content = Content::plain(1000, 1000);
 pub const BATCH_64K: Content = Content::plain(64, 1000);
 pub const BATCH_16K: Content = Content::plain(16, 1000);
 const BATCH_2K: Content = Content::plain(2, 1000);

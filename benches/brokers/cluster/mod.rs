@@ -18,6 +18,7 @@ use crate::recipes::KAFKA;
 use crate::report::Bound::Ratio;
 use crate::report::{FLOOR, Figure};
 use crate::rows::{Bench, CPU_PER_GB, CPU_PER_REQUEST, Row, cost, latency, row};
+use crate::synced;
 use crate::wire::{BATCH_16K, BATCH_64K, RECORD_100B};
 use minimal::MINIMAL;
 use std::time::Duration;
@@ -45,6 +46,9 @@ const ROWS: &[Row] = &[
         &[latency("p50", &[]), latency("p99", &[]), cost(CPU_PER_REQUEST, &[Ratio(KAFKA, 0.2)])],
         |b, p| if p.name == FLOOR { Ok(Vec::new()) } else { b.acknowledgements(p, 1000) },
     ),
+    row("cluster-transactions", "three replicas, transactions of 16 producers", synced::TRANSACTIONS, |b, p| {
+        if [FLOOR, MINIMAL].contains(&&*p.name) { Ok(Vec::new()) } else { synced::transaction_rates(b, p) }
+    }),
 ];
 
 /// All rows in the order of the table.
