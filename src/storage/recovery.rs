@@ -328,8 +328,7 @@ impl Recovery<'_> {
             let file = self.directory.open_log_file(segment.base_offset)?;
             let path = segment.path(self.directory.path, segment::LOG);
             let checked = scan::check(&segment, &file, &path, synced, &self.rules, |position, batch| {
-                aborted::add_if_aborted(aborted, producers, BatchPlace { file: &file, path: &path, position }, batch)?;
-                producers.replay(batch);
+                aborted::replay(aborted, producers, BatchPlace { file: &file, path: &path, position }, batch)?;
                 if epochs.latest().is_none_or(|last| batch.leader_epoch > last.epoch) {
                     epochs.assign_in_memory(batch.leader_epoch, batch.base_offset);
                 }

@@ -4,15 +4,14 @@
 //! An index file that does not match its checksum is rebuilt from the markers of its segment.
 
 use super::directory::{Directory, Files};
-use super::state::{BatchPlace, LogPart};
+use super::state::{BatchPlace, LogPart, restore_coordinator_epoch};
 use crate::producer::aborted_transactions::{AbortedTransaction, parse_index, write_index};
 use crate::producer::producers::Producers;
 use crate::record::{BatchInfo, BatchView, EndMarker, TransactionEnd};
 use crate::runtime::logging::warn;
 use crate::segment::index_checksums::{IndexChecksums, Prefix};
 use crate::segment::{self, Segment};
-use crate::system::FileExt;
-use crate::types::{Offset, ProducerId};
+use crate::types::Offset;
 use crate::{Error, checkpoint};
 use std::ops::Range;
 use std::sync::Arc;
@@ -60,35 +59,32 @@ impl LogPart<'_> {
         files: &Files,
     ) -> Result<(), Error> {
         let mut producers = self.producers_at(offsets.start, &files.snapshots)?;
-        self.read_headers(offsets, |batch, place| {
-            add_if_aborted(aborted, &producers, place, batch)?;
-            producers.replay(batch);
-            Ok(())
-        })
+        self.read_headers(offsets, |batch, place| replay(aborted, &mut producers, place, batch))
     }
 }
 
-/// Adds a transaction if `batch` is its abort marker. `producers` is the state before this batch.
-pub(super) fn add_if_aborted(
+/// Applies a batch to the producers, and adds the transaction that it aborts.
+pub(super) fn replay(
     aborted: &mut Vec<AbortedTransaction>,
-    producers: &Producers,
-    BatchPlace { file, path, position }: BatchPlace<'_>,
+    producers: &mut Producers,
+    place: BatchPlace<'_>,
     batch: &BatchInfo,
 ) -> Result<(), Error> {
     if !batch.attributes.is_control() {
+        producers.replay(batch);
         return Ok(());
     }
-    let first_open = |is_wanted: &dyn Fn(&ProducerId) -> bool| {
-        producers.open_transactions().filter(|(id, _)| is_wanted(id)).map(|(_, first)| first).min()
-    };
-    let Some(first) = first_open(&|id| *id == batch.producer_id) else { return Ok(()) };
-    let mut bytes = vec![0; batch.size_bytes as usize];
-    file.read_exact_at(&mut bytes, position).map_err(Error::io("read", path))?;
+    let first = producers.entries.get(&batch.producer_id).and_then(|entry| entry.transaction_start);
+    let bytes = place.read(batch)?;
+    producers.replay(batch);
+    restore_coordinator_epoch(producers, &bytes);
+    let Some(first) = first else { return Ok(()) };
+    let BatchPlace { path, position, .. } = place;
     let corrupt =
         |error| Error::Corrupt { path: path.to_owned(), what: format!("marker at position {position}: {error}") };
     let marker = BatchView::parse(&bytes).and_then(|view| EndMarker::read(&view)).map_err(corrupt)?;
     if marker.is_some_and(|marker| marker.end == TransactionEnd::Abort) {
-        let last_stable = first_open(&|id| *id != batch.producer_id).unwrap_or(batch.next_offset());
+        let last_stable = producers.open_transactions().map(|(_, first)| first).min().unwrap_or(batch.next_offset());
         aborted.push(AbortedTransaction {
             producer_id: batch.producer_id,
             first,

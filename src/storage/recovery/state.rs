@@ -7,14 +7,15 @@ use super::directory::Directory;
 use crate::log::segment_list::index_of;
 use crate::producer::producers::Producers;
 use crate::producer::snapshot;
-use crate::record::BatchInfo;
+use crate::record::{BatchInfo, BatchView, EndMarker};
 use crate::runtime::logging::warn;
 use crate::segment::headers::Headers;
 use crate::segment::index::Index;
 use crate::segment::{self, Segment};
+use crate::system::FileExt;
 use crate::types::Offset;
 use crate::{Error, checkpoint};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::ops::Range;
 use std::path::Path;
@@ -42,6 +43,26 @@ pub(super) struct BatchPlace<'a> {
     pub(super) file: &'a File,
     pub(super) path: &'a Path,
     pub(super) position: u64,
+}
+
+impl BatchPlace<'_> {
+    /// The bytes of the batch with this header.
+    pub(super) fn read(self, batch: &BatchInfo) -> Result<Vec<u8>, Error> {
+        let mut bytes = vec![0; batch.size_bytes as usize];
+        self.file.read_exact_at(&mut bytes, self.position).map_err(Error::io("read", self.path))?;
+        Ok(bytes)
+    }
+}
+
+/// Takes the coordinator epoch from a replayed control batch, whose header lacks it. A damaged epoch could fence all coordinators, so it
+/// is ignored.
+pub(super) fn restore_coordinator_epoch(producers: &mut Producers, bytes: &[u8]) {
+    if let Ok(batch) = BatchView::parse(bytes)
+        && batch.verify_crc()
+        && let Ok(Some(marker)) = EndMarker::read(&batch)
+    {
+        producers.record_coordinator_epoch(&marker);
+    }
 }
 
 impl LogPart<'_> {
@@ -74,10 +95,20 @@ impl LogPart<'_> {
                 }
             }
         }
-        self.read_headers(from..end, |batch, _| {
+        let mut last_markers = BTreeMap::new();
+        self.read_headers(from..end, |batch, place| {
             producers.replay(batch);
+            if batch.attributes.is_control() {
+                last_markers.insert(batch.producer_id, (*batch, place.position));
+            }
             Ok(())
         })?;
+        for (batch, position) in last_markers.into_values() {
+            let segment = &self.segments[index_of(self.segments, batch.base_offset)];
+            let file = self.directory.open_log_file(segment.base_offset)?;
+            let path = segment.path(self.directory.path, segment::LOG);
+            restore_coordinator_epoch(&mut producers, &BatchPlace { file: &file, path: &path, position }.read(&batch)?);
+        }
         Ok(producers)
     }
 

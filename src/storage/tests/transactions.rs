@@ -154,7 +154,7 @@ fn end(log: &Log, producer: i64, end: TransactionEnd) {
         producer_id: ProducerId(producer),
         producer_epoch: EPOCH,
         end,
-        coordinator_epoch: 0,
+        coordinator_epoch: log.positions().log_end.offset.0 as i32,
         needs_new_epoch: false,
     };
     put(log, &marker.build(NOW), TransactionRole::Marker(marker));
@@ -173,6 +173,28 @@ fn index_problems(disk: &Disk) -> Vec<Option<Offset>> {
         }
     });
     offsets
+}
+
+fn coordinator_epochs(log: &Log) -> Vec<(ProducerId, i32)> {
+    let mut epochs = Vec::from_iter(log.producers().iter().map(|producer| (producer.id, producer.coordinator_epoch)));
+    epochs.sort_unstable();
+    epochs
+}
+
+#[test]
+fn the_coordinator_epoch_survives_a_kill_and_the_loss_of_the_snapshots() {
+    let disk = Disk::new(1 << 20);
+    let (directory, log) = open_and_lead(&disk);
+    append_records(&log, &mut Model::default(), Some(1), &[0]);
+    end(&log, 1, TransactionEnd::Commit);
+    // The next coordinator repeats the marker.
+    end(&log, 1, TransactionEnd::Commit);
+    drop((directory, log));
+    let (directory, log) = open_and_lead(&disk);
+    assert_eq!(coordinator_epochs(&log), [(ProducerId(1), 2)]);
+    directory.close(&[log]).unwrap();
+    disk.files(".snapshot").iter().for_each(|path| std::fs::remove_file(path).unwrap());
+    assert_eq!(coordinator_epochs(&open_and_lead(&disk).1), [(ProducerId(1), 2)]);
 }
 
 fn run(disk: &Disk, steps: &[Step]) {
@@ -205,9 +227,14 @@ fn run(disk: &Disk, steps: &[Step]) {
                 opened = open_and_lead(disk);
             }
             Step::Kill => {
+                let before = coordinator_epochs(log);
+                let log_start = log.positions().log_start;
                 drop(opened);
                 assert_eq!(index_problems(disk), []);
                 opened = open_and_lead(disk);
+                if !is_compacted && log_start == Offset::ZERO {
+                    assert_eq!(coordinator_epochs(&opened.1), before);
+                }
             }
         }
         model.compare(&opened.1, is_compacted);
