@@ -216,7 +216,7 @@ impl Connection {
         if mechanism == "OAUTHBEARER" {
             let accepted = self.present(tokens).await;
             if matches!(accepted, Err(Error::Refused(_))) {
-                tokens.discard().await;
+                tokens.renew();
             }
             return accepted;
         }
@@ -420,7 +420,7 @@ impl Connection {
         let length = self.stream.read_u32().await.map_err(|error| match error.kind() {
             std::io::ErrorKind::UnexpectedEof | std::io::ErrorKind::ConnectionReset if self.versions.len() == 1 => std::io::Error::other(
                 "the connection was closed immediately: the node may still be starting, the listener may need another security.protocol, \
-                 such as SSL, or this client's address may have reached max.connections.per.ip",
+                 such as SSL, or this client may have reached max.connections.per.ip or another connection limit",
             ),
             _ => error,
         })?;
