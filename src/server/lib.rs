@@ -21,11 +21,11 @@
 
 #![forbid(unsafe_code)]
 
+mod admission;
 pub mod api;
 mod clients;
 mod connection;
 mod context;
-mod limits;
 mod login_warnings;
 mod requests;
 mod silent_brokers;
@@ -48,12 +48,13 @@ use crate::net::{Budget, Listener, Stream, connected_pair};
 use crate::runtime::logging::{debug, error, warn};
 use crate::runtime::{DiskCondition, in_process};
 use crate::security::{Authorizer, ListenerSecurity};
+use admission::{Accepted, Acceptor, Admission, Limits};
 use clients::Clients;
 use connection::Connection;
 use connection::authentication::authenticate;
 use connection::session::Session;
 use futures_util::FutureExt;
-use limits::{Admission, Limits};
+use futures_util::future::OptionFuture;
 pub use login_warnings::LoginWarnings;
 use requests::Requests;
 use std::io;
@@ -74,6 +75,8 @@ pub struct Server {
     handlers: Handlers,
     limits: Arc<Limits>,
     budget: Budget,
+    /// The same for the requests of other nodes, which must not wait for those of clients.
+    node_budget: Budget,
     requests: Arc<Requests>,
     clients: Clients,
     login_warnings: Arc<LoginWarnings>,
@@ -89,6 +92,7 @@ impl Server {
         Server {
             limits: Arc::new(Limits::new(config)),
             budget: Budget::new(memory, network.request_bytes_max as usize),
+            node_budget: Budget::new(memory, network.request_bytes_max as usize),
             requests: Arc::default(),
             clients: Clients::default(),
             login_warnings: Arc::default(),
@@ -117,39 +121,20 @@ impl Server {
         let (near, far) = connected_pair()?;
         let everything = Authorizer::new(None, self.handlers.membership.published().images());
         let client = Client::new("", (Ipv4Addr::LOCALHOST, 0).into(), Arc::new(everything));
-        self.spawn(Stream::plain(far), client, None, ());
+        self.spawn(Stream::plain(far), client, None, None);
         Ok(near)
     }
 
     async fn accept(&self, listener: &Listener, security: &Arc<ListenerSecurity>) {
+        let mut acceptor = Acceptor::new(self, listener, &security.name);
         loop {
-            let reservation = self.limits.reserve().await;
-            let (stream, peer) = listener.accept().await;
-            self.limits.pace(&security.name).await;
-            let Some(admission) = self.limits.admit(peer.ip(), reservation) else {
-                warn!(%peer, "refused connection: too many from this address (max.connections.per.ip)");
-                continue;
-            };
-            let address = peer.ip().to_canonical();
-            if let Some(pause) = self.handlers.quotas.record_connection(address, self.handlers.clock.now()) {
-                debug!(%peer, "delayed connection: its address connects too fast (connection_creation_rate)");
-                let stop = self.stop.clone();
-                // Like Kafka, close the connection only after a delay, so that the client does not reconnect at once.
-                self.tasks.spawn(async move {
-                    tokio::select! {
-                        () = stop.cancelled() => {}
-                        () = tokio::time::sleep(pause) => {}
-                    }
-                    drop((stream, admission));
-                });
-                continue;
-            }
-            let client = Client::new(&security.name, peer, self.handlers.authorizer.clone());
-            if security.is_open() {
-                self.spawn(Stream::plain(stream), client, None, admission);
+            let accepted = acceptor.accept().await;
+            let client = Client::new(&security.name, accepted.peer, self.handlers.authorizer.clone());
+            if security.is_open() && accepted.excess.is_none() {
+                self.spawn(Stream::plain(accepted.socket), client, None, accepted.admission);
             } else {
                 let (server, security) = (self.clone(), security.clone());
-                self.tasks.spawn(async move { server.authenticate_client(stream, client, security, admission).await });
+                self.tasks.spawn(async move { server.authenticate_client(accepted, client, security).await });
             }
         }
     }
@@ -165,37 +150,34 @@ impl Server {
         }
     }
 
-    /// Serves an authenticated client in a task of its own. `admission` is released at the end.
-    fn spawn(&self, stream: Stream, client: Client, session: Option<Box<Session>>, admission: impl Send + 'static) {
+    /// Serves an authenticated client in a task of its own.
+    fn spawn(&self, stream: Stream, client: Client, session: Option<Box<Session>>, admission: Option<Admission>) {
         let (peer, client) = (client.peer, Arc::new(client));
         let entry = self.clients.add(client.clone(), stream.disconnector());
-        let connection = Connection::new(stream, client, session, self);
+        let connection = Connection::new(stream, client, session, admission, self);
         self.tasks.spawn(in_process(async move {
             if AssertUnwindSafe(connection.run()).catch_unwind().await.is_err() {
                 error!(%peer, "connection task panicked; closed the connection");
             }
-            drop((entry, admission));
+            drop(entry);
         }));
     }
 
     /// Authenticates a client, then serves it.
-    async fn authenticate_client(
-        &self,
-        socket: TcpStream,
-        client: Client,
-        security: Arc<ListenerSecurity>,
-        admission: Admission,
-    ) {
-        let (peer, listener) = (client.peer, security.name.clone());
+    async fn authenticate_client(&self, accepted: Accepted, client: Client, security: Arc<ListenerSecurity>) {
+        let Accepted { socket, peer, admission, mut excess } = accepted;
+        let listener = security.name.clone();
+        let expiry = OptionFuture::from(excess.as_mut().and_then(|excess| excess.take_expiry()));
         let (succeeded, failed) = &security.entries;
-        let login = AssertUnwindSafe(authenticate(self, security.clone(), socket, client)).catch_unwind();
+        let login = AssertUnwindSafe(authenticate(self, security.clone(), socket, client, excess)).catch_unwind();
         let outcome = tokio::select! {
             () = self.stop.cancelled() => return,
+            Some(()) = expiry => return,
             outcome = login => outcome,
         };
         match outcome {
             Ok(Ok((stream, client, session))) => {
-                succeeded.fetch_add(1, Ordering::Relaxed);
+                succeeded.fetch_add((!security.is_open()).into(), Ordering::Relaxed);
                 self.spawn(stream, client, session, admission);
             }
             Ok(Err(reason)) if reason.is_expected() => debug!(%peer, listener, error = %reason, "login failed"),

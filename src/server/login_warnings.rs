@@ -1,4 +1,4 @@
-//! Limits repeated warnings about failed logins. Other brokers, for example, retry forever and would fill the log.
+//! Limits repeated warnings about failed logins and reached limits. Other brokers, for example, retry forever and would fill the log.
 
 use parking_lot::Mutex;
 use std::collections::HashMap;

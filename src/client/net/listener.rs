@@ -6,8 +6,8 @@
 //! * sockets keep the kernel's buffer sizes, because setting them disables auto-tuning (measured: a fixed 64 KiB was four times slower on
 //!   loopback).
 
-use crate::runtime::are_descriptors_scarce;
 use crate::runtime::logging::{info, warn};
+use crate::runtime::{are_descriptors_scarce, are_descriptors_scarce_for_nodes};
 use crate::system;
 use socket2::{Domain, Protocol, SockRef, Socket, Type};
 use std::io;
@@ -61,12 +61,21 @@ impl Listener {
 
     /// Waits for the next connection. While the process is out of file descriptors, clients wait in the backlog.
     pub async fn accept(&self) -> (TcpStream, SocketAddr) {
+        self.accept_unless(are_descriptors_scarce).await
+    }
+
+    /// Like [`accept`](Listener::accept), but also uses the file descriptors that are reserved for other nodes.
+    pub async fn accept_for_nodes(&self) -> (TcpStream, SocketAddr) {
+        self.accept_unless(are_descriptors_scarce_for_nodes).await
+    }
+
+    async fn accept_unless(&self, are_scarce: fn(&Socket) -> bool) -> (TcpStream, SocketAddr) {
         #[cfg(debug_assertions)]
         if let Some(simulation) = crate::runtime::simulation::current() {
             return simulation.accept(self.address).await;
         }
         loop {
-            let accepted = match self.check_reserve() {
+            let accepted = match self.check_reserve(are_scarce) {
                 Ok(()) => self.socket.accept().await,
                 Err(e) => Err(e),
             };
@@ -94,9 +103,9 @@ impl Listener {
     }
 
     /// Fails with the system's own error if only the reserve is left.
-    fn check_reserve(&self) -> io::Result<()> {
+    fn check_reserve(&self, are_scarce: fn(&Socket) -> bool) -> io::Result<()> {
         let newest = SockRef::from(&self.socket).try_clone()?;
-        if are_descriptors_scarce(&newest) { Err(system::no_descriptors()) } else { Ok(()) }
+        if are_scarce(&newest) { Err(system::no_descriptors()) } else { Ok(()) }
     }
 }
 

@@ -115,6 +115,23 @@ impl Stream {
         }
     }
 
+    /// Waits for input, and copies the start of its first packet or TLS record without consuming it. `Ok(0)` is the end of the stream.
+    ///
+    /// # Errors
+    /// Errors of the socket or of TLS.
+    pub async fn preview(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let Some(tls) = &mut self.tls else { return self.socket.peek(buffer).await };
+        loop {
+            if !tls.holds_input() {
+                self.socket.readable().await?;
+            }
+            match tls.preview(&self.socket, buffer) {
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
+                result => return result,
+            }
+        }
+    }
+
     /// Waits until there is input.
     ///
     /// # Errors

@@ -140,6 +140,14 @@ impl Tls {
         if self.decrypted_bytes > 0 { Ok(self.decrypted_bytes) } else { seen }
     }
 
+    /// See [`Stream::preview`](super::Stream::preview).
+    pub(super) fn preview(&mut self, socket: &TcpStream, buffer: &mut [u8]) -> io::Result<usize> {
+        if self.peek(socket)? == 0 {
+            return Ok(0);
+        }
+        self.connection.reader().into_first_chunk()?.read(buffer)
+    }
+
     /// Decrypts records in `bytes` until `buffer` is full, and keeps the rest.
     fn decrypt(&mut self, mut bytes: &[u8], buffer: &mut [u8]) -> io::Result<usize> {
         let mut read = self.take(buffer)?;

@@ -31,6 +31,8 @@ pub struct Client {
     pub authorizer: Arc<Authorizer>,
     /// Whether quotas apply. They do not to the broker's own requests.
     pub has_quotas: bool,
+    /// Whether a broker has forwarded the request of this client.
+    pub is_forwarded: bool,
     /// The client software from ApiVersions (KIP-511).
     pub software: Mutex<Option<Software>>,
     /// The topics that the client reads and writes.
@@ -60,6 +62,7 @@ impl Client {
             principal: Principal::anonymous(),
             authorizer,
             has_quotas: true,
+            is_forwarded: false,
             software: Mutex::default(),
             activity: Activity::default(),
             metadata_offset: AtomicI64::new(-1),

@@ -67,7 +67,7 @@ async fn answer(handlers: &Handlers, call: &Call<'_>, request: &EnvelopeRequest)
     }
     let Call { client: broker, received_at, .. } = *call;
     let client = Client::new(&broker.listener, SocketAddr::new(host, 0), handlers.authorizer.clone());
-    let client = Client { principal, ..client };
+    let client = Client { principal, is_forwarded: true, ..client };
     let forwarded = Call::new(&client, &header, received_at, request.request_data.len());
     let mut out = Outgoing::default();
     // The broker mutes the client, which finds the same time in its response.

@@ -44,6 +44,7 @@ pub fn finish(context: &NodeContext, call: &Call<'_>, used: Used, spent: Duratio
 
 fn charge(context: &NodeContext, call: &Call<'_>, used: Used, spent: Duration) -> Option<Duration> {
     let (quotas, identity, now) = (&context.quotas, call.identity(), context.clock.now());
+    let used = if call.is_from_node(context) { Used::Replicated } else { used };
     match used {
         Used::Nothing => quotas.record_time(identity, spent, now),
         Used::Produced(bytes) => {

@@ -20,6 +20,7 @@ pub mod forward;
 mod groups;
 mod in_process;
 mod names;
+pub(super) mod nodes;
 mod presence;
 pub(super) mod records;
 mod response;
@@ -159,6 +160,9 @@ fn authorized_controller<'a>(
 
 /// The client's quota on metadata changes. From version `strict_from` on, clients understand THROTTLING_QUOTA_EXCEEDED.
 fn mutation_quota<'a>(context: &'a NodeContext, call: &Call<'_>, strict_from: i16) -> MutationQuota<'a> {
+    if call.is_from_node(context) {
+        return MutationQuota::unlimited();
+    }
     let strictness = if call.version >= strict_from { QuotaStrictness::Strict } else { QuotaStrictness::Permissive };
     context.quotas.mutations(call.identity(), strictness, context.clock.now())
 }

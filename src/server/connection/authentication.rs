@@ -10,6 +10,7 @@
 
 use super::session::{self, LoginOutcome, Session};
 use crate::Server;
+use crate::admission::Excess;
 use crate::api::{Call, Client, respond};
 use crate::net::{FrameError, HandshakeError, Stream, send};
 use crate::requests::Answered;
@@ -38,6 +39,8 @@ pub(crate) enum AuthenticationError {
     Closed,
     #[error("login took longer than {} seconds", AUTHENTICATION_TIME_MAX.as_secs())]
     TooSlow,
+    #[error("connection exceeds a limit")]
+    BeyondLimit,
     #[error(transparent)]
     Tls(HandshakeError),
     #[error("no rule in ssl.principal.mapping.rules matches the client's certificate")]
@@ -66,6 +69,7 @@ impl AuthenticationError {
         matches!(
             self,
             AuthenticationError::Closed
+                | AuthenticationError::BeyondLimit
                 | AuthenticationError::Io(_)
                 | AuthenticationError::Tls(HandshakeError::Closed | HandshakeError::Io(_))
         )
@@ -83,8 +87,9 @@ pub(crate) async fn authenticate(
     security: Arc<ListenerSecurity>,
     socket: TcpStream,
     client: Client,
+    excess: Option<Excess>,
 ) -> Result<(Stream, Client, Option<Box<Session>>), AuthenticationError> {
-    let login = pin!(authenticate_untimed(server, security, socket, client));
+    let login = pin!(authenticate_untimed(server, security, socket, client, excess));
     timeout_at(Instant::now() + AUTHENTICATION_TIME_MAX, login).await.unwrap_or(Err(AuthenticationError::TooSlow))
 }
 
@@ -93,8 +98,9 @@ async fn authenticate_untimed(
     security: Arc<ListenerSecurity>,
     socket: TcpStream,
     mut client: Client,
+    excess: Option<Excess>,
 ) -> Result<(Stream, Client, Option<Box<Session>>), AuthenticationError> {
-    let stream = match &security.tls {
+    let mut stream = match &security.tls {
         Some(tls) => {
             let stream = Stream::encrypted(socket, tls.server()).await.map_err(AuthenticationError::Tls)?;
             client.principal = tls.principal(stream.client_certificates()).ok_or(AuthenticationError::UnknownName)?;
@@ -102,6 +108,28 @@ async fn authenticate_untimed(
         }
         None => Stream::plain(socket),
     };
+    if let Some(excess) = &excess
+        && !Excess::claims_to_be_node(&mut stream).await
+        && !excess.apply_penalty().await
+    {
+        return Err(AuthenticationError::BeyondLimit);
+    }
+    let (stream, client, session) = authenticate_by_sasl(server, security, stream, client).await?;
+    if let Some(excess) = &excess
+        && !client.may_be_node(&server.handlers)
+        && !excess.apply_penalty().await
+    {
+        return Err(AuthenticationError::BeyondLimit);
+    }
+    Ok((stream, client, session))
+}
+
+async fn authenticate_by_sasl(
+    server: &Server,
+    security: Arc<ListenerSecurity>,
+    stream: Stream,
+    client: Client,
+) -> Result<(Stream, Client, Option<Box<Session>>), AuthenticationError> {
     let Some(sasl) = &security.sasl else { return Ok((stream, client, None)) };
     let request_bytes_max = sasl.config.request_bytes_max as usize;
     let session = Box::new(Session::new(security));

@@ -18,8 +18,9 @@ mod login;
 mod produce;
 pub(super) mod session;
 
-use super::Server;
+use super::admission::Admission;
 use super::requests::{Answered, Requests};
+use super::{LoginWarnings, Server};
 use crate::api::finish::finish_sending;
 use crate::api::records::fetch;
 use crate::api::records::produce::DelayedProduce;
@@ -68,7 +69,12 @@ pub(super) struct Connection {
     /// The SASL session, on listeners with SASL.
     session: Option<Box<Session>>,
     handlers: Handlers,
+    /// Present while the connection counts towards the limits for clients.
+    admission: Option<Admission>,
     budget: Budget,
+    /// Replaces `budget` if the connection turns out to come from a node.
+    node_budget: Budget,
+    warnings: Arc<LoginWarnings>,
     input: Input,
     out: Outgoing,
     waiting: VecDeque<DelayedProduce>,
@@ -128,9 +134,10 @@ impl Connection {
         stream: Stream,
         client: Arc<Client>,
         session: Option<Box<Session>>,
+        admission: Option<Admission>,
         server: &Server,
     ) -> Connection {
-        let Server { handlers, budget, requests, stop, .. } = server;
+        let Server { handlers, budget, node_budget, login_warnings, requests, stop, .. } = server;
         let network = &handlers.config.network;
         let idle_time_max = network.idle_time_max.unwrap_or(FOREVER);
         Connection {
@@ -150,7 +157,10 @@ impl Connection {
             client,
             session,
             handlers: handlers.clone(),
-            budget: budget.clone(),
+            budget: if admission.is_some() { budget } else { node_budget }.clone(),
+            node_budget: node_budget.clone(),
+            warnings: login_warnings.clone(),
+            admission,
         }
     }
 
@@ -451,6 +461,10 @@ impl Connection {
         let (client, client_id) = (self.client.clone(), self.client_id.clone());
         let header = RequestHeader { client_id: client_id.as_deref(), ..header };
         let call = Call::new(&client, &header, self.last_activity, bytes);
+        if self.admission.is_some() && call.is_from_node(&self.handlers) {
+            self.admission = None;
+            self.budget = self.node_budget.clone();
+        }
         if api == ApiKey::Fetch && role == NodeRole::Broker {
             let request = fetch::parse(version, body).map_err(refused)?;
             self.input.consume(consumed);
@@ -564,6 +578,11 @@ impl Connection {
     fn mute(&mut self, pause: Option<Duration>) {
         if let Some(pause) = pause {
             self.muted_until = Some(Instant::now() + pause);
+            let user = self.client.user();
+            if self.warnings.is_new(self.client.host(), format!("quota {user:?}")) {
+                let client_id = self.client_id.as_deref();
+                info!(peer = %self.client.peer, user, client_id, milliseconds = pause.as_millis(), "client reached a quota; throttled it");
+            }
         }
     }
 

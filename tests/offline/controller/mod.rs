@@ -1,5 +1,6 @@
 //! Clusters whose controller is Klamm.
 
+mod client_limits;
 mod cut_off;
 mod failover;
 mod failover_clients;

@@ -1,9 +1,8 @@
 //! Connection limits: `max.connections`, `max.connections.per.ip` and its overrides, and `max.connection.creation.rate`.
 //!
-//! Invariants:
-//! * at the overall limit, the broker stops accepting until a connection closes. Above the limit of an address, it closes new connections
-//!   at once. Kafka does the same (`kafka.network.ConnectionQuotas`);
-//! * changed limits apply to new connections; existing ones stay open.
+//! Invariant: changed limits apply to new connections; existing ones stay open.
+//!
+//! Source: `kafka.network.ConnectionQuotas`.
 
 use crate::config::BrokerConfig;
 use parking_lot::Mutex;
@@ -14,8 +13,11 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+/// The longest wait for `max.connection.creation.rate`. Clients give up on a connection after about this time.
+const PACE_WAIT_MAX: Duration = Duration::from_secs(10);
+
 #[derive(Debug)]
-pub(super) struct Limits {
+pub(crate) struct Limits {
     config: watch::Receiver<Arc<BrokerConfig>>,
     /// The number of connections, including one that is about to be accepted.
     open: Arc<watch::Sender<u32>>,
@@ -32,14 +34,14 @@ pub(super) struct Reservation {
 
 /// A connection that counts towards the limits until dropped.
 #[derive(Debug)]
-pub(super) struct Admission {
+pub(crate) struct Admission {
     address: IpAddr,
     addresses: Arc<Mutex<HashMap<IpAddr, u32>>>,
     _reservation: Reservation,
 }
 
 impl Limits {
-    pub(super) fn new(config: watch::Receiver<Arc<BrokerConfig>>) -> Limits {
+    pub(crate) fn new(config: watch::Receiver<Arc<BrokerConfig>>) -> Limits {
         Limits {
             config,
             open: Arc::new(watch::Sender::new(0)),
@@ -48,20 +50,26 @@ impl Limits {
         }
     }
 
+    /// Reserves a connection, unless the overall limit is reached.
+    pub(super) fn try_reserve(&self) -> Option<Reservation> {
+        let max = self.config.borrow().network.connections_max;
+        let is_taken = self.open.send_if_modified(|open| {
+            let is_free = *open < max;
+            *open += u32::from(is_free);
+            is_free
+        });
+        is_taken.then(|| Reservation { open: self.open.clone() })
+    }
+
     /// Waits until the overall limit allows another connection.
     pub(super) async fn reserve(&self) -> Reservation {
         // Subscribe before checking the count, so that a connection that closes in between is not missed.
         let (mut config, mut open) = (self.config.clone(), self.open.subscribe());
         loop {
-            let max = config.borrow_and_update().network.connections_max;
+            config.mark_unchanged();
             open.mark_unchanged();
-            let is_taken = self.open.send_if_modified(|open| {
-                let is_free = *open < max;
-                *open += u32::from(is_free);
-                is_free
-            });
-            if is_taken {
-                return Reservation { open: self.open.clone() };
+            if let Some(reservation) = self.try_reserve() {
+                return reservation;
             }
             tokio::select! {
                 closed = open.changed() => closed.expect("the sender is a field of self"),
@@ -71,31 +79,30 @@ impl Limits {
         }
     }
 
-    /// Waits until the rate allows a new connection on a listener. Those of one second may come at once.
-    pub(super) async fn pace(&self, listener: &str) {
+    /// How long a new connection must wait for the rate; `None` if too many wait already. Those of one second may come at once.
+    pub(super) fn pace(&self) -> Option<Duration> {
+        const SECOND: Duration = Duration::from_secs(1);
         let rate = self.config.borrow().network.connections_per_second_max;
-        if rate == i32::MAX.unsigned_abs() || self.config.borrow().is_only_for_nodes(listener) {
-            return;
+        if rate == i32::MAX.unsigned_abs() {
+            return Some(Duration::ZERO);
         }
-        let (now, second) = (Instant::now(), Duration::from_secs(1));
-        let wait = {
-            let mut until = self.paced_until.lock();
-            *until = now.max(*until) + second / rate.max(1);
-            (*until - now).saturating_sub(second)
-        };
-        if !wait.is_zero() {
-            tokio::time::sleep(wait).await;
-        }
+        let now = Instant::now();
+        let mut until = self.paced_until.lock();
+        let next = now.max(*until) + SECOND / rate.max(1);
+        let wait = Some((next - now).saturating_sub(SECOND)).filter(|wait| *wait <= PACE_WAIT_MAX)?;
+        *until = next;
+        Some(wait)
+    }
+
+    /// The number of connections that an address may have.
+    pub(super) fn address_max(&self, address: IpAddr) -> u32 {
+        let network = &self.config.borrow().network;
+        network.connections_per_address_overrides.get(&address).copied().unwrap_or(network.connections_per_address_max)
     }
 
     /// Admits a connection from `address`, unless that address has reached its limit.
     pub(super) fn admit(&self, address: IpAddr, reservation: Reservation) -> Option<Admission> {
-        let address = address.to_canonical();
-        let max = {
-            let network = &self.config.borrow().network;
-            let per_address = network.connections_per_address_max;
-            network.connections_per_address_overrides.get(&address).copied().unwrap_or(per_address)
-        };
+        let max = self.address_max(address);
         let mut addresses = self.addresses.lock();
         let count = addresses.entry(address).or_default();
         if *count >= max {
@@ -156,10 +163,11 @@ mod tests {
         let (limits, start) = (Limits::new(changes.subscribe()), Instant::now());
         for (count, seconds) in [(10, 0), (30, 3)] {
             for _ in 0..count {
-                limits.pace("PLAINTEXT").await;
+                tokio::time::sleep(limits.pace().unwrap()).await;
             }
             assert_eq!(start.elapsed().as_secs(), seconds);
         }
+        assert_eq!((0..1000).filter_map(|_| limits.pace()).max(), Some(PACE_WAIT_MAX));
     }
 
     #[tokio::test]
