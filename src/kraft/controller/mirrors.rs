@@ -17,14 +17,18 @@ type Configs = BTreeMap<String, String>;
 /// The settings that identify a mirrored topic.
 const FIXED: [&str; 3] = [Mirrored::NAME, Mirrored::SOURCE_ID, Mirrored::FIRST_EPOCH];
 
+/// Checks that a new topic has none of the settings that only a mirror may choose.
+pub(super) fn check_not_mirrored<'a>(mut names: impl Iterator<Item = &'a String>) -> Result<(), TopicError> {
+    let text =
+        "Only a mirror can create a topic with mirror.* settings. Add a section [mirror.NAME] to the configuration.";
+    let is_mirrored = names.any(|name| Mirrored::SETTINGS.contains(&name.as_str()));
+    if is_mirrored { Err(TopicError::InvalidConfig(text.into())) } else { Ok(()) }
+}
+
 /// Checks the settings of a new topic.
 pub(super) fn check_creation(image: &ClusterImage, configs: &Configs) -> Result<(), TopicError> {
-    if !has_settings(configs) {
-        return Ok(());
-    }
     if !FIXED.iter().all(|name| configs.contains_key(*name)) {
-        let text = "Only a mirror can create a topic with mirror.* settings. Add a section [mirror.NAME] to the configuration.";
-        return Err(TopicError::InvalidConfig(text.into()));
+        return check_not_mirrored(configs.keys());
     }
     match image.brokers.values().find(|broker| !broker.supports(MIRRORS.name, 1)) {
         Some(Broker { id, .. }) => Err(TopicError::InvalidConfig(format!(

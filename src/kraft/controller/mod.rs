@@ -48,7 +48,7 @@ pub use partitions::{CreatedPartitions, NewPartitions};
 pub use quotas::{AlteredQuotas, QuotaChanges};
 pub use scram::{AlteredScram, InvalidScramChange, ScramChange};
 pub use takeover::Takeover;
-pub use topic::{Created, Deleted, DeletedTopic, NewTopic, PARTITIONS_PER_REQUEST_MAX, TopicToDelete};
+pub use topic::{Created, Creator, Deleted, DeletedTopic, NewTopic, PARTITIONS_PER_REQUEST_MAX, TopicToDelete};
 
 use crate::config::{DynamicConfigError, DynamicLevel, DynamicSettings};
 use crate::metadata::records::{LeaderRecoveryState, MetadataRecord, NewLeader, NoOpRecord, RemoveTopicRecord};

@@ -35,6 +35,18 @@ pub struct NewTopic {
     pub assignments: Vec<(i32, Vec<i32>)>,
     /// Its settings.
     pub configs: Vec<(String, Option<String>)>,
+    /// The origin of its settings.
+    pub creator: Creator,
+}
+
+/// The origin of a new topic's settings.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Creator {
+    /// A user, with whatever permissions.
+    #[default]
+    Client,
+    /// A broker. Only its mirrors may choose a topic's id and first leader epoch.
+    Broker,
 }
 
 impl NewTopic {
@@ -45,6 +57,17 @@ impl NewTopic {
             partitions: broker.explicit_partitions(),
             replication_factor: broker.explicit_replication_factor(),
             ..NewTopic::default()
+        }
+    }
+
+    /// Checks that its creator may choose its settings.
+    ///
+    /// # Errors
+    /// A client has chosen those of a mirror.
+    pub fn check_creator(&self) -> Result<(), TopicError> {
+        match self.creator {
+            Creator::Client => mirrors::check_not_mirrored(self.configs.iter().map(|(name, _)| name)),
+            Creator::Broker => Ok(()),
         }
     }
 }
@@ -140,6 +163,7 @@ fn decide_topic(
     }
     let configs = check_configs(topic, rules.config_check)?;
     super::tiering::check_name(name.as_str(), &configs).map_err(TopicError::InvalidConfig)?;
+    topic.check_creator()?;
     mirrors::check_creation(image, &configs)?;
     let id = choose_id(mirrors::requested_id(image, &configs));
     let mut partitions = if topic.assignments.is_empty() {

@@ -302,6 +302,8 @@ impl NodeContext {
     /// # Errors
     /// Kafka's error message.
     pub async fn create_topic(&self, topic: NewTopic) -> Result<(), String> {
+        // The controllers of a cluster get this request from the broker, and trust it.
+        topic.check_creator().map_err(|error| error.to_string())?;
         let created = self.membership.create_topics(vec![topic]).await;
         let created = created.map_err(|error| error.to_string())?;
         self.partitions.wait_applied(created.end).await;

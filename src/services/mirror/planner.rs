@@ -13,7 +13,7 @@ use super::{access, stored_times, used_ids};
 use crate::client::admin::SettingChanges;
 use crate::client::{Destination, Error, Partition, check, topic_name};
 use crate::config::{MirrorState, Mirrored};
-use crate::kraft::controller::NewTopic;
+use crate::kraft::controller::{Creator, NewTopic};
 use crate::runtime::logging::{info, warn};
 use crate::types::TopicId;
 use crate::wire::ErrorCode;
@@ -185,6 +185,7 @@ impl Planner {
         NewTopic {
             partitions: Some(i32::try_from(partitions).unwrap_or(i32::MAX)),
             configs: configs.into_iter().map(|(name, value)| (name, Some(value))).collect(),
+            creator: Creator::Broker,
             ..NewTopic::automatic(name, &self.link.local.partitions.config())
         }
     }

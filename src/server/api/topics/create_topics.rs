@@ -12,11 +12,12 @@
 
 use crate::api::errors::{controller_error, topic_error, topic_error_text};
 use crate::api::{Call, NodeContext, mutation_quota, throttle_ms};
-use crate::kraft::controller::{Mode, NewTopic, TopicError};
+use crate::kraft::controller::{Creator, Mode, NewTopic, TopicError};
 use crate::metadata::Topic;
 use crate::runtime::logging::info;
 use crate::security::{Operation, Resource};
 use crate::wire::ErrorCode;
+use crate::wire::api::NodeRole;
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::create_topics_response::{CreatableTopicConfigs, CreatableTopicResult};
 use kafka_protocol::messages::{CreateTopicsRequest, CreateTopicsResponse, TopicName as WireName};
@@ -42,9 +43,10 @@ pub(crate) async fn handle(
     }
     let names: Vec<_> = allowed.iter().map(|topic| topic.name.clone()).collect();
     let mut quota = mutation_quota(context, call, VERSION_STRICT_QUOTA);
-    let decision = async {
-        context.controller()?.create_topics(allowed.into_iter().map(new_topic).collect(), mode, &mut quota).await
-    };
+    let is_broker = context.role == NodeRole::Controller && call.is_from_node(context);
+    let creator = if is_broker { Creator::Broker } else { Creator::Client };
+    let topics = allowed.into_iter().map(|topic| new_topic(topic, creator)).collect();
+    let decision = async { context.controller()?.create_topics(topics, mode, &mut quota).await };
     match decision.await {
         Ok(created) => {
             context.wait_for_effect(created.end).await;
@@ -79,7 +81,7 @@ fn failure(name: WireName, code: ErrorCode, message: Option<StrBytes>) -> Creata
         .with_configs(Some(vec![]))
 }
 
-fn new_topic(topic: CreatableTopic) -> NewTopic {
+fn new_topic(topic: CreatableTopic, creator: Creator) -> NewTopic {
     let assignments = topic.assignments.into_iter().map(|assignment| {
         (assignment.partition_index, assignment.broker_ids.into_iter().map(|broker| broker.0).collect())
     });
@@ -90,6 +92,7 @@ fn new_topic(topic: CreatableTopic) -> NewTopic {
         replication_factor: (topic.replication_factor != -1).then_some(topic.replication_factor),
         assignments: assignments.collect(),
         configs: configs.collect(),
+        creator,
     }
 }
 
