@@ -12,8 +12,11 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{fmt, io};
 use tokio::net::TcpStream;
+use tokio::time::Instant;
 
 const DEFAULT_IDLE_MAX: usize = 16;
+/// How long a node keeps further idle connections. The next burst of requests would have to open them again.
+const SURPLUS_TIME: Duration = Duration::from_secs(30);
 
 /// Opens a socket to a node in this process.
 pub type Connect = Arc<dyn Fn() -> io::Result<TcpStream> + Send + Sync>;
@@ -23,8 +26,10 @@ pub struct Connections {
     settings: Settings,
     /// The node in this process, with the name that stands for its address.
     own_node: Option<(&'static str, Connect)>,
-    idle: Mutex<Vec<Connection>>,
+    /// With the time of their last use, oldest first.
+    idle: Mutex<Vec<(Connection, Instant)>>,
     idle_max: usize,
+    surplus_time: Duration,
 }
 
 impl fmt::Debug for Connections {
@@ -36,7 +41,13 @@ impl fmt::Debug for Connections {
 impl Connections {
     /// An empty pool.
     pub fn new(settings: Settings) -> Connections {
-        Connections { settings, own_node: None, idle: Mutex::default(), idle_max: DEFAULT_IDLE_MAX }
+        Connections {
+            settings,
+            own_node: None,
+            idle: Mutex::default(),
+            idle_max: DEFAULT_IDLE_MAX,
+            surplus_time: SURPLUS_TIME,
+        }
     }
 
     /// Reaches `address` with `connect` instead of the network.
@@ -45,9 +56,9 @@ impl Connections {
         Connections { own_node: Some((address, connect)), ..self }
     }
 
-    /// Sets how many idle connections are kept. Beyond that, the oldest is closed.
+    /// Sets how many idle connections are kept. Beyond that, the oldest is closed at once.
     pub(super) fn with_idle_max(self, idle_max: usize) -> Connections {
-        Connections { idle_max, ..self }
+        Connections { idle_max, surplus_time: Duration::ZERO, ..self }
     }
 
     /// Opens a connection.
@@ -67,8 +78,8 @@ impl Connections {
     /// Takes an idle connection out of the pool, and sets its timeout.
     pub fn take(&self, address: &str, timeout: Duration) -> Option<Connection> {
         let mut idle = self.idle.lock();
-        while let Some(at) = idle.iter().rposition(|connection| connection.address() == address) {
-            let mut connection = idle.remove(at);
+        while let Some(at) = idle.iter().rposition(|(connection, _)| connection.address() == address) {
+            let (mut connection, _) = idle.remove(at);
             if connection.is_open() {
                 connection.set_timeout(timeout);
                 return Some(connection);
@@ -125,14 +136,15 @@ impl Connections {
 
     /// Closes the idle connections to an address.
     pub fn disconnect(&self, address: &str) {
-        self.idle.lock().retain(|connection| connection.address() != address);
+        self.idle.lock().retain(|(connection, _)| connection.address() != address);
     }
 
     fn put_back(&self, connection: Connection) {
         let mut idle = self.idle.lock();
-        if idle.len() == self.idle_max {
-            idle.remove(0);
-        }
-        idle.push(connection);
+        let now = Instant::now();
+        idle.push((connection, now));
+        let surplus = &idle[..idle.len().saturating_sub(self.idle_max)];
+        let unused = surplus.partition_point(|(_, used_at)| now - *used_at >= self.surplus_time);
+        idle.drain(..unused);
     }
 }

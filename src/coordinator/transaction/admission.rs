@@ -10,16 +10,19 @@
 //! Called by `server::api` for Produce and TxnOffsetCommit. Source: `AddPartitionsToTxnManager`,
 //! `ReplicaManager.maybeSendPartitionsToTransactionCoordinator`.
 
+use super::batches::Item;
 use super::other_brokers::by_topic;
 use super::{ProducerIdAndEpoch, TransactionCoordinator, TransactionError, TransactionProtocol};
 use crate::Unavailable;
-use crate::client::{self, Destination, text, topic_name};
+use crate::client::{self, Destination, Router, text, topic_name};
 use crate::partition::{Partition, TransactionRole};
 use crate::runtime::retries::Retries;
 use crate::types::{BrokerId, PartitionIndex, TRANSACTIONS_TOPIC, TopicName, TopicPartition, TransactionalId};
 use crate::wire::ErrorCode;
+use futures_util::future::BoxFuture;
 use kafka_protocol::error::ParseResponseErrorCode;
 use kafka_protocol::messages::add_partitions_to_txn_request::{AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction};
+use kafka_protocol::messages::add_partitions_to_txn_response::AddPartitionsToTxnTopicResult;
 use kafka_protocol::messages::{self, AddPartitionsToTxnRequest, AddPartitionsToTxnResponse};
 use klamm_base::runtime::logging::{error, warn};
 use std::collections::HashMap;
@@ -119,15 +122,12 @@ impl TransactionCoordinator {
         let mut retries = Retries::new(self.runtime.partitions());
         loop {
             let broker = self.remote_coordinator(id)?;
-            let mut version = VERSION_BROKERS;
-            let response = self.router.ask(Destination::Broker(broker.0), |served| {
-                version = served;
-                request(id, producer, partitions, protocol)
-            });
+            let mut submitted = self.admissions.submit(broker, request(id, producer, partitions, protocol));
             let has_moved = || self.remote_coordinator(id) != Some(broker);
-            let Some(response) = retries.unless_moved(has_moved, response).await else { continue };
-            let may_be_moving = match &response {
-                Ok(response) => is_unavailable(response),
+            let Some(exchange) = retries.unless_moved(has_moved, submitted.response()).await else { continue };
+            let (version, ref response) = *exchange?;
+            let may_be_moving = match response {
+                Ok(response) => is_unavailable(results_of(id, response)),
                 Err(_) => version >= VERSION_BROKERS,
             };
             if !may_be_moving || Instant::now() >= deadline {
@@ -135,6 +135,29 @@ impl TransactionCoordinator {
             }
             retries.pause().await;
         }
+    }
+}
+
+impl Item for AddPartitionsToTxnTransaction {
+    type Key = messages::TransactionalId;
+    type Sender = Router;
+    /// With the version of the request.
+    type Response = (i16, Result<AddPartitionsToTxnResponse, client::Error>);
+
+    fn key(&self) -> Self::Key {
+        self.transactional_id.clone()
+    }
+
+    fn send(router: Router, broker: BrokerId, transactions: Vec<Self>) -> BoxFuture<'static, Self::Response> {
+        Box::pin(async move {
+            let mut version = VERSION_BROKERS;
+            let request = |served| {
+                version = served;
+                AddPartitionsToTxnRequest::default().with_transactions(transactions)
+            };
+            let response = router.ask(Destination::Broker(broker.0), request).await;
+            (version, response)
+        })
     }
 }
 
@@ -147,13 +170,13 @@ struct Asked<'a> {
 }
 
 impl Asked<'_> {
-    fn outcomes(self, response: Result<AddPartitionsToTxnResponse, client::Error>) -> Vec<Outcome> {
+    fn outcomes(self, response: &Result<AddPartitionsToTxnResponse, client::Error>) -> Vec<Outcome> {
         let Asked { broker, version, id, partitions } = self;
         let all = |outcome: Outcome| vec![outcome; partitions.len()];
         let not_available = TransactionError::Unavailable(Unavailable::NotAvailable);
         match response {
             Ok(response) if response.error_code == 0 => {
-                let outcomes = outcomes(&response);
+                let outcomes = outcomes(results_of(id, response));
                 partitions.iter().map(|partition| *outcomes.get(partition).unwrap_or(&Err(not_available))).collect()
             }
             Ok(response) => {
@@ -193,31 +216,39 @@ fn request(
     producer: ProducerIdAndEpoch,
     partitions: &[TopicPartition],
     protocol: TransactionProtocol,
-) -> AddPartitionsToTxnRequest {
+) -> AddPartitionsToTxnTransaction {
     let topics = by_topic(partitions).map(|(topic, partitions)| {
         AddPartitionsToTxnTopic::default().with_name(topic_name(topic.as_str())).with_partitions(partitions)
     });
-    let transaction = AddPartitionsToTxnTransaction::default()
+    AddPartitionsToTxnTransaction::default()
         .with_transactional_id(messages::TransactionalId(text(id.as_str())))
         .with_producer_id(messages::ProducerId(producer.id.0))
         .with_producer_epoch(producer.epoch.0)
         .with_verify_only(protocol == TransactionProtocol::V1)
-        .with_topics(topics.collect());
-    AddPartitionsToTxnRequest::default().with_transactions(vec![transaction])
+        .with_topics(topics.collect())
+}
+
+/// The part of a response that belongs to one transaction.
+fn results_of<'a>(
+    id: &TransactionalId,
+    response: &'a AddPartitionsToTxnResponse,
+) -> &'a [AddPartitionsToTxnTopicResult] {
+    let own = response.results_by_transaction.iter().find(|result| result.transactional_id.as_str() == id.as_str());
+    own.map_or(&[], |result| &result.topic_results)
 }
 
 /// Whether the broker that was asked is not the coordinator yet, or no longer.
-fn is_unavailable(response: &AddPartitionsToTxnResponse) -> bool {
+fn is_unavailable(topics: &[AddPartitionsToTxnTopicResult]) -> bool {
     use ErrorCode::{CoordinatorLoadInProgress, NotCoordinator};
-    let topics = response.results_by_transaction.iter().flat_map(|transaction| &transaction.topic_results);
-    let mut codes = topics.flat_map(|topic| &topic.results_by_partition).map(|one| one.partition_error_code.err());
+    let mut codes =
+        topics.iter().flat_map(|topic| &topic.results_by_partition).map(|one| one.partition_error_code.err());
     codes.any(|code| matches!(code, Some(NotCoordinator | CoordinatorLoadInProgress)))
 }
 
 /// The outcome for each partition in the coordinator's response.
-fn outcomes(response: &AddPartitionsToTxnResponse) -> HashMap<TopicPartition, Outcome> {
+fn outcomes(topics: &[AddPartitionsToTxnTopicResult]) -> HashMap<TopicPartition, Outcome> {
     let mut outcomes = HashMap::new();
-    for topic in response.results_by_transaction.iter().flat_map(|transaction| &transaction.topic_results) {
+    for topic in topics {
         let Ok(name) = TopicName::new(&topic.name) else { continue };
         for result in &topic.results_by_partition {
             let partition = TopicPartition { topic: name.clone(), partition: PartitionIndex(result.partition_index) };

@@ -95,7 +95,7 @@ impl TransactionCoordinator {
         let appended: Vec<_> =
             here.iter().map(|partition| (partition.clone(), self.append_marker(partition, marker))).collect();
         let sent = others.iter().map(|(broker, partitions)| self.send_marker(*broker, partitions, marker, retries));
-        // Dropping a request resets its connection, so that the marker cannot arrive after those of the next coordinator.
+        // This withdraws the markers. If one still arrives after the next coordinator's, the partition refuses its epoch.
         let sent = retries.unless_moved(|| !slot.is_current(), join_all(sent)).await;
         let sent = sent.ok_or("this broker is no longer the coordinator")?;
         let mut result = leaderless.first().map_or(Ok(()), |partition| Err(format!("{partition} has no leader")));

@@ -17,6 +17,7 @@
 //! `TransactionMarkerChannelManager`.
 
 mod admission;
+mod batches;
 mod error;
 mod expiry;
 mod markers;
@@ -41,7 +42,10 @@ use crate::metadata::ClusterImage;
 use crate::partition::PartitionManager;
 use crate::record::TransactionEnd;
 use crate::types::{PartitionIndex, ProducerId, TopicPartition, TransactionalId};
+use crate::wire::messages::write_txn_markers_request::WritableTxnMarker;
+use batches::Batches;
 use futures_util::future::BoxFuture;
+use kafka_protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTransaction;
 use klamm_base::runtime::logging::warn;
 use klamm_base::runtime::{Clock, Task, spawn};
 use schema::TransactionRecord;
@@ -65,6 +69,8 @@ pub struct TransactionCoordinator {
     groups: Arc<GroupCoordinator>,
     /// Reaches coordinators and leaders on other brokers. Those here are called directly, because producers wait for them.
     router: Router,
+    admissions: Batches<AddPartitionsToTxnTransaction>,
+    markers: Batches<WritableTxnMarker>,
 }
 
 impl TransactionCoordinator {
@@ -77,7 +83,9 @@ impl TransactionCoordinator {
         router: Router,
     ) -> TransactionCoordinator {
         let runtime = Arc::new(Runtime::new(clock, partitions, groups.images.clone(), config.log_timeout));
-        TransactionCoordinator { config, runtime, groups, router }
+        let admissions = Batches::new(router.clone());
+        let markers = Batches::new(router.clone());
+        TransactionCoordinator { config, runtime, groups, router, admissions, markers }
     }
 
     /// Loads all transactions, and aborts those that are open in partitions but not in the log. Call it once, before any client is served.

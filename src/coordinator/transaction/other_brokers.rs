@@ -6,13 +6,16 @@
 //! Source: `TransactionMarkerChannelManager`.
 
 use super::TransactionCoordinator;
-use crate::client::{Destination, topic_name};
+use super::batches::Item;
+use crate::client::{self, Destination, Router, topic_name};
+use crate::metadata::MARKER_BATCHES;
 use crate::record::{EndMarker, TransactionEnd};
 use crate::runtime::retries::Retries;
 use crate::types::{BrokerId, TopicName, TopicPartition};
 use crate::wire::ErrorCode;
 use crate::wire::messages::WriteTxnMarkersRequest;
 use crate::wire::messages::write_txn_markers_request::{WritableTxnMarker, WritableTxnMarkerTopic};
+use futures_util::future::BoxFuture;
 use kafka_protocol::error::ParseResponseErrorCode;
 use kafka_protocol::messages;
 use std::collections::{BTreeMap, BTreeSet};
@@ -66,20 +69,43 @@ impl TransactionCoordinator {
             .with_coordinator_epoch(marker.coordinator_epoch)
             .with_transaction_version(if marker.needs_new_epoch { NEEDS_NEW_EPOCH } else { 0 })
             .with_topics(topics.collect());
-        let request = WriteTxnMarkersRequest::default().with_markers(vec![marker]);
+        let producer_id = marker.producer_id;
+        // Earlier versions append a marker only when the previous one is replicated, which can be after this broker has sent it again.
+        let takes_batches =
+            self.groups.images.load().brokers.get(&broker).is_some_and(|known| known.supports(MARKER_BATCHES.name, 1));
+        let mut submitted =
+            if takes_batches { self.markers.submit(broker, marker) } else { self.markers.submit_alone(broker, marker) };
         // While the broker leads one of the partitions, a marker that it writes late could end the producer's next transaction.
         let has_moved =
             || partitions.iter().all(|one| self.runtime.leader(one.topic.as_str(), one.partition) != Some(broker));
-        let response =
-            retries.unless_moved(has_moved, self.router.ask(Destination::Broker(broker.0), |_| request)).await;
-        let response = response.ok_or_else(|| format!("broker {broker} is no longer the leader"))?;
-        let response = response.map_err(|error| error.to_string())?;
-        let results = response.markers.iter().flat_map(|marker| &marker.topics).flat_map(|topic| &topic.partitions);
+        let Some(response) = retries.unless_moved(has_moved, submitted.response()).await else {
+            submitted.withdraw().await;
+            return Err(format!("broker {broker} is no longer the leader"));
+        };
+        let response = response.as_deref().ok_or("this broker is stopping")?.as_ref().map_err(ToString::to_string)?;
+        let own = response.markers.iter().find(|marker| marker.producer_id == producer_id);
+        let own = own.ok_or_else(|| format!("broker {broker} returned no result for the marker"))?;
+        let results = own.topics.iter().flat_map(|topic| &topic.partitions);
         let refused = results.filter_map(|partition| partition.error_code.err()).find(|code| {
             // The partition knows a newer producer or coordinator, so the transaction has ended there.
             !matches!(code, ErrorCode::InvalidProducerEpoch | ErrorCode::TransactionCoordinatorFenced)
         });
         refused.map_or(Ok(()), |code| Err(format!("broker {broker}: {code:?}")))
+    }
+}
+
+impl Item for WritableTxnMarker {
+    type Key = i64;
+    type Sender = Router;
+    type Response = Result<messages::WriteTxnMarkersResponse, client::Error>;
+
+    fn key(&self) -> i64 {
+        self.producer_id.0
+    }
+
+    fn send(router: Router, broker: BrokerId, markers: Vec<Self>) -> BoxFuture<'static, Self::Response> {
+        let request = WriteTxnMarkersRequest::default().with_markers(markers);
+        Box::pin(async move { router.ask(Destination::Broker(broker.0), |_| request).await })
     }
 }
 

@@ -13,7 +13,7 @@ use super::heartbeats::Heartbeats;
 use super::{DiskReport, MembershipConfig, RepeatedErrors, join_errors};
 use crate::client::text;
 use crate::metadata::{BUCKET, CLUSTER_FEATURES, IGNORES_CASE, LINK_PROBES, LOG_REPORTS, MIRRORS, RECORD_SELECTION};
-use crate::metadata::{Broker, LEASES, Published};
+use crate::metadata::{Broker, LEASES, MARKER_BATCHES, Published};
 use crate::runtime::logging::{debug, info, warn};
 use crate::types::{BrokerEpoch, Offset};
 use crate::wire::extensions::RETAINED_RECORDS_TAG;
@@ -268,7 +268,7 @@ impl Lifecycle {
         let probes = self.membership.probes_links.then_some([&LINK_PROBES, &LEASES]);
         let features = CLUSTER_FEATURES
             .iter()
-            .chain([&RECORD_SELECTION, &LOG_REPORTS, &MIRRORS])
+            .chain([&RECORD_SELECTION, &LOG_REPORTS, &MARKER_BATCHES, &MIRRORS])
             .chain(case)
             .chain(probes.into_iter().flatten())
             .chain(bucket)

@@ -82,6 +82,9 @@ pub const RECORD_SELECTION: Feature = Feature { name: "klamm.share.selection.ver
 pub const LOG_REPORTS: Feature = Feature { name: "klamm.log.reports.version", levels: 0..=1, initial: 0 };
 /// A feature that Klamm's brokers name when they register, and that is never finalized: they support mirrored topics.
 pub const MIRRORS: Feature = Feature { name: "klamm.mirror.version", levels: 0..=1, initial: 0 };
+/// A feature that Klamm's brokers name when they register in a cluster, and that is never finalized: they append all markers of a request
+/// before they wait for any.
+pub const MARKER_BATCHES: Feature = Feature { name: "klamm.marker.batches.version", levels: 0..=1, initial: 0 };
 /// A feature that a broker names when it registers if it has a bucket. It is never finalized.
 pub const BUCKET: Feature = Feature { name: "klamm.bucket.version", levels: 0..=1, initial: 0 };
 /// A feature that a controller names when it registers if it responds to pings. It is never finalized.

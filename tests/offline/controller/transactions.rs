@@ -1,14 +1,17 @@
-//! Transactions end although a broker is missing.
+//! Transactions end although a broker is missing, and share the connections between brokers.
 
-use kafka_protocol::messages::TransactionalId;
+use kafka_protocol::messages::{EndTxnRequest, ProduceRequest, TransactionalId};
 
+use crate::support::batch::{Batch, TRANSACTIONAL};
 use crate::support::broker::Broker;
 use crate::support::cluster::CONTROLLER;
 use crate::support::nodes::{id_of, partitions, quick_cluster};
 use crate::support::requests::{
-    Topic, committed_values, create_request_on, fetch_request, new_name, text, the_partition, wait_until_led,
+    Topic, committed_values, create_request_on, fetch_request, new_name, produce_request, text, the_partition,
+    wait_until_led,
 };
 use crate::support::transactions::{self, Transactor, abort_commit_and_begin, find_coordinator, init};
+use crate::support::vitals::descriptors;
 use crate::support::wait_until;
 
 const ONE_COORDINATOR: &str = "transaction.state.log.num.partitions=1";
@@ -77,4 +80,47 @@ fn a_transaction_that_times_out_without_enough_replicas_is_aborted_when_they_ret
     wait_until("the timeout has passed", || attempts.iter().any(|line| coordinator.log().contains(line)));
     follower.restart();
     wait_until("the transaction is aborted", || coordinator.log().contains(ABORTED));
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn concurrent_transactions_share_a_few_connections_and_keep_their_own_results() {
+    const PRODUCERS: usize = 120;
+    let settings = [ONE_COORDINATOR, "transaction.state.log.replication.factor=1", "transaction.state.log.min.isr=1"];
+    let cluster = quick_cluster().on_brokers(settings);
+    let [_controller, coordinator] = cluster.start([CONTROLLER, 1]);
+    abort_commit_and_begin(&mut coordinator.client(), &topic_on(&coordinator));
+    let leader = cluster.node(2).start();
+    let topic = topic_on(&leader);
+    wait_until_led(&mut coordinator.client(), &topic.name);
+    let mut producers = Vec::from_iter((0..PRODUCERS).map(|number| {
+        let mut client = coordinator.client();
+        let name = TransactionalId(text(&number.to_string()));
+        let initialized = client.call(&init(&name, 60_000), 4);
+        // Every third producer has a wrong epoch.
+        let epoch = initialized.producer_epoch + i16::from(number % 3 == 0);
+        (number, Transactor { name, id: initialized.producer_id, epoch }, client, leader.client())
+    }));
+    let before = descriptors(coordinator.process_id());
+    for (_, producer, _, to_leader) in &mut producers {
+        let batch =
+            Batch::of(&[producer.name.as_str()]).by(producer.id.0, producer.epoch, 0).with_attributes(TRANSACTIONAL);
+        let request = produce_request(12, &topic, &[(0, batch.build())]);
+        to_leader.send(&request.with_transactional_id(Some(producer.name.clone())), 12);
+    }
+    for (number, _, _, to_leader) in &mut producers {
+        let code = to_leader.receive::<ProduceRequest>(12).responses[0].partition_responses[0].error_code;
+        assert_eq!(code != 0, *number % 3 == 0, "producer {number} got error {code}");
+    }
+    let mut admitted = Vec::from_iter(producers.iter_mut().filter(|(number, ..)| *number % 3 != 0));
+    admitted.iter_mut().for_each(|(number, producer, client, _)| client.send(&producer.end(*number % 3 == 1), 5));
+    admitted.iter_mut().for_each(|(_, _, client, _)| assert_eq!(client.receive::<EndTxnRequest>(5).error_code, 0));
+    wait_until("the committed transactions are readable", || {
+        let request = fetch_request(12, &topic, &[(0, 0)]).with_isolation_level(1);
+        let values = committed_values(&the_partition(leader.client().call(&request, 12), 12, &topic));
+        assert!(values.iter().all(|value| value.parse::<usize>().unwrap() % 3 == 1), "{values:?}");
+        values.len() == PRODUCERS / 3
+    });
+    let after = descriptors(coordinator.process_id());
+    assert!(after <= before + 24, "{before} descriptors before, {after} after");
 }

@@ -10,19 +10,22 @@
 
 use super::{authorize_transactional_id, check_transactional_id, error_for_version, producer};
 use crate::api::names::{check_partition, find_partition};
+use crate::api::nodes::ADD_PARTITIONS_FOR_BROKERS as VERSION_FOR_BROKERS;
 use crate::api::{Call, Services};
 use crate::coordinator::transaction::{ProducerIdAndEpoch, TransactionProtocol};
 use crate::security::{Operation, Resource};
 use crate::types::{TopicPartition, TransactionalId, is_internal};
 use crate::wire::error::code_of;
 use crate::wire::{ErrorCode, TopicRef};
+use futures_util::{StreamExt, stream};
 use kafka_protocol::messages::add_partitions_to_txn_request::{AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction};
 use kafka_protocol::messages::add_partitions_to_txn_response::{
     AddPartitionsToTxnPartitionResult, AddPartitionsToTxnResult, AddPartitionsToTxnTopicResult,
 };
 use kafka_protocol::messages::{AddPartitionsToTxnRequest, AddPartitionsToTxnResponse};
 
-const VERSION_FOR_BROKERS: i16 = 4;
+/// How many transactions of a request wait for their replication together.
+const CONCURRENT_MAX: usize = 256;
 
 /// One outcome for each partition, in the order of the request.
 type Outcomes = Vec<Result<(), ErrorCode>>;
@@ -42,17 +45,15 @@ pub(crate) async fn handle(
     if let Err(code) = call.authorize(Operation::ClusterAction, Resource::Cluster) {
         return response.with_error_code(code.code());
     }
-    let mut results = Vec::with_capacity(request.transactions.len());
-    for asked in request.transactions {
+    let add = |asked: AddPartitionsToTxnTransaction| async move {
         let AddPartitionsToTxnTransaction { transactional_id, topics, verify_only, .. } = asked;
         let producer = producer(asked.producer_id, asked.producer_epoch);
         // The other broker has authorized the client.
         let id = check_transactional_id(&transactional_id);
         let topics = add_or_verify(services, call, id, producer, topics, verify_only).await;
-        results.push(
-            AddPartitionsToTxnResult::default().with_transactional_id(transactional_id).with_topic_results(topics),
-        );
-    }
+        AddPartitionsToTxnResult::default().with_transactional_id(transactional_id).with_topic_results(topics)
+    };
+    let results = stream::iter(request.transactions).map(add).buffered(CONCURRENT_MAX).collect().await;
     response.with_results_by_transaction(results)
 }
 

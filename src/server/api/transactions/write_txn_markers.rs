@@ -17,6 +17,7 @@ use crate::types::{OFFSETS_TOPIC, Offset, PartitionIndex, ProducerEpoch, Produce
 use crate::wire::ErrorCode;
 use crate::wire::error::code_of;
 use crate::wire::messages::{WriteTxnMarkersRequest, write_txn_markers_request::WritableTxnMarkerTopic};
+use futures_util::future::join_all;
 use kafka_protocol::messages::WriteTxnMarkersResponse;
 use kafka_protocol::messages::write_txn_markers_response::{
     WritableTxnMarkerPartitionResult, WritableTxnMarkerResult, WritableTxnMarkerTopicResult,
@@ -27,6 +28,8 @@ use tokio::time::Instant;
 
 /// How long a marker waits for replicas and the disk. The request has no timeout.
 const ACKNOWLEDGED_WITHIN: Duration = Duration::from_secs(30);
+/// The same for the markers of several transactions. It ends before a coordinator gives up, so that one stuck partition does not fail all.
+const BATCH_ACKNOWLEDGED_WITHIN: Duration = Duration::from_secs(4);
 
 /// The first level of `transaction.version` at which every transaction has its own epoch.
 const LEVEL_EPOCH_PER_TRANSACTION: i8 = 2;
@@ -39,8 +42,9 @@ pub(crate) async fn handle(
     let allowed = call
         .authorize(Operation::Alter, Resource::Cluster)
         .or_else(|_| call.authorize(Operation::ClusterAction, Resource::Cluster));
-    let mut results = Vec::with_capacity(request.markers.len());
-    for asked in request.markers {
+    // All markers are appended before the first wait. One that is appended late could end the producer's next transaction.
+    let mut appended = Vec::new();
+    for asked in &request.markers {
         let marker = EndMarker {
             producer_id: ProducerId(asked.producer_id.0),
             producer_epoch: ProducerEpoch(asked.producer_epoch),
@@ -48,29 +52,30 @@ pub(crate) async fn handle(
             coordinator_epoch: asked.coordinator_epoch,
             needs_new_epoch: asked.transaction_version >= LEVEL_EPOCH_PER_TRANSACTION,
         };
-        // All markers are appended before the first wait. One that is appended late could end the producer's next transaction.
-        let append_all = |topic: &WritableTxnMarkerTopic| {
+        for topic in &asked.topics {
             let append =
                 |index: &i32| allowed.and_then(|()| append(services, &topic.name, PartitionIndex(*index), &marker));
-            topic.partition_indexes.iter().map(append).collect::<Vec<_>>()
-        };
-        let appended: Vec<_> = asked.topics.iter().map(append_all).collect();
-        let deadline = Instant::now() + ACKNOWLEDGED_WITHIN;
+            appended.extend(topic.partition_indexes.iter().map(append));
+        }
+    }
+    let wait_max = if request.markers.len() > 1 { BATCH_ACKNOWLEDGED_WITHIN } else { ACKNOWLEDGED_WITHIN };
+    let deadline = Instant::now() + wait_max;
+    // Together, so that each wait notices when its partition gets another leader.
+    let waits = appended.into_iter().map(|appended| async move {
+        let (partition, end) = appended?;
+        partition.wait_until_acknowledged(end, Acks::All, deadline).await.map_err(unacknowledged)
+    });
+    let mut outcomes = join_all(waits).await.into_iter();
+    let mut results = Vec::with_capacity(request.markers.len());
+    for asked in request.markers {
         let mut topics = Vec::with_capacity(asked.topics.len());
-        for (WritableTxnMarkerTopic { name, partition_indexes, .. }, appended) in asked.topics.into_iter().zip(appended)
-        {
-            let mut partitions = Vec::with_capacity(partition_indexes.len());
-            for (index, appended) in partition_indexes.into_iter().zip(appended) {
-                let written = match appended {
-                    Ok((partition, end)) => {
-                        partition.wait_until_acknowledged(end, Acks::All, deadline).await.map_err(unacknowledged)
-                    }
-                    Err(code) => Err(code),
-                };
-                let result = WritableTxnMarkerPartitionResult::default().with_partition_index(index);
-                partitions.push(result.with_error_code(code_of(&written)));
-            }
-            topics.push(WritableTxnMarkerTopicResult::default().with_name(name).with_partitions(partitions));
+        for WritableTxnMarkerTopic { name, partition_indexes, .. } in asked.topics {
+            let partitions = partition_indexes.into_iter().zip(&mut outcomes).map(|(index, written)| {
+                WritableTxnMarkerPartitionResult::default()
+                    .with_partition_index(index)
+                    .with_error_code(code_of(&written))
+            });
+            topics.push(WritableTxnMarkerTopicResult::default().with_name(name).with_partitions(partitions.collect()));
         }
         results.push(WritableTxnMarkerResult::default().with_producer_id(asked.producer_id).with_topics(topics));
     }
