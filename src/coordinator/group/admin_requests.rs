@@ -34,7 +34,10 @@ impl GroupCoordinator {
     /// This broker is not the coordinator, or is loading the group.
     pub fn summary(&self, group: &GroupId) -> Result<(usize, TopicOffsets), GroupError> {
         self.read(group, |shard, high_watermark| {
-            (shard.member_count(group), shard.all_replicated_offsets(group, high_watermark))
+            (
+                shard.member_count(group),
+                self.without_deleted_topics(shard.all_replicated_offsets(group, high_watermark)),
+            )
         })
     }
 

@@ -45,7 +45,7 @@ impl GroupCoordinator {
         }
     }
 
-    /// Deletes offsets that have been unused for `offsets.retention.minutes`. Never returns.
+    /// Deletes offsets that have been unused for `offsets.retention.minutes`, or whose topic is gone. Never returns.
     pub(super) async fn expire_offsets(self: Arc<Self>) {
         loop {
             tokio::time::sleep(self.config.offset_expiry_check_interval).await;
@@ -61,6 +61,8 @@ impl GroupCoordinator {
             let Ok(ids) = slot.read(|shard, _| shard.ids()) else { continue };
             // One operation for each group, so that requests to others need not wait.
             for group in ids {
+                // After a failure, the next check tries again.
+                let _ = self.append_each(slot, |shard| shard.reconcile_topics(&group, &self.images.load()));
                 let expire = |shard: &mut Groups, _| shard.expire_offsets(&group, now, self.config.offset_retention);
                 let expired = self.runtime.update(slot, None, expire);
                 if let Ok(Done { value: count @ 1.., .. }) = expired {

@@ -99,7 +99,9 @@ impl GroupCoordinator {
                 continue;
             };
             // The group may have read new records meanwhile.
-            let stored = shard.committed_offset(group, topic, *partition).filter(|stored| *stored <= log_end);
+            let stored =
+                shard.committed_offset(group, topic, *partition).filter(|stored| stored.has_topic_of(committed));
+            let stored = stored.map(|stored| stored.offset).filter(|stored| *stored <= log_end);
             let lowered = stored.map_or(survivors_end, |stored| stored.max(survivors_end));
             if lowered < committed.offset {
                 warn!(

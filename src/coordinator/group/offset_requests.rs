@@ -1,4 +1,6 @@
 //! Requests to commit, fetch and delete offsets.
+//!
+//! Invariant: no offset of a deleted topic is returned, even if the shard still has it.
 
 use super::classic::Claim;
 use super::offsets::TopicOffsets;
@@ -113,17 +115,26 @@ impl GroupCoordinator {
         partitions: &[TopicPartition],
         stability: Stability,
     ) -> Result<Vec<Result<Option<CommittedOffset>, GroupError>>, GroupError> {
-        match stability {
+        let mut offsets: Vec<_> = match stability {
             Stability::AsIs => {
                 self.wait_until_loaded(group).await;
                 let offsets = self
                     .read(group, |shard, high_watermark| shard.replicated_offsets(group, partitions, high_watermark))?;
-                Ok(offsets.into_iter().map(Ok).collect())
+                offsets.into_iter().map(Ok).collect()
             }
             Stability::Awaited => {
-                self.runtime.read_replicated(group, |shard| shard.stable_offsets(group, partitions)).await
+                self.runtime
+                    .read_replicated::<_, GroupError>(group, |shard| shard.stable_offsets(group, partitions))
+                    .await?
+            }
+        };
+        let image = self.images.load();
+        for (found, key) in offsets.iter_mut().zip(partitions) {
+            if let Ok(committed) = found {
+                committed.take_if(|committed| !committed.is_current(&key.topic, &image));
             }
         }
+        Ok(offsets)
     }
 
     /// All committed offsets of a group, and with [`Stability::Awaited`] the partitions whose offsets an open transaction may change.
@@ -135,7 +146,7 @@ impl GroupCoordinator {
         group: &GroupId,
         stability: Stability,
     ) -> Result<(TopicOffsets, Vec<TopicPartition>), GroupError> {
-        match stability {
+        let (offsets, unstable) = match stability {
             Stability::AsIs => {
                 self.wait_until_loaded(group).await;
                 self.read(group, |shard, high_watermark| {
@@ -146,7 +157,17 @@ impl GroupCoordinator {
                 let read = |shard: &Groups| (shard.all_offsets(group), shard.unstable_partitions(group));
                 self.runtime.read_replicated(group, read).await
             }
-        }
+        }?;
+        Ok((self.without_deleted_topics(offsets), unstable))
+    }
+
+    pub(super) fn without_deleted_topics(&self, mut offsets: TopicOffsets) -> TopicOffsets {
+        let image = self.images.load();
+        offsets.retain(|topic, partitions| {
+            partitions.retain(|_, committed| committed.is_current(topic, &image));
+            !partitions.is_empty()
+        });
+        offsets
     }
 
     /// Deletes offsets. Returns an outcome for each.

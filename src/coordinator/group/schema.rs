@@ -9,10 +9,11 @@ use super::classic::StoredGroup;
 use super::consumer::record::ConsumerGroupRecord;
 use super::share::record::{ShareGroupRecord, UntaggedHash};
 use super::streams::record::StreamsGroupRecord;
+use crate::metadata::ClusterImage;
 use crate::runtime::record_table::{Versions, record_table};
 use crate::runtime::shard::LogRecord;
-use crate::types::{GroupId, LeaderEpoch, Offset, PartitionIndex, TimestampMs, TopicName};
-use crate::wire::codec::{DecodeError, Field, Reader, WithTags, Writer, layouts};
+use crate::types::{GroupId, LeaderEpoch, Offset, PartitionIndex, TimestampMs, TopicId, TopicName};
+use crate::wire::codec::{DecodeError, Field, Reader, WithTags, Writer};
 use bytes::BufMut;
 
 /// A record of `__consumer_offsets`. Without a value it is a tombstone.
@@ -62,9 +63,21 @@ pub struct CommittedOffset {
     /// The offset was beyond the log end when it was committed, so it is no sign of lost records. The coordinator sets this. It is stored
     /// in a tagged field that Kafka ignores.
     pub was_beyond_end: bool,
+    /// The topic for which it was committed. Earlier versions of Klamm and of Kafka did not store it.
+    pub topic_id: Option<TopicId>,
 }
 
 impl CommittedOffset {
+    /// Whether it applies to the topic that has this name now.
+    pub(super) fn is_current(&self, topic: &TopicName, image: &ClusterImage) -> bool {
+        image.topic(topic.as_str()).is_some_and(|topic| self.topic_id.is_none_or(|id| id == topic.id))
+    }
+
+    /// Whether it belongs to the same topic as another offset with the same key.
+    pub(super) fn has_topic_of(&self, other: &CommittedOffset) -> bool {
+        self.topic_id.zip(other.topic_id).is_none_or(|(own, other)| own == other)
+    }
+
     /// The same commit at the end of a log that has lost records. The epoch of the last record is not known then.
     pub(super) fn lowered_to(&self, log_end: Offset) -> CommittedOffset {
         CommittedOffset { offset: log_end, leader_epoch: None, was_beyond_end: false, ..self.clone() }
@@ -108,33 +121,54 @@ record_table! {
     }
 }
 
-layouts! {
-    struct CommittedOffset {
-        offset;
-        leader_epoch, since 3;
-        metadata;
-        committed_at;
-        expires_at, since 1, until 1;
-        was_beyond_end as BeyondEndTag;
-    }
-}
-
-/// The tagged fields of an offset. Only one is used, which has no content. As other values, an offset is valid without tagged fields.
-enum BeyondEndTag {}
-
+/// The only version of an offset that has an expiry time. It has no tagged fields, so the topic id follows its last field, where Kafka
+/// stops reading.
+const VERSION_EXPIRY: i16 = 1;
+const VERSION_LEADER_EPOCH: i16 = 3;
+const TOPIC_ID_TAG: u32 = 0;
 const BEYOND_END_TAG: u32 = 10_000;
 
-impl Field<BeyondEndTag> for bool {
-    fn read(reader: &mut Reader<'_>) -> Result<bool, DecodeError> {
+impl Field for CommittedOffset {
+    fn read(reader: &mut Reader<'_>) -> Result<CommittedOffset, DecodeError> {
+        let version = reader.version();
+        let topic_id = |reader: &mut Reader<'_>| reader.topic_id("an offset").ok().filter(|id| *id != TopicId::NONE);
+        let mut committed = CommittedOffset {
+            offset: reader.read()?,
+            leader_epoch: if version >= VERSION_LEADER_EPOCH { reader.read()? } else { None },
+            metadata: reader.read()?,
+            committed_at: reader.read()?,
+            expires_at: if version == VERSION_EXPIRY { reader.read()? } else { None },
+            topic_id: if version == VERSION_EXPIRY { topic_id(reader) } else { None },
+            was_beyond_end: false,
+        };
+        // As other values, an offset is valid without tagged fields.
         let count = reader.tagged_field_count("an offset").unwrap_or(0);
-        let mut tags = (0..count).map_while(|_| reader.tagged_field("an offset").ok());
-        Ok(tags.any(|(tag, _)| tag == BEYOND_END_TAG))
+        for (tag, mut content) in (0..count).map_while(|_| reader.tagged_field("an offset").ok()) {
+            if tag == TOPIC_ID_TAG {
+                committed.topic_id = topic_id(&mut content);
+            }
+            committed.was_beyond_end |= tag == BEYOND_END_TAG;
+        }
+        Ok(committed)
     }
 
     fn write(&self, writer: &mut Writer<'_, impl BufMut>) {
-        writer.tagged_fields(u32::from(*self));
-        if *self {
-            writer.tagged_field(BEYOND_END_TAG, |_| {});
+        writer.write(&self.offset);
+        if writer.version() >= VERSION_LEADER_EPOCH {
+            writer.write(&self.leader_epoch);
+        }
+        writer.write(&self.metadata);
+        writer.write(&self.committed_at);
+        if writer.version() == VERSION_EXPIRY {
+            writer.write(&self.expires_at);
+            return self.topic_id.iter().for_each(|id| writer.write(id));
+        }
+        writer.tagged_fields(u32::from(self.topic_id.is_some()) + u32::from(self.was_beyond_end));
+        if let Some(id) = self.topic_id {
+            writer.raw_tagged_field(TOPIC_ID_TAG, id.0.as_bytes());
+        }
+        if self.was_beyond_end {
+            writer.raw_tagged_field(BEYOND_END_TAG, &[]);
         }
     }
 }
@@ -165,8 +199,8 @@ impl Record {
 /// Only version 1 has an expiry time, and only version 4 has tagged fields.
 fn offset_version(committed: Option<&CommittedOffset>) -> i16 {
     match committed {
-        Some(committed) if committed.expires_at.is_some() => 1,
-        Some(committed) if committed.was_beyond_end => 4,
+        Some(committed) if committed.expires_at.is_some() => VERSION_EXPIRY,
+        Some(committed) if committed.was_beyond_end || committed.topic_id.is_some() => 4,
         Some(_) | None => 3,
     }
 }

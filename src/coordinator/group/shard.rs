@@ -36,6 +36,7 @@ mod share_groups;
 mod streams_groups;
 #[cfg(test)]
 mod tests;
+mod topics;
 
 #[derive(Debug, Default)]
 pub struct Groups {

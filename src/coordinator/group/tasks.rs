@@ -1,14 +1,20 @@
 //! The background tasks of the group coordinator. This file has the one that follows the metadata.
 
+use super::schema::Record;
 use super::shard::Groups;
 use crate::metadata::ClusterImage;
+use crate::runtime::Slot;
+use crate::runtime::journal::Writer;
 use crate::types::{Offset, TopicId, TopicName, TopicPartition};
-use crate::{GroupCoordinator, GroupError, Unavailable};
+use crate::{GroupCoordinator, Unavailable};
 use klamm_base::runtime::Task;
 use klamm_base::runtime::logging::warn;
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 use std::sync::Arc;
 use tokio::sync::watch;
+
+/// The number of independent records in one append, which must fit into a batch.
+const RECORDS_PER_APPEND: usize = 100;
 
 impl GroupCoordinator {
     /// The background tasks, which follow the metadata and expire members and offsets.
@@ -31,8 +37,8 @@ impl GroupCoordinator {
             self.runtime.partitions().wait_applied(image.position.offset).await;
             self.host();
             let now = topics(&image);
-            let deleted: HashSet<TopicName> =
-                known.into_iter().filter(|(id, _)| !now.contains_key(id)).map(|(_, name)| name).collect();
+            let deleted: HashMap<TopicName, TopicId> =
+                known.into_iter().filter(|(id, _)| !now.contains_key(id)).map(|(id, name)| (name, id)).collect();
             if !deleted.is_empty() {
                 self.delete_topics(&deleted);
             }
@@ -54,12 +60,26 @@ impl GroupCoordinator {
         followed.wait_for(|at| *at >= end).await.expect("the coordinator holds the sender");
     }
 
-    fn delete_topics(&self, topics: &HashSet<TopicName>) {
+    /// Appends and applies any number of records that do not depend on each other.
+    pub(super) fn append_each(
+        &self,
+        slot: &Slot<Groups>,
+        decide: impl FnOnce(&Groups) -> Vec<Record>,
+    ) -> Result<(), Unavailable> {
+        let done = self.runtime.run(slot, None, |shard, log, _| {
+            let records = decide(shard);
+            records
+                .chunks(RECORDS_PER_APPEND)
+                .try_for_each(|some| log.append_and_apply(shard, some.to_vec(), Writer::Coordinator))
+        });
+        done?.value
+    }
+
+    fn delete_topics(&self, topics: &HashMap<TopicName, TopicId>) {
         for slot in self.runtime.slots().iter().flatten() {
-            let delete = |shard: &mut Groups, _| Ok::<_, GroupError>(shard.delete_topics(topics));
-            match self.runtime.update(slot, None, delete) {
-                // While a shard is being loaded, the offsets stay in it until they expire.
-                Ok(_) | Err(GroupError::Unavailable(Unavailable::Loading)) => {}
+            match self.append_each(slot, |shard| shard.delete_topics(topics)) {
+                // The next check for expired offsets removes what is left.
+                Ok(()) | Err(Unavailable::Loading | Unavailable::NotCoordinator) => {}
                 Err(error) => {
                     let TopicPartition { topic, partition } = slot.partition.topic_partition();
                     warn!(%topic, %partition, %error, "could not delete the offsets of deleted topics");

@@ -1,8 +1,9 @@
 //! Finds topics and partitions by the names in requests, and limits repeated names.
 
 use super::{Call, Services};
+use crate::metadata::ClusterImage;
 use crate::security::{Operation, Resource};
-use crate::types::{PartitionIndex, TopicPartition};
+use crate::types::{PartitionIndex, TopicId, TopicPartition};
 use crate::wire::{ErrorCode, TopicRef};
 use kafka_protocol::messages::TopicName as WireName;
 use kafka_protocol::protocol::StrBytes;
@@ -54,22 +55,25 @@ pub(super) fn check_partition(
     operation: Operation,
     topic: TopicRef<'_>,
     index: i32,
-) -> Result<TopicPartition, ErrorCode> {
+) -> Result<(TopicPartition, TopicId), ErrorCode> {
     let image = services.image();
     let name = match topic {
         TopicRef::Name(name) => name,
         TopicRef::Id(id) => image.topic_by_id(id).ok_or(ErrorCode::UnknownTopicId)?.name.as_str(),
     };
     call.authorize(operation, Resource::Topic(name))?;
-    find_partition(services, name, index)
+    find_partition(&image, name, index)
 }
 
-/// Finds a partition, if it exists.
-pub(super) fn find_partition(services: &Services, topic: &str, index: i32) -> Result<TopicPartition, ErrorCode> {
-    let image = services.image();
+/// Finds a partition and the id of its topic.
+pub(super) fn find_partition(
+    image: &ClusterImage,
+    topic: &str,
+    index: i32,
+) -> Result<(TopicPartition, TopicId), ErrorCode> {
     let found = image.topic(topic).filter(|found| usize::try_from(index).is_ok_and(|i| i < found.partitions.len()));
     let found = found.ok_or(ErrorCode::UnknownTopicOrPartition)?;
-    Ok(TopicPartition { topic: found.name.clone(), partition: PartitionIndex(index) })
+    Ok((TopicPartition { topic: found.name.clone(), partition: PartitionIndex(index) }, found.id))
 }
 
 #[cfg(test)]

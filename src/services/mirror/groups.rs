@@ -14,7 +14,7 @@ use crate::client::admin::{Admin, Commits, ask_each, partition_key};
 use crate::client::{Cluster, Destination, Error, Partition, text};
 use crate::config::MirrorState;
 use crate::coordinator::{Commit, CommittedOffset, CopiedOffsets, ListedGroup};
-use crate::types::{GroupId, GroupKind, Offset, PartitionIndex, TopicName};
+use crate::types::{GroupId, GroupKind, Offset, PartitionIndex};
 use crate::wire::ErrorCode;
 use futures_util::future::join_all;
 use kafka_protocol::messages::DescribeGroupsRequest;
@@ -213,14 +213,15 @@ async fn copy_group(link: &Link, group: &SourceGroup, ranges: &Ranges) -> Result
 
 async fn commit(link: &Link, id: &GroupId, offsets: Commits) -> Result<CopiedOffsets, Error> {
     let now = link.local.now();
+    let image = link.local.membership.image();
     let mut batches = BTreeMap::<usize, Vec<Commit>>::new();
     let mut bytes = 0;
     for ((topic, index), (offset, metadata)) in offsets {
-        let Ok(name) = TopicName::new(&topic) else { continue };
+        let Some(local) = image.topic(&topic) else { continue };
         bytes += size_of::<Commit>() + id.as_str().len() + topic.len() + metadata.len();
-        let committed = CommittedOffset::copied(Offset(offset), &metadata, now);
+        let committed = CommittedOffset::copied(local.id, Offset(offset), &metadata, now);
         batches.entry(bytes / BATCH_BYTES).or_default().push(Commit {
-            topic: name,
+            topic: local.name.clone(),
             partition: PartitionIndex(index),
             committed,
         });

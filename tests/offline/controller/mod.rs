@@ -22,6 +22,7 @@ mod requests_of_nodes;
 mod secured;
 mod settings;
 mod several;
+mod topic_ids;
 mod transactions;
 
 use std::process::Command;

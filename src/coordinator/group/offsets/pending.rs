@@ -6,7 +6,7 @@
 //! Source: `OffsetMetadataManager.replayEndTransactionMarker`.
 
 use crate::group::schema::CommittedOffset;
-use crate::types::{GroupId, Offset, ProducerId, TopicPartition};
+use crate::types::{GroupId, ProducerId, TopicPartition};
 use std::collections::HashMap;
 
 #[derive(Debug, Default)]
@@ -70,12 +70,6 @@ impl PendingOffsets {
         !self.offsets.is_empty() && self.offsets.contains_key(&(group.clone(), partition.clone()))
     }
 
-    /// The highest offset of a partition in open transactions.
-    pub fn highest(&self, group: &GroupId, partition: &TopicPartition) -> Option<Offset> {
-        let offsets = self.offsets.get(&(group.clone(), partition.clone()))?;
-        offsets.iter().map(|(_, committed)| committed.offset).max()
-    }
-
     /// The offsets of a partition in open transactions, in log order.
     pub fn get(&self, key: &(GroupId, TopicPartition)) -> &[(ProducerId, CommittedOffset)] {
         self.offsets.get(key).map_or(&[], Vec::as_slice)
@@ -95,7 +89,7 @@ impl PendingOffsets {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::types::{PartitionIndex, TimestampMs, TopicName};
+    use crate::types::{Offset, PartitionIndex, TimestampMs, TopicName};
 
     fn offset(offset: i64) -> CommittedOffset {
         CommittedOffset {
@@ -105,6 +99,7 @@ mod tests {
             committed_at: TimestampMs(0),
             expires_at: None,
             was_beyond_end: false,
+            topic_id: None,
         }
     }
 

@@ -18,7 +18,12 @@ fn committed(expires_at: Option<TimestampMs>) -> CommittedOffset {
         committed_at: TimestampMs(9),
         expires_at,
         was_beyond_end: false,
+        topic_id: None,
     }
+}
+
+fn with_id(committed: CommittedOffset) -> CommittedOffset {
+    CommittedOffset { topic_id: Some(TopicId(uuid::Uuid::from_bytes([5; 16]))), ..committed }
 }
 
 fn offset_record(committed: Option<CommittedOffset>) -> Record {
@@ -50,6 +55,8 @@ fn records_survive_a_round_trip() {
     for record in [
         offset_record(Some(committed(None))),
         offset_record(Some(committed(Some(TimestampMs(99))))),
+        offset_record(Some(with_id(committed(Some(TimestampMs(99)))))),
+        offset_record(Some(CommittedOffset { was_beyond_end: true, ..with_id(committed(None)) })),
         offset_record(None),
         group(Some(stored)),
         group(None),
@@ -72,7 +79,8 @@ fn all_known_versions_of_values_are_read() {
     // A flexible version with a topic id in a tagged field.
     let flexible =
         [&[0, 4], &7i64.to_be_bytes()[..], &2i32.to_be_bytes(), &[2, b'm'], &9i64.to_be_bytes(), &[1, 0, 16], &[5; 16]];
-    assert_eq!(read(&flexible.concat()), committed(None));
+    assert_eq!(read(&flexible.concat()), with_id(committed(None)));
+    assert_eq!(offset_record(Some(with_id(committed(None)))).value(), Some(flexible.concat()));
     assert!(Record::read(&key, Some(&[0, 5])).is_err());
 }
 

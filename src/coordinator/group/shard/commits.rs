@@ -1,6 +1,6 @@
 //! Committed offsets: which clients may commit and fetch them, and when they expire.
 
-use super::{Commit, Entry, Groups, Outcomes, ShardContext};
+use super::{Commit, Groups, Outcomes, ShardContext};
 use crate::group::admitted::Admitted;
 use crate::group::classic::Claim;
 use crate::group::error::GroupError;
@@ -84,7 +84,7 @@ impl Groups {
             let outcome = if committed.metadata.encode_utf16().count() > metadata_max {
                 Err(GroupError::MetadataTooLarge)
             } else {
-                let moves_backwards = || self.moves_backwards(id, &topic, partition, committed.offset);
+                let moves_backwards = || self.moves_backwards(id, &topic, partition, &committed);
                 admitted.check(&topic, partition, cx.image, moves_backwards)
             };
             if outcome.is_ok() {
@@ -96,10 +96,17 @@ impl Groups {
     }
 
     /// Whether a higher offset has been committed, also in an open transaction.
-    fn moves_backwards(&self, id: &GroupId, topic: &TopicName, partition: PartitionIndex, offset: Offset) -> bool {
+    fn moves_backwards(
+        &self,
+        id: &GroupId,
+        topic: &TopicName,
+        partition: PartitionIndex,
+        new: &CommittedOffset,
+    ) -> bool {
         let committed = self.groups.get(id).and_then(|entry| entry.offsets.get(topic.as_str(), partition));
-        let pending = self.pending.highest(id, &TopicPartition { topic: topic.clone(), partition });
-        committed.map(|committed| committed.offset).max(pending).is_some_and(|known| offset < known)
+        let pending = self.pending.get(&(id.clone(), TopicPartition { topic: topic.clone(), partition }));
+        let mut known = pending.iter().map(|(_, offset)| offset).chain(committed);
+        known.any(|known| known.has_topic_of(new) && new.offset < known.offset)
     }
 
     /// Checks whether a client that says it is a member of this epoch may fetch the group's offsets.
@@ -206,15 +213,5 @@ impl Groups {
             records.extend(group.tombstones(id));
         }
         Ok(CoordinatorResult::new(records, expired))
-    }
-
-    /// Deletes the offsets of deleted topics in all groups.
-    pub fn delete_topics(&self, topics: &HashSet<TopicName>) -> CoordinatorResult<Record, ()> {
-        let tombstones =
-            |(id, entry): (&GroupId, &Entry)| entry.offsets.tombstones(id, |topic, _, _| topics.contains(topic));
-        // An open transaction must not commit its offsets for a new topic with the same name.
-        let pending = self.pending.keys().filter(|(_, key)| topics.contains(&key.topic));
-        let pending = pending.map(|(id, key)| tombstone(id, &key.topic, key.partition));
-        CoordinatorResult::new(self.groups.iter().flat_map(tombstones).chain(pending).collect(), ())
     }
 }

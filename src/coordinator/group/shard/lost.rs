@@ -26,8 +26,13 @@ impl Correction {
 }
 
 impl Groups {
-    pub fn committed_offset(&self, group: &GroupId, topic: &TopicName, partition: PartitionIndex) -> Option<Offset> {
-        Some(self.groups.get(group)?.offsets.get(topic.as_str(), partition)?.offset)
+    pub fn committed_offset(
+        &self,
+        group: &GroupId,
+        topic: &TopicName,
+        partition: PartitionIndex,
+    ) -> Option<&CommittedOffset> {
+        self.groups.get(group)?.offsets.get(topic.as_str(), partition)
     }
 
     /// The commits that lower offsets to the ends of their logs, in the order in which they must be appended. Offsets stay as they are if

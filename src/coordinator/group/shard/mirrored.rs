@@ -7,7 +7,7 @@
 use super::{Commit, Groups};
 use crate::group::schema::{CommittedOffset, Record};
 use crate::runtime::result::CoordinatorResult;
-use crate::types::{GroupId, GroupKind, Offset, TimestampMs, TopicPartition};
+use crate::types::{GroupId, GroupKind, Offset, TimestampMs, TopicId, TopicPartition};
 
 const DAY_MS: i64 = 24 * 60 * 60 * 1000;
 /// Long enough for any outage of the source. No client asks for this odd retention.
@@ -24,7 +24,7 @@ pub enum CopiedOffsets {
 
 impl CommittedOffset {
     /// An offset that a mirror copies.
-    pub fn copied(offset: Offset, metadata: &str, now: TimestampMs) -> CommittedOffset {
+    pub fn copied(topic_id: TopicId, offset: Offset, metadata: &str, now: TimestampMs) -> CommittedOffset {
         let expires_at = Some(TimestampMs(now.0 + RETENTION_MS));
         CommittedOffset {
             offset,
@@ -33,6 +33,7 @@ impl CommittedOffset {
             committed_at: now,
             expires_at,
             was_beyond_end: false,
+            topic_id: Some(topic_id),
         }
     }
 
@@ -46,7 +47,10 @@ impl Groups {
     /// Stores those [copied](CommittedOffset::copied) offsets that have changed, and renews the others daily.
     pub fn copy_offsets(&self, id: &GroupId, commits: Vec<Commit>) -> CoordinatorResult<Record, CopiedOffsets> {
         let entry = self.groups.get(id);
-        let stored = |commit: &Commit| entry?.offsets.get(commit.topic.as_str(), commit.partition);
+        let stored = |commit: &Commit| {
+            let stored = entry?.offsets.get(commit.topic.as_str(), commit.partition);
+            stored.filter(|stored| stored.has_topic_of(&commit.committed))
+        };
         let has_moved = |commit: &Commit| {
             let is_in_use = entry.map(|entry| &entry.group).is_some_and(|group| {
                 group.kind() == GroupKind::Share || (!group.is_empty() && group.subscribes_to(commit.topic.as_str()))

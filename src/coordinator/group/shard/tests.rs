@@ -10,7 +10,6 @@ use crate::metadata::records::TopicRecord;
 use crate::runtime::partition_for;
 use crate::runtime::shard::LogRecord;
 use crate::types::{BrokerId, ClusterId, Generation, MemberEpoch, MemberId, ProducerEpoch, TimestampMs, TopicId};
-use std::collections::HashSet;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
@@ -34,6 +33,7 @@ fn new_commit(topic: &str, offset: i64, now: Now) -> Commit {
         committed_at: now.time,
         expires_at: None,
         was_beyond_end: false,
+        topic_id: None,
     };
     Commit { topic: TopicName::new(topic).unwrap(), partition: PartitionIndex(0), committed }
 }
@@ -109,10 +109,40 @@ fn an_offset_in_an_open_transaction_is_deleted_with_its_topic() {
         let record = Record::Offset { group: "g".into(), topic, partition, committed: Some(committed) };
         world.shard.apply(record, Some(producer), world.now);
     }
-    let deleted = HashSet::from([TopicName::new("t").unwrap()]);
-    world.change(|shard, _, _| Ok(shard.delete_topics(&deleted))).unwrap();
+    let deleted = HashMap::from([(TopicName::new("t").unwrap(), TopicId::random())]);
+    world.change(|shard, _, _| Ok(CoordinatorResult::new(shard.delete_topics(&deleted), ()))).unwrap();
     let committed = world.shard.pending.commit(producer);
     assert_eq!(committed.iter().map(|(_, key, _)| key.topic.as_str()).collect::<Vec<_>>(), ["u"]);
+}
+
+#[test]
+fn a_late_removal_takes_only_the_offsets_of_the_deleted_topic() {
+    let name = TopicName::new("t").unwrap();
+    let [deleted, successor] = [TopicId::random(), TopicId::random()];
+    let mut image = ClusterImage::new(ClusterId::random());
+    image.apply(TimestampMs(0), &[TopicRecord { name: name.clone(), topic_id: successor }.into()]).unwrap();
+    let mut world = World::new();
+    let record = |group: &str, topic_id, now| {
+        let Commit { topic, partition, committed } = new_commit("t", 5, now);
+        Record::Offset {
+            group: group.into(),
+            topic,
+            partition,
+            committed: Some(CommittedOffset { topic_id, ..committed }),
+        }
+    };
+    for (group, id) in [("old", deleted), ("new", successor), ("pending", deleted)] {
+        world.shard.apply(record(group, Some(id), world.now), None, world.now);
+    }
+    world.shard.apply(record("pending", Some(successor), world.now), Some(ProducerId(1)), world.now);
+    let removal = [tombstone(&"old".into(), &name, PartitionIndex(0))];
+    assert_eq!(world.shard.delete_topics(&HashMap::from([(name, deleted)])), removal);
+
+    world.commit("without id", "t", 5);
+    let reconcile = |group: &str| world.shard.reconcile_topics(&group.into(), &image);
+    assert_eq!(reconcile("old"), removal);
+    assert_eq!((reconcile("new"), reconcile("pending")), (vec![], vec![]));
+    assert_eq!(reconcile("without id"), [record("without id", Some(successor), world.now)]);
 }
 
 #[test]
@@ -126,8 +156,8 @@ fn offsets_survive_a_restart_until_their_topic_or_group_is_deleted() {
     assert_eq!((world.offset("g", "t"), world.offset("g", "u"), world.offset("h", "t")), (Some(7), Some(9), Some(1)));
     assert_eq!(world.shard.list().len(), 2);
 
-    let deleted = HashSet::from([TopicName::new("t").unwrap()]);
-    world.change(|shard, _, _| Ok(shard.delete_topics(&deleted))).unwrap();
+    let deleted = HashMap::from([(TopicName::new("t").unwrap(), TopicId::random())]);
+    world.change(|shard, _, _| Ok(CoordinatorResult::new(shard.delete_topics(&deleted), ()))).unwrap();
     world.change(|shard, _, _| shard.delete_group(&"h".into())).unwrap();
     for _ in 0..2 {
         assert_eq!((world.offset("g", "t"), world.offset("g", "u"), world.offset("h", "t")), (None, Some(9), None));

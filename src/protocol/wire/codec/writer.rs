@@ -109,7 +109,7 @@ impl<'a, B: BufMut> Writer<'a, B> {
     }
 
     /// Writes a tagged field whose content is already encoded, if the version has tagged fields.
-    pub(super) fn raw_tagged_field(&mut self, tag: u32, content: &[u8]) {
+    pub fn raw_tagged_field(&mut self, tag: u32, content: &[u8]) {
         if self.format.is_flexible {
             self.unsigned_varint(tag);
             self.unsigned_varint(content.len() as u32);

@@ -17,7 +17,7 @@ use crate::api::response::AnyResponse;
 use crate::api::{Call, RequestError, Services};
 use crate::coordinator::{Claim, Commit, CommittedOffset, Committers, GroupError};
 use crate::security::{Operation, Resource};
-use crate::types::{Generation, GroupId, LeaderEpoch, MemberId, Offset, TimestampMs, TopicPartition};
+use crate::types::{Generation, GroupId, LeaderEpoch, MemberId, Offset, TimestampMs, TopicId, TopicPartition};
 use crate::wire::ErrorCode;
 use crate::wire::offset_commit::{Partition, Request};
 
@@ -37,9 +37,9 @@ pub(crate) async fn handle<'a>(
     let mut commits = Vec::with_capacity(request.partitions.len());
     let commit = |partition: &Partition<'_>| {
         allowed?;
-        let TopicPartition { topic, partition: index } =
+        let (TopicPartition { topic, partition: index }, topic_id) =
             check_partition(services, call, Operation::Read, partition.topic, partition.index)?;
-        commits.push(Commit { topic, partition: index, committed: committed(partition, now, expires_at) });
+        commits.push(Commit { topic, partition: index, committed: committed(topic_id, partition, now, expires_at) });
         Ok(())
     };
     let mut outcomes: Vec<Result<(), ErrorCode>> = request.partitions.iter().map(commit).collect();
@@ -64,7 +64,12 @@ pub(crate) async fn handle<'a>(
     Ok(AnyResponse::CommittedOffsets(request.answered(outcomes)))
 }
 
-fn committed(partition: &Partition<'_>, now: TimestampMs, expires_at: Option<TimestampMs>) -> CommittedOffset {
+fn committed(
+    topic_id: TopicId,
+    partition: &Partition<'_>,
+    now: TimestampMs,
+    expires_at: Option<TimestampMs>,
+) -> CommittedOffset {
     CommittedOffset {
         offset: Offset(partition.offset),
         leader_epoch: Some(LeaderEpoch(partition.leader_epoch)).filter(|epoch| *epoch != LeaderEpoch::NONE),
@@ -72,5 +77,6 @@ fn committed(partition: &Partition<'_>, now: TimestampMs, expires_at: Option<Tim
         committed_at: now,
         expires_at,
         was_beyond_end: false,
+        topic_id: Some(topic_id),
     }
 }

@@ -30,7 +30,7 @@ pub(crate) async fn handle(services: &Services, call: &Call<'_>, request: Offset
                 TopicRef::Name(&topic.name),
                 partition.partition_index,
             );
-            outcomes.push(checked.map(|partition| wanted.push(partition)));
+            outcomes.push(checked.map(|(partition, _)| wanted.push(partition)));
         }
     }
     let deleted = match services.groups.delete_offsets(&group, &wanted).await {

@@ -94,7 +94,7 @@ fn check(
     let asked = topics.iter().flat_map(|topic| topic.partitions.iter().map(|index| (&*topic.name, *index)));
     let id = id.map_err(|code| vec![Err(code); asked.clone().count()])?;
     let found = asked.map(|(topic, index)| match call.version {
-        VERSION_FOR_BROKERS.. => find_partition(services, topic, index),
+        VERSION_FOR_BROKERS.. => find_partition(&services.image(), topic, index),
         // As in Kafka, regardless of the client's permissions.
         _ if is_internal(topic) => Err(ErrorCode::TopicAuthorizationFailed),
         _ => check_partition(services, call, Operation::Write, TopicRef::Name(topic), index),
@@ -104,7 +104,7 @@ fn check(
         // Partitions without an error are not added either.
         return Err(found.into_iter().map(|found| found.and(Err(ErrorCode::OperationNotAttempted))).collect());
     }
-    Ok((id, found.into_iter().flatten().collect()))
+    Ok((id, found.into_iter().flatten().map(|(partition, _)| partition).collect()))
 }
 
 fn answer(topics: Vec<AddPartitionsToTxnTopic>, outcomes: Outcomes) -> Vec<AddPartitionsToTxnTopicResult> {

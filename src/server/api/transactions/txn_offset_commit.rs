@@ -82,9 +82,9 @@ pub(crate) async fn handle(
         };
         for partition in &topic.partitions {
             let found = id.clone().and_then(|_| {
-                let TopicPartition { topic, partition: index } =
+                let (TopicPartition { topic, partition: index }, topic_id) =
                     check_partition(services, call, Operation::Read, named, partition.partition_index)?;
-                commits.push(Commit { topic, partition: index, committed: committed(partition, now) });
+                commits.push(Commit { topic, partition: index, committed: committed(topic_id, partition, now) });
                 Ok(())
             });
             outcomes.push(found);
@@ -130,7 +130,7 @@ pub(crate) async fn handle(
     TxnOffsetCommitResponse::default().with_topics(topics.collect())
 }
 
-fn committed(partition: &TxnOffsetCommitRequestPartition, now: TimestampMs) -> CommittedOffset {
+fn committed(topic_id: TopicId, partition: &TxnOffsetCommitRequestPartition, now: TimestampMs) -> CommittedOffset {
     CommittedOffset {
         offset: Offset(partition.committed_offset),
         leader_epoch: Some(LeaderEpoch(partition.committed_leader_epoch)).filter(|epoch| *epoch != LeaderEpoch::NONE),
@@ -138,5 +138,6 @@ fn committed(partition: &TxnOffsetCommitRequestPartition, now: TimestampMs) -> C
         committed_at: now,
         expires_at: None,
         was_beyond_end: false,
+        topic_id: Some(topic_id),
     }
 }
