@@ -48,6 +48,15 @@ pub fn mark_as_original(data: &Path) {
     fs::write(&path, lines.join("\n") + "\n").expect("the file can be written");
 }
 
+/// Removes the journal of a killed broker, which would undo changes to its segments.
+pub fn remove_journal(data: &Path) {
+    for entry in fs::read_dir(data).expect("the directory can be listed").flatten() {
+        if entry.file_name().to_string_lossy().starts_with("klamm.journal.") {
+            fs::remove_file(entry.path()).expect("the file can be removed");
+        }
+    }
+}
+
 /// Sets the stop flag on drop, so that a failing test does not hang waiting for its scoped threads.
 pub struct StopOnDrop<'a>(pub &'a AtomicBool);
 

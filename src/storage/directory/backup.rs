@@ -82,8 +82,8 @@ pub fn back_up(from: &Path, to: &Path, now: SystemTime) -> Result<Backup, Error>
         return Err(refuse("the target is not empty"));
     }
     let (from, to) = (&system::literal_path(from), &system::literal_path(to));
-    let boot = BootRecord::read(&from.join(boot::FILE_NAME))?;
-    let journal = needed_journal(from, boot.as_ref())?;
+    // Read first, because a broker that starts removes it. An error comes later: a broker would accept an empty copy.
+    let journal = needed_journal(from);
     let mut copying = Copying {
         disk: &disk,
         from,
@@ -102,7 +102,7 @@ pub fn back_up(from: &Path, to: &Path, now: SystemTime) -> Result<Backup, Error>
     for partition in &partitions {
         count += usize::from(copying.partition(partition)?);
     }
-    journal.write_to(&disk, to, Target::Copy)?;
+    journal?.write_to(&disk, to, Target::Copy)?;
     let metadata = directory::find(from)?.join(CLUSTER_METADATA);
     let unfinished = to.join(UNFINISHED_METADATA);
     copying
@@ -110,7 +110,7 @@ pub fn back_up(from: &Path, to: &Path, now: SystemTime) -> Result<Backup, Error>
         .ok_or_else(|| refuse("the source has no metadata log"))?;
     let Copying { copied, bytes, .. } = copying;
     CheckpointFiles::default().replace(&disk, copied, to)?;
-    let failed = boot.map(|boot| boot.failed).unwrap_or_default();
+    let failed = BootRecord::read(&from.join(boot::FILE_NAME))?.map(|boot| boot.failed).unwrap_or_default();
     let time = IsoTime::format_utc(now, 0);
     BootRecord::for_backup(time, failed).write(&disk, &to.join(boot::FILE_NAME))?;
     system::sync_tree(to).map_err(Error::io("sync", to))?;
@@ -121,8 +121,9 @@ pub fn back_up(from: &Path, to: &Path, now: SystemTime) -> Result<Backup, Error>
 }
 
 /// The journal, unless the page cache has all its records in the segments.
-fn needed_journal(directory: &Path, boot: Option<&BootRecord>) -> Result<JournalContents, Error> {
-    let this_boot = boot.filter(|boot| boot.is_from_boot(system::boot_id().as_deref()));
+fn needed_journal(directory: &Path) -> Result<JournalContents, Error> {
+    let boot = BootRecord::read(&directory.join(boot::FILE_NAME))?;
+    let this_boot = boot.as_ref().filter(|boot| boot.is_from_boot(system::boot_id().as_deref()));
     if this_boot.is_some_and(|boot| boot.failed.is_empty()) {
         return Ok(JournalContents::default());
     }

@@ -264,9 +264,9 @@ fn the_only_broker_of_a_cluster_aborts_a_transaction_that_its_coordinator_has_lo
 
     let restored = start(directory);
     let request = requests::fetch_request(12, &topic, &[(0, 0)]).with_isolation_level(1);
-    let fetched = requests::the_partition(restored.client().call(&request, 12), 12, &topic);
-    assert_eq!(fetched.last_stable_offset, fetched.high_watermark, "the transaction is still open");
-    assert_eq!(requests::committed_values(&fetched), ["committed"]);
+    let fetch = || requests::the_partition(restored.client().call(&request, 12), 12, &topic);
+    wait_until("the third marker is on disk", || fetch().last_stable_offset == 6);
+    assert_eq!(requests::committed_values(&fetch()), ["committed"]);
 }
 
 #[test]
@@ -325,6 +325,8 @@ fn the_only_broker_of_a_cluster_aborts_an_unknown_transaction_also_after_a_clean
 
     broker.restart();
     let request = requests::fetch_request(12, &topic, &[(0, 0)]).with_isolation_level(1);
+    // The marker becomes visible with its sync.
+    let request = request.with_min_bytes(1).with_max_wait_ms(10_000);
     let fetched = requests::the_partition(broker.client().call(&request, 12), 12, &topic);
     assert_eq!((fetched.last_stable_offset, fetched.high_watermark), (2, 2), "the transaction is still open");
     assert!(requests::committed_values(&fetched).is_empty());
@@ -434,6 +436,7 @@ fn lose_a_completion(commits: bool) -> Vec<String> {
     broker.kill();
 
     // The coordinator loses two batches: the completion of the first transaction, and the start of the next.
+    crate::support::remove_journal(&broker.data());
     let segment = broker.data().join("__transaction_state-0/00000000000000000000.log");
     let bytes = fs::read(&segment).unwrap();
     let next = |&start: &usize| {

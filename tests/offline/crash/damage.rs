@@ -56,6 +56,7 @@ impl Filled {
             End::Killed => broker.kill(),
             End::Stopped => assert!(broker.stop().0.success()),
         }
+        crate::support::remove_journal(&broker.data());
         let directory = copy_of(&broker.data());
         assert!(files_in(&directory.path().join("data"), ".log").len() >= 3, "several segments are needed");
         Filled { directory, topic }
