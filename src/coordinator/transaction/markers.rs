@@ -51,6 +51,11 @@ impl TransactionCoordinator {
         // The transaction of the last attempt, and the partitions that still lack its marker.
         let mut attempted: Option<(Transaction, BTreeSet<TopicPartition>)> = None;
         while slot.is_current() {
+            if slot.partition.role().lacks_proof() {
+                // A successor may have completed the transaction already.
+                retries.pause().await;
+                continue;
+            }
             let Ok(known) = slot.read(|shard, _| shard.get(id).cloned()) else {
                 sleep(STUCK_PAUSE).await;
                 continue;
