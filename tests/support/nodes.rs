@@ -3,6 +3,7 @@
 use std::process::Command;
 use std::time::Duration;
 
+use kafka_protocol::messages::TopicName;
 use kafka_protocol::messages::metadata_response::MetadataResponsePartition;
 use tempfile::TempDir;
 
@@ -11,7 +12,7 @@ use super::broker::Broker;
 use super::cluster::{CONTROLLER, Cluster, Node};
 use super::process::{Finished, run};
 use super::raw::Client;
-use super::requests::{Topic, create_request, metadata_request, new_name, produce};
+use super::requests::{Topic, create_request, create_request_on, metadata_request, new_name, produce, wait_until_led};
 use super::wait_until;
 
 pub const CONTROLLER_ID: &str = "node.id=100";
@@ -95,4 +96,11 @@ pub fn wait_until_in_sync(broker: &Broker, topic: &Topic, replicas: usize) {
 
 pub fn klamm(arguments: &[&str]) -> Finished {
     run(Command::new(env!("CARGO_BIN_EXE_klamm")).args(arguments), b"", Duration::from_secs(30))
+}
+
+/// Creates a topic of one partition with these replicas. `leader` is connected to the first of them.
+pub fn create_on(leader: &mut Client, name: TopicName, replicas: &[i32]) -> Topic {
+    let request = create_request_on(&name, &[replicas], &[("min.insync.replicas", "1")]);
+    assert_eq!(leader.call(&request, 7).topics[0].error_code, 0);
+    Topic { id: wait_until_led(leader, &name).topic_id, name }
 }

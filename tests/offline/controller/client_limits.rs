@@ -7,9 +7,9 @@ use kafka_protocol::messages::{ApiVersionsRequest, WriteTxnMarkersRequest};
 use crate::support::broker::Broker;
 use crate::support::certificates::NodeCertificates;
 use crate::support::cluster::{CONTROLLER, Cluster};
-use crate::support::nodes::{batch, klamm, partitions, quick_cluster};
+use crate::support::nodes::{batch, create_on, klamm, partitions, quick_cluster};
 use crate::support::raw::Client;
-use crate::support::requests::{Topic, metadata_request, new_name, produce};
+use crate::support::requests::{metadata_request, new_name, produce};
 use crate::support::{acls, wait_until};
 
 fn is_served(client: &mut Client) -> bool {
@@ -28,7 +28,7 @@ fn wait_for_warning(broker: &Broker, limit: &str) {
 /// Restarts a follower while clients hold `count` silent connections to its leader. Returns these connections.
 fn follower_returns(leader: &Broker, follower: &mut Broker, count: usize, limit: &str) -> Vec<TcpStream> {
     let mut client = leader.client();
-    let topic = Topic::create_on(&mut client, new_name(), &[&[1, 2]], &[("min.insync.replicas", "1")]);
+    let topic = create_on(&mut client, new_name(), &[1, 2]);
     follower.stop();
     wait_until("the follower has left", || partitions(&mut client, &topic)[0].isr_nodes.len() == 1);
     assert_eq!(produce(&mut client, 9, &topic, 0, batch("missed")).error_code, 0);

@@ -6,7 +6,7 @@ use kafka_protocol::messages::{DeleteTopicsRequest, GroupId, OffsetFetchRequest}
 
 use crate::support::broker::Broker;
 use crate::support::cluster::CONTROLLER;
-use crate::support::nodes::quick_cluster;
+use crate::support::nodes::{create_on, quick_cluster};
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, commit_request, create_request, new_group, new_name};
 use crate::support::wait_until;
@@ -28,7 +28,7 @@ fn offsets_do_not_pass_to_a_topic_that_was_replaced_while_their_coordinator_was_
     let [_controller, mut coordinator] = cluster.start([CONTROLLER, 1]);
     let mut client = coordinator.client();
     let groups = [new_group(&mut client), new_group(&mut client)];
-    let [replaced, kept] = [(); 2].map(|()| Topic::create_on(&mut client, new_name(), &[&[1]], &[]));
+    let [replaced, kept] = [(); 2].map(|()| Topic::create(&mut client, 1, &[]));
     // With a retention time, an offset has another format.
     for (group, retention_ms) in groups.iter().zip([-1, 3_600_000]) {
         for (topic, offset) in [(&replaced, 5), (&kept, 7)] {
@@ -40,7 +40,7 @@ fn offsets_do_not_pass_to_a_topic_that_was_replaced_while_their_coordinator_was_
     coordinator.kill();
     let delete = DeleteTopicsRequest::default().with_topic_names(vec![replaced.name.clone()]).with_timeout_ms(5000);
     assert_eq!(other.client().call(&delete, 5).responses[0].error_code, 0);
-    let successor = Topic::create_on(&mut other.client(), replaced.name, &[&[2]], &[]);
+    let successor = create_on(&mut other.client(), replaced.name, &[2]);
     coordinator.restart();
     for group in &groups {
         assert_eq!(offsets(&coordinator, group, Some(&successor)), [-1]);

@@ -5,10 +5,9 @@ use kafka_protocol::messages::{EndTxnRequest, ProduceRequest, TransactionalId};
 use crate::support::batch::{Batch, TRANSACTIONAL};
 use crate::support::broker::Broker;
 use crate::support::cluster::CONTROLLER;
-use crate::support::nodes::{id_of, partitions, quick_cluster};
+use crate::support::nodes::{create_on, id_of, partitions, quick_cluster};
 use crate::support::requests::{
-    Topic, committed_values, create_request_on, fetch_request, new_name, produce_request, text, the_partition,
-    wait_until_led,
+    Topic, committed_values, fetch_request, new_name, produce_request, text, the_partition,
 };
 use crate::support::transactions::{self, Transactor, abort_commit_and_begin, find_coordinator, init};
 use crate::support::vitals::descriptors;
@@ -18,9 +17,7 @@ const ONE_COORDINATOR: &str = "transaction.state.log.num.partitions=1";
 
 /// Creates a topic whose only replica is on this broker.
 fn topic_on(broker: &Broker) -> Topic {
-    let name = new_name();
-    assert_eq!(broker.client().call(&create_request_on(&name, &[&[id_of(broker)]], &[]), 7).topics[0].error_code, 0);
-    Topic { id: wait_until_led(&mut broker.client(), &name).topic_id, name }
+    create_on(&mut broker.client(), new_name(), &[id_of(broker)])
 }
 
 fn add(coordinator: &Broker, producer: &Transactor, topic: &Topic) {
@@ -92,7 +89,7 @@ fn concurrent_transactions_share_a_few_connections_and_keep_their_own_results() 
     abort_commit_and_begin(&mut coordinator.client(), &topic_on(&coordinator));
     let leader = cluster.node(2).start();
     let topic = topic_on(&leader);
-    wait_until_led(&mut coordinator.client(), &topic.name);
+    wait_until("the coordinator has the topic", || !partitions(&mut coordinator.client(), &topic).is_empty());
     let mut producers = Vec::from_iter((0..PRODUCERS).map(|number| {
         let mut client = coordinator.client();
         let name = TransactionalId(text(&number.to_string()));
