@@ -1,11 +1,14 @@
 //! Applies new metadata to the parts of a node.
 
 use crate::kraft::controller::Membership;
+use crate::kraft::liveness::Leases;
+use crate::metadata::ClusterImage;
 use crate::partition::PartitionManager;
 use crate::quota::ClientQuotas;
 use crate::runtime::on_blocking_pool;
 use std::net::{IpAddr, ToSocketAddrs};
 use std::sync::Arc;
+use tokio::sync::watch;
 
 /// Applies each new metadata image to the quotas, then to the partitions. Code that waits for the partitions thus waits for both.
 pub(super) async fn follow_metadata(
@@ -17,13 +20,8 @@ pub(super) async fn follow_metadata(
     let mut images = membership.published().subscribe();
     loop {
         let image = images.borrow_and_update().clone();
-        if let Some(leases) = membership.leases() {
-            // First, because two brokers may exchange partitions, and wait for each other.
-            partitions.resign(&image);
-            leases.record_resignation(image.position.offset);
-            if partitions.takes_over(&image) {
-                leases.wait_for_former_leaders(image.position.offset).await;
-            }
+        if let Some(leases) = membership.leases().filter(|_| partitions.takes_over(&image)) {
+            leases.wait_for_former_leaders(image.position.offset).await;
         }
         if let Some(quotas) = &own_controller_quotas {
             quotas.apply_mutation_rates(&image);
@@ -37,6 +35,21 @@ pub(super) async fn follow_metadata(
         if images.changed().await.is_err() {
             return;
         }
+    }
+}
+
+/// Gives up the partitions that each new image takes away. Successors and this broker's leases depend on that, so it waits neither for
+/// the disk nor for other brokers.
+pub(super) async fn resign_lost_partitions(
+    mut images: watch::Receiver<Arc<ClusterImage>>,
+    leases: Arc<Leases>,
+    partitions: Arc<PartitionManager>,
+) {
+    images.mark_changed();
+    while images.changed().await.is_ok() {
+        let image = images.borrow_and_update().clone();
+        partitions.resign(&image);
+        leases.record_resignation(image.position.offset);
     }
 }
 

@@ -88,8 +88,8 @@ pub struct Partition {
     pub(super) full_copy: Mutex<Option<FullCopy>>,
     /// The epoch of another leader that the applied metadata lacks.
     pub(super) newer_epoch: AtomicEpoch,
-    /// The leader epoch that has ended according to the image that is about to be applied.
-    pub(super) resigned_in: AtomicEpoch,
+    /// The last leader epoch that has ended according to the newest image, which may not be applied yet.
+    pub(super) ended_epoch: AtomicEpoch,
     /// The leader epoch in which an append found the disk full.
     pub(super) refused_in: AtomicEpoch,
     /// The last epoch whose leader is known to have all committed records of this replica.
@@ -164,7 +164,7 @@ impl Partition {
             leader_end: AtomicI64::default(),
             full_copy: Mutex::default(),
             newer_epoch: AtomicEpoch::default(),
-            resigned_in: AtomicEpoch::default(),
+            ended_epoch: AtomicEpoch::default(),
             refused_in: AtomicEpoch::default(),
             matched_in: AtomicEpoch::default(),
             electable_in: AtomicEpoch::default(),

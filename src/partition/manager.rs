@@ -50,6 +50,8 @@ pub struct PartitionManager {
     /// `None` on a single broker.
     pub(super) registration: Mutex<Option<RegistrationFile>>,
     pub(super) hosted: ArcSwap<HostedTopics>,
+    /// The newest image, from [`resign`](PartitionManager::resign). Never held while waiting for the disk.
+    pub(super) resigned_with: Mutex<Option<Arc<ClusterImage>>>,
     pub(super) versions: TopicVersions,
     pub(super) plans: [Mutex<Plan>; CHORES],
     /// The position of the applied image.
@@ -96,6 +98,7 @@ impl PartitionManager {
             directory: Mutex::new(Some(directory)),
             registration: Mutex::new(None),
             hosted: ArcSwap::default(),
+            resigned_with: Mutex::default(),
             versions: TopicVersions::default(),
             plans: Default::default(),
             applied: watch::Sender::new(Offset::ZERO),
@@ -266,7 +269,7 @@ impl PartitionManager {
             warn!(error = %e, "could not record that the logs are in use; recovery after a crash may tolerate too much damage");
         }
         self.save_registration(&hosted);
-        self.hosted.store(Arc::new(hosted));
+        self.store_hosted(hosted);
     }
 
     /// Applies the dynamic broker settings of an image. Returns whether they have changed.

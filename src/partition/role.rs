@@ -109,7 +109,7 @@ impl Partition {
         let availability = &self.background.availability;
         if leadership.is_behind_logs {
             Some(Suspension::LogAheadOfMetadata)
-        } else if self.has_newer_epoch(leadership) || self.resigned_in.get() == leadership.epoch {
+        } else if self.has_newer_epoch(leadership) || leadership.epoch <= self.ended_epoch.get() {
             Some(Suspension::Replaced)
         } else if leadership.replicas.len() > 1 && !availability.proof.covers(leadership.successors()) {
             Some(Suspension::NoProof)

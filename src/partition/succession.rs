@@ -4,6 +4,7 @@
 
 use super::ReadError;
 use super::hosted::Partition;
+use super::hosted_topics::HostedTopics;
 use super::manager::PartitionManager;
 use crate::metadata::{ClusterImage, PartitionRegistration};
 use crate::peers::Proof;
@@ -55,18 +56,34 @@ impl PartitionManager {
         count
     }
 
-    /// Stops leading the partitions that this broker loses with an image. Must not run beside [`apply`](PartitionManager::apply).
-    pub fn resign(&self, image: &ClusterImage) {
-        for hosted in self.hosted().topics() {
-            let topic = image.topic_by_id(hosted.id);
-            if topic.is_some_and(|topic| Arc::ptr_eq(topic, &hosted.metadata)) {
+    /// Stops leading the partitions that this broker loses with an image, even while an earlier one is being applied.
+    pub fn resign(&self, image: &Arc<ClusterImage>) {
+        let mut newest = self.resigned_with.lock();
+        if newest.as_ref().is_none_or(|newest| newest.position.offset < image.position.offset) {
+            *newest = Some(image.clone());
+            self.end_epochs(&self.hosted(), image);
+        }
+    }
+
+    /// Makes topics visible. Partitions that were opened since the last [resignation](PartitionManager::resign) respect it, too.
+    pub(super) fn store_hosted(&self, hosted: HostedTopics) {
+        let newest = self.resigned_with.lock();
+        if let Some(image) = &*newest {
+            self.end_epochs(&hosted, image);
+        }
+        self.hosted.store(Arc::new(hosted));
+    }
+
+    fn end_epochs(&self, hosted: &HostedTopics, image: &ClusterImage) {
+        for here in hosted.topics() {
+            let Some(topic) = image.topic_by_id(here.id).filter(|topic| !Arc::ptr_eq(topic, &here.metadata)) else {
                 continue;
-            }
-            for partition in hosted.online_partitions() {
-                let Some(epoch) = partition.role().elected_epoch() else { continue };
-                let new = topic.and_then(|topic| topic.partition(partition.topic_partition().partition));
-                if !new.is_some_and(|new| has_led_since(new, self.local, epoch)) {
-                    partition.resigned_in.set(epoch);
+            };
+            for partition in here.online_partitions() {
+                let Some(new) = topic.partition(partition.topic_partition().partition) else { continue };
+                let before = partition.role();
+                partition.ended_epoch.set(last_ended_epoch(new, self.local));
+                if partition.role() != before {
                     partition.wake_all();
                 }
             }
@@ -80,7 +97,7 @@ impl PartitionManager {
             _ if new.leader != Some(self.local) => false,
             None => new.leader_epoch > LeaderEpoch(0),
             Some(old) if *old.replicas == [self.local] && *new.replicas == [self.local] => false,
-            Some(old) => old.leader != new.leader || !has_led_since(new, self.local, old.leader_epoch),
+            Some(old) => old.leader != new.leader || old.leader_epoch <= last_ended_epoch(new, self.local),
         };
         image.topics().any(|topic| {
             let known = hosted.topic_by_id(topic.id).map(|hosted| &hosted.metadata);
@@ -91,7 +108,53 @@ impl PartitionManager {
     }
 }
 
-/// Whether the broker that led in `epoch` still does, and no other one can have led in between.
-fn has_led_since(partition: &PartitionRegistration, broker: BrokerId, epoch: LeaderEpoch) -> bool {
-    partition.leader == Some(broker) && partition.leader_epoch.0 - 1 <= epoch.0
+/// The last epoch in which this broker must not lead any more, because another one may have led since.
+fn last_ended_epoch(partition: &PartitionRegistration, broker: BrokerId) -> LeaderEpoch {
+    // A reassignment can begin an epoch with the same leader.
+    LeaderEpoch(partition.leader_epoch.0 - if partition.leader == Some(broker) { 2 } else { 1 })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::metadata::{Topic, topic_records};
+    use crate::runtime::Clock;
+    use crate::tests::registration;
+    use crate::types::{ClusterId, Offset, PartitionIndex, TimestampMs, TopicId, TopicName};
+
+    /// An image with one partition on the brokers 1 and 2.
+    fn image(id: TopicId, epoch: i32, leader: i32) -> Arc<ClusterImage> {
+        let topic = Topic {
+            name: TopicName::new("orders").unwrap(),
+            id,
+            created_at: TimestampMs(0),
+            partitions: vec![registration(epoch, &[1, 2], &[leader, 3 - leader])],
+            configs: Default::default(),
+        };
+        let mut image = ClusterImage::new(ClusterId("cluster".into()));
+        image.apply(TimestampMs(0), &topic_records(&topic).collect::<Vec<_>>()).unwrap();
+        image.position.offset = Offset(epoch.into());
+        Arc::new(image)
+    }
+
+    #[test]
+    fn a_resignation_also_holds_for_earlier_images_that_are_applied_after_it() {
+        let root = tempfile::tempdir().unwrap();
+        let partitions = PartitionManager::for_test(root.path(), BrokerId(1), Clock::system());
+        let id = TopicId::random();
+        let acts = || partitions.find("orders", PartitionIndex(0)).unwrap().role().is_acting();
+        partitions.resign(&image(id, 3, 2));
+        for (epoch, leader, takes_over, expected) in
+            [(0, 1, false, false), (1, 2, false, false), (2, 1, true, false), (4, 1, true, true), (5, 1, false, true)]
+        {
+            let image = image(id, epoch, leader);
+            assert_eq!(partitions.takes_over(&image), takes_over, "epoch {epoch}");
+            partitions.apply(&image);
+            assert_eq!(acts(), expected, "epoch {epoch}");
+        }
+        partitions.resign(&image(id, 6, 1));
+        assert!(acts(), "a reassignment has kept the leader");
+        partitions.resign(&image(id, 7, 1));
+        assert!(!acts(), "another broker may have led in between");
+    }
 }

@@ -7,6 +7,7 @@ use crate::kraft::controller::{Created, Decided, Error, Membership, NewTopic, Qu
 use crate::kraft::liveness::{Leases, PeerHealth, Prober};
 use crate::kraft::membership::{BrokerState, ClusterMembership, Requester};
 use crate::metadata::{CLUSTER_FEATURES, ClusterImage, Endpoint, Feature, Published};
+use crate::metadata_updates::resign_lost_partitions;
 use crate::quota::MutationQuota;
 use crate::replication::{Replication, await_confirmation};
 use crate::runtime::logging::warn;
@@ -106,6 +107,11 @@ impl Lifecycle for KraftMembership {
     ) -> BoxFuture<'a, Result<(), crate::Error>> {
         if let Some(leases) = &self.leases {
             supervisor.run(leases.clone().renew());
+            supervisor.run(resign_lost_partitions(
+                self.member.subscribe(),
+                leases.clone(),
+                services.partitions.clone(),
+            ));
         }
         supervisor.run(await_confirmation(&self.member, &services.partitions));
         services.groups.host();

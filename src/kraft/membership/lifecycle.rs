@@ -153,7 +153,7 @@ impl Lifecycle {
                     return None;
                 }
                 Err(error) if repeated_errors.is_new(&error) => {
-                    warn!(%error, "could not send a heartbeat to the controllers; this broker continues to serve its partitions");
+                    warn!(%error, "could not send a heartbeat to the controllers; check them and the network");
                 }
                 Err(error) => debug!(%error, "could not send a heartbeat to the controllers"),
             }

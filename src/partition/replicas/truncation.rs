@@ -97,7 +97,7 @@ impl PartitionManager {
             Some(partitions) => HostedTopic::new(topic.metadata.clone(), partitions, self.versions.next()),
             None => topic.clone(),
         });
-        self.hosted.store(Arc::new(HostedTopics::new(topics.collect())));
+        self.store_hosted(HostedTopics::new(topics.collect()));
         self.background.deletions.notify_one();
         if has_failed || !unchanged.is_empty() {
             self.log_health.send_replace(());

@@ -150,8 +150,6 @@ impl Holder {
 /// The brokers that may have lost a partition between two images. After several elections in one partition, that can be any broker.
 fn losers(before: &ClusterImage, after: &ClusterImage) -> BTreeSet<BrokerId> {
     let mut losers = BTreeSet::new();
-    let deleted = before.topics().filter(|topic| after.topic_by_id(topic.id).is_none());
-    losers.extend(deleted.flat_map(|topic| &topic.partitions).filter_map(|partition| partition.leader));
     for topic in after.topics() {
         let known = before.topic_by_id(topic.id);
         if known.is_some_and(|known| Arc::ptr_eq(known, topic)) {

@@ -15,7 +15,7 @@ const REPLACED: Condition = |partition, _| partition.set_newer_epoch(Some(Leader
 const CAUGHT_UP: Condition = |partition, _| partition.set_newer_epoch(Some(LED_IN));
 const UNCONFIRMED: Condition =
     |partition, _| partition.background.availability.is_unconfirmed.store(true, Ordering::Relaxed);
-const RESIGNED: Condition = |partition, _| _ = partition.resigned_in.set(LED_IN);
+const RESIGNED: Condition = |partition, _| _ = partition.ended_epoch.set(LED_IN);
 const NO_LEASE: Condition = |partition, _| lease_from(partition, &[]);
 const LEASE_OF_ISR: Condition = |partition, _| lease_from(partition, &[2]);
 const LAST_IN_SYNC: Condition = |_, leadership| leadership.maximal_isr.truncate(1);
