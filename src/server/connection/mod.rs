@@ -199,7 +199,10 @@ impl Connection {
         {
             services.shares.disconnect(self.client.peer);
         }
-        // Responses to earlier requests are still sent, if the client reads them.
+        // Responses to earlier requests are still sent, if the client reads them. They may be waiting for the disk or for replicas.
+        if matches!(end, CloseReason::Refused { .. } | CloseReason::Frame(_) | CloseReason::SessionOver) {
+            let _ = Box::pin(tokio::time::timeout(self.idle_time_max, self.answer_waiting())).await;
+        }
         let cold_reads = &self.handlers.cold_reads;
         let _ =
             tokio::time::timeout(Duration::from_secs(1), send(&mut self.stream, &mut self.out, None, cold_reads)).await;
