@@ -213,7 +213,7 @@ fn check(acknowledged: &Acknowledged, broker: &Broker) {
         assert_eq!(next, last.base_offset + 1);
     }
     assert!(next as usize >= acknowledged.batches, "found {next} of {} batches", acknowledged.batches);
-    for number in [acknowledged.batches - 1, acknowledged.batches, acknowledged.batches + 1] {
+    for number in [acknowledged.batches.saturating_sub(1), acknowledged.batches, acknowledged.batches + 1] {
         let answer = produce(&mut client, 9, &acknowledged.topic, 0, batch(acknowledged.producer, number));
         assert_eq!((answer.error_code, answer.base_offset), (0, number as i64), "{:?}", answer.error_message);
     }

@@ -22,7 +22,7 @@ use crate::support::wait_until;
 const GROUP: &str = "g";
 const SETTINGS: [&str; 2] = ["offsets.topic.num.partitions=1", "offsets.commit.timeout.ms=200"];
 
-/// Blocks syncs of `__consumer_offsets` while it is held.
+/// Blocks syncs of `__consumer_offsets` and of the journal while it is held.
 #[derive(Debug, Default)]
 struct BlockedSyncs {
     is_held: Mutex<bool>,
@@ -39,7 +39,8 @@ impl BlockedSyncs {
 impl DiskWatcher for BlockedSyncs {
     fn before(&self, change: &Change<'_>) -> io::Result<()> {
         if let Change::SyncFile(file) = change
-            && super::path_of(file)?.parent().is_some_and(|folder| folder.ends_with("__consumer_offsets-0"))
+            && let path = super::path_of(file)?
+            && ["__consumer_offsets-0/", "klamm.journal."].iter().any(|name| path.to_string_lossy().contains(name))
         {
             let held = self.is_held.lock().expect("no test panicked");
             drop(self.released.wait_while(held, |held| *held).expect("no test panicked"));

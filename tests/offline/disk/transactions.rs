@@ -90,19 +90,15 @@ fn run_workload(
 
 #[test]
 fn after_a_power_failure_a_transaction_commits_completely() {
-    assert_eq!(commits_after_power_failures(SyncMode::Acks, &[]), rounds(1) * POINTS);
+    commit_after_power_failures(SyncMode::Acks, &[]);
 }
 
 #[test]
 fn if_only_its_records_were_synced_a_transaction_commits_completely_or_not_at_all() {
-    assert!(
-        commits_after_power_failures(SyncMode::Background, &[("flush.messages", "1")]) > 0,
-        "all commits were rejected"
-    );
+    commit_after_power_failures(SyncMode::Background, &[("flush.messages", "1")]);
 }
 
-/// Returns the number of commits that succeeded.
-fn commits_after_power_failures(sync: SyncMode, settings: &[(&str, &str)]) -> usize {
+fn commit_after_power_failures(sync: SyncMode, settings: &[(&str, &str)]) {
     let seed = seed();
     let root = tempfile::tempdir_in(memory_directory()).expect("a temporary directory can be made");
     let recorder = Recorder::new(root.path());
@@ -134,12 +130,13 @@ fn commits_after_power_failures(sync: SyncMode, settings: &[(&str, &str)]) -> us
             let request = fetch_request(12, topic, &[(0, 0)]).with_isolation_level(1);
             committed_values(&the_partition(client.call(&request, 12), 12, topic)).contains(&value(&transaction.writer))
         };
-        for place in transaction.acknowledged.iter().filter(|_| is_committed) {
+        // If nothing is lost, the commit fails only because it has succeeded before, and the next transaction has begun.
+        for place in transaction.acknowledged.iter().filter(|_| is_committed || sync == SyncMode::Acks) {
             wait_until(&format!("crash {attempt} after event {at}: {transaction:?} is visible"), || {
                 is_there(&mut client, &topics[*place])
             });
         }
         broker.stop();
     }
-    committed
+    assert!(committed > 0, "all commits were rejected");
 }
