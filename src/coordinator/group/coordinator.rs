@@ -18,10 +18,11 @@ use crate::runtime::{Done, Runtime, Slot};
 use crate::types::{GroupId, Offset, PartitionIndex};
 use arc_swap::ArcSwap;
 use klamm_base::runtime::{BlockingPermits, Clock, spawn};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
+use tokio::time::Instant;
 
 /// The groups that this broker coordinates.
 #[derive(Debug)]
@@ -38,6 +39,8 @@ pub struct GroupCoordinator {
     /// Held while the states of a share group change; the hash of its id selects one.
     pub(super) share_state_locks: [tokio::sync::Mutex<()>; 32],
     pub(super) old_positions: OldPositions,
+    /// When a leader was first missing for [`lower_to_surviving_records`](GroupCoordinator::lower_to_surviving_records).
+    pub(super) lacks_leader_since: OnceLock<Instant>,
 }
 
 impl GroupCoordinator {
@@ -53,6 +56,7 @@ impl GroupCoordinator {
             config,
             images,
             old_positions: OldPositions::default(),
+            lacks_leader_since: OnceLock::new(),
             matching: BlockingPermits::new(1),
             unknown_members_rejoin: AtomicBool::new(false),
             followed: watch::Sender::new(Offset::ZERO),

@@ -37,8 +37,8 @@ const RECORDS_PER_APPEND: usize = 100;
 pub(super) struct OldPositions(Mutex<HashMap<(GroupId, TopicPartition), Offset>>);
 
 impl OldPositions {
-    fn includes(&self, group: &GroupId, partition: &Partition, offset: Offset) -> bool {
-        offset <= *self.0.lock().entry((group.clone(), partition.topic_partition().clone())).or_insert(offset)
+    pub(super) fn includes(&self, group: &GroupId, partition: &TopicPartition, offset: Offset) -> bool {
+        offset <= *self.0.lock().entry((group.clone(), partition.clone())).or_insert(offset)
     }
 }
 
@@ -89,8 +89,9 @@ impl GroupCoordinator {
                     return false;
                 }
                 let has_older_epoch = committed.leader_epoch.is_some_and(|read_in| read_in < *epoch);
-                let is_old_position =
-                    has_older_epoch && follows_failure && self.old_positions.includes(group, found, committed.offset);
+                let is_old_position = has_older_epoch
+                    && follows_failure
+                    && self.old_positions.includes(group, found.topic_partition(), committed.offset);
                 is_old_position || (is_beyond_end && (has_older_epoch || follows_failure))
             };
             let Some((_, survivors_end)) = found.latest_epoch_start().filter(is_after_loss) else {

@@ -19,6 +19,7 @@ pub(super) mod coordinator;
 pub(super) mod error;
 mod expiry;
 mod expressions;
+mod lost_in_cluster;
 mod lost_offsets;
 pub(super) mod modern;
 pub(super) mod offset_requests;

@@ -63,6 +63,8 @@ pub struct CommittedOffset {
     /// The offset was beyond the log end when it was committed, so it is no sign of lost records. The coordinator sets this. It is stored
     /// in a tagged field that Kafka ignores.
     pub was_beyond_end: bool,
+    /// In a cluster, the partition's leader epoch at the commit. The coordinator sets this too, and stores it in the same way.
+    pub committed_in: Option<LeaderEpoch>,
     /// The topic for which it was committed. Earlier versions of Klamm and of Kafka did not store it.
     pub topic_id: Option<TopicId>,
 }
@@ -127,6 +129,7 @@ const VERSION_EXPIRY: i16 = 1;
 const VERSION_LEADER_EPOCH: i16 = 3;
 const TOPIC_ID_TAG: u32 = 0;
 const BEYOND_END_TAG: u32 = 10_000;
+const COMMITTED_IN_TAG: u32 = 10_001;
 
 impl Field for CommittedOffset {
     fn read(reader: &mut Reader<'_>) -> Result<CommittedOffset, DecodeError> {
@@ -140,12 +143,16 @@ impl Field for CommittedOffset {
             expires_at: if version == VERSION_EXPIRY { reader.read()? } else { None },
             topic_id: if version == VERSION_EXPIRY { topic_id(reader) } else { None },
             was_beyond_end: false,
+            committed_in: None,
         };
         // As other values, an offset is valid without tagged fields.
         let count = reader.tagged_field_count("an offset").unwrap_or(0);
         for (tag, mut content) in (0..count).map_while(|_| reader.tagged_field("an offset").ok()) {
             if tag == TOPIC_ID_TAG {
                 committed.topic_id = topic_id(&mut content);
+            }
+            if tag == COMMITTED_IN_TAG {
+                committed.committed_in = content.read()?;
             }
             committed.was_beyond_end |= tag == BEYOND_END_TAG;
         }
@@ -163,12 +170,19 @@ impl Field for CommittedOffset {
             writer.write(&self.expires_at);
             return self.topic_id.iter().for_each(|id| writer.write(id));
         }
-        writer.tagged_fields(u32::from(self.topic_id.is_some()) + u32::from(self.was_beyond_end));
+        writer.tagged_fields(
+            u32::from(self.topic_id.is_some())
+                + u32::from(self.was_beyond_end)
+                + u32::from(self.committed_in.is_some()),
+        );
         if let Some(id) = self.topic_id {
             writer.raw_tagged_field(TOPIC_ID_TAG, id.0.as_bytes());
         }
         if self.was_beyond_end {
             writer.raw_tagged_field(BEYOND_END_TAG, &[]);
+        }
+        if let Some(epoch) = self.committed_in {
+            writer.raw_tagged_field(COMMITTED_IN_TAG, &epoch.0.to_be_bytes());
         }
     }
 }

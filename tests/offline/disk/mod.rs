@@ -5,6 +5,7 @@
 //! * Random choices depend on a seed, which is printed and can be set with `KLAMM_TEST_SEED`. `KLAMM_TEST_ROUNDS` sets the number of images
 //!   for each point.
 
+mod blackout;
 mod broker;
 mod broker_cuts;
 mod cleaning;

@@ -33,6 +33,7 @@ impl CommittedOffset {
             committed_at: now,
             expires_at,
             was_beyond_end: false,
+            committed_in: None,
             topic_id: Some(topic_id),
         }
     }

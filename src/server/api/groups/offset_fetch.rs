@@ -140,6 +140,26 @@ async fn find(
     topics: Option<&Wanted>,
     stability: Stability,
 ) -> Result<Found, ErrorCode> {
+    let mut found = find_stored(services, call, group, topics, stability).await?;
+    let mut offsets = Vec::new();
+    for (topic, partitions) in &mut found {
+        for (index, result) in partitions {
+            if let Ok(Some(committed @ CommittedOffset { committed_in: Some(_), .. })) = result {
+                offsets.push((topic.as_str(), PartitionIndex(*index), committed));
+            }
+        }
+    }
+    services.groups.lower_to_surviving_records(&services.router, offsets).await.map_err(offsets_error)?;
+    Ok(found)
+}
+
+async fn find_stored(
+    services: &Services,
+    call: &Call<'_>,
+    group: &str,
+    topics: Option<&Wanted>,
+    stability: Stability,
+) -> Result<Found, ErrorCode> {
     call.authorize(Operation::Describe, Resource::Group(group))?;
     let group = GroupId::from(group);
     let may_see = |topic: &str| call.authorize(Operation::Describe, Resource::Topic(topic)).is_ok();
