@@ -8,6 +8,7 @@
 //! * nothing is written, so the result does not depend on who is first: the producers, the coordinator or another failure;
 //! * an ordinary failover takes one epoch. So it lowers no offset, even one that was committed before its metadata arrived here.
 
+use super::lost_offsets::CommitKind;
 use super::schema::CommittedOffset;
 use super::shard::{Commit, Groups};
 use crate::client::Router;
@@ -64,7 +65,7 @@ impl GroupCoordinator {
     }
 
     /// Gives each commit the leader epoch of its partition. An only broker [lowers offsets at its start](super::lost_offsets) instead.
-    pub(super) fn set_commit_epochs(&self, shard: &Groups, group: &GroupId, commits: &mut [Commit]) {
+    pub(super) fn set_commit_epochs(&self, shard: &Groups, group: &GroupId, commits: &mut [Commit], kind: CommitKind) {
         let image = self.images.load();
         if image.brokers.len() < 2 {
             return;
@@ -78,12 +79,13 @@ impl GroupCoordinator {
             let own = image
                 .topic(topic.as_str())
                 .filter(|topic| Mirrored::from_configs(&topic.configs).is_none_or(|one| !one.is_read_only()));
-            let Some(current) = own.and_then(|topic| topic.partition(*partition)).map(|one| one.leader_epoch) else {
-                continue;
-            };
+            let Some(found) = own.and_then(|topic| topic.partition(*partition)) else { continue };
+            // Nothing is read in an epoch without a leader.
+            let current = LeaderEpoch(found.leader_epoch.0 - i32::from(found.leader.is_none()));
             committed.committed_in = committed.leader_epoch.max(Some(current));
             // A consumer that has survived the failure may commit its old position only now.
             if let Some(read_in) = committed.leader_epoch.filter(|read_in| follows_failure && *read_in < current)
+                && kind.trusts(Some(read_in))
                 && self.old_positions.includes(
                     group,
                     &TopicPartition { topic: topic.clone(), partition: *partition },

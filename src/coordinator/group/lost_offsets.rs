@@ -42,6 +42,20 @@ impl OldPositions {
     }
 }
 
+/// How offsets are committed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum CommitKind {
+    Plain,
+    Transactional,
+}
+
+impl CommitKind {
+    /// Whether a client's epoch alone may lower an offset. Some clients always send 0, and a transaction must not repeat its input.
+    pub(super) fn trusts(self, read_in: Option<LeaderEpoch>) -> bool {
+        self == CommitKind::Plain || read_in > Some(LeaderEpoch(0))
+    }
+}
+
 /// Why offsets could not be lowered.
 #[derive(Debug, thiserror::Error)]
 pub enum LostOffsetsError {
@@ -71,7 +85,7 @@ impl GroupCoordinator {
 
     /// Lowers the commits of consumers that have read lost records, and marks other commits beyond the end of a log as deliberate. Covers
     /// the logs that this broker leads.
-    pub(super) fn check_beyond_end(&self, shard: &Groups, group: &GroupId, commits: &mut [Commit]) {
+    pub(super) fn check_beyond_end(&self, shard: &Groups, group: &GroupId, commits: &mut [Commit], kind: CommitKind) {
         let hosted = self.runtime.partitions().hosted();
         let follows_failure = self.runtime.partitions().may_have_lost_records();
         for Commit { topic, partition, committed } in commits {
@@ -89,7 +103,8 @@ impl GroupCoordinator {
                     return false;
                 }
                 let has_older_epoch = committed.leader_epoch.is_some_and(|read_in| read_in < *epoch);
-                let is_old_position = has_older_epoch
+                let is_old_position = kind.trusts(committed.leader_epoch)
+                    && has_older_epoch
                     && follows_failure
                     && self.old_positions.includes(group, found.topic_partition(), committed.offset);
                 is_old_position || (is_beyond_end && (has_older_epoch || follows_failure))

@@ -79,7 +79,8 @@ fn commit_in_transaction(client: &mut Client, producer: &Transactor, topic: &Top
         .with_producer_epoch(producer.epoch)
         .with_group_id(group.clone());
     assert_eq!(retry(|| client.call(&add, 3).error_code), 0);
-    let partition = TxnOffsetCommitRequestPartition::default().with_committed_offset(offset);
+    let partition =
+        TxnOffsetCommitRequestPartition::default().with_committed_offset(offset).with_committed_leader_epoch(0);
     let topic = TxnOffsetCommitRequestTopic::default().with_name(topic.name.clone()).with_partitions(vec![partition]);
     let request = TxnOffsetCommitRequest::default()
         .with_transactional_id(producer.name.clone())
@@ -253,4 +254,17 @@ fn a_broker_that_cannot_lower_offsets_refuses_to_start_and_the_next_start_lowers
     assert!(error.contains("offsets beyond lost records"), "{error}");
     drop(runtime);
     assert!(check(&history, events.len(), image.path(), random));
+}
+
+#[test]
+fn a_transaction_of_a_client_that_always_sends_epoch_0_keeps_its_offset() {
+    let (history, events) = run_workload();
+    let root = directory();
+    image::make(&events[..history.acknowledged[0]], None, Crash::PowerCut, &mut Random::new(seed(), 0), root.path());
+    let (broker, mut client) = start(root.path(), Disk::system(), &[]);
+    let end = produce(&mut client, 9, &history.topic, 0, Batch::of(&["new"]).build()).base_offset + 1;
+    commit_in_transaction(&mut client, &history.producer, &history.topic, end);
+    assert_eq!(retry(|| client.call(&history.producer.end(true), 3).error_code), 0);
+    wait_until("the offset is committed", || committed(&mut client, "transactional", &history.topic) == end);
+    broker.stop();
 }
