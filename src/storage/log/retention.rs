@@ -303,6 +303,7 @@ impl Appender<'_> {
         let segments = log.segments.load_full();
         let (deleted, kept) = segments.split_at(count);
         let Some(first_kept) = kept.first() else { return Ok(0) };
+        log.sync_snapshot_at(first_kept.base_offset)?;
         let start = Position { offset: first_kept.base_offset, bytes: first_kept.base_bytes };
         self.raise_log_start(start.offset, start)?;
         log.segments.remove_first(count);

@@ -286,6 +286,21 @@ impl Log {
         begun.try_for_each(|segment| self.sync_if_present(segment.base_offset, segment::SNAPSHOT))
     }
 
+    /// Syncs the snapshot at the start of a segment, before the earlier ones are deleted: recovery could not rebuild it without them.
+    pub(super) fn sync_snapshot_at(&self, base_offset: Offset) -> Result<(), Error> {
+        if self.recovery_point() > base_offset {
+            return Ok(());
+        }
+        match self.sync_if_present(base_offset, segment::SNAPSHOT) {
+            // Deleting is the way out of a full disk.
+            Err(error) if error.is_disk_full() => {
+                self.durability.set_recovery_point_stuck(true);
+                Ok(())
+            }
+            other => other.inspect_err(|error| self.fail_sync(error)),
+        }
+    }
+
     fn sync_final_state(&self) -> Result<(), Error> {
         // The close may have created these files.
         self.durability.record_new_file();

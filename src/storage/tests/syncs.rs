@@ -165,3 +165,27 @@ fn a_segment_that_was_closed_at_the_recovery_point_before_a_kill_is_synced_again
     log.flush_and_move_recovery_point().unwrap();
     assert!(!closed.has_unsynced_length());
 }
+
+/// Whether a snapshot was synced.
+#[derive(Debug, Default)]
+struct SnapshotSyncs(parking_lot::Mutex<bool>);
+
+impl runtime::DiskWatcher for SnapshotSyncs {
+    fn after(&self, change: &runtime::Change<'_>) {
+        if let runtime::Change::SyncFile(file) = change {
+            *self.0.lock() |= path_of(file).ends_with("00000000000000000001.snapshot");
+        }
+    }
+}
+
+#[test]
+fn the_producers_of_deleted_segments_are_on_disk() {
+    let disk = Disk::new(1200);
+    let watcher = Arc::new(SnapshotSyncs::default());
+    let directory = disk.open_watched(watcher.clone()).unwrap();
+    let log = disk.open_log(&directory).unwrap();
+    append(&log, &[produced_sized(7, 0, 0, 1000), batch(1, 1000)]);
+    log.advance_log_start(Offset(1)).unwrap();
+    assert_eq!(log.delete_old_segments(NOW).unwrap(), 1);
+    assert!(*watcher.0.lock());
+}
