@@ -44,6 +44,8 @@ pub struct Verifier {
     last_stop: LastStop,
     /// The directory is a backup or another copy, so no power failure explains its damage.
     is_copy: bool,
+    /// The machine has restarted, so the segments may lack records of the journal.
+    needs_journal: bool,
     /// The partitions that the last process could not open, and how the last process that wrote to them ended.
     failed: BTreeMap<TopicPartition, LastStop>,
     offsets: Offsets,
@@ -116,12 +118,14 @@ impl Verifier {
             Some(_) | None => LastStop::Lost,
         };
         let is_copy = boot.as_ref().is_some_and(|written| matches!(written.origin, Origin::Copied | Origin::Backup(_)));
+        let is_cached = boot.as_ref().is_some_and(|written| Some(&written.boot_id) == system::boot_id().as_ref());
         let failed = boot.map(|written| written.failed).unwrap_or_default();
         Ok(Verifier {
             path: path.to_owned(),
             _lock: lock,
             last_stop,
             is_copy,
+            needs_journal: last_stop == LastStop::Lost && !is_cached,
             failed,
             offsets,
             unreadable,
@@ -203,12 +207,11 @@ impl Verifier {
             Ok(journal) => journal,
             Err(error) => return reporter.report(Finding::problem(Path::new(JOURNAL), error.to_string())),
         };
-        let is_needed = self.last_stop == LastStop::Lost && !self.is_copy;
         for error in &journal.damage {
-            let severity = if is_needed { Severity::Problem } else { Severity::Note };
+            let severity = if self.needs_journal { Severity::Problem } else { Severity::Note };
             reporter.report(Finding::new(severity, Path::new(JOURNAL), error.to_string()));
         }
-        if is_needed && journal.size_bytes() > 0 {
+        if self.needs_journal && journal.size_bytes() > 0 {
             let what =
                 format!("{} bytes of records, which the next start writes to their segments", journal.size_bytes());
             reporter.report(Finding::new(Severity::Note, Path::new(JOURNAL), what));

@@ -51,7 +51,10 @@ pub fn mark_as_original(data: &Path) {
 /// Removes the journal of a killed broker, which would undo changes to its segments.
 pub fn remove_journal(data: &Path) {
     for entry in fs::read_dir(data).expect("the directory can be listed").flatten() {
-        if entry.file_name().to_string_lossy().starts_with("klamm.journal.") {
+        if ["klamm.journal.", "klamm.required."]
+            .iter()
+            .any(|name| entry.file_name().to_string_lossy().starts_with(name))
+        {
             fs::remove_file(entry.path()).expect("the file can be removed");
         }
     }

@@ -9,7 +9,7 @@ use crate::recovery::{self, Opening};
 use crate::runtime::Clock;
 use crate::runtime::logging::warn;
 use crate::types::{Offset, TopicId, TopicPartition};
-use crate::{Error, LogReadError, checksums};
+use crate::{Error, Journal, LogReadError, checksums};
 use std::sync::Arc;
 
 /// Which process has last written the files of a log.
@@ -114,6 +114,7 @@ impl DataDirectory {
             // The checkpoints may still have lines of an earlier topic with this name.
             self.checkpoints.lock().remove_durably(disk, topic_partition, &self.path)?;
             disk.create_folder(&directory).map_err(Error::io("create", &directory))?;
+            Journal::new(&self.shared).set_aside_unplaced((topic_id, topic_partition.partition), &directory)?;
         } else {
             // A removal may have failed to rename the directory.
             self.checkpoints.lock().removed.remove(topic_partition);

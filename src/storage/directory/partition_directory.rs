@@ -122,7 +122,7 @@ pub(crate) fn means(found: TopicId, topic_id: TopicId) -> bool {
 }
 
 /// The topic id in a partition's directory. A damaged file counts as missing: the metadata identifies the directory by its name.
-pub(super) fn known_topic_id(directory: &Path) -> Result<Option<TopicId>, Error> {
+pub(crate) fn known_topic_id(directory: &Path) -> Result<Option<TopicId>, Error> {
     match read_topic_id(directory) {
         Err(error @ Error::Corrupt { .. }) => {
             warn!(%error, "ignoring a damaged topic id");

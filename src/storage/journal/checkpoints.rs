@@ -13,8 +13,9 @@ use crate::directory::last_stop::LastStop;
 use crate::log::together::sync_each;
 use crate::runtime::logging::{info, warn};
 use crate::types::{Offset, TopicPartition};
-use crate::{Error, Log, checkpoint};
+use crate::{Error, Log, checkpoint, segment};
 use std::collections::BTreeSet;
+use std::path::Path;
 use std::slice;
 use std::sync::atomic::Ordering;
 
@@ -90,7 +91,7 @@ impl Journal {
                 self.free_all(&mut idle)?;
             }
         }
-        self.restore_kept(key)
+        self.restore_kept(key, Target::Confirmed)
     }
 
     /// Writes the entries that an earlier process has left to their segments, and removes its files.
@@ -99,8 +100,8 @@ impl Journal {
         let paths = file::list(directory)?;
         let mut contents = JournalContents::read(&paths)?;
         for error in contents.damage.drain(..) {
-            // After a kill, the page cache has all records. A copy may have caught a round half written.
-            if last_stop == LastStop::Lost && target == Target::Original {
+            // After a kill, the page cache has all records.
+            if last_stop == LastStop::Lost {
                 return Err(error);
             }
             if let Error::Corrupt { path, .. } = error {
@@ -111,11 +112,31 @@ impl Journal {
             self.restore(&contents, target)?;
             info!(segments = contents.segments.len(), bytes = contents.size_bytes(), "replayed the journal");
         }
+        contents.segments.retain(|id, _| !directory.join(id.partition.to_string()).exists());
+        *self.state().without_directory.lock() = contents;
         let unfinished = directory.join(file::UNFINISHED);
         if unfinished.exists() {
             checkpoint::remove(&self.shared.disk, &unfinished)?;
         }
         file::remove(&self.shared.disk, &paths)
+    }
+
+    /// Saves the records for which the start has found no directory, in the new one of their partition. So its topic was not deleted.
+    pub(crate) fn set_aside_unplaced(&self, key: LogKey, directory: &Path) -> Result<(), Error> {
+        let contents = self.state().without_directory.lock();
+        for (id, runs) in contents.segments.iter().filter(|(id, _)| (id.topic_id, id.partition.partition) == key) {
+            let path = segment::file_path(directory, id.base_offset, &format!("{}{}", segment::LOG, segment::LOST));
+            checkpoint::replace(&self.shared.disk, &path, &Vec::from_iter(runs.batches().copied()))?;
+            checkpoint::sync_directory(&self.shared.disk, &self.state().directory)?;
+            let TopicPartition { topic, partition } = &id.partition;
+            warn!(%topic, %partition, path = %path.display(), "set aside records of the journal, because the directory of their partition is missing");
+        }
+        Ok(())
+    }
+
+    /// Drops the records of deleted partitions, after the start has opened all others.
+    pub(crate) fn end_recovery(&self) {
+        self.state().without_directory.lock().segments.clear();
     }
 
     /// Allows rounds. Earlier versions must be unable to open the directory.
@@ -137,7 +158,7 @@ impl Journal {
         file::remove(&self.shared.disk, &spare)?;
         self.free_all(&mut idle)?;
         let kept: Vec<_> = self.state().listed.lock().kept.keys().copied().collect();
-        Ok(kept.into_iter().all(|key| self.restore_kept(key).is_ok()))
+        Ok(kept.into_iter().all(|key| self.restore_kept(key, Target::Original).is_ok()))
     }
 
     fn prepare_spare(&self, idle: &mut IdleFiles, wanted_bytes: u64) -> Result<(), Error> {
@@ -243,11 +264,11 @@ impl Journal {
         checkpoint::sync_directory(disk, directory)
     }
 
-    fn restore_kept(&self, key: LogKey) -> Result<(), Error> {
+    fn restore_kept(&self, key: LogKey, target: Target) -> Result<(), Error> {
         let Some(paths) = self.state().listed.lock().kept.get(&key).cloned() else { return Ok(()) };
         let disk = &self.shared.disk;
         for (id, runs) in &JournalContents::read(&paths)?.segments {
-            runs.restore(disk, &self.state().directory, id, Target::Original)?;
+            runs.restore(disk, &self.state().directory, id, target)?;
         }
         file::remove(disk, &paths)?;
         self.state().listed.lock().kept.remove(&key);

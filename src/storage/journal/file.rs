@@ -2,6 +2,7 @@
 //!
 //! Invariants:
 //! * a file gets its name when it is on disk with its header and its full length. So a round changes no metadata of the file system;
+//! * while a file may have rounds, the empty file `klamm.required.N` exists, so that its loss is noticed;
 //! * a round is synced before the next one is written;
 //! * after a failed write or sync, the file gets no further round.
 
@@ -9,12 +10,14 @@ use super::format::{self, BLOCK_BYTES, Round};
 use crate::directory::partition_directory;
 use crate::runtime::Disk;
 use crate::{Error, checkpoint};
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU32, Ordering};
 
 const PREFIX: &str = "klamm.journal.";
+const MARK_PREFIX: &str = "klamm.required.";
 /// A file that is being prepared.
 pub(super) const UNFINISHED: &str = "klamm.journal.tmp";
 /// The operator appends this to the name of a file to accept its damage.
@@ -53,9 +56,11 @@ impl JournalFile {
         let mut new = JournalFile { path, length, has_failed: false, file, lap: 0, end: 0 };
         let prepared =
             new.fill(disk).and_then(|()| new.begin_lap(disk)).and_then(|()| disk.rename(&unfinished, &new.path));
-        if let Err(error) = prepared.and_then(|()| disk.sync_folder(directory)) {
+        if let Err(error) =
+            prepared.and_then(|()| disk.create(&mark_of(&new.path))).and_then(|_| disk.sync_folder(directory))
+        {
             // A file without rounds that stays does no harm.
-            let _ = disk.remove_file(&unfinished).or_else(|_| disk.remove_file(&new.path));
+            let _ = disk.remove_file(&unfinished).or_else(|_| remove(disk, std::slice::from_ref(&new.path)));
             return Err(Error::io("create", &new.path)(error));
         }
         Ok(new)
@@ -89,12 +94,13 @@ impl JournalFile {
         self.write(disk, &round.into_blocks(self.lap, self.end)).map_err(|error| Error::io("write", &self.path)(error))
     }
 
-    /// Writes an empty round, so that damage in the last one is not taken for a torn write. The kernel syncs it when it likes, and the
-    /// next round replaces it.
+    /// Writes an empty round, so that damage in the last one is not taken for a torn write. The next round replaces it.
     pub(super) fn seal(&mut self, disk: &Disk) {
         if !self.has_failed {
-            self.has_failed =
-                disk.write_at(&self.file, &Round::new().into_blocks(self.lap, self.end), self.end).is_err();
+            let end = self.end;
+            // After a failure, the next round finds no room, and the file is replaced.
+            let _ = self.write(disk, &Round::new().into_blocks(self.lap, end));
+            self.end = end;
         }
     }
 
@@ -106,17 +112,29 @@ impl JournalFile {
     }
 }
 
-/// The journal files in a data directory.
+/// The journal files that a data directory has, or should have.
 pub(super) fn list(directory: &Path) -> Result<Vec<PathBuf>, Error> {
-    let is_journal = |name: &String| {
-        name.strip_prefix(PREFIX).is_some_and(|rest| rest.trim_end_matches(DAMAGED).parse::<u32>().is_ok())
-    };
-    let paths = partition_directory::sorted_names(directory)?.into_iter().filter(is_journal);
-    Ok(paths.map(|name| directory.join(name)).collect())
+    let names = partition_directory::sorted_names(directory)?;
+    let is_accepted = |name: &String| names.binary_search(&format!("{name}{DAMAGED}")).is_ok();
+    let required = names.iter().filter_map(|name| Some(format!("{PREFIX}{}", name.strip_prefix(MARK_PREFIX)?)));
+    let all = names.iter().cloned().chain(required.filter(|name| !is_accepted(name)));
+    let paths: BTreeSet<_> = all.filter(|name| number_of(name).is_some()).map(|name| directory.join(name)).collect();
+    Ok(paths.into_iter().collect())
+}
+
+/// The file which shows that a journal file must exist.
+pub(super) fn mark_of(path: &Path) -> PathBuf {
+    let number = path.file_name().and_then(|name| number_of(name.to_str()?)).expect("a journal file has a number");
+    path.with_file_name(format!("{MARK_PREFIX}{number}"))
+}
+
+fn number_of(name: &str) -> Option<u32> {
+    name.strip_prefix(PREFIX)?.trim_end_matches(DAMAGED).parse().ok()
 }
 
 /// Removes files durably.
 pub(super) fn remove(disk: &Disk, paths: &[PathBuf]) -> Result<(), Error> {
+    paths.iter().try_for_each(|path| checkpoint::remove(disk, &mark_of(path)))?;
     paths.iter().try_for_each(|path| checkpoint::remove(disk, path))?;
     paths.first().and_then(|path| path.parent()).map_or(Ok(()), |directory| checkpoint::sync_directory(disk, directory))
 }

@@ -56,6 +56,8 @@ pub(crate) struct JournalState {
     /// Locked during a checkpoint.
     idle: Mutex<IdleFiles>,
     listed: Mutex<ListedLogs>,
+    /// During a start, the entries of the partitions that have no directory.
+    without_directory: Mutex<replay::JournalContents>,
 }
 
 type LogKey = (TopicId, PartitionIndex);

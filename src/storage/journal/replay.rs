@@ -22,6 +22,8 @@ use std::path::{Path, PathBuf};
 pub(crate) enum Target {
     /// Those that the entries were read from.
     Original,
+    /// The same, of a topic that still has its name. So a directory without a topic id is not that of a later topic.
+    Confirmed,
     /// Copies, perhaps from after a compaction or truncation. Only missing bytes are written.
     Copy,
 }
@@ -48,7 +50,14 @@ impl JournalContents {
         let mut contents = JournalContents::default();
         for path in paths {
             let bytes = match std::fs::read(path) {
-                Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
+                Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                    let what = format!(
+                        "it is missing, and may have the only copy of acknowledged records. Restore it. To continue without it, run: rm {}",
+                        file::mark_of(path).display()
+                    );
+                    contents.damage.push(Error::Corrupt { path: path.clone(), what });
+                    continue;
+                }
                 other => other.map_err(Error::io("read", path))?,
             };
             let read = format::read(&bytes, |entry| {
@@ -91,6 +100,10 @@ impl Runs {
         }
     }
 
+    pub(super) fn batches(&self) -> impl Iterator<Item = &u8> {
+        self.0.iter().flat_map(|(_, bytes)| bytes)
+    }
+
     pub(super) fn to_round(&self, id: &SegmentId) -> Round {
         let mut round = Round::new();
         self.0
@@ -122,12 +135,15 @@ impl Runs {
             other => other.map_err(Error::io("open", &path))?,
         };
         // After the segment is open, because a new topic may be taking the name.
-        let target = match partition_directory::read_topic_id(&directory) {
-            Ok(Some(found)) if partition_directory::means(found, id.topic_id) => target,
-            Ok(_) => return Ok(None),
-            Err(Error::Corrupt { .. }) => Target::Copy,
-            Err(error) => return Err(error),
-        };
+        match partition_directory::known_topic_id(&directory)? {
+            Some(found) if !partition_directory::means(found, id.topic_id) => return Ok(None),
+            None if target != Target::Confirmed => {
+                let what =
+                    "it has no topic id, so the journal cannot be replayed before a broker opens the partition".into();
+                return Err(Error::Corrupt { path: directory.join(partition_directory::METADATA), what });
+            }
+            Some(_) | None => {}
+        }
         for (position, bytes) in &self.0 {
             if !continues(&file, *position, bytes, target).map_err(Error::io("read", &path))? {
                 warn!(path = %path.display(), position, "skipping records of the journal that do not continue their segment");
@@ -141,7 +157,7 @@ impl Runs {
 
 fn continues(file: &File, position: u64, bytes: &[u8], target: Target) -> io::Result<bool> {
     let Some(present) = file.metadata()?.len().checked_sub(position) else { return Ok(false) };
-    if target == Target::Original {
+    if target != Target::Copy {
         return Ok(true);
     }
     let mut found = vec![0; present.min(bytes.len() as u64) as usize];

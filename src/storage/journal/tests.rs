@@ -147,7 +147,19 @@ fn a_new_topic_does_not_get_the_records_of_a_deleted_one_with_its_name() {
     };
     append(&open(&setup.disk, &setup.directory), &[keyed(100)]);
     let disk = setup.crash();
-    assert_eq!(contents(&open(&disk, &disk.open_directory())), [(0, 0)]);
+    // It was not synced.
+    fs::write(disk.directory().join("partition.metadata"), "").unwrap();
+    for _ in 0..2 {
+        assert_eq!(contents(&open(&disk, &disk.open_directory())), [(0, 0)]);
+    }
+    assert!(files(&disk).is_empty());
+}
+
+#[test]
+fn a_partition_that_has_lost_its_topic_id_gets_its_records() {
+    let disk = Setup::new().lose_power();
+    fs::remove_file(disk.directory().join("partition.metadata")).unwrap();
+    assert_eq!(contents(&disk.open().1).len(), 4);
 }
 
 #[test]
@@ -201,4 +213,22 @@ fn a_backup_after_a_power_failure_has_the_records_of_the_journal() {
     back_up(original.path(), disk.root.path(), std::time::UNIX_EPOCH).unwrap();
     assert!(files(&disk).is_empty() && !keeps_earlier_versions_out(&disk));
     assert_eq!(contents(&disk.open().1).len(), 4);
+}
+
+#[test]
+fn a_missing_file_is_refused_until_the_operator_accepts_it_also_in_a_copy() {
+    let disk = Setup::new().lose_power();
+    fs::write(disk.root.path().join("klamm.boot"), "0\n1\nan-earlier-boot 1\n").unwrap();
+    fs::remove_file(&files(&disk)[0]).unwrap();
+    let error = DataDirectory::open(disk.root.path(), BrokerId(1)).unwrap_err().to_string();
+    fs::remove_file(error.rsplit(' ').next().unwrap()).unwrap();
+    assert_eq!(contents(&disk.open().1).len(), 1);
+}
+
+#[test]
+fn the_records_of_a_partition_whose_directory_is_missing_are_set_aside() {
+    let disk = Setup::new().lose_power();
+    fs::remove_dir_all(disk.directory()).unwrap();
+    assert_eq!(contents(&disk.open().1), []);
+    assert_eq!(crate::tests::whole_batches(&fs::read(&disk.files(".lost")[0]).unwrap()).len(), 3);
 }
