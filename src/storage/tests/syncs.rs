@@ -170,9 +170,9 @@ fn a_segment_that_was_closed_at_the_recovery_point_before_a_kill_is_synced_again
 #[derive(Debug, Default)]
 struct SnapshotSyncs(parking_lot::Mutex<bool>);
 
-impl runtime::DiskWatcher for SnapshotSyncs {
-    fn after(&self, change: &runtime::Change<'_>) {
-        if let runtime::Change::SyncFile(file) = change {
+impl DiskWatcher for SnapshotSyncs {
+    fn after(&self, change: &Change<'_>) {
+        if let Change::SyncFile(file) = change {
             *self.0.lock() |= path_of(file).ends_with("00000000000000000001.snapshot");
         }
     }
