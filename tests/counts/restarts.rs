@@ -7,15 +7,20 @@ use crate::{lock, start, support};
 const PARTITIONS: i32 = 400;
 
 #[test]
-fn a_start_writes_no_file_of_a_partition_and_reads_little() {
+fn a_start_reads_little_and_writes_only_what_it_must_sync() {
     let _alone = lock();
     let (mut broker, _) = start(support::files::memory_directory::make());
     let mut client = broker.client();
     let topic = Topic::create(&mut client, PARTITIONS, &[]);
     (0..PARTITIONS).for_each(|index| produce_at(&mut client, &topic, index, batch("kept"), 0));
-    broker.kill_and_restart(&[]);
+    broker.kill();
+    broker.restart();
     let [reads, writes, read_bytes] = per_partition(broker.process_id());
     assert!(reads <= 5 && writes == 0 && read_bytes < 16 << 10, "{reads} reads of {read_bytes} bytes, {writes} writes");
+    // With default settings, the recovered records are written again and synced before they are served.
+    broker.kill_and_restart(&[]);
+    let [reads, writes, _] = per_partition(broker.process_id());
+    assert!(reads <= 9 && writes <= 2, "{reads} reads, {writes} writes");
     assert!(broker.stop().0.success());
     broker.restart();
     let [reads, writes, _] = per_partition(broker.process_id());
