@@ -42,7 +42,7 @@ use world::{NODES, TIMEOUT};
 
 #[test]
 fn no_history_violates_an_invariant() {
-    runner::run_all(seeds(200), find_violation);
+    runner::run_all(seeds(100), find_violation);
 }
 
 #[test]

@@ -2,14 +2,14 @@
 //!
 //! At the end, either all faults are repaired, or those of one node remain.
 
-use super::applications::Applications;
+use super::applications::{Applications, OUTPUT};
 use super::clients;
 use super::cluster::Cluster;
 use super::network::Link;
 use super::plan::{Operator, Plan};
 use super::world::{NODES, TIMEOUT, World};
-use crate::types::BrokerId;
-use tokio::time::sleep;
+use crate::types::{BrokerId, OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
+use tokio::time::{Instant, sleep};
 
 const FAULTS_MAX: u64 = 10;
 
@@ -29,7 +29,7 @@ pub(super) enum Fault {
     FillDisk,
     Isolate(Link),
     CutLink,
-    /// An isolation that lasts until the node may have been replaced, while the others have no fault.
+    /// An isolation that lasts until the node has been replaced, while the others have no fault.
     LongCut,
     /// The same for a frozen process, which then continues.
     LongFreeze,
@@ -118,9 +118,21 @@ pub(super) async fn pause(world: &World) {
     world.expect_no_violation();
 }
 
-async fn outlast_detection(world: &World) {
-    pause(world).await;
-    sleep(TIMEOUT * 3 / 2 + world.pause("absence", TIMEOUT)).await;
+/// Repairs all nodes, and makes a leader of the applications absent until they have had time to use its successor.
+async fn replace_leader(cluster: &mut Cluster, make_absent: fn(&Cluster, BrokerId)) {
+    let world = cluster.world.clone();
+    cluster.repair_all_but(None).await;
+    cluster.wait_until("all replicas are in sync", async || cluster.is_whole()).await;
+    let topic = world.pick("replaced", &[OUTPUT, OFFSETS_TOPIC, TRANSACTIONS_TOPIC]);
+    let leader = || world.active()?.1.image().topic(topic)?.partitions[0].leader;
+    let Some(former) = leader() else { return };
+    make_absent(cluster, former);
+    // The other nodes may be no majority of the voters.
+    let deadline = Instant::now() + TIMEOUT * 4;
+    while leader().is_none_or(|id| id == former) && Instant::now() < deadline {
+        pause(&world).await;
+    }
+    sleep(TIMEOUT / 2 + world.pause("absence", TIMEOUT / 2)).await;
 }
 
 pub(super) async fn inject(cluster: &mut Cluster, fault: Fault) {
@@ -144,15 +156,9 @@ pub(super) async fn inject(cluster: &mut Cluster, fault: Fault) {
         Fault::FillDisk => cluster.disk(node).set_full(true),
         Fault::Isolate(link) => world.isolate(node, link),
         Fault::CutLink => world.set_link(node, world.pick("other", &others), Link::Cut),
-        Fault::LongCut => {
-            cluster.repair_all_but(None).await;
-            world.isolate(node, Link::Cut);
-            outlast_detection(&world).await;
-        }
+        Fault::LongCut => replace_leader(cluster, |cluster, id| cluster.world.isolate(id, Link::Cut)).await,
         Fault::LongFreeze => {
-            cluster.repair_all_but(None).await;
-            cluster.freeze(node);
-            outlast_detection(&world).await;
+            replace_leader(cluster, Cluster::freeze).await;
             cluster.repair_all_but(None).await;
         }
         // Compaction needs clocks that differ by less than half of `delete.retention.ms`.
