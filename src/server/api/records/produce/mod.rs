@@ -58,6 +58,9 @@ const VERSION_ABORTABLE: i16 = 11;
 /// The first version that adds the partitions of its batches to the transaction.
 const VERSION_ADDS_PARTITIONS: i16 = 12;
 
+/// How long a request without a timeout waits for the disk. In Kafka it succeeds, because the timeout applies only to followers.
+const SYNC_TIMEOUT: Duration = Duration::from_secs(30);
+
 /// The result of a run of Produce requests.
 #[derive(Default)]
 pub struct Handled {
@@ -187,7 +190,9 @@ fn respond(
     };
     let waits = batches.iter().filter_map(wait).collect();
     let (since, received_at, request_bytes) = (Instant::now(), request.call.received_at, request.call.bytes);
-    let deadline = since + milliseconds(request.timeout_ms);
+    let has_no_followers = || batches.iter().all(|checked| checked.partition.leadership().isr.len() == 1);
+    let is_unset = request.timeout_ms <= 0 && has_no_followers();
+    let deadline = since + if is_unset { SYNC_TIMEOUT } else { milliseconds(request.timeout_ms) };
     waiting.push_back(DelayedProduce {
         waits,
         frame: encoded,
