@@ -219,12 +219,14 @@ fn a_node_with_a_damaged_metadata_log_joins_again_with_its_partitions() {
     bytes[100] ^= 1;
     std::fs::write(segment, bytes).unwrap();
 
-    let [three] = start_in(&site, [(3, directory)]);
+    let [mut three] = start_in(&site, [(3, directory)]);
     assert!(three.log().contains("set the damaged metadata log aside"), "{}", three.log());
-    assert_eq!(std::fs::read(three.data().join("meta.properties")).unwrap(), identity);
     expect_records(&[&one, &two, &three], &topic, &["first"]);
     let read = klamm(&["consume", "single", "-n", "3", "-b", three.address()]);
     assert_eq!(read.expect_success("consume").matches("only copy").count(), 3);
+    // While there is a journal, the file has another format version.
+    assert!(three.stop().0.success());
+    assert_eq!(std::fs::read(three.data().join("meta.properties")).unwrap(), identity);
 }
 
 #[test]
