@@ -23,6 +23,7 @@ fn kip_320_librdkafka_reports_records_lost_in_a_power_failure() {
     broker.kill();
     let file = File::options().write(true).open(&log).expect("the segment can be opened");
     file.set_len(kept_bytes).expect("the segment can be cut");
+    crate::support::remove_journal(&broker.data());
     simulate_machine_crash(&broker.data());
     broker.start_again_in_place();
     let mut client = Client::connect(broker.address());

@@ -112,6 +112,7 @@ fn kip_320_a_consumer_of_lost_records_gets_the_offset_of_the_divergence() {
     broker.kill();
     let file = File::options().write(true).open(&log).expect("the segment can be opened");
     file.set_len(kept_bytes).expect("the segment can be cut");
+    crate::support::remove_journal(&broker.data());
     simulate_machine_crash(&broker.data());
 
     broker.start_again(&[]);
@@ -131,6 +132,7 @@ fn a_share_group_that_was_reset_to_lost_records_lacks_the_new_ones() {
     broker.kill();
     let file = File::options().write(true).open(&log).expect("the segment can be opened");
     file.set_len(kept_bytes).expect("the segment can be cut");
+    crate::support::remove_journal(&broker.data());
     simulate_machine_crash(&broker.data());
 
     broker.start_again(&[]);

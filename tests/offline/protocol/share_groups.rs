@@ -279,6 +279,7 @@ fn new_records_at_the_offsets_of_lost_ones_are_delivered() {
     fixture.broker.kill();
     let segment = fixture.broker.data().join(format!("{}-0/{:020}.log", &*fixture.topic.name, 0));
     std::fs::File::options().write(true).open(segment).unwrap().set_len(kept.build().len() as u64).unwrap();
+    crate::support::remove_journal(&fixture.broker.data());
     // The second start shows that the stored state was corrected.
     for is_first in [true, false] {
         fixture.broker.start_again_in_place_with(&SETTINGS);
