@@ -55,7 +55,8 @@ impl Setup {
 
 fn small_records_write_little(file_system: &str) {
     let device = LoopDevice::mount(file_system);
-    let broker = Broker::start_in(device.folder(), &[]);
+    // Without a journal, each sync writes the segment.
+    let broker = Broker::start_by_file(device.folder(), "[storage]\nsync = \"background\"\n");
     let topic = Topic::create(&mut broker.client(), 1, &[]);
     let mut setup = Setup { broker, topic, device };
     // Read-ahead would reach its largest pages shortly before the file is extended, at 32 MiB.
@@ -69,7 +70,8 @@ fn small_records_write_little(file_system: &str) {
     setup.expect_small_writes("a consumer");
     setup.append(500, 1800);
     setup.expect_small_writes("small records in the pages that were read ahead");
-    setup.broker.kill_and_restart(&[]);
+    setup.broker.kill();
+    setup.broker.restart();
     setup.expect_small_writes("a kill");
     setup.broker.stop();
     setup.broker.restart();
