@@ -61,7 +61,8 @@ fn producer(broker: &Broker, topic: &Topic, rate: f64, bytes: usize) -> impl FnM
     let batch = Batch::of(&[&"x".repeat(bytes)]).build();
     let topic = topic.clone();
     move || {
-        let frame = client.frame(&produce_request(9, &topic, &[(0, batch.clone())]), 9);
+        // With acks=all, the disk could limit it before its quota does.
+        let frame = client.frame(&produce_request(9, &topic, &[(0, batch.clone())]).with_acks(1), 9);
         client.send_bytes(&frame);
         client.receive_frame().expect("the broker responds");
         frame.len() - 4
