@@ -26,9 +26,13 @@ fn commit(nodes: &[Broker; 3], request: &OffsetCommitRequest) -> Client {
 
 #[test]
 fn no_group_skips_the_records_that_replace_those_which_all_replicas_have_lost() {
-    let cluster = Cluster::combined().on_all(["offsets.topic.num.partitions=1", "broker.session.timeout.ms=3000"]);
+    let cluster = Cluster::combined().on_all([
+        "offsets.topic.num.partitions=1",
+        "broker.session.timeout.ms=3000",
+        "broker.heartbeat.interval.ms=300",
+    ]);
     let mut nodes = concurrently([1, 2, 3], |id| cluster.node(id).env("KLAMM_STORAGE_FLUSH_DELAY", "0ms").start());
-    let topic = replicated(&[&nodes[0]], 1);
+    let topic = replicated(&[&nodes[0]], 3);
     let append = |nodes: &[Broker; 3]| {
         nodes.iter().for_each(|node| wait_until_in_sync(node, &topic, 3));
         (0..5).for_each(|_| write(&nodes.each_ref(), &topic, "x"));
