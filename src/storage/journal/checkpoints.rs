@@ -168,7 +168,7 @@ impl Journal {
             return Ok(());
         }
         if let Some(smaller) = idle.spare.take() {
-            checkpoint::remove(&self.shared.disk, &smaller.path)?;
+            file::remove(&self.shared.disk, slice::from_ref(&smaller.path))?;
         }
         idle.spare =
             Some(JournalFile::create(&self.shared.disk, &self.state().directory, &self.state().numbers, bytes)?);

@@ -232,3 +232,12 @@ fn the_records_of_a_partition_whose_directory_is_missing_are_set_aside() {
     assert_eq!(contents(&disk.open().1), []);
     assert_eq!(crate::tests::whole_batches(&fs::read(&disk.files(".lost")[0]).unwrap()).len(), 3);
 }
+
+#[test]
+fn a_file_that_was_replaced_by_a_larger_one_is_not_missed() {
+    let mut disk = Disk::new(1 << 20);
+    disk.tuning.journal_file_bytes_max = 1 << 20;
+    let directory = disk.open_directory();
+    (0..3).for_each(|_| assert!(directory.journal().unwrap().make_room().unwrap()));
+    assert_eq!(Vec::from_iter(files(&disk).iter().map(|path| path.metadata().unwrap().len() >> 20)), [1, 1]);
+}
