@@ -56,6 +56,8 @@ impl JournalFile {
         let mut new = JournalFile { path, length, has_failed: false, file, lap: 0, end: 0 };
         let prepared =
             new.fill(disk).and_then(|()| new.begin_lap(disk)).and_then(|()| disk.rename(&unfinished, &new.path));
+        // The mark must not reach the disk before the file does.
+        let prepared = prepared.and_then(|()| disk.sync_folder(directory));
         if let Err(error) =
             prepared.and_then(|()| disk.create(&mark_of(&new.path))).and_then(|_| disk.sync_folder(directory))
         {
@@ -134,7 +136,10 @@ fn number_of(name: &str) -> Option<u32> {
 
 /// Removes files durably.
 pub(super) fn remove(disk: &Disk, paths: &[PathBuf]) -> Result<(), Error> {
+    let Some(directory) = paths.first().and_then(|path| path.parent()) else { return Ok(()) };
     paths.iter().try_for_each(|path| checkpoint::remove(disk, &mark_of(path)))?;
+    // A mark without its file would stop the next start.
+    checkpoint::sync_directory(disk, directory)?;
     paths.iter().try_for_each(|path| checkpoint::remove(disk, path))?;
-    paths.first().and_then(|path| path.parent()).map_or(Ok(()), |directory| checkpoint::sync_directory(disk, directory))
+    checkpoint::sync_directory(disk, directory)
 }
