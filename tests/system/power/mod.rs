@@ -7,7 +7,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
 
@@ -97,7 +97,11 @@ fn lose_power_under_load(
             });
         }
         let wanted = 20 + random.below(600_usize);
-        wait_until("the clients make progress", || steps.load(Ordering::Relaxed) >= wanted);
+        // A busy machine loses power after fewer steps.
+        let deadline = Instant::now() + Duration::from_secs(4);
+        wait_until("the clients make progress", || {
+            steps.load(Ordering::Relaxed) >= if Instant::now() < deadline { wanted } else { 20 }
+        });
         broker.signal(Signal::STOP);
         device.lose_power(|| broker.kill());
     });
