@@ -40,6 +40,7 @@ const NAMES: &[&str] = &[
     "klamm.mirror",
     "klamm.net",
     "klamm.partition",
+    "klamm.peers",
     "klamm.quorum",
     "klamm.quota",
     "klamm.record",
