@@ -89,6 +89,12 @@ impl Ledger {
         }
     }
 
+    /// The offset after the last acknowledged record, and the epoch of that record.
+    pub(super) fn acknowledged_end(&self) -> (Offset, LeaderEpoch) {
+        let last = self.records.last_key_value();
+        last.map_or((Offset::ZERO, LeaderEpoch::NONE), |(offset, (epoch, _))| (offset.plus(1), *epoch))
+    }
+
     pub(super) fn request_deletion(&mut self, start: Offset) {
         self.requested_start = self.requested_start.max(Some(start));
     }

@@ -1,9 +1,10 @@
-//! An exactly-once copy. Its input is the numbers from 0 on, and its position there is the offset that it commits in each transaction.
+//! An exactly-once copy. Its input is the numbers from 0 on, and its position there is the number that it commits in each transaction.
 //!
 //! It sometimes aborts or crashes, and then continues at the committed offset. So the committed output must be 0, 1, 2 and so on.
 
 use super::OUTPUT;
 use super::connections::{Connections, Failure};
+use super::position::{Position, committed_number};
 use super::requests::{self, COPY, OFFSET_FETCH_VERSION};
 use crate::client::text;
 use crate::coordinator::transaction::TransactionProtocol;
@@ -104,7 +105,7 @@ impl Copier {
     /// Continues at the committed offset.
     async fn rewind(&mut self) -> Result<(), Failure> {
         let response = self.connections.ask(OFFSETS_TOPIC, OFFSET_FETCH_VERSION, requests::fetch_offset(COPY)).await?;
-        let offset = response.topics[0].partitions[0].committed_offset.max(0);
+        let offset = committed_number(&self.world, &response).unwrap_or(0);
         let is_right = self.in_doubt.take() == Some(offset) || offset == self.committed;
         self.world
             .ledger
@@ -139,7 +140,8 @@ impl Copier {
         if protocol == TransactionProtocol::V1 {
             self.connections.ask(TRANSACTIONS_TOPIC, ADD_VERSION, requests::add_offsets(producer)).await?;
         }
-        self.connections.ask(OFFSETS_TOPIC, version, requests::commit_in_transaction(producer, position)).await?;
+        let commit = requests::commit_in_transaction(producer, Position::with_number(&self.world, position));
+        self.connections.ask(OFFSETS_TOPIC, version, commit).await?;
         self.in_doubt = (end == TransactionEnd::Commit).then_some(position);
         let ended = self.connections.ask(TRANSACTIONS_TOPIC, version, requests::end_transaction(producer, end)).await?;
         self.committed = self.in_doubt.take().unwrap_or(committed);

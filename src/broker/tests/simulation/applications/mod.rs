@@ -2,7 +2,7 @@
 //!
 //! Invariants:
 //! * no node acknowledges a record with `acks=1` that was sent after its successor had acknowledged one;
-//! * no node returns a committed offset that had been replaced before the request was sent;
+//! * no node returns a committed offset that had been replaced before the request was sent, or lowers one whose records exist;
 //! * an exactly-once copy has each record once, and continues after the repair;
 //! * no response has an error that ends a real client.
 //!
@@ -13,6 +13,7 @@ mod connections;
 mod copy;
 mod errors;
 mod offsets;
+mod position;
 mod producer;
 mod requests;
 

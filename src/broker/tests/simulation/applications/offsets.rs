@@ -1,8 +1,9 @@
-//! Consumers of one group that commit and fetch its offset. Each commit has the next number as its offset.
+//! Consumers of one group that commit and fetch its offset. Each commit has the next number.
 //!
 //! Commits that overlap may take effect in any order. One that has ended, even with an error, is replaced by any that begins later.
 
 use super::errors;
+use super::position::{Position, committed_number};
 use super::requests::{self, Outcome};
 use crate::client::Destination;
 use crate::tests::simulation::process::Process;
@@ -32,7 +33,7 @@ impl Offsets {
         process.replica(OFFSETS_TOPIC).filter(|replica| replica.leadership().leader == Some(id))?;
         let offset = self.0.lock().next;
         self.0.lock().next += 1;
-        let request = requests::commit_offset(GROUP, offset);
+        let request = requests::commit_offset(GROUP, Position::with_number(&world, offset));
         let response = process.serving()?.router.ask(Destination::Broker(id.0), |_| request).await;
         let commits = &mut *self.0.lock();
         commits.replaced_by.insert(offset, commits.next);
@@ -50,7 +51,7 @@ impl Offsets {
         let response =
             router.ask_in_version(Destination::Broker(id.0), requests::OFFSET_FETCH_VERSION, request).await.ok()?;
         errors::check(&world, id, ApiKey::OffsetFetch, response.error_code())?;
-        let offset = response.topics[0].partitions[0].committed_offset;
+        let offset = committed_number(&world, &response).unwrap_or(-1);
         let commits = self.0.lock();
         let is_current = (0..commits.next).contains(&offset)
             && commits.replaced_by.get(&offset).is_none_or(|later| *later > acknowledged);

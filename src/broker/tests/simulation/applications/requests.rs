@@ -1,6 +1,7 @@
 //! The requests of the applications, each for one partition, and the error codes of their responses.
 
 use super::OUTPUT;
+use super::position::Position;
 use crate::client::{text, topic_name};
 use crate::record::TransactionEnd;
 use crate::tests::simulation::process::TOPIC;
@@ -64,8 +65,11 @@ pub(super) fn read_committed(offset: i64) -> FetchRequest {
     FetchRequest::default().with_isolation_level(1).with_topics(vec![topic])
 }
 
-pub(super) fn commit_offset(group: &str, offset: i64) -> OffsetCommitRequest {
-    let partition = OffsetCommitRequestPartition::default().with_committed_offset(offset);
+pub(super) fn commit_offset(group: &str, position: Position) -> OffsetCommitRequest {
+    let partition = OffsetCommitRequestPartition::default()
+        .with_committed_offset(position.offset.0)
+        .with_committed_leader_epoch(position.epoch.0)
+        .with_committed_metadata(Some(position.metadata));
     let topic = OffsetCommitRequestTopic::default().with_name(topic_name(TOPIC)).with_partitions(vec![partition]);
     OffsetCommitRequest::default().with_group_id(text(group).into()).with_topics(vec![topic])
 }
@@ -101,8 +105,11 @@ pub(super) fn add_offsets(producer: ProducerIdAndEpoch) -> AddOffsetsToTxnReques
         .with_group_id(text(COPY).into())
 }
 
-pub(super) fn commit_in_transaction(producer: ProducerIdAndEpoch, offset: i64) -> TxnOffsetCommitRequest {
-    let partition = TxnOffsetCommitRequestPartition::default().with_committed_offset(offset);
+pub(super) fn commit_in_transaction(producer: ProducerIdAndEpoch, position: Position) -> TxnOffsetCommitRequest {
+    let partition = TxnOffsetCommitRequestPartition::default()
+        .with_committed_offset(position.offset.0)
+        .with_committed_leader_epoch(position.epoch.0)
+        .with_committed_metadata(Some(position.metadata));
     let topic = TxnOffsetCommitRequestTopic::default().with_name(topic_name(TOPIC)).with_partitions(vec![partition]);
     TxnOffsetCommitRequest::default()
         .with_transactional_id(text(COPY).into())
