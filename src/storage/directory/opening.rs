@@ -114,7 +114,6 @@ impl DataDirectory {
             // The checkpoints may still have lines of an earlier topic with this name.
             self.checkpoints.lock().remove_durably(disk, topic_partition, &self.path)?;
             disk.create_folder(&directory).map_err(Error::io("create", &directory))?;
-            Journal::new(&self.shared).set_aside_unplaced((topic_id, topic_partition.partition), &directory)?;
         } else {
             // A removal may have failed to rename the directory.
             self.checkpoints.lock().removed.remove(topic_partition);
@@ -124,7 +123,10 @@ impl DataDirectory {
             found_id.is_some() && self.found.lock().is_synced && self.shared.file_system.contains(&directory);
         let found_id = if found_id.is_some() { found_id } else { partition_directory::known_topic_id(&directory)? };
         match found_id {
-            None => partition_directory::write_topic_id(disk, &directory, topic_id)?,
+            None => {
+                Journal::new(&self.shared).set_aside_unplaced((topic_id, topic_partition.partition), &directory)?;
+                partition_directory::write_topic_id(disk, &directory, topic_id)?;
+            }
             Some(found) if found == topic_id => {}
             Some(found) if partition_directory::means(found, topic_id) => {
                 warn!(path = %directory.display(), "correcting a damaged topic id");

@@ -7,15 +7,15 @@
 //! * the entries of a segment that cannot be written move to a file of their own. Its log does not open before they are restored.
 
 use super::file::{self, JournalFile};
+use super::format::Round;
 use super::replay::{JournalContents, Target};
 use super::{Journal, ListedLog, LogKey};
 use crate::directory::last_stop::LastStop;
 use crate::log::together::sync_each;
 use crate::runtime::logging::{info, warn};
 use crate::types::{Offset, TopicPartition};
-use crate::{Error, Log, checkpoint, segment};
+use crate::{Error, Log, checkpoint};
 use std::collections::BTreeSet;
-use std::path::Path;
 use std::slice;
 use std::sync::atomic::Ordering;
 
@@ -112,31 +112,12 @@ impl Journal {
             self.restore(&contents, target)?;
             info!(segments = contents.segments.len(), bytes = contents.size_bytes(), "replayed the journal");
         }
-        contents.segments.retain(|id, _| !directory.join(id.partition.to_string()).exists());
-        *self.state().without_directory.lock() = contents;
+        self.hold_unplaced(contents)?;
         let unfinished = directory.join(file::UNFINISHED);
         if unfinished.exists() {
             checkpoint::remove(&self.shared.disk, &unfinished)?;
         }
         file::remove(&self.shared.disk, &paths)
-    }
-
-    /// Saves the records for which the start has found no directory, in the new one of their partition. So its topic was not deleted.
-    pub(crate) fn set_aside_unplaced(&self, key: LogKey, directory: &Path) -> Result<(), Error> {
-        let contents = self.state().without_directory.lock();
-        for (id, runs) in contents.segments.iter().filter(|(id, _)| (id.topic_id, id.partition.partition) == key) {
-            let path = segment::file_path(directory, id.base_offset, &format!("{}{}", segment::LOG, segment::LOST));
-            checkpoint::replace(&self.shared.disk, &path, &Vec::from_iter(runs.batches().copied()))?;
-            checkpoint::sync_directory(&self.shared.disk, &self.state().directory)?;
-            let TopicPartition { topic, partition } = &id.partition;
-            warn!(%topic, %partition, path = %path.display(), "set aside records of the journal, because the directory of their partition is missing");
-        }
-        Ok(())
-    }
-
-    /// Drops the records of deleted partitions, after the start has opened all others.
-    pub(crate) fn end_recovery(&self) {
-        self.state().without_directory.lock().segments.clear();
     }
 
     /// Allows rounds. Earlier versions must be unable to open the directory.
@@ -158,7 +139,7 @@ impl Journal {
         file::remove(&self.shared.disk, &spare)?;
         self.free_all(&mut idle)?;
         let kept: Vec<_> = self.state().listed.lock().kept.keys().copied().collect();
-        Ok(kept.into_iter().all(|key| self.restore_kept(key, Target::Original).is_ok()))
+        Ok(kept.into_iter().all(|key| self.restore_kept(key, Target::Original).is_ok()) && !self.has_unplaced())
     }
 
     fn prepare_spare(&self, idle: &mut IdleFiles, wanted_bytes: u64) -> Result<(), Error> {
@@ -245,7 +226,8 @@ impl Journal {
         let restored = sync_each(&segments, |(id, runs)| runs.restore(disk, directory, id, target));
         for ((id, runs), restored) in segments.into_iter().zip(restored) {
             let Err(error) = restored else { continue };
-            let round = runs.to_round(id);
+            let mut round = Round::new();
+            runs.add_to(&mut round, id);
             let mut own = JournalFile::create(disk, directory, &self.state().numbers, round.size_bytes() as u64)?;
             // Before the write: even a failed one may leave entries.
             self.state()

@@ -17,6 +17,7 @@ mod format;
 pub(super) mod replay;
 #[cfg(test)]
 mod tests;
+mod unplaced;
 
 use crate::runtime::logging::warn;
 use crate::shared::Shared;
@@ -56,8 +57,7 @@ pub(crate) struct JournalState {
     /// Locked during a checkpoint.
     idle: Mutex<IdleFiles>,
     listed: Mutex<ListedLogs>,
-    /// During a start, the entries of the partitions that have no directory.
-    without_directory: Mutex<replay::JournalContents>,
+    unplaced: Mutex<unplaced::Unplaced>,
 }
 
 type LogKey = (TopicId, PartitionIndex);
@@ -164,7 +164,7 @@ impl Journal {
             }
         };
         {
-            // Under the lock: whoever replaces a log takes it offline, and then looks for its entries.
+            // Under the lock: a log that is being replaced goes offline first, and is then looked up here.
             let mut listed = self.state().listed.lock();
             log.check_online().ok()?;
             let new = || ListedLog { log: Arc::downgrade(log), first_segment: segment.base_offset, end: end.offset };

@@ -104,12 +104,10 @@ impl Runs {
         self.0.iter().flat_map(|(_, bytes)| bytes)
     }
 
-    pub(super) fn to_round(&self, id: &SegmentId) -> Round {
-        let mut round = Round::new();
-        self.0
-            .iter()
-            .for_each(|(position, batches)| round.push(&Entry { segment: id.clone(), position: *position, batches }));
-        round
+    pub(super) fn add_to(&self, round: &mut Round, id: &SegmentId) {
+        for (position, batches) in &self.0 {
+            round.push(&Entry { segment: id.clone(), position: *position, batches });
+        }
     }
 
     /// Writes the bytes to their segment, and syncs it.

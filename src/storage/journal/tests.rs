@@ -229,7 +229,14 @@ fn a_missing_file_is_refused_until_the_operator_accepts_it_also_in_a_copy() {
 fn the_records_of_a_partition_whose_directory_is_missing_are_set_aside() {
     let disk = Setup::new().lose_power();
     fs::remove_dir_all(disk.directory()).unwrap();
-    assert_eq!(contents(&disk.open().1), []);
+    // Starts that end early: by a crash, by a stop, and right after the creation of the directory.
+    drop(disk.open_directory());
+    disk.open_directory().close(&[]).unwrap();
+    fs::create_dir(disk.directory()).unwrap();
+    let (directory, log) = disk.open();
+    assert_eq!(contents(&log), []);
+    directory.save_boot_record(|| vec![log.clone()]).unwrap();
+    assert!(files(&disk).is_empty());
     assert_eq!(crate::tests::whole_batches(&fs::read(&disk.files(".lost")[0]).unwrap()).len(), 3);
 }
 
