@@ -221,7 +221,7 @@ impl Maintenance {
 
 fn log_failure(partition: &Partition, error: &storage::Error, message: &str) {
     // A truncation or a deletion has replaced the log meanwhile, or it has failed and logged the cause.
-    if matches!(error, storage::Error::Offline(_)) {
+    if partition.log().is_offline() {
         return;
     }
     let TopicPartition { topic, partition } = partition.topic_partition();
