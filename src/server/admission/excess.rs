@@ -2,20 +2,25 @@
 //!
 //! Invariants:
 //! * such a connection avoids its penalty only if its first request has the client id of a node, and its login has a node's permission;
-//! * few connections beyond the limits on their number are open, and only for a short time. New ones displace old ones, so silent clients
-//!   cannot keep a node out.
+//! * few connections beyond the limits on their number are open, and only for a short time. New ones displace old ones, the silent ones
+//!   first and quickly, so these can neither keep a node out nor fill the backlog in front of it.
 
 use crate::api::nodes::is_node_client_id;
 use crate::net::Stream;
 use klamm_base::system::descriptor_limit;
 use std::collections::VecDeque;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
+use tokio::net::TcpStream;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
 /// A node sends its first request at once.
 const FIRST_REQUEST_WITHIN: Duration = Duration::from_secs(1);
-/// How long an examination is safe from newer ones.
+/// How long a connection that has sent nothing is safe from newer ones.
+const SILENT_TIME_MIN: Duration = Duration::from_millis(2);
+/// The same for one that may be logging in.
 const EXAMINATION_TIME_MIN: Duration = Duration::from_millis(100);
 const EXAMINATION_TIME_MAX: Duration = Duration::from_secs(5);
 /// Examinations may take half of the file descriptors that are reserved for nodes.
@@ -42,31 +47,56 @@ pub(crate) struct Excess {
     since: Instant,
     /// Ends when a newer connection takes the place. `None` if only a rate is exceeded.
     place: Option<oneshot::Receiver<()>>,
+    has_sent: Arc<AtomicBool>,
 }
 
 /// The connections beyond the limits on their number that may still turn out to be nodes, oldest first.
 #[derive(Default)]
-pub(super) struct Examinations(VecDeque<(Instant, oneshot::Sender<()>)>);
+pub(super) struct ExcessPlaces(VecDeque<Place>);
 
-impl Examinations {
-    /// Makes room for another connection.
-    pub(super) async fn begin(&mut self) -> Excess {
-        self.0.retain(|(_, place)| !place.is_closed());
-        if self.0.len() >= (descriptor_limit() / DESCRIPTORS_PER_EXAMINATION).min(EXAMINATIONS_MAX)
-            && let Some((since, mut oldest)) = self.0.pop_front()
-        {
-            let _ = timeout_at(since + EXAMINATION_TIME_MIN, oldest.closed()).await;
-        }
+struct Place {
+    since: Instant,
+    has_sent: Arc<AtomicBool>,
+    holder: oneshot::Sender<()>,
+}
+
+impl ExcessPlaces {
+    /// Takes a place for another connection.
+    pub(super) async fn take(&mut self) -> Excess {
+        self.make_room((descriptor_limit() / DESCRIPTORS_PER_EXAMINATION).clamp(1, EXAMINATIONS_MAX)).await;
         let (holder, place) = oneshot::channel();
         let since = Instant::now();
-        self.0.push_back((since, holder));
-        Excess { penalty: Penalty::CloseAfter(Duration::ZERO), since, place: Some(place) }
+        let has_sent = Arc::<AtomicBool>::default();
+        self.0.push_back(Place { since, has_sent: has_sent.clone(), holder });
+        Excess { penalty: Penalty::CloseAfter(Duration::ZERO), since, place: Some(place), has_sent }
+    }
+
+    async fn make_room(&mut self, places_max: usize) {
+        loop {
+            self.0.retain(|place| !place.holder.is_closed());
+            if self.0.len() < places_max {
+                return;
+            }
+            let (at, first) =
+                self.0.iter_mut().enumerate().min_by_key(|(_, place)| place.safe_until()).expect("there is a place");
+            if first.safe_until() <= Instant::now() {
+                self.0.remove(at);
+            } else {
+                let _ = timeout_at(first.safe_until(), first.holder.closed()).await;
+            }
+        }
+    }
+}
+
+impl Place {
+    fn safe_until(&self) -> Instant {
+        self.since + if self.has_sent.load(Ordering::Relaxed) { EXAMINATION_TIME_MIN } else { SILENT_TIME_MIN }
     }
 }
 
 impl Excess {
     pub(super) fn of_rate(penalty: Penalty) -> Excess {
-        Excess { penalty, since: Instant::now(), place: None }
+        Excess { penalty, since: Instant::now(), place: None, has_sent: Arc::default() }
     }
 
     /// A future that ends when the connection has had its time to log in. Dropping it ends the examination.
@@ -75,8 +105,18 @@ impl Excess {
         Some(async { _ = timeout(EXAMINATION_TIME_MAX, place).await })
     }
 
+    /// Waits for the first bytes. A connection that has sent some keeps its place longer than a silent one.
+    pub(crate) async fn wait_for_bytes(&self, socket: &TcpStream) {
+        if timeout_at(self.since + FIRST_REQUEST_WITHIN, socket.readable()).await.is_ok() {
+            self.has_sent.store(true, Ordering::Relaxed);
+        }
+    }
+
     /// Whether the first request, which stays unread, has the client id of a node.
-    pub(crate) async fn claims_to_be_node(stream: &mut Stream) -> bool {
+    pub(crate) async fn claims_to_be_node(&self, stream: &mut Stream) -> bool {
+        if !self.has_sent.load(Ordering::Relaxed) {
+            return false;
+        }
         let mut start = [0; PREVIEW_BYTES];
         let Ok(Ok(count)) = timeout(FIRST_REQUEST_WITHIN, stream.preview(&mut start)).await else { return false };
         client_id(&start[..count]).is_some_and(is_node_client_id)
@@ -108,15 +148,19 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn new_connections_displace_silent_ones_that_have_had_their_time() {
-        let mut examinations = Examinations::default();
+    async fn silent_connections_pass_quickly_and_leave_a_login_its_time() {
+        let mut places = ExcessPlaces::default();
         let since = Instant::now();
-        let mut expiries = Vec::new();
-        for _ in 0..=EXAMINATIONS_MAX {
-            expiries.push(examinations.begin().await.take_expiry().unwrap());
+        let mut login = places.take().await;
+        login.has_sent.store(true, Ordering::Relaxed);
+        let mut expiry = Box::pin(login.take_expiry().unwrap());
+        let mut silent = Vec::new();
+        while (&mut expiry).now_or_never().is_none() {
+            silent.push(places.take().await.take_expiry().unwrap());
         }
-        assert!((EXAMINATION_TIME_MIN..EXAMINATION_TIME_MAX).contains(&since.elapsed()));
-        assert_eq!(expiries.remove(0).now_or_never(), Some(()));
-        assert_eq!(expiries.pop().unwrap().now_or_never(), None);
+        assert!((EXAMINATION_TIME_MIN..2 * EXAMINATION_TIME_MIN).contains(&since.elapsed()));
+        assert!(silent.len() > 1000, "{}", silent.len());
+        assert_eq!(silent.remove(0).now_or_never(), Some(()));
+        assert_eq!(silent.pop().unwrap().now_or_never(), None);
     }
 }

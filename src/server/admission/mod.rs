@@ -18,7 +18,7 @@ use crate::Server;
 use crate::net::Listener;
 use crate::runtime::are_descriptors_scarce;
 use crate::runtime::logging::warn;
-use excess::{Examinations, Penalty};
+use excess::{ExcessPlaces, Penalty};
 use limits::Reservation;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::Duration;
@@ -36,7 +36,7 @@ pub(crate) struct Acceptor<'a> {
     server: &'a Server,
     listener: &'a Listener,
     name: &'a str,
-    examinations: Examinations,
+    places: ExcessPlaces,
 }
 
 /// A new connection.
@@ -51,7 +51,7 @@ pub(crate) struct Accepted {
 
 impl<'a> Acceptor<'a> {
     pub(crate) fn new(server: &'a Server, listener: &'a Listener, name: &'a str) -> Acceptor<'a> {
-        Acceptor { server, listener, name, examinations: Examinations::default() }
+        Acceptor { server, listener, name, places: ExcessPlaces::default() }
     }
 
     /// Waits for a connection that is not refused at once.
@@ -113,7 +113,7 @@ impl<'a> Acceptor<'a> {
         };
         let excess = match admission {
             Some(_) => self.check_rates(peer).map(Excess::of_rate),
-            None => Some(self.examinations.begin().await),
+            None => Some(self.places.take().await),
         };
         Some(Accepted { socket, peer, admission, excess })
     }

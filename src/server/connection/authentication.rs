@@ -100,6 +100,9 @@ async fn authenticate_untimed(
     mut client: Client,
     excess: Option<Excess>,
 ) -> Result<(Stream, Client, Option<Box<Session>>), AuthenticationError> {
+    if let Some(excess) = &excess {
+        excess.wait_for_bytes(&socket).await;
+    }
     let mut stream = match &security.tls {
         Some(tls) => {
             let stream = Stream::encrypted(socket, tls.server()).await.map_err(AuthenticationError::Tls)?;
@@ -109,7 +112,7 @@ async fn authenticate_untimed(
         None => Stream::plain(socket),
     };
     if let Some(excess) = &excess
-        && !Excess::claims_to_be_node(&mut stream).await
+        && !excess.claims_to_be_node(&mut stream).await
         && !excess.apply_penalty().await
     {
         return Err(AuthenticationError::BeyondLimit);
