@@ -14,6 +14,7 @@
 
 use super::shard::lost::Correction;
 use super::shard::{Commit, Groups};
+use super::tasks::RECORDS_PER_APPEND;
 use crate::partition::{Partition, TransactionRole};
 use crate::runtime::journal::Writer;
 use crate::runtime::{ShardLog, Slot};
@@ -26,9 +27,6 @@ use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::io;
 use std::sync::Arc;
-
-/// The number of corrections in one append, which must fit into a segment.
-const RECORDS_PER_APPEND: usize = 100;
 
 /// The first offset with an old leader epoch that each group has committed for a partition since the power failure.
 ///

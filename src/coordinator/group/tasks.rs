@@ -14,7 +14,7 @@ use std::sync::Arc;
 use tokio::sync::watch;
 
 /// The number of independent records in one append, which must fit into a batch.
-const RECORDS_PER_APPEND: usize = 100;
+pub(super) const RECORDS_PER_APPEND: usize = 100;
 
 impl GroupCoordinator {
     /// The background tasks, which follow the metadata and expire members and offsets.

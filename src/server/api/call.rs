@@ -81,7 +81,7 @@ impl Client {
     }
 
     /// Whether this broker lacks proof for a partition that the client needs. If that lasts, the client is disconnected.
-    pub(crate) fn is_refused_by(&self, partition: &Partition) -> bool {
+    pub(crate) fn refuse_without_proof(&self, partition: &Partition) -> bool {
         let lacks_proof = partition.role().lacks_proof();
         self.was_refused.fetch_or(lacks_proof, Ordering::Relaxed);
         lacks_proof

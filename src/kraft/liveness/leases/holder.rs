@@ -82,7 +82,7 @@ impl Leases {
         (encode(prefix, &self.request()), self.proof.now())
     }
 
-    /// Records a response. Returns whether it has a lease that counts for everything.
+    /// Records a response. Returns whether it has a lease that also counts towards a majority of the voters.
     pub(in crate::liveness) fn record(&self, response: &[u8], sent_at: TimestampMs) -> bool {
         let Some(response) = decode::<LeaseResponse>(response) else { return false };
         let is_complete = response.is_granted && !response.has_unapplied;

@@ -111,7 +111,7 @@ async fn find(services: &Services, call: &Call<'_>, key_type: i8, key: &str) -> 
         _ => return Err(ErrorCode::InvalidRequest),
     };
     let partition = partition.ok_or(ErrorCode::CoordinatorNotAvailable)?;
-    if services.partitions.find(topic, partition).is_ok_and(|here| call.client.is_refused_by(&here)) {
+    if services.partitions.find(topic, partition).is_ok_and(|here| call.client.refuse_without_proof(&here)) {
         return Err(ErrorCode::CoordinatorNotAvailable);
     }
     let image = services.image();

@@ -118,7 +118,7 @@ pub(crate) async fn handle(services: &Services, call: &Call<'_>, request: ListOf
             if found == Err(ErrorCode::NotLeaderOrFollower)
                 && let Ok(partition) = services.partitions.find(name, PartitionIndex(wanted.partition_index))
             {
-                call.client.is_refused_by(&partition);
+                call.client.refuse_without_proof(&partition);
             }
             if found == Err(ErrorCode::RequestTimedOut) {
                 downloading.push((topics.len(), partitions.len(), name, wanted));

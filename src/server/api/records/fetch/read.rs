@@ -271,7 +271,7 @@ impl<'a> Reader<'a> {
         if !self.services.partitions.proof().is_complete()
             && self.limits.is_consumer
             && (partition.positions().bound(read.bound).offset.0..i64::MAX).contains(&read.from.0)
-            && self.call.client.is_refused_by(partition)
+            && self.call.client.refuse_without_proof(partition)
         {
             return Err(ReadError::NotLeader);
         }

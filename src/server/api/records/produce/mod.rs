@@ -217,7 +217,7 @@ fn name_leaders(
     for checked in batches {
         let answer = &mut partitions[checked.at].answer;
         // Without proof, this broker cannot say who leads.
-        if answer.error_code == not_leader && !call.client.is_refused_by(checked.partition) {
+        if answer.error_code == not_leader && !call.client.refuse_without_proof(checked.partition) {
             let leader = leaders.name(services, call, checked.partition);
             answer.explanation.get_or_insert_default().current_leader = Some(leader);
         }
