@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::config::BrokerConfig;
-use crate::record::{BatchBuilder, BatchInfo};
+use crate::record::{BatchBuilder, BatchInfo, EndMarker, TransactionEnd};
 use crate::runtime::Clock;
 use crate::storage::{DataDirectory, LeaderBatch, Tuning};
 use crate::tests::registration;
@@ -74,4 +74,25 @@ fn a_follower_syncs_only_transactions_and_their_state_before_it_fetches_again() 
         partition.sync().unwrap();
         assert!(partition.fetch_state(LOCAL).is_some());
     }
+}
+
+#[test]
+fn nothing_waits_for_the_sync_of_a_marker_that_has_failed() {
+    let (root, partition) = hosted("orders", &[2, 1]);
+    let batch = BatchBuilder::new(Offset(0)).leader_epoch(LeaderEpoch(4)).transactional();
+    let records = &batch.producer(ProducerId(7), ProducerEpoch(0), Sequence(0)).append(NOW, None, None, &[]).build();
+    let fetched = FetchedRecords { records, high_watermark: Offset(0), log_start: Offset(0) };
+    partition.append_as_follower(LeaderEpoch(4), fetched, NOW).unwrap();
+    partition.apply_metadata(&registration(5, &[1, 2], &[1, 2]), LOCAL).unwrap();
+    partition.sync().unwrap();
+    std::fs::create_dir(root.path().join("orders-0/00000000000000000000.txnindex")).unwrap();
+    let abort = EndMarker {
+        producer_id: ProducerId(7),
+        producer_epoch: ProducerEpoch(0),
+        end: TransactionEnd::Abort,
+        coordinator_epoch: 0,
+        needs_new_epoch: false,
+    };
+    assert!(partition.append_marker(None, &abort, NOW).is_err() && partition.log.is_offline());
+    assert_eq!(partition.apply_sync(partition.log.positions().log_end), SyncNeed::NotDue);
 }

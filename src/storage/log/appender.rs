@@ -445,7 +445,8 @@ impl<'a> Appender<'a> {
     /// No batch from this offset on belongs to a transaction. Those from before the log was opened all may.
     #[inline]
     pub fn transactional_end(&self) -> Offset {
-        self.state.transactional_end
+        // A marker whose index entry has failed was counted, but is not part of the log.
+        self.state.transactional_end.min(self.state.positions.log_end.offset)
     }
 
     /// The current settings.
