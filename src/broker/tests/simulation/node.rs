@@ -149,10 +149,12 @@ impl Node {
         // Nothing on the disk says yet that the new topic syncs each record.
         self.may_seem_incomplete |= !self.world.ledger.lock().hosts.contains(&id);
         // Unlike a real power failure, this moves the ctime of the file, so that the folder looks like a copy.
-        let topic_id = self.config.data_dir.join(format!("{TOPIC}-0/partition.metadata"));
-        if topic_id.exists() && self.disk.is_torn(&topic_id) {
-            self.may_seem_incomplete = true;
-            advance_ctime(&topic_id);
+        for entry in fs::read_dir(&self.config.data_dir).into_iter().flatten() {
+            let topic_id = entry.unwrap().path().join("partition.metadata");
+            if topic_id.exists() && self.disk.is_torn(&topic_id) {
+                self.may_seem_incomplete = true;
+                advance_ctime(&topic_id);
+            }
         }
         // Without this file, the next start counts as another boot of the machine.
         let _ = fs::remove_file(self.config.data_dir.join("klamm.boot"));
