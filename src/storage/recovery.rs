@@ -78,6 +78,7 @@ use crate::log::Recovered;
 use crate::log::epochs::LeaderEpochs;
 use crate::producer::aborted_transactions::AbortedTransaction;
 use crate::producer::producers::Producers;
+use crate::producer::snapshot;
 use crate::runtime::Disk;
 use crate::runtime::logging::{info, warn};
 use crate::segment::headers::Headers;
@@ -346,9 +347,23 @@ impl Recovery<'_> {
             index.write_synced_unless_full(self.directory.disk, &path(offsets), &path(times))?;
             place += 1;
             synced = SyncedPart::empty(segments[place].base_offset);
+            self.restore_snapshot(segments[place].base_offset, producers)?;
         };
         epochs.save_additions()?;
         Ok(active)
+    }
+
+    /// Writes the snapshot at the start of a segment, if the crash has taken it. Without it, deleting the earlier segments would lose
+    /// their producers.
+    fn restore_snapshot(&self, base_offset: Offset, producers: &Producers) -> Result<(), Error> {
+        let path = segment::file_path(self.directory.path, base_offset, segment::SNAPSHOT);
+        if snapshot::read(&path).is_ok() {
+            return Ok(());
+        }
+        match checkpoint::replace(self.directory.disk, &path, &snapshot::encode(producers)) {
+            Err(error) if error.is_disk_full() => Ok(()),
+            other => other,
+        }
     }
 
     /// Whether the log ends in a checked segment. If it does, everything after its end has been cut off.
