@@ -17,6 +17,7 @@
 
 use crate::directory::boot::{self, BootRecord};
 use crate::directory::checkpoint_files::{self, CheckpointFiles, LogStartsFile};
+use crate::directory::lock;
 use crate::directory::partition_directory::{self, CLUSTER_METADATA};
 use crate::directory::properties::{FILE_NAME, FormattedBy, MetaProperties};
 use crate::journal::replay::{JournalContents, Target};
@@ -124,7 +125,8 @@ pub fn back_up(from: &Path, to: &Path, now: SystemTime) -> Result<Backup, Error>
 fn needed_journal(directory: &Path) -> Result<JournalContents, Error> {
     let boot = BootRecord::read(&directory.join(boot::FILE_NAME))?;
     let this_boot = boot.as_ref().filter(|boot| boot.is_from_boot(system::boot_id().as_deref()));
-    if this_boot.is_some_and(|boot| boot.failed.is_empty()) {
+    // Without a running broker, the volume may have been mounted again since its crash.
+    if this_boot.is_some_and(|boot| boot.failed.is_empty()) && lock::shared(directory).is_err() {
         return Ok(JournalContents::default());
     }
     let mut journal = JournalContents::read_directory(directory)?;
