@@ -102,6 +102,8 @@ impl DataDirectory {
             Source::EarlierProcess => (self.last_stop_of(topic_partition), None),
             Source::ThisProcess { start } => (LastStop::Killed, start),
         };
+        let journal = Journal::new(&self.shared);
+        journal.expect_log((topic_id, topic_partition.partition));
         self.release_from_journal(topic_partition, topic_id)?;
         let disk = &self.shared.disk;
         let directory = self.path.join(topic_partition.to_string());
@@ -123,10 +125,7 @@ impl DataDirectory {
             found_id.is_some() && self.found.lock().is_synced && self.shared.file_system.contains(&directory);
         let found_id = if found_id.is_some() { found_id } else { partition_directory::known_topic_id(&directory)? };
         match found_id {
-            None => {
-                Journal::new(&self.shared).set_aside_unplaced((topic_id, topic_partition.partition), &directory)?;
-                partition_directory::write_topic_id(disk, &directory, topic_id)?;
-            }
+            None => partition_directory::write_topic_id(disk, &directory, topic_id)?,
             Some(found) if found == topic_id => {}
             Some(found) if partition_directory::means(found, topic_id) => {
                 warn!(path = %directory.display(), "correcting a damaged topic id");
@@ -201,6 +200,7 @@ impl DataDirectory {
         {
             warn!(%topic, %partition, %error, "could not restore the high watermark");
         }
+        journal.set_aside_unplaced(&log, || self.unique_path(topic_partition, partition_directory::STRAY))?;
         Ok(log)
     }
 }

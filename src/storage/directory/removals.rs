@@ -7,7 +7,7 @@ use crate::runtime::Disk;
 use crate::runtime::logging::{info, warn};
 use crate::system;
 use crate::types::{TimestampMs, TopicId, TopicPartition};
-use crate::{Error, checkpoint};
+use crate::{Error, Journal, checkpoint};
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use uuid::Uuid;
@@ -90,6 +90,7 @@ impl DataDirectory {
         topic_id: TopicId,
     ) -> Result<Option<PathBuf>, Error> {
         self.failed.lock().remove(topic_partition);
+        Journal::new(&self.shared).abandon_log((topic_id, topic_partition.partition));
         self.checkpoints.lock().removed.insert(topic_partition.clone());
         let directory = self.path.join(topic_partition.to_string());
         let is_own = directory.exists()

@@ -7,7 +7,7 @@
 //! * the entries of a segment that cannot be written move to a file of their own. Its log does not open before they are restored.
 
 use super::file::{self, JournalFile};
-use super::format::Round;
+use super::format::{Round, SegmentId};
 use super::replay::{JournalContents, Target};
 use super::{Journal, ListedLog, LogKey};
 use crate::directory::last_stop::LastStop;
@@ -109,10 +109,11 @@ impl Journal {
             }
         }
         if !contents.segments.is_empty() {
-            self.restore(&contents, target)?;
+            let unplaced = self.restore(&contents, target)?;
             info!(segments = contents.segments.len(), bytes = contents.size_bytes(), "replayed the journal");
+            contents.segments.retain(|id, _| unplaced.contains(id));
+            self.hold_unplaced(contents)?;
         }
-        self.hold_unplaced(contents)?;
         let unfinished = directory.join(file::UNFINISHED);
         if unfinished.exists() {
             checkpoint::remove(&self.shared.disk, &unfinished)?;
@@ -179,7 +180,7 @@ impl Journal {
         let offline = self.sync_closed_logs()?;
         if !offline.is_empty() {
             let mut contents = JournalContents::read(slice::from_ref(&closed.path))?;
-            contents.segments.retain(|id, _| offline.contains(&(id.topic_id, id.partition.partition)));
+            contents.segments.retain(|id, _| offline.contains(&id.log_key()));
             self.restore(&contents, Target::Original)?;
         }
         if self.is_running() && !closed.has_failed && closed.begin_lap(disk).is_ok() {
@@ -209,8 +210,8 @@ impl Journal {
         Ok(listed.into_keys().collect())
     }
 
-    /// Makes entries durable in their segments, or else in files of their own.
-    fn restore(&self, contents: &JournalContents, target: Target) -> Result<(), Error> {
+    /// Makes entries durable in their segments, or else in files of their own. Returns the segments of those that have no place.
+    fn restore(&self, contents: &JournalContents, target: Target) -> Result<BTreeSet<SegmentId>, Error> {
         let disk = &self.shared.disk;
         let directory = &self.state().directory;
         let file_system = &self.shared.file_system;
@@ -218,40 +219,43 @@ impl Journal {
         if segments.len() >= self.shared.tuning.synced_together_min
             && file_system.is_reliable()
             && segments.iter().all(|(id, _)| file_system.contains(&directory.join(id.partition.to_string())))
-            && contents.write_to(disk, directory, target).is_ok()
+            && let Ok(unplaced) = contents.place(disk, directory, target)
             && file_system.sync(disk)
         {
-            return Ok(());
+            return Ok(unplaced);
         }
+        let mut unplaced = BTreeSet::new();
         let restored = sync_each(&segments, |(id, runs)| runs.restore(disk, directory, id, target));
         for ((id, runs), restored) in segments.into_iter().zip(restored) {
+            if matches!(restored, Ok(false)) {
+                unplaced.insert(id.clone());
+            }
             let Err(error) = restored else { continue };
             let mut round = Round::new();
             runs.add_to(&mut round, id);
             let mut own = JournalFile::create(disk, directory, &self.state().numbers, round.size_bytes() as u64)?;
             // Before the write: even a failed one may leave entries.
-            self.state()
-                .listed
-                .lock()
-                .kept
-                .entry((id.topic_id, id.partition.partition))
-                .or_default()
-                .push(own.path.clone());
+            self.state().listed.lock().kept.entry(id.log_key()).or_default().push(own.path.clone());
             own.append(disk, round)?;
             own.seal(disk);
             let TopicPartition { topic, partition } = &id.partition;
             warn!(%topic, %partition, path = %own.path.display(), %error, "keeping records in the journal until their segment can be written");
         }
         // A directory that was skipped as deleted must not return.
-        checkpoint::sync_directory(disk, directory)
+        checkpoint::sync_directory(disk, directory)?;
+        Ok(unplaced)
     }
 
     fn restore_kept(&self, key: LogKey, target: Target) -> Result<(), Error> {
         let Some(paths) = self.state().listed.lock().kept.get(&key).cloned() else { return Ok(()) };
         let disk = &self.shared.disk;
-        for (id, runs) in &JournalContents::read(&paths)?.segments {
-            runs.restore(disk, &self.state().directory, id, target)?;
+        let mut unplaced = JournalContents::default();
+        for (id, runs) in JournalContents::read(&paths)?.segments {
+            if !runs.restore(disk, &self.state().directory, &id, target)? && self.is_expected(key) {
+                unplaced.segments.insert(id, runs);
+            }
         }
+        self.hold_unplaced(unplaced)?;
         file::remove(disk, &paths)?;
         self.state().listed.lock().kept.remove(&key);
         Ok(())

@@ -28,6 +28,12 @@ pub(super) struct SegmentId {
     pub(super) base_offset: Offset,
 }
 
+impl SegmentId {
+    pub(super) fn log_key(&self) -> (TopicId, PartitionIndex) {
+        (self.topic_id, self.partition.partition)
+    }
+}
+
 /// Bytes of a segment.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Entry<'a> {
@@ -99,8 +105,11 @@ pub(super) fn header(lap: u64, length: u64) -> Vec<u8> {
 
 /// Passes on the entries of all valid rounds, also of those behind damage.
 pub(super) fn read<'a>(file: &'a [u8], mut on_entry: impl FnMut(Entry<'a>)) -> Result<(), Damage> {
-    let (lap, length) = read_header(file).ok_or(Damage::Header)?;
-    let mut result = if (file.len() as u64) < length { Err(Damage::Cut(length)) } else { Ok(()) };
+    let (lap, mut result) = match read_header(file) {
+        Some((lap, length)) if (file.len() as u64) < length => (lap, Err(Damage::Cut(length))),
+        Some((lap, _)) => (lap, Ok(())),
+        None => (lap_of_damaged_header(file).ok_or(Damage::Header)?, Err(Damage::Header)),
+    };
     let mut expected = BLOCK_BYTES;
     for position in (BLOCK_BYTES..file.len()).step_by(BLOCK_BYTES) {
         let Some(mut entries) = read_round(file, lap, position) else { continue };
@@ -130,6 +139,14 @@ fn read_header(file: &[u8]) -> Option<(u64, u64)> {
     let fields = (rest.try_get_u64().ok()?, rest.try_get_u64().ok()?);
     let crc = crc32c::crc32c(&file[..file.len() - rest.len()]);
     (rest.try_get_u32().ok()? == crc).then_some(fields)
+}
+
+/// The lap of the first round, if the header has almost the same. An earlier lap differs in about half of its bits.
+fn lap_of_damaged_header(file: &[u8]) -> Option<u64> {
+    const FLIPPED_BITS_MAX: u32 = 8;
+    let number_at = |position: usize| file.get(position..)?.try_get_u64().ok();
+    let in_header = number_at(MAGIC.len())?;
+    number_at(BLOCK_BYTES).filter(|lap| (lap ^ in_header).count_ones() <= FLIPPED_BITS_MAX)
 }
 
 fn read_round(file: &[u8], lap: u64, position: usize) -> Option<&[u8]> {
@@ -188,7 +205,7 @@ mod tests {
             file[at] ^= 0x10;
             rounds(&file)
         };
-        (0..28).for_each(|at| assert_eq!(flipped(at), (vec![], Err(Damage::Header))));
+        (0..28).for_each(|at| assert_eq!(flipped(at), (vec![0, 1], Err(Damage::Header))));
         for at in 0..ROUND_HEADER_BYTES + 41 + "ordersbatches".len() {
             assert_eq!(flipped(BLOCK_BYTES + at), (vec![1], Err(Damage::Round(BLOCK_BYTES))));
             assert_eq!(flipped(2 * BLOCK_BYTES + at), (vec![0], Ok(())));

@@ -2,7 +2,7 @@
 //!
 //! Invariants:
 //! * replay writes the bytes that a segment had at the same positions. So it can be repeated, and the order of the files does not matter;
-//! * it creates no file: a segment that is missing, or belongs to another topic id, was deleted;
+//! * it creates no file, and reports the entries that have [no place](super::unplaced);
 //! * it runs before the recovery of a log, which then finds the records as if the segment had been synced.
 
 use super::file::{self, DAMAGED};
@@ -12,7 +12,7 @@ use crate::runtime::Disk;
 use crate::runtime::logging::warn;
 use crate::system::FileExt;
 use crate::{Error, segment};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -39,6 +39,12 @@ pub(crate) struct JournalContents {
 /// Consecutive bytes of one segment, each with their position.
 #[derive(Debug, Default)]
 pub(super) struct Runs(Vec<(u64, Vec<u8>)>);
+
+struct WrittenSegment {
+    path: PathBuf,
+    file: File,
+    has_all: bool,
+}
 
 impl JournalContents {
     /// Reads the whole journal of a data directory.
@@ -77,7 +83,11 @@ impl JournalContents {
                 }
             }
         }
-        contents.segments.values_mut().for_each(|runs| runs.0.sort_by_key(|(position, _)| *position));
+        for runs in contents.segments.values_mut() {
+            runs.0.sort_by_key(|(position, _)| *position);
+            // A start that has ended early leaves entries in two files.
+            runs.0.dedup();
+        }
         Ok(contents)
     }
 
@@ -88,7 +98,18 @@ impl JournalContents {
 
     /// Writes all entries to the segments of a data directory, without a sync.
     pub(crate) fn write_to(&self, disk: &Disk, directory: &Path, target: Target) -> Result<(), Error> {
-        self.segments.iter().try_for_each(|(id, runs)| runs.write_to(disk, directory, id, target).map(drop))
+        self.place(disk, directory, target).map(drop)
+    }
+
+    /// The same. Returns the segments whose entries have not all found a place.
+    pub(super) fn place(&self, disk: &Disk, directory: &Path, target: Target) -> Result<BTreeSet<SegmentId>, Error> {
+        let mut unplaced = BTreeSet::new();
+        for (id, runs) in &self.segments {
+            if !runs.write_to(disk, directory, id, target)?.is_some_and(|written| written.has_all) {
+                unplaced.insert(id.clone());
+            }
+        }
+        Ok(unplaced)
     }
 }
 
@@ -110,20 +131,21 @@ impl Runs {
         }
     }
 
-    /// Writes the bytes to their segment, and syncs it.
-    pub(super) fn restore(&self, disk: &Disk, directory: &Path, id: &SegmentId, target: Target) -> Result<(), Error> {
-        let Some((path, file)) = self.write_to(disk, directory, id, target)? else { return Ok(()) };
-        disk.sync_data(&file).map_err(Error::io("sync", &path))
+    /// Writes the bytes to their segment, and syncs it. Returns whether all had a place.
+    pub(super) fn restore(&self, disk: &Disk, directory: &Path, id: &SegmentId, target: Target) -> Result<bool, Error> {
+        let Some(written) = self.write_to(disk, directory, id, target)? else { return Ok(false) };
+        disk.sync_data(&written.file).map_err(Error::io("sync", &written.path))?;
+        Ok(written.has_all)
     }
 
-    /// Returns the segment, unless it was deleted.
+    /// Returns the segment, unless it is missing.
     fn write_to(
         &self,
         disk: &Disk,
         directory: &Path,
         id: &SegmentId,
         target: Target,
-    ) -> Result<Option<(PathBuf, File)>, Error> {
+    ) -> Result<Option<WrittenSegment>, Error> {
         let directory = directory.join(id.partition.to_string());
         let path = segment::file_path(&directory, id.base_offset, segment::LOG);
         // A link without a target leads to a disk that is not mounted.
@@ -144,12 +166,11 @@ impl Runs {
         }
         for (position, bytes) in &self.0 {
             if !continues(&file, *position, bytes, target).map_err(Error::io("read", &path))? {
-                warn!(path = %path.display(), position, "skipping records of the journal that do not continue their segment");
-                break;
+                return Ok(Some(WrittenSegment { path, file, has_all: false }));
             }
             disk.write_at(&file, bytes, *position).map_err(Error::io("write", &path))?;
         }
-        Ok(Some((path, file)))
+        Ok(Some(WrittenSegment { path, file, has_all: true }))
     }
 }
 

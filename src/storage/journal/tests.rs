@@ -80,6 +80,24 @@ fn files(disk: &Disk) -> Vec<PathBuf> {
     file::list(disk.root.path()).unwrap()
 }
 
+/// The number of batches in stray directories.
+fn set_aside(disk: &Disk) -> usize {
+    let ending_in = |directory: PathBuf, end: &'static str| {
+        let paths = fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path());
+        paths.filter(move |path| path.to_string_lossy().ends_with(end))
+    };
+    let segments = ending_in(disk.root.path().into(), "-stray").flat_map(|stray| ending_in(stray, ".log"));
+    segments.map(|path| crate::tests::whole_batches(&fs::read(path).unwrap()).len()).sum()
+}
+
+/// Opens the log as a start does, and crashes. Returns the number of its batches.
+fn start(disk: &Disk) -> Option<usize> {
+    let directory = disk.open_directory();
+    let log = disk.open_log(&directory).ok();
+    directory.journal().unwrap().prune_unplaced().unwrap();
+    log.map(|log| contents(&log).len())
+}
+
 fn keeps_earlier_versions_out(disk: &Disk) -> bool {
     !fs::read_to_string(disk.root.path().join("meta.properties")).unwrap().contains("klamm.format.version=1")
 }
@@ -150,9 +168,11 @@ fn a_new_topic_does_not_get_the_records_of_a_deleted_one_with_its_name() {
     // It was not synced.
     fs::write(disk.directory().join("partition.metadata"), "").unwrap();
     for _ in 0..2 {
-        assert_eq!(contents(&open(&disk, &disk.open_directory())), [(0, 0)]);
+        let directory = disk.open_directory();
+        assert_eq!(contents(&open(&disk, &directory)), [(0, 0)]);
+        directory.journal().unwrap().prune_unplaced().unwrap();
     }
-    assert!(files(&disk).is_empty());
+    assert!(files(&disk).is_empty() && set_aside(&disk) == 0);
 }
 
 #[test]
@@ -208,6 +228,9 @@ fn damage_in_the_sealed_last_round_is_refused_until_the_operator_accepts_it() {
 #[test]
 fn a_backup_after_a_power_failure_has_the_records_of_the_journal() {
     let mut disk = Setup::new().lose_power();
+    // The volume was mounted again, without a reboot.
+    let boot = format!("0\n1\n{} 1\n", crate::system::boot_id().unwrap_or_default());
+    fs::write(disk.root.path().join("klamm.boot"), boot).unwrap();
     fs::create_dir(disk.root.path().join("__cluster_metadata-0")).unwrap();
     let original = std::mem::replace(&mut disk.root, tempfile::tempdir().unwrap());
     back_up(original.path(), disk.root.path(), std::time::UNIX_EPOCH).unwrap();
@@ -226,18 +249,42 @@ fn a_missing_file_is_refused_until_the_operator_accepts_it_also_in_a_copy() {
 }
 
 #[test]
-fn the_records_of_a_partition_whose_directory_is_missing_are_set_aside() {
+fn records_without_their_segment_are_set_aside_also_after_starts_that_end_early() {
+    let faults: [fn(&Disk) -> io::Result<()>; 3] = [
+        |disk| fs::remove_dir_all(disk.directory()),
+        |disk| fs::remove_file(&disk.files(".log")[0]),
+        |disk| fs::write(&disk.files(".log")[0], ""),
+    ];
+    for fault in faults {
+        let disk = Setup::new().lose_power();
+        fault(&disk).unwrap();
+        drop(disk.open_directory());
+        disk.open_directory().close(&[]).unwrap();
+        assert_eq!((start(&disk), set_aside(&disk)), (Some(0), 3));
+        assert!(files(&disk).is_empty());
+    }
+}
+
+#[test]
+fn the_records_of_a_log_that_does_not_open_return_with_its_files() {
     let disk = Setup::new().lose_power();
+    let away = disk.root.path().join("away");
+    fs::rename(disk.directory(), &away).unwrap();
+    fs::create_dir_all(disk.directory().join("partition.metadata")).unwrap();
+    assert_eq!([start(&disk), start(&disk)], [None, None]);
     fs::remove_dir_all(disk.directory()).unwrap();
-    // Starts that end early: by a crash, by a stop, and right after the creation of the directory.
-    drop(disk.open_directory());
-    disk.open_directory().close(&[]).unwrap();
-    fs::create_dir(disk.directory()).unwrap();
-    let (directory, log) = disk.open();
-    assert_eq!(contents(&log), []);
-    directory.save_boot_record(|| vec![log.clone()]).unwrap();
+    fs::rename(away, disk.directory()).unwrap();
+    assert_eq!((start(&disk), set_aside(&disk)), (Some(4), 0));
+}
+
+#[test]
+fn the_records_of_a_segment_below_the_log_start_are_dropped() {
+    let setup = Setup::new();
+    setup.log.lock().roll(NOW).unwrap();
+    let disk = setup.crash();
+    fs::remove_file(&disk.files(".log")[0]).unwrap();
+    assert_eq!((start(&disk), set_aside(&disk)), (Some(0), 0));
     assert!(files(&disk).is_empty());
-    assert_eq!(crate::tests::whole_batches(&fs::read(&disk.files(".lost")[0]).unwrap()).len(), 3);
 }
 
 #[test]
@@ -247,4 +294,15 @@ fn a_file_that_was_replaced_by_a_larger_one_is_not_missed() {
     let directory = disk.open_directory();
     (0..3).for_each(|_| assert!(directory.journal().unwrap().make_room().unwrap()));
     assert_eq!(Vec::from_iter(files(&disk).iter().map(|path| path.metadata().unwrap().len() >> 20)), [1, 1]);
+}
+
+#[test]
+fn recovery_restores_the_snapshot_of_a_roll() {
+    let setup = Setup::new();
+    setup.log.lock().roll(NOW).unwrap();
+    let disk = setup.crash();
+    let path = disk.files("4.snapshot").remove(0);
+    let written = fs::read(&path).unwrap();
+    fs::write(&path, "").unwrap();
+    assert_eq!((start(&disk), fs::read(&path).unwrap()), (Some(4), written));
 }

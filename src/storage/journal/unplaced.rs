@@ -1,75 +1,140 @@
-//! The entries for which a start finds no partition directory. Only the metadata shows whether their topic was deleted.
+//! The entries that a replay could not write, because their segment is missing, too short, or that of another topic.
 //!
-//! Invariant: they stay on disk until the start has opened all logs, so a start that ends early loses none.
+//! Invariant: such an entry stays on disk until its log shows what has become of its records. The files alone prove no deletion.
+//!
+//! | its log | the entry |
+//! |---|---|
+//! | is not in the metadata, or starts behind it | is dropped |
+//! | cannot be opened | stays for the next start, which may find the restored files |
+//! | opens without it | is set aside, because new records will take its position |
 
 use super::file::{self, JournalFile};
-use super::format::Round;
+use super::format::{Round, SegmentId};
 use super::replay::JournalContents;
 use super::{Journal, LogKey};
 use crate::directory::partition_directory;
+use crate::record::BatchInfo;
 use crate::runtime::logging::warn;
-use crate::types::TopicPartition;
-use crate::{Error, checkpoint, segment};
-use std::path::{Path, PathBuf};
+use crate::types::{Offset, TopicPartition};
+use crate::{Error, Log, checkpoint, segment};
+use std::collections::BTreeSet;
+use std::ops::Range;
+use std::path::PathBuf;
 
 #[derive(Debug, Default)]
 pub(super) struct Unplaced {
     contents: JournalContents,
     /// The journal file that has them.
     file: Option<PathBuf>,
+    /// The logs that the metadata has, and that have not opened.
+    expected: BTreeSet<LogKey>,
+    /// The file also has entries that were dropped or set aside.
+    is_outdated: bool,
 }
 
 impl Journal {
-    /// Copies the unplaced ones of these entries to a file of their own.
-    pub(super) fn hold_unplaced(&self, mut contents: JournalContents) -> Result<(), Error> {
+    /// Keeps the unplaced entries of a log, from the first attempt to open it until that succeeds.
+    pub(crate) fn expect_log(&self, key: LogKey) {
+        self.state().unplaced.lock().expected.insert(key);
+    }
+
+    /// Gives up the unplaced entries of a log that was deleted before it could be opened.
+    pub(crate) fn abandon_log(&self, key: LogKey) {
+        self.state().unplaced.lock().expected.remove(&key);
+    }
+
+    /// Moves the unplaced records of a log that has opened to a new directory.
+    pub(crate) fn set_aside_unplaced(&self, log: &Log, new_path: impl Fn() -> PathBuf) -> Result<(), Error> {
         let disk = &self.shared.disk;
-        let root = &self.state().directory;
-        // An earlier start may have created the directory, and nothing in it.
-        contents.segments.retain(|id, _| {
-            let directory = root.join(id.partition.to_string());
-            !directory.join(partition_directory::METADATA).exists()
-                && !segment::file_path(&directory, id.base_offset, segment::LOG).exists()
-        });
+        let TopicPartition { topic, partition } = &log.topic_partition;
+        let unplaced = &mut *self.state().unplaced.lock();
+        let at = |base| SegmentId {
+            partition: log.topic_partition.clone(),
+            topic_id: log.topic_id(),
+            base_offset: Offset(base),
+        };
+        while let Some((id, runs)) = unplaced.contents.segments.range(at(i64::MIN)..=at(i64::MAX)).next() {
+            let batches = Vec::from_iter(runs.batches().copied());
+            if let Some(offsets) =
+                offsets_of(&batches).filter(|offsets| offsets.end > log.log_start().max(log.first_base_offset()))
+            {
+                let directory = new_path();
+                disk.create_folder(&directory).map_err(Error::io("create", &directory))?;
+                partition_directory::write_topic_id(disk, &directory, id.topic_id)?;
+                checkpoint::replace(disk, &segment::file_path(&directory, offsets.start, segment::LOG), &batches)?;
+                checkpoint::sync_directory(disk, &self.state().directory)?;
+                warn!(
+                    %topic, %partition, offset = %offsets.start, path = %directory.display(),
+                    "set aside records of the journal, because their segment is missing or incomplete; read them with `klamm log cat`"
+                );
+            }
+            let id = id.clone();
+            unplaced.contents.segments.remove(&id);
+            unplaced.is_outdated = true;
+        }
+        unplaced.expected.remove(&(log.topic_id(), *partition));
+        Ok(())
+    }
+
+    /// Drops all unplaced entries but those of the expected logs. To be called after logs were opened, and before appends to them.
+    pub(crate) fn prune_unplaced(&self) -> Result<(), Error> {
+        let unplaced = &mut *self.state().unplaced.lock();
+        let count = unplaced.contents.segments.len();
+        unplaced.contents.segments.retain(|id, _| unplaced.expected.contains(&id.log_key()));
+        unplaced.is_outdated |= unplaced.contents.segments.len() < count;
+        if unplaced.is_outdated { self.save(unplaced) } else { Ok(()) }
+    }
+
+    /// Takes over entries whose files are about to be removed.
+    pub(super) fn hold_unplaced(&self, contents: JournalContents) -> Result<(), Error> {
         if contents.segments.is_empty() {
             return Ok(());
         }
-        let mut round = Round::new();
-        contents.segments.iter().for_each(|(id, runs)| runs.add_to(&mut round, id));
-        let file = match JournalFile::create(disk, root, &self.state().numbers, round.size_bytes() as u64) {
-            // Deleting a topic is the way out of a full disk, so its entries must not prevent the start.
-            Err(error) if error.is_disk_full() => None,
-            created => {
-                let mut file = created?;
-                file.append(disk, round)?;
-                Some(file.path)
-            }
-        };
-        *self.state().unplaced.lock() = Unplaced { contents, file };
-        Ok(())
+        let unplaced = &mut *self.state().unplaced.lock();
+        unplaced.contents.segments.extend(contents.segments);
+        self.save(unplaced)
     }
 
-    /// Saves the unplaced records of a partition that still exists in its new directory, before that gets its topic id.
-    pub(crate) fn set_aside_unplaced(&self, key: LogKey, directory: &Path) -> Result<(), Error> {
-        let contents = &self.state().unplaced.lock().contents;
-        for (id, runs) in contents.segments.iter().filter(|(id, _)| (id.topic_id, id.partition.partition) == key) {
-            let path = segment::file_path(directory, id.base_offset, &format!("{}{}", segment::LOG, segment::LOST));
-            checkpoint::replace(&self.shared.disk, &path, &Vec::from_iter(runs.batches().copied()))?;
-            checkpoint::sync_directory(&self.shared.disk, &self.state().directory)?;
-            let TopicPartition { topic, partition } = &id.partition;
-            warn!(%topic, %partition, path = %path.display(), "set aside records of the journal, because the directory of their partition is missing");
-        }
-        Ok(())
-    }
-
-    /// Drops the records of deleted partitions, after the start has opened all others.
-    pub(crate) fn drop_unplaced(&self) -> Result<(), Error> {
-        let mut unplaced = self.state().unplaced.lock();
-        file::remove(&self.shared.disk, unplaced.file.as_slice())?;
-        *unplaced = Unplaced::default();
-        Ok(())
+    pub(super) fn is_expected(&self, key: LogKey) -> bool {
+        self.state().unplaced.lock().expected.contains(&key)
     }
 
     pub(super) fn has_unplaced(&self) -> bool {
         self.state().unplaced.lock().file.is_some()
     }
+
+    fn save(&self, unplaced: &mut Unplaced) -> Result<(), Error> {
+        unplaced.is_outdated = true;
+        let written = match self.write_file(&unplaced.contents) {
+            // Deleting a topic is the way out of a full disk, so its entries must not prevent the start. The next pruning tries again.
+            Err(error) if error.is_disk_full() => None,
+            other => other.inspect(|_| unplaced.is_outdated = false)?,
+        };
+        file::remove(&self.shared.disk, std::mem::replace(&mut unplaced.file, written).as_slice())
+    }
+
+    fn write_file(&self, contents: &JournalContents) -> Result<Option<PathBuf>, Error> {
+        if contents.segments.is_empty() {
+            return Ok(None);
+        }
+        let disk = &self.shared.disk;
+        let mut round = Round::new();
+        contents.segments.iter().for_each(|(id, runs)| runs.add_to(&mut round, id));
+        let mut new =
+            JournalFile::create(disk, &self.state().directory, &self.state().numbers, round.size_bytes() as u64)?;
+        // Even a failed write may leave entries.
+        new.append(disk, round).inspect_err(|_| _ = file::remove(disk, std::slice::from_ref(&new.path)))?;
+        new.seal(disk);
+        Ok(Some(new.path))
+    }
+}
+
+fn offsets_of(mut batches: &[u8]) -> Option<Range<Offset>> {
+    let start = BatchInfo::parse_header(batches).ok()?.base_offset;
+    let mut end = start;
+    while let Ok(info) = BatchInfo::parse_header(batches) {
+        end = end.max(info.next_offset());
+        batches = batches.get(info.size_bytes as usize..).unwrap_or_default();
+    }
+    Some(start..end)
 }
