@@ -6,6 +6,7 @@ use super::GroupContext;
 use super::classic::{ClassicGroupContext, PendingReply};
 use super::completion::GroupResult;
 use super::error::GroupError;
+use super::lost_in_cluster::SilentLeaders;
 use super::lost_offsets::OldPositions;
 use super::shard::Groups;
 use crate::config::GroupsConfig;
@@ -41,6 +42,7 @@ pub struct GroupCoordinator {
     pub(super) old_positions: OldPositions,
     /// When a leader was first missing for [`lower_to_surviving_records`](GroupCoordinator::lower_to_surviving_records).
     pub(super) lacks_leader_since: OnceLock<Instant>,
+    pub(super) silent_leaders: SilentLeaders,
 }
 
 impl GroupCoordinator {
@@ -57,6 +59,7 @@ impl GroupCoordinator {
             images,
             old_positions: OldPositions::default(),
             lacks_leader_since: OnceLock::new(),
+            silent_leaders: SilentLeaders::default(),
             matching: BlockingPermits::new(1),
             unknown_members_rejoin: AtomicBool::new(false),
             followed: watch::Sender::new(Offset::ZERO),

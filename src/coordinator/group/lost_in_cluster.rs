@@ -16,7 +16,9 @@ use crate::client::admin::Admin;
 use crate::config::Mirrored;
 use crate::types::{GroupId, LeaderEpoch, Offset, PartitionIndex, TopicPartition};
 use crate::{GroupCoordinator, GroupError, Unavailable};
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
@@ -24,11 +26,38 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// After a power failure, leaders are elected one after the other. A partition that stays offline must not hold up a group's others.
 const LEADERS_RETURN_WITHIN: Duration = Duration::from_secs(10);
 
+type PartitionName = (String, i32);
+
+/// The partitions whose leaders have not reported the end of an epoch, from the first to the latest attempt.
+#[derive(Debug, Default)]
+pub(super) struct SilentLeaders(Mutex<BTreeMap<PartitionName, Range<Instant>>>);
+
+impl SilentLeaders {
+    /// Records an attempt. Returns whether a leader that is silent may still return, or be replaced.
+    fn are_awaited<'a>(
+        &self,
+        silent: impl Iterator<Item = PartitionName>,
+        responded: impl Iterator<Item = &'a PartitionName>,
+    ) -> bool {
+        let now = Instant::now();
+        let mut attempts = self.0.lock();
+        attempts.retain(|_, times| now < times.end + LEADERS_RETURN_WITHIN);
+        responded.for_each(|partition| _ = attempts.remove(partition));
+        let mut are_awaited = false;
+        for partition in silent {
+            let times = attempts.entry(partition).or_insert(now..now);
+            times.end = now;
+            are_awaited |= now < times.start + LEADERS_RETURN_WITHIN;
+        }
+        are_awaited
+    }
+}
+
 impl GroupCoordinator {
     /// Lowers the offsets, each with its topic and partition, that lie beyond records which all replicas have lost.
     ///
     /// # Errors
-    /// This broker has returned from a power failure, and a leader has not yet.
+    /// A leader does not respond; or this broker has returned from a power failure, and a leader has not yet.
     pub async fn lower_to_surviving_records(
         &self,
         router: &Router,
@@ -51,7 +80,12 @@ impl GroupCoordinator {
             let admin = Admin::new(router.with_timeout(RESPONSE_TIMEOUT));
             let ends = timeout(RESPONSE_TIMEOUT * 2, admin.epoch_ends(&epochs)).await;
             let ends = ends.ok().and_then(Result::ok).unwrap_or_default();
-            lacks_leader |= ends.len() < epochs.len();
+            if self
+                .silent_leaders
+                .are_awaited(epochs.into_keys().filter(|partition| !ends.contains_key(partition)), ends.keys())
+            {
+                return Err(Unavailable::Loading.into());
+            }
             for (topic, index, committed) in offsets {
                 if let Some(end) = ends.get(&(topic.to_owned(), index.0)).filter(|end| **end < committed.offset.0) {
                     *committed = committed.lowered_to(Offset(*end));
@@ -71,10 +105,7 @@ impl GroupCoordinator {
             return;
         }
         let follows_failure = self.runtime.partitions().may_have_lost_records();
-        // The record of an offset with an expiry time has no room for the epoch.
-        for Commit { topic, partition, committed } in
-            commits.iter_mut().filter(|one| one.committed.expires_at.is_none())
-        {
+        for Commit { topic, partition, committed } in commits {
             // A mirror's log has the epochs of its source, and gets lost records again.
             let own = image
                 .topic(topic.as_str())
@@ -99,6 +130,25 @@ impl GroupCoordinator {
                     committed.was_beyond_end = false;
                 }
             }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::iter::{empty, once};
+
+    #[tokio::test(start_paused = true)]
+    async fn each_silence_of_a_leader_is_awaited_for_a_limited_time() {
+        let leaders = SilentLeaders::default();
+        let partition = ("orders".to_owned(), 0);
+        for _ in 0..2 {
+            for is_awaited in [true, true, false] {
+                assert_eq!(leaders.are_awaited(once(partition.clone()), empty()), is_awaited);
+                tokio::time::advance(LEADERS_RETURN_WITHIN / 2).await;
+            }
+            assert!(!leaders.are_awaited(empty(), once(&partition)));
         }
     }
 }

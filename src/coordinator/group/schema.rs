@@ -145,6 +145,9 @@ impl Field for CommittedOffset {
             was_beyond_end: false,
             committed_in: None,
         };
+        if committed.topic_id.is_some() {
+            committed.committed_in = reader.read().ok().flatten();
+        }
         // As other values, an offset is valid without tagged fields.
         let count = reader.tagged_field_count("an offset").unwrap_or(0);
         for (tag, mut content) in (0..count).map_while(|_| reader.tagged_field("an offset").ok()) {
@@ -168,7 +171,14 @@ impl Field for CommittedOffset {
         writer.write(&self.committed_at);
         if writer.version() == VERSION_EXPIRY {
             writer.write(&self.expires_at);
-            return self.topic_id.iter().for_each(|id| writer.write(id));
+            // This version has no tagged fields, but Kafka ignores what follows it.
+            if let Some(id) = &self.topic_id {
+                writer.write(id);
+                if self.committed_in.is_some() {
+                    writer.write(&self.committed_in);
+                }
+            }
+            return;
         }
         writer.tagged_fields(
             u32::from(self.topic_id.is_some())
