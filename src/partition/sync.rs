@@ -20,6 +20,7 @@ use crate::types::{TRANSACTIONS_TOPIC, TimestampMs};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
+use tokio::time::Instant;
 
 impl Partition {
     /// Changes the settings of the log, from the next append on.
@@ -54,7 +55,12 @@ impl Partition {
         }
         let recovery_point = self.log.recovery_point();
         let flushed = match self.awaited_sync() {
-            SyncNeed::Due => with_awaited_syncs(|| self.log.flush()),
+            SyncNeed::Due => {
+                let began = Instant::now();
+                let flushed = with_awaited_syncs(|| self.log.flush());
+                self.background.rounds.iter().for_each(|rounds| rounds.check_duration_in_place(began.elapsed()));
+                flushed
+            }
             SyncNeed::NotDue => self.log.flush(),
         };
         if self.log.recovery_point() > recovery_point {

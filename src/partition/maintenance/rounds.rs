@@ -24,6 +24,7 @@ const IDLE: Duration = Duration::from_secs(1);
 const RETRY_PAUSE: Duration = Duration::from_secs(5);
 /// The disk is slow if [`SLOW_ROUNDS`] consecutive rounds take this long.
 const SLOW: Duration = Duration::from_millis(10);
+const SLOW_IN_PLACE: Duration = Duration::from_millis(50);
 const SLOW_ROUNDS: u32 = 16;
 
 /// In which lists of the [`RoundQueue`] a partition is.
@@ -125,14 +126,15 @@ impl RoundQueue {
         (!partitions.is_empty()).then_some((partitions, need))
     }
 
-    fn check_duration(&self, duration: Duration) {
-        let before = self.slow_rounds.load(Ordering::Relaxed);
-        if before == SLOW_ROUNDS {
-            return;
-        }
-        let count = if duration >= SLOW { before + 1 } else { 0 };
-        self.slow_rounds.store(count, Ordering::Relaxed);
-        if count == SLOW_ROUNDS {
+    /// Records the time of an awaited sync in place, which can have much to write.
+    pub(crate) fn check_duration_in_place(&self, duration: Duration) {
+        self.check_duration(duration, SLOW_IN_PLACE);
+    }
+
+    fn check_duration(&self, duration: Duration, slow: Duration) {
+        let is_slow = duration >= slow;
+        let next = |count| (count < SLOW_ROUNDS).then_some(if is_slow { count + 1 } else { 0 });
+        if self.slow_rounds.fetch_update(Ordering::Relaxed, Ordering::Relaxed, next) == Ok(SLOW_ROUNDS - 1) && is_slow {
             warn!(
                 milliseconds = duration.as_millis(),
                 "disk syncs are slow, and clients wait for them. Use a faster disk; or set sync = \"background\" in [storage], with which a \
@@ -158,7 +160,7 @@ impl Maintenance {
             if let Some(oldest) = oldest.filter(|_| durable.iter().any(Option::is_some)) {
                 flushes.check_age(self.age(oldest));
                 if need == SyncNeed::Due {
-                    rounds.check_duration(began.elapsed());
+                    rounds.check_duration(began.elapsed(), SLOW);
                 }
             }
             for (partition, durable) in partitions.iter().zip(durable) {
