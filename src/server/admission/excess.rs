@@ -107,7 +107,7 @@ impl Excess {
 
     /// Waits for the first bytes. A connection that has sent some keeps its place longer than a silent one.
     pub(crate) async fn wait_for_bytes(&self, socket: &TcpStream) {
-        if timeout_at(self.since + FIRST_REQUEST_WITHIN, socket.readable()).await.is_ok() {
+        if timeout_at(self.since + FIRST_REQUEST_WITHIN, socket.peek(&mut [0])).await.is_ok() {
             self.has_sent.store(true, Ordering::Relaxed);
         }
     }
@@ -145,6 +145,18 @@ mod tests {
         let request = b"\0\0\0\x12\0\x12\0\0\0\0\0\x01\0\x08broker-1";
         assert_eq!(client_id(request), Some("broker-1"));
         assert!((0..request.len()).all(|length| client_id(&request[..length]).is_none()));
+    }
+
+    #[tokio::test]
+    async fn an_accepted_connection_is_silent_until_it_sends() {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let mut client = std::net::TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+        let (socket, _) = listener.accept().await.unwrap();
+        let excess = ExcessPlaces::default().take().await;
+        assert_eq!(excess.wait_for_bytes(&socket).now_or_never(), None);
+        std::io::Write::write_all(&mut client, b"x").unwrap();
+        excess.wait_for_bytes(&socket).await;
+        assert!(excess.has_sent.load(Ordering::Relaxed));
     }
 
     #[tokio::test(start_paused = true)]
