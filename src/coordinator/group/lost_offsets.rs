@@ -82,7 +82,7 @@ impl GroupCoordinator {
     }
 
     /// Lowers the commits of consumers that have read lost records, and marks other commits beyond the end of a log as deliberate. Covers
-    /// the logs that this broker leads.
+    /// the logs whose replica on this broker is in sync, because it has all records that a consumer can have read.
     pub(super) fn check_beyond_end(&self, shard: &Groups, group: &GroupId, commits: &mut [Commit], kind: CommitKind) {
         let hosted = self.runtime.partitions().hosted();
         let follows_failure = self.runtime.partitions().may_have_lost_records();
@@ -92,7 +92,11 @@ impl GroupCoordinator {
             };
             let log_end = found.positions().log_end.offset;
             let is_beyond_end = committed.offset > log_end;
-            if !(is_beyond_end || follows_failure) || !found.role().is_elected() {
+            let is_in_sync = || {
+                let leadership = found.leadership();
+                leadership.leader.is_some() && leadership.isr.contains(&self.runtime.partitions().config().node_id)
+            };
+            if !(is_beyond_end || follows_failure) || !is_in_sync() {
                 continue;
             }
             // Each loss begins a leader epoch. A commit without an epoch is suspect only until the next restart.
@@ -108,8 +112,7 @@ impl GroupCoordinator {
                 is_old_position || (is_beyond_end && (has_older_epoch || follows_failure))
             };
             let Some((_, survivors_end)) = found.latest_epoch_start().filter(is_after_loss) else {
-                // The record of an offset with an expiry time has no room for the mark.
-                committed.was_beyond_end = is_beyond_end && committed.expires_at.is_none();
+                committed.was_beyond_end = is_beyond_end;
                 continue;
             };
             // The group may have read new records meanwhile.

@@ -147,6 +147,7 @@ impl Field for CommittedOffset {
         };
         if committed.topic_id.is_some() {
             committed.committed_in = reader.read().ok().flatten();
+            committed.was_beyond_end = reader.read().unwrap_or(false);
         }
         // As other values, an offset is valid without tagged fields.
         let count = reader.tagged_field_count("an offset").unwrap_or(0);
@@ -174,8 +175,9 @@ impl Field for CommittedOffset {
             // This version has no tagged fields, but Kafka ignores what follows it.
             if let Some(id) = &self.topic_id {
                 writer.write(id);
-                if self.committed_in.is_some() {
+                if self.committed_in.is_some() || self.was_beyond_end {
                     writer.write(&self.committed_in);
+                    writer.write(&self.was_beyond_end);
                 }
             }
             return;

@@ -15,10 +15,12 @@ use crate::support::wait_until;
 
 /// Commits at whichever node coordinates the groups, and returns a connection to it.
 fn commit(nodes: &[Broker; 3], request: &OffsetCommitRequest) -> Client {
+    let version = if request.retention_time_ms > 0 { 4 } else { 7 };
     let mut coordinator = None;
     wait_until("the offset is committed", || {
         nodes[0].client().call(&FindCoordinatorRequest::default().with_key(text("any")), 2);
-        coordinator = nodes.iter().find(|node| node.client().call(request, 7).topics[0].partitions[0].error_code == 0);
+        coordinator =
+            nodes.iter().find(|node| node.client().call(request, version).topics[0].partitions[0].error_code == 0);
         coordinator.is_some()
     });
     coordinator.unwrap().client()
@@ -38,9 +40,10 @@ fn no_group_skips_the_records_that_replace_those_which_all_replicas_have_lost() 
         (0..5).for_each(|_| write(&nodes.each_ref(), &topic, "x"));
     };
     append(&nodes);
-    for (group, offset) in [("behind", 1), ("ahead", 5), ("survivor", 1)] {
+    for (group, offset) in [("behind", 1), ("ahead", 5), ("survivor", 1), ("beyond", 50)] {
         commit(&nodes, &commit_request(group, &topic, offset));
     }
+    commit(&nodes, &commit_request("retained", &topic, 5).with_retention_time_ms(3_600_000));
     nodes.iter().for_each(|node| node.signal(rustix::process::Signal::STOP));
     for node in &mut nodes {
         node.kill();
@@ -53,7 +56,10 @@ fn no_group_skips_the_records_that_replace_those_which_all_replicas_have_lost() 
     let mut late = commit_request("survivor", &topic, 5);
     late.topics[0].partitions[0].committed_leader_epoch = 0;
     let client = &mut commit(&nodes, &late);
-    assert_eq!(["behind", "ahead", "survivor"].map(|group| committed(client, group, &topic)), [1, 2, 2]);
+    assert_eq!(
+        ["behind", "ahead", "survivor", "retained", "beyond"].map(|group| committed(client, group, &topic)),
+        [1, 2, 2, 2, 50]
+    );
     let client = &mut commit(&nodes, &commit_request("ahead", &topic, 5));
     assert_eq!(committed(client, "ahead", &topic), 5, "it has read the new records");
 }

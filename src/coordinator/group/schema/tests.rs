@@ -63,6 +63,7 @@ fn records_survive_a_round_trip() {
             committed_in: Some(LeaderEpoch(6)),
             ..with_id(committed(Some(TimestampMs(99))))
         })),
+        offset_record(Some(CommittedOffset { was_beyond_end: true, ..with_id(committed(Some(TimestampMs(99)))) })),
         offset_record(None),
         group(Some(stored)),
         group(None),

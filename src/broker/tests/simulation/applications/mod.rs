@@ -9,7 +9,6 @@
 //! The checks end when two nodes have lost data, or when the failure detector has taken a running node for dead, because a successor does
 //! not wait for such a node. The applications then continue as load.
 
-mod blackout;
 mod connections;
 mod copy;
 mod errors;
