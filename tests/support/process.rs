@@ -27,7 +27,8 @@ impl Finished {
 
 /// Runs the command with `input` on standard input, and kills it after the timeout.
 pub fn run(command: &mut Command, input: &[u8], timeout: Duration) -> Finished {
-    let deadline = Instant::now() + timeout;
+    let began = Instant::now();
+    let deadline = began + timeout;
     let mut child = command
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
@@ -55,6 +56,8 @@ pub fn run(command: &mut Command, input: &[u8], timeout: Duration) -> Finished {
     let status = child.wait().expect("a child can be awaited");
     if timed_out {
         errors.push_str(&format!("\nkilled after {timeout:?}"));
+    } else if began.elapsed() > timeout / 2 {
+        report_little_margin(began.elapsed(), timeout);
     }
     Finished { succeeded: status.success() && !timed_out, code: status.code(), output, errors }
 }
@@ -68,6 +71,13 @@ pub fn works(program: &str, arguments: &[&str]) -> bool {
         .stderr(Stdio::null())
         .status()
         .is_ok_and(|status| status.success())
+}
+
+/// Names a test that a slower machine would fail. The test runner would hide the output of `eprintln!`.
+fn report_little_margin(taken: Duration, limit: Duration) {
+    let thread = std::thread::current();
+    let test = thread.name().unwrap_or("a test");
+    let _ = writeln!(std::io::stderr(), "warning: a program of {test} took {taken:.0?} of its {limit:?}");
 }
 
 fn collect(mut from: impl Read + Send + 'static) -> mpsc::Receiver<String> {

@@ -12,6 +12,8 @@ use std::process::Command;
 use std::time::Duration;
 
 const TIMEOUT: Duration = Duration::from_secs(240);
+/// The suite starts more than 100 brokers, and beside JVMs it gets a small part of the CPU. Each of its waits has a limit of its own.
+const SUITE_TIMEOUT: Duration = Duration::from_secs(900);
 
 #[test]
 fn a_python_test_suite_can_start_its_own_brokers() {
@@ -30,7 +32,12 @@ fn a_python_test_suite_can_start_its_own_brokers() {
     let mut tests = Command::new(programs.join("python"));
     // In another directory, Python imports the installed module.
     tests.current_dir(folder.path()).args(["-B", "-m", "pytest", "-p", "no:cacheprovider", "--import-mode=importlib"]);
-    println!("{}", run(tests.arg(client_files().join("python_package.py")), b"", TIMEOUT).expect_success("pytest"));
+    // Prints the stack of a test that hangs.
+    tests.args(["-o", "faulthandler_timeout=100", "--durations=5"]);
+    println!(
+        "{}",
+        run(tests.arg(client_files().join("python_package.py")), b"", SUITE_TIMEOUT).expect_success("pytest")
+    );
 }
 
 /// Builds the wheel in the same way as a release, but with the program that the other tests use.
