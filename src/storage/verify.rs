@@ -44,8 +44,7 @@ pub struct Verifier {
     last_stop: LastStop,
     /// The directory is a backup or another copy, so no power failure explains its damage.
     is_copy: bool,
-    /// The machine has restarted, so the segments may lack records of the journal.
-    needs_journal: bool,
+    is_live_copy: bool,
     /// The partitions that the last process could not open, and how the last process that wrote to them ended.
     failed: BTreeMap<TopicPartition, LastStop>,
     offsets: Offsets,
@@ -118,14 +117,14 @@ impl Verifier {
             Some(_) | None => LastStop::Lost,
         };
         let is_copy = boot.as_ref().is_some_and(|written| matches!(written.origin, Origin::Copied | Origin::Backup(_)));
-        let is_cached = boot.as_ref().is_some_and(|written| Some(&written.boot_id) == system::boot_id().as_ref());
+        let is_live_copy = boot.as_ref().is_some_and(|written| written.may_be_live_copy(system::boot_id().as_deref()));
         let failed = boot.map(|written| written.failed).unwrap_or_default();
         Ok(Verifier {
             path: path.to_owned(),
             _lock: lock,
             last_stop,
             is_copy,
-            needs_journal: last_stop == LastStop::Lost && !is_cached,
+            is_live_copy,
             failed,
             offsets,
             unreadable,
@@ -208,10 +207,10 @@ impl Verifier {
             Err(error) => return reporter.report(Finding::problem(Path::new(JOURNAL), error.to_string())),
         };
         for error in &journal.damage {
-            let severity = if self.needs_journal { Severity::Problem } else { Severity::Note };
+            let severity = if self.is_live_copy { Severity::Note } else { Severity::Problem };
             reporter.report(Finding::new(severity, Path::new(JOURNAL), error.to_string()));
         }
-        if self.needs_journal && journal.size_bytes() > 0 {
+        if self.last_stop == LastStop::Lost && !self.is_live_copy && journal.size_bytes() > 0 {
             let what =
                 format!("{} bytes of records, which the next start writes to their segments", journal.size_bytes());
             reporter.report(Finding::new(Severity::Note, Path::new(JOURNAL), what));

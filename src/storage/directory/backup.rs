@@ -7,7 +7,7 @@
 //! * the checkpoints are read at that moment, too, so that they match the files: everything below the recovery point is copied, and offsets
 //!   are missing only below it;
 //! * the copy has all records that were acknowledged when it began, because these are in the page cache or in the journal;
-//! * the copy has no journal;
+//! * the copy has a journal only for entries whose segments are missing;
 //! * committed offsets are copied before the records they refer to, and the metadata last. So no group is ahead of its topic in the copy,
 //!   and no partition is unknown;
 //! * an incomplete copy has neither `meta.properties` nor a metadata log, from which a broker would recreate that file.
@@ -20,7 +20,7 @@ use crate::directory::checkpoint_files::{self, CheckpointFiles, LogStartsFile};
 use crate::directory::lock;
 use crate::directory::partition_directory::{self, CLUSTER_METADATA};
 use crate::directory::properties::{FILE_NAME, FormattedBy, MetaProperties};
-use crate::journal::replay::{JournalContents, Target};
+use crate::journal::replay::JournalContents;
 use crate::metadata_log::{directory, synced_end};
 use crate::recovery::tail::{self, Tail};
 use crate::runtime::Disk;
@@ -103,7 +103,8 @@ pub fn back_up(from: &Path, to: &Path, now: SystemTime) -> Result<Backup, Error>
     for partition in &partitions {
         count += usize::from(copying.partition(partition)?);
     }
-    journal?.write_to(&disk, to, Target::Copy)?;
+    // A journal without this mark shows the next start that an earlier version has changed the segments.
+    let may_have_journal = journal?.write_to_backup(&disk, to)? && meta.may_have_journal;
     let metadata = directory::find(from)?.join(CLUSTER_METADATA);
     let unfinished = to.join(UNFINISHED_METADATA);
     copying
@@ -117,7 +118,7 @@ pub fn back_up(from: &Path, to: &Path, now: SystemTime) -> Result<Backup, Error>
     system::sync_tree(to).map_err(Error::io("sync", to))?;
     disk.rename(&unfinished, &to.join(CLUSTER_METADATA)).map_err(Error::io("rename", &unfinished))?;
     let (cluster_id, node_id) = (meta.cluster_id.clone(), meta.node_id);
-    MetaProperties { may_have_journal: false, ..meta }.write(&disk, &to.join(FILE_NAME))?;
+    MetaProperties { may_have_journal, ..meta }.write(&disk, &to.join(FILE_NAME))?;
     Ok(Backup { cluster_id, node_id, partitions: count, bytes })
 }
 
@@ -126,12 +127,13 @@ fn needed_journal(directory: &Path) -> Result<JournalContents, Error> {
     let boot = BootRecord::read(&directory.join(boot::FILE_NAME))?;
     let this_boot = boot.as_ref().filter(|boot| boot.is_from_boot(system::boot_id().as_deref()));
     // Without a running broker, the volume may have been mounted again since its crash.
-    if this_boot.is_some_and(|boot| boot.failed.is_empty()) && lock::shared(directory).is_err() {
+    let running = this_boot.filter(|_| lock::shared(directory).is_err());
+    if running.is_some_and(|boot| boot.failed.is_empty()) {
         return Ok(JournalContents::default());
     }
     let mut journal = JournalContents::read_directory(directory)?;
     // A round that a broker is writing can look like damage.
-    journal.damage.pop().filter(|_| this_boot.is_none()).map_or(Ok(journal), Err)
+    journal.damage.pop().filter(|_| running.is_none()).map_or(Ok(journal), Err)
 }
 
 /// A partition whose directory is a link that leads nowhere, as when its disk is not mounted.

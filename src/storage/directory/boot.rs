@@ -86,6 +86,12 @@ impl BootRecord {
         matches!(self.origin, Origin::Here | Origin::Unknown) && Some(&*self.boot_id) == boot_id
     }
 
+    /// Whether the directory was copied during the boot of its last broker. Its segments are then from the page cache, and its journal
+    /// may have caught a round half written.
+    pub(crate) fn may_be_live_copy(&self, boot_id: Option<&str>) -> bool {
+        self.origin == Origin::Copied && Some(&*self.boot_id) == boot_id
+    }
+
     /// Whether the directory is a copy. If so, this is logged.
     pub(super) fn log_if_copy(&self, directory: &Path) -> bool {
         let path = directory.display();

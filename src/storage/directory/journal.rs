@@ -19,12 +19,17 @@ impl DataDirectory {
 
     /// Replays the journal of the previous process, even if this one has none.
     pub(super) fn replay_journal(&self) -> Result<(), Error> {
-        let target = if self.is_copy || self.last_stop == LastStop::Clean { Target::Copy } else { Target::Original };
-        // A copy that was made during this boot is from the page cache, and may have caught a round half written.
-        let is_cached = self.boot.lock().as_ref().is_some_and(|boot| Some(&boot.boot_id) == self.boot_id.as_ref());
-        let last_stop = if is_cached { LastStop::Killed } else { self.last_stop };
+        // An earlier version starts if `meta.properties` is lost, and writes a new one.
+        let is_changed =
+            self.last_stop == LastStop::Clean || self.meta.as_ref().is_some_and(|meta| !meta.may_have_journal);
+        let target = match (is_changed, self.is_copy) {
+            (true, _) => Target::Changed,
+            (false, true) => Target::Copy,
+            (false, false) => Target::Original,
+        };
+        let is_live_copy = self.boot.lock().as_ref().is_some_and(|boot| boot.may_be_live_copy(self.boot_id.as_deref()));
         loop {
-            match Journal::new(&self.shared).recover(last_stop, target) {
+            match Journal::new(&self.shared).recover(is_live_copy, target) {
                 Err(error) if error.is_disk_full() && self.release_startup_reserve()? => {}
                 other => return other,
             }

@@ -433,7 +433,7 @@ impl DataDirectory {
     /// # Errors
     /// The file cannot be replaced. After a kill, the next start then assumes that the machine restarted.
     pub fn save_boot_record(&self, logs: impl Fn() -> Vec<Arc<Log>>) -> Result<(), Error> {
-        Journal::new(&self.shared).prune_unplaced()?;
+        Journal::new(&self.shared).prune_unplaced(&logs)?;
         let Some(boot_id) = self.boot_id.clone() else { return Ok(()) };
         let failed = self.failed.lock().failed_in_this_process().map(|(name, stop)| (name.clone(), stop)).collect();
         let now = BootRecord { boot_id, origin: Origin::Here, failed };

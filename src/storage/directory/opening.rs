@@ -200,7 +200,7 @@ impl DataDirectory {
         {
             warn!(%topic, %partition, %error, "could not restore the high watermark");
         }
-        journal.set_aside_unplaced(&log, || self.unique_path(topic_partition, partition_directory::STRAY))?;
+        journal.set_aside_unplaced(topic_partition, topic_id, log.log_start().max(log.first_base_offset()))?;
         Ok(log)
     }
 }

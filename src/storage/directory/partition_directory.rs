@@ -19,7 +19,7 @@ pub(crate) const CLUSTER_METADATA: &str = METADATA_FOLDER;
 /// Ends the names of directories that will be deleted.
 pub(crate) const DELETE: &str = "-delete";
 /// Ends the names of directories whose partition the metadata does not assign to this broker.
-pub(super) const STRAY: &str = "-stray";
+pub(crate) const STRAY: &str = "-stray";
 /// Ends the names of directories with records that a follower has set aside. Kafka starts only if it knows the ending of each directory.
 pub(super) const TRUNCATED: &str = "-truncated-stray";
 /// Ends the names of such directories after a clean election, which shows that the records were never committed.
@@ -151,4 +151,12 @@ pub(crate) fn read_topic_id(directory: &Path) -> Result<Option<TopicId>, Error> 
 pub(crate) fn write_topic_id(disk: &Disk, directory: &Path, topic_id: TopicId) -> Result<(), Error> {
     let text = format!("version: 0\ntopic_id: {topic_id}\n");
     checkpoint::replace_unsynced(disk, &directory.join(METADATA), text.as_bytes())
+}
+
+/// `topic-partition.UNIQUE` with the given suffix. The topic is cut if the name would be too long (`LocalLog.logDirNameWithSuffixCap`).
+pub(crate) fn unique_name(topic_partition: &TopicPartition, suffix: &str) -> String {
+    const FILE_NAME_BYTES_MAX: usize = 255;
+    let tail = format!("-{}.{}{suffix}", topic_partition.partition, uuid::Uuid::new_v4().simple());
+    let topic = topic_partition.topic.as_str();
+    format!("{}{tail}", &topic[..topic.len().min(FILE_NAME_BYTES_MAX - tail.len())])
 }

@@ -10,9 +10,7 @@ use crate::types::{TimestampMs, TopicId, TopicPartition};
 use crate::{Error, Journal, checkpoint};
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
-use uuid::Uuid;
 
-const FILE_NAME_BYTES_MAX: usize = 255;
 /// The cleaner or a sync may still create a few files in the directory of a removed log.
 const MOVES_MAX: usize = 10;
 const RETRY_MS: i64 = 5000;
@@ -25,6 +23,7 @@ impl DataDirectory {
     /// The directory cannot be renamed.
     pub fn remove_log(&self, log: &Log) -> Result<(), Error> {
         let renamed = self.rename_log(log, DELETE)?;
+        Journal::new(&self.shared).abandon_log((log.topic_id(), log.topic_partition().partition));
         self.removals.push(log.deletion_time(), renamed);
         Ok(())
     }
@@ -60,8 +59,10 @@ impl DataDirectory {
     /// # Errors
     /// The directory cannot be renamed.
     pub fn keep_as_stray(&self, log: &Log) -> Result<PathBuf, Error> {
-        // The files of a log that has failed stay as they are.
-        let _ = log.check_online().and_then(|()| complete_files(log));
+        if log.check_online().and_then(|()| complete_files(log)).is_err() {
+            log.retire();
+            Journal::new(&self.shared).save_failed_log(log.topic_partition(), log.topic_id())?;
+        }
         self.rename_log(log, STRAY)
     }
 
@@ -74,6 +75,7 @@ impl DataDirectory {
         topic_partition: &TopicPartition,
         topic_id: TopicId,
     ) -> Result<Option<PathBuf>, Error> {
+        Journal::new(&self.shared).save_failed_log(topic_partition, topic_id)?;
         let Some(directory) = self.take_failed_directory(topic_partition, topic_id)? else { return Ok(None) };
         let names = partition_directory::names(&directory)?.unwrap_or_default();
         let is_empty = |name: &String| directory.join(name).metadata().is_ok_and(|file| file.len() == 0);
@@ -175,13 +177,9 @@ impl DataDirectory {
         Ok(renamed)
     }
 
-    /// `topic-partition.UNIQUE` with the given suffix. The topic is cut if the name would be too long
-    /// (`LocalLog.logDirNameWithSuffixCap`).
+    /// A path with a [unique name](partition_directory::unique_name).
     pub(super) fn unique_path(&self, topic_partition: &TopicPartition, suffix: &str) -> PathBuf {
-        let tail = format!("-{}.{}{suffix}", topic_partition.partition, Uuid::new_v4().simple());
-        let topic = topic_partition.topic.as_str();
-        let topic = &topic[..topic.len().min(FILE_NAME_BYTES_MAX - tail.len())];
-        self.path.join(format!("{topic}{tail}"))
+        self.path.join(partition_directory::unique_name(topic_partition, suffix))
     }
 }
 

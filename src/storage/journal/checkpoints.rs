@@ -8,9 +8,8 @@
 
 use super::file::{self, JournalFile};
 use super::format::{Round, SegmentId};
-use super::replay::{JournalContents, Target};
+use super::replay::{JournalContents, Runs, Target};
 use super::{Journal, ListedLog, LogKey};
-use crate::directory::last_stop::LastStop;
 use crate::log::together::sync_each;
 use crate::runtime::logging::{info, warn};
 use crate::types::{Offset, TopicPartition};
@@ -74,6 +73,11 @@ impl Journal {
     /// Drops the entries of a log's segments that begin below `end`, so that their bytes may change. The caller holds no lock of a log
     /// that has entries.
     pub(crate) fn release(&self, key: LogKey, end: Offset) -> Result<(), Error> {
+        self.free_files_with(key, end)?;
+        self.restore_kept(key, Target::Confirmed)
+    }
+
+    pub(super) fn free_files_with(&self, key: LogKey, end: Offset) -> Result<(), Error> {
         let has_entries = || {
             let listed = self.state().listed.lock();
             [&listed.active, &listed.closed]
@@ -91,34 +95,39 @@ impl Journal {
                 self.free_all(&mut idle)?;
             }
         }
-        self.restore_kept(key, Target::Confirmed)
+        Ok(())
     }
 
-    /// Writes the entries that an earlier process has left to their segments, and removes its files.
-    pub(crate) fn recover(&self, last_stop: LastStop, target: Target) -> Result<(), Error> {
+    /// Writes the entries that an earlier process has left to their segments, and removes its files. Refuses damage, unless the
+    /// directory [`is_live_copy`](crate::directory::boot::BootRecord::may_be_live_copy).
+    pub(crate) fn recover(&self, is_live_copy: bool, target: Target) -> Result<(), Error> {
         let directory = &self.state().directory;
         let paths = file::list(directory)?;
         let mut contents = JournalContents::read(&paths)?;
         for error in contents.damage.drain(..) {
-            // After a kill, the page cache has all records.
-            if last_stop == LastStop::Lost {
+            if !is_live_copy {
                 return Err(error);
             }
             if let Error::Corrupt { path, .. } = error {
-                warn!(path = %path.display(), "ignoring damage in the journal; recovery checks the segments");
+                warn!(path = %path.display(), "ignoring damage in the journal of a copy; recovery checks the segments");
             }
         }
         if !contents.segments.is_empty() {
             let unplaced = self.restore(&contents, target)?;
             info!(segments = contents.segments.len(), bytes = contents.size_bytes(), "replayed the journal");
             contents.segments.retain(|id, _| unplaced.contains(id));
-            self.hold_unplaced(contents)?;
+        }
+        if target == Target::Changed {
+            // The next start could not tell that their positions may be taken.
+            std::mem::take(&mut contents.segments)
+                .iter()
+                .try_for_each(|(id, runs)| self.set_aside(id, runs, Offset::ZERO))?;
         }
         let unfinished = directory.join(file::UNFINISHED);
         if unfinished.exists() {
             checkpoint::remove(&self.shared.disk, &unfinished)?;
         }
-        file::remove(&self.shared.disk, &paths)
+        self.hold_unplaced(contents, &paths)
     }
 
     /// Allows rounds. Earlier versions must be unable to open the directory.
@@ -181,7 +190,10 @@ impl Journal {
         if !offline.is_empty() {
             let mut contents = JournalContents::read(slice::from_ref(&closed.path))?;
             contents.segments.retain(|id, _| offline.contains(&id.log_key()));
-            self.restore(&contents, Target::Original)?;
+            let unplaced = self.restore(&contents, Target::Original)?;
+            contents.segments.retain(|id, _| unplaced.contains(id) && self.has_failed_in_place(id));
+            contents.segments.keys().for_each(|id| self.expect_log(id.log_key()));
+            self.hold_unplaced(contents, &[])?;
         }
         if self.is_running() && !closed.has_failed && closed.begin_lap(disk).is_ok() {
             idle.spare = idle.closed.take();
@@ -191,6 +203,12 @@ impl Journal {
         }
         self.state().listed.lock().closed.clear();
         Ok(())
+    }
+
+    /// Whether a log of the closed file is offline although nobody has removed it.
+    fn has_failed_in_place(&self, id: &SegmentId) -> bool {
+        let log = self.state().listed.lock().closed.get(&id.log_key()).and_then(|one| one.log.upgrade());
+        log.is_some_and(|log| log.has_failed() && log.directory().ends_with(id.partition.to_string()))
     }
 
     /// Syncs the logs with entries in the closed file. Returns those that have failed or were removed.
@@ -233,13 +251,12 @@ impl Journal {
             let Err(error) = restored else { continue };
             let mut round = Round::new();
             runs.add_to(&mut round, id);
-            let mut own = JournalFile::create(disk, directory, &self.state().numbers, round.size_bytes() as u64)?;
-            // Before the write: even a failed one may leave entries.
-            self.state().listed.lock().kept.entry(id.log_key()).or_default().push(own.path.clone());
-            own.append(disk, round)?;
-            own.seal(disk);
+            let mut own = Vec::new();
+            let written = file::write_whole(disk, directory, &self.state().numbers, round, &mut own);
+            self.state().listed.lock().kept.entry(id.log_key()).or_default().extend(own);
+            written?;
             let TopicPartition { topic, partition } = &id.partition;
-            warn!(%topic, %partition, path = %own.path.display(), %error, "keeping records in the journal until their segment can be written");
+            warn!(%topic, %partition, %error, "keeping records in the journal until their segment can be written");
         }
         // A directory that was skipped as deleted must not return.
         checkpoint::sync_directory(disk, directory)?;
@@ -247,16 +264,23 @@ impl Journal {
     }
 
     fn restore_kept(&self, key: LogKey, target: Target) -> Result<(), Error> {
+        self.empty_kept(key, |id, runs| runs.restore(&self.shared.disk, &self.state().directory, id, target))
+    }
+
+    /// Offers the kept entries of a log to `place`. Those that it leaves become unplaced.
+    pub(super) fn empty_kept(
+        &self,
+        key: LogKey,
+        place: impl Fn(&SegmentId, &Runs) -> Result<bool, Error>,
+    ) -> Result<(), Error> {
         let Some(paths) = self.state().listed.lock().kept.get(&key).cloned() else { return Ok(()) };
-        let disk = &self.shared.disk;
         let mut unplaced = JournalContents::default();
         for (id, runs) in JournalContents::read(&paths)?.segments {
-            if !runs.restore(disk, &self.state().directory, &id, target)? && self.is_expected(key) {
+            if !place(&id, &runs)? && self.is_expected(key) {
                 unplaced.segments.insert(id, runs);
             }
         }
-        self.hold_unplaced(unplaced)?;
-        file::remove(disk, &paths)?;
+        self.hold_unplaced(unplaced, &paths)?;
         self.state().listed.lock().kept.remove(&key);
         Ok(())
     }

@@ -51,7 +51,8 @@ impl JournalFile {
         let unfinished = directory.join(UNFINISHED);
         let mut paths = std::iter::repeat_with(|| numbers.fetch_add(1, Ordering::Relaxed))
             .map(|number| directory.join(format!("{PREFIX}{number}")));
-        let path = paths.find(|path| !path.exists()).expect("there are more numbers than files");
+        let path =
+            paths.find(|path| !path.exists() && !mark_of(path).exists()).expect("there are more numbers than files");
         let file = disk.create(&unfinished).map_err(Error::io("create", &unfinished))?;
         let mut new = JournalFile { path, length, has_failed: false, file, lap: 0, end: 0 };
         let prepared =
@@ -112,6 +113,21 @@ impl JournalFile {
         self.end += blocks.len() as u64;
         written
     }
+}
+
+/// Creates a file with one round. Adds its path to `paths` before the write, because even a failed one may leave entries.
+pub(super) fn write_whole(
+    disk: &Disk,
+    directory: &Path,
+    numbers: &AtomicU32,
+    round: Round,
+    paths: &mut Vec<PathBuf>,
+) -> Result<(), Error> {
+    let mut new = JournalFile::create(disk, directory, numbers, round.size_bytes() as u64)?;
+    paths.push(new.path.clone());
+    new.append(disk, round)?;
+    new.seal(disk);
+    Ok(())
 }
 
 /// The journal files that a data directory has, or should have.

@@ -16,6 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::AtomicU32;
 
 /// The segments that a replay writes to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,6 +27,8 @@ pub(crate) enum Target {
     Confirmed,
     /// Copies, perhaps from after a compaction or truncation. Only missing bytes are written.
     Copy,
+    /// The originals, after a version without a journal has used them. Only missing bytes are written.
+    Changed,
 }
 
 /// The contents of journal files.
@@ -83,12 +86,22 @@ impl JournalContents {
                 }
             }
         }
-        for runs in contents.segments.values_mut() {
-            runs.0.sort_by_key(|(position, _)| *position);
-            // A start that has ended early leaves entries in two files.
-            runs.0.dedup();
-        }
+        contents.segments.values_mut().for_each(Runs::sort);
         Ok(contents)
+    }
+
+    pub(super) fn merge(&mut self, other: JournalContents) {
+        for (id, more) in other.segments {
+            let runs = self.segments.entry(id).or_default();
+            runs.0.extend(more.0);
+            runs.sort();
+        }
+    }
+
+    pub(super) fn to_round(&self) -> Round {
+        let mut round = Round::new();
+        self.segments.iter().for_each(|(id, runs)| runs.add_to(&mut round, id));
+        round
     }
 
     /// The size of all batches.
@@ -96,12 +109,17 @@ impl JournalContents {
         self.segments.values().flat_map(|runs| &runs.0).map(|(_, bytes)| bytes.len()).sum()
     }
 
-    /// Writes all entries to the segments of a data directory, without a sync.
-    pub(crate) fn write_to(&self, disk: &Disk, directory: &Path, target: Target) -> Result<(), Error> {
-        self.place(disk, directory, target).map(drop)
+    /// Writes the entries to the segments of a backup, and those without a place to its journal. Returns whether it has got one.
+    pub(crate) fn write_to_backup(mut self, disk: &Disk, directory: &Path) -> Result<bool, Error> {
+        let unplaced = self.place(disk, directory, Target::Copy)?;
+        if unplaced.is_empty() {
+            return Ok(false);
+        }
+        self.segments.retain(|id, _| unplaced.contains(id));
+        file::write_whole(disk, directory, &AtomicU32::default(), self.to_round(), &mut Vec::new()).map(|()| true)
     }
 
-    /// The same. Returns the segments whose entries have not all found a place.
+    /// Writes all entries to their segments, without a sync. Returns the segments whose entries have not all found a place.
     pub(super) fn place(&self, disk: &Disk, directory: &Path, target: Target) -> Result<BTreeSet<SegmentId>, Error> {
         let mut unplaced = BTreeSet::new();
         for (id, runs) in &self.segments {
@@ -114,6 +132,12 @@ impl JournalContents {
 }
 
 impl Runs {
+    fn sort(&mut self) {
+        self.0.sort_by_key(|(position, _)| *position);
+        // A start that has ended early leaves entries in two files.
+        self.0.dedup();
+    }
+
     fn push(&mut self, position: u64, batches: &[u8]) {
         match self.0.last_mut() {
             Some((start, bytes)) if *start + bytes.len() as u64 == position => bytes.extend_from_slice(batches),
@@ -176,7 +200,7 @@ impl Runs {
 
 fn continues(file: &File, position: u64, bytes: &[u8], target: Target) -> io::Result<bool> {
     let Some(present) = file.metadata()?.len().checked_sub(position) else { return Ok(false) };
-    if target != Target::Copy {
+    if matches!(target, Target::Original | Target::Confirmed) {
         return Ok(true);
     }
     let mut found = vec![0; present.min(bytes.len() as u64) as usize];

@@ -1,5 +1,7 @@
 //! The journal with truncation, compaction, failures, backups and earlier versions. `tests/offline/disk` cuts the power at each write.
 
+mod mishaps;
+
 use super::file;
 use crate::record::BatchBuilder;
 use crate::runtime::{Change, DiskWatcher};
@@ -80,22 +82,42 @@ fn files(disk: &Disk) -> Vec<PathBuf> {
     file::list(disk.root.path()).unwrap()
 }
 
-/// The number of batches in stray directories.
-fn set_aside(disk: &Disk) -> usize {
+/// The contents of the segments in the directories whose names have this ending.
+fn segments_in(disk: &Disk, ending: &'static str) -> Vec<Vec<u8>> {
     let ending_in = |directory: PathBuf, end: &'static str| {
         let paths = fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path());
         paths.filter(move |path| path.to_string_lossy().ends_with(end))
     };
-    let segments = ending_in(disk.root.path().into(), "-stray").flat_map(|stray| ending_in(stray, ".log"));
-    segments.map(|path| crate::tests::whole_batches(&fs::read(path).unwrap()).len()).sum()
+    let segments = ending_in(disk.root.path().into(), ending).flat_map(|directory| ending_in(directory, ".log"));
+    segments.map(|path| fs::read(path).unwrap()).collect()
+}
+
+/// The number of batches in stray directories.
+fn set_aside(disk: &Disk) -> usize {
+    segments_in(disk, "-stray").iter().map(|bytes| crate::tests::whole_batches(bytes).len()).sum()
 }
 
 /// Opens the log as a start does, and crashes. Returns the number of its batches.
 fn start(disk: &Disk) -> Option<usize> {
     let directory = disk.open_directory();
     let log = disk.open_log(&directory).ok();
-    directory.journal().unwrap().prune_unplaced().unwrap();
+    directory.journal().unwrap().prune_unplaced(Vec::new).unwrap();
     log.map(|log| contents(&log).len())
+}
+
+/// After a reboot, in a copy from then, and with a volume that was only mounted again.
+fn boots() -> [String; 3] {
+    ["an-earlier-boot".into(), "an-earlier-boot 1".into(), crate::system::boot_id().unwrap()]
+}
+
+fn write_boot(disk: &Disk, line: &str) {
+    fs::write(disk.root.path().join("klamm.boot"), format!("0\n1\n{line}\n")).unwrap();
+}
+
+fn replace_by_backup(disk: &mut Disk) {
+    fs::create_dir_all(disk.root.path().join("__cluster_metadata-0")).unwrap();
+    let original = std::mem::replace(&mut disk.root, tempfile::tempdir().unwrap());
+    back_up(original.path(), disk.root.path(), std::time::UNIX_EPOCH).unwrap();
 }
 
 fn keeps_earlier_versions_out(disk: &Disk) -> bool {
@@ -170,7 +192,7 @@ fn a_new_topic_does_not_get_the_records_of_a_deleted_one_with_its_name() {
     for _ in 0..2 {
         let directory = disk.open_directory();
         assert_eq!(contents(&open(&disk, &directory)), [(0, 0)]);
-        directory.journal().unwrap().prune_unplaced().unwrap();
+        directory.journal().unwrap().prune_unplaced(Vec::new).unwrap();
     }
     assert!(files(&disk).is_empty() && set_aside(&disk) == 0);
 }
@@ -227,25 +249,40 @@ fn damage_in_the_sealed_last_round_is_refused_until_the_operator_accepts_it() {
 
 #[test]
 fn a_backup_after_a_power_failure_has_the_records_of_the_journal() {
-    let mut disk = Setup::new().lose_power();
-    // The volume was mounted again, without a reboot.
-    let boot = format!("0\n1\n{} 1\n", crate::system::boot_id().unwrap_or_default());
-    fs::write(disk.root.path().join("klamm.boot"), boot).unwrap();
-    fs::create_dir(disk.root.path().join("__cluster_metadata-0")).unwrap();
-    let original = std::mem::replace(&mut disk.root, tempfile::tempdir().unwrap());
-    back_up(original.path(), disk.root.path(), std::time::UNIX_EPOCH).unwrap();
-    assert!(files(&disk).is_empty() && !keeps_earlier_versions_out(&disk));
-    assert_eq!(contents(&disk.open().1).len(), 4);
+    for boot in boots() {
+        let mut disk = Setup::new().lose_power();
+        write_boot(&disk, &boot);
+        replace_by_backup(&mut disk);
+        assert!(files(&disk).is_empty() && !keeps_earlier_versions_out(&disk));
+        assert_eq!(contents(&disk.open().1).len(), 4);
+    }
 }
 
 #[test]
-fn a_missing_file_is_refused_until_the_operator_accepts_it_also_in_a_copy() {
-    let disk = Setup::new().lose_power();
-    fs::write(disk.root.path().join("klamm.boot"), "0\n1\nan-earlier-boot 1\n").unwrap();
-    fs::remove_file(&files(&disk)[0]).unwrap();
-    let error = DataDirectory::open(disk.root.path(), BrokerId(1)).unwrap_err().to_string();
-    fs::remove_file(error.rsplit(' ').next().unwrap()).unwrap();
-    assert_eq!(contents(&disk.open().1).len(), 1);
+fn a_missing_file_is_refused_until_the_operator_accepts_it() {
+    for boot in boots() {
+        let disk = Setup::new().lose_power();
+        write_boot(&disk, &boot);
+        fs::remove_file(&files(&disk)[0]).unwrap();
+        let error = DataDirectory::open(disk.root.path(), BrokerId(1)).unwrap_err().to_string();
+        fs::remove_file(error.rsplit(' ').next().unwrap()).unwrap();
+        assert_eq!(contents(&disk.open().1).len(), 1);
+    }
+}
+
+#[test]
+fn a_failed_log_that_becomes_a_stray_keeps_the_records_of_the_journal() {
+    for is_missing in [false, true] {
+        let Setup { disk, directory, log, failing } = Setup::new();
+        *failing.0.lock() = Some("0.log");
+        log.flush().unwrap_err();
+        if is_missing {
+            fs::remove_file(&disk.files(".log")[0]).unwrap();
+        }
+        directory.journal().unwrap().checkpoint().unwrap();
+        fs::remove_dir_all(directory.keep_as_stray(&log).unwrap()).unwrap();
+        assert_eq!(set_aside(&disk), 3);
+    }
 }
 
 #[test]

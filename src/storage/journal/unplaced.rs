@@ -6,30 +6,32 @@
 //! |---|---|
 //! | is not in the metadata, or starts behind it | is dropped |
 //! | cannot be opened | stays for the next start, which may find the restored files |
-//! | opens without it | is set aside, because new records will take its position |
+//! | opens without it | is set aside, because new records will take its position. The log gets none before the entry is gone |
+//! | becomes a stray, or was used by a version without a journal | is set aside |
 
-use super::file::{self, JournalFile};
-use super::format::{Round, SegmentId};
-use super::replay::JournalContents;
+use super::file;
+use super::format::SegmentId;
+use super::replay::{JournalContents, Runs};
 use super::{Journal, LogKey};
 use crate::directory::partition_directory;
 use crate::record::BatchInfo;
 use crate::runtime::logging::warn;
-use crate::types::{Offset, TopicPartition};
+use crate::types::{Offset, TopicId, TopicPartition};
 use crate::{Error, Log, checkpoint, segment};
 use std::collections::BTreeSet;
 use std::ops::Range;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 #[derive(Debug, Default)]
 pub(super) struct Unplaced {
     contents: JournalContents,
-    /// The journal file that has them.
-    file: Option<PathBuf>,
+    /// The journal files that may have them; several only after a failure.
+    files: Vec<PathBuf>,
     /// The logs that the metadata has, and that have not opened.
     expected: BTreeSet<LogKey>,
-    /// The file also has entries that were dropped or set aside.
-    is_outdated: bool,
+    /// The logs whose entries in the files differ from `contents`.
+    unsaved: BTreeSet<LogKey>,
 }
 
 impl Journal {
@@ -38,61 +40,82 @@ impl Journal {
         self.state().unplaced.lock().expected.insert(key);
     }
 
-    /// Gives up the unplaced entries of a log that was deleted before it could be opened.
+    /// Gives up the unplaced entries of a log that was deleted.
     pub(crate) fn abandon_log(&self, key: LogKey) {
         self.state().unplaced.lock().expected.remove(&key);
     }
 
-    /// Moves the unplaced records of a log that has opened to a new directory.
-    pub(crate) fn set_aside_unplaced(&self, log: &Log, new_path: impl Fn() -> PathBuf) -> Result<(), Error> {
-        let disk = &self.shared.disk;
-        let TopicPartition { topic, partition } = &log.topic_partition;
+    /// Sets aside the unplaced records of a log, unless they are below `start`.
+    pub(crate) fn set_aside_unplaced(
+        &self,
+        name: &TopicPartition,
+        topic_id: TopicId,
+        start: Offset,
+    ) -> Result<(), Error> {
         let unplaced = &mut *self.state().unplaced.lock();
-        let at = |base| SegmentId {
-            partition: log.topic_partition.clone(),
-            topic_id: log.topic_id(),
-            base_offset: Offset(base),
-        };
+        let at = |base| SegmentId { partition: name.clone(), topic_id, base_offset: Offset(base) };
         while let Some((id, runs)) = unplaced.contents.segments.range(at(i64::MIN)..=at(i64::MAX)).next() {
-            let batches = Vec::from_iter(runs.batches().copied());
-            if let Some(offsets) =
-                offsets_of(&batches).filter(|offsets| offsets.end > log.log_start().max(log.first_base_offset()))
-            {
-                let directory = new_path();
-                disk.create_folder(&directory).map_err(Error::io("create", &directory))?;
-                partition_directory::write_topic_id(disk, &directory, id.topic_id)?;
-                checkpoint::replace(disk, &segment::file_path(&directory, offsets.start, segment::LOG), &batches)?;
-                checkpoint::sync_directory(disk, &self.state().directory)?;
-                warn!(
-                    %topic, %partition, offset = %offsets.start, path = %directory.display(),
-                    "set aside records of the journal, because their segment is missing or incomplete; read them with `klamm log cat`"
-                );
-            }
+            self.set_aside(id, runs, start)?;
             let id = id.clone();
             unplaced.contents.segments.remove(&id);
-            unplaced.is_outdated = true;
+            unplaced.unsaved.insert(id.log_key());
         }
-        unplaced.expected.remove(&(log.topic_id(), *partition));
+        unplaced.expected.remove(&(topic_id, name.partition));
         Ok(())
     }
 
-    /// Drops all unplaced entries but those of the expected logs. To be called after logs were opened, and before appends to them.
-    pub(crate) fn prune_unplaced(&self) -> Result<(), Error> {
-        let unplaced = &mut *self.state().unplaced.lock();
-        let count = unplaced.contents.segments.len();
-        unplaced.contents.segments.retain(|id, _| unplaced.expected.contains(&id.log_key()));
-        unplaced.is_outdated |= unplaced.contents.segments.len() < count;
-        if unplaced.is_outdated { self.save(unplaced) } else { Ok(()) }
+    /// Writes the entries of a failed log to its segments, or else sets them aside. To be called before it becomes a stray.
+    pub(crate) fn save_failed_log(&self, name: &TopicPartition, topic_id: TopicId) -> Result<(), Error> {
+        let key = (topic_id, name.partition);
+        self.expect_log(key);
+        self.free_files_with(key, Offset(i64::MAX))?;
+        self.empty_kept(key, |_, _| Ok(false))?;
+        self.set_aside_unplaced(name, topic_id, Offset::ZERO)
     }
 
-    /// Takes over entries whose files are about to be removed.
-    pub(super) fn hold_unplaced(&self, contents: JournalContents) -> Result<(), Error> {
+    /// Drops all unplaced entries but those of the expected logs. To be called after `logs` were opened, and before appends to them.
+    /// After an error, those that a replay could overwrite are offline.
+    pub(crate) fn prune_unplaced(&self, logs: impl FnOnce() -> Vec<Arc<Log>>) -> Result<(), Error> {
+        let unplaced = &mut *self.state().unplaced.lock();
+        let keys = unplaced.contents.segments.keys().map(SegmentId::log_key);
+        unplaced.unsaved.extend(keys.filter(|key| !unplaced.expected.contains(key)));
+        unplaced.contents.segments.retain(|id, _| unplaced.expected.contains(&id.log_key()));
+        self.save(unplaced).inspect_err(|error| {
+            let is_unsaved =
+                |log: &Arc<Log>| unplaced.unsaved.contains(&(log.topic_id(), log.topic_partition.partition));
+            logs().into_iter().filter(is_unsaved).for_each(|log| log.take_offline(error));
+        })
+    }
+
+    /// Takes over entries, and removes the `files` that they come from.
+    pub(super) fn hold_unplaced(&self, contents: JournalContents, files: &[PathBuf]) -> Result<(), Error> {
         if contents.segments.is_empty() {
-            return Ok(());
+            return file::remove(&self.shared.disk, files);
         }
         let unplaced = &mut *self.state().unplaced.lock();
-        unplaced.contents.segments.extend(contents.segments);
+        unplaced.unsaved.extend(contents.segments.keys().map(SegmentId::log_key));
+        unplaced.contents.merge(contents);
+        unplaced.files.extend_from_slice(files);
         self.save(unplaced)
+    }
+
+    /// Copies entries to a new stray directory, unless their records are below `start`.
+    pub(super) fn set_aside(&self, id: &SegmentId, runs: &Runs, start: Offset) -> Result<(), Error> {
+        let batches = Vec::from_iter(runs.batches().copied());
+        let Some(offsets) = offsets_of(&batches).filter(|offsets| offsets.end > start) else { return Ok(()) };
+        let disk = &self.shared.disk;
+        let directory =
+            self.state().directory.join(partition_directory::unique_name(&id.partition, partition_directory::STRAY));
+        disk.create_folder(&directory).map_err(Error::io("create", &directory))?;
+        partition_directory::write_topic_id(disk, &directory, id.topic_id)?;
+        checkpoint::replace(disk, &segment::file_path(&directory, offsets.start, segment::LOG), &batches)?;
+        checkpoint::sync_directory(disk, &self.state().directory)?;
+        let TopicPartition { topic, partition } = &id.partition;
+        warn!(
+            %topic, %partition, offset = %offsets.start, path = %directory.display(),
+            "set aside records of the journal, because their segment is missing or has changed; read them with `klamm log cat`"
+        );
+        Ok(())
     }
 
     pub(super) fn is_expected(&self, key: LogKey) -> bool {
@@ -100,32 +123,46 @@ impl Journal {
     }
 
     pub(super) fn has_unplaced(&self) -> bool {
-        self.state().unplaced.lock().file.is_some()
+        !self.state().unplaced.lock().files.is_empty()
     }
 
     fn save(&self, unplaced: &mut Unplaced) -> Result<(), Error> {
-        unplaced.is_outdated = true;
-        let written = match self.write_file(&unplaced.contents) {
-            // Deleting a topic is the way out of a full disk, so its entries must not prevent the start. The next pruning tries again.
-            Err(error) if error.is_disk_full() => None,
-            other => other.inspect(|_| unplaced.is_outdated = false)?,
-        };
-        file::remove(&self.shared.disk, std::mem::replace(&mut unplaced.file, written).as_slice())
+        if unplaced.unsaved.is_empty() {
+            return Ok(());
+        }
+        let mut saved = self.replace_files(unplaced);
+        // Deleting a topic is the way out of a full disk, so its entries must not prevent the start. The old files make room.
+        if saved.as_ref().is_err_and(Error::is_disk_full) {
+            file::remove(&self.shared.disk, &unplaced.files)?;
+            unplaced.files.clear();
+            saved = self.replace_files(unplaced);
+        }
+        match saved {
+            Err(error) if error.is_disk_full() => {
+                warn!(%error, "records of the journal whose segments are missing are only in memory; free disk space");
+                Ok(())
+            }
+            other => other,
+        }
     }
 
-    fn write_file(&self, contents: &JournalContents) -> Result<Option<PathBuf>, Error> {
-        if contents.segments.is_empty() {
-            return Ok(None);
-        }
+    fn replace_files(&self, unplaced: &mut Unplaced) -> Result<(), Error> {
         let disk = &self.shared.disk;
-        let mut round = Round::new();
-        contents.segments.iter().for_each(|(id, runs)| runs.add_to(&mut round, id));
-        let mut new =
-            JournalFile::create(disk, &self.state().directory, &self.state().numbers, round.size_bytes() as u64)?;
-        // Even a failed write may leave entries.
-        new.append(disk, round).inspect_err(|_| _ = file::remove(disk, std::slice::from_ref(&new.path)))?;
-        new.seal(disk);
-        Ok(Some(new.path))
+        let old = unplaced.files.len();
+        if !unplaced.contents.segments.is_empty() {
+            let state = self.state();
+            file::write_whole(
+                disk,
+                &state.directory,
+                &state.numbers,
+                unplaced.contents.to_round(),
+                &mut unplaced.files,
+            )?;
+        }
+        file::remove(disk, &unplaced.files[..old])?;
+        unplaced.files.drain(..old);
+        unplaced.unsaved.clear();
+        Ok(())
     }
 }
 

@@ -1,0 +1,152 @@
+//! Records that only the journal has, and then each pair of mishaps. Each record ends in its log or in a stray directory, and so does each
+//! later one.
+
+use super::{Setup, files, replace_by_backup, segments_in, start, write_boot};
+use crate::Log;
+use crate::record::BatchBuilder;
+use crate::runtime::{Change, DiskWatcher};
+use crate::tests::{Disk, NOW, append, partition};
+use crate::types::{Offset, TopicId};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::{fs, io};
+
+#[derive(Clone, Copy, Debug)]
+enum Loss {
+    UnsyncedRecords,
+    AllRecords,
+    Segment,
+    Directory,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Mishap {
+    StartEndsEarly,
+    LogDoesNotOpen,
+    LogBecomesStray,
+    JournalCannotBeRemoved,
+    EarlierVersionAppends,
+    OnlyBackupRemains,
+}
+
+const MISHAPS: [Mishap; 6] = [
+    Mishap::StartEndsEarly,
+    Mishap::LogDoesNotOpen,
+    Mishap::LogBecomesStray,
+    Mishap::JournalCannotBeRemoved,
+    Mishap::EarlierVersionAppends,
+    Mishap::OnlyBackupRemains,
+];
+
+#[derive(Debug, Default)]
+struct FailingChanges(AtomicBool);
+
+impl DiskWatcher for FailingChanges {
+    fn before(&self, _: &Change<'_>) -> io::Result<()> {
+        if self.0.load(Ordering::Relaxed) { Err(io::Error::other("failed")) } else { Ok(()) }
+    }
+}
+
+struct History {
+    disk: Disk,
+    topic_id: TopicId,
+    acknowledged: Vec<String>,
+    /// A backup has no stray directories.
+    earlier_strays: Vec<Vec<u8>>,
+}
+
+fn append_next(log: &Log, values: &mut Vec<String>) {
+    let value = format!("value {:094}", values.len());
+    append(log, &[BatchBuilder::new(Offset(0)).append(NOW, Some(b"key"), Some(value.as_bytes()), &[]).build()]);
+    values.push(value);
+}
+
+impl History {
+    fn new(loss: Loss) -> History {
+        let setup = Setup::new();
+        let mut acknowledged = Vec::new();
+        append_next(&setup.log, &mut acknowledged);
+        assert!(setup.append_in_round(100));
+        let topic_id = setup.log.topic_id();
+        let disk = setup.lose_power();
+        match loss {
+            Loss::UnsyncedRecords => {}
+            Loss::AllRecords => fs::write(&disk.files(".log")[0], "").unwrap(),
+            Loss::Segment => fs::remove_file(&disk.files(".log")[0]).unwrap(),
+            Loss::Directory => fs::remove_dir_all(disk.directory()).unwrap(),
+        }
+        History { disk, topic_id, acknowledged, earlier_strays: Vec::new() }
+    }
+
+    fn suffer(&mut self, mishap: Mishap) {
+        match mishap {
+            Mishap::StartEndsEarly => drop(self.disk.open_directory()),
+            Mishap::LogDoesNotOpen | Mishap::LogBecomesStray => {
+                let failing = Arc::new(FailingChanges::default());
+                let directory = self.disk.open_watched(failing.clone()).unwrap();
+                failing.0.store(true, Ordering::Relaxed);
+                let has_failed = self.disk.open_log(&directory).is_err();
+                failing.0.store(false, Ordering::Relaxed);
+                if has_failed && matches!(mishap, Mishap::LogBecomesStray) {
+                    directory.keep_failed_as_stray(&partition(), self.topic_id).unwrap();
+                }
+                directory.journal().unwrap().prune_unplaced(Vec::new).unwrap();
+            }
+            Mishap::JournalCannotBeRemoved => {
+                let failing = Arc::new(FailingChanges::default());
+                let directory = self.disk.open_watched(failing.clone()).unwrap();
+                let log = Arc::new(self.disk.open_log(&directory).unwrap());
+                failing.0.store(true, Ordering::Relaxed);
+                let _ = directory.save_boot_record(|| vec![log.clone()]);
+                failing.0.store(false, Ordering::Relaxed);
+                self.append_if_online(&log);
+            }
+            Mishap::EarlierVersionAppends => self.run_earlier_version(),
+            Mishap::OnlyBackupRemains => {
+                self.earlier_strays.extend(segments_in(&self.disk, "-stray"));
+                replace_by_backup(&mut self.disk);
+            }
+        }
+        write_boot(&self.disk, "an-earlier-boot");
+    }
+
+    /// It does not see the journal, and writes a new `meta.properties`.
+    fn run_earlier_version(&mut self) {
+        let paths = files(&self.disk);
+        let hidden = Vec::from_iter(paths.iter().map(|path| fs::read(path).unwrap()));
+        super::file::remove(&crate::runtime::Disk::system(), &paths).unwrap();
+        let (directory, log) = self.disk.open();
+        self.append_if_online(&log);
+        let meta = directory.path().join("meta.properties");
+        fs::write(&meta, fs::read_to_string(&meta).unwrap().replace("format.version=2", "format.version=1")).unwrap();
+        paths.iter().zip(hidden).for_each(|(path, bytes)| fs::write(path, bytes).unwrap());
+    }
+
+    fn append_if_online(&mut self, log: &Log) {
+        if !log.is_offline() {
+            (0..3).for_each(|_| append_next(log, &mut self.acknowledged));
+            log.flush().unwrap();
+        }
+    }
+
+    fn lost_values(mut self) -> Vec<String> {
+        assert!(start(&self.disk).is_some() && files(&self.disk).is_empty());
+        let segments =
+            [self.earlier_strays, segments_in(&self.disk, "-stray"), segments_in(&self.disk, "-0")].concat().concat();
+        let text = String::from_utf8_lossy(&segments);
+        self.acknowledged.retain(|value| !text.contains(value));
+        self.acknowledged
+    }
+}
+
+#[test]
+fn no_mishaps_lose_a_record_of_the_journal_or_let_it_overwrite_a_later_one() {
+    for loss in [Loss::UnsyncedRecords, Loss::AllRecords, Loss::Segment, Loss::Directory] {
+        for mishaps in MISHAPS.into_iter().flat_map(|first| MISHAPS.map(|second| [first, second])) {
+            println!("{loss:?}, {mishaps:?}");
+            let mut history = History::new(loss);
+            mishaps.into_iter().for_each(|mishap| history.suffer(mishap));
+            assert_eq!(history.lost_values(), [""; 0]);
+        }
+    }
+}
