@@ -15,7 +15,9 @@
 pub(super) mod backup;
 pub(super) mod boot;
 pub(super) mod checkpoint_files;
+mod checkpoints;
 pub(super) mod clean_shutdown;
+mod closing;
 pub(super) mod disk_reserve;
 mod failed_partitions;
 mod journal;
@@ -37,7 +39,7 @@ pub use truncation::{Truncated, Truncation};
 
 use crate::deletions::PendingDeletions;
 use crate::directory::boot::{BootRecord, Origin};
-use crate::directory::checkpoint_files::{CheckpointFiles, HIGH_WATERMARKS, Lines, LogStartsFile};
+use crate::directory::checkpoint_files::{CheckpointFiles, HIGH_WATERMARKS, LogStartsFile};
 use crate::directory::disk_reserve::DiskReserve;
 use crate::directory::failed_partitions::FailedPartitions;
 use crate::directory::last_stop::LastStop;
@@ -52,8 +54,8 @@ use crate::log::Log;
 use crate::log::segment_limits::milliseconds;
 use crate::metadata_log::directory::{self, MetadataDirectory};
 use crate::metadata_log::position;
-use crate::runtime::logging::{info, warn};
-use crate::runtime::{Disk, Parallel, in_parallel};
+use crate::runtime::Disk;
+use crate::runtime::logging::warn;
 use crate::segment::file_cache::FileCache;
 use crate::segment::own_files::OwnFiles;
 use crate::shared::Shared;
@@ -73,12 +75,6 @@ use tokio::sync::watch;
 
 /// A file that is written and removed to check whether the disk works.
 const CHECK: &str = "klamm.check";
-/// To close more logs than this, the whole file system is synced first. Measured with 2,000 logs: without that, each takes 6 ms.
-const SYNC_ONE_BY_ONE_MAX: usize = 8;
-/// The number of logs that are synced in parallel if that is not enough: the disk flushes its cache once for all that wait for it.
-const SYNCS_AT_ONCE: usize = 64;
-/// A thread opens a few files, and only an eighth of the descriptors is certain to be free.
-const DESCRIPTORS_PER_THREAD: usize = 32;
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A directory of logs, locked by this process.
@@ -456,117 +452,6 @@ impl DataDirectory {
         self.startup_reserve.lock().restore(&self.shared.disk_reserve);
     }
 
-    /// Lists the logs `with_gaps` as compacted in the [checkpoint](Self::checkpoint) of all `logs`, so that recovery accepts the gaps that
-    /// a follower copies.
-    ///
-    /// # Errors
-    /// A file cannot be replaced.
-    pub fn allow_gaps(&self, with_gaps: &[&Log], logs: impl FnOnce() -> Vec<Arc<Log>>) -> Result<(), Error> {
-        let mut are_listed = true;
-        for log in with_gaps {
-            log.prepare_compaction();
-            are_listed &= self.checkpoints.lock().cleaned.contains_key(log.topic_partition());
-        }
-        if are_listed { Ok(()) } else { self.checkpoint_changed(with_gaps, logs) }
-    }
-
-    /// Writes the log starts of `logs` durably, in one file. The records below them must be synced.
-    ///
-    /// # Errors
-    /// The file cannot be replaced, and keeps its old contents.
-    pub fn save_log_starts(&self, logs: &[(&Log, Offset)]) -> Result<(), Error> {
-        let save = || {
-            let mut checkpoints = self.checkpoints.lock();
-            let starts = logs.iter().map(|(log, start)| (log.topic_partition(), Some(*start)));
-            let lines: Vec<_> =
-                starts.map(|(name, log_start)| (name, Lines { log_start, ..checkpoints.lines(name) })).collect();
-            checkpoints.change(self.disk(), &self.path, &lines)
-        };
-        match save() {
-            // Deleting records is the way out of a full disk.
-            Err(error) if error.is_disk_full() => self.release_startup_reserve().and_then(|_| save())?,
-            other => other?,
-        }
-        logs.iter().for_each(|(log, start)| log.set_saved_log_start(*start));
-        Ok(())
-    }
-
-    /// Writes the recovery points, log starts and high watermarks of `logs`. These must be all logs except those that could not be opened.
-    ///
-    /// # Errors
-    /// A file cannot be replaced, and keeps its old contents.
-    pub fn checkpoint(&self, logs: &[Arc<Log>]) -> Result<(), Error> {
-        let failed = self.failed.lock();
-        let mut checkpoints = self.checkpoints.lock();
-        let lines: Vec<_> = logs.iter().map(|log| (log.topic_partition(), Lines::for_log(log))).collect();
-        let mut now = CheckpointFiles::from_lines(&lines);
-        failed.failed_in_this_process().for_each(|(topic_partition, _)| now.copy_lines(topic_partition, &checkpoints));
-        checkpoints.replace(&self.shared.disk, now, &self.path)?;
-        drop(checkpoints);
-        remove_passed_snapshots(logs.iter().map(Arc::as_ref), &lines);
-        Ok(())
-    }
-
-    /// As [`checkpoint`](Self::checkpoint), if only these logs have `changed` since the last one. Needs `all` logs only if a file
-    /// is missing or outdated.
-    ///
-    /// # Errors
-    /// A file cannot be replaced, and keeps its old contents.
-    pub fn checkpoint_changed(&self, changed: &[&Log], all: impl FnOnce() -> Vec<Arc<Log>>) -> Result<(), Error> {
-        let mut checkpoints = self.checkpoints.lock();
-        if !checkpoints.is_complete() {
-            drop(checkpoints);
-            return self.checkpoint(&all());
-        }
-        // The lines of a log that was removed or replaced are no longer its own.
-        let online: Vec<&Log> = changed.iter().copied().filter(|log| !log.is_offline()).collect();
-        let lines: Vec<_> = online.iter().map(|log| (log.topic_partition(), Lines::for_log(log))).collect();
-        checkpoints.change(self.disk(), &self.path, &lines)?;
-        drop(checkpoints);
-        remove_passed_snapshots(online.into_iter(), &lines);
-        Ok(())
-    }
-
-    /// Closes all logs and the directory, so that the next start needs no recovery.
-    ///
-    /// # Errors
-    /// The first failure of a log that was offline or could not be closed. The other logs are closed and the checkpoints are written, but
-    /// the directory does not count as cleanly stopped.
-    pub fn close(self, logs: &[Arc<Log>]) -> Result<(), Error> {
-        let journal = Journal::new(&self.shared);
-        journal.stop();
-        let mut first_failure = None;
-        let mut unsynced = Vec::new();
-        logs.iter().for_each(|log| log.distrust_high_watermark());
-        for (log, closed) in logs.iter().zip(close_each(logs, |log| log.close())) {
-            match closed {
-                Ok(true) => unsynced.push(log),
-                Ok(false) => {}
-                Err(error) => drop(first_failure.get_or_insert(error)),
-            }
-        }
-        // Even where this is not enough, it makes the sync of each file quick.
-        if unsynced.len() > SYNC_ONE_BY_ONE_MAX && self.shared.file_system.sync(self.disk()) {
-            unsynced.retain(|log| !log.complete_close());
-        }
-        let synced = close_each(&unsynced, |log| log.sync_closed_log());
-        let first_failure = first_failure.or_else(|| synced.into_iter().find_map(Result::err));
-        let removed = journal.remove();
-        self.checkpoint(logs)?;
-        let failed = self.failed.lock().failed_in_this_process().count();
-        let is_journal_removed = matches!(removed, Ok(true));
-        let stopped = match first_failure.or(removed.err()) {
-            Some(error) => Err(error),
-            // The next start must treat them as this one did.
-            None if failed > 0 || !is_journal_removed => {
-                warn!(partitions = failed, "some partitions are offline; the next start recovers all logs");
-                Ok(())
-            }
-            None => self.mark_epochs_current(logs).and_then(|()| self.mark_cleanly_stopped()),
-        };
-        if is_journal_removed { stopped.and(self.allow_earlier_versions()) } else { stopped }
-    }
-
     /// Creates `klamm.epochs`, if all logs have saved their epochs. Retention must not run meanwhile.
     fn mark_epochs_current(&self, logs: &[Arc<Log>]) -> Result<(), Error> {
         let has_all = self.has_opened_logs.load(Ordering::Relaxed)
@@ -576,24 +461,6 @@ impl DataDirectory {
         }
         Ok(())
     }
-
-    fn mark_cleanly_stopped(&self) -> Result<(), Error> {
-        clean_shutdown::write(self.disk(), &self.path, self.broker_epoch)?;
-        if self.broker_epoch < 0 {
-            return Ok(());
-        }
-        // The broker epoch replaces this proof. Unlike the proof, it survives a move of the directory and a change of its owner.
-        checkpoint::remove(self.disk(), &self.path.join(registration::FILE_NAME))
-    }
-}
-
-/// To be called after the `lines` of these logs were written.
-fn remove_passed_snapshots<'a>(logs: impl Iterator<Item = &'a Log>, lines: &[(&TopicPartition, Lines)]) {
-    for (log, (_, lines)) in logs.zip(lines) {
-        if let Some(recovery_point) = lines.recovery_point {
-            log.remove_passed_snapshots(recovery_point);
-        }
-    }
 }
 
 /// Takes the first file that exists, not the newest: one that is rarely replaced may have its time from a clock that was ahead.
@@ -601,16 +468,4 @@ fn last_written(directory: &Path) -> Option<TimestampMs> {
     let names = [clean_shutdown::FILE_NAME, HIGH_WATERMARKS, boot::FILE_NAME];
     let modified = names.iter().find_map(|name| directory.join(name).metadata().ok()?.modified().ok())?;
     Some(TimestampMs(milliseconds(modified.duration_since(UNIX_EPOCH).ok()?)))
-}
-
-/// Runs one step of closing for each log. Even trimming a file can wait for the disk, so many logs take it together.
-fn close_each<L: Sync, T: Send>(logs: &[L], step: impl Fn(&L) -> T + Sync) -> Vec<T> {
-    let threads_max = (system::descriptor_limit() / DESCRIPTORS_PER_THREAD).clamp(1, SYNCS_AT_ONCE);
-    let threads = if logs.len() > SYNC_ONE_BY_ONE_MAX { threads_max } else { 1 };
-    in_parallel(
-        Parallel { threads, report_interval: PROGRESS_INTERVAL },
-        logs.len(),
-        |at| step(&logs[at]),
-        |done| info!(done, total = logs.len(), "closing partitions"),
-    )
 }
