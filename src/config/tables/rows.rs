@@ -26,8 +26,15 @@
 use super::check::Check;
 use super::setting::{Disposition, Family, Setting, Update, Visibility};
 use super::value::Kind;
+use std::sync::LazyLock;
 
 const TABLES: [&str; 2] = [include_str!("served.txt"), include_str!("without_effect.txt")];
+
+/// The first word and the rest of each heading and row.
+static LINES: LazyLock<Vec<(&str, &str)>> = LazyLock::new(|| {
+    let lines = TABLES.into_iter().flat_map(str::lines).filter(|line| !line.is_empty() && !line.starts_with('#'));
+    lines.map(|line| line.split_once(' ').unwrap_or_else(|| panic!("{line}: neither a heading nor a row"))).collect()
+});
 
 /// The broker settings that stand for the same value.
 const FAMILIES: [Family; 5] = [
@@ -43,8 +50,7 @@ pub(crate) fn rows(resource: &str) -> Vec<Setting> {
     let mut rows = Vec::new();
     let mut disposition = Disposition::Ignored;
     let mut heading = Vec::new();
-    for line in TABLES.into_iter().flat_map(str::lines).filter(|line| !line.is_empty() && !line.starts_with('#')) {
-        let (first_word, rest) = line.split_once(' ').unwrap_or_else(|| panic!("{line}: neither a heading nor a row"));
+    for &(first_word, rest) in &*LINES {
         if let Some(next) = parse_disposition(first_word) {
             disposition = next;
             heading = vec![rest];
@@ -52,7 +58,7 @@ pub(crate) fn rows(resource: &str) -> Vec<Setting> {
             heading.push(rest.trim_start());
         } else if first_word == resource {
             let documentation = if let [line] = heading[..] { line } else { &*heading.join(" ").leak() };
-            let mut setting = parse_row(rest, documentation).unwrap_or_else(|reason| panic!("{line}: {reason}"));
+            let mut setting = parse_row(rest, documentation).unwrap_or_else(|reason| panic!("{rest}: {reason}"));
             setting.disposition = disposition;
             if resource != "broker" {
                 setting.update = Update::ClusterWide;
@@ -60,7 +66,7 @@ pub(crate) fn rows(resource: &str) -> Vec<Setting> {
             rows.push(setting);
         }
     }
-    rows.sort_by_key(|setting| setting.name);
+    rows.sort_by_cached_key(|setting| setting.name);
     rows
 }
 
@@ -76,7 +82,7 @@ fn parse_disposition(word: &str) -> Option<Disposition> {
 
 /// `NAME TYPE DEFAULT [PROPERTY…]`.
 fn parse_row(row: &'static str, documentation: &'static str) -> Result<Setting, String> {
-    let mut words = row.split_whitespace();
+    let mut words = row.split_ascii_whitespace();
     let mut next = |what| words.next().ok_or_else(|| format!("the {what} is missing"));
     let name = next("name")?;
     let kind = next("type")?;
