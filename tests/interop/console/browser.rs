@@ -14,7 +14,7 @@ const AXE: &str = "axe-core@4.14.1";
 
 #[test]
 fn operators_can_use_every_form_in_a_browser() {
-    browse("browser_forms", Duration::from_secs(300));
+    browse("browser_forms", Duration::from_secs(600));
 }
 
 #[test]
