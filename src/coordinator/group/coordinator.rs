@@ -6,8 +6,7 @@ use super::GroupContext;
 use super::classic::{ClassicGroupContext, PendingReply};
 use super::completion::GroupResult;
 use super::error::GroupError;
-use super::lost_in_cluster::SilentLeaders;
-use super::lost_offsets::OldPositions;
+use super::lost::OldPositions;
 use super::shard::Groups;
 use crate::config::GroupsConfig;
 use crate::metadata::ClusterImage;
@@ -19,8 +18,9 @@ use crate::runtime::{Done, Runtime, Slot};
 use crate::types::{GroupId, Offset, PartitionIndex};
 use arc_swap::ArcSwap;
 use klamm_base::runtime::{BlockingPermits, Clock, spawn};
+use parking_lot::Mutex;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -40,9 +40,8 @@ pub struct GroupCoordinator {
     /// Held while the states of a share group change; the hash of its id selects one.
     pub(super) share_state_locks: [tokio::sync::Mutex<()>; 32],
     pub(super) old_positions: OldPositions,
-    /// When a leader was first missing for [`lower_to_surviving_records`](GroupCoordinator::lower_to_surviving_records).
-    pub(super) lacks_leader_since: OnceLock<Instant>,
-    pub(super) silent_leaders: SilentLeaders,
+    /// When the log last named a partition whose offsets are withheld.
+    pub(super) warned_of_offline_at: Mutex<Option<Instant>>,
 }
 
 impl GroupCoordinator {
@@ -58,8 +57,7 @@ impl GroupCoordinator {
             config,
             images,
             old_positions: OldPositions::default(),
-            lacks_leader_since: OnceLock::new(),
-            silent_leaders: SilentLeaders::default(),
+            warned_of_offline_at: Mutex::new(None),
             matching: BlockingPermits::new(1),
             unknown_members_rejoin: AtomicBool::new(false),
             followed: watch::Sender::new(Offset::ZERO),

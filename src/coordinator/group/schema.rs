@@ -63,7 +63,8 @@ pub struct CommittedOffset {
     /// The offset was beyond the log end when it was committed, so it is no sign of lost records. The coordinator sets this. It is stored
     /// in a tagged field that Kafka ignores.
     pub was_beyond_end: bool,
-    /// In a cluster, the partition's leader epoch at the commit. The coordinator sets this too, and stores it in the same way.
+    /// In a cluster, the partition's leader epoch at the commit. The coordinator sets this too, and stores it in the same way. An only
+    /// broker sets it if it starts without the log; it can then be −1.
     pub committed_in: Option<LeaderEpoch>,
     /// The topic for which it was committed. Earlier versions of Klamm and of Kafka did not store it.
     pub topic_id: Option<TopicId>,
@@ -146,8 +147,9 @@ impl Field for CommittedOffset {
             committed_in: None,
         };
         if committed.topic_id.is_some() {
-            committed.committed_in = reader.read().ok().flatten();
+            let epoch = reader.read().ok().map(LeaderEpoch);
             committed.was_beyond_end = reader.read().unwrap_or(false);
+            committed.committed_in = epoch.filter(|epoch| *epoch != LeaderEpoch::NONE || !committed.was_beyond_end);
         }
         // As other values, an offset is valid without tagged fields.
         let count = reader.tagged_field_count("an offset").unwrap_or(0);
@@ -156,7 +158,7 @@ impl Field for CommittedOffset {
                 committed.topic_id = topic_id(&mut content);
             }
             if tag == COMMITTED_IN_TAG {
-                committed.committed_in = content.read()?;
+                committed.committed_in = Some(LeaderEpoch(content.read()?));
             }
             committed.was_beyond_end |= tag == BEYOND_END_TAG;
         }

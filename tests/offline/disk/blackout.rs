@@ -4,17 +4,17 @@ use std::fs::{self, File};
 
 use kafka_protocol::messages::{FindCoordinatorRequest, OffsetCommitRequest};
 
-use super::commits::{commit_request, committed};
+use super::commits::{assert_withheld, commit_request, committed};
 use crate::support::batch::Batch;
 use crate::support::broker::Broker;
 use crate::support::cluster::{Cluster, concurrently};
-use crate::support::nodes::{replicated, wait_until_in_sync, write};
+use crate::support::nodes::{create_on, partitions, replicated, wait_until_in_sync, write};
 use crate::support::raw::Client;
-use crate::support::requests::text;
+use crate::support::requests::{Topic, new_name, produce_request, text};
 use crate::support::wait_until;
 
 /// Commits at whichever node coordinates the groups, and returns a connection to it.
-fn commit(nodes: &[Broker; 3], request: &OffsetCommitRequest) -> Client {
+fn commit(nodes: &[Broker], request: &OffsetCommitRequest) -> Client {
     let version = if request.retention_time_ms > 0 { 4 } else { 7 };
     let mut coordinator = None;
     wait_until("the offset is committed", || {
@@ -26,14 +26,30 @@ fn commit(nodes: &[Broker; 3], request: &OffsetCommitRequest) -> Client {
     coordinator.unwrap().client()
 }
 
-#[test]
-fn no_group_skips_the_records_that_replace_those_which_all_replicas_have_lost() {
+fn start_nodes() -> [Broker; 3] {
     let cluster = Cluster::combined().on_all([
         "offsets.topic.num.partitions=1",
         "broker.session.timeout.ms=3000",
         "broker.heartbeat.interval.ms=300",
     ]);
-    let mut nodes = concurrently([1, 2, 3], |id| cluster.node(id).env("KLAMM_STORAGE_FLUSH_DELAY", "0ms").start());
+    concurrently([1, 2, 3], |id| cluster.node(id).env("KLAMM_STORAGE_FLUSH_DELAY", "0ms").start())
+}
+
+/// The first partition of the topic keeps two records.
+fn cut_power(nodes: &mut [Broker], topic: &Topic) {
+    nodes.iter().for_each(|node| node.signal(rustix::process::Signal::STOP));
+    for node in nodes {
+        node.kill();
+        let segment = node.data().join(format!("{}-0/{:020}.log", topic.name.as_str(), 0));
+
+        File::options().write(true).open(segment).unwrap().set_len(2 * Batch::of(&["x"]).build().len() as u64).unwrap();
+        fs::remove_file(node.data().join("klamm.boot")).unwrap();
+    }
+}
+
+#[test]
+fn no_group_skips_the_records_that_replace_those_which_all_replicas_have_lost() {
+    let mut nodes = start_nodes();
     let topic = replicated(&[&nodes[0]], 3);
     let append = |nodes: &[Broker; 3]| {
         nodes.iter().for_each(|node| wait_until_in_sync(node, &topic, 3));
@@ -44,13 +60,7 @@ fn no_group_skips_the_records_that_replace_those_which_all_replicas_have_lost() 
         commit(&nodes, &commit_request(group, &topic, offset));
     }
     commit(&nodes, &commit_request("retained", &topic, 5).with_retention_time_ms(3_600_000));
-    nodes.iter().for_each(|node| node.signal(rustix::process::Signal::STOP));
-    for node in &mut nodes {
-        node.kill();
-        let segment = node.data().join(format!("{}-0/{:020}.log", topic.name.as_str(), 0));
-        File::options().write(true).open(segment).unwrap().set_len(2 * Batch::of(&["x"]).build().len() as u64).unwrap();
-        fs::remove_file(node.data().join("klamm.boot")).unwrap();
-    }
+    cut_power(&mut nodes, &topic);
     concurrently(nodes.each_mut(), Broker::restart);
     append(&nodes);
     let mut late = commit_request("survivor", &topic, 5);
@@ -62,4 +72,25 @@ fn no_group_skips_the_records_that_replace_those_which_all_replicas_have_lost() 
     );
     let client = &mut commit(&nodes, &commit_request("ahead", &topic, 5));
     assert_eq!(committed(client, "ahead", &topic), 5, "it has read the new records");
+}
+
+#[test]
+fn no_consumer_starts_in_a_partition_whose_broker_has_not_returned() {
+    let mut nodes = start_nodes();
+    let topic = create_on(&mut nodes[2].client(), new_name(), &[3]);
+    let request = produce_request(9, &topic, &[(0, Batch::of(&["x"]).build())]).with_acks(1);
+    let is_appended =
+        |node: &Broker| node.client().call(&request, 9).responses[0].partition_responses[0].error_code == 0;
+    let append = |node: &Broker| (0..5).for_each(|_| wait_until("a record is appended", || is_appended(node)));
+    append(&nodes[2]);
+    commit(&nodes, &commit_request("ahead", &topic, 5));
+    cut_power(&mut nodes[2..], &topic);
+    wait_until("the partition has no leader", || {
+        nodes[..2].iter().all(|node| partitions(&mut node.client(), &topic)[0].leader_id.0 < 0)
+    });
+    let other = commit_request("other", &topic, 0);
+    assert_withheld(&mut commit(&nodes[..2], &other), "ahead", &topic);
+    nodes[2].restart();
+    append(&nodes[2]);
+    assert_eq!(committed(&mut commit(&nodes, &other), "ahead", &topic), 2);
 }

@@ -14,7 +14,7 @@ use klamm::internal::runtime::{Change, Clock, Disk, DiskWatcher};
 use tempfile::TempDir;
 
 use super::broker::{InProcess, config};
-use super::commits::{commit, commit_request, committed};
+use super::commits::{assert_withheld, commit, commit_request, committed};
 use super::image::{self, Crash};
 use super::recorder::{Event, Recorder};
 use super::{memory_directory, path_of, rounds};
@@ -144,6 +144,24 @@ fn crash_again(history: &History, path: &Path, random: &mut Random) -> TempDir {
     image
 }
 
+/// Restarts a broker whose partition is offline at first, and then gets new records.
+fn open_log_late(History { topic, .. }: &History, path: &Path) {
+    let obstacle = path.join(format!("{}-0/leader-epoch-checkpoint", topic.name.as_str()));
+    if obstacle.exists() {
+        std::fs::remove_file(&obstacle).unwrap();
+    }
+    std::fs::create_dir_all(&obstacle).unwrap();
+    let broker = InProcess::start(config(path, &SETTINGS), Disk::system());
+    let client = &mut Client::connect(broker.address());
+    assert_withheld(client, "plain", topic);
+    assert_eq!(committed(client, "far-ahead", topic), FAR_AHEAD);
+    std::fs::remove_dir(obstacle).unwrap();
+    // Any change of a topic opens its logs again.
+    set(client, topic, "flush.messages", Some("1"));
+    assert_eq!(produce(client, 9, topic, 0, Batch::of(&["new"; RECORDS as usize]).build()).error_code, 0);
+    broker.stop();
+}
+
 /// Checks the offsets after a power failure at event `at`. Returns whether it has taken records that the groups had read.
 fn check(history: &History, at: usize, path: &Path, random: &mut Random) -> bool {
     let History { topic, producer, .. } = history;
@@ -217,8 +235,10 @@ fn no_committed_offset_lies_beyond_records_that_a_power_failure_took() {
         println!("crash {attempt} after event {at}");
         let mut image = directory();
         image::make(&events[..at], events.get(at), Crash::PowerCut, random, image.path());
-        if random.one_in(2) {
-            image = crash_again(&history, image.path(), random);
+        match random.below(5) {
+            0 | 1 => image = crash_again(&history, image.path(), random),
+            2 => open_log_late(&history, image.path()),
+            _ => {}
         }
         losses += usize::from(check(&history, at, image.path(), random));
     }

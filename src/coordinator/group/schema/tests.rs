@@ -59,6 +59,11 @@ fn records_survive_a_round_trip() {
         offset_record(Some(with_id(committed(Some(TimestampMs(99)))))),
         offset_record(Some(CommittedOffset { was_beyond_end: true, ..with_id(committed(None)) })),
         offset_record(Some(CommittedOffset { committed_in: Some(LeaderEpoch(6)), ..with_id(committed(None)) })),
+        offset_record(Some(CommittedOffset { committed_in: Some(LeaderEpoch(-1)), ..with_id(committed(None)) })),
+        offset_record(Some(CommittedOffset {
+            committed_in: Some(LeaderEpoch(-1)),
+            ..with_id(committed(Some(TimestampMs(99))))
+        })),
         offset_record(Some(CommittedOffset {
             committed_in: Some(LeaderEpoch(6)),
             ..with_id(committed(Some(TimestampMs(99))))

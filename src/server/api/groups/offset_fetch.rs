@@ -144,12 +144,28 @@ async fn find(
     let mut offsets = Vec::new();
     for (topic, partitions) in &mut found {
         for (index, result) in partitions {
-            if let Ok(Some(committed @ CommittedOffset { committed_in: Some(_), .. })) = result {
+            if let Ok(Some(committed)) = result {
                 offsets.push((topic.as_str(), PartitionIndex(*index), committed));
             }
         }
     }
-    services.groups.lower_to_surviving_records(&services.router, offsets).await.map_err(offsets_error)?;
+    let unconfirmed = services.groups.lower_to_surviving_records(&services.router, offsets).await;
+    match (stability, topics) {
+        _ if unconfirmed.is_empty() => {}
+        // Tools list all offsets of a group; consumers name their partitions.
+        (Stability::AsIs, None) => {}
+        // Older consumers retry no error of a single partition.
+        (Stability::AsIs, Some(_)) => return Err(offsets_error(Unavailable::Loading.into())),
+        (Stability::Awaited, _) => {
+            for (topic, partitions) in &mut found {
+                for (index, result) in partitions {
+                    if unconfirmed.contains(&(topic.to_string(), PartitionIndex(*index))) {
+                        *result = Err(ErrorCode::UnstableOffsetCommit);
+                    }
+                }
+            }
+        }
+    }
     Ok(found)
 }
 

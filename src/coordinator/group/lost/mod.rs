@@ -1,0 +1,27 @@
+//! Keeps groups from skipping the records that reuse the offsets of lost ones.
+//!
+//! A commit can reach the disk before the records that the group has read. A power failure or a failed disk then takes these, and the log
+//! gives their offsets to new records.
+//!
+//! | file | lowers |
+//! |---|---|
+//! | `at_start` | the stored offsets of an only broker, to the ends of its logs |
+//! | `at_fetch` | the returned offsets in a cluster, and those of a log that has opened late, to the end of a leader epoch |
+//! | `at_commit` | the position of a consumer that has survived the failure |
+
+mod at_commit;
+mod at_fetch;
+mod at_start;
+
+pub(super) use at_commit::{CommitKind, OldPositions};
+
+use crate::config::Mirrored;
+use crate::metadata::{ClusterImage, PartitionRegistration};
+use crate::types::PartitionIndex;
+
+/// A partition, unless it is a mirror. That has the epochs of its source, and gets lost records again.
+fn own_partition<'a>(image: &'a ClusterImage, topic: &str, index: PartitionIndex) -> Option<&'a PartitionRegistration> {
+    let topic = image.topic(topic)?;
+    let is_mirror = Mirrored::from_configs(&topic.configs).is_some_and(|one| one.is_read_only());
+    topic.partition(index).filter(|_| !is_mirror)
+}
