@@ -7,12 +7,13 @@ use crate::{Destination, Error, Partition, Refused, check, text};
 use futures_util::future::join_all;
 use kafka_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use kafka_protocol::messages::offset_delete_request::{OffsetDeleteRequestPartition, OffsetDeleteRequestTopic};
-use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestGroup;
+use kafka_protocol::messages::offset_fetch_request::{OffsetFetchRequestGroup, OffsetFetchRequestTopic};
 use kafka_protocol::messages::{self, OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest};
 use kafka_protocol::protocol::StrBytes;
 use std::collections::{BTreeMap, HashMap};
 
 const VERSION_MANY_GROUPS: i16 = 8;
+const VERSION_RESPONSE_ERROR: i16 = 2;
 const GROUPS_PER_REQUEST: usize = 200;
 /// Each needs a connection.
 const REQUESTS_AT_ONCE: usize = 4;
@@ -44,6 +45,31 @@ impl Admin {
         let ids = [GroupId::from(group)];
         let fetch = || self.fetch_commits(Destination::Group(group), &ids);
         Ok(self.router.retry(fetch, is_transient).await?.remove(group).unwrap_or_default())
+    }
+
+    /// The committed offsets of these partitions, as a consumer gets them. Unlike a listing, this fails while one may lie beyond lost records.
+    pub async fn starts_of_group(
+        &self,
+        group: &str,
+        partitions: &[Partition],
+    ) -> Result<BTreeMap<Partition, i64>, Error> {
+        let topics = by_topic(
+            partitions.iter().map(|partition| (partition, ())),
+            |index, ()| index,
+            |name, indexes| OffsetFetchRequestTopic::default().with_name(name).with_partition_indexes(indexes),
+        );
+        let request =
+            OffsetFetchRequest::default().with_group_id(messages::GroupId(text(group))).with_topics(Some(topics));
+        let response = self.router.ask_in_version(Destination::Group(group), VERSION_RESPONSE_ERROR, request).await?;
+        check(response.error_code, None, format!("group {group}"))?;
+        let mut starts = BTreeMap::new();
+        for topic in response.topics {
+            let committed = topic.partitions.iter().filter(|found| found.committed_offset >= 0);
+            starts.extend(
+                committed.map(|found| ((topic.name.to_string(), found.partition_index), found.committed_offset)),
+            );
+        }
+        Ok(starts)
     }
 
     /// The committed offsets of many groups with one coordinator. A group that fails does not hide the others.
