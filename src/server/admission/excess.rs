@@ -3,12 +3,14 @@
 //! Invariants:
 //! * such a connection avoids its penalty only if its first request has the client id of a node, and its login has a node's permission;
 //! * few connections beyond the limits on their number are open, and only for a short time. New ones displace old ones, the silent ones
-//!   first and quickly, so these can neither keep a node out nor fill the backlog in front of it.
+//!   first and quickly, so these can neither keep a node out nor fill the backlog in front of it. Nor can the logins of one
+//!   host, because only a few of them get their time.
 
 use crate::api::nodes::is_node_client_id;
 use crate::net::Stream;
 use klamm_base::system::descriptor_limit;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -22,6 +24,8 @@ const FIRST_REQUEST_WITHIN: Duration = Duration::from_secs(1);
 const SILENT_TIME_MIN: Duration = Duration::from_millis(2);
 /// The same for one that may be logging in.
 const EXAMINATION_TIME_MIN: Duration = Duration::from_millis(100);
+/// Further logins from the same host count as silent. Loopback has no such limit, because it is the address of nodes and clients alike.
+const LOGINS_PER_HOST: usize = 4;
 const EXAMINATION_TIME_MAX: Duration = Duration::from_secs(5);
 /// Examinations may take half of the file descriptors that are reserved for nodes.
 const DESCRIPTORS_PER_EXAMINATION: usize = 32;
@@ -55,6 +59,7 @@ pub(crate) struct Excess {
 pub(super) struct ExcessPlaces(VecDeque<Place>);
 
 struct Place {
+    host: IpAddr,
     since: Instant,
     has_sent: Arc<AtomicBool>,
     holder: oneshot::Sender<()>,
@@ -62,12 +67,12 @@ struct Place {
 
 impl ExcessPlaces {
     /// Takes a place for another connection.
-    pub(super) async fn take(&mut self) -> Excess {
+    pub(super) async fn take(&mut self, host: IpAddr) -> Excess {
         self.make_room((descriptor_limit() / DESCRIPTORS_PER_EXAMINATION).clamp(1, EXAMINATIONS_MAX)).await;
         let (holder, place) = oneshot::channel();
         let since = Instant::now();
         let has_sent = Arc::<AtomicBool>::default();
-        self.0.push_back(Place { since, has_sent: has_sent.clone(), holder });
+        self.0.push_back(Place { host, since, has_sent: has_sent.clone(), holder });
         Excess { penalty: Penalty::CloseAfter(Duration::ZERO), since, place: Some(place), has_sent }
     }
 
@@ -77,20 +82,25 @@ impl ExcessPlaces {
             if self.0.len() < places_max {
                 return;
             }
-            let (at, first) =
-                self.0.iter_mut().enumerate().min_by_key(|(_, place)| place.safe_until()).expect("there is a place");
-            if first.safe_until() <= Instant::now() {
+            let (safe_until, at) = self.safe_times().zip(0..).min().expect("there is a place");
+            if safe_until <= Instant::now() {
                 self.0.remove(at);
             } else {
-                let _ = timeout_at(first.safe_until(), first.holder.closed()).await;
+                let _ = timeout_at(safe_until, self.0[at].holder.closed()).await;
             }
         }
     }
-}
 
-impl Place {
-    fn safe_until(&self) -> Instant {
-        self.since + if self.has_sent.load(Ordering::Relaxed) { EXAMINATION_TIME_MIN } else { SILENT_TIME_MIN }
+    /// Until when each place is safe from newer connections.
+    fn safe_times(&self) -> impl Iterator<Item = Instant> {
+        let mut logins = BTreeMap::<IpAddr, usize>::new();
+        self.0.iter().map(move |place| {
+            let earlier = logins.entry(place.host).or_default();
+            let is_login =
+                place.has_sent.load(Ordering::Relaxed) && (*earlier < LOGINS_PER_HOST || place.host.is_loopback());
+            *earlier += usize::from(is_login);
+            place.since + if is_login { EXAMINATION_TIME_MIN } else { SILENT_TIME_MIN }
+        })
     }
 }
 
@@ -139,6 +149,9 @@ fn client_id(request: &[u8]) -> Option<&str> {
 mod tests {
     use super::*;
     use futures_util::FutureExt;
+    use std::net::Ipv4Addr;
+
+    const HOST: IpAddr = IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1));
 
     #[test]
     fn only_a_whole_client_id_is_found() {
@@ -152,7 +165,7 @@ mod tests {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let mut client = std::net::TcpStream::connect(listener.local_addr().unwrap()).unwrap();
         let (socket, _) = listener.accept().await.unwrap();
-        let excess = ExcessPlaces::default().take().await;
+        let excess = ExcessPlaces::default().take(HOST).await;
         assert_eq!(excess.wait_for_bytes(&socket).now_or_never(), None);
         std::io::Write::write_all(&mut client, b"x").unwrap();
         excess.wait_for_bytes(&socket).await;
@@ -163,16 +176,29 @@ mod tests {
     async fn silent_connections_pass_quickly_and_leave_a_login_its_time() {
         let mut places = ExcessPlaces::default();
         let since = Instant::now();
-        let mut login = places.take().await;
+        let mut login = places.take(HOST).await;
         login.has_sent.store(true, Ordering::Relaxed);
         let mut expiry = Box::pin(login.take_expiry().unwrap());
         let mut silent = Vec::new();
         while (&mut expiry).now_or_never().is_none() {
-            silent.push(places.take().await.take_expiry().unwrap());
+            silent.push(places.take(HOST).await.take_expiry().unwrap());
         }
         assert!((EXAMINATION_TIME_MIN..2 * EXAMINATION_TIME_MIN).contains(&since.elapsed()));
         assert!(silent.len() > 1000, "{}", silent.len());
         assert_eq!(silent.remove(0).now_or_never(), Some(()));
         assert_eq!(silent.pop().unwrap().now_or_never(), None);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_unfinished_logins_of_one_host_do_not_fill_the_backlog() {
+        let mut places = ExcessPlaces::default();
+        let since = Instant::now();
+        let mut logins = Vec::new();
+        for _ in 0..1000 {
+            let login = places.take(HOST).await;
+            login.has_sent.store(true, Ordering::Relaxed);
+            logins.push(login);
+        }
+        assert!(since.elapsed() < 2 * EXAMINATION_TIME_MIN, "{:?}", since.elapsed());
     }
 }

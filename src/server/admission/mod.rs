@@ -113,7 +113,7 @@ impl<'a> Acceptor<'a> {
         };
         let excess = match admission {
             Some(_) => self.check_rates(peer).map(Excess::of_rate),
-            None => Some(self.places.take().await),
+            None => Some(self.places.take(peer.ip().to_canonical()).await),
         };
         Some(Accepted { socket, peer, admission, excess })
     }
