@@ -66,6 +66,7 @@ pub use directory::partition_directory::FoundPartition;
 pub use directory::registration::{Registration, RegistrationFile};
 pub use directory::seed::Seed;
 pub use directory::stray_files::StrayFiles;
+pub use directory::unreplayed::UnreplayedJournals;
 pub use directory::{DataDirectory, Truncated, Truncation};
 pub use error::{AppendError, Error, LogReadError};
 pub use journal::Journal;

@@ -210,6 +210,14 @@ impl Verifier {
             let severity = if self.is_live_copy { Severity::Note } else { Severity::Problem };
             reporter.report(Finding::new(severity, Path::new(JOURNAL), error.to_string()));
         }
+        for path in self.directories.iter().flat_map(|(name, directory)| journal.lost_segments(name, directory)) {
+            let severity = if self.is_copy { Severity::Note } else { Severity::Problem };
+            reporter.report(Finding::new(
+                severity,
+                &path,
+                "the journal has records for this segment, but it is missing or too short",
+            ));
+        }
         if self.last_stop == LastStop::Lost && !self.is_live_copy && journal.size_bytes() > 0 {
             let what =
                 format!("{} bytes of records, which the next start writes to their segments", journal.size_bytes());

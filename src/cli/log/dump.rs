@@ -1,13 +1,14 @@
 //! `klamm log inspect` and `klamm log cat`: print the batches and records of segments of Klamm and Apache Kafka, without a broker.
 //!
 //! Invariants:
-//! * files are only read, never changed or locked, so a broker can use them at the same time;
-//! * memory use is bounded by one batch, regardless of the size of the log.
+//! * files are only read, so a broker can use them at the same time;
+//! * memory use is bounded by one batch and the journal, regardless of the size of the log.
 
 use crate::FAILED;
 use crate::failure::exit_code;
 use crate::output::format::{Format, PrintedRecord};
 use crate::record::{BatchInfo, BatchView, DECOMPRESSED_BYTES_MAX, HEADER_BYTES, Malformed};
+use crate::storage::UnreplayedJournals;
 use crate::system::FileExt;
 use clap::Args;
 use serde_json::json;
@@ -129,7 +130,10 @@ fn each_batch(
     paths: &[PathBuf],
     mut show: impl FnMut((&str, i32), &BatchView<'_>) -> io::Result<()>,
 ) -> io::Result<()> {
+    let mut journals = UnreplayedJournals::default();
+    let mut outdated = Ok(());
     for path in paths {
+        let replayed = check_replayed(&mut journals, path);
         for segment in segments(path)? {
             let directory = segment.parent().and_then(Path::file_name).unwrap_or_default().to_string_lossy();
             // A directory that was set aside is called `TOPIC-PARTITION.UNIQUE…-stray`.
@@ -139,10 +143,30 @@ fn each_batch(
                 .map_or(&*directory, |parts| parts.0);
             let partition = name.rsplit_once('-').and_then(|(topic, index)| Some((topic, index.parse().ok()?)));
             let named = |error: io::Error| io::Error::new(error.kind(), format!("{}: {error}", segment.display()));
-            read(&segment, |batch| show(partition.unwrap_or((&directory, -1)), batch)).map_err(named)?;
+            if let Err(error) = read(&segment, |batch| show(partition.unwrap_or((&directory, -1)), batch)) {
+                // A torn batch can be whole in the journal.
+                return Err(replayed
+                    .err()
+                    .filter(|_| error.kind() == ErrorKind::InvalidData)
+                    .unwrap_or_else(|| named(error)));
+            }
         }
+        outdated = outdated.and(replayed);
     }
-    Ok(())
+    outdated
+}
+
+/// Fails if a power failure has left records of this partition only in the journal.
+fn check_replayed(journals: &mut UnreplayedJournals, path: &Path) -> io::Result<()> {
+    let absolute = std::path::absolute(path)?;
+    let directory = absolute.parent().filter(|_| !path.is_dir()).unwrap_or(&absolute);
+    match journals.bytes_missing_from(directory).map_err(io::Error::other)? {
+        0 => Ok(()),
+        bytes => Err(io::Error::other(format!(
+            "{}: up to {bytes} bytes of records are only in the journal. Start the broker once, or read a copy from `klamm backup`",
+            directory.display()
+        ))),
+    }
 }
 
 /// The path itself if it is a segment, or the segments of a directory in order.

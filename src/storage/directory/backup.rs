@@ -17,10 +17,9 @@
 
 use crate::directory::boot::{self, BootRecord};
 use crate::directory::checkpoint_files::{self, CheckpointFiles, LogStartsFile};
-use crate::directory::lock;
 use crate::directory::partition_directory::{self, CLUSTER_METADATA};
 use crate::directory::properties::{FILE_NAME, FormattedBy, MetaProperties};
-use crate::journal::replay::JournalContents;
+use crate::directory::unreplayed::needed_journal;
 use crate::metadata_log::{directory, synced_end};
 use crate::recovery::tail::{self, Tail};
 use crate::runtime::Disk;
@@ -120,20 +119,6 @@ pub fn back_up(from: &Path, to: &Path, now: SystemTime) -> Result<Backup, Error>
     let (cluster_id, node_id) = (meta.cluster_id.clone(), meta.node_id);
     MetaProperties { may_have_journal, ..meta }.write(&disk, &to.join(FILE_NAME))?;
     Ok(Backup { cluster_id, node_id, partitions: count, bytes })
-}
-
-/// The journal, unless the page cache has all its records in the segments.
-fn needed_journal(directory: &Path) -> Result<JournalContents, Error> {
-    let boot = BootRecord::read(&directory.join(boot::FILE_NAME))?;
-    let this_boot = boot.as_ref().filter(|boot| boot.is_from_boot(system::boot_id().as_deref()));
-    // Without a running broker, the volume may have been mounted again since its crash.
-    let running = this_boot.filter(|_| lock::shared(directory).is_err());
-    if running.is_some_and(|boot| boot.failed.is_empty()) {
-        return Ok(JournalContents::default());
-    }
-    let mut journal = JournalContents::read_directory(directory)?;
-    // A round that a broker is writing can look like damage.
-    journal.damage.pop().filter(|_| running.is_none()).map_or(Ok(journal), Err)
 }
 
 /// A partition whose directory is a link that leads nowhere, as when its disk is not mounted.

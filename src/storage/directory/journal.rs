@@ -9,7 +9,8 @@ use super::registration::RegistrationFile;
 use crate::journal::replay::Target;
 use crate::runtime::logging::warn;
 use crate::types::{Offset, TopicId, TopicPartition};
-use crate::{Error, Journal};
+use crate::{Error, Journal, Log};
+use std::sync::Arc;
 
 impl DataDirectory {
     /// The journal, if the directory was opened with one.
@@ -28,12 +29,15 @@ impl DataDirectory {
             (false, false) => Target::Original,
         };
         let is_live_copy = self.boot.lock().as_ref().is_some_and(|boot| boot.may_be_live_copy(self.boot_id.as_deref()));
-        loop {
-            match Journal::new(&self.shared).recover(is_live_copy, target) {
-                Err(error) if error.is_disk_full() && self.release_startup_reserve()? => {}
-                other => return other,
-            }
-        }
+        self.with_startup_reserve(|| Journal::new(&self.shared).recover(is_live_copy, target))
+    }
+
+    /// Drops the entries that the opened `logs` no longer need. After an error, those that a replay could overwrite are offline.
+    pub(super) fn prune_journal(&self, logs: impl FnOnce() -> Vec<Arc<Log>>) -> Result<(), Error> {
+        let journal = Journal::new(&self.shared);
+        self.with_startup_reserve(|| journal.prune_unplaced()).inspect_err(|error| {
+            logs().iter().filter(|log| journal.has_outdated_entries(log)).for_each(|log| log.take_offline(error));
+        })
     }
 
     pub(super) fn begin_journal(&self) -> Result<(), Error> {
@@ -64,6 +68,15 @@ impl DataDirectory {
     /// Drops all entries of a partition from the journal, before its files are changed or replaced.
     pub(super) fn release_from_journal(&self, name: &TopicPartition, topic_id: TopicId) -> Result<(), Error> {
         Journal::new(&self.shared).release((topic_id, name.partition), Offset(i64::MAX))
+    }
+
+    fn with_startup_reserve(&self, attempt: impl Fn() -> Result<(), Error>) -> Result<(), Error> {
+        loop {
+            match attempt() {
+                Err(error) if error.is_disk_full() && self.release_startup_reserve()? => {}
+                other => return other,
+            }
+        }
     }
 
     fn replace_meta(&self, meta: &MetaProperties) -> Result<(), Error> {

@@ -34,6 +34,7 @@ pub(super) mod seed;
 pub(super) mod startup_reserve;
 pub(super) mod stray_files;
 mod truncation;
+pub(crate) mod unreplayed;
 
 pub use truncation::{Truncated, Truncation};
 
@@ -63,7 +64,7 @@ use crate::system;
 use crate::types::{
     BrokerEpoch, BrokerId, ClusterId, LeaderEpoch, Offset, OffsetAndEpoch, TimestampMs, TopicId, TopicPartition,
 };
-use crate::{Error, Journal, Tuning, checkpoint};
+use crate::{Error, Tuning, checkpoint};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::io;
@@ -429,7 +430,7 @@ impl DataDirectory {
     /// # Errors
     /// The file cannot be replaced. After a kill, the next start then assumes that the machine restarted.
     pub fn save_boot_record(&self, logs: impl Fn() -> Vec<Arc<Log>>) -> Result<(), Error> {
-        Journal::new(&self.shared).prune_unplaced(&logs)?;
+        self.prune_journal(&logs)?;
         let Some(boot_id) = self.boot_id.clone() else { return Ok(()) };
         let failed = self.failed.lock().failed_in_this_process().map(|(name, stop)| (name.clone(), stop)).collect();
         let now = BootRecord { boot_id, origin: Origin::Here, failed };

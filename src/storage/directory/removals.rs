@@ -59,8 +59,8 @@ impl DataDirectory {
     /// # Errors
     /// The directory cannot be renamed.
     pub fn keep_as_stray(&self, log: &Log) -> Result<PathBuf, Error> {
-        if log.check_online().and_then(|()| complete_files(log)).is_err() {
-            log.retire();
+        if let Err(error) = log.check_online().and_then(|()| complete_files(log)) {
+            log.take_offline(&error);
             Journal::new(&self.shared).save_failed_log(log.topic_partition(), log.topic_id())?;
         }
         self.rename_log(log, STRAY)

@@ -112,6 +112,7 @@ impl Journal {
                 warn!(path = %path.display(), "ignoring damage in the journal of a copy; recovery checks the segments");
             }
         }
+        let logs = contents.segments.keys().map(SegmentId::log_key).collect();
         if !contents.segments.is_empty() {
             let unplaced = self.restore(&contents, target)?;
             info!(segments = contents.segments.len(), bytes = contents.size_bytes(), "replayed the journal");
@@ -127,7 +128,7 @@ impl Journal {
         if unfinished.exists() {
             checkpoint::remove(&self.shared.disk, &unfinished)?;
         }
-        self.hold_unplaced(contents, &paths)
+        self.hold_after_replay(contents, &paths, logs)
     }
 
     /// Allows rounds. Earlier versions must be unable to open the directory.
@@ -253,10 +254,10 @@ impl Journal {
             runs.add_to(&mut round, id);
             let mut own = Vec::new();
             let written = file::write_whole(disk, directory, &self.state().numbers, round, &mut own);
-            self.state().listed.lock().kept.entry(id.log_key()).or_default().extend(own);
+            self.state().listed.lock().kept.entry(id.log_key()).or_default().extend(own.clone());
             written?;
             let TopicPartition { topic, partition } = &id.partition;
-            warn!(%topic, %partition, %error, "keeping records in the journal until their segment can be written");
+            warn!(%topic, %partition, path = %own[0].display(), %error, "keeping records in the journal until their segment can be written");
         }
         // A directory that was skipped as deleted must not return.
         checkpoint::sync_directory(disk, directory)?;

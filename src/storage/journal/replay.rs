@@ -11,6 +11,7 @@ use crate::directory::partition_directory;
 use crate::runtime::Disk;
 use crate::runtime::logging::warn;
 use crate::system::FileExt;
+use crate::types::{Offset, TopicId, TopicPartition};
 use crate::{Error, segment};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -107,6 +108,48 @@ impl JournalContents {
     /// The size of all batches.
     pub(crate) fn size_bytes(&self) -> usize {
         self.segments.values().flat_map(|runs| &runs.0).map(|(_, bytes)| bytes.len()).sum()
+    }
+
+    /// The size of the entries that a replay would add to the segments in the `directory` of a partition.
+    pub(crate) fn bytes_missing_from(&self, name: &TopicPartition, directory: &Path) -> Result<usize, Error> {
+        let mut missing = 0;
+        for (id, runs) in self.entries_in(name, directory) {
+            let path = segment::file_path(directory, id.base_offset, segment::LOG);
+            let file = match File::open(&path) {
+                Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
+                other => other.map_err(Error::io("open", &path))?,
+            };
+            for (position, bytes) in &runs.0 {
+                let mut found = vec![0; bytes.len()];
+                if file.read_exact_at(&mut found, *position).is_err() || found != *bytes {
+                    missing += bytes.len();
+                }
+            }
+        }
+        Ok(missing)
+    }
+
+    /// The segments that have entries, but are missing or too short for them. Retention deletes no segment without a later one.
+    pub(crate) fn lost_segments(&self, name: &TopicPartition, directory: &Path) -> Vec<PathBuf> {
+        let has_later = |path: &Path| {
+            let names = partition_directory::sorted_names(directory).unwrap_or_default();
+            names.iter().any(|name| name.ends_with(segment::LOG) && directory.join(name).as_path() > path)
+        };
+        let lost = self.entries_in(name, directory).filter_map(|(id, runs)| {
+            let path = segment::file_path(directory, id.base_offset, segment::LOG);
+            let (start, _) = runs.0.first()?;
+            path.metadata().map_or_else(|_| !has_later(&path), |file| file.len() < *start).then_some(path)
+        });
+        lost.collect()
+    }
+
+    /// The entries of the topic that the `directory` of a partition belongs to.
+    fn entries_in(&self, name: &TopicPartition, directory: &Path) -> impl Iterator<Item = (&SegmentId, &Runs)> {
+        let first = SegmentId { partition: name.clone(), topic_id: TopicId::NONE, base_offset: Offset(i64::MIN) };
+        self.segments.range(first..).take_while(move |(id, _)| id.partition == *name).filter(move |(id, _)| {
+            let found = partition_directory::known_topic_id(directory).ok().flatten();
+            found.is_some_and(|found| partition_directory::means(found, id.topic_id))
+        })
     }
 
     /// Writes the entries to the segments of a backup, and those without a place to its journal. Returns whether it has got one.

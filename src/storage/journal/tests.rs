@@ -9,7 +9,7 @@ use crate::system::FileExt;
 use crate::tests::compaction::{LIMITS, clean};
 use crate::tests::{Disk, NOW, append, batch, contents, partition, path_of, to};
 use crate::types::{BrokerId, Offset, TopicId};
-use crate::{DataDirectory, Log, RegistrationFile, Truncation, Verifier, back_up};
+use crate::{DataDirectory, Log, RegistrationFile, Truncation, UnreplayedJournals, Verifier, back_up};
 use parking_lot::Mutex;
 use std::fs::{self, File};
 use std::io;
@@ -101,13 +101,13 @@ fn set_aside(disk: &Disk) -> usize {
 fn start(disk: &Disk) -> Option<usize> {
     let directory = disk.open_directory();
     let log = disk.open_log(&directory).ok();
-    directory.journal().unwrap().prune_unplaced(Vec::new).unwrap();
+    directory.journal().unwrap().prune_unplaced().unwrap();
     log.map(|log| contents(&log).len())
 }
 
 /// After a reboot, in a copy from then, and with a volume that was only mounted again.
-fn boots() -> [String; 3] {
-    ["an-earlier-boot".into(), "an-earlier-boot 1".into(), crate::system::boot_id().unwrap()]
+fn boots() -> impl Iterator<Item = String> {
+    ["an-earlier-boot".into(), "an-earlier-boot 1".into()].into_iter().chain(crate::system::boot_id())
 }
 
 fn write_boot(disk: &Disk, line: &str) {
@@ -192,7 +192,7 @@ fn a_new_topic_does_not_get_the_records_of_a_deleted_one_with_its_name() {
     for _ in 0..2 {
         let directory = disk.open_directory();
         assert_eq!(contents(&open(&disk, &directory)), [(0, 0)]);
-        directory.journal().unwrap().prune_unplaced(Vec::new).unwrap();
+        directory.journal().unwrap().prune_unplaced().unwrap();
     }
     assert!(files(&disk).is_empty() && set_aside(&disk) == 0);
 }
@@ -342,4 +342,52 @@ fn recovery_restores_the_snapshot_of_a_roll() {
     let written = fs::read(&path).unwrap();
     fs::write(&path, "").unwrap();
     assert_eq!((start(&disk), fs::read(&path).unwrap()), (Some(4), written));
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_backup_of_a_live_copy_accepts_a_half_written_round() {
+    let setup = Setup::new();
+    setup.directory.journal().unwrap().seal();
+    let mut disk = setup.lose_power();
+    write_boot(&disk, &format!("{} 1", crate::system::boot_id().unwrap()));
+    File::options().write(true).open(&files(&disk)[0]).unwrap().write_all_at(b"?", 3 * 4096 + 200).unwrap();
+    replace_by_backup(&mut disk);
+    assert_eq!(contents(&disk.open().1).len(), 3);
+}
+
+#[test]
+fn tools_see_the_records_that_only_the_journal_has() {
+    for (disk, batches) in [(Setup::new().crash(), 0), (Setup::new().lose_power(), 3)] {
+        write_boot(&disk, "an-earlier-boot");
+        assert_eq!(
+            UnreplayedJournals::default().bytes_missing_from(&disk.directory()).unwrap(),
+            batches * keyed(100).len()
+        );
+        let problems = || Verifier::open(disk.root.path()).unwrap().verify_directory(&mut |_| {}).problems;
+        let before = problems();
+        fs::write(&disk.files(".log")[0], "").unwrap();
+        assert_eq!(problems(), before + 1);
+        fs::remove_file(&disk.files(".log")[0]).unwrap();
+        assert_eq!(problems(), before + 1);
+    }
+}
+
+/// A disk without space for another file of the journal.
+#[derive(Debug)]
+struct NoRoomForJournal;
+
+impl DiskWatcher for NoRoomForJournal {
+    fn before(&self, change: &Change<'_>) -> io::Result<()> {
+        let is_new = matches!(change, Change::SyncFile(new) if path_of(new).ends_with(file::UNFINISHED));
+        if is_new { Err(io::ErrorKind::StorageFull.into()) } else { Ok(()) }
+    }
+}
+
+#[test]
+fn the_entries_of_a_deleted_topic_need_no_space_at_a_start() {
+    let disk = Setup::new().lose_power();
+    fs::remove_dir_all(disk.directory()).unwrap();
+    disk.open_watched(Arc::new(NoRoomForJournal)).unwrap().save_boot_record(Vec::new).unwrap();
+    assert!(files(&disk).is_empty());
 }

@@ -21,7 +21,6 @@ use crate::{Error, Log, checkpoint, segment};
 use std::collections::BTreeSet;
 use std::ops::Range;
 use std::path::PathBuf;
-use std::sync::Arc;
 
 #[derive(Debug, Default)]
 pub(super) struct Unplaced {
@@ -74,17 +73,17 @@ impl Journal {
     }
 
     /// Drops all unplaced entries but those of the expected logs. To be called after `logs` were opened, and before appends to them.
-    /// After an error, those that a replay could overwrite are offline.
-    pub(crate) fn prune_unplaced(&self, logs: impl FnOnce() -> Vec<Arc<Log>>) -> Result<(), Error> {
+    pub(crate) fn prune_unplaced(&self) -> Result<(), Error> {
         let unplaced = &mut *self.state().unplaced.lock();
         let keys = unplaced.contents.segments.keys().map(SegmentId::log_key);
         unplaced.unsaved.extend(keys.filter(|key| !unplaced.expected.contains(key)));
         unplaced.contents.segments.retain(|id, _| unplaced.expected.contains(&id.log_key()));
-        self.save(unplaced).inspect_err(|error| {
-            let is_unsaved =
-                |log: &Arc<Log>| unplaced.unsaved.contains(&(log.topic_id(), log.topic_partition.partition));
-            logs().into_iter().filter(is_unsaved).for_each(|log| log.take_offline(error));
-        })
+        self.save(unplaced)
+    }
+
+    /// Whether a replay could overwrite a log, because [`prune_unplaced`](Journal::prune_unplaced) has failed.
+    pub(crate) fn has_outdated_entries(&self, log: &Log) -> bool {
+        self.state().unplaced.lock().unsaved.contains(&(log.topic_id(), log.topic_partition.partition))
     }
 
     /// Takes over entries, and removes the `files` that they come from.
@@ -97,6 +96,25 @@ impl Journal {
         unplaced.contents.merge(contents);
         unplaced.files.extend_from_slice(files);
         self.save(unplaced)
+    }
+
+    /// As [`hold_unplaced`](Journal::hold_unplaced), for the files that a start has replayed to `logs`.
+    ///
+    /// On a full disk, the files stay until [`prune_unplaced`](Journal::prune_unplaced). It needs no space if the entries are those of
+    /// deleted topics.
+    pub(super) fn hold_after_replay(
+        &self,
+        contents: JournalContents,
+        files: &[PathBuf],
+        logs: BTreeSet<LogKey>,
+    ) -> Result<(), Error> {
+        match self.hold_unplaced(contents, files) {
+            Err(error) if error.is_disk_full() && self.has_unplaced() => {
+                self.state().unplaced.lock().unsaved.extend(logs);
+                Ok(())
+            }
+            other => other,
+        }
     }
 
     /// Copies entries to a new stray directory, unless their records are below `start`.
@@ -130,23 +148,6 @@ impl Journal {
         if unplaced.unsaved.is_empty() {
             return Ok(());
         }
-        let mut saved = self.replace_files(unplaced);
-        // Deleting a topic is the way out of a full disk, so its entries must not prevent the start. The old files make room.
-        if saved.as_ref().is_err_and(Error::is_disk_full) {
-            file::remove(&self.shared.disk, &unplaced.files)?;
-            unplaced.files.clear();
-            saved = self.replace_files(unplaced);
-        }
-        match saved {
-            Err(error) if error.is_disk_full() => {
-                warn!(%error, "records of the journal whose segments are missing are only in memory; free disk space");
-                Ok(())
-            }
-            other => other,
-        }
-    }
-
-    fn replace_files(&self, unplaced: &mut Unplaced) -> Result<(), Error> {
         let disk = &self.shared.disk;
         let old = unplaced.files.len();
         if !unplaced.contents.segments.is_empty() {

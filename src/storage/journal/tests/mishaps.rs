@@ -1,11 +1,11 @@
 //! Records that only the journal has, and then each pair of mishaps. Each record ends in its log or in a stray directory, and so does each
 //! later one.
 
-use super::{Setup, files, replace_by_backup, segments_in, start, write_boot};
+use super::{NoRoomForJournal, Setup, files, replace_by_backup, segments_in, start, write_boot};
 use crate::Log;
 use crate::record::BatchBuilder;
 use crate::runtime::{Change, DiskWatcher};
-use crate::tests::{Disk, NOW, append, partition};
+use crate::tests::{Disk, NOW, append, partition, whole_batches};
 use crate::types::{Offset, TopicId};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -22,6 +22,7 @@ enum Loss {
 #[derive(Clone, Copy, Debug)]
 enum Mishap {
     StartEndsEarly,
+    StartEndsOnFullDisk,
     LogDoesNotOpen,
     LogBecomesStray,
     JournalCannotBeRemoved,
@@ -29,8 +30,9 @@ enum Mishap {
     OnlyBackupRemains,
 }
 
-const MISHAPS: [Mishap; 6] = [
+const MISHAPS: [Mishap; 7] = [
     Mishap::StartEndsEarly,
+    Mishap::StartEndsOnFullDisk,
     Mishap::LogDoesNotOpen,
     Mishap::LogBecomesStray,
     Mishap::JournalCannotBeRemoved,
@@ -81,16 +83,19 @@ impl History {
     fn suffer(&mut self, mishap: Mishap) {
         match mishap {
             Mishap::StartEndsEarly => drop(self.disk.open_directory()),
+            Mishap::StartEndsOnFullDisk => drop(self.disk.open_watched(Arc::new(NoRoomForJournal)).unwrap()),
             Mishap::LogDoesNotOpen | Mishap::LogBecomesStray => {
-                let failing = Arc::new(FailingChanges::default());
-                let directory = self.disk.open_watched(failing.clone()).unwrap();
-                failing.0.store(true, Ordering::Relaxed);
-                let has_failed = self.disk.open_log(&directory).is_err();
-                failing.0.store(false, Ordering::Relaxed);
-                if has_failed && matches!(mishap, Mishap::LogBecomesStray) {
+                let directory = self.disk.open_directory();
+                let obstacle = self.disk.directory().join("partition.metadata");
+                let topic_id = fs::read(&obstacle).inspect(|_| fs::remove_file(&obstacle).unwrap());
+                fs::create_dir_all(&obstacle).unwrap();
+                assert!(self.disk.open_log(&directory).is_err());
+                fs::remove_dir(&obstacle).unwrap();
+                topic_id.into_iter().for_each(|text| fs::write(&obstacle, text).unwrap());
+                if matches!(mishap, Mishap::LogBecomesStray) {
                     directory.keep_failed_as_stray(&partition(), self.topic_id).unwrap();
                 }
-                directory.journal().unwrap().prune_unplaced(Vec::new).unwrap();
+                directory.journal().unwrap().prune_unplaced().unwrap();
             }
             Mishap::JournalCannotBeRemoved => {
                 let failing = Arc::new(FailingChanges::default());
@@ -130,9 +135,14 @@ impl History {
     }
 
     fn lost_values(mut self) -> Vec<String> {
-        assert!(start(&self.disk).is_some() && files(&self.disk).is_empty());
-        let segments =
-            [self.earlier_strays, segments_in(&self.disk, "-stray"), segments_in(&self.disk, "-0")].concat().concat();
+        let readable = start(&self.disk).unwrap();
+        assert!(files(&self.disk).is_empty());
+        // A stop cuts off the preallocated part of the segment.
+        let (directory, log) = self.disk.open();
+        directory.close(&[log]).unwrap();
+        let own = segments_in(&self.disk, "-0");
+        assert_eq!(own.iter().map(|bytes| whole_batches(bytes).len()).sum::<usize>(), readable);
+        let segments = [self.earlier_strays, segments_in(&self.disk, "-stray"), own].concat().concat();
         let text = String::from_utf8_lossy(&segments);
         self.acknowledged.retain(|value| !text.contains(value));
         self.acknowledged
