@@ -123,6 +123,12 @@ impl HostedTopic {
         }
     }
 
+    /// Whether the log of a partition could not be opened.
+    pub fn has_failed_to_open(&self, index: PartitionIndex) -> bool {
+        let found = usize::try_from(index.0).ok().and_then(|at| self.partitions.get(at));
+        matches!(found, Some(HostedPartition::Offline | HostedPartition::DiskFull))
+    }
+
     /// Whether a partition is offline because the disk was full.
     pub fn has_full_disk(&self) -> bool {
         self.has_full_disk

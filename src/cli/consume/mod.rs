@@ -387,7 +387,7 @@ async fn read_as_member(
             _ = &mut is_interrupted => break,
         };
         let committed = cluster.admin().committed(group).await?;
-        starts.rejoin(group, committed.clone());
+        starts.rejoin(committed.clone());
         let mut reader = printer.begin(cluster, &mut starts, &partitions).await?;
         let mut done = committed;
         let mut heartbeat_at = Instant::now() + HEARTBEAT_INTERVAL;

@@ -16,7 +16,6 @@ pub struct Starts {
     from: Position,
     /// With patterns, the partitions that `from` applies to, sorted. Later ones are read from their start.
     first: Option<Vec<Partition>>,
-    group: Option<String>,
     committed: BTreeMap<Partition, i64>,
     /// The partitions whose start is unknown, because they have no leader.
     pending: Vec<Partition>,
@@ -26,12 +25,11 @@ pub struct Starts {
 impl Starts {
     pub fn new(from: Position, source: &Subscription) -> Starts {
         let first = source.has_patterns().then(|| source.partitions().to_vec());
-        Starts { from, first, group: None, committed: BTreeMap::new(), pending: Vec::new(), check_at: Instant::now() }
+        Starts { from, first, committed: BTreeMap::new(), pending: Vec::new(), check_at: Instant::now() }
     }
 
     /// Begins a generation of a group, whose committed offsets take precedence.
-    pub(super) fn rejoin(&mut self, group: &str, committed: BTreeMap<Partition, i64>) {
-        self.group = Some(group.to_owned());
+    pub(super) fn rejoin(&mut self, committed: BTreeMap<Partition, i64>) {
         self.committed = committed;
         self.pending.clear();
     }
@@ -74,12 +72,7 @@ impl Starts {
         let found = async {
             let leaders = cluster.admin().leaders(self.pending.iter()).await?;
             let is_led = |partition: &&Partition| leaders.get(*partition).is_some_and(|leader| *leader >= 0);
-            let led: Vec<_> = self.pending.iter().filter(is_led).cloned().collect();
-            if let Some(group) = self.group.as_ref().filter(|_| !led.is_empty()) {
-                // Only now can the coordinator lower an offset that lies beyond lost records.
-                self.committed.extend(cluster.admin().starts_of_group(group, &led).await?);
-            }
-            self.resolve(cluster, led).await
+            self.resolve(cluster, self.pending.iter().filter(is_led).cloned().collect()).await
         };
         let starts = match found.await {
             Err(Failure::Client(error)) if error.is_retriable() => BTreeMap::new(),

@@ -19,7 +19,7 @@ pub(super) mod coordinator;
 pub(super) mod error;
 mod expiry;
 mod expressions;
-mod lost;
+pub(super) mod lost;
 pub(super) mod modern;
 pub(super) mod offset_requests;
 pub(super) mod offsets;

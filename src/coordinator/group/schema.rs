@@ -63,8 +63,8 @@ pub struct CommittedOffset {
     /// The offset was beyond the log end when it was committed, so it is no sign of lost records. The coordinator sets this. It is stored
     /// in a tagged field that Kafka ignores.
     pub was_beyond_end: bool,
-    /// In a cluster, the partition's leader epoch at the commit. The coordinator sets this too, and stores it in the same way. An only
-    /// broker sets it if it starts without the log; it can then be −1.
+    /// The partition's leader epoch at the commit; one less on a single broker, so it can be −1. The coordinator sets this too, and
+    /// stores it in the same way.
     pub committed_in: Option<LeaderEpoch>,
     /// The topic for which it was committed. Earlier versions of Klamm and of Kafka did not store it.
     pub topic_id: Option<TopicId>,

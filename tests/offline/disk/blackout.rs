@@ -84,11 +84,14 @@ fn no_consumer_starts_in_a_partition_whose_broker_has_not_returned() {
     let append = |node: &Broker| (0..5).for_each(|_| wait_until("a record is appended", || is_appended(node)));
     append(&nodes[2]);
     commit(&nodes, &commit_request("ahead", &topic, 5));
+    let other = commit_request("other", &topic, 0);
+    // A silent broker keeps a partition without a successor until its session ends.
+    nodes[2].signal(rustix::process::Signal::STOP);
+    assert_withheld(&mut commit(&nodes[..2], &other), "ahead", &topic);
     cut_power(&mut nodes[2..], &topic);
     wait_until("the partition has no leader", || {
         nodes[..2].iter().all(|node| partitions(&mut node.client(), &topic)[0].leader_id.0 < 0)
     });
-    let other = commit_request("other", &topic, 0);
     assert_withheld(&mut commit(&nodes[..2], &other), "ahead", &topic);
     nodes[2].restart();
     append(&nodes[2]);

@@ -32,7 +32,9 @@ pub fn assert_withheld(client: &mut Client, group: &str, topic: &Topic) {
         let listed = client.call(&request.clone().with_topics(None), 5);
         listed.topics.first().is_some_and(|topic| topic.partitions[0].committed_offset > 0)
     });
-    assert_eq!(client.call(&request, 5).error_code, COORDINATOR_LOAD_IN_PROGRESS);
+    let refused = client.call(&request, 7);
+    assert_eq!(refused.error_code, COORDINATOR_LOAD_IN_PROGRESS);
+    assert_eq!(refused.topics[0].partitions[0].committed_offset, -1000, "librdkafka would reset its position");
     assert_eq!(client.call(&request, 1).topics[0].partitions[0].error_code, COORDINATOR_LOAD_IN_PROGRESS);
     wait_until("the commits are replicated", || {
         let stable = client.call(&request.clone().with_require_stable(true), 7);

@@ -2,7 +2,7 @@
 //! a second crash follows during or after the restart.
 
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use kafka_protocol::messages::txn_offset_commit_request::{
@@ -21,7 +21,7 @@ use super::{memory_directory, path_of, rounds};
 use crate::support::batch::Batch;
 use crate::support::random::{Random, seed};
 use crate::support::raw::Client;
-use crate::support::requests::{Topic, fetch, new_group, produce, set, text, values};
+use crate::support::requests::{Topic, fetch, new_group, produce, set, text, topic_name, values};
 use crate::support::transactions::{Transactor, find_coordinator, init};
 use crate::support::wait_until;
 
@@ -131,9 +131,7 @@ fn crash_again(history: &History, path: &Path, random: &mut Random) -> TempDir {
     let recorder = Recorder::new(path);
     let first = recorder.count();
     let (broker, mut client) = start(path, recorder.disk(), &[]);
-    set(&mut client, &history.topic, "flush.messages", Some("1"));
-    let new = Batch::of(&["new"; RECORDS as usize]).build();
-    assert_eq!(produce(&mut client, 9, &history.topic, 0, new).error_code, 0);
+    append_new_records(&mut client, &history.topic);
     let last = recorder.count();
     broker.stop();
     let events = recorder.take();
@@ -144,22 +142,44 @@ fn crash_again(history: &History, path: &Path, random: &mut Random) -> TempDir {
     image
 }
 
-/// Restarts a broker whose partition is offline at first, and then gets new records.
-fn open_log_late(History { topic, .. }: &History, path: &Path) {
-    let obstacle = path.join(format!("{}-0/leader-epoch-checkpoint", topic.name.as_str()));
+/// Keeps a log from opening until the returned directory is removed.
+fn obstruct(path: &Path, topic: &Topic, partition: i32) -> PathBuf {
+    let obstacle = path.join(format!("{}-{partition}/leader-epoch-checkpoint", topic.name.as_str()));
     if obstacle.exists() {
         std::fs::remove_file(&obstacle).unwrap();
     }
     std::fs::create_dir_all(&obstacle).unwrap();
+    obstacle
+}
+
+fn append_new_records(client: &mut Client, topic: &Topic) {
+    // Any change of a topic also opens its offline logs.
+    set(client, topic, "flush.messages", Some("1"));
+    assert_eq!(produce(client, 9, topic, 0, Batch::of(&["new"; RECORDS as usize]).build()).error_code, 0);
+}
+
+/// Restarts a broker whose partition is offline at first, and then gets new records.
+fn open_log_late(History { topic, .. }: &History, path: &Path) {
+    let obstacle = obstruct(path, topic, 0);
     let broker = InProcess::start(config(path, &SETTINGS), Disk::system());
     let client = &mut Client::connect(broker.address());
     assert_withheld(client, "plain", topic);
     assert_eq!(committed(client, "far-ahead", topic), FAR_AHEAD);
+    // A consumer that has survived the failure is closed.
+    commit(client, "with-epoch", topic, RECORDS);
     std::fs::remove_dir(obstacle).unwrap();
-    // Any change of a topic opens its logs again.
-    set(client, topic, "flush.messages", Some("1"));
-    assert_eq!(produce(client, 9, topic, 0, Batch::of(&["new"; RECORDS as usize]).build()).error_code, 0);
+    append_new_records(client, topic);
     broker.stop();
+}
+
+/// Restarts a broker that gets new records while the offsets are offline.
+fn open_offsets_late(History { topic, .. }: &History, path: &Path) {
+    let offsets = Topic { name: topic_name("__consumer_offsets"), ..topic.clone() };
+    let obstacles = [0, 1].map(|partition| obstruct(path, &offsets, partition));
+    let (broker, mut client) = start(path, Disk::system(), &[]);
+    append_new_records(&mut client, topic);
+    broker.stop();
+    obstacles.iter().for_each(|obstacle| std::fs::remove_dir(obstacle).unwrap());
 }
 
 /// Checks the offsets after a power failure at event `at`. Returns whether it has taken records that the groups had read.
@@ -235,9 +255,10 @@ fn no_committed_offset_lies_beyond_records_that_a_power_failure_took() {
         println!("crash {attempt} after event {at}");
         let mut image = directory();
         image::make(&events[..at], events.get(at), Crash::PowerCut, random, image.path());
-        match random.below(5) {
+        match random.below(6) {
             0 | 1 => image = crash_again(&history, image.path(), random),
             2 => open_log_late(&history, image.path()),
+            3 => open_offsets_late(&history, image.path()),
             _ => {}
         }
         losses += usize::from(check(&history, at, image.path(), random));

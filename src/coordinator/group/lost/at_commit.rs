@@ -93,15 +93,21 @@ impl GroupCoordinator {
         }
     }
 
-    /// Gives each commit the leader epoch of its partition. An only broker [lowers offsets at its start](super::at_start) instead.
+    /// Gives each commit the leader epoch of its partition.
     fn set_commit_epochs(&self, shard: &Groups, group: &GroupId, commits: &mut [Commit], kind: CommitKind) {
         let image = self.images.load();
-        if image.brokers.len() < 2 {
-            return;
-        }
+        let is_single_broker = self.runtime.partitions().config().cluster.is_none();
         let follows_failure = self.runtime.partitions().may_have_lost_records();
         for Commit { topic, partition, committed } in commits {
             let Some(found) = own_partition(&image, topic.as_str(), *partition) else { continue };
+            if is_single_broker {
+                // It has no epoch without a leader after a loss. A log that has not opened since was read in the epoch before.
+                let hosted = self.runtime.partitions().hosted();
+                let is_unread = follows_failure
+                    && hosted.topic(topic.as_str()).is_some_and(|topic| topic.has_failed_to_open(*partition));
+                committed.committed_in = Some(LeaderEpoch((found.leader_epoch.0 - i32::from(is_unread)).max(0) - 1));
+                continue;
+            }
             // Nothing is read in an epoch without a leader.
             let current = LeaderEpoch(found.leader_epoch.0 - i32::from(found.leader.is_none()));
             committed.committed_in = committed.leader_epoch.max(Some(current));

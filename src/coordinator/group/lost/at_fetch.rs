@@ -30,6 +30,15 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 type PartitionName = (String, PartitionIndex);
 
+/// The purpose for which a client fetches offsets.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OffsetReader {
+    /// It may start to read at them.
+    Consumer,
+    /// It lists them, and gets unconfirmed ones too.
+    Tool,
+}
+
 /// What an offset needs before a consumer may start at it.
 enum Check {
     Nothing,
@@ -50,16 +59,22 @@ impl GroupCoordinator {
         &self,
         router: &Router,
         offsets: Vec<(&str, PartitionIndex, &mut CommittedOffset)>,
+        reader: OffsetReader,
     ) -> BTreeSet<PartitionName> {
+        // An operator who accepts the losses of a power failure keeps the availability of Apache Kafka.
+        let withholds =
+            reader == OffsetReader::Consumer && self.runtime.partitions().config().storage.sync != SyncMode::Background;
         let image = self.images.load_full();
         let mut unconfirmed = BTreeSet::new();
         let mut queries = BTreeMap::<_, BTreeMap<_, _>>::new();
         for (topic, index, committed) in &offsets {
             let name = || ((*topic).to_owned(), *index);
             match self.needed_check(&image, topic, *index, committed) {
-                Check::Nothing => continue,
-                Check::OnlineLog => self.warn_of_offline(topic, *index),
-                Check::Response(leader, query) => _ = queries.entry(leader).or_default().insert(name(), query),
+                Check::OnlineLog if withholds => self.warn_of_offline(topic, *index),
+                Check::Response(leader, query) if withholds || query.may_follow_loss() => {
+                    queries.entry(leader).or_default().insert(name(), query);
+                }
+                Check::Nothing | Check::OnlineLog | Check::Response(..) => continue,
             }
             unconfirmed.insert(name());
         }
@@ -74,7 +89,7 @@ impl GroupCoordinator {
                 }
             }
         }
-        if self.withholds_offsets() { unconfirmed } else { BTreeSet::new() }
+        if withholds { unconfirmed } else { BTreeSet::new() }
     }
 
     fn needed_check(
@@ -96,22 +111,14 @@ impl GroupCoordinator {
         let Some(leader) = partition.leader else { return Check::OnlineLog };
         let query =
             EpochQuery { after_commit: LeaderEpoch(epoch.0.saturating_add(1)), current: partition.leader_epoch };
-        // The leader may have lost power together with this broker, and not be fenced yet.
-        if query.may_follow_loss() || hosted.may_have_lost_records() {
-            Check::Response(leader, query)
-        } else {
-            Check::Nothing
-        }
-    }
-
-    /// An operator who accepts the losses of a power failure keeps the availability of Apache Kafka.
-    fn withholds_offsets(&self) -> bool {
-        self.runtime.partitions().config().storage.sync != SyncMode::Background
+        // A leader that has lost power stays in the metadata until it is fenced.
+        let has_all_records = partition.isr.contains(&hosted.config().node_id) && !hosted.may_have_lost_records();
+        if query.may_follow_loss() || !has_all_records { Check::Response(leader, query) } else { Check::Nothing }
     }
 
     fn warn_of_offline(&self, topic: &str, partition: PartitionIndex) {
         let mut warned_at = self.warned_of_offline_at.lock();
-        if self.withholds_offsets() && warned_at.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
+        if warned_at.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
             *warned_at = Some(Instant::now());
             warn!(
                 topic, %partition,
@@ -138,7 +145,7 @@ async fn surviving_ends(
     for ((topic, index), query) in queries {
         let partition = OffsetForLeaderPartition::default()
             .with_partition(index.0)
-            .with_leader_epoch(query.after_commit.0)
+            .with_leader_epoch(query.after_commit.min(query.current).0)
             .with_current_leader_epoch(query.current.0);
         topics.entry(topic.as_str()).or_default().push(partition);
     }

@@ -4,19 +4,16 @@
 //! * An offset that is beyond the log end, and was not when it was committed, proves a loss. So the check needs no knowledge of how
 //!   earlier processes have ended, and can be repeated after any crash.
 //! * The corrections are on disk before a log gets a new record.
-//! * A log that is offline may open at any time. Its offsets get a leader epoch, by which [each fetch](super::at_fetch) lowers them.
 //!
 //! Called by `broker`, at the start of a broker that has the only replica of all partitions.
 
-use super::own_partition;
-use crate::group::schema::CommittedOffset;
 use crate::group::shard::Groups;
 use crate::group::shard::lost::Correction;
 use crate::group::tasks::RECORDS_PER_APPEND;
-use crate::partition::{LookupError, Partition, TransactionRole};
+use crate::partition::{Partition, TransactionRole};
 use crate::runtime::journal::Writer;
 use crate::runtime::{ShardLog, Slot};
-use crate::types::{LeaderEpoch, PartitionIndex, ProducerId, TopicName, TopicPartition};
+use crate::types::{Offset, PartitionIndex, ProducerId, TopicName, TopicPartition};
 use crate::{GroupCoordinator, Unavailable};
 use futures_util::future::join_all;
 use klamm_base::runtime::logging::warn;
@@ -53,9 +50,9 @@ impl GroupCoordinator {
 
     /// Blocks on the disk.
     fn lower_in_shard(&self, slot: &Slot<Groups>) -> Result<(), LostOffsetsError> {
-        let correct = |topic: &TopicName, index, committed: &CommittedOffset| self.correct(topic, index, committed);
+        let log_end = |topic: &TopicName, index| self.log_end(topic, index);
         // A shard that could not be loaded serves no offsets.
-        let Ok(corrections) = slot.read(|shard, _| shard.corrections(correct)) else { return Ok(()) };
+        let Ok(corrections) = slot.read(|shard, _| shard.corrections(log_end)) else { return Ok(()) };
         if corrections.is_empty() {
             // A process that was killed during its start may have left its corrections unsynced. A failure takes the shard offline.
             let _ = slot.partition.sync();
@@ -75,28 +72,8 @@ impl GroupCoordinator {
         Ok(())
     }
 
-    /// The replacement of an offset, if it needs one.
-    fn correct(
-        &self,
-        topic: &TopicName,
-        index: PartitionIndex,
-        committed: &CommittedOffset,
-    ) -> Option<CommittedOffset> {
-        match self.runtime.partitions().find(topic.as_str(), index) {
-            _ if committed.was_beyond_end => None,
-            Ok(found) => {
-                let log_end = found.positions().log_end.offset;
-                (committed.offset > log_end).then(|| committed.lowered_to(log_end))
-            }
-            Err(LookupError::Offline) if committed.committed_in.is_none() => {
-                let image = self.images.load();
-                let partition = own_partition(&image, topic.as_str(), index)?;
-                let epoch_of_new_records = partition.leader_epoch.0 + i32::from(partition.leader.is_none());
-                // As in a cluster, where an epoch without a leader lies between the two.
-                Some(CommittedOffset { committed_in: Some(LeaderEpoch(epoch_of_new_records - 2)), ..committed.clone() })
-            }
-            Err(LookupError::Offline | LookupError::Unknown | LookupError::NotHosted) => None,
-        }
+    fn log_end(&self, topic: &TopicName, index: PartitionIndex) -> Option<Offset> {
+        Some(self.runtime.partitions().find(topic.as_str(), index).ok()?.positions().log_end.offset)
     }
 }
 

@@ -5,8 +5,8 @@
 //!
 //! | file | lowers |
 //! |---|---|
-//! | `at_start` | the stored offsets of an only broker, to the ends of its logs |
-//! | `at_fetch` | the returned offsets in a cluster, and those of a log that has opened late, to the end of a leader epoch |
+//! | `at_fetch` | each returned offset, to the end of the leader epoch that its commit names |
+//! | `at_start` | the stored offsets of an only broker, also those that an earlier version has committed without an epoch |
 //! | `at_commit` | the position of a consumer that has survived the failure |
 
 mod at_commit;
@@ -14,6 +14,7 @@ mod at_fetch;
 mod at_start;
 
 pub(super) use at_commit::{CommitKind, OldPositions};
+pub use at_fetch::OffsetReader;
 
 use crate::config::Mirrored;
 use crate::metadata::{ClusterImage, PartitionRegistration};

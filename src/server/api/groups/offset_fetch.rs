@@ -16,7 +16,7 @@ use super::conversions::text;
 use crate::api::errors::group_error;
 use crate::api::names::{PartitionRepeats, limit_repeats, wire_name};
 use crate::api::{Call, Services};
-use crate::coordinator::{CommittedOffset, GroupError, Stability, Unavailable};
+use crate::coordinator::{CommittedOffset, GroupError, OffsetReader, Stability, Unavailable};
 use crate::metadata::ClusterImage;
 use crate::security::{Operation, Resource};
 use crate::types::{GroupId, LeaderEpoch, MemberEpoch, MemberId, PartitionIndex, TopicId, TopicName, TopicPartition};
@@ -27,18 +27,35 @@ use kafka_protocol::messages::offset_fetch_response::{
     OffsetFetchResponseTopics,
 };
 use kafka_protocol::messages::{OffsetFetchResponse, TopicName as WireName};
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
+const VERSION_STABILITY: i16 = 7;
 const VERSION_SEVERAL_GROUPS: i16 = 8;
 const VERSION_TOPIC_IDS: i16 = 10;
 /// The first version with an error code for the whole response. Earlier versions return it for each partition.
 const VERSION_RESPONSE_ERROR: i16 = 2;
+/// If its assignment has changed meanwhile, librdkafka starts at the offset that comes with UNSTABLE_OFFSET_COMMIT. Kafka's −1 makes it
+/// apply `auto.offset.reset`; this one, its `RD_KAFKA_OFFSET_STORED`, makes it repeat the request.
+const FETCH_AGAIN: i64 = -1000;
 
 /// The requested partitions of each topic.
 type Wanted = Vec<(WireName, Vec<i32>)>;
 /// The committed offset or error of each partition of a topic.
-type Partitions = Vec<(i32, Result<Option<CommittedOffset>, ErrorCode>)>;
+type Partitions = Vec<(i32, Result<Option<CommittedOffset>, PartitionError>)>;
 type Found = Vec<(WireName, Partitions)>;
+
+/// The error of a partition, with the offset for clients that use it nevertheless.
+#[derive(Clone, Copy)]
+struct PartitionError {
+    code: ErrorCode,
+    offset: i64,
+}
+
+impl From<ErrorCode> for PartitionError {
+    fn from(code: ErrorCode) -> PartitionError {
+        PartitionError { code, offset: if code == ErrorCode::UnstableOffsetCommit { FETCH_AGAIN } else { -1 } }
+    }
+}
 
 pub(crate) async fn handle(services: &Services, call: &Call<'_>, request: OffsetFetchRequest) -> OffsetFetchResponse {
     let stability = if request.require_stable { Stability::Awaited } else { Stability::AsIs };
@@ -74,13 +91,13 @@ pub(crate) async fn handle(services: &Services, call: &Call<'_>, request: Offset
             Err(code) => Err(code),
         };
         let answer = match found {
-            Ok(found) => {
+            Ok((found, code)) => {
                 let mut topics: Vec<_> = found.into_iter().map(group_topic).collect();
                 if call.version >= VERSION_TOPIC_IDS {
                     topics = with_ids(&image, topics);
                     topics.extend(unknown.into_iter().map(unknown_topic));
                 }
-                answer.with_topics(topics)
+                answer.with_topics(topics).with_error_code(code)
             }
             Err(code) => answer.with_error_code(code.code()),
         };
@@ -120,7 +137,8 @@ fn with_ids(image: &ClusterImage, topics: Vec<OffsetFetchResponseTopics>) -> Vec
 }
 
 fn unknown_topic(topic: OffsetFetchRequestTopics) -> OffsetFetchResponseTopics {
-    let partitions = topic.partition_indexes.into_iter().map(|index| (index, Err(ErrorCode::UnknownTopicId))).collect();
+    let partitions =
+        topic.partition_indexes.into_iter().map(|index| (index, Err(ErrorCode::UnknownTopicId.into()))).collect();
     group_topic((WireName::default(), partitions)).with_topic_id(topic.topic_id)
 }
 
@@ -133,13 +151,14 @@ fn offsets_error(error: GroupError) -> ErrorCode {
     }
 }
 
+/// The offsets, and the error code of the group that accompanies them.
 async fn find(
     services: &Services,
     call: &Call<'_>,
     group: &str,
     topics: Option<&Wanted>,
     stability: Stability,
-) -> Result<Found, ErrorCode> {
+) -> Result<(Found, i16), ErrorCode> {
     let mut found = find_stored(services, call, group, topics, stability).await?;
     let mut offsets = Vec::new();
     for (topic, partitions) in &mut found {
@@ -149,24 +168,38 @@ async fn find(
             }
         }
     }
-    let unconfirmed = services.groups.lower_to_surviving_records(&services.router, offsets).await;
-    match (stability, topics) {
-        _ if unconfirmed.is_empty() => {}
-        // Tools list all offsets of a group; consumers name their partitions.
-        (Stability::AsIs, None) => {}
-        // Older consumers retry no error of a single partition.
-        (Stability::AsIs, Some(_)) => return Err(offsets_error(Unavailable::Loading.into())),
-        (Stability::Awaited, _) => {
-            for (topic, partitions) in &mut found {
-                for (index, result) in partitions {
-                    if unconfirmed.contains(&(topic.to_string(), PartitionIndex(*index))) {
-                        *result = Err(ErrorCode::UnstableOffsetCommit);
-                    }
-                }
+    // Consumers name their partitions.
+    let reader =
+        if topics.is_none() && stability == Stability::AsIs { OffsetReader::Tool } else { OffsetReader::Consumer };
+    let unconfirmed = services.groups.lower_to_surviving_records(&services.router, offsets, reader).await;
+    let code = if unconfirmed.is_empty() { 0 } else { withhold(&mut found, &unconfirmed, stability, call.version) };
+    Ok((found, code))
+}
+
+/// Replaces offsets by errors that clients retry. Returns the error code of the group.
+///
+/// Unless a client asks for stable offsets, the group and all partitions fail: Java's admin client and older consumers retry only the
+/// former, and librdkafka only the latter once its assignment has changed.
+fn withhold(
+    found: &mut Found,
+    unconfirmed: &BTreeSet<(String, PartitionIndex)>,
+    stability: Stability,
+    version: i16,
+) -> i16 {
+    let code = ErrorCode::CoordinatorLoadInProgress;
+    let fails_all = stability == Stability::AsIs;
+    for (topic, partitions) in found {
+        for (index, result) in partitions {
+            let Ok(committed) = result else { continue };
+            if version < VERSION_STABILITY {
+                // A client that ignores the error must not take it for a missing offset.
+                *result = Err(PartitionError { code, offset: committed.as_ref().map_or(-1, |one| one.offset.0) });
+            } else if fails_all || unconfirmed.contains(&(topic.to_string(), PartitionIndex(*index))) {
+                *result = Err(ErrorCode::UnstableOffsetCommit.into());
             }
         }
     }
-    Ok(found)
+    if fails_all && version >= VERSION_RESPONSE_ERROR { code.code() } else { 0 }
 }
 
 async fn find_stored(
@@ -184,7 +217,7 @@ async fn find_stored(
         let mut refused: BTreeMap<TopicName, Partitions> = BTreeMap::new();
         for TopicPartition { topic, partition: index } in unstable {
             all.get_mut(&topic).map(|partitions| partitions.remove(&index));
-            refused.entry(topic).or_default().push((index.0, Err(ErrorCode::UnstableOffsetCommit)));
+            refused.entry(topic).or_default().push((index.0, Err(ErrorCode::UnstableOffsetCommit.into())));
         }
         for topic in refused.keys() {
             all.entry(topic.clone()).or_default();
@@ -216,7 +249,7 @@ async fn find_stored(
                 false if may_see(topic.as_str()) => Ok(None),
                 false => Err(ErrorCode::TopicAuthorizationFailed),
             };
-            (*index, committed)
+            (*index, committed.map_err(PartitionError::from))
         });
         (topic.clone(), found.collect())
     };
@@ -224,23 +257,23 @@ async fn find_stored(
 }
 
 /// The offset, leader epoch, metadata and error code for a response.
-fn fields(found: Result<Option<CommittedOffset>, ErrorCode>) -> (i64, i32, String, i16) {
+fn fields(found: Result<Option<CommittedOffset>, PartitionError>) -> (i64, i32, String, i16) {
     match found {
         Ok(Some(committed)) => {
             let epoch = committed.leader_epoch.unwrap_or(LeaderEpoch::NONE);
             (committed.offset.0, epoch.0, committed.metadata.into(), 0)
         }
         Ok(None) => (-1, -1, String::new(), 0),
-        Err(code) => (-1, -1, String::new(), code.code()),
+        Err(PartitionError { code, offset }) => (offset, -1, String::new(), code.code()),
     }
 }
 
-fn one_group(version: i16, wanted: Option<Wanted>, found: Result<Found, ErrorCode>) -> OffsetFetchResponse {
+fn one_group(version: i16, wanted: Option<Wanted>, found: Result<(Found, i16), ErrorCode>) -> OffsetFetchResponse {
     let (found, code) = match found {
-        Ok(found) => (found, 0),
+        Ok(found) => found,
         Err(code) if version < VERSION_RESPONSE_ERROR => {
             let failed = |(topic, partitions): (WireName, Vec<i32>)| {
-                (topic, partitions.into_iter().map(|index| (index, Err(code))).collect())
+                (topic, partitions.into_iter().map(|index| (index, Err(code.into()))).collect())
             };
             (wanted.unwrap_or_default().into_iter().map(failed).collect(), 0)
         }
