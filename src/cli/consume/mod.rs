@@ -386,10 +386,9 @@ async fn read_as_member(
             partitions = member.join(cluster) => partitions?,
             _ = &mut is_interrupted => break,
         };
-        let committed = cluster.admin().committed(group).await?;
-        starts.rejoin(committed.clone());
+        let mut done = cluster.admin().committed(group).await?;
+        starts.rejoin(group);
         let mut reader = printer.begin(cluster, &mut starts, &partitions).await?;
-        let mut done = committed;
         let mut heartbeat_at = Instant::now() + HEARTBEAT_INTERVAL;
         let mut commit_at = Instant::now() + COMMIT_INTERVAL;
         let mut state = MemberState::Stable;

@@ -16,7 +16,7 @@ pub struct Starts {
     from: Position,
     /// With patterns, the partitions that `from` applies to, sorted. Later ones are read from their start.
     first: Option<Vec<Partition>>,
-    committed: BTreeMap<Partition, i64>,
+    group: Option<String>,
     /// The partitions whose start is unknown, because they have no leader.
     pending: Vec<Partition>,
     check_at: Instant,
@@ -25,12 +25,12 @@ pub struct Starts {
 impl Starts {
     pub fn new(from: Position, source: &Subscription) -> Starts {
         let first = source.has_patterns().then(|| source.partitions().to_vec());
-        Starts { from, first, committed: BTreeMap::new(), pending: Vec::new(), check_at: Instant::now() }
+        Starts { from, first, group: None, pending: Vec::new(), check_at: Instant::now() }
     }
 
     /// Begins a generation of a group, whose committed offsets take precedence.
-    pub(super) fn rejoin(&mut self, committed: BTreeMap<Partition, i64>) {
-        self.committed = committed;
+    pub(super) fn rejoin(&mut self, group: &str) {
+        self.group = Some(group.to_owned());
         self.pending.clear();
     }
 
@@ -88,8 +88,12 @@ impl Starts {
         cluster: &mut Cluster,
         partitions: Vec<Partition>,
     ) -> Result<BTreeMap<Partition, i64>, Failure> {
+        let commits = match self.group.as_ref().filter(|_| !partitions.is_empty()) {
+            Some(group) => cluster.admin().starts_of_group(group, &partitions).await?,
+            None => BTreeMap::new(),
+        };
         let starts_at_from = |partition: &Partition| {
-            !self.committed.contains_key(partition)
+            !commits.contains_key(partition)
                 && self.first.as_ref().is_none_or(|first| first.binary_search(partition).is_ok())
         };
         let (at_from, others): (Vec<_>, Vec<_>) = partitions.into_iter().partition(starts_at_from);
@@ -101,7 +105,7 @@ impl Starts {
             _ => offsets_at(cluster, &at_from, self.from).await?,
         };
         for (partition, first) in offsets_at(cluster, &others, START).await? {
-            let committed = self.committed.get(&partition).copied().unwrap_or(first);
+            let committed = commits.get(&partition).copied().unwrap_or(first);
             if committed < first {
                 let (topic, index) = &partition;
                 eprintln!(

@@ -47,7 +47,7 @@ impl Admin {
         Ok(self.router.retry(fetch, is_transient).await?.remove(group).unwrap_or_default())
     }
 
-    /// The committed offsets of these partitions, as a consumer gets them. Unlike a listing, this fails while one may lie beyond lost records.
+    /// The committed offsets of these partitions, as a consumer gets them. Unlike a listing, this waits while one may lie beyond lost records.
     pub async fn starts_of_group(
         &self,
         group: &str,
@@ -60,8 +60,12 @@ impl Admin {
         );
         let request =
             OffsetFetchRequest::default().with_group_id(messages::GroupId(text(group))).with_topics(Some(topics));
-        let response = self.router.ask_in_version(Destination::Group(group), VERSION_RESPONSE_ERROR, request).await?;
-        check(response.error_code, None, format!("group {group}"))?;
+        let fetch = || async {
+            let response =
+                self.router.ask_in_version(Destination::Group(group), VERSION_RESPONSE_ERROR, request.clone()).await?;
+            check(response.error_code, None, format!("group {group}")).map(|()| response)
+        };
+        let response = self.router.retry(fetch, is_transient).await?;
         let mut starts = BTreeMap::new();
         for topic in response.topics {
             let committed = topic.partitions.iter().filter(|found| found.committed_offset >= 0);
