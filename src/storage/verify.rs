@@ -27,11 +27,11 @@ use crate::directory::properties::{self, FormattedBy, MetaProperties};
 use crate::directory::{checkpoint_files, clean_shutdown, lock, partition_directory};
 use crate::journal::replay::JournalContents;
 use crate::system;
-use crate::types::{Offset, TopicId, TopicPartition};
-use crate::{Error, checkpoint, epochs_mark};
+use crate::types::{ClusterId, Offset, TopicId, TopicPartition};
+use crate::{Error, StoredMetadata, checkpoint, epochs_mark};
 use context::PartitionContext;
 use findings::{Reporter, reason};
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::path::{Path, PathBuf};
 
 const JOURNAL: &str = "klamm.journal.*";
@@ -45,6 +45,8 @@ pub struct Verifier {
     /// The directory is a backup or another copy, so no power failure explains its damage.
     is_copy: bool,
     is_live_copy: bool,
+    cluster_id: ClusterId,
+    decode_topic_ids: TopicIdDecoder,
     /// The partitions that the last process could not open, and how the last process that wrote to them ended.
     failed: BTreeMap<TopicPartition, LastStop>,
     offsets: Offsets,
@@ -54,6 +56,9 @@ pub struct Verifier {
     /// The directory of Klamm's metadata log. Kafka's is verified like a partition.
     metadata_log_directory: Option<PathBuf>,
 }
+
+/// Finds the topics in a metadata log, whose records this crate cannot read.
+type TopicIdDecoder = fn(&StoredMetadata, ClusterId) -> Option<BTreeSet<TopicId>>;
 
 /// The contents of the checkpoint files.
 #[derive(Debug, Default)]
@@ -125,12 +130,20 @@ impl Verifier {
             last_stop,
             is_copy,
             is_live_copy,
+            cluster_id: meta.cluster_id,
+            decode_topic_ids: |_, _| None,
             failed,
             offsets,
             unreadable,
             directories,
             metadata_log_directory,
         })
+    }
+
+    /// Lets it tell a lost directory from that of a deleted topic.
+    #[must_use]
+    pub fn with_decoder(self, decode_topic_ids: TopicIdDecoder) -> Verifier {
+        Verifier { decode_topic_ids, ..self }
     }
 
     /// The partitions that have a directory here, sorted.
@@ -218,10 +231,30 @@ impl Verifier {
                 "the journal has records for this segment, but it is missing or too short",
             ));
         }
+        self.find_lost_directories(&journal, reporter);
         if self.last_stop == LastStop::Lost && !self.is_live_copy && journal.size_bytes() > 0 {
             let what =
                 format!("{} bytes of records, which the next start writes to their segments", journal.size_bytes());
             reporter.report(Finding::new(Severity::Note, Path::new(JOURNAL), what));
+        }
+    }
+
+    fn find_lost_directories(&self, journal: &JournalContents, reporter: &mut Reporter<'_>) {
+        let missing = BTreeSet::from_iter(journal.logs().filter(|(name, _)| !self.directories.contains_key(name)));
+        let directory = self.metadata_log_directory.as_ref().filter(|_| !missing.is_empty() && !self.is_copy);
+        let stored = directory.and_then(|directory| metadata::read_current(&self.path, directory));
+        let topic_ids = stored.and_then(|stored| (self.decode_topic_ids)(&stored, self.cluster_id.clone()));
+        for (name, topic_id) in missing {
+            let severity = match &topic_ids {
+                Some(ids) if !ids.contains(&topic_id) => continue,
+                Some(_) => Severity::Problem,
+                None => Severity::Note,
+            };
+            reporter.report(Finding::new(
+                severity,
+                Path::new(JOURNAL),
+                format!("{name} has records here, but no directory"),
+            ));
         }
     }
 

@@ -158,15 +158,18 @@ fn each_batch(
 
 /// Fails if a power failure has left records of this partition only in the journal.
 fn check_replayed(journals: &mut UnreplayedJournals, path: &Path) -> io::Result<()> {
-    let absolute = std::path::absolute(path)?;
-    let directory = absolute.parent().filter(|_| !path.is_dir()).unwrap_or(&absolute);
-    match journals.bytes_missing_from(directory).map_err(io::Error::other)? {
-        0 => Ok(()),
-        bytes => Err(io::Error::other(format!(
-            "{}: up to {bytes} bytes of records are only in the journal. Start the broker once, or read a copy from `klamm backup`",
-            directory.display()
-        ))),
+    // A link can lead into a data directory, or out of it.
+    for absolute in [std::path::absolute(path), path.canonicalize()].into_iter().flatten() {
+        let directory = absolute.parent().filter(|_| !path.is_dir()).unwrap_or(&absolute);
+        let bytes = journals.bytes_missing_from(directory).map_err(io::Error::other)?;
+        if bytes > 0 {
+            return Err(io::Error::other(format!(
+                "{}: up to {bytes} bytes of records are only in the journal. Start the broker once, or read a copy from `klamm backup`",
+                directory.display()
+            )));
+        }
     }
+    Ok(())
 }
 
 /// The path itself if it is a segment, or the segments of a directory in order.

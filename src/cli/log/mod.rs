@@ -8,10 +8,12 @@
 mod dump;
 
 use super::{FAILED, USAGE, fail};
-use crate::storage::{Verifier, VerifierEvent, VerifierSummary};
-use crate::types::TopicPartition;
+use crate::storage::{StoredMetadata, Verifier, VerifierEvent, VerifierSummary};
+use crate::types::{ClusterId, TopicId, TopicPartition};
 use clap::{Args, Subcommand};
 use klamm_config::{BrokerConfig, Environment, Flags};
+use klamm_protocol::metadata::Replay;
+use std::collections::BTreeSet;
 use std::fmt::{Display, Write as _};
 use std::io::{self, Write};
 use std::path::PathBuf;
@@ -63,7 +65,7 @@ pub(super) fn run(arguments: &Arguments) -> ExitCode {
 
 fn verify(arguments: &Verify) -> Result<ExitCode, String> {
     let (directory, names) = directory_and_names(arguments)?;
-    let verifier = Verifier::open(&directory).map_err(|error| error.to_string())?;
+    let verifier = Verifier::open(&directory).map_err(|error| error.to_string())?.with_decoder(topic_ids);
     let selected = select(&verifier, names)?;
     let mut out = Output::default();
     let mut progress = VerifyProgress::new(selected.len());
@@ -179,6 +181,13 @@ fn table(rows: &[(String, VerifierSummary)], total: &VerifierSummary) -> String 
         line(name, [partitions, segments, batches, records, bytes, problems]);
     }
     text
+}
+
+fn topic_ids(stored: &StoredMetadata, cluster_id: ClusterId) -> Option<BTreeSet<TopicId>> {
+    let mut replay = Replay::new(cluster_id);
+    stored.snapshot.iter().try_for_each(|(end, bytes)| replay.snapshot(*end, bytes)).ok()?;
+    replay.batches(&stored.batches).ok()?;
+    Some(replay.image().topics().map(|topic| topic.id).collect())
 }
 
 #[cfg(test)]

@@ -19,7 +19,9 @@ impl UnreplayedJournals {
     /// The journal is damaged, or a file cannot be read.
     pub fn bytes_missing_from(&mut self, partition: &Path) -> Result<usize, Error> {
         let name = partition.file_name().and_then(|name| partition_directory::parse_directory_name(name.to_str()?));
-        let directory = partition.parent().filter(|directory| directory.join(properties::FILE_NAME).exists());
+        let directory = partition.parent().filter(|directory| {
+            [properties::FILE_NAME, boot::FILE_NAME].iter().any(|name| directory.join(name).exists())
+        });
         let Some((name, directory)) = name.zip(directory) else { return Ok(0) };
         let journal = match self.0.entry(directory.to_owned()) {
             Entry::Occupied(known) => known.into_mut(),

@@ -114,7 +114,7 @@ impl Journal {
         }
         let logs = contents.segments.keys().map(SegmentId::log_key).collect();
         if !contents.segments.is_empty() {
-            let unplaced = self.restore(&contents, target)?;
+            let unplaced = self.restore(&contents, target).inspect_err(|_| self.remove_copies())?;
             info!(segments = contents.segments.len(), bytes = contents.size_bytes(), "replayed the journal");
             contents.segments.retain(|id, _| unplaced.contains(id));
         }
@@ -129,6 +129,13 @@ impl Journal {
             checkpoint::remove(&self.shared.disk, &unfinished)?;
         }
         self.hold_after_replay(contents, &paths, logs)
+    }
+
+    /// Frees the space that a failed replay has taken. The files of the earlier process still have all entries.
+    fn remove_copies(&self) {
+        let kept = std::mem::take(&mut self.state().listed.lock().kept);
+        // A copy that stays is replayed like its original.
+        let _ = file::remove(&self.shared.disk, &Vec::from_iter(kept.into_values().flatten()));
     }
 
     /// Allows rounds. Earlier versions must be unable to open the directory.

@@ -105,6 +105,11 @@ impl JournalContents {
         round
     }
 
+    /// The log of each segment that has entries.
+    pub(crate) fn logs(&self) -> impl Iterator<Item = (&TopicPartition, TopicId)> {
+        self.segments.keys().map(|id| (&id.partition, id.topic_id))
+    }
+
     /// The size of all batches.
     pub(crate) fn size_bytes(&self) -> usize {
         self.segments.values().flat_map(|runs| &runs.0).map(|(_, bytes)| bytes.len()).sum()
@@ -135,7 +140,9 @@ impl JournalContents {
             let names = partition_directory::sorted_names(directory).unwrap_or_default();
             names.iter().any(|name| name.ends_with(segment::LOG) && directory.join(name).as_path() > path)
         };
-        let lost = self.entries_in(name, directory).filter_map(|(id, runs)| {
+        // Without an id, the directory may be that of a later topic.
+        let has_id = || matches!(partition_directory::known_topic_id(directory), Ok(Some(_)));
+        let lost = self.entries_in(name, directory).filter(|_| has_id()).filter_map(|(id, runs)| {
             let path = segment::file_path(directory, id.base_offset, segment::LOG);
             let (start, _) = runs.0.first()?;
             path.metadata().map_or_else(|_| !has_later(&path), |file| file.len() < *start).then_some(path)
@@ -143,12 +150,12 @@ impl JournalContents {
         lost.collect()
     }
 
-    /// The entries of the topic that the `directory` of a partition belongs to.
+    /// The entries of the topic that the `directory` of a partition belongs to; of all topics with its name, if that is unknown.
     fn entries_in(&self, name: &TopicPartition, directory: &Path) -> impl Iterator<Item = (&SegmentId, &Runs)> {
         let first = SegmentId { partition: name.clone(), topic_id: TopicId::NONE, base_offset: Offset(i64::MIN) };
         self.segments.range(first..).take_while(move |(id, _)| id.partition == *name).filter(move |(id, _)| {
             let found = partition_directory::known_topic_id(directory).ok().flatten();
-            found.is_some_and(|found| partition_directory::means(found, id.topic_id))
+            found.is_none_or(|found| partition_directory::means(found, id.topic_id))
         })
     }
 

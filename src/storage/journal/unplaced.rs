@@ -125,8 +125,12 @@ impl Journal {
         let directory =
             self.state().directory.join(partition_directory::unique_name(&id.partition, partition_directory::STRAY));
         disk.create_folder(&directory).map_err(Error::io("create", &directory))?;
-        partition_directory::write_topic_id(disk, &directory, id.topic_id)?;
-        checkpoint::replace(disk, &segment::file_path(&directory, offsets.start, segment::LOG), &batches)?;
+        partition_directory::write_topic_id(disk, &directory, id.topic_id)
+            .and_then(|()| {
+                checkpoint::replace(disk, &segment::file_path(&directory, offsets.start, segment::LOG), &batches)
+            })
+            // The journal still has the records, and each attempt on a full disk would leave a directory.
+            .inspect_err(|_| _ = disk.remove_folder(&directory))?;
         checkpoint::sync_directory(disk, &self.state().directory)?;
         let TopicPartition { topic, partition } = &id.partition;
         warn!(

@@ -32,11 +32,19 @@ pub(super) fn verify(directory: &Path, last_stop: LastStop, if_missing: Option<F
 /// The finding if the data directory `data` has no metadata log in `directory`. A broker of a cluster has only a copy, and the files do not
 /// show whether its node is a controller too.
 pub(super) fn missing_log(data: &Path, directory: &Path) -> Finding {
-    let is_in_cluster = clean_shutdown::broker_epoch(data).is_some()
-        || [registration::FILE_NAME, position::FILE_NAME].iter().any(|name| data.join(name).exists());
-    if is_in_cluster {
+    if is_in_cluster(data) {
         let what = "the metadata log is missing. A broker of a cluster copies it again, but a controller needs its own";
         return Finding::new(Severity::Note, directory, what);
     }
     Finding::problem(directory, "the metadata log is missing")
+}
+
+/// The metadata in `directory`, if the data directory `data` is that of a single broker. A broker of a cluster may have an outdated copy.
+pub(super) fn read_current(data: &Path, directory: &Path) -> Option<StoredMetadata> {
+    StoredMetadata::read(directory).ok().filter(|_| !is_in_cluster(data))
+}
+
+fn is_in_cluster(data: &Path) -> bool {
+    clean_shutdown::broker_epoch(data).is_some()
+        || [registration::FILE_NAME, position::FILE_NAME].iter().any(|name| data.join(name).exists())
 }

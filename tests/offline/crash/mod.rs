@@ -22,6 +22,7 @@ mod retention;
 mod small_files;
 mod stops;
 mod topics;
+mod unreplayed;
 mod verify;
 
 use std::process::Stdio;
