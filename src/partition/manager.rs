@@ -45,6 +45,7 @@ pub struct PartitionManager {
     pub(super) clock: Clock,
     pub(super) disk: Disk,
     may_have_lost_records: bool,
+    was_cleanly_stopped: bool,
     /// `None` after [`close`](PartitionManager::close).
     pub(super) directory: Mutex<Option<DataDirectory>>,
     /// `None` on a single broker.
@@ -93,6 +94,7 @@ impl PartitionManager {
             config: watch::Sender::new(config),
             clock,
             disk: directory.disk().clone(),
+            was_cleanly_stopped: directory.was_cleanly_stopped(),
             may_have_lost_records: directory.may_lack_records() && directory.last_written().is_some(),
             log_health: directory.log_failures(),
             directory: Mutex::new(Some(directory)),
@@ -166,7 +168,7 @@ impl PartitionManager {
 
     /// Whether the previous process stopped cleanly, with all logs online and synced.
     pub fn was_cleanly_stopped(&self) -> bool {
-        self.directory.lock().as_ref().is_some_and(DataDirectory::was_cleanly_stopped)
+        self.was_cleanly_stopped
     }
 
     /// Whether this process has started after a power failure, or from a copy of the data directory.

@@ -159,8 +159,9 @@ fn append_new_records(client: &mut Client, topic: &Topic) {
 }
 
 /// Restarts a broker whose partition is offline at first, and then gets new records.
-fn open_log_late(History { topic, .. }: &History, path: &Path) {
+fn open_log_late(History { topic, .. }: &History, path: &Path, earlier_starts: usize) {
     let obstacle = obstruct(path, topic, 0);
+    (0..earlier_starts).for_each(|_| start(path, Disk::system(), &[]).0.stop());
     let broker = InProcess::start(config(path, &SETTINGS), Disk::system());
     let client = &mut Client::connect(broker.address());
     assert_withheld(client, "plain", topic);
@@ -169,6 +170,9 @@ fn open_log_late(History { topic, .. }: &History, path: &Path) {
     commit(client, "with-epoch", topic, RECORDS);
     std::fs::remove_dir(obstacle).unwrap();
     append_new_records(client, topic);
+    if earlier_starts == 0 {
+        commit_with_epoch_0(client, "with-epoch", topic, RECORDS);
+    }
     broker.stop();
 }
 
@@ -257,7 +261,7 @@ fn no_committed_offset_lies_beyond_records_that_a_power_failure_took() {
         image::make(&events[..at], events.get(at), Crash::PowerCut, random, image.path());
         match random.below(6) {
             0 | 1 => image = crash_again(&history, image.path(), random),
-            2 => open_log_late(&history, image.path()),
+            2 => open_log_late(&history, image.path(), random.below(3)),
             3 => open_offsets_late(&history, image.path()),
             _ => {}
         }

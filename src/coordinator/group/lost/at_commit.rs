@@ -3,7 +3,7 @@
 //! Invariant: a consumer that has survived the failure cannot commit its old position again while that is beyond the log end. Once new
 //! records have passed it, only the leader epoch in the commit tells it from a position that the consumer has reached since.
 
-use super::own_partition;
+use super::{epoch_before_loss, own_partition};
 use crate::GroupCoordinator;
 use crate::group::shard::{Commit, Groups};
 use crate::types::{GroupId, LeaderEpoch, Offset, TopicPartition};
@@ -74,13 +74,14 @@ impl GroupCoordinator {
                     && self.old_positions.includes(group, found.topic_partition(), committed.offset);
                 is_old_position || (is_beyond_end && (has_older_epoch || follows_failure))
             };
-            let Some((_, survivors_end)) = found.latest_epoch_start().filter(is_after_loss) else {
+            let Some((epoch, survivors_end)) = found.latest_epoch_start().filter(is_after_loss) else {
                 committed.was_beyond_end = is_beyond_end;
                 continue;
             };
             // The group may have read new records meanwhile.
             let stored =
                 shard.committed_offset(group, topic, *partition).filter(|stored| stored.has_topic_of(committed));
+            let stored = stored.filter(|stored| stored.committed_in.is_none_or(|then| then.0 >= epoch.0 - 1));
             let stored = stored.map(|stored| stored.offset).filter(|stored| *stored <= log_end);
             let lowered = stored.map_or(survivors_end, |stored| stored.max(survivors_end));
             if lowered < committed.offset {
@@ -101,11 +102,12 @@ impl GroupCoordinator {
         for Commit { topic, partition, committed } in commits {
             let Some(found) = own_partition(&image, topic.as_str(), *partition) else { continue };
             if is_single_broker {
-                // It has no epoch without a leader after a loss. A log that has not opened since was read in the epoch before.
-                let hosted = self.runtime.partitions().hosted();
-                let is_unread = follows_failure
-                    && hosted.topic(topic.as_str()).is_some_and(|topic| topic.has_failed_to_open(*partition));
-                committed.committed_in = Some(LeaderEpoch((found.leader_epoch.0 - i32::from(is_unread)).max(0) - 1));
+                let hosted = self.runtime.partitions();
+                let is_unopened = !hosted.was_cleanly_stopped()
+                    && hosted.hosted().topic(topic.as_str()).is_some_and(|topic| topic.has_failed_to_open(*partition));
+                // A loss takes it only one epoch, because it is never without a leader.
+                let usual = LeaderEpoch(found.leader_epoch.0 - 1);
+                committed.committed_in = Some(if is_unopened { epoch_before_loss(found) } else { usual });
                 continue;
             }
             // Nothing is read in an epoch without a leader.

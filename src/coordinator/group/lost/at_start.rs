@@ -4,16 +4,19 @@
 //! * An offset that is beyond the log end, and was not when it was committed, proves a loss. So the check needs no knowledge of how
 //!   earlier processes have ended, and can be repeated after any crash.
 //! * The corrections are on disk before a log gets a new record.
+//! * A log that is offline may open at any time. Offsets that lack a leader epoch get one, by which [each fetch](super::at_fetch) lowers them.
 //!
 //! Called by `broker`, at the start of a broker that has the only replica of all partitions.
 
+use super::{epoch_before_loss, own_partition};
+use crate::group::schema::CommittedOffset;
 use crate::group::shard::Groups;
 use crate::group::shard::lost::Correction;
 use crate::group::tasks::RECORDS_PER_APPEND;
-use crate::partition::{Partition, TransactionRole};
+use crate::partition::{LookupError, Partition, TransactionRole};
 use crate::runtime::journal::Writer;
 use crate::runtime::{ShardLog, Slot};
-use crate::types::{Offset, PartitionIndex, ProducerId, TopicName, TopicPartition};
+use crate::types::{PartitionIndex, ProducerId, TopicName, TopicPartition};
 use crate::{GroupCoordinator, Unavailable};
 use futures_util::future::join_all;
 use klamm_base::runtime::logging::warn;
@@ -50,9 +53,9 @@ impl GroupCoordinator {
 
     /// Blocks on the disk.
     fn lower_in_shard(&self, slot: &Slot<Groups>) -> Result<(), LostOffsetsError> {
-        let log_end = |topic: &TopicName, index| self.log_end(topic, index);
+        let correct = |topic: &TopicName, index, committed: &CommittedOffset| self.correct(topic, index, committed);
         // A shard that could not be loaded serves no offsets.
-        let Ok(corrections) = slot.read(|shard, _| shard.corrections(log_end)) else { return Ok(()) };
+        let Ok(corrections) = slot.read(|shard, _| shard.corrections(correct)) else { return Ok(()) };
         if corrections.is_empty() {
             // A process that was killed during its start may have left its corrections unsynced. A failure takes the shard offline.
             let _ = slot.partition.sync();
@@ -72,8 +75,26 @@ impl GroupCoordinator {
         Ok(())
     }
 
-    fn log_end(&self, topic: &TopicName, index: PartitionIndex) -> Option<Offset> {
-        Some(self.runtime.partitions().find(topic.as_str(), index).ok()?.positions().log_end.offset)
+    /// The replacement of an offset, if it needs one.
+    fn correct(
+        &self,
+        topic: &TopicName,
+        index: PartitionIndex,
+        committed: &CommittedOffset,
+    ) -> Option<CommittedOffset> {
+        match self.runtime.partitions().find(topic.as_str(), index) {
+            _ if committed.was_beyond_end => None,
+            Ok(found) => {
+                let log_end = found.positions().log_end.offset;
+                (committed.offset > log_end).then(|| committed.lowered_to(log_end))
+            }
+            Err(LookupError::Offline) if committed.committed_in.is_none() => {
+                let image = self.images.load();
+                let partition = own_partition(&image, topic.as_str(), index)?;
+                Some(CommittedOffset { committed_in: Some(epoch_before_loss(partition)), ..committed.clone() })
+            }
+            Err(LookupError::Offline | LookupError::Unknown | LookupError::NotHosted) => None,
+        }
     }
 }
 

@@ -18,11 +18,16 @@ pub use at_fetch::OffsetReader;
 
 use crate::config::Mirrored;
 use crate::metadata::{ClusterImage, PartitionRegistration};
-use crate::types::PartitionIndex;
+use crate::types::{LeaderEpoch, PartitionIndex};
 
 /// A partition, unless it is a mirror. That has the epochs of its source, and gets lost records again.
 fn own_partition<'a>(image: &'a ClusterImage, topic: &str, index: PartitionIndex) -> Option<&'a PartitionRegistration> {
     let topic = image.topic(topic)?;
     let is_mirror = Mirrored::from_configs(&topic.configs).is_some_and(|one| one.is_read_only());
     topic.partition(index).filter(|_| !is_mirror)
+}
+
+/// The epoch for a commit whose log has not opened since an unclean stop. It is two below that of the next record, as in a cluster.
+fn epoch_before_loss(partition: &PartitionRegistration) -> LeaderEpoch {
+    LeaderEpoch((partition.leader_epoch.0 + i32::from(partition.leader.is_none()) - 2).max(-1))
 }

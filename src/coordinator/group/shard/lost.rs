@@ -35,18 +35,16 @@ impl Groups {
         self.groups.get(group)?.offsets.get(topic.as_str(), partition)
     }
 
-    /// The commits that lower offsets to the ends of their logs, in the order in which they must be appended. Offsets stay as they are if
-    /// `log_end` returns `None`, or if they were beyond the end from the beginning.
-    pub fn corrections(&self, log_end: impl Fn(&TopicName, PartitionIndex) -> Option<Offset>) -> Vec<Correction> {
-        let lowered = |topic: &TopicName, partition, committed: &CommittedOffset| {
-            let end = log_end(topic, partition)?;
-            (committed.offset > end && !committed.was_beyond_end).then(|| committed.lowered_to(end))
-        };
+    /// The commits that store the replacements which `correct` returns, in the order in which they must be appended.
+    pub fn corrections(
+        &self,
+        correct: impl Fn(&TopicName, PartitionIndex, &CommittedOffset) -> Option<CommittedOffset>,
+    ) -> Vec<Correction> {
         let mut corrections = Vec::new();
         for (group, entry) in &self.groups {
             for (topic, partitions) in entry.offsets.all() {
                 corrections.extend(partitions.iter().filter_map(|(&partition, committed)| {
-                    let after = lowered(topic, partition, committed)?;
+                    let after = correct(topic, partition, committed)?;
                     let partition = TopicPartition { topic: topic.clone(), partition };
                     Some(Correction {
                         producer: None,
@@ -59,18 +57,18 @@ impl Groups {
             }
         }
         for key @ (group, partition) in self.pending.keys() {
-            let lowered = |committed| lowered(&partition.topic, partition.partition, committed);
+            let correct = |committed| correct(&partition.topic, partition.partition, committed);
             let offsets = self.groups.get(group).map(|entry| &entry.offsets);
             let committed = offsets.and_then(|offsets| offsets.get(partition.topic.as_str(), partition.partition));
             let pending = self.pending.get(key);
             // The last record of a partition wins, so all pending offsets are repeated if one of its offsets changes.
-            if pending.iter().map(|(_, offset)| offset).chain(committed).any(|offset| lowered(offset).is_some()) {
+            if pending.iter().map(|(_, offset)| offset).chain(committed).any(|offset| correct(offset).is_some()) {
                 corrections.extend(pending.iter().map(|(producer, offset)| Correction {
                     producer: Some(*producer),
                     group: group.clone(),
                     partition: partition.clone(),
                     before: offset.offset,
-                    after: lowered(offset).unwrap_or_else(|| offset.clone()),
+                    after: correct(offset).unwrap_or_else(|| offset.clone()),
                 }));
             }
         }
