@@ -388,7 +388,10 @@ async fn read_as_member(
         };
         let mut done = cluster.admin().committed(group).await?;
         starts.rejoin(group);
-        let mut reader = printer.begin(cluster, &mut starts, &partitions).await?;
+        let mut reader = tokio::select! {
+            reader = printer.begin(cluster, &mut starts, &partitions) => reader?,
+            _ = &mut is_interrupted => break,
+        };
         let mut heartbeat_at = Instant::now() + HEARTBEAT_INTERVAL;
         let mut commit_at = Instant::now() + COMMIT_INTERVAL;
         let mut state = MemberState::Stable;

@@ -68,10 +68,11 @@ impl Admin {
         let response = self.router.retry(fetch, is_transient).await?;
         let mut starts = BTreeMap::new();
         for topic in response.topics {
-            let committed = topic.partitions.iter().filter(|found| found.committed_offset >= 0);
-            starts.extend(
-                committed.map(|found| ((topic.name.to_string(), found.partition_index), found.committed_offset)),
-            );
+            for found in topic.partitions {
+                let partition = (topic.name.to_string(), found.partition_index);
+                check(found.error_code, None, format!("{}-{} of group {group}", partition.0, partition.1))?;
+                starts.extend((found.committed_offset >= 0).then_some((partition, found.committed_offset)));
+            }
         }
         Ok(starts)
     }
