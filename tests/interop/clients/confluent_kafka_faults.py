@@ -109,7 +109,13 @@ class Everything(Work):
             client = Consumer({**self.reading, **session, "group.id": protocol, "group.protocol": protocol, "debug": "cgrp"}, logger=logger)
             client.subscribe([self.topic], on_assign=assigned)
             until, due = time.monotonic() + MEMBER_SECONDS, 0.0
+            has_uncommitted = False
             while time.monotonic() < until and not is_done():
+                # Also without a further record: a member can read all that are left between two commits.
+                if has_uncommitted and time.monotonic() > due:
+                    self.commit(client, committed, late)
+                    logger.info("acknowledged commits: %r", committed)
+                    has_uncommitted, due = False, time.monotonic() + 0.2
                 message = client.poll(0.1)
                 if message is None or message.error() is not None:
                     continue
@@ -118,10 +124,7 @@ class Everything(Work):
                     logger.info("partition %d starts at %d; the last commit was %d", run.partition, message.offset(), run.committed)
                 run.records.append((message.offset(), message.value().decode(), time.monotonic()))
                 reached[message.partition()] = max(reached[message.partition()], message.offset() + 1)
-                if time.monotonic() > due:
-                    self.commit(client, committed, late)
-                    logger.info("acknowledged commits: %r", committed)
-                    due = time.monotonic() + 0.2
+                has_uncommitted = True
             client.close()
 
     @staticmethod
