@@ -195,7 +195,8 @@ impl Partition {
         })
     }
 
-    /// Appends the response of a leader, unless its epoch is no longer current.
+    /// Appends the response of a leader, unless its epoch is no longer current. The time is that of the request: after a pause of this
+    /// process, the response can be older than tombstones that the leader has removed since.
     ///
     /// # Errors
     /// The records could not be appended.
@@ -203,7 +204,7 @@ impl Partition {
         self: &Arc<Self>,
         epoch: LeaderEpoch,
         fetched: FetchedRecords<'_>,
-        now: TimestampMs,
+        requested_at: TimestampMs,
     ) -> Result<(), FollowError> {
         self.leader_end.store(fetched.high_watermark.0, Ordering::Relaxed);
         let (before, after) = {
@@ -214,7 +215,7 @@ impl Partition {
                 return Ok(());
             }
             let before = log.positions();
-            self.append_copied(&mut log, epoch, fetched.records, now)?;
+            self.append_copied(&mut log, epoch, fetched.records, requested_at)?;
             if self.matched_in.get() != epoch {
                 self.matched_in.set(epoch);
             }
@@ -225,7 +226,7 @@ impl Partition {
             let _ = log.set_high_watermark(fetched.high_watermark);
             (before, log.positions())
         };
-        self.track_full_copy(epoch, &before, fetched.high_watermark, now);
+        self.track_full_copy(epoch, &before, fetched.high_watermark, requested_at);
         // Consumers may read from this follower.
         self.notify_progress(&before, &after);
         self.follow_log_start(fetched.log_start);

@@ -19,7 +19,7 @@ pub(super) const FULL_COPY_PAUSE_MAX: Duration = Duration::from_secs(60 * 60);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct FullCopy {
     began: TimestampMs,
-    /// While the leader keeps tombstones for this copy: its epoch, and the time of its last response.
+    /// While the leader keeps tombstones for this copy: its epoch, and the time of the last request that it has answered.
     held: Option<(LeaderEpoch, TimestampMs)>,
 }
 

@@ -18,7 +18,7 @@ use crate::client::{Connection, Error, check};
 use crate::kraft::membership::RepeatedErrors;
 use crate::partition::{FetchState, HostedTopic, Partition, TopicCursor};
 use crate::runtime::logging::{debug, warn};
-use crate::types::{LeaderEpoch, Offset, PartitionIndex};
+use crate::types::{LeaderEpoch, Offset, PartitionIndex, TimestampMs};
 use crate::wire::ErrorCode;
 use kafka_protocol::error::ParseResponseErrorCode;
 use kafka_protocol::messages::fetch_request::{FetchPartition, ReplicaState};
@@ -57,6 +57,8 @@ pub(super) struct Fetcher {
     is_stale: bool,
     /// When they were last looked up.
     found_at: Instant,
+    /// When the last fetch was sent.
+    requested_at: TimestampMs,
     /// Whether the last fetch was interrupted. The next one is not, so that frequent moves cannot prevent all progress.
     was_interrupted: bool,
     /// The partitions whose new log start offset is being saved. The leader may be waiting for it.
@@ -81,6 +83,7 @@ impl Fetcher {
             delayed: HashMap::new(),
             is_stale: true,
             found_at: Instant::now(),
+            requested_at: TimestampMs::NONE,
             was_interrupted: false,
             unsaved_starts: HashSet::new(),
             start_moved_at: Instant::now(),
@@ -186,6 +189,7 @@ impl Fetcher {
             return Ok(());
         }
         let connection = self.connect(kept).await?;
+        self.requested_at = self.replication.partitions.now();
         let request = self.request();
         let request = self.session.build_request(request);
         let follower = messages::BrokerId(self.replication.member.membership().node_id.0);

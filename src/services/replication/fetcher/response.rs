@@ -172,14 +172,14 @@ impl Fetcher {
         for fetched in all {
             let partition = &fetched.partition;
             let records = fetched.records();
-            let now = self.replication.partitions.now();
             let traffic = &self.replication.traffic.copied;
             traffic.count(records.records.len() as u64);
             if is_throttled(partition) {
-                traffic.record(records.records.len() as u64, now);
+                traffic.record(records.records.len() as u64, self.replication.partitions.now());
             }
             let end = partition.positions().log_end.offset;
-            match partition.disk().run_append(|| partition.append_as_follower(fetched.from.epoch, records, now)) {
+            let append = || partition.append_as_follower(fetched.from.epoch, records, self.requested_at);
+            match partition.disk().run_append(append) {
                 Err(error) => self.stall(partition, Cause::Append(error)),
                 // Without a delay: a later response begins with this partition, and then has the whole batch.
                 Ok(()) if !records.records.is_empty() && partition.positions().log_end.offset == end => {
