@@ -176,10 +176,21 @@ fn open_log_late(History { topic, .. }: &History, path: &Path, earlier_starts: u
     broker.stop();
 }
 
-/// Restarts a broker that gets new records while the offsets are offline.
+/// The error of a start with the default `sync`.
+fn refused_start(path: &Path, disk: Disk) -> String {
+    let runtime = tokio::runtime::Runtime::new().expect("a runtime can be created");
+    let started = runtime.block_on(Broker::start_with(config(path, &SETTINGS), Clock::system(), disk));
+    started.err().expect("the broker does not start").to_string()
+}
+
+/// Restarts a broker while the offsets are offline. It takes new records only if the operator accepts the risk.
 fn open_offsets_late(History { topic, .. }: &History, path: &Path) {
     let offsets = Topic { name: topic_name("__consumer_offsets"), ..topic.clone() };
     let obstacles = [0, 1].map(|partition| obstruct(path, &offsets, partition));
+    for _ in 0..2 {
+        let error = refused_start(path, Disk::system());
+        assert!(error.contains("__consumer_offsets-0 may lie beyond lost records"), "{error}");
+    }
     let (broker, mut client) = start(path, Disk::system(), &[]);
     append_new_records(&mut client, topic);
     broker.stop();
@@ -292,12 +303,8 @@ fn a_broker_that_cannot_lower_offsets_refuses_to_start_and_the_next_start_lowers
     if segment.exists() {
         std::fs::write(segment, []).expect("the segment can be emptied");
     }
-    let runtime = tokio::runtime::Runtime::new().expect("a runtime can be created");
-    let disk = Disk::watched(Arc::new(NoRoomForOffsets));
-    let started = runtime.block_on(Broker::start_with(config(image.path(), &SETTINGS), Clock::system(), disk));
-    let error = started.err().expect("the broker does not start").to_string();
+    let error = refused_start(image.path(), Disk::watched(Arc::new(NoRoomForOffsets)));
     assert!(error.contains("offsets beyond lost records"), "{error}");
-    drop(runtime);
     assert!(check(&history, events.len(), image.path(), random));
 }
 

@@ -9,6 +9,7 @@
 //! Called by `broker`, at the start of a broker that has the only replica of all partitions.
 
 use super::{epoch_before_loss, own_partition};
+use crate::config::SyncMode;
 use crate::group::schema::CommittedOffset;
 use crate::group::shard::Groups;
 use crate::group::shard::lost::Correction;
@@ -16,7 +17,7 @@ use crate::group::tasks::RECORDS_PER_APPEND;
 use crate::partition::{LookupError, Partition, TransactionRole};
 use crate::runtime::journal::Writer;
 use crate::runtime::{ShardLog, Slot};
-use crate::types::{PartitionIndex, ProducerId, TopicName, TopicPartition};
+use crate::types::{OFFSETS_TOPIC, PartitionIndex, ProducerId, TopicName, TopicPartition};
 use crate::{GroupCoordinator, Unavailable};
 use futures_util::future::join_all;
 use klamm_base::runtime::logging::warn;
@@ -33,6 +34,12 @@ pub enum LostOffsetsError {
     /// The corrections could not be synced.
     #[error("groups have committed offsets beyond lost records, and the corrections could not be synced: {0}")]
     Sync(io::Error),
+    /// A partition of the offsets topic cannot be read.
+    #[error(
+        "after an unclean stop, the offsets in {OFFSETS_TOPIC}-{0} may lie beyond lost records, and they cannot be read. Remove the cause \
+         that is logged above. To start without them, at the risk that their groups skip records, set [storage] sync = \"background\""
+    )]
+    Unreadable(PartitionIndex),
 }
 
 impl GroupCoordinator {
@@ -43,12 +50,27 @@ impl GroupCoordinator {
     /// Groups would skip the next records, so the broker must not serve clients.
     pub async fn lower_lost_offsets(self: &Arc<Self>) -> Result<(), LostOffsetsError> {
         self.runtime.host_and_load().await;
+        if let Some(index) = self.find_unreadable_shard()
+            && self.runtime.partitions().config().storage.sync != SyncMode::Background
+        {
+            return Err(LostOffsetsError::Unreadable(index));
+        }
         let slots: Vec<_> = self.runtime.slots().iter().flatten().cloned().collect();
         let lowering = slots.into_iter().map(|slot| {
             let coordinator = self.clone();
             on_blocking_pool(move || coordinator.lower_in_shard(&slot))
         });
         join_all(lowering).await.into_iter().collect()
+    }
+
+    /// Its offsets may lack leader epochs. Nothing could lower those after their logs have got new records.
+    fn find_unreadable_shard(&self) -> Option<PartitionIndex> {
+        let slots = self.runtime.slots();
+        let is_unreadable = |(index, slot): &(PartitionIndex, &Option<Arc<Slot<Groups>>>)| match slot {
+            Some(slot) => slot.is_current() && slot.read(|_, _| ()).is_err(),
+            None => matches!(self.runtime.partitions().find(OFFSETS_TOPIC, *index), Err(LookupError::Offline)),
+        };
+        (0..).map(PartitionIndex).zip(slots.iter()).find(is_unreadable).map(|(index, _)| index)
     }
 
     /// Blocks on the disk.
