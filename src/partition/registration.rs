@@ -42,7 +42,7 @@ impl PartitionManager {
     }
 
     /// Asks for a checkpoint after a log was opened or removed, as long as the file vouches for the replicas. After a crash, the next process
-    /// trusts it only if no directory of the checkpoint is [missing](crate::storage::DataDirectory::lacks_directories).
+    /// trusts it only if no directory of the checkpoint is [missing](crate::storage::DataDirectory::completeness).
     pub(super) fn request_checkpoint_of_directories(&self) {
         if self.registration.lock().is_some() {
             self.background.recovery_points.notify_one();

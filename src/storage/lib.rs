@@ -63,6 +63,7 @@ pub use cleaner::CompactionBacklog;
 pub use directory::backup::{Backup, back_up};
 pub use directory::disk_reserve::DiskReserve;
 pub use directory::partition_directory::FoundPartition;
+pub use directory::provenance::{Completeness, Provenance};
 pub use directory::registration::{Registration, RegistrationFile};
 pub use directory::seed::Seed;
 pub use directory::stray_files::StrayFiles;

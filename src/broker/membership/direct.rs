@@ -91,10 +91,10 @@ pub(crate) async fn register(
     // With its own controller listener, the broker gave up its leaderships when it stopped.
     controller.elect_missing_leaders().await?;
     users::create(controller, first_users).await?;
-    if directory.is_restored() {
+    if directory.provenance().is_restored() {
         controller.skip_producer_ids(id).await?;
     }
-    if !directory.was_cleanly_stopped() && controller.image().topics().len() > 0 {
+    if !directory.provenance().is_clean() && controller.image().topics().len() > 0 {
         // After a power failure, lost records may be replaced by others with the same offsets. Readers detect that by the epoch (KIP-320).
         info!("unclean shutdown detected; starting a new leader epoch for every partition");
         controller.bump_leader_epochs(id).await?;

@@ -27,7 +27,7 @@ use crate::runtime::Disk;
 use crate::runtime::logging::{debug, info, warn};
 use crate::server::Server;
 use crate::server::api::Services;
-use crate::storage::{self, DataDirectory, MetadataOwner, Registration, StoredMetadata};
+use crate::storage::{self, Completeness, DataDirectory, MetadataOwner, Registration, StoredMetadata};
 use crate::types::{BrokerEpoch, ClusterId, Offset, TopicId};
 use crate::wire::ErrorCode;
 use crate::wire::replica_logs::{RetainedRecords, RetainedTopics};
@@ -179,9 +179,7 @@ pub(super) fn identity(
             "meta.properties in {path} has no directory.id; it was written by Apache Kafka 3.6 or older"
         ))
     })?;
-    let previous = directory.previous_registration();
-    let is_overwritten = directory.may_be_overwritten(previous.as_ref());
-    let is_intact = !is_overwritten && !directory.lacks_directories();
+    let Completeness { stopped_in, crashed, may_lack_records } = directory.completeness();
     Ok(MembershipConfig {
         ignores_case: ignores_case(config),
         has_bucket: config.tier.url.is_some(),
@@ -191,9 +189,12 @@ pub(super) fn identity(
         directory_id: directory_id.0,
         incarnation: registration.incarnation,
         applied: directory.metadata_position()?,
-        may_lack_records: directory.may_lack_records() || !is_intact,
-        previous_epoch: directory.previous_broker_epoch().filter(|_| is_intact),
-        retained: previous.filter(|_| is_intact).map(|previous| retained_records(directory, previous)),
+        may_lack_records,
+        previous_epoch: stopped_in,
+        retained: crashed.map(|Registration { incarnation, synced_topics }| {
+            let topics = if may_lack_records { RetainedTopics::Synced(synced_topics) } else { RetainedTopics::All };
+            RetainedRecords { incarnation, topics }
+        }),
         endpoints: registration.endpoints,
         listener: cluster.to_brokers.listener.clone(),
         rack: registration.rack,
@@ -202,13 +203,6 @@ pub(super) fn identity(
         to_brokers: connection_settings(config, &cluster.to_brokers),
         heartbeat_interval: cluster.heartbeat_interval,
     })
-}
-
-/// The acknowledged records of the previous process that the directory certainly still has.
-fn retained_records(directory: &DataDirectory, previous: Registration) -> RetainedRecords {
-    let topics =
-        if directory.may_lack_records() { RetainedTopics::Synced(previous.synced_topics) } else { RetainedTopics::All };
-    RetainedRecords { incarnation: previous.incarnation, topics }
 }
 
 /// The configured addresses of controllers in other processes.

@@ -92,15 +92,14 @@ impl BootRecord {
         self.origin == Origin::Copied && Some(&*self.boot_id) == boot_id
     }
 
-    /// Whether the directory is a copy. If so, this is logged.
-    pub(super) fn log_if_copy(&self, directory: &Path) -> bool {
+    /// Logs if the directory is a copy.
+    pub(super) fn log_origin(&self, directory: &Path) {
         let path = directory.display();
         match &self.origin {
-            Origin::Unknown | Origin::Here => return false,
+            Origin::Unknown | Origin::Here => {}
             Origin::Copied => info!(%path, "data directory is a copy; recovering it"),
             Origin::Backup(time) => info!(%path, %time, "data directory is a backup; recovering it"),
         }
-        true
     }
 
     /// Replaces the file durably.

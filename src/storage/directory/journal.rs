@@ -3,8 +3,8 @@
 //! Invariant: while the journal has entries, `meta.properties` has a format version that releases without a journal refuse.
 
 use super::DataDirectory;
-use super::last_stop::LastStop;
 use super::properties::{self, MetaProperties};
+use super::provenance::Provenance;
 use super::registration::RegistrationFile;
 use crate::journal::replay::Target;
 use crate::runtime::logging::warn;
@@ -21,9 +21,8 @@ impl DataDirectory {
     /// Replays the journal of the previous process, even if this one has none.
     pub(super) fn replay_journal(&self) -> Result<(), Error> {
         // An earlier version starts if `meta.properties` is lost, and writes a new one.
-        let is_changed =
-            self.last_stop == LastStop::Clean || self.meta.as_ref().is_some_and(|meta| !meta.may_have_journal);
-        let target = match (is_changed, self.is_copy) {
+        let is_changed = self.provenance.is_clean() || self.meta.as_ref().is_some_and(|meta| !meta.may_have_journal);
+        let target = match (is_changed, self.provenance == Provenance::Copy) {
             (true, _) => Target::Changed,
             (false, true) => Target::Copy,
             (false, false) => Target::Original,

@@ -28,6 +28,7 @@ mod opening;
 mod original;
 pub(super) mod partition_directory;
 pub(super) mod properties;
+pub(super) mod provenance;
 pub(super) mod registration;
 mod removals;
 pub(super) mod seed;
@@ -43,9 +44,9 @@ use crate::directory::boot::{BootRecord, Origin};
 use crate::directory::checkpoint_files::{CheckpointFiles, HIGH_WATERMARKS, LogStartsFile};
 use crate::directory::disk_reserve::DiskReserve;
 use crate::directory::failed_partitions::FailedPartitions;
-use crate::directory::last_stop::LastStop;
 use crate::directory::partition_directory::FoundPartition;
 use crate::directory::properties::{FormattedBy, MetaProperties};
+use crate::directory::provenance::{Completeness, Evidence, Provenance};
 use crate::directory::registration::Registration;
 use crate::directory::startup_reserve::StartupReserve;
 use crate::epochs_mark;
@@ -93,10 +94,8 @@ pub struct DataDirectory {
     meta_damage: Option<String>,
     /// The id that the directory gets if it is new.
     new_id: TopicId,
-    last_stop: LastStop,
+    provenance: Provenance,
     last_written: Option<TimestampMs>,
-    /// The directory was copied, perhaps while a broker used it.
-    is_copy: bool,
     /// The directory had `klamm.epochs` when it was opened.
     has_current_epochs: bool,
     /// The logs of the start are open.
@@ -182,12 +181,12 @@ impl DataDirectory {
             warn!(path = %path.display(), "log start offsets are missing or damaged; taking them from the leader epochs");
         }
         let (boot_id, boot) = (system::boot_id(), BootRecord::read(&path.join(boot::FILE_NAME))?);
-        let last_stop = match &boot {
-            _ if clean_shutdown::exists(path) => LastStop::Clean,
-            Some(written) if written.is_from_boot(boot_id.as_deref()) => LastStop::Killed,
-            _ => LastStop::Lost,
-        };
-        let is_copy = last_stop != LastStop::Clean && boot.as_ref().is_some_and(|boot| boot.log_if_copy(path));
+        let has_clean_marker = clean_shutdown::exists(path);
+        let provenance =
+            Provenance::from_evidence(Evidence { has_clean_marker, boot: boot.as_ref(), boot_id: boot_id.as_deref() });
+        if let Some(boot) = boot.as_ref().filter(|_| provenance == Provenance::Copy) {
+            boot.log_origin(path);
+        }
         let failed = boot.as_ref().map(|boot| FailedPartitions::from_boot_record(&boot.failed));
         let tuning = Tuning { allocation: allocation_for(path, tuning.allocation), ..tuning };
         Ok(DataDirectory {
@@ -198,9 +197,8 @@ impl DataDirectory {
             meta,
             meta_damage,
             new_id: TopicId::random(),
-            last_stop,
+            provenance,
             last_written: last_written(path),
-            is_copy,
             has_current_epochs: epochs_mark::exists(path),
             has_opened_logs: AtomicBool::new(false),
             boot_id,
@@ -240,7 +238,7 @@ impl DataDirectory {
     /// # Errors
     /// A file or directory cannot be changed, or the journal is damaged.
     pub fn begin(&self) -> Result<(), Error> {
-        if self.last_stop == LastStop::Clean {
+        if self.provenance.is_clean() {
             checkpoint::remove(&self.shared.disk, &self.path.join(clean_shutdown::FILE_NAME))?;
             checkpoint::sync_directory(&self.shared.disk, &self.path)?;
         }
@@ -330,15 +328,9 @@ impl DataDirectory {
         Ok(())
     }
 
-    /// Whether the previous process stopped cleanly, so that no log needs recovery.
-    pub fn was_cleanly_stopped(&self) -> bool {
-        self.last_stop == LastStop::Clean
-    }
-
-    /// Whether this is the first start from a backup or another copy, even of a stopped node. To be called before
-    /// [`save_boot_record`](DataDirectory::save_boot_record).
-    pub fn is_restored(&self) -> bool {
-        self.boot.lock().as_ref().is_some_and(|boot| matches!(boot.origin, Origin::Copied | Origin::Backup(_)))
+    /// How the directory got into the state in which this process has found it.
+    pub fn provenance(&self) -> Provenance {
+        self.provenance
     }
 
     /// When an earlier process last wrote a checkpoint, started or stopped; `None` if the directory is new.
@@ -346,37 +338,36 @@ impl DataDirectory {
         self.last_written
     }
 
-    /// Whether records that the previous process has written may be missing, because the machine has failed or the directory was copied.
-    pub fn may_lack_records(&self) -> bool {
-        self.last_stop == LastStop::Lost
-    }
-
     /// Whether the previous process left partitions that it had not closed.
     pub fn needs_recovery(&self) -> bool {
         let is_partition = |name: &String| {
             name != partition_directory::CLUSTER_METADATA && partition_directory::parse_directory_name(name).is_some()
         };
-        !self.was_cleanly_stopped()
+        !self.provenance.is_clean()
             && partition_directory::directories(&self.path).is_ok_and(|names| names.iter().any(is_partition))
     }
 
-    /// The broker epoch of the previous process, if it stopped cleanly. This proves to the controllers that no records were lost (KIP-966).
-    /// To be called before [`begin`](DataDirectory::begin).
-    pub fn previous_broker_epoch(&self) -> Option<BrokerEpoch> {
-        clean_shutdown::broker_epoch(&self.path)
+    /// What a broker of a cluster can prove to the controllers. To be called before [`begin`](DataDirectory::begin).
+    pub fn completeness(&self) -> Completeness {
+        let crashed = self.previous_registration();
+        if self.may_be_overwritten(crashed.as_ref()) || self.lacks_directories() {
+            return Completeness { may_lack_records: true, ..Completeness::default() };
+        }
+        let stopped_in = clean_shutdown::broker_epoch(&self.path);
+        Completeness { stopped_in, crashed, may_lack_records: self.provenance.may_lack_records() }
     }
 
     /// The previous process, if it was a broker of a cluster and has used this very directory.
-    pub fn previous_registration(&self) -> Option<Registration> {
+    pub(crate) fn previous_registration(&self) -> Option<Registration> {
         let checkpoints = self.checkpoints.lock();
         Registration::read(&self.path, |partition| checkpoints.high_watermarks.contains_key(partition))
     }
 
     /// Whether files may have been copied over those of the [`previous`](DataDirectory::previous_registration) process. If so, this is
     /// logged. To be called before [`begin`](DataDirectory::begin).
-    pub fn may_be_overwritten(&self, previous: Option<&Registration>) -> bool {
+    pub(crate) fn may_be_overwritten(&self, previous: Option<&Registration>) -> bool {
         let is_changed = self.path.join(registration::FILE_NAME).exists() && previous.is_none();
-        if is_changed && !self.is_copy {
+        if is_changed && self.provenance != Provenance::Copy {
             warn!(
                 path = %self.path.display(),
                 "another program has changed files in the data directory, or their owner or mode; its replicas do not count as complete"
@@ -387,7 +378,7 @@ impl DataDirectory {
 
     /// Whether a partition of the last checkpoint has no directory, for example because somebody has deleted it. One that was empty then
     /// counts too, because it may have got records since.
-    pub fn lacks_directories(&self) -> bool {
+    pub(crate) fn lacks_directories(&self) -> bool {
         let checkpoints = self.checkpoints.lock();
         checkpoints.high_watermarks.keys().any(|partition| !self.path.join(partition.to_string()).exists())
     }
@@ -400,7 +391,7 @@ impl DataDirectory {
     /// The file cannot be read.
     pub fn metadata_position(&self) -> Result<Option<OffsetAndEpoch>, Error> {
         let registered = |epoch: BrokerEpoch| OffsetAndEpoch { offset: Offset(epoch.0 + 1), epoch: LeaderEpoch::NONE };
-        Ok(position::read(&self.path)?.or_else(|| self.previous_broker_epoch().map(registered)))
+        Ok(position::read(&self.path)?.or_else(|| clean_shutdown::broker_epoch(&self.path).map(registered)))
     }
 
     /// Sets the broker epoch that a clean stop saves for the next process.

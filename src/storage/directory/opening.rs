@@ -9,7 +9,7 @@ use crate::recovery::{self, Opening};
 use crate::runtime::Clock;
 use crate::runtime::logging::warn;
 use crate::types::{Offset, TopicId, TopicPartition};
-use crate::{Error, Journal, LogReadError, checksums};
+use crate::{Error, Journal, LogReadError, Provenance, checksums};
 use std::sync::Arc;
 
 /// Which process has last written the files of a log.
@@ -29,7 +29,7 @@ impl DataDirectory {
         let mut found = self.found.lock();
         let file_system = &self.shared.file_system;
         let are_many = found.topic_ids.len() >= self.shared.tuning.synced_together_min;
-        if are_many && self.last_stop != LastStop::Clean && file_system.is_reliable() {
+        if are_many && !self.provenance.is_clean() && file_system.is_reliable() {
             found.is_synced = file_system.sync(self.disk());
         }
     }
@@ -70,7 +70,7 @@ impl DataDirectory {
     }
 
     fn last_stop_of(&self, topic_partition: &TopicPartition) -> LastStop {
-        self.failed.lock().last_stop_of(topic_partition).unwrap_or(self.last_stop)
+        self.failed.lock().last_stop_of(topic_partition).unwrap_or(self.provenance.last_stop())
     }
 
     /// Warns if the checkpoints list records of a partition that has no directory, and that this process has not removed.
@@ -152,7 +152,7 @@ impl DataDirectory {
         };
         let TopicPartition { topic, partition } = topic_partition;
         let recovered = match recovery::recover(opening) {
-            Err(Error::Damaged { what, .. }) if self.is_copy && last_stop == LastStop::Lost => {
+            Err(Error::Damaged { what, .. }) if self.provenance == Provenance::Copy && last_stop == LastStop::Lost => {
                 warn!(%topic, %partition, error = what, "copied files do not match the checkpoints; checking the whole log");
                 recovery::recover(opening.without_checkpoints())?
             }

@@ -20,7 +20,7 @@ impl RestoreMark {
     /// Marks a directory at its first start from a copy, or finds the mark of an earlier start.
     pub fn open(directory: &DataDirectory) -> Option<RestoreMark> {
         let mark = RestoreMark { disk: directory.disk().clone(), path: directory.path().join(FILE_NAME) };
-        if !directory.is_restored() {
+        if !directory.provenance().is_restored() {
             return mark.path.exists().then_some(mark);
         }
         if let Err(error) = checkpoint::replace(&mark.disk, &mark.path, b"") {

@@ -121,7 +121,7 @@ fn a_directory_with_a_failed_log_does_not_count_as_cleanly_stopped() {
     log.take_offline(&Error::Offline(partition()));
     assert!(directory.close(&[log]).is_err());
     let (directory, log) = disk.open();
-    assert!(!directory.was_cleanly_stopped());
+    assert!(!directory.provenance().is_clean());
     assert_eq!(contents(&log), [(0, 0)]);
 }
 

@@ -33,7 +33,7 @@ fn a_log_is_complete_after_a_clean_and_an_unclean_stop() {
         let size = opened.1.size_bytes();
         kill(opened);
         let opened = disk.open();
-        assert!(!opened.0.was_cleanly_stopped());
+        assert!(!opened.0.provenance().is_clean());
         assert_eq!(contents(&opened.1), expected);
         assert_eq!(opened.1.size_bytes(), size);
         let log_end = opened.1.positions().log_end.offset;
@@ -42,7 +42,7 @@ fn a_log_is_complete_after_a_clean_and_an_unclean_stop() {
         let total: u64 = disk.files(".log").iter().map(|path| logical_bytes(path)).sum();
         assert_eq!(total, size, "preallocated space was released");
         let opened = disk.open();
-        assert!(opened.0.was_cleanly_stopped());
+        assert!(opened.0.provenance().is_clean());
         assert_eq!(contents(&opened.1), expected);
         assert_eq!(opened.1.positions().high_watermark.offset, log_end);
         assert_eq!(opened.1.positions().leader_epoch, epoch(2));

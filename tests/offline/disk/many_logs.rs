@@ -35,8 +35,8 @@ fn logs_that_were_synced_together_survive_a_power_failure_after_each_change() {
         let image = tempfile::tempdir_in(memory_directory()).unwrap();
         image::make(&events[..at], None, Crash::PowerCut, &mut Random::new(seed, at as u64), image.path());
         let (directory, logs) = open(image.path(), Disk::system());
-        assert!(directory.was_cleanly_stopped() || at < events.len());
-        let durable = if directory.was_cleanly_stopped() { 2 } else { i32::from(at >= moved_at) };
+        assert!(directory.provenance().is_clean() || at < events.len());
+        let durable = if directory.provenance().is_clean() { 2 } else { i32::from(at >= moved_at) };
         for log in logs {
             assert!(log.positions().log_end.offset >= Offset(durable.into()), "KLAMM_TEST_POINT={at}");
             (0..durable).for_each(|nth| assert_eq!(log.epoch_at(Offset(nth.into())), Some(LeaderEpoch(nth))));

@@ -1,0 +1,104 @@
+//! What a data directory can prove about its records. Recovery, the registration and the quorum ask only this.
+//!
+//! | `klamm.boot` | after a clean stop | otherwise |
+//! |---|---|---|
+//! | is the original, of this boot | `Clean` | `Killed` |
+//! | is of another boot, damaged or missing | `Clean` | `PowerLoss` |
+//! | is a copy, or names a backup | `CleanCopy` | `Copy` |
+
+use crate::directory::boot::{BootRecord, Origin};
+use crate::directory::last_stop::LastStop;
+use crate::directory::registration::Registration;
+use crate::types::BrokerEpoch;
+
+/// How a data directory got into its state.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Provenance {
+    /// Its broker has stopped cleanly.
+    Clean,
+    /// The process has died, and the page cache has all that it wrote.
+    Killed,
+    /// The machine has restarted, or that is unknown.
+    PowerLoss,
+    /// It is a copy of a stopped node, which may have continued since.
+    CleanCopy,
+    /// It is a backup or a copy of a running node, so its files may be from different moments.
+    Copy,
+}
+
+/// Which acknowledged records of its previous process a broker of a cluster certainly has.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Completeness {
+    /// All records, up to a clean stop in this epoch (KIP-966).
+    pub stopped_in: Option<BrokerEpoch>,
+    /// The process that has crashed. Its synced topics are complete, and the others unless `may_lack_records`.
+    pub crashed: Option<Registration>,
+    /// Whether records that were written may be missing.
+    pub may_lack_records: bool,
+}
+
+/// What the files say about the last stop.
+#[derive(Clone, Copy)]
+pub(super) struct Evidence<'a> {
+    pub(super) has_clean_marker: bool,
+    pub(super) boot: Option<&'a BootRecord>,
+    pub(super) boot_id: Option<&'a str>,
+}
+
+impl Provenance {
+    pub(super) fn from_evidence(Evidence { has_clean_marker, boot, boot_id }: Evidence<'_>) -> Provenance {
+        let is_copy = boot.is_some_and(|boot| matches!(boot.origin, Origin::Copied | Origin::Backup(_)));
+        match (has_clean_marker, is_copy) {
+            (true, false) => Provenance::Clean,
+            (true, true) => Provenance::CleanCopy,
+            (false, true) => Provenance::Copy,
+            (false, false) if boot.is_some_and(|boot| boot.is_from_boot(boot_id)) => Provenance::Killed,
+            (false, false) => Provenance::PowerLoss,
+        }
+    }
+
+    /// Whether all logs were closed, so that none needs recovery.
+    pub fn is_clean(self) -> bool {
+        self.last_stop() == LastStop::Clean
+    }
+
+    /// Whether records that the previous process has written may be missing.
+    pub fn may_lack_records(self) -> bool {
+        self.last_stop() == LastStop::Lost
+    }
+
+    /// Whether the cluster may have continued beyond the state of this directory.
+    pub fn is_restored(self) -> bool {
+        matches!(self, Provenance::CleanCopy | Provenance::Copy)
+    }
+
+    pub(super) fn last_stop(self) -> LastStop {
+        match self {
+            Provenance::Clean | Provenance::CleanCopy => LastStop::Clean,
+            Provenance::Killed => LastStop::Killed,
+            Provenance::PowerLoss | Provenance::Copy => LastStop::Lost,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Provenance::*;
+    use super::*;
+
+    #[test]
+    fn each_row_of_the_table_holds() {
+        for (boot, expected) in [
+            (Some(("this", Origin::Here)), [Clean, Killed]),
+            (Some(("this", Origin::Unknown)), [Clean, Killed]),
+            (Some(("other", Origin::Here)), [Clean, PowerLoss]),
+            (None, [Clean, PowerLoss]),
+            (Some(("this", Origin::Copied)), [CleanCopy, Copy]),
+            (Some(("backup", Origin::Backup("monday".into()))), [CleanCopy, Copy]),
+        ] {
+            let boot = boot.map(|(id, origin)| BootRecord { boot_id: id.into(), origin, failed: Default::default() });
+            let evidence = |has_clean_marker| Evidence { has_clean_marker, boot: boot.as_ref(), boot_id: Some("this") };
+            assert_eq!([true, false].map(evidence).map(Provenance::from_evidence), expected, "{boot:?}");
+        }
+    }
+}
