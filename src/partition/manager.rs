@@ -30,7 +30,7 @@ use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::watch;
 
 /// For each topic of a mirror: when its settings were last equal to the source's. Only the timestamp counts a machine's sleep.
@@ -66,6 +66,8 @@ pub struct PartitionManager {
     pub(super) space_query: Mutex<()>,
     /// Retention and compaction delete nothing: the broker was restored from a bucket, and has not claimed it.
     pub holds_retention: AtomicBool,
+    /// The applied metadata shows each unclean election.
+    pub(super) has_unclean_epochs: AtomicBool,
     /// By mirror and topic.
     pub(super) confirmed_settings: Mutex<HashMap<String, ConfirmedSettings>>,
 }
@@ -108,6 +110,7 @@ impl PartitionManager {
             set_aside: Counter::default(),
             space_query: Mutex::default(),
             holds_retention: AtomicBool::new(false),
+            has_unclean_epochs: AtomicBool::new(false),
             confirmed_settings: Mutex::default(),
         }
     }
@@ -218,6 +221,7 @@ impl PartitionManager {
         let directory = self.directory.lock();
         let Some(directory) = &*directory else { return };
         let before = self.hosted.load_full();
+        self.has_unclean_epochs.store(image.records_unclean_elections(), Ordering::Relaxed);
         // Deleted topics go first: a new topic may have the same name, and needs the directory.
         let (remaining, deleted): (Vec<_>, Vec<_>) =
             before.topics().cloned().partition(|topic| image.topic_by_id(topic.id).is_some());

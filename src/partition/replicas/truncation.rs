@@ -7,13 +7,14 @@
 use crate::hosted::Partition;
 use crate::hosted_topics::{HostedPartition, HostedTopic, HostedTopics};
 use crate::manager::PartitionManager;
-use crate::metadata::{PartitionRegistration, UNCLEAN_ELECTION};
+use crate::metadata::{PartitionRegistration, Topic, UNCLEAN_ELECTION};
 use crate::opening::offline;
 use crate::runtime::logging::{info, warn};
 use crate::storage::{self, DataDirectory, Log, Seed, Truncated, Truncation};
-use crate::types::{LeaderEpoch, TopicId, TopicPartition};
+use crate::types::{LeaderEpoch, Offset, TopicId, TopicPartition};
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 /// A truncation that the response of a leader calls for.
 #[derive(Clone, Debug)]
@@ -110,24 +111,33 @@ impl PartitionManager {
         self.set_aside.get()
     }
 
-    /// Decides where an emptied log starts, and detects an ordinary failover. Before an unclean election, a partition has an epoch without
-    /// a leader, unless the settings allow such elections at any time.
+    /// Decides where an emptied log starts, and detects an ordinary failover.
     fn classify(&self, one: &FollowerTruncation, hosted: &HostedTopics) -> Truncation {
         let Truncation::To { end, leader_start } = one.truncation else { return one.truncation };
         let leader_start = one.partition.start_after_truncation(end, leader_start);
-        let config = self.config();
-        let of_topic =
-            hosted.topic_by_id(one.partition.topic_id()).and_then(|topic| topic.metadata.configs.get(UNCLEAN_ELECTION));
-        let setting = of_topic.or_else(|| config.dynamic().defaults.get(UNCLEAN_ELECTION));
-        let may_be_unclean = setting.is_some_and(|value| value.eq_ignore_ascii_case("true"));
-        let is_next_leader = one.partition.log().epoch_at(end).is_some_and(|written| written.0 == one.epoch.0 - 1);
-        // The epochs of copied records say nothing about the elections here.
-        let is_copied = one.partition.config().is_read_only();
-        if (is_next_leader || is_copied) && !may_be_unclean {
+        let topic = hosted.topic_by_id(one.partition.topic_id());
+        if topic.is_some_and(|topic| self.were_elections_clean(one, &topic.metadata, end)) {
             Truncation::AfterFailover { end, leader_start }
         } else {
             Truncation::To { end, leader_start }
         }
+    }
+
+    /// Whether each leader since the record at `offset` was written has had all committed records.
+    fn were_elections_clean(&self, one: &FollowerTruncation, topic: &Topic, offset: Offset) -> bool {
+        let written = one.partition.log().epoch_at(offset);
+        // The epochs of copied records say nothing about the elections here.
+        let is_copied = one.partition.config().is_read_only();
+        if self.has_unclean_epochs.load(Ordering::Relaxed) && !is_copied {
+            let index = one.partition.topic_partition().partition;
+            let unclean = topic.partition(index).and_then(|partition| partition.placement.unclean_epoch);
+            return written.is_some_and(|written| written < one.epoch) && unclean <= written;
+        }
+        // Before an unclean election, a partition has an epoch without a leader, unless the settings allow one at any time.
+        let config = self.config();
+        let setting = topic.configs.get(UNCLEAN_ELECTION).or_else(|| config.dynamic().defaults.get(UNCLEAN_ELECTION));
+        let may_be_unclean = setting.is_some_and(|value| value.eq_ignore_ascii_case("true"));
+        (written.is_some_and(|written| written.0 == one.epoch.0 - 1) || is_copied) && !may_be_unclean
     }
 
     /// Creates the partition for a truncated log.

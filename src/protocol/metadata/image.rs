@@ -137,6 +137,11 @@ impl ClusterImage {
         self.controller_supports(controller, super::LEASES.name)
     }
 
+    /// Whether all controllers keep the [`unclean_epoch`](super::Placement::unclean_epoch) of partitions. Leases came in the same release.
+    pub fn records_unclean_elections(&self) -> bool {
+        !self.controllers.is_empty() && self.controllers.keys().all(|id| self.grants_leases(*id))
+    }
+
     fn controller_supports(&self, controller: BrokerId, name: &str) -> bool {
         let registered = self.controllers.get(&controller);
         registered.is_some_and(|registered| registered.features.iter().any(|feature| feature.name == name))

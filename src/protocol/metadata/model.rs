@@ -121,6 +121,9 @@ pub struct Placement {
     pub last_eligible: Vec<BrokerId>,
     /// Whether the leader was elected uncleanly and has not confirmed yet that it continues with the records that it has (KIP-704).
     pub is_recovering: bool,
+    /// The last leader epoch that an unclean election or `klamm cluster recover` has begun. Committed records of earlier epochs may be
+    /// missing. Snapshots of Apache Kafka and of earlier versions lack it.
+    pub unclean_epoch: Option<LeaderEpoch>,
 }
 
 /// A registered broker.

@@ -230,6 +230,8 @@ records! {
         /// Replicas that are not in sync, but have all committed records (KIP-966).
         1 => eligible_leader_replicas: Option<Vec<BrokerId>>, since 2;
         2 => last_known_elr: Option<Vec<BrokerId>>, since 2;
+        /// Klamm's own: see [`Placement`](super::Placement). 0 for none.
+        10000 => unclean_epoch: i32;
     }
 
     /// Sets a setting, or removes it if there is no value.

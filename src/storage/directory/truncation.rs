@@ -37,7 +37,7 @@ pub enum Truncation {
         /// The leader's log start offset. The log starts again there if it cannot keep any record.
         leader_start: Offset,
     },
-    /// The same, for a leader that was elected from the ISR directly after the epoch of these records.
+    /// The same, if all elections since these records were clean.
     AfterFailover {
         /// The batch that holds this offset is the first one to remove.
         end: Offset,

@@ -103,7 +103,7 @@ impl GroupCoordinator {
             let Some(found) = own_partition(&image, topic.as_str(), *partition) else { continue };
             if is_single_broker {
                 let hosted = self.runtime.partitions();
-                let is_unopened = !hosted.provenance().is_clean()
+                let is_unopened = !hosted.was_cleanly_stopped()
                     && hosted.hosted().topic(topic.as_str()).is_some_and(|topic| topic.has_failed_to_open(*partition));
                 // A loss takes it only one epoch, because it is never without a leader.
                 let usual = LeaderEpoch(found.leader_epoch.0 - 1);

@@ -3,6 +3,7 @@
 use super::Inconsistent;
 use crate::metadata::records::{LeaderRecoveryState, NewLeader, PartitionChangeRecord, PartitionRecord};
 use crate::metadata::{PartitionRegistration, Placement, Topic};
+use crate::types::LeaderEpoch;
 use crate::types::PartitionIndex;
 use std::sync::Arc;
 
@@ -55,6 +56,7 @@ impl From<&PartitionRecord> for PartitionRegistration {
             eligible: record.eligible_leader_replicas.clone().unwrap_or_default(),
             last_eligible: record.last_known_elr.clone().unwrap_or_default(),
             is_recovering: record.leader_recovery_state == LeaderRecoveryState::Recovering,
+            unclean_epoch: (record.unclean_epoch > 0).then_some(LeaderEpoch(record.unclean_epoch)),
         };
         PartitionRegistration {
             replicas: record.replicas.as_slice().into(),
@@ -90,6 +92,9 @@ impl PartitionChangeRecord {
         replace(&mut placement.directories, self.directories.clone());
         let is_recovering = self.leader_recovery_state.map(|state| state == LeaderRecoveryState::Recovering);
         replace(&mut placement.is_recovering, is_recovering);
+        if is_recovering == Some(true) && self.leader != NewLeader::Unchanged {
+            placement.unclean_epoch = Some(partition.leader_epoch);
+        }
         if placement != *partition.placement {
             partition.placement = Arc::new(placement);
         }

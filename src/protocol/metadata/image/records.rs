@@ -122,6 +122,7 @@ impl PartitionRegistration {
             leader_epoch: self.leader_epoch,
             partition_epoch: self.partition_epoch,
             directories: placement.directories.clone(),
+            unclean_epoch: placement.unclean_epoch.map_or(0, |epoch| epoch.0),
             leader_recovery_state: if placement.is_recovering {
                 LeaderRecoveryState::Recovering
             } else {

@@ -44,6 +44,7 @@ fn the_fields_of_partitions_are_in_the_order_of_kafka() {
     let brokers = |id| vec![BrokerId(id)];
     let uuid = Uuid::from_u128;
     let partition = PartitionRecord {
+        unclean_epoch: 0,
         partition: PartitionIndex(1),
         topic_id: TopicId(uuid(2)),
         replicas: brokers(4),

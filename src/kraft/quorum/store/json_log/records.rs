@@ -168,6 +168,7 @@ impl Record {
             }
             Record::Partition { topic, partition, replicas, isr, leader, leader_epoch, partition_epoch } => {
                 vec![MetadataRecord::Partition(PartitionRecord {
+                    unclean_epoch: 0,
                     partition,
                     topic_id: topic,
                     directories: vec![directory; replicas.len()],
