@@ -23,8 +23,7 @@ const ELECTIONS_PER_REQUEST: usize = 1000;
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// What else to check after records may have been lost.
-pub(super) const AFTER_LOSS: &str = "If records were lost, transactions may hang and groups may be ahead of their partitions: check \
-     `klamm txn hanging` and `klamm lag` (docs/operations/recovery.md)";
+pub(super) const AFTER_LOSS: &str = "Next, run `klamm cluster health`";
 
 #[derive(Args, Clone, Debug)]
 pub struct Arguments {
@@ -41,7 +40,7 @@ pub struct Arguments {
 struct Offline {
     partition: LeaderlessPartition,
     replicas: Vec<BrokerId>,
-    /// The replicas that cannot lead: their brokers are down, their logs have failed, or their directories are new.
+    /// The replicas that cannot lead by themselves: their brokers are down, their logs have failed, or their directories are new.
     unavailable: Vec<BrokerId>,
     /// The logs that brokers have described.
     logs: Vec<ReplicaLog>,
@@ -56,7 +55,7 @@ pub async fn run(cluster: &mut Cluster, arguments: &Arguments, output: Output) -
         }
     }
     if !offline.is_empty() || output.is_json() {
-        output.print(&table(&offline))?;
+        output.print(&table(&offline, output))?;
     }
     if offline.is_empty() {
         eprintln!(
@@ -123,7 +122,7 @@ async fn add_logs(cluster: &mut Cluster, broker: BrokerId, offline: &mut [Offlin
 impl Offline {
     /// The best logs that can lead. They are equal, and in the order of the replicas.
     fn best(&self) -> Vec<ReplicaLog> {
-        let available = self.available().filter_map(|id| self.logs.iter().find(|log| log.broker == id));
+        let available = self.replicas.iter().filter_map(|id| self.logs.iter().find(|log| log.broker == *id));
         let mut logs: Vec<ReplicaLog> = available.copied().collect();
         let rank = |log: &ReplicaLog| (log.end_among(&self.logs), log.start);
         let best = logs.iter().map(rank).max();
@@ -135,9 +134,10 @@ impl Offline {
         self.replicas.iter().copied().filter(|id| !self.unavailable.contains(id))
     }
 
-    /// The brokers whose logs are unknown.
+    /// The brokers whose logs are unknown, or may be in another directory.
     fn missing(&self) -> Vec<i32> {
-        let is_missing = |id: &&BrokerId| self.logs.iter().all(|log| log.broker != **id);
+        let is_missing =
+            |id: &&BrokerId| self.unavailable.contains(id) || self.logs.iter().all(|log| log.broker != **id);
         self.replicas.iter().filter(is_missing).map(|id| id.0).collect()
     }
 
@@ -152,17 +152,21 @@ impl Offline {
     }
 }
 
-fn table(offline: &[Offline]) -> Table {
+fn table(offline: &[Offline], output: Output) -> Table {
     let mut table = Table::new(&["topic", "partition", "best replicas", "log end", "missing replicas", "known loss"]);
     for one in offline {
         let best = one.best();
+        let loss = match one.known_loss() {
+            Some(0) | None if !one.missing().is_empty() => (!output.is_json()).then_some("unknown").into(),
+            known => Value::from(known),
+        };
         table.row(cells![
             one.partition.name.clone(),
             one.partition.index.0,
             Value::from_iter(best.iter().map(|log| log.broker.0)),
             best.first().map(|log| log.end.offset.0),
             one.missing(),
-            one.known_loss()
+            loss
         ]);
     }
     table
@@ -177,8 +181,7 @@ async fn electable<'a>(cluster: &mut Cluster, offline: &'a [Offline]) -> Result<
         let name = one.name();
         match one.best().first().map(|log| log.broker) {
             None => eprintln!(
-                "klamm: {name} has no running replica that can lead. Start one of its brokers. A new, empty directory leads only after \
-                 the brokers with the other copies were replaced too, or removed with `klamm cluster unregister`"
+                "klamm: {name} has no running replica. Start one of its brokers, with an empty data directory if its disk is lost"
             ),
             Some(best) if !accepts_choice && one.available().next() != Some(best) => eprintln!(
                 "klamm: these controllers would elect the first running replica of {name}, but broker {best} has the best log. Stop the \
@@ -204,7 +207,7 @@ fn losses(electable: &[&Offline]) -> String {
         let brokers = missing.iter().map(i32::to_string).collect::<Vec<_>>().join(", ");
         text += &format!(
             " Records from the log end on are lost if only a missing replica has them (broker {brokers}), even acknowledged ones. \
-             To lose nothing, start those brokers instead."
+             To lose nothing, start those brokers with their own data directories instead."
         );
     }
     text

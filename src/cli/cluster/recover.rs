@@ -80,7 +80,6 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
             "node {node_id} is the only voter. Start it, then the other controllers. If one of them still has partitions, move only \
              the directory __cluster_metadata-0 out of its data directory; the others start with empty ones"
         );
-        println!("{}", super::elect::AFTER_LOSS);
     }
     Ok(ExitCode::SUCCESS)
 }

@@ -45,6 +45,8 @@ fn cluster(page: &mut Page<'_>, running: &RunningBroker, snapshot: &Snapshot) ->
         let (metric, help) =
             ("kafka_controller_controllerstats_uncleanleaderelections", "Elections of leaders that were not in sync");
         page.counter(metric, help, controller.unclean_elections())?;
+        let help = "Elections of the best of all replicas, of which none was known to have all acknowledged records";
+        page.counter("klamm_unproven_elections", help, controller.unproven_elections())?;
         let failovers = controller.failover_counts().map(|(cause, count)| ([("cause", cause.label())], count));
         page.counters("klamm_failovers", "Failovers from a broker that this controller has decided", failovers)?;
         let help = "Failovers after which the same process returned within its session";

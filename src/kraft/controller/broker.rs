@@ -50,7 +50,18 @@ pub(super) fn decide_registration(image: &ClusterImage, registration: &BrokerReg
         cordoned_log_dirs: None,
     };
     let is_known = registered == Some(&broker);
-    (if is_known { Vec::new() } else { vec![(&broker).into()] }, epoch)
+    let mut records = if is_known { Vec::new() } else { vec![(&broker).into()] };
+    // The metadata is in the same directory, so a new id does not mean other records. In a later cluster, it would.
+    for topic in image.topics() {
+        let moved = (0..)
+            .zip(&topic.partitions)
+            .filter(|(_, one)| *one.replicas == [id] && one.has_replaced_directory(&broker));
+        records.extend(moved.map(|(index, _)| {
+            let directories = Some(vec![broker.default_directory()]);
+            PartitionChangeRecord { directories, ..PartitionChangeRecord::new(topic.id, PartitionIndex(index)) }.into()
+        }));
+    }
+    (records, epoch)
 }
 
 pub(super) fn decide_producer_ids(image: &ClusterImage, broker: BrokerId) -> Result<Decision<Range<i64>>, Error> {

@@ -24,6 +24,7 @@ mod mirrors;
 mod partitions;
 mod placement;
 mod quotas;
+mod risky_elections;
 mod scram;
 mod share_settings;
 mod takeover;
@@ -51,19 +52,18 @@ pub use takeover::Takeover;
 pub use topic::{Created, Creator, Deleted, DeletedTopic, NewTopic, PARTITIONS_PER_REQUEST_MAX, TopicToDelete};
 
 use crate::config::{DynamicConfigError, DynamicLevel, DynamicSettings};
-use crate::metadata::records::{LeaderRecoveryState, MetadataRecord, NewLeader, NoOpRecord, RemoveTopicRecord};
+use crate::metadata::records::{MetadataRecord, NoOpRecord, RemoveTopicRecord};
 use crate::metadata::{Acl, ClusterImage};
 use crate::quorum::Change;
 use crate::quota::MutationQuota;
 use crate::runtime::Clock;
-use crate::runtime::logging::warn;
-use crate::types::{BrokerEpoch, BrokerId, Offset, PartitionIndex, TimestampMs, TopicId};
+use crate::types::{BrokerEpoch, BrokerId, Offset, TimestampMs, TopicId};
 use cluster::ClusterState;
+use risky_elections::{RiskyElection, RiskyElections};
 use std::collections::{BTreeMap, HashSet};
 use std::net::IpAddr;
 use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use uuid::Uuid;
 
 const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
@@ -144,7 +144,7 @@ pub struct Controller {
     config_rules: ConfigRules,
     deciding: tokio::sync::Mutex<()>,
     cluster: ClusterState,
-    unclean_elections: AtomicU64,
+    risky_elections: RiskyElections,
     takeover: Option<Takeover>,
     initial: InitialMetadata,
 }
@@ -157,7 +157,12 @@ impl Controller {
 
     /// How many leaders this process has elected that were not in sync.
     pub fn unclean_elections(&self) -> u64 {
-        self.unclean_elections.load(Ordering::Relaxed)
+        self.risky_elections.unclean.get()
+    }
+
+    /// How many leaders it has elected as the best of all replicas, of which none was known to be complete.
+    pub fn unproven_elections(&self) -> u64 {
+        self.risky_elections.unproven.get()
     }
 
     /// The metadata quorum.
@@ -169,7 +174,6 @@ impl Controller {
     pub fn new(quorum: Quorum, clock: Clock, defaults: Defaults, config_rules: ConfigRules) -> Controller {
         let deciding = tokio::sync::Mutex::new(());
         let cluster = ClusterState::new(ClusterSettings::default(), config_rules.local);
-        let unclean_elections = AtomicU64::new(0);
         Controller {
             quorum,
             clock,
@@ -177,7 +181,7 @@ impl Controller {
             config_rules,
             deciding,
             cluster,
-            unclean_elections,
+            risky_elections: RiskyElections::default(),
             takeover: None,
             initial: InitialMetadata::default(),
         }
@@ -474,11 +478,10 @@ impl Controller {
                 quorum.confirm(&image).await?;
                 return Ok(Decided { reply, end: decided_on });
             }
-            let unclean: Vec<_> = records.iter().filter_map(unclean_election).collect();
+            let risky: Vec<_> = records.iter().filter_map(RiskyElection::find).collect();
             match quorum.propose(Change { decided_on, time: now, records }).await {
                 Ok(end) => {
-                    self.unclean_elections.fetch_add(unclean.len() as u64, Ordering::Relaxed);
-                    unclean.into_iter().for_each(|election| warn_of_unclean_election(&image, election));
+                    risky.into_iter().for_each(|election| self.risky_elections.record(&image, election));
                     return Ok(Decided { reply, end });
                 }
                 // Another change was committed meanwhile, for example one whose caller has stopped waiting.
@@ -487,19 +490,6 @@ impl Controller {
             }
         }
     }
-}
-
-/// The partition and its new leader, if the record is an election that may lose records.
-fn unclean_election(record: &MetadataRecord) -> Option<(TopicId, PartitionIndex, BrokerId)> {
-    let MetadataRecord::PartitionChange(change) = record else { return None };
-    let NewLeader::Elected(Some(leader)) = change.leader else { return None };
-    let is_unclean = change.leader_recovery_state == Some(LeaderRecoveryState::Recovering);
-    is_unclean.then_some((change.topic_id, change.partition, leader))
-}
-
-fn warn_of_unclean_election(image: &ClusterImage, (topic, partition, broker): (TopicId, PartitionIndex, BrokerId)) {
-    let topic = image.topic_by_id(topic).map_or("", |topic| topic.name.as_str());
-    warn!(%topic, %partition, %broker, "unclean election: the new leader may lack acknowledged records");
 }
 
 /// Returns the tokens of a request that was too large, so that its parts are not throttled.

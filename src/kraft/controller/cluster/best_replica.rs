@@ -5,7 +5,7 @@
 //! | the reports show | the leader is |
 //! |---|---|
 //! | an eligible leader replica, which has all committed records | that one, or one whose log continues it and starts no earlier |
-//! | all replicas | the best one. Records that none of them has are lost, so the election counts as unclean |
+//! | all replicas, running, each in its known directory | the best one. It lacks only records that no disk has |
 //! | only some, and the topic allows unclean elections | the best of those |
 //! | only some | none; the operator starts the others or runs `klamm cluster elect` |
 //!
@@ -191,14 +191,16 @@ impl Reports {
         partition.replicas.iter().filter(|id| self.logs.iter().all(|log| log.broker != **id))
     }
 
-    /// The replicas without a report, and those whose brokers are still fenced.
+    /// The replicas without a report, and those whose brokers are still fenced or have new directories.
     fn awaited<'a>(
         &'a self,
         image: &'a ClusterImage,
         partition: &'a PartitionRegistration,
     ) -> impl Iterator<Item = &'a BrokerId> {
-        let is_fenced = |id: &&BrokerId| image.brokers.get(id).is_some_and(|broker| broker.fenced);
-        self.missing(partition).chain(partition.replicas.iter().filter(is_fenced))
+        let is_unusable = |id: &&BrokerId| {
+            image.brokers.get(id).is_some_and(|broker| broker.fenced || partition.has_replaced_directory(broker))
+        };
+        self.missing(partition).chain(partition.replicas.iter().filter(is_unusable))
     }
 
     /// Whether brokers that were started together have had time to report. One of them may show that another one has lost records
@@ -209,21 +211,20 @@ impl Reports {
 
     fn choose(&self, changes: &Changes<'_>, topic: &Topic, partition: &PartitionRegistration) -> Option<Election> {
         let is_eligible = |log: &ReplicaLog| partition.placement.eligible.contains(&log.broker);
-        let complete = best_electable(changes, partition, self.logs.iter().filter(|log| is_eligible(log)));
+        let can_lead = |id| changes.can_lead(partition, id);
+        let complete = best_electable(can_lead, partition, self.logs.iter().filter(|log| is_eligible(log)));
         if let Some(complete) = complete.filter(|complete| !self.is_refuted(complete.end)) {
             // A log with a later epoch is not better: its end may be a branch that was never committed.
             let continues = |log: &&ReplicaLog| log.end.epoch == complete.end.epoch || complete.end == LogEnd::EMPTY;
             // Nor is one that still has deleted records: it may have missed an acknowledged deletion.
             let candidates = self.logs.iter().filter(continues).filter(|log| log.start >= complete.deleted_below());
-            let longest = best_electable(changes, partition, candidates)?;
+            let longest = best_electable(can_lead, partition, candidates)?;
             return Some(Election::Complete(longest.broker));
         }
-        let best = best_electable(changes, partition, self.logs.iter())?;
-        // A broker also reports its logs while it stops. It is awaited if it is complete, or its log is better.
-        let rank = |log: &ReplicaLog| (log.end_among(&self.logs), log.start_among(&self.logs));
-        let is_awaited =
-            |log: &ReplicaLog| !changes.can_lead(partition, log.broker) && (is_eligible(log) || rank(log) > rank(best));
-        let is_best_of_all = self.missing(partition).next().is_none() && !self.logs.iter().any(is_awaited);
+        let best = best_electable(can_lead, partition, self.logs.iter())?;
+        // A broker also reports its logs while it stops, and from a new directory.
+        let is_best_of_all = self.missing(partition).next().is_none()
+            && partition.replicas.iter().all(|id| changes.can_lead(partition, *id));
         (is_best_of_all || changes.election(topic) == Election::Unclean).then_some(Election::Best(best.broker))
     }
 
@@ -249,12 +250,12 @@ impl Reports {
 /// The best of these logs whose replica can lead. Among those with equal ends, eligible leader replicas come first, then those with
 /// the best start, then the order of the replicas.
 pub(super) fn best_electable<'a>(
-    changes: &Changes<'_>,
+    can_lead: impl Fn(BrokerId) -> bool,
     partition: &PartitionRegistration,
     logs: impl Iterator<Item = &'a ReplicaLog>,
 ) -> Option<&'a ReplicaLog> {
     let logs: Vec<&ReplicaLog> = logs.collect();
-    logs.iter().copied().filter(|log| changes.can_lead(partition, log.broker)).max_by_key(|log| {
+    logs.iter().copied().filter(|log| can_lead(log.broker)).max_by_key(|log| {
         let place = partition.replicas.iter().position(|id| *id == log.broker);
         let is_eligible = partition.placement.eligible.contains(&log.broker);
         (

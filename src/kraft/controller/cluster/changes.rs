@@ -131,7 +131,13 @@ impl<'a> Changes<'a> {
         let conditions = Conditions {
             min_insync_replicas: self.min_insync_replicas(topic, partition),
             has_elr: self.has_elr(),
-            may_lead: &|broker| self.may_lead(event, partition, broker),
+            may_lead: &|broker| {
+                self.may_lead(event, partition, broker)
+                    || (change.election == Election::Forced
+                        && self.has_only_new_directories(partition)
+                        && self.can_be_forced(partition, broker))
+            },
+            has_new_directory: &|id| self.has_new_directory(partition, id),
             reports_logs: &|broker| self.image.brokers.get(&broker).is_some_and(Broker::reports_logs),
             default_directory: &|broker| {
                 let registered = self.image.brokers.get(&broker);
@@ -160,6 +166,24 @@ impl<'a> Changes<'a> {
     /// Whether a replica is available, whichever records it has.
     pub(super) fn can_lead(&self, partition: &PartitionRegistration, id: BrokerId) -> bool {
         self.may_lead(BrokerEvent::None, partition, id)
+    }
+
+    /// The same for an operator's election, which may take a replica in a new directory.
+    pub(super) fn can_be_forced(&self, partition: &PartitionRegistration, id: BrokerId) -> bool {
+        let is_active = self.image.brokers.get(&id).is_some_and(Broker::is_active);
+        self.can_lead(partition, id) || (is_active && self.has_new_directory(partition, id))
+    }
+
+    /// Whether a broker of Klamm has another directory than the one in which its replica was assigned, or last in sync.
+    pub(super) fn has_new_directory(&self, partition: &PartitionRegistration, id: BrokerId) -> bool {
+        self.image
+            .brokers
+            .get(&id)
+            .is_some_and(|broker| broker.reports_logs() && partition.has_replaced_directory(broker))
+    }
+
+    fn has_only_new_directories(&self, partition: &PartitionRegistration) -> bool {
+        partition.replicas.iter().all(|id| self.has_new_directory(partition, *id))
     }
 
     fn may_lead(&self, event: BrokerEvent, partition: &PartitionRegistration, id: BrokerId) -> bool {

@@ -1,5 +1,8 @@
 //! AssignReplicasToDirs: a broker reports in which directory it keeps a replica (KIP-858).
 //!
+//! Invariant: Klamm's brokers get a new directory for a replica only by joining its ISR (`changes.rs`), and so only after they have caught up,
+//! or by an operator's election. Until then, the old directory can return.
+//!
 //! Source: `ReplicationControlManager.handleAssignReplicasToDirs`.
 
 use super::ClusterSettings;
@@ -8,7 +11,7 @@ use super::heartbeat::check_epoch;
 use super::partition_change::PartitionChange;
 use super::request_error::RequestError;
 use crate::controller::Decision;
-use crate::metadata::{Broker, ClusterImage, Topic};
+use crate::metadata::{Broker, ClusterImage, Topic, directory_id};
 use crate::types::{BrokerId, PartitionIndex, TopicId};
 use crate::wire::{ErrorCode, NONE};
 use kafka_protocol::messages::AssignReplicasToDirsRequest;
@@ -40,13 +43,28 @@ pub(super) fn decide(
     });
     let directories = directories.collect();
     if request.directories.iter().any(|directory| !broker.has_online_directory(directory.id)) {
-        // The directory went offline after the broker had chosen it.
-        changes.update_leaders_and_isrs(BrokerEvent::Leaves(broker.id), |partition| {
-            partition.isr.contains(&broker.id)
+        // The directory went offline after the broker had chosen it. Klamm may replace such a log without a new registration.
+        let event =
+            if broker.reports_logs() { BrokerEvent::Crashed(broker.id) } else { BrokerEvent::Leaves(broker.id) };
+        changes.update_leaders_and_isrs(event, |partition| {
+            (partition.isr.contains(&broker.id) || partition.placement.eligible.contains(&broker.id))
                 && partition.directory(broker.id).is_some_and(|directory| !broker.has_online_directory(directory))
         });
     }
     Ok(changes.with_reply(directories))
+}
+
+/// Assigns the failed logs of a broker to the directory that it is about to replace, so that the new one does not pass for their repair.
+pub(super) fn locate_failed_logs(changes: &mut Changes<'_>, broker: &Broker) {
+    let change =
+        PartitionChange { directory: Some((broker.id, broker.default_directory())), ..PartitionChange::default() };
+    for topic in changes.image().topics() {
+        for (index, partition) in (0..).map(PartitionIndex).zip(&topic.partitions) {
+            if partition.directory(broker.id) == Some(directory_id::LOST) && !partition.isr.contains(&broker.id) {
+                changes.change(topic, index, &change);
+            }
+        }
+    }
 }
 
 fn assign<'a>(
@@ -59,10 +77,14 @@ fn assign<'a>(
     if !partition.replicas.contains(&broker.id) {
         return Err(ErrorCode::NotLeaderOrFollower);
     }
-    // A broker that reports its logs waits by itself, unless it has brought the records along. The others repeat the request.
-    let may_be_empty = !broker.reports_logs() && partition.has_replaced_directory(broker);
-    if may_be_empty && partition.must_hold_back(broker.id, &changes.image().brokers) {
-        return Err(ErrorCode::LeaderNotAvailable);
+    if partition.has_replaced_directory(broker) {
+        if broker.reports_logs() && !(partition.leader.is_some() && partition.isr.contains(&broker.id)) {
+            return Ok(());
+        }
+        // Other brokers repeat the request.
+        if partition.must_hold_back(broker.id, &changes.image().brokers) {
+            return Err(ErrorCode::LeaderNotAvailable);
+        }
     }
     let directory = Some((broker.id, directory));
     changes.change(topic, index, &PartitionChange { directory, ..PartitionChange::default() });

@@ -121,7 +121,9 @@ fn elect(changes: &mut Changes<'_>, name: &str, index: i32, requested: &Requeste
         None => requested.election,
         Some(logs) => {
             let current = logs.iter().filter(|log| log.leader_epoch == partition.leader_epoch);
-            let best = best_electable(changes, partition, current).ok_or_else(|| RequestError::new(code, text))?.broker;
+            let best = best_electable(|id| changes.can_be_forced(partition, id), partition, current)
+                .ok_or_else(|| RequestError::new(code, text))?
+                .broker;
             if partition.placement.eligible.contains(&best) { Election::Complete(best) } else { Election::Best(best) }
         }
     };

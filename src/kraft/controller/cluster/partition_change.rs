@@ -58,6 +58,7 @@ pub(super) struct Conditions<'a> {
     /// Whether the cluster has eligible leader replicas.
     pub(super) has_elr: bool,
     pub(super) may_lead: &'a dyn Fn(BrokerId) -> bool,
+    pub(super) has_new_directory: &'a dyn Fn(BrokerId) -> bool,
     pub(super) reports_logs: &'a dyn Fn(BrokerId) -> bool,
     pub(super) default_directory: &'a dyn Fn(BrokerId) -> Uuid,
 }
@@ -110,6 +111,9 @@ impl PartitionChange {
         if elected.is_unclean || !conditions.has_elr || target.isr.len() >= conditions.min_insync_replicas {
             target.eligible.clear();
         }
+        // The last member of an ISR can stay listed although it has lost its disk.
+        let in_sync = if elected.leader.is_some() { &target.isr[..] } else { &[] };
+        record.directories = self.change_directories(&target.replicas, in_sync, partition, conditions);
         let placement = &partition.placement;
         let awaits_reports = self.crashed.is_some_and(|crashed| conditions.is_compared(partition, crashed));
         if !target.isr.is_empty() || conditions.has_elr || awaits_reports {
@@ -117,7 +121,6 @@ impl PartitionChange {
         }
         record.eligible_leader_replicas = changed(target.eligible, &placement.eligible);
         record.last_known_elr = last_known_leader(record.leader, partition, conditions.has_elr);
-        record.directories = self.change_directories(&target.replicas, partition, conditions);
         record.replicas = changed(target.replicas, &partition.replicas);
         record.removing_replicas = changed(target.removing, &placement.removing);
         record.adding_replicas = changed(target.adding, &placement.adding);
@@ -170,12 +173,14 @@ impl PartitionChange {
     fn change_directories(
         &self,
         replicas: &[BrokerId],
+        in_sync: &[BrokerId],
         partition: &PartitionRegistration,
         conditions: &Conditions<'_>,
     ) -> Option<Vec<Uuid>> {
         let directory = |replica: &BrokerId| {
             let reported = self.directory.filter(|(broker, _)| broker == replica).map(|(_, directory)| directory);
-            let known = || partition.directory(*replica);
+            let has_caught_up = in_sync.contains(replica) && (conditions.has_new_directory)(*replica);
+            let known = || partition.directory(*replica).filter(|_| !has_caught_up);
             reported.or_else(known).unwrap_or_else(|| (conditions.default_directory)(*replica))
         };
         let before = partition.replicas.iter().filter_map(|replica| partition.directory(*replica));

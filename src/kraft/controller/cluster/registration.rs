@@ -7,9 +7,9 @@
 //!
 //! Source: `ClusterControlManager.registerBroker`, `ReplicationControlManager.handleBrokerShutdown`.
 
-use super::ClusterSettings;
 use super::changes::{BrokerEvent, Changes};
 use super::request_error::RequestError;
+use super::{ClusterSettings, directories};
 use crate::controller::Decision;
 use crate::controller::limits::{REGISTERED_ITEMS_MAX, REGISTRATION_BYTES_MAX};
 use crate::controller::{mirrors, share_settings, tiering};
@@ -140,6 +140,9 @@ fn remove_replicas(changes: &mut Changes<'_>, previous: Option<&Broker>, request
         was_complete && !has_lost_nothing(topic, partition)
     });
     changes.update_leaders_and_isrs(BrokerEvent::Leaves(id), |partition| partition.isr.contains(&id));
+    if let Some(previous) = previous.filter(|broker| broker.reports_logs() && broker.log_dirs != request.log_dirs) {
+        directories::locate_failed_logs(changes, previous);
+    }
 }
 
 fn check_identity(image: &ClusterImage, request: &BrokerRegistrationRequest) -> Result<(), RequestError> {
