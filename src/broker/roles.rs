@@ -71,8 +71,13 @@ impl Node<'_> {
             });
         };
         let cluster_id = controller.image().cluster_id.clone();
-        let identity =
-            membership::identity(config, cluster, &directory, &cluster_id, registration(config, self.listeners))?;
+        let identity = membership::identity(
+            config,
+            cluster,
+            &directory,
+            &cluster_id,
+            (registration(config, self.listeners), self.clock),
+        )?;
         if let Some(pinger) = controller.pinger() {
             pinger.set_witness(liveness::witness(&identity));
         }
@@ -102,7 +107,8 @@ impl Node<'_> {
             return Err(Error::Users(reason.into()));
         }
         let registration = registration(self.config, self.listeners);
-        let (directory, member) = membership::join(self.config, cluster, disk.clone(), registration).await?;
+        let (directory, member) =
+            membership::join(self.config, cluster, disk.clone(), (registration, self.clock)).await?;
         let grantor = liveness::start_for_broker(self.config, &member, &disk, self.supervisor);
         Ok(broker_role(member, cluster, self.partitions(directory), grantor))
     }

@@ -4,10 +4,16 @@
 //! * [`now`](Clock::now) is the wall clock, which may jump. Use it for times that are stored or displayed;
 //! * [`steady`](Clock::steady) never jumps. Use it for delays. It continues while the machine is suspended;
 //! * [`settled`](Clock::settled) is for deleting data by its age;
+//! * in a cluster, a clock that the majority contradicts lets nothing expire, and `now` is the majority's time;
 //! * deadlines use tokio's clock, which tests can pause ([`timeout_at`](super::timeout_at)).
+
+mod comparison;
+
+pub use comparison::WrongClock;
 
 use crate::runtime::logging::{info, warn};
 use crate::system::time_since_boot;
+use crate::types::BrokerId;
 use crate::types::TimestampMs;
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -30,6 +36,22 @@ struct Inner {
     source: TimeSource,
     settled: Mutex<Settled>,
     late_start: Mutex<Option<LateStart>>,
+    /// While this clock is outvoted: the offset of the majority's time from the steady clock.
+    majority_ahead_ms: AtomicI64,
+    comparison: Mutex<(Trust, Vec<WrongClock>)>,
+}
+
+const NOT_OUTVOTED: i64 = i64::MIN;
+
+/// Whether data may expire by the wall clock.
+#[derive(Clone, Copy, Debug, Default)]
+enum Trust {
+    /// There are no clocks to compare it with.
+    #[default]
+    Always,
+    /// While it has about this offset from the steady clock.
+    AtOffset(i64),
+    Never,
 }
 
 /// A start long after the previous process has ended, unless the clock is wrong.
@@ -81,12 +103,73 @@ impl Clock {
     fn new(source: TimeSource) -> Clock {
         let ahead_ms = source.now() - source.steady();
         let settled = Mutex::new(Settled { ahead_ms, jumped_at: None });
-        Clock(Arc::new(Inner { source, settled, late_start: Mutex::default() }))
+        Clock(Arc::new(Inner {
+            source,
+            settled,
+            late_start: Mutex::default(),
+            majority_ahead_ms: AtomicI64::new(NOT_OUTVOTED),
+            comparison: Mutex::default(),
+        }))
     }
 
     /// The wall-clock time.
     pub fn now(&self) -> TimestampMs {
+        match self.0.majority_ahead_ms.load(Ordering::Relaxed) {
+            NOT_OUTVOTED => self.own_time(),
+            ahead_ms => TimestampMs(self.0.source.steady().saturating_add(ahead_ms)),
+        }
+    }
+
+    /// The wall-clock time of this machine, even if other nodes contradict it.
+    pub fn own_time(&self) -> TimestampMs {
         TimestampMs(self.0.source.now())
+    }
+
+    /// Lets nothing expire before the next [comparison](Clock::compare).
+    pub fn await_comparison(&self) {
+        self.0.comparison.lock().0 = Trust::Never;
+    }
+
+    /// Compares this clock with the current times of other nodes; `None` if the cluster compares no clocks.
+    pub fn compare(&self, local: BrokerId, others: Option<Vec<(BrokerId, TimestampMs)>>) {
+        let (trust, wrong) = &mut *self.0.comparison.lock();
+        let Some(mut clocks) = others else {
+            (*trust, *wrong) = Default::default();
+            return self.0.majority_ahead_ms.store(NOT_OUTVOTED, Ordering::Relaxed);
+        };
+        let (own, steady) = (self.own_time(), self.0.source.steady());
+        clocks.push((local, own));
+        let majority;
+        (majority, *wrong) = comparison::compare(&clocks);
+        let Some(majority) = majority else { return };
+        let Some(WrongClock { ahead_ms, .. }) = wrong.iter().find(|one| one.node == local) else {
+            *trust = Trust::AtOffset(own.0 - steady);
+            return self.0.majority_ahead_ms.store(NOT_OUTVOTED, Ordering::Relaxed);
+        };
+        *trust = Trust::Never;
+        if self.0.majority_ahead_ms.swap(majority.0.saturating_sub(steady), Ordering::Relaxed) == NOT_OUTVOTED {
+            warn!(
+                seconds = ahead_ms / 1000,
+                "system clock disagrees with the other nodes; deleting nothing by age until it is corrected"
+            );
+        }
+    }
+
+    /// The result of the last comparison.
+    pub fn wrong_clocks(&self) -> Vec<WrongClock> {
+        self.0.comparison.lock().1.clone()
+    }
+
+    /// Whether data may expire. Otherwise, the [settled](Clock::settled) time is 0.
+    pub fn is_trusted(&self) -> bool {
+        let source = &self.0.source;
+        match self.0.comparison.lock().0 {
+            Trust::Always => true,
+            Trust::AtOffset(ahead_ms) => {
+                ahead_ms.abs_diff(source.now() - source.steady()) <= comparison::DIFFERENCE_MS_MAX
+            }
+            Trust::Never => false,
+        }
     }
 
     /// Milliseconds since an arbitrary moment, which is the same for all clones.
@@ -104,6 +187,9 @@ impl Clock {
     /// than that. By then the earlier data has expired by any clock, and new data must not fill the disk.
     pub fn settled_for(&self, retention: Duration) -> TimestampMs {
         let settled = self.ignore_jump();
+        if !self.is_trusted() {
+            return TimestampMs(0);
+        }
         let Some(LateStart { previous, at }) = *self.0.late_start.lock() else { return settled };
         let elapsed_ms = self.0.source.steady() - at;
         if elapsed_ms >= SETTLES_AFTER_MS || i128::from(elapsed_ms) >= retention.as_millis() as i128 {

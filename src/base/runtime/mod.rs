@@ -24,7 +24,7 @@ mod task;
 
 pub use crate::system::Space;
 pub use blocking::{BlockingPermit, BlockingPermits, on_blocking_pool, spawn_blocking};
-pub use clock::Clock;
+pub use clock::{Clock, WrongClock};
 pub use deadline::{READ_WITHIN, grace, overdue_by, sleep_until, timeout_at};
 pub use descriptors::{are_descriptors_scarce, are_descriptors_scarce_for_nodes};
 pub use disk::{Change, Disk, DiskWatcher, ReadMode, cannot_allocate, is_disk_full};

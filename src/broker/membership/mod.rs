@@ -23,8 +23,8 @@ use crate::kraft::membership::{
 };
 use crate::kraft::quorum::{self, Quorum, QuorumConfig};
 use crate::metadata::Replay;
-use crate::runtime::Disk;
 use crate::runtime::logging::{debug, info, warn};
+use crate::runtime::{Clock, Disk};
 use crate::server::Server;
 use crate::server::api::Services;
 use crate::storage::{self, Completeness, DataDirectory, MetadataOwner, Registration, StoredMetadata};
@@ -108,7 +108,7 @@ pub(super) async fn join(
     config: &BrokerConfig,
     cluster: &ClusterConfig,
     disk: Disk,
-    registration: BrokerRegistration,
+    (registration, clock): (BrokerRegistration, &Clock),
 ) -> Result<(DataDirectory, ClusterMembership), Error> {
     let tuning = storage::Tuning::for_broker(config);
     let mut directory = DataDirectory::inspect(disk, &config.data_dir, config.node_id, tuning)?;
@@ -135,7 +135,7 @@ pub(super) async fn join(
     };
     directory.release_startup_reserve()?;
     directory.format(&cluster_id)?;
-    let membership = identity(config, cluster, &directory, &cluster_id, registration)?;
+    let membership = identity(config, cluster, &directory, &cluster_id, (registration, clock))?;
     let mut owner = MetadataOwner::new(cluster_id.clone(), config.node_id, false);
     // A later start that takes another ID must not count as formatted.
     owner.was_formatted = was_formatted && formatted(config).is_none_or(|earlier| earlier.was_formatted);
@@ -171,7 +171,7 @@ pub(super) fn identity(
     cluster: &ClusterConfig,
     directory: &DataDirectory,
     cluster_id: &ClusterId,
-    registration: BrokerRegistration,
+    (registration, clock): (BrokerRegistration, &Clock),
 ) -> Result<MembershipConfig, Error> {
     let directory_id = directory.directory_id().ok_or_else(|| {
         let path = config.data_dir.display();
@@ -181,6 +181,7 @@ pub(super) fn identity(
     })?;
     let Completeness { stopped_in, crashed, may_lack_records } = directory.completeness();
     Ok(MembershipConfig {
+        clock: clock.clone(),
         ignores_case: ignores_case(config),
         has_bucket: config.tier.url.is_some(),
         probes_links: config.fast_failover,

@@ -11,7 +11,7 @@ use crate::client::Connections;
 use crate::metadata::ClusterImage;
 use crate::runtime::DiskCondition;
 use crate::types::BrokerId;
-use crate::wire::extensions::ISR_EXITS_TAG;
+use crate::wire::extensions::{CLOCKS_TAG, ISR_EXITS_TAG, json};
 use futures_util::future::select_all;
 use kafka_protocol::messages::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
 use std::sync::Arc;
@@ -39,6 +39,7 @@ pub(super) struct Heartbeats {
 
 impl Heartbeats {
     pub(super) fn new(membership: Arc<MembershipConfig>, controllers: Arc<ControllerChannel>) -> Heartbeats {
+        membership.clock.await_comparison();
         let connections = Connections::new(membership.to_controllers.clone());
         Heartbeats { membership, controllers, connections, were_exits_ignored: false, fenced_at: None }
     }
@@ -63,10 +64,17 @@ impl Heartbeats {
         disk: &DiskReport,
     ) -> Result<BrokerHeartbeatResponse, ControllerUnavailable> {
         let request = request.with_unknown_tagged_fields(IsrExit::to_fields(&disk.exits));
+        let MembershipConfig { clock, node_id, .. } = &*self.membership;
+        let sent_at = clock.steady();
+        let request = request.with_unknown_tagged_field(CLOCKS_TAG, json::encode(&clock.own_time()));
         let response = tokio::select! {
             response = self.controllers.send(TIMEOUT, |_| request.clone()) => response?,
             response = self.send_to_all(&request, disk) => response,
         };
+        // After a pause, the times in the response are old.
+        if response.error_code == 0 && u128::from(clock.steady().0.abs_diff(sent_at.0)) <= TIMEOUT.as_millis() {
+            clock.compare(*node_id, json::decode(&response.unknown_tagged_fields, CLOCKS_TAG));
+        }
         let has_exits = response.error_code == 0 && !disk.exits.is_empty();
         self.were_exits_ignored = has_exits && !response.unknown_tagged_fields.contains_key(&ISR_EXITS_TAG);
         if self.were_exits_ignored && request.want_fence {

@@ -65,6 +65,8 @@ const HEARTBEAT_GRACE: Duration = Duration::from_secs(1);
 /// The identity of a broker, and how it reaches its cluster.
 #[derive(Clone, Debug)]
 pub struct MembershipConfig {
+    /// The broker's clock, which heartbeats compare with those of other nodes.
+    pub clock: crate::runtime::Clock,
     /// Its node id.
     pub node_id: BrokerId,
     /// The id of the cluster.

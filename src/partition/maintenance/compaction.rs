@@ -14,7 +14,7 @@ use crate::chores::Chore;
 use crate::hosted::Partition;
 use crate::runtime::logging::{info, warn};
 use crate::storage::{self, CompactionBacklog};
-use crate::types::{Offset, TopicPartition};
+use crate::types::{Offset, TimestampMs, TopicPartition};
 use std::cmp::Reverse;
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -118,8 +118,12 @@ impl Maintenance {
         log.keep_tombstones_from(partition.full_copy_end());
         let Some(mut cleanable) = self.partitions.cleanable(partition) else { return Ok(false) };
         cleanable.end = cleanable.end.min(durable);
-        let since = Instant::now();
-        let Some(cleaned) = log.clean_within(&cleanable, &cleaner.limits, self.partitions.clock.settled())? else {
+        let (since, now) = (Instant::now(), self.partitions.clock.settled());
+        // The clock is not trusted, and tombstones would get wrong delete horizons.
+        if now == TimestampMs(0) {
+            return Ok(false);
+        }
+        let Some(cleaned) = log.clean_within(&cleanable, &cleaner.limits, now)? else {
             return Ok(false);
         };
         let TopicPartition { topic, partition } = partition.topic_partition();

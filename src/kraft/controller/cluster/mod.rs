@@ -11,6 +11,7 @@
 mod activation;
 mod best_replica;
 mod changes;
+mod clocks;
 mod detection;
 mod directories;
 mod duties;
@@ -34,12 +35,13 @@ use crate::metadata::{CLUSTER_FEATURES, ClusterImage, Feature};
 use crate::runtime::logging::info;
 use crate::types::{BrokerEpoch, BrokerId, Offset, TimestampMs};
 use crate::wire::ErrorCode;
-use crate::wire::extensions::{ACCEPTED_LOGS_TAG, REPLICA_LOGS_TAG};
+use crate::wire::extensions::{ACCEPTED_LOGS_TAG, CLOCKS_TAG, REPLICA_LOGS_TAG, json};
 use crate::wire::messages::{UnregisterControllerRequest, UnregisterControllerResponse};
 use crate::wire::replica_logs::ReplicaLog;
 use best_replica::ReportedLogs;
 use bytes::Bytes;
 use changes::{BrokerEvent, Changes};
+use clocks::Clocks;
 use detection::Detection;
 use heartbeat::{BrokerState, HeartbeatReply, MetadataProgress};
 use kafka_protocol::messages::{
@@ -94,6 +96,7 @@ pub(super) struct ClusterState {
     pub(super) settings: ClusterSettings,
     sessions: Mutex<Sessions>,
     reported_logs: Mutex<ReportedLogs>,
+    clocks: Mutex<Clocks>,
     detection: Detection,
     /// The brokers rejected as duplicates since the last registration. They retry until the session of their previous process has ended.
     duplicates: Mutex<RepeatedErrors>,
@@ -103,7 +106,14 @@ impl ClusterState {
     pub(super) fn new(settings: ClusterSettings, local: BrokerId) -> ClusterState {
         let sessions = Mutex::new(Sessions::new(settings.session_timeout, local));
         let detection = Detection::new(local, settings.session_timeout);
-        ClusterState { settings, sessions, detection, reported_logs: Mutex::default(), duplicates: Mutex::default() }
+        ClusterState {
+            settings,
+            sessions,
+            detection,
+            clocks: Mutex::new(Clocks::new(local)),
+            reported_logs: Mutex::default(),
+            duplicates: Mutex::default(),
+        }
     }
 
     /// The changes of partitions that follow from changed settings. With fewer required replicas, a partition may commit records that its
@@ -195,11 +205,15 @@ impl Controller {
                 if state == BrokerState::ShutdownNow {
                     self.cluster.sessions.lock().end(id);
                 }
+                let mut fields = IsrExit::confirmation(&request.unknown_tagged_fields);
+                let time = json::decode(&request.unknown_tagged_fields, CLOCKS_TAG);
+                let clocks = time.and_then(|time| self.cluster.clocks.lock().exchange(&image, &self.clock, (id, time)));
+                fields.extend(clocks.map(|clocks| (CLOCKS_TAG, json::encode(&clocks))));
                 BrokerHeartbeatResponse::default()
                     .with_is_caught_up(is_caught_up)
                     .with_is_fenced(matches!(state, BrokerState::Fenced | BrokerState::ShutdownNow))
                     .with_should_shut_down(state == BrokerState::ShutdownNow)
-                    .with_unknown_tagged_fields(IsrExit::confirmation(&request.unknown_tagged_fields))
+                    .with_unknown_tagged_fields(fields)
             }
             Err(error) => BrokerHeartbeatResponse::default().with_error_code(error.code.code()),
         }

@@ -10,6 +10,7 @@
 
 pub mod failed_links;
 pub mod founding;
+pub mod json;
 pub mod refused_leads;
 pub mod replica_logs;
 pub mod share_status;
@@ -79,6 +80,8 @@ extensions! {
     FAILED_LINKS_TAG = 10_008, DescribeLogDirs, "Describe", "0.3.0";
     /// In a probe of another broker: the request for a lease, and its response, in JSON
     LEASE_TAG = 10_010, Fetch, "ClusterAction", "unreleased";
+    /// Request: the broker's time. Response, in a cluster of three nodes or more: the ids and times of other nodes. Both in JSON
+    CLOCKS_TAG = 10_011, BrokerHeartbeat, "ClusterAction", "unreleased";
     /// Query about mirrors (`mirror::query`)
     MIRROR_TAG = 10_030, DescribeLogDirs, "Describe; also Alter to check a source", "0.3.0";
     /// Request, for each topic: empty. A mirror extends its own topic. The field prevents mistakes, and replaces no permission
