@@ -34,7 +34,7 @@ impl Default for BrokerConfig {
 impl BrokerConfig {
     /// The values of Klamm's own settings.
     pub(super) fn native(&self) -> Native {
-        let StorageConfig { reserve_bytes, flush_delay, sync, .. } = self.storage;
+        let StorageConfig { reserve_bytes, flush_delay, check_interval, check_rate, sync, .. } = self.storage;
         let admin = self.admin.clone();
         let compressed_batches = self.compressed_batches;
         let first_users = self.first_users.clone();
@@ -45,6 +45,8 @@ impl BrokerConfig {
             compressed_batches,
             reserve_bytes,
             flush_delay,
+            check_interval,
+            check_rate,
             sync,
             fast_failover,
             first_users,
@@ -134,6 +136,8 @@ impl BrokerConfig {
                 cleaner: cleaner(&settings),
                 reserve_bytes: native.reserve_bytes,
                 flush_delay: native.flush_delay,
+                check_interval: native.check_interval,
+                check_rate: native.check_rate,
                 sync: native.sync,
             },
             log,

@@ -32,8 +32,7 @@ pub enum Error {
     },
     /// Records that were in the log are damaged or missing. Nothing was changed.
     #[error(
-        "{} is damaged at byte {position}, offset {offset}: {what}. The files were not changed. Restore them, or see \"A damaged log\" in \
-         docs/operations/troubleshooting.md for how to give up the records after this offset",
+        "{} is damaged at byte {position}, offset {offset}: {what}. The files were not changed. Run `klamm cluster health`",
         path.display()
     )]
     Damaged {
@@ -48,7 +47,7 @@ pub enum Error {
     },
     /// The oldest segments of a log were removed, but not by the broker.
     #[error(
-        "{} lacks the segments with offsets {} to {}. Restore them, or see \"Missing segments\" in docs/operations/troubleshooting.md",
+        "{} lacks the segments with offsets {} to {}. Restore them, or run `klamm cluster health`",
         path.display(), offsets.start, offsets.end.plus(-1)
     )]
     SegmentsMissing {
@@ -212,6 +211,11 @@ pub enum Error {
 }
 
 impl Error {
+    /// Whether the files of a partition have wrong contents, or are missing.
+    pub fn is_damage(&self) -> bool {
+        matches!(self, Error::Damaged { .. } | Error::Corrupt { .. } | Error::SegmentsMissing { .. })
+    }
+
     /// Creates an [`Error::Io`] for an operation on `path`.
     pub(super) fn io(operation: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Error {
         let path = path.to_owned();

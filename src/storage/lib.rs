@@ -20,6 +20,7 @@
 //! | one sync for many logs | `journal/mod.rs` |
 //! | what happens after a crash | `recovery.rs` |
 //! | retention and compaction | `log/retention.rs`, `cleaner/` |
+//! | damage inside segments | `damage/mod.rs` |
 //! | what concerns all logs together | `directory/mod.rs` |
 //!
 //! `OwnFiles` limits how many segments keep their file open.
@@ -36,6 +37,7 @@
 mod checkpoint;
 mod checksums;
 mod cleaner;
+mod damage;
 mod deletions;
 mod directory;
 mod epochs_mark;
@@ -49,6 +51,7 @@ mod page_cache;
 mod producer;
 mod recovery;
 mod segment;
+mod set_aside;
 mod shared;
 #[cfg(test)]
 mod tests;
@@ -60,6 +63,7 @@ use klamm_base::{record, runtime, system, types};
 use klamm_config as config;
 
 pub use cleaner::CompactionBacklog;
+pub use damage::{Damage, SegmentCheck};
 pub use directory::backup::{Backup, back_up};
 pub use directory::disk_reserve::DiskReserve;
 pub use directory::partition_directory::FoundPartition;
@@ -90,5 +94,6 @@ pub use migration::release::StoppedDirectory;
 pub use page_cache::evict_directory_from_page_cache;
 pub use producer::producers::{ProducerError, Verification};
 pub use producer::replay::ProducerReplay;
+pub use set_aside::{SetAside, SetAsideChunk, SetAsideKind};
 pub use tuning::{Allocation, Tuning};
 pub use verify::{Verifier, VerifierEvent, VerifierSummary};

@@ -15,6 +15,11 @@ pub struct BatchView<'a> {
 }
 
 impl<'a> BatchView<'a> {
+    /// The whole batches at the start of `bytes`.
+    pub fn parse_all(mut bytes: &'a [u8]) -> impl Iterator<Item = BatchView<'a>> {
+        std::iter::from_fn(move || BatchView::parse(bytes).ok().inspect(|batch| bytes = &bytes[batch.bytes().len()..]))
+    }
+
     /// Parses the first batch in `bytes`, which may contain more. Does not check the CRC.
     ///
     /// # Errors

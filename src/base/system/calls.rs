@@ -49,6 +49,8 @@ calls! {
     fn disable_read_ahead(map: &memmap2::MmapRaw) -> io::Result<()>;
     /// Allows the kernel to evict a range of a file from memory, unless it is dirty or mapped. Only a hint.
     fn evict_from_page_cache(file: &File, position: u64, length: u64);
+    /// Lets reads of this descriptor go to the disk, if the file system can. They must then be aligned to 4 KiB, also in memory.
+    fn bypass_page_cache(file: &File);
     /// The next range at or after `position` that may have written data, in a file of this length.
     fn next_stored(file: &File, position: u64, length: u64) -> io::Result<Option<Range<u64>>>;
     /// The name of the file system, if a store through a memory map could fail there although its blocks were allocated.

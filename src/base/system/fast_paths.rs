@@ -131,6 +131,10 @@ pub(super) fn evict_from_page_cache(file: &File, position: u64, length: u64) {
     let _ = fadvise(file, position, NonZeroU64::new(length), Advice::DontNeed);
 }
 
+pub(super) fn bypass_page_cache(file: &File) {
+    let _ = rustix::fs::fcntl_setfl(file, rustix::fs::OFlags::DIRECT);
+}
+
 pub(super) fn next_stored(file: &File, position: u64, length: u64) -> io::Result<Option<Range<u64>>> {
     match rustix::fs::seek(file, SeekFrom::Data(position)) {
         Ok(start) if start < length => {

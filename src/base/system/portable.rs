@@ -52,6 +52,8 @@ pub(super) fn disable_read_ahead(_: &memmap2::MmapRaw) -> io::Result<()> {
 
 pub(super) fn evict_from_page_cache(_: &File, _: u64, _: u64) {}
 
+pub(super) fn bypass_page_cache(_: &File) {}
+
 pub(super) fn next_stored(_: &File, position: u64, length: u64) -> io::Result<Option<Range<u64>>> {
     Ok(Some(position..length))
 }

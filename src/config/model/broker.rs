@@ -242,6 +242,10 @@ pub struct StorageConfig {
     pub reserve_bytes: u64,
     /// The delay between an append and a background flush. `None`: no background flush. Not a setting of Kafka's.
     pub flush_delay: Option<Duration>,
+    /// How often all segments are checked for damage; `None` for never.
+    pub check_interval: Option<Duration>,
+    /// How many bytes that check reads in a second.
+    pub check_rate: u64,
     /// Whether acknowledgements wait for the disk. Not a setting of Kafka's.
     pub sync: SyncMode,
 }

@@ -24,6 +24,8 @@ pub(crate) struct Native {
     pub(crate) compressed_batches: CompressedBatches,
     pub(crate) reserve_bytes: u64,
     pub(crate) flush_delay: Option<Duration>,
+    pub(crate) check_interval: Option<Duration>,
+    pub(crate) check_rate: u64,
     pub(crate) sync: SyncMode,
     pub(crate) fast_failover: bool,
     pub(crate) first_users: Option<PathBuf>,
@@ -39,6 +41,8 @@ impl Default for Native {
             compressed_batches: CompressedBatches::default(),
             reserve_bytes: 64 << 20,
             flush_delay: Some(Duration::from_millis(100)),
+            check_interval: Some(Duration::from_secs(7 * 24 * 60 * 60)),
+            check_rate: 16 << 20,
             sync: SyncMode::default(),
             fast_failover: true,
             first_users: None,
@@ -109,6 +113,13 @@ impl Native {
                 let milliseconds: u64 =
                     text.parse().map_err(|_| "write a duration, or 0 to disable background flushes")?;
                 self.flush_delay = (milliseconds > 0).then(|| Duration::from_millis(milliseconds));
+            }
+            ("storage", "check_interval") => {
+                let milliseconds: u64 = text.parse().map_err(|_| "write a duration, or 0 to disable the check")?;
+                self.check_interval = (milliseconds > 0).then(|| Duration::from_millis(milliseconds));
+            }
+            ("storage", "check_rate") => {
+                self.check_rate = text.parse().ok().filter(|bytes| *bytes > 0).ok_or("write a size above 0")?;
             }
             ("storage", "sync") => self.sync = if text == "acks" { SyncMode::Acks } else { SyncMode::Background },
             ("tier", key) => self.tier.set(key, text)?,
@@ -235,6 +246,8 @@ pub static KEYS: &[NativeKey] = &[
     key("storage", "reserve", Form::Size),
     key("storage", "sync", Form::Word(&["acks", "background"])),
     key("storage", "flush_delay", Form::Duration),
+    key("storage", "check_interval", Form::Duration),
+    key("storage", "check_rate", Form::Size),
     key("tier", "url", Form::String),
     key("tier", "backup", Form::Truth),
     key("tier", "interval", Form::Duration),

@@ -112,6 +112,7 @@ impl Log {
             let replaced = at..at + old.len();
             let next_base_bytes = self.segments.load()[replaced.end].base_bytes;
             let segment = Segment::compacted(new.base_offset, next_base_bytes, new.bytes, &new.progress);
+            self.remove_damage_of(old);
             self.segments.replace(replaced, segment);
         }
         let extended = self.segments.load()[at].extend_checksums(&directory);

@@ -200,6 +200,9 @@ impl DataDirectory {
         {
             warn!(%topic, %partition, %error, "could not restore the high watermark");
         }
+        if names.iter().any(|name| name == crate::damage::FILE_NAME) {
+            log.restore_damage()?;
+        }
         journal.set_aside_unplaced(topic_partition, topic_id, log.log_start().max(log.first_base_offset()))?;
         Ok(log)
     }

@@ -20,10 +20,10 @@ pub(crate) const CLUSTER_METADATA: &str = METADATA_FOLDER;
 pub(crate) const DELETE: &str = "-delete";
 /// Ends the names of directories whose partition the metadata does not assign to this broker.
 pub(crate) const STRAY: &str = "-stray";
-/// Ends the names of directories with records that a follower has set aside. Kafka starts only if it knows the ending of each directory.
-pub(super) const TRUNCATED: &str = "-truncated-stray";
+/// Ends the names of directories with acknowledged records that their partition may lack. Kafka starts only if it knows the ending of each directory.
+pub(crate) const TRUNCATED: &str = "-truncated-stray";
 /// Ends the names of such directories after a clean election, which shows that the records were never committed.
-pub(super) const UNCOMMITTED: &str = "-uncommitted-stray";
+pub(crate) const UNCOMMITTED: &str = "-uncommitted-stray";
 
 /// A directory of a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,12 +1,13 @@
 //! Removes partitions from the data directory: their directories are renamed at once, and deleted later or kept.
 
 use super::DataDirectory;
-use crate::directory::partition_directory::{self, DELETE, FoundPartition, METADATA, STRAY};
+use crate::directory::partition_directory::{self, DELETE, FoundPartition, METADATA};
 use crate::log::Log;
 use crate::runtime::Disk;
 use crate::runtime::logging::{info, warn};
+use crate::set_aside::suffix_for;
 use crate::system;
-use crate::types::{TimestampMs, TopicId, TopicPartition};
+use crate::types::{LeaderEpoch, TimestampMs, TopicId, TopicPartition};
 use crate::{Error, Journal, checkpoint};
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -54,16 +55,17 @@ impl DataDirectory {
         Ok(())
     }
 
-    /// Takes a log offline, and keeps its files in a directory that ends in `-stray`. Returns the path of that directory.
+    /// Takes a log offline, and keeps its files in a directory that ends in `-stray`. Returns the path of that directory. Its name
+    /// shows whether the log ends before the partition's `unclean_epoch`.
     ///
     /// # Errors
     /// The directory cannot be renamed.
-    pub fn keep_as_stray(&self, log: &Log) -> Result<PathBuf, Error> {
+    pub fn keep_as_stray(&self, log: &Log, unclean_epoch: Option<LeaderEpoch>) -> Result<PathBuf, Error> {
         if let Err(error) = log.check_online().and_then(|()| complete_files(log)) {
             log.take_offline(&error);
             Journal::new(&self.shared).save_failed_log(log.topic_partition(), log.topic_id())?;
         }
-        self.rename_log(log, STRAY)
+        self.rename_log(log, suffix_for(&log.directory(), unclean_epoch))
     }
 
     /// As [`keep_as_stray`](DataDirectory::keep_as_stray), for a partition whose log could not be opened; `None` if it has no records.
@@ -74,6 +76,7 @@ impl DataDirectory {
         &self,
         topic_partition: &TopicPartition,
         topic_id: TopicId,
+        unclean_epoch: Option<LeaderEpoch>,
     ) -> Result<Option<PathBuf>, Error> {
         Journal::new(&self.shared).save_failed_log(topic_partition, topic_id)?;
         let Some(directory) = self.take_failed_directory(topic_partition, topic_id)? else { return Ok(None) };
@@ -82,7 +85,7 @@ impl DataDirectory {
         if names.iter().filter(|name| name.contains(".log")).all(is_empty) {
             return self.remove_failed_partition(topic_partition, topic_id).map(|()| None);
         }
-        self.rename(&directory, topic_partition, STRAY).map(Some)
+        self.rename(&directory, topic_partition, suffix_for(&directory, unclean_epoch)).map(Some)
     }
 
     /// Ends the failure of a partition. Returns its directory, unless there is none or it belongs to another topic.
@@ -113,14 +116,16 @@ impl DataDirectory {
     ///
     /// # Errors
     /// The directory cannot be renamed.
-    pub fn rename_stray_partition(&self, found: &FoundPartition) -> Result<(), Error> {
-        let renamed = self.rename(&found.path, &found.topic_partition, STRAY)?;
+    pub fn rename_stray_partition(
+        &self,
+        found: &FoundPartition,
+        unclean_epoch: Option<LeaderEpoch>,
+    ) -> Result<(), Error> {
+        let renamed = self.rename(&found.path, &found.topic_partition, suffix_for(&found.path, unclean_epoch))?;
         let TopicPartition { topic, partition } = &found.topic_partition;
         warn!(
             %topic, %partition, path = %renamed.display(),
-            "renamed the directory of a partition that the metadata does not assign to this broker. If its topic was deleted, remove the \
-             directory. If it was moved after an unclean election, or the metadata was restored, this may be the only copy of records: \
-             read them with `klamm log cat` first"
+            "renamed the directory of a partition that the metadata does not assign to this broker. See `klamm cluster set-aside`"
         );
         Ok(())
     }

@@ -12,7 +12,7 @@
 use super::removals::complete_files;
 use super::{DataDirectory, PROGRESS_INTERVAL};
 use crate::directory::opening::Source;
-use crate::directory::partition_directory::{self, TRUNCATED, UNCOMMITTED};
+use crate::directory::partition_directory::{self, STRAY, TRUNCATED, UNCOMMITTED};
 use crate::log::Log;
 use crate::log::cut::Cut;
 use crate::runtime::logging::{info, warn};
@@ -139,13 +139,13 @@ impl DataDirectory {
 
     fn set_outdated_log_aside(&self, log: &Log, start: Offset) -> Result<Step, Error> {
         complete_files(log)?;
-        let aside = self.rename_log(log, TRUNCATED)?;
+        let aside = self.rename_log(log, STRAY)?;
         let TopicPartition { topic, partition } = log.topic_partition();
         let (offset, log_end) = (log.local_start(), log.positions().log_end.offset);
         warn!(
             %topic, %partition, %offset, %log_end, path = %aside.display(),
-            "set aside an outdated replica of a compacted log before copying it again, because only the leader is in sync. Remove the \
-             folder when this replica is in sync"
+            "set aside an outdated replica of a compacted log before copying it again, because only the leader is in sync. See \
+             `klamm cluster set-aside`"
         );
         Ok(Step::Create { start, set_aside: log_end.0.abs_diff(offset.0) })
     }
@@ -238,20 +238,19 @@ fn report_set_aside(log: &Log, offset: Offset, aside: &Path, suffix: &str) -> u6
         warn!(
             %topic, %partition, %offset, %log_end, %path,
             "set aside records that were not replicated before a failover. Only producers with acks=1 can have seen them acknowledged; \
-             remove the directory unless you need those"
+             see `klamm cluster set-aside`"
         );
         return 0;
     }
     if offset < high_watermark {
         warn!(
             %topic, %partition, %offset, %high_watermark, %log_end, %path,
-            "set aside committed records that the leader does not have. Read them with `klamm log cat`, then remove the directory"
+            "set aside committed records that the leader does not have. Run `klamm cluster health`"
         );
     } else {
         warn!(
             %topic, %partition, %offset, %high_watermark, %log_end, %path,
-            "set aside records that the leader does not have; they may have been committed. Read them with `klamm log cat`, then \
-             remove the directory"
+            "set aside records that the leader does not have; they may have been committed. Run `klamm cluster health`"
         );
     }
     u64::try_from(log_end.0 - offset.0).unwrap_or(0)

@@ -280,7 +280,7 @@ fn a_failed_log_that_becomes_a_stray_keeps_the_records_of_the_journal() {
             fs::remove_file(&disk.files(".log")[0]).unwrap();
         }
         directory.journal().unwrap().checkpoint().unwrap();
-        fs::remove_dir_all(directory.keep_as_stray(&log).unwrap()).unwrap();
+        fs::remove_dir_all(directory.keep_as_stray(&log, None).unwrap()).unwrap();
         assert_eq!(set_aside(&disk), 3);
     }
 }

@@ -122,8 +122,10 @@ impl Journal {
         let batches = Vec::from_iter(runs.batches().copied());
         let Some(offsets) = offsets_of(&batches).filter(|offsets| offsets.end > start) else { return Ok(()) };
         let disk = &self.shared.disk;
-        let directory =
-            self.state().directory.join(partition_directory::unique_name(&id.partition, partition_directory::STRAY));
+        let directory = self
+            .state()
+            .directory
+            .join(partition_directory::unique_name(&id.partition, partition_directory::TRUNCATED));
         disk.create_folder(&directory).map_err(Error::io("create", &directory))?;
         partition_directory::write_topic_id(disk, &directory, id.topic_id)
             .and_then(|()| {

@@ -36,6 +36,7 @@ mod unproven;
 
 use crate::Error;
 use crate::config::LogConfig;
+use crate::damage::KnownDamage;
 use crate::deletions::PendingDeletions;
 use crate::log::append_state::{AppendState, random_jitter};
 use crate::log::durability::Durability;
@@ -81,6 +82,7 @@ pub struct Log {
     saved_checksums: AtomicU32,
     /// Files of segments that left the log.
     pub(super) deletions: PendingDeletions,
+    pub(super) damage: KnownDamage,
     offline: AtomicBool,
     failed: AtomicBool,
     /// The log is compacted up to this offset.
@@ -190,6 +192,7 @@ impl Log {
             aborted: recovered.aborted,
             saved_checksums: AtomicU32::new(recovered.saved_checksums),
             deletions: PendingDeletions::default(),
+            damage: KnownDamage::default(),
             offline: AtomicBool::new(false),
             failed: AtomicBool::new(false),
             cleaned: AtomicI64::new(NEVER_CLEANED),

@@ -75,9 +75,11 @@ impl Log {
         let found = self.retry_unless_deleted(from, || {
             let segments = self.segments.load();
             for (i, segment) in segments.iter().enumerate().skip(index_of(&segments, from)) {
+                let intact = if self.may_have_damage() { self.intact_part(segment, from)? } else { 0..u64::MAX };
                 let Some(mut reader) = self.segment_reader(segment, positions.bound(bound).bytes, reader)? else {
                     continue;
                 };
+                (reader.start, reader.end) = (intact.start, reader.end.min(intact.end));
                 reader.present_end = reader.find_present_end(from, bytes_max)?;
                 if let Some((start, batch)) = reader.find(from)? {
                     let available = positions.bound(bound).bytes.saturating_sub(segment.base_bytes + start);
@@ -225,7 +227,7 @@ impl Log {
         }
         let interval_bytes = self.config.load().index_interval_bytes;
         let source = segment.source(&self.shared, &self.directory.load(), interval_bytes, reader.read_mode())?;
-        Ok(Some(SegmentReader { log: self, segment, source, reader, end, present_end: 0 }))
+        Ok(Some(SegmentReader { log: self, segment, source, reader, start: 0, end, present_end: 0 }))
     }
 
     /// Retention may rename the files of a segment before they are opened. The log start has then moved, possibly beyond `from`.

@@ -80,7 +80,7 @@ pub(crate) fn copy_part(disk: &Disk, from: &Path, part: Range<u64>, to: &Path) -
 }
 
 /// `NAME.lost`, or `NAME.1.lost` and so on if that exists.
-fn free_name(path: &Path) -> PathBuf {
+pub(crate) fn free_name(path: &Path) -> PathBuf {
     let name = |middle: String| {
         let mut name = path.as_os_str().to_owned();
         name.push(middle + segment::LOST);

@@ -21,6 +21,8 @@ pub(crate) struct SegmentReader<'a> {
     pub(crate) segment: &'a Segment,
     pub(crate) source: SegmentSource,
     pub(crate) reader: &'a FileReader,
+    /// No search begins before this position, where damage ends.
+    pub(crate) start: u64,
     pub(crate) end: u64,
     /// Everything below that this read needs is in memory.
     pub(crate) present_end: u64,
@@ -83,7 +85,7 @@ impl SegmentReader<'_> {
         if let Some((position, batch)) = cached.filter(|(p, b)| p + u64::from(b.size_bytes) <= self.end) {
             return Ok(Some((position, batch)));
         }
-        let position = self.position_for(offset)?;
+        let position = self.position_for(offset)?.max(self.start);
         let mut headers = self.headers(position);
         while let Some((position, batch)) = self.next(&mut headers)? {
             if batch.last_offset() >= offset {

@@ -451,7 +451,7 @@ cases! {
         let directory = disk.open_directory();
         let found = directory.partitions().unwrap();
         assert_eq!(found.len(), 2);
-        directory.rename_stray_partition(&found[1]).unwrap();
+        directory.rename_stray_partition(&found[1], None).unwrap();
         assert_eq!(directory.partitions().unwrap(), found[..1]);
         drop(directory);
         drop(served_to(&disk, END));

@@ -89,7 +89,7 @@ fn a_log_that_could_not_be_opened_is_kept_as_a_stray_if_it_has_records() {
         if has_records {
             fill(&log, 10);
         }
-        let kept = directory.keep_failed_as_stray(log.topic_partition(), log.topic_id()).unwrap();
+        let kept = directory.keep_failed_as_stray(log.topic_partition(), log.topic_id(), None).unwrap();
         assert_eq!((kept.is_some_and(|path| path.exists()), disk.directory().exists()), (has_records, false));
     }
 }

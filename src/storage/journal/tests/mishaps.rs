@@ -93,7 +93,7 @@ impl History {
                 fs::remove_dir(&obstacle).unwrap();
                 topic_id.into_iter().for_each(|text| fs::write(&obstacle, text).unwrap());
                 if matches!(mishap, Mishap::LogBecomesStray) {
-                    directory.keep_failed_as_stray(&partition(), self.topic_id).unwrap();
+                    directory.keep_failed_as_stray(&partition(), self.topic_id, None).unwrap();
                 }
                 directory.journal().unwrap().prune_unplaced().unwrap();
             }

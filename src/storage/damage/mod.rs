@@ -1,0 +1,239 @@
+//! Damage inside the segments of an open log: finds it, keeps readers away from it, and overwrites it with a good copy.
+//!
+//! Invariants:
+//! * a read ends before known damage, and one that begins in it fails;
+//! * `klamm.damaged` lists the damaged segments, which are checked again before the log opens.
+//!
+//! `partition` schedules the checks. [`skip`] gives damaged records up.
+
+pub(crate) mod scanner;
+pub(crate) mod skip;
+#[cfg(test)]
+mod tests;
+
+use crate::log::segment_list::index_of;
+use crate::record::BatchView;
+use crate::runtime::logging::{error, warn};
+use crate::segment::{self, Segment};
+use crate::types::{Offset, TopicPartition};
+use crate::{Error, Log, checkpoint};
+use parking_lot::Mutex;
+use scanner::{Scanned, Scanner, Span};
+use std::ops::Range;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+pub(crate) const FILE_NAME: &str = "klamm.damaged";
+
+/// Batches that are damaged or missing.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Damage {
+    segment: Offset,
+    span: Span,
+}
+
+impl Damage {
+    /// The offsets of their records.
+    pub fn offsets(&self) -> Range<Offset> {
+        self.span.offsets.clone()
+    }
+
+    /// The space that they take.
+    pub fn size_bytes(&self) -> u64 {
+        self.span.bytes.end - self.span.bytes.start
+    }
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct KnownDamage {
+    exists: AtomicBool,
+    /// In the order of the offsets.
+    all: Mutex<Vec<Damage>>,
+}
+
+/// The check of one segment.
+#[derive(Debug)]
+pub struct SegmentCheck {
+    segment: Arc<Segment>,
+    scanner: Scanner,
+    found: Vec<Damage>,
+    /// Where the next segment begins, if there is one.
+    pub next_segment: Option<Offset>,
+}
+
+impl SegmentCheck {
+    /// Reads from the disk itself, and leaves the page cache as it is.
+    pub fn bypass_page_cache(&self) {
+        self.scanner.bypass_page_cache();
+    }
+
+    /// Checks about so many bytes. Returns whether the check is complete, and the log has its result. Blocks on the disk.
+    ///
+    /// # Errors
+    /// The file cannot be read.
+    pub fn advance(&mut self, log: &Log, bytes: u64) -> Result<bool, Error> {
+        let until = self.scanner.bytes.start.saturating_add(bytes);
+        while let Some(scanned) = self.scanner.next()? {
+            if let Scanned::Damage(span) = scanned
+                && !span.offsets.is_empty()
+            {
+                self.found.push(Damage { segment: self.segment.base_offset, span });
+            }
+            if self.scanner.bytes.start >= until {
+                return Ok(false);
+            }
+        }
+        let _removals = log.segments.lock_removals();
+        // Otherwise the file may have changed during the check.
+        if !log.is_offline() && log.segments.load().iter().any(|one| Arc::ptr_eq(one, &self.segment)) {
+            log.add_damage(&self.found);
+        }
+        Ok(true)
+    }
+}
+
+impl Log {
+    /// Begins to check the segment with this offset, as far as it is written. Blocks on the disk.
+    ///
+    /// # Errors
+    /// The log is offline, or the file cannot be opened.
+    pub fn begin_check(&self, offset: Offset) -> Result<SegmentCheck, Error> {
+        let _removals = self.segments.lock_removals();
+        self.check_online()?;
+        let log_end = self.positions().log_end;
+        let segments = self.segments.load();
+        let at = index_of(&segments, offset);
+        let (segment, next_segment) = (segments[at].clone(), segments.get(at + 1).map(|next| next.base_offset));
+        let mut scanner = Scanner::open(&segment.path(&self.directory(), segment::LOG), segment.base_offset)?;
+        scanner.bytes.end = segment.end_below(log_end.bytes);
+        scanner.end_offset = Some(next_segment.map_or(log_end.offset, |next| next.min(log_end.offset)));
+        scanner.has_gaps = self.config().compaction.is_some() || self.cleaned().is_some();
+        Ok(SegmentCheck { segment, scanner, found: Vec::new(), next_segment })
+    }
+
+    /// Checks the segment with this offset as readers get it. Returns where the next one begins. Blocks on the disk.
+    ///
+    /// # Errors
+    /// The log is offline, or the file cannot be read.
+    pub fn check_segment(&self, offset: Offset) -> Result<Option<Offset>, Error> {
+        let mut check = self.begin_check(offset)?;
+        check.advance(self, u64::MAX).map(|_| check.next_segment)
+    }
+
+    /// The known damage above the log start, in the order of the offsets.
+    pub fn damage(&self) -> Vec<Damage> {
+        let start = self.local_start();
+        self.damage.all.lock().iter().filter(|damage| damage.span.offsets.end > start).cloned().collect()
+    }
+
+    /// Whether these are intact batches with the damaged offsets, from the same history as this log.
+    pub fn is_copy_of(&self, damage: &Damage, batches: &[u8]) -> bool {
+        let Range { start: mut next, end } = damage.offsets();
+        BatchView::parse_all(batches).all(|batch| {
+            let info = batch.info();
+            (next..end).contains(&info.base_offset)
+                && batch.verify_crc()
+                && self.epoch_at(info.last_offset()).is_none_or(|epoch| epoch == info.leader_epoch)
+                && std::mem::replace(&mut next, info.next_offset()) < end
+        }) && next <= end
+    }
+
+    /// Overwrites damage with a [copy](Log::is_copy_of) of the same size. Blocks on the disk.
+    ///
+    /// # Errors
+    /// The file cannot be written.
+    pub fn repair(&self, damage: &Damage, copy: &[u8]) -> Result<(), Error> {
+        assert_eq!(copy.len() as u64, damage.size_bytes(), "the copy must not overwrite other batches");
+        let _removals = self.segments.lock_removals();
+        self.check_online()?;
+        if !self.damage().contains(damage) {
+            return Ok(());
+        }
+        let (disk, path) = (&self.shared.disk, segment::file_path(&self.directory(), damage.segment, segment::LOG));
+        let file = disk.open(&path).map_err(Error::io("open", &path))?;
+        let written = disk.write_at(&file, copy, damage.span.bytes.start).and_then(|()| disk.sync_data(&file));
+        written.map_err(Error::io("repair", &path))?;
+        self.damage.all.lock().retain(|known| known != damage);
+        self.save_damage();
+        Ok(())
+    }
+
+    /// Takes the log offline, so that another replica's replaces it.
+    pub fn give_up(&self) {
+        self.take_offline(&"it is damaged, and will be copied again from the leader");
+    }
+
+    /// Checks the segments that were damaged when the log was last open.
+    pub(crate) fn restore_damage(&self) -> Result<(), Error> {
+        let listed = checkpoint::read_or_empty(&self.directory().join(FILE_NAME))?;
+        for base in String::from_utf8_lossy(&listed).lines().filter_map(|line| line.parse().ok()) {
+            self.check_segment(Offset(base))?;
+        }
+        self.save_damage();
+        Ok(())
+    }
+
+    #[inline]
+    pub(crate) fn may_have_damage(&self) -> bool {
+        self.damage.exists.load(Ordering::Relaxed)
+    }
+
+    /// The bytes of a segment around an offset that have no known damage.
+    #[cold]
+    pub(crate) fn intact_part(&self, segment: &Segment, offset: Offset) -> Result<Range<u64>, Error> {
+        let all = self.damage.all.lock();
+        let (before, after) = all.split_at(all.partition_point(|damage| damage.span.offsets.end <= offset));
+        let is_here = |damage: &&Damage| damage.segment == segment.base_offset;
+        let next = after.first().filter(is_here).map(|damage| &damage.span);
+        if let Some(Span { offsets, .. }) = next.filter(|span| span.offsets.start <= offset.max(segment.base_offset)) {
+            let what = format!(
+                "offsets {} to {} are damaged; run `klamm cluster health`",
+                offsets.start,
+                offsets.end.plus(-1)
+            );
+            return Err(Error::Corrupt { path: segment.path(&self.directory(), segment::LOG), what });
+        }
+        Ok(before.last().filter(is_here).map_or(0, |damage| damage.span.bytes.end)
+            ..next.map_or(u64::MAX, |span| span.bytes.start))
+    }
+
+    /// Drops the damage of segments that compaction has replaced, which has then removed the damaged records.
+    pub(crate) fn remove_damage_of(&self, replaced: &[Arc<Segment>]) {
+        self.damage.all.lock().retain(|damage| replaced.iter().all(|segment| segment.base_offset != damage.segment));
+    }
+
+    /// Replaces the known damage of one segment, unless the check has found none: the page cache may differ from the disk.
+    fn add_damage(&self, found: &[Damage]) {
+        let Some(first) = found.first() else { return };
+        let mut all = self.damage.all.lock();
+        let place = all.partition_point(|one| one.segment < first.segment)
+            ..all.partition_point(|one| one.segment <= first.segment);
+        if all[place.clone()] == *found {
+            return;
+        }
+        all.splice(place, found.iter().cloned());
+        drop(all);
+        self.save_damage();
+        let TopicPartition { topic, partition } = &self.topic_partition;
+        let path = segment::file_path(&self.directory(), first.segment, segment::LOG);
+        error!(
+            %topic, %partition, offset = %first.span.offsets.start, count = found.len(), path = %path.display(),
+            "found damaged records; check the disk, and run `klamm cluster health`"
+        );
+    }
+
+    fn save_damage(&self) {
+        let mut lines: Vec<_> = self.damage.all.lock().iter().map(|damage| format!("{}\n", damage.segment)).collect();
+        lines.dedup();
+        self.damage.exists.store(!lines.is_empty(), Ordering::Relaxed);
+        let (disk, path) = (&self.shared.disk, self.directory().join(FILE_NAME));
+        let saved = if lines.is_empty() {
+            checkpoint::remove(disk, &path)
+        } else {
+            checkpoint::replace(disk, &path, lines.concat().as_bytes())
+        };
+        if let Err(error) = saved {
+            warn!(%error, "could not record which segments are damaged; after a restart, the next check finds them");
+        }
+    }
+}

@@ -1,0 +1,191 @@
+//! Divides a segment's file into intact batches and damaged spans.
+//!
+//! Invariants:
+//! * memory holds one block, whatever a damaged length claims;
+//! * a page that the disk cannot read counts as zeros;
+//! * no checksum covers the offset and the leader epoch of a batch. They are wrong if both neighbours contradict them.
+
+use crate::Error;
+use crate::record::{BatchInfo, HEADER_BYTES};
+use crate::system::{self, FileExt};
+use crate::types::{LeaderEpoch, Offset};
+use std::fs::File;
+use std::io;
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+
+const PAGE_BYTES: usize = 4096;
+const BLOCK_BYTES: usize = 1 << 20;
+const MAGIC_AT: usize = 16;
+const CHECKSUMMED_FROM: u64 = 21;
+const EIO: i32 = 5;
+
+/// Bytes of a segment that are no intact batches, and the offsets that belong there. Either can be empty.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Span {
+    pub(crate) bytes: Range<u64>,
+    pub(crate) offsets: Range<Offset>,
+}
+
+#[derive(Debug)]
+pub(crate) enum Scanned {
+    Batch(Range<u64>, BatchInfo),
+    Damage(Span),
+}
+
+#[derive(Debug)]
+pub(crate) struct Scanner {
+    file: File,
+    path: PathBuf,
+    /// Has room to align a block.
+    buffer: Vec<u8>,
+    loaded: Range<u64>,
+    /// What is left to scan.
+    pub(crate) bytes: Range<u64>,
+    pub(crate) next_offset: Offset,
+    /// The offset after the last batch, if it is known.
+    pub(crate) end_offset: Option<Offset>,
+    /// Compaction may have removed batches, also at the end.
+    pub(crate) has_gaps: bool,
+    last_epoch: Option<LeaderEpoch>,
+}
+
+impl Scanner {
+    /// Scans the whole file, whose first offset is at least `base_offset`.
+    pub(crate) fn open(path: &Path, base_offset: Offset) -> Result<Scanner, Error> {
+        let file = File::open(path).map_err(Error::io("open", path))?;
+        let length = file.metadata().map_err(Error::io("inspect", path))?.len();
+        let block_bytes = (length.min(BLOCK_BYTES as u64) as usize).next_multiple_of(PAGE_BYTES).max(2 * PAGE_BYTES);
+        Ok(Scanner {
+            file,
+            path: path.into(),
+            buffer: vec![0; block_bytes + PAGE_BYTES],
+            loaded: 0..0,
+            bytes: 0..length,
+            next_offset: base_offset,
+            end_offset: None,
+            has_gaps: false,
+            last_epoch: None,
+        })
+    }
+
+    pub(crate) fn bypass_page_cache(&self) {
+        system::bypass_page_cache(&self.file);
+    }
+
+    pub(crate) fn next(&mut self) -> Result<Option<Scanned>, Error> {
+        let start = self.bytes.start;
+        if self.bytes.is_empty() && (self.has_gaps || self.end_offset.is_none_or(|end| end <= self.next_offset)) {
+            return Ok(None);
+        }
+        if let Some(batch) = self.intact_at(start)?
+            && self.fits_neighbours(start, &batch)?
+        {
+            self.has_gaps |= batch.base_offset > self.next_offset || batch.record_count <= batch.last_offset_delta;
+            self.bytes.start += u64::from(batch.size_bytes);
+            (self.next_offset, self.last_epoch) = (batch.next_offset(), Some(batch.leader_epoch));
+            return Ok(Some(Scanned::Batch(start..self.bytes.start, batch)));
+        }
+        let first = self.next_offset;
+        let end = (self.bytes.end, self.end_offset.unwrap_or(first));
+        (self.bytes.start, self.next_offset) = self.find_intact_after(start)?.unwrap_or(end);
+        Ok(Some(Scanned::Damage(Span { bytes: start..self.bytes.start, offsets: first..self.next_offset })))
+    }
+
+    /// Passes these bytes to `take`, in pieces.
+    pub(crate) fn read(&mut self, mut bytes: Range<u64>, mut take: impl FnMut(&[u8])) -> Result<(), Error> {
+        while !bytes.is_empty() {
+            let block = self.block_from(bytes.start)?;
+            let length = (bytes.end - bytes.start).min(block.len() as u64);
+            take(&block[..length as usize]);
+            bytes.start += length;
+        }
+        Ok(())
+    }
+
+    /// The header at a position, if its batch would end inside the scanned range.
+    pub(crate) fn header_at(&mut self, position: u64) -> Result<Option<BatchInfo>, Error> {
+        let left = self.bytes.end.saturating_sub(position);
+        let block = self.block_from(position)?;
+        let header = (block[MAGIC_AT] == 2).then(|| BatchInfo::parse_header(&block[..HEADER_BYTES]).ok()).flatten();
+        Ok(header.filter(|batch| u64::from(batch.size_bytes) <= left && batch.last_offset_delta >= 0))
+    }
+
+    fn intact_at(&mut self, position: u64) -> Result<Option<BatchInfo>, Error> {
+        let offsets = self.next_offset..self.end_offset.unwrap_or(self.next_offset.plus(1 << 32));
+        let is_inside = |batch: &BatchInfo| offsets.contains(&batch.base_offset) && batch.last_offset() < offsets.end;
+        let Some(batch) = self.header_at(position)?.filter(is_inside) else { return Ok(None) };
+        let mut crc = 0;
+        let checksummed = position + CHECKSUMMED_FROM..position + u64::from(batch.size_bytes);
+        self.read(checksummed, |piece| crc = crc32c::crc32c_append(crc, piece))?;
+        Ok((crc == batch.crc).then_some(batch))
+    }
+
+    fn fits_neighbours(&mut self, position: u64, batch: &BatchInfo) -> Result<bool, Error> {
+        let skips = batch.base_offset > self.next_offset;
+        let changes_epoch = self.last_epoch != Some(batch.leader_epoch);
+        if !skips && !changes_epoch {
+            return Ok(true);
+        }
+        let Some(next) = self.header_at(position + u64::from(batch.size_bytes))? else { return Ok(true) };
+        let overlaps = skips && (self.next_offset.plus(1)..batch.next_offset()).contains(&next.base_offset);
+        Ok(!(overlaps || changes_epoch && self.last_epoch == Some(next.leader_epoch)))
+    }
+
+    /// The length of the damaged batch comes first, because a record's value can look like a batch.
+    fn find_intact_after(&mut self, start: u64) -> Result<Option<(u64, Offset)>, Error> {
+        if let Some(damaged) = self.header_at(start)? {
+            let position = start + u64::from(damaged.size_bytes);
+            let offset = self.next_offset.plus(i64::from(damaged.last_offset_delta) + 1);
+            let found = if position == self.bytes.end {
+                self.end_offset
+            } else {
+                self.intact_at(position)?.map(|next| next.base_offset)
+            };
+            if found == Some(offset) {
+                return Ok(Some((position, offset)));
+            }
+        }
+        let mut position = start;
+        while position < self.bytes.end {
+            let magics = &self.block_from(position + 1)?[MAGIC_AT..];
+            position += memchr::memchr(2, magics).map_or(magics.len(), |at| at + 1) as u64;
+            if let Some(next) = self.intact_at(position)?.filter(|next| next.base_offset > self.next_offset) {
+                return Ok(Some((position, next.base_offset)));
+            }
+        }
+        Ok(None)
+    }
+
+    /// At least [`HEADER_BYTES`], with zeros after the end of the file.
+    fn block_from(&mut self, position: u64) -> Result<&[u8], Error> {
+        let (padding, length) = (self.buffer.as_ptr().align_offset(PAGE_BYTES), self.buffer.len() - PAGE_BYTES);
+        let block = &mut self.buffer[padding..padding + length];
+        if position < self.loaded.start || position + HEADER_BYTES as u64 > self.loaded.end {
+            let start = position - position % PAGE_BYTES as u64;
+            fill(&self.file, block, start).map_err(Error::io("read", &self.path))?;
+            self.loaded = start..start + length as u64;
+        }
+        Ok(&block[(position - self.loaded.start) as usize..])
+    }
+}
+
+fn fill(file: &File, block: &mut [u8], start: u64) -> io::Result<()> {
+    let mut done = 0;
+    let mut step = block.len();
+    while done < block.len() && done % PAGE_BYTES == 0 {
+        let end = block.len().min(done + step);
+        match file.read_at(&mut block[done..end], start + done as u64) {
+            Ok(0) => break,
+            Ok(read) => done += read,
+            Err(error) if error.raw_os_error() != Some(EIO) => return Err(error),
+            Err(_) if step > PAGE_BYTES => step = PAGE_BYTES,
+            Err(_) => {
+                block[done..end].fill(0);
+                done = end;
+            }
+        }
+    }
+    block[done..].fill(0);
+    Ok(())
+}

@@ -1,0 +1,194 @@
+//! Rewrites the segments of a closed log without their damage.
+//!
+//! Invariants:
+//! * intact batches keep their offsets. Empty batches take those of the damaged ones, and markers of transactions are built again;
+//! * the damaged bytes stay in a file that ends in `.lost`;
+//! * a rename replaces each segment, so an interrupted run can be repeated.
+
+use super::scanner::{Scanned, Scanner, Span};
+use crate::cleaner::swap::CLEANED;
+use crate::directory::partition_directory;
+use crate::log::epochs::{self, EpochStart};
+use crate::producer::aborted_transactions::{AbortedTransaction, parse_index};
+use crate::record::{BatchInfo, EndMarker, HEADER_BYTES, TransactionEnd, fillers};
+use crate::recovery::set_aside::free_name;
+use crate::runtime::Disk;
+use crate::types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, TimestampMs};
+use crate::{Error, checkpoint, epochs_mark, segment};
+use std::collections::{BTreeMap, HashMap};
+use std::fs::File;
+use std::ops::Range;
+use std::path::Path;
+
+const COPY_BYTES: u64 = 1 << 20;
+
+/// The files of a log that is not open.
+pub(crate) struct ClosedLog<'a> {
+    pub(crate) disk: &'a Disk,
+    pub(crate) directory: &'a Path,
+    /// The log has reached at least this offset.
+    pub(crate) known_end: Offset,
+    pub(crate) is_compacted: bool,
+}
+
+/// What the batches before a damaged span show about it.
+#[derive(Default)]
+struct Context {
+    leader_epochs: Vec<EpochStart>,
+    aborted: Vec<AbortedTransaction>,
+    producer_epochs: HashMap<ProducerId, ProducerEpoch>,
+    previous: Option<BatchInfo>,
+}
+
+impl ClosedLog<'_> {
+    /// Returns the offsets that it has given up. Checks only the segments of `known` damage, unless there is none.
+    pub(crate) fn skip_damage(&self, known: &[super::Damage]) -> Result<Vec<Range<Offset>>, Error> {
+        let names = partition_directory::sorted_names(self.directory)?;
+        let bases: Vec<_> = names.iter().filter_map(|name| segment::parse_file_name(name, segment::LOG)).collect();
+        let epochs_path = self.directory.join(epochs::FILE_NAME);
+        let mut context =
+            Context { leader_epochs: epochs::read_entries(&epochs_path).unwrap_or_default(), ..Context::default() };
+        let mut skipped = Vec::new();
+        if epochs_mark::exists(self.directory) {
+            // The first segments are missing. Recovery builds both files again, from the remaining ones.
+            skipped.extend(context.leader_epochs.first().zip(bases.first()).map(|(first, base)| first.start..*base));
+            checkpoint::remove(self.disk, &self.directory.join(crate::checksums::FILE_NAME))?;
+            checkpoint::remove(self.disk, &epochs_path)?;
+        }
+        for (at, base) in bases.iter().enumerate() {
+            if known.is_empty() || known.iter().any(|damage| damage.segment == *base) {
+                skipped.extend(self.skip_in_segment(*base, bases.get(at + 1).copied(), &mut context)?);
+            }
+        }
+        checkpoint::sync_directory(self.disk, self.directory)?;
+        Ok(skipped)
+    }
+
+    fn skip_in_segment(
+        &self,
+        base: Offset,
+        end: Option<Offset>,
+        context: &mut Context,
+    ) -> Result<Vec<Range<Offset>>, Error> {
+        let path = |ending: &str| segment::file_path(self.directory, base, ending);
+        let mut scanner = Scanner::open(&path(segment::LOG), base)?;
+        (scanner.end_offset, scanner.has_gaps) = (end, self.is_compacted);
+        context.aborted = parse_index(&checkpoint::read_or_empty(&path(segment::TRANSACTION_INDEX))?, base).collect();
+        let replacements = self.find_replacements(&mut scanner, context)?;
+        if replacements.is_empty() {
+            return Ok(Vec::new());
+        }
+        let damaged = replacements.iter().map(|(span, _)| (span.bytes.clone(), &[][..]));
+        self.write(&free_name(&path(segment::LOG)), &mut scanner, damaged.collect())?;
+        let mut start = 0;
+        let mut parts = Vec::new();
+        for (span, batches) in &replacements {
+            parts.push((std::mem::replace(&mut start, span.bytes.end)..span.bytes.start, &batches[..]));
+        }
+        parts.push((start..scanner.bytes.end, &[]));
+        let new = path(&format!("{}{CLEANED}", segment::LOG));
+        self.write(&new, &mut scanner, parts)?;
+        drop(scanner);
+        [segment::INDEX, segment::TIME_INDEX]
+            .iter()
+            .try_for_each(|ending| checkpoint::remove(self.disk, &path(ending)))?;
+        checkpoint::sync_directory(self.disk, self.directory)?;
+        self.disk.rename(&new, &path(segment::LOG)).map_err(Error::io("rename", &new))?;
+        Ok(replacements.into_iter().map(|(span, _)| span.offsets).filter(|offsets| !offsets.is_empty()).collect())
+    }
+
+    fn find_replacements(&self, scanner: &mut Scanner, context: &mut Context) -> Result<Vec<(Span, Vec<u8>)>, Error> {
+        let mut replacements = Vec::new();
+        let mut tail = scanner.bytes.end..scanner.bytes.end;
+        loop {
+            let expected = scanner.next_offset;
+            match scanner.next()? {
+                // No neighbour contradicts the offset of the last batch.
+                Some(Scanned::Batch(bytes, batch))
+                    if batch.base_offset > expected
+                        && !self.is_compacted
+                        && scanner.end_offset.is_none()
+                        && batch.next_offset() > self.known_end =>
+                {
+                    (tail.start, scanner.next_offset) = (bytes.start, expected);
+                    break;
+                }
+                Some(Scanned::Batch(_, batch)) => {
+                    if batch.attributes.is_transactional() {
+                        context.producer_epochs.insert(batch.producer_id, batch.producer_epoch);
+                    }
+                    context.previous = Some(batch);
+                }
+                Some(Scanned::Damage(span)) if span.offsets.is_empty() => tail = span.bytes,
+                Some(Scanned::Damage(span)) => replacements.push(context.replace(span, scanner)?),
+                None => break,
+            }
+        }
+        let end =
+            if scanner.end_offset.is_none() { self.known_end.max(scanner.next_offset) } else { scanner.next_offset };
+        if !tail.is_empty() || end > scanner.next_offset {
+            replacements.push(context.replace(Span { bytes: tail, offsets: scanner.next_offset..end }, scanner)?);
+        }
+        Ok(replacements)
+    }
+
+    /// Writes a file durably: each range of the old one, followed by its new bytes.
+    fn write(&self, path: &Path, old: &mut Scanner, parts: Vec<(Range<u64>, &[u8])>) -> Result<(), Error> {
+        let write_all = |file: File| {
+            let mut written = 0;
+            let mut append = |bytes: &[u8]| {
+                written += bytes.len() as u64;
+                self.disk.write_at(&file, bytes, written - bytes.len() as u64).map_err(Error::io("write", path))
+            };
+            for (kept, added) in parts {
+                for start in kept.clone().step_by(COPY_BYTES as usize) {
+                    let mut block = Vec::new();
+                    old.read(start..kept.end.min(start + COPY_BYTES), |piece| block.extend_from_slice(piece))?;
+                    append(&block)?;
+                }
+                append(added)?;
+            }
+            self.disk.sync_data(&file).map_err(Error::io("sync", path))
+        };
+        let written = self.disk.create(path).map_err(Error::io("create", path)).and_then(write_all);
+        written.inspect_err(|_| drop(checkpoint::remove(self.disk, path)))
+    }
+}
+
+impl Context {
+    /// The batches that take the place of a span.
+    fn replace(&self, span: Span, scanner: &mut Scanner) -> Result<(Span, Vec<u8>), Error> {
+        let mut markers = BTreeMap::new();
+        let header = scanner.header_at(span.bytes.start)?.filter(|header| header.attributes.is_control());
+        if let Some(header) =
+            header.filter(|header| self.producer_epochs.contains_key(&header.producer_id) && header.base_sequence.0 < 0)
+        {
+            markers.insert(span.offsets.start, (header.producer_id, TransactionEnd::Commit));
+        }
+        markers.extend(self.aborted.iter().map(|one| (one.last, (one.producer_id, TransactionEnd::Abort))));
+        let time = self.previous.map_or(TimestampMs(0), |previous| previous.max_timestamp);
+        let (mut next, mut batches) = (span.offsets.start, Vec::new());
+        while next < span.offsets.end {
+            let (earlier, later) =
+                self.leader_epochs.split_at(self.leader_epochs.partition_point(|one| one.start <= next));
+            let known = earlier.last().map(|one| one.epoch).or(self.previous.map(|previous| previous.leader_epoch));
+            let leader_epoch = known.unwrap_or(LeaderEpoch(0));
+            if let Some(&(producer_id, end)) = markers.get(&next) {
+                let producer_epoch = self.producer_epochs.get(&producer_id).copied().unwrap_or(ProducerEpoch(0));
+                let built =
+                    EndMarker { producer_id, producer_epoch, end, coordinator_epoch: 0, needs_new_epoch: false }
+                        .build(time);
+                let header = BatchInfo::parse_header(&built).expect("the marker was just built");
+                batches.extend(BatchInfo { base_offset: next, leader_epoch, ..header }.to_header());
+                batches.extend(&built[HEADER_BYTES..]);
+                next = next.plus(1);
+                continue;
+            }
+            let stops = [markers.range(next..).next().map(|(offset, _)| *offset), later.first().map(|one| one.start)];
+            let end = stops.into_iter().flatten().fold(span.offsets.end, Offset::min);
+            batches.extend(fillers(next..end, leader_epoch, time).flatten());
+            next = end;
+        }
+        Ok((span, batches))
+    }
+}

@@ -1,0 +1,202 @@
+//! Lists, reads and removes the records that were set aside: directories that end in `-stray`, and files that end in `.lost`.
+
+use crate::damage::scanner::{Scanned, Scanner};
+use crate::directory::partition_directory::{self, CLUSTER_METADATA, STRAY, TRUNCATED, UNCOMMITTED};
+use crate::log::epochs;
+use crate::record::BatchInfo;
+use crate::runtime::Disk;
+use crate::types::{LeaderEpoch, Offset, TopicId, TopicPartition};
+use crate::{Error, checkpoint, segment};
+use serde::{Deserialize, Serialize};
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+
+const CHUNK_BYTES: usize = 1 << 20;
+/// A read that selects few batches returns after scanning this much.
+const SCANNED_BYTES_MAX: u64 = 64 << 20;
+
+/// Why records were set aside.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum SetAsideKind {
+    /// Their partition may lack them, although they were acknowledged.
+    Missing,
+    /// They were not replicated before a failover.
+    Uncommitted,
+    /// They are a replica that was moved, deleted or copied again.
+    Spare,
+    /// They were cut from a damaged log.
+    Damaged,
+}
+
+/// A directory or file with records of one partition.
+#[derive(Clone, Debug)]
+pub struct SetAside {
+    /// Its path inside the data directory.
+    pub name: String,
+    /// The partition. A very long name of a topic is cut.
+    pub partition: TopicPartition,
+    /// Why it exists.
+    pub kind: SetAsideKind,
+    path: PathBuf,
+}
+
+/// Whole, intact batches.
+#[derive(Debug, Default)]
+pub struct SetAsideChunk {
+    /// Their bytes.
+    pub batches: Vec<u8>,
+    /// Whether damaged bytes were left out.
+    pub has_damage: bool,
+    /// The number of a file and a position in it, at which the next read continues.
+    pub next: Option<(usize, u64)>,
+}
+
+impl SetAside {
+    /// The directories. Blocks on the disk.
+    ///
+    /// # Errors
+    /// The data directory cannot be read.
+    pub fn directories(data: &Path) -> Result<Vec<SetAside>, Error> {
+        Ok(partition_directory::sorted_names(data)?.iter().filter_map(|name| SetAside::parse(data, name)).collect())
+    }
+
+    /// The directories and the files. Reads the directory of each partition.
+    ///
+    /// # Errors
+    /// A directory cannot be read.
+    pub fn all(data: &Path) -> Result<Vec<SetAside>, Error> {
+        let mut all = SetAside::directories(data)?;
+        let directories = partition_directory::directories(data)?;
+        for directory in directories.iter().filter(|name| partition_directory::parse_directory_name(name).is_some()) {
+            let files = partition_directory::names(&data.join(directory))?.unwrap_or_default();
+            let lost = files.iter().filter(|file| file.ends_with(segment::LOST));
+            all.extend(lost.filter_map(|file| SetAside::parse(data, &format!("{directory}/{file}"))));
+        }
+        Ok(all)
+    }
+
+    /// `None` unless Klamm gives such names. They come from clients too, and must not reach other files.
+    pub fn parse(data: &Path, name: &str) -> Option<SetAside> {
+        let (partition, rest, kind) = match name.split_once('/') {
+            Some((partition, file)) => (partition, file.strip_suffix(segment::LOST)?, SetAsideKind::Damaged),
+            None => {
+                let (partition, rest) = name.rsplit_once('.')?;
+                let kinds = [
+                    (TRUNCATED, SetAsideKind::Missing),
+                    (UNCOMMITTED, SetAsideKind::Uncommitted),
+                    (STRAY, SetAsideKind::Spare),
+                ];
+                kinds.into_iter().find_map(|(suffix, kind)| Some((partition, rest.strip_suffix(suffix)?, kind)))?
+            }
+        };
+        let is_valid =
+            partition != CLUSTER_METADATA && rest.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'.');
+        let partition = partition_directory::parse_directory_name(partition).filter(|_| is_valid)?;
+        Some(SetAside { name: name.into(), partition, kind, path: data.join(name) })
+    }
+
+    /// The id of its topic.
+    pub fn topic_id(&self) -> Option<TopicId> {
+        let directory = if self.kind == SetAsideKind::Damaged { self.path.parent()? } else { &self.path };
+        partition_directory::read_topic_id(directory).ok()?
+    }
+
+    /// The offsets of its records that nobody has deleted, and the size of its files.
+    ///
+    /// # Errors
+    /// A file cannot be read.
+    pub fn extent(&self) -> Result<(Range<Offset>, u64), Error> {
+        let files = segment_files(&self.path)?;
+        let bytes = files.iter().filter_map(|(_, path)| path.metadata().ok()).map(|file| file.len()).sum();
+        let epochs = epochs::read_entries(&self.path.join(epochs::FILE_NAME)).unwrap_or_default();
+        let start =
+            files.first().map(|(base, _)| *base).max(epochs.first().map(|first| first.start)).unwrap_or(Offset::ZERO);
+        Ok((start..last_batch(&files)?.map_or(start, |last| last.next_offset().max(start)), bytes))
+    }
+
+    /// Reads the wanted batches from a [place](SetAsideChunk::next) on. Blocks on the disk.
+    ///
+    /// # Errors
+    /// A file cannot be read.
+    pub fn read(
+        &self,
+        (file, position): (usize, u64),
+        is_wanted: impl Fn(&BatchInfo) -> bool,
+    ) -> Result<SetAsideChunk, Error> {
+        let mut chunk = SetAsideChunk::default();
+        let files = segment_files(&self.path)?;
+        let Some((base, path)) = files.get(file) else { return Ok(chunk) };
+        let mut scanner = Scanner::open(path, *base)?;
+        scanner.bytes.start = position;
+        while let Some(scanned) = scanner.next()? {
+            match scanned {
+                Scanned::Batch(bytes, batch) if is_wanted(&batch) => {
+                    scanner.read(bytes, |piece| chunk.batches.extend(piece))?
+                }
+                Scanned::Batch(..) => {}
+                // Zeros at the end were preallocated.
+                Scanned::Damage(span) => scanner.read(span.bytes, |piece| {
+                    chunk.has_damage |= !span.offsets.is_empty() || piece.iter().any(|byte| *byte != 0);
+                })?,
+            }
+            if chunk.batches.len() >= CHUNK_BYTES || scanner.bytes.start - position >= SCANNED_BYTES_MAX {
+                break;
+            }
+        }
+        chunk.next = Some(if scanner.bytes.is_empty() { (file + 1, 0) } else { (file, scanner.bytes.start) });
+        Ok(chunk)
+    }
+
+    /// Deletes it, if it exists. Blocks on the disk.
+    ///
+    /// # Errors
+    /// It cannot be deleted.
+    pub fn remove(&self, disk: &Disk) -> Result<(), Error> {
+        if self.path.is_dir() && !self.path.is_symlink() {
+            return disk.remove_folder(&self.path).map_err(Error::io("remove", &self.path));
+        }
+        checkpoint::remove(disk, &self.path)
+    }
+}
+
+/// The suffix with which a replica is set aside. Its partition may lack records of epochs before `unclean_epoch`.
+pub(crate) fn suffix_for(directory: &Path, unclean_epoch: Option<LeaderEpoch>) -> &'static str {
+    let may_be_missing = |unclean| last_epoch(directory).map_or(true, |last| last.is_some_and(|last| last < unclean));
+    if unclean_epoch.is_some_and(may_be_missing) { TRUNCATED } else { STRAY }
+}
+
+/// The leader epoch of the last intact batch in the directory of a partition.
+pub(crate) fn last_epoch(directory: &Path) -> Result<Option<LeaderEpoch>, Error> {
+    Ok(last_batch(&segment_files(directory)?)?.map(|batch| batch.leader_epoch))
+}
+
+/// The segments in a directory, or a single file, with their first offsets.
+fn segment_files(path: &Path) -> Result<Vec<(Offset, PathBuf)>, Error> {
+    if path.is_file() {
+        let base = path.file_name().and_then(|name| segment::parse_file_name(name.to_str()?.get(..24)?, segment::LOG));
+        return Ok(Vec::from_iter(base.map(|base| (base, path.to_owned()))));
+    }
+    let names = partition_directory::sorted_names(path)?;
+    Ok(names.iter().filter_map(|name| Some((segment::parse_file_name(name, segment::LOG)?, path.join(name)))).collect())
+}
+
+fn last_batch(files: &[(Offset, PathBuf)]) -> Result<Option<BatchInfo>, Error> {
+    for (base, path) in files.iter().rev() {
+        let index = checkpoint::read_or_empty(&path.with_extension(segment::INDEX))?;
+        let indexed =
+            index.as_chunks::<8>().0.iter().map(|entry| u64::from_be_bytes(*entry) & u64::from(u32::MAX)).max();
+        for start in indexed.into_iter().chain([0]) {
+            let (mut scanner, mut last) = (Scanner::open(path, *base)?, None);
+            scanner.bytes.start = start;
+            while let Some(scanned) = scanner.next()? {
+                if let Scanned::Batch(_, batch) = scanned {
+                    last = Some(batch);
+                }
+            }
+            if last.is_some() {
+                return Ok(last);
+            }
+        }
+    }
+    Ok(None)
+}
