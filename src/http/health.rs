@@ -2,6 +2,7 @@
 
 use super::summary::Figure;
 use super::{AdminState, RunningBroker, with_broker};
+use crate::partition::PartitionManager;
 use crate::security::Tls;
 use serde::Serialize;
 use std::sync::Arc;
@@ -20,7 +21,7 @@ enum Status {
     Failing,
     /// It accepts requests, but the controllers have not received its heartbeats and do not let it lead partitions.
     Fenced,
-    /// A broker of a cluster has no space for records.
+    /// A broker of a cluster has no space for records, and others have taken over.
     Full,
     /// Other brokers have newer metadata, which this one does not get from the controllers.
     Outdated,
@@ -100,10 +101,19 @@ fn details(running: &Arc<RunningBroker>) -> Details {
         offline_partitions: replicas.offline.iter().map(ToString::to_string).collect(),
         free_bytes: context.services.partitions.space().ok().map(|space| space.free_bytes),
         is_fenced: context.is_fenced(),
-        is_full: context.services.partitions.is_disk_full() && context.services.image().brokers.len() > 1,
+        is_full: context.services.image().brokers.len() > 1 && has_given_way(&context.services.partitions),
         is_outdated: context.services.newer_leaders().is_some(),
         has_no_proof: context.services.partitions.has_no_proof(),
         lacks_leader: context.services.config.roles() == [CONTROLLER] && context.quorum_state().leader.is_none(),
+    }
+}
+
+/// A full broker that still leads stays ready. If all are full, clients must reach one to read and to delete records.
+fn has_given_way(partitions: &PartitionManager) -> bool {
+    partitions.is_disk_full() && {
+        let mut replicas = partitions.online();
+        replicas.retain(|partition| !partition.topic_partition().topic.is_internal());
+        !replicas.is_empty() && replicas.iter().all(|partition| partition.leadership().remote_leader().is_some())
     }
 }
 

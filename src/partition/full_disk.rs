@@ -8,7 +8,6 @@
 //!
 //! `replication` sets this state.
 
-use super::availability::Availability;
 use super::hosted::Partition;
 use super::leadership::Leadership;
 use super::manager::PartitionManager;
@@ -68,11 +67,15 @@ impl PartitionManager {
         self.background.availability.is_full.load(Ordering::Relaxed)
     }
 
-    /// Finds out whether the disk has space for users' records. Blocks on the disk.
+    /// Whether the disk lacks space for users' records. Blocks on the disk.
+    pub fn lacks_space(&self) -> bool {
+        self.background.availability.reserve.as_ref().is_some_and(|reserve| reserve.is_short(self.now()))
+    }
+
+    /// Finds that out, for the replicas of a cluster. Blocks on the disk.
     pub fn check_space(&self) {
-        let Availability { reserve, is_full, .. } = &*self.background.availability;
-        let is_short = reserve.as_ref().is_some_and(|reserve| reserve.is_short(self.now()));
-        if is_full.swap(is_short, Ordering::Relaxed) != is_short {
+        let is_short = self.lacks_space();
+        if self.background.availability.is_full.swap(is_short, Ordering::Relaxed) != is_short {
             // The fetchers look up their partitions again.
             self.versions.reset();
             self.applied.send_modify(|_| {});

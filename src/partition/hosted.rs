@@ -128,6 +128,7 @@ pub(super) struct Background {
     pub(super) isr: Arc<IsrQueue<Partition>>,
     pub(super) availability: Arc<Availability>,
     pub(super) chores: Arc<Chores>,
+    pub(super) damage: Arc<super::damage::DamageReports>,
 }
 
 impl Flushable for Partition {
@@ -370,12 +371,25 @@ impl Partition {
         if self.disk().is_stuck() {
             return Err(AppendError::NotLeader);
         }
-        self.disk().run_append(|| self.lock_and_append(epoch, batches, acks, now))
+        self.disk().run_append(|| self.lock_and_append((epoch, None), batches, acks, now))
+    }
+
+    /// Appends with `acks=all`, if the log ends at `end`. Blocks on the disk.
+    ///
+    /// # Errors
+    /// [`AppendError::NotLeader`] also if it ends elsewhere.
+    pub(super) fn append_at(
+        self: &Arc<Self>,
+        end: Offset,
+        batches: &mut [LeaderBatch<'_>],
+        now: TimestampMs,
+    ) -> Result<(), AppendError> {
+        self.lock_and_append((None, Some(end)), batches, Acks::All, now)
     }
 
     fn lock_and_append<'b>(
         self: &Arc<Self>,
-        epoch: Option<LeaderEpoch>,
+        (epoch, end): (Option<LeaderEpoch>, Option<Offset>),
         batches: &mut [impl AsMut<LeaderBatch<'b>>],
         acks: Acks,
         now: TimestampMs,
@@ -385,6 +399,9 @@ impl Partition {
             let leadership = self.leadership.load();
             match self.role_in(&leadership) {
                 _ if epoch.is_some_and(|epoch| epoch != leadership.epoch) => return Err(AppendError::NotLeader),
+                _ if end.is_some_and(|end| end != log.positions().log_end.offset) => {
+                    return Err(AppendError::NotLeader);
+                }
                 Role::Leader(_) => {}
                 Role::MirrorLeader(_) => return Err(AppendError::for_mirror(log.config())),
                 Role::Suspended(..) | Role::Follower => return Err(AppendError::NotLeader),

@@ -22,6 +22,7 @@
 
 mod availability;
 mod chores;
+mod damage;
 mod deletion;
 mod durability;
 mod error;
@@ -32,6 +33,7 @@ mod leadership;
 mod maintenance;
 mod manager;
 mod opening;
+mod put_back;
 mod registration;
 pub mod remote;
 mod replicas;
@@ -56,12 +58,14 @@ pub use crate::storage::{
     Truncation,
 };
 pub use chores::Chore;
+pub use damage::Repair;
 pub use error::{AppendError, Error, LookupError, ReadError};
 pub use hosted::{Acks, EpochEnd, Partition, Read, ReadOutcome, Replica, TimestampOffset, Unacknowledged};
 pub use hosted_topics::{HostedTopic, HostedTopics, LogHealth};
 pub use leadership::Leadership;
 pub use maintenance::Maintenance;
 pub use manager::PartitionManager;
+pub use put_back::PutBack;
 pub use replicas::follower::{Branch, Continuation, FetchState, FetchedRecords};
 pub use replicas::follower_state::{Fetcher, IsrChange, IsrChangeResult};
 pub use replicas::isr_queue::IsrCriteria;

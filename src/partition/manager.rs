@@ -24,7 +24,7 @@ use crate::runtime::logging::{error, warn};
 use crate::runtime::metrics::Counter;
 use crate::runtime::{Clock, Disk, Space};
 use crate::storage::{self, DataDirectory, FoundPartition, RegistrationFile};
-use crate::types::{BrokerEpoch, BrokerId, Offset, PartitionIndex, TimestampMs};
+use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionIndex, TimestampMs};
 use arc_swap::{ArcSwap, Guard};
 use parking_lot::Mutex;
 use std::collections::HashMap;
@@ -90,6 +90,7 @@ impl PartitionManager {
                 clock.clone(),
             )),
             chores: Arc::default(),
+            damage: Arc::default(),
         };
         PartitionManager {
             local: config.node_id,
@@ -201,15 +202,18 @@ impl PartitionManager {
     pub fn rename_stray_partitions(&self, image: &ClusterImage) -> Result<(), Error> {
         let directory = self.directory.lock();
         let Some(directory) = &*directory else { return Ok(()) };
+        // Such metadata may lack topics and partitions that nobody has deleted.
+        let may_be_older = directory.provenance().is_restored() || image.awaits_copies();
         for found in directory.partitions()? {
-            let known = topic_of_directory(image, &found);
-            let is_reassigned = |topic: &metadata::Topic| {
-                let partition = topic.partition(found.topic_partition.partition);
-                partition.is_some_and(|partition| !partition.replicas.contains(&self.local))
+            let topic = topic_of_directory(image, &found).filter(|topic| found.belongs_to(topic.id));
+            let unclean_epoch = match topic.map(|topic| topic.partition(found.topic_partition.partition)) {
+                Some(Some(partition)) if partition.replicas.contains(&self.local) => continue,
+                Some(Some(partition)) => partition.placement.unclean_epoch,
+                Some(None) | None if may_be_older => Some(LeaderEpoch(i32::MAX)),
+                Some(None) => continue,
+                None => None,
             };
-            if known.is_none_or(|topic| !found.belongs_to(topic.id) || is_reassigned(topic)) {
-                directory.rename_stray_partition(&found)?;
-            }
+            directory.rename_stray_partition(&found, unclean_epoch)?;
         }
         directory.sync_found_partitions();
         Ok(())
@@ -269,7 +273,7 @@ impl PartitionManager {
     }
 
     /// Makes opened topics visible, after the data directory has recorded that they are in use.
-    fn publish(&self, directory: &DataDirectory, topics: Vec<Arc<HostedTopic>>) {
+    pub(super) fn publish(&self, directory: &DataDirectory, topics: Vec<Arc<HostedTopic>>) {
         let hosted = HostedTopics::new(topics);
         if let Err(e) = directory.save_boot_record(|| hosted.logs()) {
             warn!(error = %e, "could not record that the logs are in use; recovery after a crash may tolerate too much damage");

@@ -11,7 +11,7 @@ use crate::runtime::logging::{error, info, warn};
 use crate::runtime::{Parallel, in_parallel};
 use crate::storage::{self, DataDirectory};
 use crate::types::{BrokerId, Offset, PartitionIndex, TopicId, TopicPartition};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -38,6 +38,19 @@ impl PartitionManager {
             match hosted {
                 Some(hosted) if !topics[i].partitions[index].replicas.contains(&self.local) => {
                     self.remove_reassigned(directory, topics[i], index, hosted)
+                }
+                Some(HostedPartition::Online(partition))
+                    if partition.log().has_failed()
+                        && !partition.log().damage().is_empty()
+                        && self.can_copy_again(&topics[i].partitions[index]) =>
+                {
+                    partition.deactivate();
+                    match directory.keep_as_stray(partition.log(), topics[i].partitions[index].placement.unclean_epoch)
+                    {
+                        Ok(path) => self.report_damaged(partition.topic_partition(), &path),
+                        Err(error) => return offline(partition.topic_partition(), &error),
+                    }
+                    self.open(directory, topics[i], index, &configs[i])
                 }
                 Some(HostedPartition::Online(partition)) => {
                     self.update(partition, configs[i].clone(), &topics[i].partitions[index])
@@ -82,7 +95,7 @@ impl PartitionManager {
         opened
     }
 
-    fn open(
+    pub(super) fn open(
         &self,
         directory: &DataDirectory,
         topic: &metadata::Topic,
@@ -94,20 +107,38 @@ impl PartitionManager {
             return HostedPartition::NotHosted;
         }
         let topic_partition = topic_partition(topic, index);
-        let opened = directory.open_log(&topic_partition, topic.id, config.clone(), &self.clock).and_then(|log| {
+        let open_log = || directory.open_log(&topic_partition, topic.id, config.clone(), &self.clock);
+        let log = match open_log() {
+            Err(error) if error.is_damage() && self.can_copy_again(metadata) => {
+                let kept = directory.keep_failed_as_stray(&topic_partition, topic.id, metadata.placement.unclean_epoch);
+                kept.iter().flatten().for_each(|path| self.report_damaged(&topic_partition, path));
+                kept.and_then(|_| open_log())
+            }
+            other => other,
+        };
+        let opened = log.and_then(|log| {
             Partition::new(topic_partition.clone(), topic.id, log, self.background.clone(), metadata, self.local)
         });
         match opened.map(Arc::new) {
             Ok(partition) => {
                 partition.begin_syncs();
+                partition.report_damage();
                 self.request_checkpoint_of_directories();
                 HostedPartition::Online(partition)
             }
             Err(source) => {
                 directory.mark_failed(&topic_partition);
+                if source.is_damage() {
+                    self.background.damage.add(&topic_partition);
+                }
                 offline(&topic_partition, &source)
             }
         }
+    }
+
+    fn report_damaged(&self, TopicPartition { topic, partition }: &TopicPartition, path: &Path) {
+        self.background.damage.repairs.add(1);
+        warn!(%topic, %partition, path = %path.display(), "set a damaged replica aside; copying the partition again from its leader");
     }
 
     fn update(
@@ -132,6 +163,7 @@ impl PartitionManager {
         hosted: &HostedPartition,
     ) -> HostedPartition {
         let topic_partition = topic_partition(topic, index);
+        let unclean_epoch = topic.partitions[index].placement.unclean_epoch;
         match hosted {
             HostedPartition::NotHosted => return HostedPartition::NotHosted,
             HostedPartition::Online(partition)
@@ -146,11 +178,14 @@ impl PartitionManager {
             }
             HostedPartition::Online(partition) => {
                 partition.deactivate();
-                report_kept(&topic_partition, directory.keep_as_stray(partition.log()).map(Some));
+                report_kept(&topic_partition, directory.keep_as_stray(partition.log(), unclean_epoch).map(Some));
                 self.set_aside.add(record_count(partition));
             }
             HostedPartition::Offline | HostedPartition::DiskFull => {
-                report_kept(&topic_partition, directory.keep_failed_as_stray(&topic_partition, topic.id));
+                report_kept(
+                    &topic_partition,
+                    directory.keep_failed_as_stray(&topic_partition, topic.id, unclean_epoch),
+                );
             }
         }
         self.background.deletions.notify_one();
@@ -231,7 +266,7 @@ fn report_kept(topic_partition: &TopicPartition, kept: Result<Option<PathBuf>, s
         Ok(Some(path)) => warn!(
             %topic, %partition, path = %path.display(),
             "partition was reassigned to other brokers; set the local replica aside, because they may lack its records after an unclean \
-             election, or too few of them are in sync. Compare it with the topic by `klamm log cat`, then remove the directory"
+             election, or too few of them are in sync. See `klamm cluster set-aside`"
         ),
         Err(error) => error!(%topic, %partition, %error, "could not set aside the replica of a reassigned partition"),
     }

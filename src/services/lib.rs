@@ -4,6 +4,7 @@
 //! |---|---|
 //! | [`replication`] | followers, and changes of ISRs |
 //! | [`share_partition`] | queues: how a partition's leader delivers records to share groups |
+//! | [`recovery`] | a broker's findings for `klamm cluster health`, and its part in the commands that act on them |
 //! | [`mirror`] | copies of other clusters' topics and offsets |
 //! | [`tier`] | uploads to a bucket, offloading, backup and restore |
 //!
@@ -59,6 +60,7 @@
 #![forbid(unsafe_code)]
 
 pub mod mirror;
+pub mod recovery;
 pub mod replication;
 pub mod share_partition;
 pub mod tier;

@@ -3,7 +3,7 @@
 //! Invariants:
 //! * The records of one call are appended together, all or none of them.
 //! * A shard appends only in the leader epoch in which it was loaded. The shard of the next epoch would lack a later record.
-//! * Replay skips a record that cannot be read, with a warning. A batch that cannot be read makes it fail.
+//! * Replay skips a record that cannot be read, with a warning. A batch that cannot be read or has a wrong checksum makes it fail.
 
 use super::shard::{LogRecord, Now, Shard, Unavailable};
 use crate::partition::{
@@ -127,6 +127,8 @@ pub enum LoadError {
     Io(#[from] io::Error),
     #[error(transparent)]
     Malformed(#[from] Malformed),
+    #[error("the log is damaged at offset {0}; run `klamm cluster health`")]
+    Damaged(Offset),
 }
 
 /// The state of a shard after a part of its log.
@@ -189,7 +191,14 @@ impl<S: Shard> Replayed<S> {
             }
             let mut rest = &bytes[..];
             while !rest.is_empty() {
-                let batch = BatchView::parse(rest)?;
+                let is_intact = |batch: &BatchView<'_>| {
+                    batch.verify_crc() && batch.info().base_offset < found.positions.log_end.offset
+                };
+                let Some(batch) = BatchView::parse(rest).ok().filter(is_intact) else {
+                    partition.check_segment(self.end);
+                    partition.suspect(self.end..end);
+                    return Err(LoadError::Damaged(self.end));
+                };
                 replay(&mut self.shard, &batch, now)?;
                 self.end = batch.info().next_offset();
                 self.last_epoch = Some(batch.info().leader_epoch).filter(|epoch| *epoch != LeaderEpoch::NONE);

@@ -58,6 +58,8 @@ pub(super) struct Slot<S> {
     content: DiskMutex<Content<S>>,
     /// Whether the content is still `Loading`, for readers that must not wait for its lock.
     is_loading: AtomicBool,
+    /// Whether damage has made the load fail.
+    was_damaged: AtomicBool,
 }
 
 #[derive(Debug)]
@@ -191,7 +193,11 @@ impl<S: Shard> Runtime<S> {
             let epoch = partition.role().elected_epoch()?;
             let known = before.get(index).and_then(Option::as_ref);
             match known {
-                Some(known) if Arc::ptr_eq(&known.partition, partition) && known.epoch == epoch => Some(known.clone()),
+                Some(known)
+                    if Arc::ptr_eq(&known.partition, partition) && known.epoch == epoch && !known.is_repaired() =>
+                {
+                    Some(known.clone())
+                }
                 _ => {
                     let slot = Arc::new(Slot::new(partition.clone(), epoch));
                     new.push(slot.clone());
@@ -247,6 +253,7 @@ impl<S: Shard> Runtime<S> {
             Err(error) => {
                 error!(%topic, %partition, %error, "could not load coordinator state; its groups or transactions are unavailable");
                 *slot.content.lock() = Content::Failed;
+                slot.was_damaged.store(!slot.partition.damage().is_empty(), Ordering::Relaxed);
                 return;
             }
         };
@@ -468,7 +475,17 @@ impl<S: Default> Slot<S> {
         let positions = partition.positions();
         let is_empty = positions.log_start == positions.log_end.offset;
         let content = if is_empty { Content::Ready(S::default()) } else { Content::Loading };
-        Slot { partition, epoch, content: DiskMutex::new(content), is_loading: AtomicBool::new(!is_empty) }
+        Slot {
+            partition,
+            epoch,
+            content: DiskMutex::new(content),
+            is_loading: AtomicBool::new(!is_empty),
+            was_damaged: AtomicBool::new(false),
+        }
+    }
+
+    fn is_repaired(&self) -> bool {
+        self.was_damaged.load(Ordering::Relaxed) && self.partition.damage().is_empty()
     }
 
     /// Whether this broker still leads the partition in the epoch in which it loaded the shard.

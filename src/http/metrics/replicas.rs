@@ -8,7 +8,7 @@ use std::fmt;
 
 pub(super) fn write(page: &mut Page<'_>, running: &RunningBroker, snapshot: &Snapshot) -> fmt::Result {
     replica_states(page, snapshot)?;
-    set_aside(page, running)?;
+    faults(page, running)?;
     links(page, running)?;
     traffic(page, running, snapshot)
 }
@@ -41,12 +41,28 @@ fn replica_states(page: &mut Page<'_>, snapshot: &Snapshot) -> fmt::Result {
     )
 }
 
-fn set_aside(page: &mut Page<'_>, running: &RunningBroker) -> fmt::Result {
+fn faults(page: &mut Page<'_>, running: &RunningBroker) -> fmt::Result {
     let help =
         "Records that this broker has set aside when it truncated a follower's log or removed a reassigned replica";
     page.counter("klamm_set_aside_records", help, running.context.services.partitions.set_aside_count())?;
     let folders = running.history.lock().leftovers().truncated;
-    page.gauge("klamm_set_aside_folders", "Directories with records that followers have set aside", folders)
+    page.gauge(
+        "klamm_set_aside_folders",
+        "Directories with acknowledged records that their partitions may lack",
+        folders,
+    )?;
+    let services = &running.context.services;
+    page.gauge(
+        "klamm_damaged_replicas",
+        "Replicas on this broker with damaged or missing records",
+        services.partitions.damaged().len(),
+    )?;
+    page.counter("klamm_damage_repairs", "Repairs of damage from another replica", services.partitions.repair_count())?;
+    page.gauge(
+        "klamm_clock_untrusted",
+        "1 if no majority confirms this broker's clock, so that nothing expires",
+        u64::from(!services.clock.is_trusted()),
+    )
 }
 
 fn links(page: &mut Page<'_>, running: &RunningBroker) -> fmt::Result {

@@ -155,7 +155,12 @@ impl Partition {
             Err(LogReadError::OutOfRange { log_end, .. }) => {
                 Err(ReadError::OutOfRange { log_start: self.log_start(), end: log_end })
             }
-            Err(error) => Err(error.into()),
+            Err(error) => {
+                if matches!(&error, LogReadError::Failed(error) if error.is_damage()) {
+                    self.suspect(from..from.plus(1));
+                }
+                Err(error.into())
+            }
         }
     }
 

@@ -86,7 +86,7 @@ impl Maintenance {
             let compacted = hosted.topics().filter(|topic| topic.has_config(|config| config.compaction.is_some()));
             for partition in compacted.flat_map(|topic| topic.online_partitions()).cloned() {
                 let key = key(&partition);
-                if excluded.contains(&key) || tried.contains(&key) {
+                if excluded.contains(&key) || tried.contains(&key) || !partition.log().damage().is_empty() {
                     continue;
                 }
                 match self.compaction_backlog(&partition) {

@@ -30,6 +30,10 @@ impl CompactionState {
         self.0.lock().uncleanable.len()
     }
 
+    pub(super) fn allow_again(&self, partition: &Partition) {
+        self.0.lock().uncleanable.remove(&key(partition));
+    }
+
     pub(super) fn mark_uncleanable(&self, partition: &Partition, error: &storage::Error) {
         self.0.lock().mark_uncleanable(partition, error);
     }
@@ -54,6 +58,9 @@ impl Excluded {
         if error.lacks_descriptors() {
             warn!(%topic, partition = %index, %error, "could not compact log; retrying later. Raise the file descriptor limit");
         } else if !partition.log().is_offline() && self.uncleanable.insert(key(partition)) {
+            if error.is_damage() {
+                partition.suspect(partition.local_start()..partition.positions().log_end.offset);
+            }
             error!(%topic, partition = %index, %error, "could not compact log; it grows until a restart tries again");
         }
     }

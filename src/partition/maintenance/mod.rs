@@ -4,6 +4,7 @@
 //!
 //! `tasks` schedules the work, on threads that may block. Compaction is in `compaction`.
 
+mod checks;
 mod cleanable;
 mod compaction;
 mod compaction_state;

@@ -65,6 +65,8 @@ impl Maintenance {
         vec![
             Box::pin(delete_due(self.clone())),
             Box::pin(clean_logs(self.clone())),
+            Box::pin(self.clone().check_suspects()),
+            Box::pin(self.clone().check_all_repeatedly()),
             Box::pin(sync_old(self.clone())),
             Box::pin(checkpoint_recovery_points(self.clone())),
         ]

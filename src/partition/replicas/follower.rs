@@ -177,8 +177,9 @@ impl Partition {
             // Compaction ended before the bucket got these records, so no tombstone for them can have vanished.
             return Continuation::WithGaps;
         }
-        if config.mirrored.is_some() && end >= fetched.high_watermark {
-            // The leader has not compacted these records, so the gaps are those of its source. This replica may be in the ISR.
+        if end >= fetched.high_watermark {
+            // The leader has not compacted these records, so they came with their gaps: from a mirror's source, or from a directory
+            // that was set aside. This replica may be in the ISR.
             return Continuation::WithGaps;
         }
         let is_intact = self.full_copy.lock().is_some_and(|copy| copy.is_intact(&config, epoch, now));

@@ -68,6 +68,11 @@ impl PartitionRegistration {
         self.directory(broker.id).is_some_and(|id| id != directory_id::LOST && !broker.has_online_directory(id))
     }
 
+    /// Whether it has had no leader since `klamm cluster recover`, so that any broker may have its best copy.
+    pub fn awaits_copies(&self) -> bool {
+        self.leader.is_none() && self.placement.unclean_epoch == Some(self.leader_epoch)
+    }
+
     /// Whether an empty replica on this broker must not get a directory yet, with which it could be elected: the partition has no leader,
     /// and another registered broker may still have its records.
     pub fn must_hold_back(&self, empty: BrokerId, brokers: &BTreeMap<BrokerId, Broker>) -> bool {

@@ -142,6 +142,11 @@ impl ClusterImage {
         !self.controllers.is_empty() && self.controllers.keys().all(|id| self.grants_leases(*id))
     }
 
+    /// Whether any partition [awaits its copies](super::PartitionRegistration::awaits_copies).
+    pub fn awaits_copies(&self) -> bool {
+        self.topics().flat_map(|topic| &topic.partitions).any(|partition| partition.awaits_copies())
+    }
+
     fn controller_supports(&self, controller: BrokerId, name: &str) -> bool {
         let registered = self.controllers.get(&controller);
         registered.is_some_and(|registered| registered.features.iter().any(|feature| feature.name == name))

@@ -22,6 +22,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 #[derive(Debug, Default)]
 pub(super) struct Exits {
     for_disk: Vec<IsrExit>,
+    pub(super) for_damage: Vec<IsrExit>,
     pub(super) for_links: Vec<IsrExit>,
 }
 
@@ -34,7 +35,14 @@ impl Replication {
     fn change_exits(&self, report: &mut DiskReport, change: impl FnOnce(&mut Exits)) {
         let mut exits = self.exits.lock();
         change(&mut exits);
-        report.exits = exits.for_disk.iter().chain(&exits.for_links).take(IsrExit::AT_ONCE_MAX).copied().collect();
+        report.exits = exits
+            .for_disk
+            .iter()
+            .chain(&exits.for_links)
+            .chain(&exits.for_damage)
+            .take(IsrExit::AT_ONCE_MAX)
+            .copied()
+            .collect();
     }
 
     /// Reports the disk until the broker stops.

@@ -17,6 +17,7 @@ use super::{FetcherId, Replication};
 use crate::client::{Connection, Error, check};
 use crate::kraft::membership::RepeatedErrors;
 use crate::partition::{FetchState, HostedTopic, Partition, TopicCursor};
+use crate::recovery::query::Query;
 use crate::runtime::logging::{debug, warn};
 use crate::types::{LeaderEpoch, Offset, PartitionIndex, TimestampMs};
 use crate::wire::ErrorCode;
@@ -65,6 +66,8 @@ pub(super) struct Fetcher {
     unsaved_starts: HashSet<Key>,
     /// When the last of them was added.
     start_moved_at: Instant,
+    /// The places at which the leader has sent batches that may be damaged.
+    suspects: Vec<Query>,
     stalls: Stalls,
     repeated_errors: RepeatedErrors,
 }
@@ -87,6 +90,7 @@ impl Fetcher {
             was_interrupted: false,
             unsaved_starts: HashSet::new(),
             start_moved_at: Instant::now(),
+            suspects: Vec::new(),
             stalls: Stalls::default(),
             repeated_errors: RepeatedErrors::default(),
         }

@@ -19,6 +19,7 @@ mod leaderless;
 mod links;
 mod outdated;
 mod paused_followers;
+mod repairs;
 mod session;
 mod stalls;
 mod unproven;
@@ -87,6 +88,7 @@ impl Replication {
             Box::pin(self.clone().watch_leaders()),
             Box::pin(self.clone().watch_links()),
             Box::pin(self.clone().watch_proof()),
+            Box::pin(self.clone().repair_damage()),
         ]
     }
 

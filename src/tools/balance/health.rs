@@ -182,7 +182,8 @@ impl Survey {
         Some(IllPartition { partition: name.clone(), impact, missing, suspects })
     }
 
-    fn is_serving(&self, broker: i32) -> bool {
+    /// Whether a broker responds to clients.
+    pub fn is_serving(&self, broker: i32) -> bool {
         use BrokerFault as Fault;
         self.brokers.get(&broker).is_some_and(|fault| match fault {
             None | Some(Fault::LogFailed | Fault::DiskFull | Fault::CutOff | Fault::Behind) => true,

@@ -143,13 +143,16 @@ fn check_disk(running: &RunningBroker, space: Option<Space>, online: &[Partition
         findings.push(Harm::Risk.finding("retention_blocked", problem, next_step).at(settings));
     }
     let StrayFiles { lost_files, strays, truncated } = running.history.lock().leftovers();
+    if let damaged @ 1.. = running.context.services.partitions.damaged().len() {
+        let problem = format!("Replicas with damaged records: {}.", count(damaged as u64));
+        findings.push(Harm::Risk.finding("damaged_replicas", problem, "Check the disk, and run klamm cluster health."));
+    }
     if truncated > 0 {
         let problem = format!(
             "Directories ending in -truncated-stray, with records that a follower has set aside: {}.",
             count(truncated)
         );
-        let next_step =
-            "The records may be lost for consumers. Read them with klamm log cat, then delete the directories.";
+        let next_step = "The records may be lost for consumers. Put them back with klamm cluster set-aside.";
         findings.push(Harm::Risk.finding("records_set_aside", problem, next_step));
     }
     if lost_files > 0 {
@@ -161,7 +164,7 @@ fn check_disk(running: &RunningBroker, space: Option<Space>, online: &[Partition
             "Directories ending in -stray, with partitions that are not assigned to this broker, or with uncommitted records: {}.",
             count(strays)
         );
-        let next_step = "After an unclean election or a restore, read them with klamm log cat. Then delete them.";
+        let next_step = "List, put back or discard them with klamm cluster set-aside.";
         findings.push(Harm::Notice.finding("stray_directories", problem, next_step));
     }
     findings

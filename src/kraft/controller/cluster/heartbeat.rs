@@ -149,7 +149,8 @@ fn leave_isrs(changes: &mut Changes<'_>, broker: BrokerId, exits: impl Iterator<
     let before = changes.len();
     exits.for_each(|exit| leave_isr(changes, broker, exit));
     if changes.len() > before {
-        let cause = format!("Broker {broker} gave way, because of a failed link or a full disk. Its log says which.");
+        let cause =
+            format!("Broker {broker} gave way, because of a failed link, a full disk or damage. Its log says which.");
         changes.push(NoOpRecord { cause: Some(cause), ..NoOpRecord::EMPTY });
     }
 }

@@ -88,6 +88,8 @@ extensions! {
     FROM_MIRROR_TAG = 10_031, CreatePartitions, "Alter on the topic", "0.3.0";
     /// Query about the bucket (`tier::query`)
     TIER_TAG = 10_040, DescribeLogDirs, "Describe or ClusterAction for a report, ClusterAction to vouch, Alter to flush or claim", "0.3.0";
+    /// Query about damage, records that were set aside, and other findings of a broker (`recovery::query`)
+    RECOVERY_TAG = 10_050, DescribeLogDirs, "Describe for findings, ClusterAction for a check; otherwise Alter, and Read, Write or Delete on the topic", "unreleased";
 }
 
 #[cfg(test)]

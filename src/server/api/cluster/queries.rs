@@ -6,9 +6,10 @@ use crate::runtime::on_blocking_pool;
 use crate::security::{Operation, Resource};
 use crate::tier::{Tier, query as tier};
 use crate::wire::ErrorCode;
-use crate::wire::extensions::{MIRROR_TAG, REPORT_TAG, TIER_TAG};
+use crate::wire::extensions::{MIRROR_TAG, RECOVERY_TAG, REPORT_TAG, TIER_TAG};
 use crate::wire::messages::DescribeLogDirsResponse;
 use bytes::Bytes;
+use klamm_services::recovery::{LocalData, query as recovery};
 use std::collections::BTreeMap;
 
 /// The response to the query among the tagged fields of a request. `None` if the request is to be handled as Apache Kafka would.
@@ -25,6 +26,8 @@ pub(super) async fn answer(
     } else if let Some(query) = fields.get(&TIER_TAG) {
         let Some(bucket) = services.tier.get() else { return Some(response) };
         (TIER_TAG, Box::pin(describe_bucket(bucket, call, query)).await)
+    } else if let Some(query) = fields.get(&RECOVERY_TAG) {
+        (RECOVERY_TAG, Box::pin(recover(services, call, query)).await)
     } else {
         (MIRROR_TAG, describe_mirrors(services, call, fields.get(&MIRROR_TAG)?).await)
     };
@@ -68,4 +71,35 @@ async fn describe_mirrors(services: &Services, call: &Call<'_>, query: &[u8]) ->
         used.extend(ids.iter().filter(|id| listed.contains(id)));
     }
     Ok(serde_json::to_vec(&reply).expect("a reply is valid JSON"))
+}
+
+async fn recover(services: &Services, call: &Call<'_>, query: &[u8]) -> Result<Vec<u8>, ErrorCode> {
+    use recovery::Query;
+    let query = serde_json::from_slice(query).map_err(|_| ErrorCode::InvalidRequest)?;
+    let local =
+        LocalData { partitions: services.partitions.clone(), image: services.image(), clock: services.clock.clone() };
+    let on_cluster = |operation| call.authorize(operation, Resource::Cluster);
+    let on_topic = |operation, topic: &str| {
+        on_cluster(Operation::Alter).and_then(|()| call.authorize(operation, Resource::Topic(topic)))
+    };
+    let on_records = |operation, name| {
+        on_cluster(Operation::Alter)?;
+        on_topic(operation, local.set_aside(name)?.partition.topic.as_str())
+    };
+    match &query {
+        Query::Findings | Query::List => on_cluster(Operation::Describe)?,
+        Query::Check(..) => on_cluster(Operation::ClusterAction)?,
+        Query::SkipDamage((topic, _)) => on_topic(Operation::Delete, topic)?,
+        Query::PutBack { partition: (topic, _), .. } => on_topic(Operation::Write, topic)?,
+        Query::Read { name, .. } => on_records(Operation::Read, name)?,
+        Query::Remove(name) => on_records(Operation::Delete, name)?,
+    }
+    let reopens_log = matches!(query, Query::SkipDamage(_));
+    let reply = local.answer(query).await?;
+    if reopens_log {
+        services.groups.host();
+        services.transactions.host().await;
+        services.shares.states().local().host();
+    }
+    Ok(reply.into())
 }

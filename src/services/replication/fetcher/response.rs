@@ -6,8 +6,12 @@
 //! * each partition makes progress, or is recorded as stalled.
 
 use super::{FIRST_RETRY_PAUSE, Fetcher, RETRY_PAUSE, is_throttled};
+use crate::client::admin::partition_key;
 use crate::client::{Connection, Error};
-use crate::partition::{Branch, Continuation, FetchState, FetchedRecords, FollowerTruncation, Partition, Truncation};
+use crate::partition::{
+    Branch, Continuation, FetchState, FetchedRecords, FollowError, FollowerTruncation, Partition, Truncation,
+};
+use crate::recovery::query::Query;
 use crate::replication::session::Key;
 use crate::replication::stalls::Cause;
 use crate::replication::{key, leader_offsets};
@@ -88,6 +92,10 @@ impl Fetcher {
             self.append(&work.with_gaps);
         }
         self.stalls.report(self.id.0);
+        while let Some(check) = self.suspects.pop() {
+            // The next fetch meets the same failure.
+            let _ = Box::pin(check.ask_on::<()>(connection)).await;
+        }
         Ok(())
     }
 
@@ -251,6 +259,10 @@ impl Fetcher {
 
     /// Skips a partition for a while. New metadata ends the delay.
     pub(super) fn stall(&mut self, partition: &Partition, cause: Cause) {
+        if matches!(cause, Cause::LaterBatch | Cause::Append(FollowError::Foreign { .. })) {
+            self.suspects
+                .push(Query::Check(partition_key(partition.topic_partition()), partition.positions().log_end.offset));
+        }
         let pause = if !cause.is_transient() {
             self.replication.cluster.replicas.backoff
         } else if self.found_at.elapsed() < RETRY_PAUSE {

@@ -1,0 +1,69 @@
+//! Collects what only this broker can see, for `klamm cluster health`.
+
+use super::LocalData;
+use super::query::{Findings, Obstacle};
+use crate::client::admin::partition_key;
+use crate::partition::{ActiveProducer, Partition, Suspension};
+use crate::record::HEADER_BYTES;
+use crate::storage::{self, SetAside};
+use std::sync::Arc;
+
+/// Most transactions end sooner, so that their coordinators need not be asked.
+const IDLE_MS_MIN: u64 = 10_000;
+const DAMAGED_RANGES_MAX: usize = 1000;
+
+impl LocalData {
+    /// Blocks on the disk.
+    pub(super) fn findings(&self) -> Result<Findings, storage::Error> {
+        let config = self.partitions.config();
+        let offsets =
+            |one: Arc<Partition>| one.damage().iter().take(DAMAGED_RANGES_MAX).map(|damage| damage.offsets()).collect();
+        let damaged = self.partitions.damaged().into_iter();
+        let mut findings = Findings {
+            damaged: damaged
+                .map(|(name, online)| (partition_key(&name), online.map(offsets).unwrap_or_default()))
+                .collect(),
+            set_aside: SetAside::directories(&config.data_dir)?
+                .iter()
+                .map(|one| (partition_key(&one.partition), one.kind))
+                .collect(),
+            wrong_clocks: self.clock.wrong_clocks(),
+            ..Findings::default()
+        };
+        let is_full = self.partitions.lacks_space();
+        for partition in self.partitions.online() {
+            let name = || partition_key(partition.topic_partition());
+            if partition.leadership().leader.is_none() {
+                findings.copies.push((name(), partition.positions().log_end.offset));
+                let known = self.registration(&partition).zip(self.image.brokers.get(&config.node_id));
+                findings.has_new_directory |= known.is_some_and(|(one, broker)| one.has_replaced_directory(broker));
+            } else if partition.role().is_elected() {
+                // Internal topics continue in the reserve.
+                let full = (is_full && !partition.topic_partition().topic.is_internal()).then_some(Obstacle::DiskFull);
+                findings.refusing.extend(full.or_else(|| obstacle(&partition)).map(|obstacle| (name(), obstacle)));
+                findings.idle_transactions.extend(self.has_idle_transaction(&partition).then(name));
+            }
+        }
+        Ok(findings)
+    }
+
+    fn has_idle_transaction(&self, partition: &Partition) -> bool {
+        let is_idle = |producer: &ActiveProducer| {
+            producer.transaction_start.is_some()
+                && self.clock.now().0.abs_diff(producer.last_timestamp.0) >= IDLE_MS_MIN
+        };
+        // The coordinators of a mirror's transactions are at its source.
+        partition.stable_end() < partition.positions().high_watermark.offset
+            && !partition.config().is_read_only()
+            && partition.producers().iter().any(is_idle)
+    }
+}
+
+fn obstacle(partition: &Partition) -> Option<Obstacle> {
+    match partition.role().suspension() {
+        Some(Suspension::NoProof | Suspension::MetadataUnconfirmed) => Some(Obstacle::Unconfirmed),
+        // Health finds these by itself.
+        Some(Suspension::LogAheadOfMetadata | Suspension::Replaced | Suspension::DiskStuck) => None,
+        None => (partition.config().message_bytes_max as usize <= HEADER_BYTES).then_some(Obstacle::SizeLimit),
+    }
+}

@@ -1,0 +1,162 @@
+//! Answers the [queries](query) of `klamm cluster health`, `set-aside` and `skip-damage`. The server has authorized them.
+
+mod findings;
+pub mod query;
+
+use crate::client::admin::partition_key;
+use crate::metadata::{Broker, ClusterImage, PartitionRegistration};
+use crate::partition::{Acks, AppendError, Partition, PartitionManager, PutBack};
+use crate::record::BatchView;
+use crate::runtime::logging::info;
+use crate::runtime::{Clock, on_blocking_pool};
+use crate::storage::{self, SetAside};
+use crate::types::{BrokerId, LeaderEpoch, Offset, PartitionIndex, TopicId, TopicName, TopicPartition};
+use crate::wire::ErrorCode;
+use crate::wire::extensions::json;
+use bytes::Bytes;
+use query::{Batches, Chunk, Listed, PartitionName, Query, Selection};
+use serde::Serialize;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
+
+const REPLICATION_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The data of this broker.
+pub struct LocalData {
+    pub partitions: Arc<PartitionManager>,
+    pub image: Arc<ClusterImage>,
+    pub clock: Clock,
+}
+
+impl LocalData {
+    /// The reply to a query.
+    ///
+    /// # Errors
+    /// The query is invalid, or this broker cannot answer it now.
+    pub async fn answer(self, query: Query) -> Result<Bytes, ErrorCode> {
+        if self.partitions.disk().is_stuck() {
+            return Err(ErrorCode::KafkaStorageError);
+        }
+        Ok(match query {
+            Query::Findings => reply_from_disk(move || self.findings()).await,
+            Query::List => reply_from_disk(move || self.list()).await,
+            Query::Check(name, offset) => {
+                self.find(&name)?.suspect(offset..Offset(offset.0.saturating_add(1)));
+                json::encode(&Ok::<(), ()>(()))
+            }
+            Query::SkipDamage((topic, index)) => {
+                let topic = TopicName::new(&topic).map_err(|_| ErrorCode::InvalidTopicException)?;
+                let name = TopicPartition { topic, partition: PartitionIndex(index) };
+                reply_from_disk(move || self.partitions.skip_damage(&name)).await
+            }
+            Query::Read { name, from, selection } => {
+                let aside = self.set_aside(&name)?;
+                reply_from_disk(move || {
+                    let read =
+                        aside.read(from, |batch| batch.attributes.is_control() == (selection == Selection::Markers))?;
+                    Ok(Chunk { batches: Batches(read.batches), has_damage: read.has_damage, next: read.next })
+                })
+                .await
+            }
+            Query::PutBack { partition, topic_id, batches } => {
+                json::encode(&Ok::<_, ()>(self.put_back(self.find(&partition)?, topic_id, batches.0).await?))
+            }
+            Query::Remove(name) => {
+                let aside = self.set_aside(&name)?;
+                info!(path = name, "removing records that were set aside");
+                reply_from_disk(move || aside.remove(self.partitions.disk())).await
+            }
+        })
+    }
+
+    /// The records with this name, and the whole name of their topic.
+    ///
+    /// # Errors
+    /// Klamm gives no such names.
+    pub fn set_aside(&self, name: &str) -> Result<SetAside, ErrorCode> {
+        SetAside::parse(&self.partitions.config().data_dir, name)
+            .map(|one| self.with_whole_name(one))
+            .ok_or(ErrorCode::InvalidRequest)
+    }
+
+    fn with_whole_name(&self, mut aside: SetAside) -> SetAside {
+        if let Some(topic) = aside.topic_id().and_then(|id| self.image.topic_by_id(id)) {
+            aside.partition.topic = topic.name.clone();
+        }
+        aside
+    }
+
+    fn list(&self) -> Result<Vec<Listed>, storage::Error> {
+        let describe = |one: SetAside| {
+            let (offsets, bytes) = one.extent()?;
+            Ok(Listed {
+                partition: partition_key(&one.partition),
+                topic_id: one.topic_id(),
+                kind: one.kind,
+                name: one.name,
+                offsets,
+                bytes,
+            })
+        };
+        SetAside::all(&self.partitions.config().data_dir)?
+            .into_iter()
+            .map(|one| describe(self.with_whole_name(one)))
+            .collect()
+    }
+
+    async fn put_back(
+        &self,
+        partition: Arc<Partition>,
+        topic_id: Option<TopicId>,
+        batches: Vec<u8>,
+    ) -> Result<Vec<Offset>, ErrorCode> {
+        let is_valid = |batch: &BatchView<'_>| {
+            let info = batch.info();
+            batch.verify_crc()
+                && !info.attributes.is_control()
+                && info.base_offset >= Offset::ZERO
+                && info.last_offset_delta >= 0
+        };
+        if BatchView::parse_all(&batches).filter(is_valid).map(|batch| batch.bytes().len()).sum::<usize>()
+            != batches.len()
+        {
+            return Err(ErrorCode::InvalidRecord);
+        }
+        let known = self.registration(&partition).ok_or(ErrorCode::NotLeaderOrFollower)?;
+        let clean_since = (topic_id == Some(partition.topic_id()))
+            .then(|| known.placement.unclean_epoch.unwrap_or(LeaderEpoch::NONE));
+        // Releases before the leases would take a gap for compaction, and copy the whole log again while they are in the ISR.
+        let accepts_gaps =
+            |id: &BrokerId| Some(*id) == known.leader || self.image.brokers.get(id).is_none_or(Broker::uses_leases);
+        let allows_gaps = known.replicas.iter().all(accepts_gaps);
+        let leader = partition.clone();
+        let lacking =
+            on_blocking_pool(move || leader.put_back(&PutBack { batches: &batches, clean_since, allows_gaps })).await;
+        let lacking = lacking.map_err(|error| match error {
+            AppendError::NotLeader | AppendError::Mirrored { .. } | AppendError::Promoting => {
+                ErrorCode::NotLeaderOrFollower
+            }
+            AppendError::NotEnoughReplicas { .. } => ErrorCode::NotEnoughReplicas,
+            AppendError::LargerThanSegment { .. } => ErrorCode::RecordListTooLarge,
+            AppendError::Offline | AppendError::DiskFull(_) | AppendError::NoDescriptors => {
+                ErrorCode::KafkaStorageError
+            }
+        })?;
+        let end = partition.positions().log_end.offset;
+        let replicated = partition.wait_until_acknowledged(end, Acks::All, Instant::now() + REPLICATION_TIMEOUT).await;
+        replicated.map(|()| lacking).map_err(|_| ErrorCode::NotEnoughReplicasAfterAppend)
+    }
+
+    fn find(&self, (topic, index): &PartitionName) -> Result<Arc<Partition>, ErrorCode> {
+        self.partitions.find(topic, PartitionIndex(*index)).map_err(|_| ErrorCode::NotLeaderOrFollower)
+    }
+
+    fn registration(&self, partition: &Partition) -> Option<&PartitionRegistration> {
+        self.image.topic_by_id(partition.topic_id())?.partition(partition.topic_partition().partition)
+    }
+}
+
+async fn reply_from_disk<T: Serialize>(work: impl FnOnce() -> Result<T, storage::Error> + Send + 'static) -> Bytes {
+    on_blocking_pool(move || json::encode(&work().map_err(|error| error.to_string()))).await
+}

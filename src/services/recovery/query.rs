@@ -1,0 +1,132 @@
+//! A tagged field of DescribeLogDirs, with which commands examine and repair the data of a broker. Both directions are JSON.
+
+use crate::client::{Connection, Error, Router, check};
+use crate::runtime::WrongClock;
+use crate::storage::SetAsideKind;
+use crate::types::{Offset, TopicId};
+use crate::wire::extensions::{RECOVERY_TAG, json};
+use base64::prelude::{BASE64_STANDARD, Engine};
+use kafka_protocol::messages::DescribeLogDirsRequest;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use std::ops::Range;
+
+/// A topic and the number of a partition.
+pub type PartitionName = (String, i32);
+
+/// The reply is the named type, or the cause of a failure.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub enum Query {
+    /// [`Findings`].
+    Findings,
+    /// Another replica has got a damaged batch at this offset. `()`.
+    Check(PartitionName, Offset),
+    /// The ranges of offsets that were given up.
+    SkipDamage(PartitionName),
+    /// A list of [`Listed`].
+    List,
+    /// A [`Chunk`] of the records with this name.
+    Read { name: String, from: (usize, u64), selection: Selection },
+    /// For the leader. The base offsets of the batches that its log still lacks.
+    PutBack { partition: PartitionName, topic_id: Option<TopicId>, batches: Batches },
+    /// Deletes the records with this name. `()`.
+    Remove(String),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Selection {
+    Markers,
+    Records,
+}
+
+/// What only a broker itself can see.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Findings {
+    /// The damaged offsets; none if the log is offline.
+    pub damaged: Vec<(PartitionName, Vec<Range<Offset>>)>,
+    /// The directories with records that were set aside.
+    pub set_aside: Vec<(PartitionName, SetAsideKind)>,
+    pub wrong_clocks: Vec<WrongClock>,
+    /// The log ends of partitions without a leader.
+    pub copies: Vec<(PartitionName, Offset)>,
+    /// Whether such a replica was last in sync in another data directory.
+    pub has_new_directory: bool,
+    /// The partitions that this broker leads, and in which it accepts no record.
+    pub refusing: Vec<(PartitionName, Obstacle)>,
+    /// Those that it leads, and in which a transaction has been idle for a while.
+    pub idle_transactions: Vec<PartitionName>,
+}
+
+/// Why a leader accepts no record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Obstacle {
+    DiskFull,
+    /// No other node confirms its leadership.
+    Unconfirmed,
+    /// `max.message.bytes` is less than any batch.
+    SizeLimit,
+}
+
+/// Records that were set aside.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Listed {
+    pub name: String,
+    pub partition: PartitionName,
+    pub topic_id: Option<TopicId>,
+    pub kind: SetAsideKind,
+    pub offsets: Range<Offset>,
+    pub bytes: u64,
+}
+
+/// A [`SetAsideChunk`](crate::storage::SetAsideChunk).
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Chunk {
+    pub batches: Batches,
+    pub has_damage: bool,
+    pub next: Option<(usize, u64)>,
+}
+
+/// Record batches, in Base64.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(try_from = "String", into = "String")]
+pub struct Batches(pub Vec<u8>);
+
+impl From<Batches> for String {
+    fn from(batches: Batches) -> String {
+        BASE64_STANDARD.encode(batches.0)
+    }
+}
+
+impl TryFrom<String> for Batches {
+    type Error = base64::DecodeError;
+
+    fn try_from(text: String) -> Result<Batches, Self::Error> {
+        BASE64_STANDARD.decode(text).map(Batches)
+    }
+}
+
+impl Query {
+    /// Sends the query to a broker. `None` if that is Apache Kafka or an older Klamm.
+    ///
+    /// # Errors
+    /// The broker does not respond, refuses the query, or has failed.
+    pub async fn ask<T: DeserializeOwned>(&self, router: &Router, broker: i32) -> Result<Option<T>, Error> {
+        let reply: Option<Result<T, String>> =
+            router.query(broker, RECOVERY_TAG, self, &format!("broker {broker}")).await?;
+        reply.transpose().map_err(Error::Usage)
+    }
+
+    /// The same on a connection.
+    ///
+    /// # Errors
+    /// As [`ask`](Query::ask).
+    pub async fn ask_on<T: DeserializeOwned>(&self, connection: &mut Connection) -> Result<Option<T>, Error> {
+        let request = DescribeLogDirsRequest::default().with_topics(Some(Vec::new()));
+        let response = connection.ask(|_| request.with_unknown_tagged_field(RECOVERY_TAG, json::encode(self))).await?;
+        check(response.error_code, None, "the findings of the broker")?;
+        json::decode::<Result<T, String>>(&response.unknown_tagged_fields, RECOVERY_TAG)
+            .transpose()
+            .map_err(Error::Usage)
+    }
+}

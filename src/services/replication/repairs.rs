@@ -1,0 +1,130 @@
+//! Repairs the damaged logs of this broker from other replicas.
+//!
+//! Invariants:
+//! * a leader gives way only to an ISR with a good copy, so that two damaged replicas do not take turns;
+//! * a whole log is given up only if a replica in the ISR has good copies of all its damage.
+
+use super::{Replication, key};
+use crate::client::admin::partition_key;
+use crate::client::{Connection, Error, check, topic_name};
+use crate::kraft::membership::{IsrExit, RepeatedErrors};
+use crate::partition::{Partition, Repair};
+use crate::record::BatchView;
+use crate::recovery::query::Query;
+use crate::runtime::logging::warn;
+use crate::runtime::on_blocking_pool;
+use crate::storage::Damage;
+use crate::types::{BrokerId, TopicPartition};
+use kafka_protocol::messages::FetchRequest;
+use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::sleep;
+
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
+const FETCH_BYTES: i32 = 1 << 20;
+/// More damage in one place is repaired by a copy of the whole log.
+const COPY_BYTES_MAX: u64 = 64 << 20;
+
+impl Replication {
+    /// Never returns.
+    pub(super) async fn repair_damage(self: Arc<Self>) {
+        let mut repeated_errors = RepeatedErrors::default();
+        loop {
+            let damaged: Vec<_> = self.partitions.damaged().into_iter().filter_map(|(_, online)| online).collect();
+            if damaged.is_empty() {
+                repeated_errors.end();
+                self.partitions.damage_found().await;
+                continue;
+            }
+            for partition in damaged {
+                self.repair(&partition, &mut repeated_errors).await;
+            }
+            sleep(RETRY_PAUSE).await;
+            self.report_exits(|exits| exits.for_damage.clear());
+        }
+    }
+
+    async fn repair(&self, partition: &Arc<Partition>, repeated_errors: &mut RepeatedErrors) {
+        let leadership = partition.leadership();
+        let mut has_good_successor = false;
+        for broker in leadership.replicas.iter().filter(|id| **id != self.member.membership().node_id) {
+            if partition.damage().is_empty() {
+                break;
+            }
+            match self.repair_from(*broker, partition).await {
+                Ok(is_good) => has_good_successor |= is_good && leadership.isr.contains(broker),
+                Err(error) if repeated_errors.is_new(&error) => {
+                    let TopicPartition { topic, partition } = partition.topic_partition();
+                    warn!(%topic, %partition, %broker, %error, "could not get a good copy of damaged records; retrying");
+                }
+                Err(_) => {}
+            }
+        }
+        if has_good_successor && !partition.damage().is_empty() {
+            partition.give_up_log();
+        } else if has_good_successor && partition.role().is_elected() {
+            // The disk may have more damage, and a coordinator may have failed to load.
+            let (topic, index) = key(partition);
+            let exit = IsrExit { topic, index, partition_epoch: leadership.partition_epoch };
+            self.report_exits(|exits| exits.for_damage.push(exit));
+        }
+    }
+
+    /// Returns whether this broker has good copies of all damage. One failure does not end the attempts.
+    async fn repair_from(&self, broker: BrokerId, partition: &Arc<Partition>) -> Result<bool, Error> {
+        let mut connection = self.member.connect(broker, RESPONSE_TIMEOUT).await?;
+        let mut is_good = Ok(true);
+        for damage in partition.damage() {
+            let (local, start) = (partition.clone(), damage.offsets().start);
+            match fetch_copy(&mut connection, partition, &damage).await {
+                Ok(Some(copy)) => {
+                    if on_blocking_pool(move || local.repair(&damage, &copy)).await == Repair::NoCopy {
+                        Query::Check(partition_key(partition.topic_partition()), start)
+                            .ask_on::<()>(&mut connection)
+                            .await?;
+                        is_good = Ok(false);
+                    }
+                }
+                Ok(None) => is_good = Ok(false),
+                Err(error @ Error::Refused(_)) => is_good = Err(error),
+                Err(error) => return Err(error),
+            }
+        }
+        is_good
+    }
+}
+
+/// The other replica's batches with the damaged offsets, or the first of them if they cannot fit. `None` if it lacks some.
+async fn fetch_copy(
+    connection: &mut Connection,
+    partition: &Partition,
+    damage: &Damage,
+) -> Result<Option<Vec<u8>>, Error> {
+    let name = partition.topic_partition();
+    let (mut next, end) = (damage.offsets().start.max(partition.local_start()), damage.offsets().end);
+    let mut copy = Vec::new();
+    while next < end && copy.len() as u64 <= damage.size_bytes().min(COPY_BYTES_MAX) {
+        let wanted = FetchPartition::default().with_partition(name.partition.0).with_fetch_offset(next.0);
+        let topic =
+            FetchTopic::default().with_topic(topic_name(name.topic.as_str())).with_topic_id(partition.topic_id().0);
+        let topics = vec![topic.with_partitions(vec![wanted.with_partition_max_bytes(FETCH_BYTES)])];
+        let response = connection.ask(|_| FetchRequest::default().with_topics(topics)).await?;
+        let Some(found) = response.responses.first().and_then(|topic| topic.partitions.first()) else {
+            return Ok(None);
+        };
+        check(found.error_code, None, name.to_string())?;
+        let from = next;
+        for batch in BatchView::parse_all(found.records.as_deref().unwrap_or_default()) {
+            if next < end && batch.info().base_offset < end {
+                copy.extend(batch.bytes());
+            }
+            next = next.max(batch.info().next_offset());
+        }
+        if next == from {
+            return Ok(None);
+        }
+    }
+    Ok(Some(copy))
+}
