@@ -9,6 +9,8 @@ pub(super) mod nodes;
 pub(super) mod readiness;
 mod rebalance;
 mod recover;
+mod set_aside;
+mod skip_damage;
 mod throttle;
 mod unregister;
 
@@ -51,6 +53,10 @@ enum Command {
     Rebalance(rebalance::Arguments),
     /// For each leaderless partition, elect the running replica that is most up to date; this can lose records.
     Elect(elect::Arguments),
+    /// List the records that brokers have set aside, and put them back.
+    SetAside(set_aside::Arguments),
+    /// Give up damaged records of which no replica has a good copy.
+    SkipDamage(skip_damage::Arguments),
     /// Cancel partition reassignments that are in progress.
     CancelMoves(moves::CancelArguments),
     /// Remove a broker that has stopped for good.
@@ -105,6 +111,8 @@ pub(super) fn run(arguments: &Arguments) -> ExitCode {
         Command::ReadyToRestart { id, wait } => nodes::ready_to_restart(cluster, id, wait.unwrap_or_default()).await,
         Command::TakeOver(options) => migration::take_over(cluster, &options).await,
         Command::HandOver { ids } => migration::hand_over(cluster, &ids).await,
+        Command::SetAside(options) => set_aside::run(cluster, &options, output).await,
+        Command::SkipDamage(options) => skip_damage::run(cluster, &options).await,
         Command::Info => info(cluster, output).await,
         Command::Health => unreachable!("it opens its own connections"),
         Command::CancelMoves(options) => moves::run_cancel(cluster, &options, output).await,

@@ -130,7 +130,7 @@ impl CrashCheck<'_> {
         for found in directory.partitions().expect("the partitions can be listed") {
             let known = existing.iter().find(|history| history.partition == found.topic_partition);
             if known.is_none_or(|history| found.topic_id.is_some_and(|id| id != history.id)) {
-                directory.rename_stray_partition(&found).expect("the directory can be renamed");
+                directory.rename_stray_partition(&found, None).expect("the directory can be renamed");
             }
         }
         directory.delete_due(clock.now()).expect("deleted files can be removed");

@@ -2,13 +2,20 @@
 //!
 //! Invariant: the exit code is 0, and the JSON is an empty list, only if nothing is wrong.
 
+mod causes;
+mod findings;
 mod survey;
+
+pub(super) use findings::DamagedPartition;
 
 use crate::client::{Error, Settings};
 use crate::output::{Output, Table, cells};
+use crate::storage::SetAsideKind;
 use crate::tools::balance::{BrokerFault, Cause, Diagnosis, IllPartition, Impact, QuorumResponse};
 use crate::units::plural;
 use crate::{ConnectionOptions, FAILED, Failure, printable};
+use causes::{advice, describe};
+use findings::{Examination, Finding};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::io::{self, Write};
@@ -20,36 +27,67 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 const PARTITIONS_SHOWN_MAX: usize = 10;
 
 pub async fn run(connection: &ConnectionOptions, output: Output) -> Result<ExitCode, Failure> {
-    let mut settings = connection.settings()?;
+    let settings = connection.settings()?;
     connection.report(&settings);
-    if settings.timeout == Settings::default().timeout {
-        settings.timeout = RESPONSE_TIMEOUT;
-    }
-    let survey = survey::survey(&settings).await;
-    if let Err(Error::Unreachable { address, reason }) = &survey
+    let settings = with_short_timeout(settings);
+    let examined = survey::examine(&settings).await;
+    if let Err(Error::Unreachable { address, reason }) = &examined
         && !reason.contains("certificate")
         && survey::is_listening(address).await
     {
         eprintln!(
-            "klamm: {address} accepts connections. If that node has just started, it may wait for a majority of the controllers"
+            "klamm: {address} accepts connections. If that node has just started, it may wait for a majority of the controllers. Its log names the next step"
         );
     }
-    let survey = survey?;
-    if survey.quorum == QuorumResponse::Hidden {
+    let examined = examined?;
+    if examined.survey.quorum == QuorumResponse::Hidden {
         eprintln!("klamm: the voters of the quorum were not checked, which needs KRaft and Describe on the cluster");
     }
-    let diagnosis = survey.diagnose();
+    let diagnosis = examined.survey.diagnose();
+    let mut findings = examined.problems();
+    // Without its coordinator, a transaction only seems to hang.
+    if diagnosis.partitions.iter().all(|ill| ill.impact == Impact::UnderReplicated) && examined.damaged().is_empty() {
+        match examined.hanging_transactions(&settings).await {
+            Ok(hanging) => findings.extend(hanging),
+            Err(error) => eprintln!("klamm: open transactions were not checked: {}", printable(error)),
+        }
+    }
+    if let harmless @ [_, ..] = &examined.set_aside(|kind| kind != SetAsideKind::Missing)[..] {
+        eprintln!(
+            "klamm: spare or uncommitted records of {} were set aside; see `klamm cluster set-aside`",
+            printable(names(harmless.to_vec()))
+        );
+    }
+    let is_healthy = diagnosis.is_healthy() && findings.is_empty();
+    let print = |text: &str| io::stdout().write_all(text.as_bytes()).map_err(Failure::from);
     let printed = if output.is_json() {
-        output.print(&table(&diagnosis))
+        output.print(&table(&diagnosis, &findings))
+    } else if !is_healthy {
+        print(&report(&examined, &diagnosis, &findings))
+    } else if output.is_for_people() {
+        print("all partitions have a leader, and all replicas are in sync\n")
     } else {
-        io::stdout().write_all(report(&diagnosis, output).as_bytes()).map_err(Failure::from)
+        // Scripts may look for this sentence.
+        print("all partitions have their leaders and replicas\n")
     };
     // A reader that closes the pipe early must not turn the result into a success.
-    if diagnosis.is_healthy() { printed.map(|()| ExitCode::SUCCESS) } else { Ok(ExitCode::from(FAILED)) }
+    if is_healthy { printed.map(|()| ExitCode::SUCCESS) } else { Ok(ExitCode::from(FAILED)) }
+}
+
+/// The damage that the running brokers have found.
+pub(super) async fn damaged_partitions(settings: &Settings) -> Result<Vec<DamagedPartition>, Error> {
+    Ok(survey::examine(&with_short_timeout(settings.clone())).await?.damaged())
+}
+
+fn with_short_timeout(mut settings: Settings) -> Settings {
+    if settings.timeout == Settings::default().timeout {
+        settings.timeout = RESPONSE_TIMEOUT;
+    }
+    settings
 }
 
 /// A row for each partition with a problem, and one without a topic for each cause that explains none of them.
-fn table(diagnosis: &Diagnosis) -> Table {
+fn table(diagnosis: &Diagnosis, findings: &[Finding]) -> Table {
     let mut table = Table::new(&["topic", "partition", "problem", "missing replicas", "state", "causes"]);
     let is_among = |cause: &Cause, brokers: &[i32]| matches!(cause, Cause::Broker(id, _) if brokers.contains(id));
     for IllPartition { partition: (topic, index), impact, missing, suspects } in &diagnosis.partitions {
@@ -80,19 +118,20 @@ fn table(diagnosis: &Diagnosis) -> Table {
         let no_replicas = Value::Array(Vec::new());
         table.row(cells![Value::Null, Value::Null, problem.clone(), no_replicas, Value::Null, vec![problem]]);
     }
+    for Finding { partition, text, .. } in findings {
+        let (topic, index) = partition.clone().unzip();
+        table.row(cells![topic, index, text.clone(), Value::Array(Vec::new()), Value::Null, vec![text.clone()]]);
+    }
     table
 }
 
-fn report(diagnosis: &Diagnosis, output: Output) -> String {
-    if diagnosis.is_healthy() && output.is_for_people() {
-        return "all partitions have a leader, and all replicas are in sync\n".into();
-    }
-    if diagnosis.is_healthy() {
-        // Scripts may look for this sentence.
-        return "all partitions have their leaders and replicas\n".into();
-    }
-    let mut lines: Vec<String> = diagnosis.causes.iter().map(describe).collect();
-    let with = |impact| diagnosis.partitions.iter().filter(|ill| ill.impact == impact).collect::<Vec<_>>();
+/// The problems, and then the steps in the order in which to take them.
+fn report(examined: &Examination, diagnosis: &Diagnosis, findings: &[Finding]) -> String {
+    let mut lines: Vec<String> =
+        diagnosis.causes.iter().map(describe).chain(findings.iter().map(|one| one.text.clone())).collect();
+    let with = |impact| {
+        diagnosis.partitions.iter().filter(|ill| ill.impact == impact).map(|ill| &ill.partition).collect::<Vec<_>>()
+    };
     for (impact, heading) in [
         (Impact::NoLeader, "offline, without a leader"),
         (Impact::LeaderDown, "offline, because the leader is down"),
@@ -101,109 +140,49 @@ fn report(diagnosis: &Diagnosis, output: Output) -> String {
     ] {
         let affected = with(impact);
         if !affected.is_empty() {
-            lines.push(format!("{} {heading}: {}", plural(affected.len(), "partition"), names(&affected)));
+            lines.push(format!("{} {heading}: {}", plural(affected.len(), "partition"), names(affected.clone())));
+        }
+        if impact == Impact::NoLeader {
+            lines.extend(affected.iter().take(PARTITIONS_SHOWN_MAX).map(|partition| examined.copies(partition)));
         }
     }
     if let count @ 1.. = with(Impact::UnderReplicated).len() {
         lines.push(format!("{} working, but with replicas out of sync", plural(count, "partition")));
     }
     lines.extend([String::new(), "What to do:".into()]);
-    let mut steps: Vec<String> = diagnosis.causes.iter().map(advice).collect();
-    steps.dedup();
-    if !with(Impact::NoLeader).is_empty() {
-        steps.push(
-            "A partition gets a leader when a replica that is known to have all its records returns, or when all its replicas run. If \
-             neither will happen, run `klamm cluster elect`: it shows the replicas' logs and what would be lost, and elects the best one."
-                .into(),
+    let damaged = examined.damaged();
+    let is_explained = |cause: &&Cause| matches!(cause, Cause::Broker(id, BrokerFault::LogFailed) if damaged.iter().any(|one| one.broker == *id));
+    let mut steps: Vec<_> = diagnosis
+        .causes
+        .iter()
+        .filter(|cause| !is_explained(cause))
+        .map(|cause| advice(cause, &examined.survey))
+        .collect();
+    steps.extend(findings.iter().map(|one| one.advice.clone()));
+    let needs_election = |partition: &&(String, i32)| damaged.iter().all(|one| one.partition != **partition);
+    if with(Impact::NoLeader).iter().any(needs_election) && examined.survey.quorum != QuorumResponse::Missing {
+        let election = "A partition gets a leader when all brokers that may have its records run with their own data directories. If \
+                        that will not happen, run `klamm cluster elect`: it shows what would be lost, and elects the best copies.";
+        steps.insert(
+            steps.len() - usize::from(!examined.set_aside(|kind| kind == SetAsideKind::Missing).is_empty()),
+            election.into(),
         );
     }
+    steps.dedup();
     lines.extend(steps.iter().map(|step| format!("* {step}")));
     lines.iter().map(|line| printable(line) + "\n").collect()
 }
 
-fn names(partitions: &[&IllPartition]) -> String {
-    let name = |ill: &&IllPartition| format!("{}-{}", ill.partition.0, ill.partition.1);
+/// A topic as the first argument of a command.
+fn as_argument(topic: &str) -> String {
+    if topic.starts_with('-') { format!("-- {topic}") } else { topic.into() }
+}
+
+fn names(partitions: Vec<&(String, i32)>) -> String {
+    let name = |(topic, index): &&(String, i32)| format!("{topic}-{index}");
     let shown = partitions.iter().take(PARTITIONS_SHOWN_MAX).map(name).collect::<Vec<_>>().join(", ");
     match partitions.len().saturating_sub(PARTITIONS_SHOWN_MAX) {
         0 => shown,
         more => format!("{shown} and {more} more (-o json lists all)"),
-    }
-}
-
-fn describe(cause: &Cause) -> String {
-    match cause {
-        Cause::Broker(id, BrokerFault::Down(reason)) => format!("broker {id} is down ({reason})"),
-        Cause::Broker(id, BrokerFault::Waiting) => {
-            format!("broker {id} accepts connections but does not respond: it waits for a controller, or is frozen")
-        }
-        Cause::Broker(id, BrokerFault::OtherCluster(other)) => {
-            format!("the address of broker {id} belongs to another cluster ({other})")
-        }
-        Cause::Broker(id, BrokerFault::Fenced) => format!("broker {id} runs, but the controllers have fenced it"),
-        Cause::Broker(id, BrokerFault::FencedWithFailedDisk) => {
-            format!("broker {id} is fenced, and its disk fails or hangs")
-        }
-        Cause::Broker(id, BrokerFault::DiskFailed) => format!("broker {id} has a disk that fails or hangs"),
-        Cause::Broker(id, BrokerFault::LogFailed) => format!("broker {id} has logs that are damaged or cannot be used"),
-        Cause::Broker(id, BrokerFault::DiskFull) => format!("broker {id} has a full disk"),
-        Cause::Broker(id, BrokerFault::CutOff) => format!("broker {id} does not reach the active controller"),
-        Cause::Broker(id, BrokerFault::Behind) => format!("broker {id} has replicas that are not in sync"),
-        Cause::FailedLink(from, to) => format!("broker {from} does not reach broker {to}"),
-        Cause::NoController => "no controller is active, so no leader is elected and topics cannot change".into(),
-        Cause::Voter(id) => format!("controller {id} is down or behind"),
-        Cause::OlderMetadata => {
-            "the metadata is older than the partitions: their records have later leader epochs".into()
-        }
-        Cause::SecondCluster(address) => {
-            format!("two clusters have this ID: the controller at {address} belongs to the other one")
-        }
-    }
-}
-
-fn advice(cause: &Cause) -> String {
-    match cause {
-        Cause::Broker(id, BrokerFault::Down(_)) => format!(
-            "Start broker {id}, or check its address. If its disk is lost, start it with an empty data directory. If it is gone \
-             for good, run `klamm cluster rebalance --drain {id}`, then `klamm cluster remove-controller {id}` if it was a voter, \
-             and `klamm cluster unregister {id}`."
-        ),
-        Cause::Broker(id, BrokerFault::Waiting) => {
-            format!("Leave broker {id} running. If it does not respond when a controller is active, check its log.")
-        }
-        Cause::Broker(id, BrokerFault::LogFailed) => format!(
-            "Check the log of broker {id}, and its disk. A damaged replica does not catch up: if another replica leads, stop the \
-             broker, move the partition's directory out of its data directory, and start it."
-        ),
-        Cause::Broker(id, BrokerFault::OtherCluster(_)) => format!("Correct advertised.listeners of broker {id}. If they are right, that node has founded a second cluster: stop it."),
-        Cause::Broker(id, BrokerFault::Fenced | BrokerFault::CutOff) => {
-            format!("Check the log of broker {id}, and its connection to the controllers.")
-        }
-        Cause::Broker(id, BrokerFault::DiskFailed | BrokerFault::FencedWithFailedDisk) => {
-            format!("Check the log of broker {id}. If it reports a faulty disk, repair that, and restart the broker.")
-        }
-        Cause::Broker(id, BrokerFault::DiskFull) => format!("Free disk space on broker {id}, or shorten the retention."),
-        Cause::Broker(id, BrokerFault::Behind) => {
-            format!("Wait for broker {id} to catch up. If its lag in `klamm cluster` does not shrink, check its log and the network between the brokers.")
-        }
-        Cause::FailedLink(from, to) => format!(
-            "Check the network and the firewalls from broker {from} to broker {to}, and the address that broker {to} advertises to \
-             other brokers."
-        ),
-        Cause::SecondCluster(_) => {
-            "A node with an empty disk has founded the cluster again, and clients may write to either. Stop that node, and follow \
-             \"A cluster was founded twice\" in docs/operations/recovery.md before any other step."
-                .into()
-        }
-        Cause::OlderMetadata => {
-            "If this lasts, follow \"Controllers with an older metadata log\" in docs/operations/recovery.md before any other \
-             step. Do not just restart brokers or elect leaders: that can hide the fault, and lose records."
-                .into()
-        }
-        Cause::NoController => {
-            "Start a majority of the controllers. If most of them are gone for good, see `klamm cluster recover --help`.".into()
-        }
-        Cause::Voter(id) => format!(
-            "Start controller {id}, or check its log. If it is gone for good, run `klamm cluster remove-controller {id}`."
-        ),
     }
 }

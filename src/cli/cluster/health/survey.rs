@@ -4,6 +4,7 @@
 //! * nodes are asked at the same time, and each question has a deadline, so that frozen nodes cost one timeout together;
 //! * partitions come from a broker that reaches the active controller, if any does.
 
+use super::findings::Examination;
 use crate::client::{Connection, Error, Settings, address, check, quorum_request, topic_name};
 use crate::cluster::nodes::{partition_states, setting_request};
 use crate::tools::balance::{BrokerFault, PartitionState, QuorumResponse, Survey};
@@ -16,6 +17,7 @@ use kafka_protocol::messages::{
     DescribeClusterRequest, DescribeLogDirsRequest, ListPartitionReassignmentsRequest, MetadataRequest,
     MetadataResponse,
 };
+use klamm_services::recovery::query::{Findings, Obstacle, Query};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::net::TcpStream;
@@ -61,7 +63,7 @@ struct Report {
 ///
 /// # Errors
 /// No bootstrap server responds.
-pub(super) async fn survey(settings: &Settings) -> Result<Survey, Error> {
+pub(super) async fn examine(settings: &Settings) -> Result<Examination, Error> {
     if settings.brokers.is_empty() {
         return Err(Error::Usage("no broker address is configured".into()));
     }
@@ -80,6 +82,7 @@ pub(super) async fn survey(settings: &Settings) -> Result<Survey, Error> {
     if survey.quorum == QuorumResponse::Missing {
         find_waiting(&mut survey, &view).await;
     }
+    let findings = ask_for_findings(&mut survey, &view, settings).await;
     let ill = survey.diagnose().partitions;
     if !ill.is_empty() {
         let topics = ill.iter().map(|ill| ill.partition.0.as_str()).collect();
@@ -89,7 +92,38 @@ pub(super) async fn survey(settings: &Settings) -> Result<Survey, Error> {
             partition.min_isr = required.get(topic).copied().unwrap_or(1);
         }
     }
-    Ok(survey)
+    Ok(Examination { survey, findings })
+}
+
+/// Asks the brokers that serve clients. Leaves out those that lack the query, or do not allow it.
+async fn ask_for_findings(
+    survey: &mut Survey,
+    view: &View,
+    settings: &Settings,
+) -> BTreeMap<i32, Result<Findings, String>> {
+    let requests = view.brokers.iter().filter(|(id, _)| survey.is_serving(**id)).map(async |(id, listed)| {
+        (
+            *id,
+            converse(&listed.address, settings, async |connection| {
+                Query::Findings.ask_on::<Findings>(connection).await
+            })
+            .await,
+        )
+    });
+    let mut all = BTreeMap::new();
+    for (id, reply) in join_all(requests).await {
+        match reply {
+            Ok(Some(found)) => {
+                if found.refusing.iter().any(|(_, obstacle)| *obstacle == Obstacle::DiskFull) {
+                    survey.brokers.entry(id).or_default().get_or_insert(BrokerFault::DiskFull);
+                }
+                all.insert(id, Ok(found));
+            }
+            Err(error @ (Error::Unreachable { .. } | Error::Usage(_))) => drop(all.insert(id, Err(error.to_string()))),
+            Ok(None) | Err(_) => {}
+        }
+    }
+    all
 }
 
 /// Whether a process listens at this address.

@@ -1,0 +1,99 @@
+//! The words for each cause of a problem, and the next step.
+
+use crate::tools::balance::{BrokerFault, Cause, QuorumResponse, Survey};
+
+pub(super) fn describe(cause: &Cause) -> String {
+    match cause {
+        Cause::Broker(id, BrokerFault::Down(reason)) => format!("broker {id} is down ({reason})"),
+        Cause::Broker(id, BrokerFault::Waiting) => {
+            format!("broker {id} accepts connections but does not respond: it waits for a controller, or is frozen")
+        }
+        Cause::Broker(id, BrokerFault::OtherCluster(other)) => {
+            format!("the address of broker {id} belongs to another cluster ({other})")
+        }
+        Cause::Broker(id, BrokerFault::Fenced) => format!("broker {id} runs, but the controllers have fenced it"),
+        Cause::Broker(id, BrokerFault::FencedWithFailedDisk) => {
+            format!("broker {id} is fenced, and its disk fails or hangs")
+        }
+        Cause::Broker(id, BrokerFault::DiskFailed) => format!("broker {id} has a disk that fails or hangs"),
+        Cause::Broker(id, BrokerFault::LogFailed) => format!("broker {id} has logs that are damaged or cannot be used"),
+        Cause::Broker(id, BrokerFault::DiskFull) => format!("broker {id} has a full disk"),
+        Cause::Broker(id, BrokerFault::CutOff) => format!("broker {id} does not reach the active controller"),
+        Cause::Broker(id, BrokerFault::Behind) => format!("broker {id} has replicas that are not in sync"),
+        Cause::FailedLink(from, to) => format!("broker {from} does not reach broker {to}"),
+        Cause::NoController => "no controller is active, so no leader is elected and topics cannot change".into(),
+        Cause::Voter(id) => format!("controller {id} is down or behind"),
+        Cause::OlderMetadata => {
+            "the metadata is older than the partitions: their records have later leader epochs".into()
+        }
+        Cause::SecondCluster(address) => {
+            format!("two clusters have this ID: the controller at {address} belongs to the other one")
+        }
+    }
+}
+
+pub(super) fn advice(cause: &Cause, survey: &Survey) -> String {
+    match cause {
+        Cause::Broker(id, BrokerFault::Down(_)) => format!(
+            "Start broker {id}, or check its address. If its disk or its machine is lost, start a node with the same ID and an empty data \
+             directory.{}",
+            removal_step(*id, survey).map_or_else(String::new, |command| format!(" To remove it for good instead, run `klamm cluster {command}`."))
+        ),
+        Cause::Broker(id, BrokerFault::Waiting) => {
+            format!("Leave broker {id} running. If it does not respond when a controller is active, check its log.")
+        }
+        Cause::Broker(id, BrokerFault::LogFailed) => format!(
+            "Check the log of broker {id}, and its disk. Then restart the broker."
+        ),
+        Cause::Broker(id, BrokerFault::OtherCluster(_)) => format!("Correct advertised.listeners of broker {id}. If they are right, that node has founded a second cluster: stop it."),
+        Cause::Broker(id, BrokerFault::Fenced | BrokerFault::CutOff) => {
+            format!("Check the log of broker {id}, and its connection to the controllers.")
+        }
+        Cause::Broker(id, BrokerFault::DiskFailed | BrokerFault::FencedWithFailedDisk) => {
+            format!("Check the log of broker {id}. If it reports a faulty disk, repair that, and restart the broker.")
+        }
+        Cause::Broker(id, BrokerFault::DiskFull) => format!("Free disk space on broker {id}, or shorten the retention."),
+        Cause::Broker(id, BrokerFault::Behind) => {
+            format!("Wait for broker {id} to catch up. If its lag in `klamm cluster` does not shrink, check its log and the network between the brokers.")
+        }
+        Cause::FailedLink(from, to) => format!(
+            "Check the network and the firewalls from broker {from} to broker {to}, and the address that broker {to} advertises to \
+             other brokers."
+        ),
+        Cause::SecondCluster(_) => {
+            "Clients may write to either cluster. Stop the nodes of the one that you give up, and run `klamm cluster rejoin` on each of \
+             them, with its --config or --data-dir. Their records are set aside."
+                .into()
+        }
+        Cause::OlderMetadata => {
+            "If this lasts, stop all nodes, and run `klamm cluster recover` on a controller, with its --config or --data-dir. Do not \
+             just restart brokers or elect leaders: that can hide the fault, and lose records."
+                .into()
+        }
+        Cause::NoController => {
+            "Start a majority of the controllers. If most of them are lost, stop a remaining one, and run `klamm cluster recover` there, \
+             with its --config or --data-dir."
+                .into()
+        }
+        Cause::Voter(id) => format!(
+            "Start controller {id}, or check its log. If it is gone for good, run `klamm cluster remove-controller {id}`."
+        ),
+    }
+}
+
+/// The next command that removes a broker, if the cluster can do without it.
+fn removal_step(id: i32, survey: &Survey) -> Option<String> {
+    let is_voter = match &survey.quorum {
+        QuorumResponse::Described(quorum) => quorum.current_voters.iter().any(|voter| voter.replica_id.0 == id),
+        QuorumResponse::Hidden => false,
+        QuorumResponse::Missing => return None,
+    };
+    let mut held = survey.partitions.values().filter(|partition| partition.replicas.contains(&id)).peekable();
+    if held.peek().is_some() {
+        let serving = survey.brokers.keys().filter(|id| survey.is_serving(**id)).count();
+        return held
+            .all(|one| one.leader >= 0 && one.replicas.len() <= serving)
+            .then(|| format!("rebalance --drain {id}"));
+    }
+    Some(format!("{} {id}", if is_voter { "remove-controller" } else { "unregister" }))
+}

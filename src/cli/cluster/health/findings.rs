@@ -1,0 +1,213 @@
+//! Turns what the brokers have found in their own data into problems, each with the next step.
+
+use super::names;
+use crate::client::admin::Suspects;
+use crate::client::{Cluster, Error, Settings};
+use crate::runtime::WrongClock;
+use crate::storage::SetAsideKind;
+use crate::tools::balance::{BrokerFault, QuorumResponse, Survey};
+use crate::types::Offset;
+use crate::units::{plural, time};
+use klamm_services::recovery::query::{Findings, Obstacle, PartitionName};
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::ops::Range;
+use std::time::Duration;
+
+/// What the cluster and its brokers report.
+pub(super) struct Examination {
+    pub(super) survey: Survey,
+    /// By broker; an error if one that serves clients does not answer this question.
+    pub(super) findings: BTreeMap<i32, Result<Findings, String>>,
+}
+
+/// Something that is wrong.
+pub(super) struct Finding {
+    pub(super) partition: Option<PartitionName>,
+    pub(super) text: String,
+    pub(super) advice: String,
+}
+
+/// A partition, with the damage of its leader or else of its most complete replica.
+pub(in crate::cluster) struct DamagedPartition {
+    pub(in crate::cluster) partition: PartitionName,
+    pub(in crate::cluster) broker: i32,
+    /// None if its log does not open.
+    offsets: Vec<Range<Offset>>,
+    pub(in crate::cluster) has_good_copy: bool,
+    /// The replicas whose brokers are down.
+    pub(in crate::cluster) absent: Vec<i32>,
+}
+
+impl fmt::Display for DamagedPartition {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}-{} is damaged on broker {}", self.partition.0, self.partition.1, self.broker)?;
+        let Some(first) = self.offsets.first() else { return write!(f, ", at unknown offsets: its log is offline") };
+        let count: i64 = self.offsets.iter().map(|offsets| offsets.end.0 - offsets.start.0).sum();
+        write!(f, ": {} from offset {} on", plural(count, "record"), first.start)
+    }
+}
+
+impl Examination {
+    fn each(&self) -> impl Iterator<Item = (i32, &Findings)> {
+        self.findings.iter().filter_map(|(id, found)| Some((*id, found.as_ref().ok()?)))
+    }
+
+    /// The problems that need no further request.
+    pub(super) fn problems(&self) -> Vec<Finding> {
+        let mut all: Vec<_> = self.damaged().into_iter().map(damage).collect();
+        let mut add = |text, advice| all.push(Finding { partition: None, text, advice });
+        for (id, error) in self.findings.iter().filter_map(|(id, found)| Some((id, found.as_ref().err()?))) {
+            add(
+                format!("the state of the data of broker {id} is unknown ({error})"),
+                format!("Check the disk of broker {id}, and its log."),
+            );
+        }
+        for (id, found) in self.each() {
+            if found.has_new_directory {
+                let advice =
+                    format!("If the earlier data directory of broker {id} still exists, start the broker with it.");
+                add(format!("broker {id} has another data directory than before"), advice);
+            }
+            let mut refusing = BTreeMap::<_, Vec<_>>::new();
+            found
+                .refusing
+                .iter()
+                .for_each(|(partition, obstacle)| refusing.entry(*obstacle).or_default().push(partition));
+            for (obstacle, partitions) in refusing {
+                let (cause, advice) = match obstacle {
+                    // Both have causes of their own.
+                    Obstacle::DiskFull => continue,
+                    Obstacle::Unconfirmed if self.survey.quorum == QuorumResponse::Missing => continue,
+                    Obstacle::Unconfirmed => {
+                        ("no other node confirms that it leads", format!("Check the network of broker {id}."))
+                    }
+                    Obstacle::SizeLimit => {
+                        ("no batch fits max.message.bytes", "Raise max.message.bytes of these topics.".into())
+                    }
+                };
+                add(format!("broker {id} accepts no records for {}: {cause}", names(partitions)), advice);
+            }
+        }
+        let clocks: BTreeMap<_, _> =
+            self.each().flat_map(|(_, found)| &found.wrong_clocks).map(|clock| (clock.node, clock)).collect();
+        for WrongClock { node, ahead_ms, is_outvoted } in clocks.into_values() {
+            let by = time(Duration::from_secs(ahead_ms.unsigned_abs() / 1000));
+            let direction = if *ahead_ms > 0 { "ahead of" } else { "behind" };
+            let (others, wrong) = if *is_outvoted {
+                ("the majority", format!("node {node}"))
+            } else {
+                ("another one", "the nodes".into())
+            };
+            let advice = format!("Correct the time on {wrong}. Until then, records and offsets there do not expire.");
+            add(format!("the clock of node {node} is {by} {direction} {others}"), advice);
+        }
+        if let missing @ [_, ..] = &self.set_aside(|kind| kind == SetAsideKind::Missing)[..] {
+            let advice = "When these partitions have leaders, run `klamm cluster set-aside --put-back --to set-aside`. It puts the \
+                          records back at their offsets, or else into the topic set-aside.";
+            add(
+                format!("records that may have been acknowledged were set aside from {}", names(missing.to_vec())),
+                advice.into(),
+            );
+        }
+        all
+    }
+
+    /// The partitions of which records of these kinds were set aside.
+    pub(super) fn set_aside(&self, is_wanted: impl Fn(SetAsideKind) -> bool) -> Vec<&PartitionName> {
+        let all = self.each().flat_map(|(_, found)| &found.set_aside).filter(|(_, kind)| is_wanted(*kind));
+        all.map(|(partition, _)| partition).collect::<BTreeSet<_>>().into_iter().collect()
+    }
+
+    /// Where the copies of a partition without a leader end.
+    pub(super) fn copies(&self, partition: &PartitionName) -> String {
+        let describe = |id: &i32| {
+            let found = self.each().filter(|(broker, _)| broker == id).flat_map(|(_, found)| &found.copies);
+            let end = found.filter(|(name, _)| name == partition).map(|(_, end)| end.to_string()).next();
+            format!("{} on broker {id}", end.as_deref().unwrap_or("unknown"))
+        };
+        let replicas = self.survey.partitions.get(partition).into_iter().flat_map(|state| &state.replicas);
+        format!("  log ends of {}-{}: {}", partition.0, partition.1, Vec::from_iter(replicas.map(describe)).join(", "))
+    }
+
+    pub(super) fn damaged(&self) -> Vec<DamagedPartition> {
+        let mut by_partition = BTreeMap::<_, BTreeMap<_, _>>::new();
+        for (id, found) in self.each() {
+            found
+                .damaged
+                .iter()
+                .for_each(|(name, offsets)| _ = by_partition.entry(name).or_default().insert(id, offsets));
+        }
+        let is_down = |id: &i32| matches!(self.survey.brokers.get(id), None | Some(Some(BrokerFault::Down(_))));
+        let describe = |(name, replicas): (&PartitionName, BTreeMap<i32, &Vec<Range<Offset>>>)| {
+            let state = self.survey.partitions.get(name)?;
+            let (broker, offsets) =
+                replicas.iter().max_by_key(|(id, _)| (**id == state.leader, state.isr.contains(id)))?;
+            let overlaps =
+                |other: &Range<Offset>| offsets.iter().any(|own| own.start < other.end && other.start < own.end);
+            let is_good = |id: &i32| {
+                !is_down(id) && replicas.get(id).is_none_or(|other| !other.is_empty() && !other.iter().any(overlaps))
+            };
+            Some(DamagedPartition {
+                partition: name.clone(),
+                broker: *broker,
+                offsets: offsets.to_vec(),
+                has_good_copy: state.isr.iter().any(is_good),
+                absent: state.replicas.iter().copied().filter(is_down).collect(),
+            })
+        };
+        by_partition.into_iter().filter_map(describe).collect()
+    }
+
+    /// The open transactions that no coordinator will end. All coordinators must be available.
+    pub(super) async fn hanging_transactions(&self, settings: &Settings) -> Result<Vec<Finding>, Error> {
+        if self.each().all(|(_, found)| found.idle_transactions.is_empty()) {
+            return Ok(Vec::new());
+        }
+        let mut cluster = Cluster::connect(settings.clone()).await?;
+        if !crate::txn::may_describe_all(&mut cluster).await {
+            eprintln!("klamm: open transactions were not checked, which needs Describe on all transactional IDs");
+            return Ok(Vec::new());
+        }
+        let (admin, mut suspects) = (cluster.admin(), Vec::new());
+        for (leader, found) in self.each() {
+            for partition in &found.idle_transactions {
+                suspects.push(Suspects {
+                    leader,
+                    open: admin.open_transactions(leader, partition).await?,
+                    partition: partition.clone(),
+                });
+            }
+        }
+        admin.coordinated_transactions().await.complete()?;
+        admin.retain_hanging(&mut suspects).await?;
+        let hanging = suspects.iter().flat_map(|one| one.open.iter().map(|open| (&one.partition, open)));
+        let findings = hanging.map(|((topic, index), open)| Finding {
+            partition: Some((topic.clone(), *index)),
+            text: format!(
+                "a transaction hangs in {topic}-{index}, and blocks read_committed at offset {}",
+                open.first_offset
+            ),
+            advice: format!(
+                "Run `klamm txn abort --producer-id {} {} {index}`.",
+                open.producer_id,
+                super::as_argument(topic)
+            ),
+        });
+        Ok(findings.collect())
+    }
+}
+
+fn damage(damaged: DamagedPartition) -> Finding {
+    let advice = match damaged.absent.first() {
+        _ if damaged.has_good_copy => format!(
+            "Wait until broker {} has repaired its replicas from good ones, and check its disk.",
+            damaged.broker
+        ),
+        Some(id) => {
+            format!("Broker {id} may have a good copy. If it does not return, run `klamm cluster skip-damage`.")
+        }
+        None => "Run `klamm cluster skip-damage`, which gives up the damaged records and keeps all others.".into(),
+    };
+    Finding { text: damaged.to_string(), partition: Some(damaged.partition), advice }
+}

@@ -1,0 +1,229 @@
+//! Moves records that were set aside to the leader of their partition, and those that it does not take to another topic.
+//!
+//! Invariants:
+//! * aborted records are dropped. Those of a transaction without a marker never return to their partition, where they would look committed;
+//! * a record that several replicas have set aside is appended once.
+
+use super::{Found, ask};
+use crate::client::{Cluster, Destination, Error, Message, Producer, Router, check, topic_name};
+use crate::record::{BatchInfo, BatchView, DECOMPRESSED_BYTES_MAX, EndMarker, TransactionEnd};
+use crate::runtime::Clock;
+use crate::topic::create::{NewTopic, create};
+use crate::types::{LeaderEpoch, Offset, ProducerId, TopicId, is_internal};
+use crate::units::plural;
+use crate::wire::ErrorCode;
+use crate::{Failure, printable};
+use kafka_protocol::messages::CreatePartitionsRequest;
+use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
+use klamm_services::recovery::query::{Batches, Chunk, Query, Selection};
+use std::collections::{BTreeMap, HashSet};
+
+const KEEPS_ALL: [&str; 3] = ["cleanup.policy=delete", "retention.ms=-1", "retention.bytes=-1"];
+/// Any stored record fits, with its new headers.
+const TAKES_ALL: &str = "max.message.bytes=104857600";
+const TIMEOUT_MS: i32 = 30_000;
+
+/// The markers of transactions in one directory.
+#[derive(Default)]
+struct Markers(BTreeMap<(ProducerId, Offset), TransactionEnd>);
+
+struct Mover<'a> {
+    cluster: Cluster,
+    target: Option<&'a str>,
+    producer: Option<Producer>,
+    /// The batches of the current partition that are in the target.
+    appended: HashSet<(Option<TopicId>, LeaderEpoch, Offset, u32)>,
+}
+
+#[derive(Default)]
+struct Outcome {
+    in_partition: i64,
+    elsewhere: i64,
+    has_damage: bool,
+}
+
+/// Returns whether all records are back. `found` is ordered by partition.
+pub(super) async fn run(cluster: &mut Cluster, found: &[Found], target: Option<&str>) -> Result<bool, Failure> {
+    for of_topic in found.chunk_by(|one, next| one.listed.partition.0 == next.listed.partition.0) {
+        let (topic, last) = &of_topic[of_topic.len() - 1].listed.partition;
+        // Coordinators create their own topics.
+        if !is_internal(topic) {
+            provide(cluster, topic, last + 1, &KEEPS_ALL).await?;
+        }
+    }
+    let mut mover = Mover { cluster: cluster.clone(), target, producer: None, appended: HashSet::new() };
+    let mut is_complete = true;
+    for of_partition in found.chunk_by(|one, next| one.listed.partition == next.listed.partition) {
+        mover.appended.clear();
+        for one in of_partition {
+            let Outcome { in_partition, elsewhere, has_damage } = mover.move_records(one).await?;
+            let name = printable(&one.listed.name);
+            let place = target.map_or_else(|| "still aside".into(), |topic| format!("in {topic}"));
+            eprintln!("{name}: {} in the partition, {elsewhere} {place}", plural(in_partition, "record"));
+            if elsewhere > 0 && target.is_none() {
+                eprintln!(
+                    "klamm: name a topic for them, as in `klamm cluster set-aside --put-back --to set-aside -- {name}`"
+                );
+            } else if has_damage {
+                eprintln!(
+                    "klamm: the rest is damaged. To delete it, run `klamm cluster set-aside --discard -- {name}`"
+                );
+            } else {
+                one.remove(&cluster.router()).await?;
+                continue;
+            }
+            is_complete = false;
+        }
+    }
+    Ok(is_complete)
+}
+
+/// The number of partitions of a topic; 0 if it does not exist.
+async fn partition_count(cluster: &Cluster, topic: &str) -> Result<i32, Error> {
+    Ok(cluster.metadata(Some(vec![topic])).await?.topics.first().map_or(0, |found| found.partitions.len() as i32))
+}
+
+/// Creates a topic, or adds partitions to it, so that it has so many.
+async fn provide(cluster: &mut Cluster, name: &str, partitions: i32, configs: &[&str]) -> Result<(), Failure> {
+    let existing = partition_count(cluster, name).await?;
+    if existing == 0 {
+        let configs: Vec<_> = configs.iter().map(ToString::to_string).collect();
+        create(cluster, &NewTopic { name, partitions: Some(partitions), replicas: None, configs: &configs }).await?;
+    } else if existing < partitions {
+        let topic =
+            CreatePartitionsTopic::default().with_name(topic_name(name)).with_count(partitions).with_assignments(None);
+        let request = CreatePartitionsRequest::default().with_topics(vec![topic]).with_timeout_ms(TIMEOUT_MS);
+        for result in cluster.ask(Destination::Controller, |_| request).await?.results {
+            check(result.error_code, result.error_message.as_deref(), format!("topic {name}"))?;
+        }
+    }
+    let is_known = async || {
+        let is_missing = partition_count(cluster, name).await? < partitions;
+        check(if is_missing { ErrorCode::UnknownTopicOrPartition.code() } else { 0 }, None, format!("topic {name}"))
+    };
+    Ok(cluster.router().retry(is_known, |_| true).await?)
+}
+
+impl Mover<'_> {
+    async fn move_records(&mut self, found: &Found) -> Result<Outcome, Failure> {
+        let router = self.cluster.router();
+        let markers = Markers::read(&router, found).await?;
+        let has_partition = partition_count(&self.cluster, &found.listed.partition.0).await? > found.listed.partition.1;
+        let (mut outcome, mut next) = (Outcome::default(), Some((0, 0)));
+        while let Some(from) = next {
+            let chunk = read(&router, found, from, Selection::Records).await?;
+            (next, outcome.has_damage) = (chunk.next, outcome.has_damage || chunk.has_damage);
+            let is_live = |batch: &BatchView<'_>| {
+                batch.info().next_offset() > found.listed.offsets.start && batch.info().record_count > 0
+            };
+            let batches = BatchView::parse_all(&chunk.batches.0)
+                .filter(is_live)
+                .map(|batch| (markers.end_of(batch.info()), batch));
+            let batches: Vec<_> = batches.filter(|(end, _)| *end != Some(TransactionEnd::Abort)).collect();
+            let committed: Vec<_> =
+                batches.iter().filter(|(end, _)| end.is_some()).map(|(_, batch)| batch.bytes()).collect();
+            let lacking = if has_partition { Some(self.offer(found, committed.concat()).await?) } else { None };
+            for (end, batch) in &batches {
+                let info = batch.info();
+                if end.is_some() && lacking.as_ref().is_some_and(|lacking| !lacking.contains(&info.base_offset)) {
+                    outcome.in_partition += i64::from(info.record_count);
+                } else {
+                    outcome.elsewhere += i64::from(info.record_count);
+                    self.append(found, batch, *end).await?;
+                }
+            }
+        }
+        if let Some(producer) = &mut self.producer {
+            producer.flush().await?;
+        }
+        Ok(outcome)
+    }
+
+    /// Returns the base offsets of the batches that the partition still lacks.
+    async fn offer(&self, Found { listed, .. }: &Found, batches: Vec<u8>) -> Result<HashSet<Offset>, Error> {
+        let query = Query::PutBack {
+            partition: listed.partition.clone(),
+            topic_id: listed.topic_id,
+            batches: Batches(batches),
+        };
+        let (router, (topic, index)) = (self.cluster.router(), &listed.partition);
+        let attempt = async || {
+            self.cluster.metadata(Some(vec![topic])).await?;
+            ask(&router, router.find(Destination::Leader(topic, *index)).await?, &query).await
+        };
+        router
+            .retry(attempt, |error: &Error| {
+                error.code().is_some_and(|code| ErrorCode::try_from_code(code).is_some_and(|code| code.is_retriable()))
+            })
+            .await
+    }
+
+    /// The records get the current time, so that the retention of the target does not delete them at once.
+    async fn append(
+        &mut self,
+        Found { listed, .. }: &Found,
+        batch: &BatchView<'_>,
+        end: Option<TransactionEnd>,
+    ) -> Result<(), Failure> {
+        let info = batch.info();
+        let Some(target) = self.target else { return Ok(()) };
+        if !self.appended.insert((listed.topic_id, info.leader_epoch, info.base_offset, info.crc)) {
+            return Ok(());
+        }
+        let producer = match &mut self.producer {
+            Some(producer) => producer,
+            none => {
+                provide(&mut self.cluster, target, 1, &[&KEEPS_ALL[..], &[TAKES_ALL, "flush.messages=1"]].concat())
+                    .await?;
+                none.insert(Producer::new(&self.cluster, target).await?)
+            }
+        };
+        let (topic, index) = &listed.partition;
+        let (timestamp, partition) = (Clock::system().now().0, Some(index % producer.partitions() as i32));
+        let unreadable = |error| Error::Usage(format!("{} at offset {}: {error}", listed.name, info.base_offset));
+        let mut records = batch.records(DECOMPRESSED_BYTES_MAX).map_err(unreadable)?;
+        while let Some(record) = records.next_record() {
+            let record = record.map_err(unreadable)?;
+            let mut origin = vec![
+                ("klamm.set-aside.partition", format!("{topic}-{index}")),
+                ("klamm.set-aside.offset", info.base_offset.plus(record.offset_delta.into()).to_string()),
+                ("klamm.set-aside.timestamp", record.timestamp(info).0.to_string()),
+            ];
+            origin.extend(end.is_none().then(|| ("klamm.set-aside.transaction", "open".into())));
+            let mut headers: Vec<_> = record.headers.collect();
+            headers.extend(origin.iter().map(|(name, value)| (name.as_bytes(), Some(value.as_bytes()))));
+            let message = Message { key: record.key, value: record.value, headers: &[], timestamp, partition };
+            producer.write_with_raw_headers(&message, &headers).await?;
+        }
+        Ok(())
+    }
+}
+
+impl Markers {
+    async fn read(router: &Router, found: &Found) -> Result<Markers, Error> {
+        let (mut markers, mut next) = (Markers::default(), Some((0, 0)));
+        while let Some(from) = next {
+            let chunk = read(router, found, from, Selection::Markers).await?;
+            for batch in BatchView::parse_all(&chunk.batches.0) {
+                // The cleaner empties a marker only after the records of its transaction.
+                let end = EndMarker::read(&batch).ok().flatten().map_or(TransactionEnd::Abort, |marker| marker.end);
+                markers.0.insert((batch.info().producer_id, batch.info().base_offset), end);
+            }
+            next = chunk.next;
+        }
+        Ok(markers)
+    }
+
+    /// `None` if its transaction has no marker here.
+    fn end_of(&self, batch: &BatchInfo) -> Option<TransactionEnd> {
+        if !batch.attributes.is_transactional() {
+            return Some(TransactionEnd::Commit);
+        }
+        let later = (batch.producer_id, batch.base_offset)..=(batch.producer_id, Offset(i64::MAX));
+        self.0.range(later).next().map(|(_, end)| *end)
+    }
+}
+
+async fn read(router: &Router, found: &Found, from: (usize, u64), selection: Selection) -> Result<Chunk, Error> {
+    ask(router, found.broker, &Query::Read { name: found.listed.name.clone(), from, selection }).await
+}

@@ -1,0 +1,53 @@
+//! `klamm cluster skip-damage`: gives up damaged records of which no running replica has a good copy.
+//!
+//! Invariant: it changes one replica of a partition. The others are repaired from that one.
+
+use super::health::{self, DamagedPartition};
+use crate::client::Cluster;
+use crate::types::Offset;
+use crate::units::plural;
+use crate::{Confirmation, Failure, printable};
+use clap::Args;
+use klamm_services::recovery::query::Query;
+use std::ops::Range;
+use std::process::ExitCode;
+use std::time::Duration;
+
+/// A broker reads a log that does not open as a whole.
+const REWRITE_TIMEOUT: Duration = Duration::from_secs(3600);
+
+#[derive(Args, Clone, Debug)]
+pub struct Arguments {
+    /// Skip damage only in this topic.
+    topic: Option<String>,
+    #[command(flatten)]
+    confirmation: Confirmation,
+}
+
+pub async fn run(cluster: &Cluster, arguments: &Arguments) -> Result<ExitCode, Failure> {
+    let mut damaged = health::damaged_partitions(cluster.settings()).await?;
+    damaged.retain(|one| !one.has_good_copy && arguments.topic.as_ref().is_none_or(|topic| *topic == one.partition.0));
+    if damaged.is_empty() {
+        eprintln!("nothing to skip: no running broker has found damage without a good copy");
+        return Ok(ExitCode::SUCCESS);
+    }
+    let preview: String = damaged.iter().map(describe).collect();
+    if !arguments.confirmation.confirm(&preview, "Give these records up?")? {
+        return Ok(ExitCode::SUCCESS);
+    }
+    let mut settings = cluster.settings().clone();
+    settings.timeout = REWRITE_TIMEOUT;
+    let router = Cluster::connect(settings).await?.router();
+    for DamagedPartition { partition, broker, .. } in damaged {
+        let skipped: Option<Vec<Range<Offset>>> = Query::SkipDamage(partition.clone()).ask(&router, broker).await?;
+        let count: i64 = skipped.iter().flatten().map(|offsets| offsets.end.0 - offsets.start.0).sum();
+        println!("{}-{}: skipped {}", printable(partition.0), partition.1, plural(count, "offset"));
+    }
+    eprintln!("{}", super::elect::AFTER_LOSS);
+    Ok(ExitCode::SUCCESS)
+}
+
+fn describe(damaged: &DamagedPartition) -> String {
+    let absent = damaged.absent.iter().map(|id| format!(" Broker {id} may have a good copy: start it first."));
+    format!("{damaged}.{}\n", String::from_iter(absent))
+}
