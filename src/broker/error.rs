@@ -4,7 +4,7 @@ use crate::kraft::controller;
 use crate::kraft::quorum;
 use crate::runtime::Disk;
 use crate::security::TlsError;
-use crate::types::{BrokerId, ClusterId, METADATA_FOLDER};
+use crate::types::{BrokerId, ClusterId};
 use crate::{partition, storage};
 use std::io;
 use std::path::PathBuf;
@@ -51,11 +51,10 @@ pub enum Error {
     Users(String),
     /// The data directory contains partitions, but no metadata.
     #[error(
-        "{} has data, but not this broker's metadata log. Nothing was changed. Restore the complete directory {METADATA_FOLDER} if \
-         this is a single broker, or choose another data directory. On one of several controllers, do not restore it: see \
-         docs/operations/recovery.md. If the directory belongs to a cluster's broker that is no controller, set process.roles=broker and \
+        "{} has data, but not this broker's metadata log. Nothing was changed. If the directory belongs to a cluster's broker \
+         that is no controller, set process.roles=broker and \
          controller.quorum.bootstrap.servers. If Apache Kafka wrote it, restore its meta.properties with version=1, cluster.id and \
-         node.id, and run `klamm adopt`",
+         node.id, and use `klamm adopt`. Otherwise, run `klamm cluster recover`",
         path.display()
     )]
     MetadataMissing {

@@ -34,6 +34,8 @@ mod lost_offsets;
 mod lost_transactions;
 mod membership;
 mod metadata_updates;
+#[doc(hidden)]
+pub mod recovery;
 mod roles;
 mod secured;
 mod start;

@@ -86,6 +86,7 @@ impl Node<'_> {
         for_nodes.into_iter().for_each(|opened| own.server.serve(opened.socket, opened.security));
         let member =
             self.supervisor.unless_failed(own.join(identity, self.supervisor)).await.map_err(Error::Cluster)?;
+        membership::copies::offer(&member, &partitions).await?;
         let grantor = controller.grantor().cloned();
         Ok(Roles {
             controller: Some(controller),
@@ -110,7 +111,9 @@ impl Node<'_> {
         let (directory, member) =
             membership::join(self.config, cluster, disk.clone(), (registration, self.clock)).await?;
         let grantor = liveness::start_for_broker(self.config, &member, &disk, self.supervisor);
-        Ok(broker_role(member, cluster, self.partitions(directory), grantor))
+        let partitions = self.partitions(directory);
+        membership::copies::offer(&member, &partitions).await?;
+        Ok(broker_role(member, cluster, partitions, grantor))
     }
 
     /// Opens the metadata log. A controller with settings for other nodes registers itself, and waits for brokers. Any other registers the

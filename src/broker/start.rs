@@ -128,7 +128,9 @@ impl Broker {
     /// Warns about settings that lock clients out, and gets the keys that logins need.
     async fn prepare_logins(&self) {
         let image = self.services.image();
-        if self.config.authorizer.is_none() && !image.acls.is_empty() {
+        if self.config.authorizer.is_none()
+            && image.acls.iter().any(|acl| acl.principal != crate::kraft::rebuild::NOBODY)
+        {
             warn!("ACLs have no effect, so every client may do everything; set authorizer.class.name");
         }
         users::warn_if_unmatched(&self.config, &image);

@@ -8,7 +8,9 @@
 
 use super::logging::{log_to_stderr, report_exit};
 use super::{FAILED, USAGE, printable, units};
+use crate::broker::recovery::{command_options, configured_controllers};
 use crate::broker::{self, BoundListener, Broker};
+use crate::cluster::stopped::complete_command;
 use crate::runtime::logging::{info, warn};
 use crate::system::{self, ReloadSignals, ServiceState, StopSignals};
 use clap::Args;
@@ -122,10 +124,11 @@ pub(super) fn run(arguments: &Arguments, started: Instant) -> ExitCode {
     raise_descriptor_limit();
     let is_member = config.cluster.is_some() || config.controller.is_some();
     let spare = if is_member { SpareThreads::OF_CLUSTER_NODE } else { SpareThreads::default() };
+    let options = command_options(&config.data_dir, arguments.config.as_deref(), &configured_controllers(&config));
     match run_with(spare, serve(config, arguments, started)) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            report_exit(&error);
+            report_exit(&complete_command(&error.to_string(), &options));
             ExitCode::from(FAILED)
         }
     }

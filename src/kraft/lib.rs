@@ -52,6 +52,7 @@ pub mod liveness;
 pub mod membership;
 pub mod migration;
 pub mod quorum;
+pub mod rebuild;
 
 use klamm_base::{record, runtime, system, types};
 use klamm_client as client;

@@ -24,7 +24,7 @@ use crate::runtime::logging::{error, warn};
 use crate::runtime::metrics::Counter;
 use crate::runtime::{Clock, Disk, Space};
 use crate::storage::{self, DataDirectory, FoundPartition, RegistrationFile};
-use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionIndex, TimestampMs};
+use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionIndex, TimestampMs, TopicId};
 use arc_swap::{ArcSwap, Guard};
 use parking_lot::Mutex;
 use std::collections::HashMap;
@@ -202,21 +202,37 @@ impl PartitionManager {
     pub fn rename_stray_partitions(&self, image: &ClusterImage) -> Result<(), Error> {
         let directory = self.directory.lock();
         let Some(directory) = &*directory else { return Ok(()) };
-        // Such metadata may lack topics and partitions that nobody has deleted.
-        let may_be_older = directory.provenance().is_restored() || image.awaits_copies();
+        let may_be_older = std::cell::LazyCell::new(|| directory.may_have_older_metadata() || image.awaits_copies());
         for found in directory.partitions()? {
             let topic = topic_of_directory(image, &found).filter(|topic| found.belongs_to(topic.id));
             let unclean_epoch = match topic.map(|topic| topic.partition(found.topic_partition.partition)) {
                 Some(Some(partition)) if partition.replicas.contains(&self.local) => continue,
                 Some(Some(partition)) => partition.placement.unclean_epoch,
-                Some(None) | None if may_be_older => Some(LeaderEpoch(i32::MAX)),
+                Some(None) | None if *may_be_older => Some(LeaderEpoch(i32::MAX)),
                 Some(None) => continue,
                 None => None,
             };
             directory.rename_stray_partition(&found, unclean_epoch)?;
         }
         directory.sync_found_partitions();
-        Ok(())
+        Ok(directory.accept_metadata()?)
+    }
+
+    /// The partitions that await their copies, and have one here although the metadata assigns none. Blocks on the disk.
+    ///
+    /// # Errors
+    /// The data directory could not be read.
+    pub fn unassigned_copies(&self, image: &ClusterImage) -> Result<Vec<(TopicId, PartitionIndex)>, Error> {
+        let found = self.directory.lock().as_ref().map(DataDirectory::partitions).transpose()?;
+        let unassigned = found.iter().flatten().filter_map(|found| {
+            let topic = topic_of_directory(image, found).filter(|topic| found.belongs_to(topic.id))?;
+            let index = found.topic_partition.partition;
+            topic
+                .partition(index)
+                .filter(|one| one.awaits_copies() && !one.replicas.contains(&self.local))
+                .map(|_| (topic.id, index))
+        });
+        Ok(unassigned.collect())
     }
 
     /// Opens, changes and removes partitions until they match the image. A partition that fails is logged and goes offline; the others are

@@ -58,9 +58,7 @@ pub enum Error {
     },
     /// The metadata log is damaged in a way that no crash explains.
     #[error(
-        "the metadata log {} is damaged at byte {position}: {what}. Nothing was changed. Restore the complete directory \
-         __cluster_metadata-0 from a backup if this is a single broker, and keep the partitions. In a cluster, see \
-         docs/operations/recovery.md",
+        "the metadata log {} is damaged at byte {position}: {what}. Nothing was changed. Run `klamm cluster recover`",
         path.display()
     )]
     MetadataDamaged {
@@ -86,8 +84,8 @@ pub enum Error {
     },
     /// The separate directory of the metadata log no longer has it.
     #[error(
-        "the metadata log was in {} (metadata.log.dir), but is no longer there. Mount or restore that directory. If it is lost and other \
-         controllers have the log, delete {}. Nothing was changed",
+        "the metadata log was in {} (metadata.log.dir), but is no longer there. Mount or restore that directory. {} names it. Nothing \
+         was changed. If it is lost, run `klamm cluster recover`",
         path.display(),
         file.display()
     )]

@@ -11,6 +11,7 @@ use crate::kraft::quorum::{self, PeerSettings, VoterEndpoint};
 use crate::listeners::Opened;
 use crate::membership::bootstrap_address::{Plan, expect_no_other_controller, find_others};
 use crate::metadata::Endpoint;
+use crate::recovery::{command_options, configured_controllers};
 use crate::runtime::logging::warn;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -57,6 +58,10 @@ pub(super) async fn peer_settings(
         }
     }
     let mut peers = PeerSettings {
+        recover_command: format!(
+            "klamm cluster recover {}",
+            command_options(&config.data_dir, None, &configured_controllers(config))
+        ),
         endpoints,
         initial_voters,
         bootstrap: settings.bootstrap.clone(),

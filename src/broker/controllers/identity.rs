@@ -17,7 +17,7 @@ use crate::metadata::ClusterImage;
 use crate::runtime::Disk;
 use crate::runtime::logging::warn;
 use crate::storage::{self, DataDirectory, MetadataOwner, QuorumStateFile, StoredMetadata, Tuning};
-use crate::types::{ClusterId, METADATA_FOLDER, Offset, TopicId};
+use crate::types::{ClusterId, Offset, TopicId};
 
 /// A controller that has not opened its metadata log.
 pub(crate) struct Starting<'a> {
@@ -119,24 +119,26 @@ impl Starting<'_> {
     /// Begins an empty log in place of one that is damaged or missing, for a new voter.
     async fn replace_log(&self, loss: Error) -> Result<(), Error> {
         let (config, folder) = (self.config, self.config.metadata_folder());
-        let directory = DataDirectory::inspect(self.disk.clone(), &config.data_dir, config.node_id, Tuning::default())?;
-        let Some(cluster_id) = directory.cluster_id() else { return Err(loss) };
+        let mut directory =
+            DataDirectory::inspect(self.disk.clone(), &config.data_dir, config.node_id, Tuning::default())?;
+        directory.set_metadata_directory(config.metadata_dir.as_deref())?;
+        let Some(cluster_id) = directory.cluster_id() else {
+            return Err(Error::Cluster(format!(
+                "the data directory has data, but neither meta.properties nor a metadata log. Run `klamm cluster rejoin --node-id {}`",
+                config.node_id
+            )));
+        };
         let error = match loss {
             Error::MetadataMissing { .. } => format!("{} is missing or incomplete", folder.display()),
-            other => other.to_string(),
+            // Without the advice for a single broker.
+            other => other.to_string().split(". ").next().unwrap_or_default().to_owned(),
         };
         warn!(error, "cannot use the metadata log; waiting for an active controller to copy it from");
         let found = quorum::wait_for_leader(config.node_id, cluster_id, self.peers);
         respond_during(self.listeners, Delay::Damaged, found).await;
-        let voter_directory = TopicId::random();
-        if folder.exists() {
-            let aside = folder.with_file_name(format!("{METADATA_FOLDER}.{}-stray", voter_directory.0.simple()));
-            let renamed = self.disk.rename(&folder, &aside);
-            renamed.map_err(|source| storage::Error::Io { operation: "rename", path: folder, source })?;
-            warn!(path = %aside.display(), "set the damaged metadata log aside; remove it when this node is ready");
-        }
+        directory.replace_metadata(&directory.prepare_metadata(None)?)?;
         let mut owner = self.owner(cluster_id);
-        owner.voter_directory = Some(voter_directory);
+        owner.voter_directory = Some(TopicId::random());
         self.begin_log(owner)
     }
 

@@ -28,7 +28,11 @@ pub(crate) fn connection_settings(id: BrokerId, config: &ControllerConfig) -> Se
 
 impl OtherControllers {
     pub(crate) fn new(id: BrokerId, config: &ControllerConfig, prefix: &'static [u8]) -> OtherControllers {
-        OtherControllers { connections: Connections::new(connection_settings(id, config)), prefix }
+        OtherControllers::with_settings(connection_settings(id, config), prefix)
+    }
+
+    pub(crate) fn with_settings(settings: Settings, prefix: &'static [u8]) -> OtherControllers {
+        OtherControllers { connections: Connections::new(settings), prefix }
     }
 
     /// Sends one of Kafka's requests.

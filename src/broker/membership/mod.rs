@@ -8,6 +8,7 @@
 mod auto_topic_creation;
 pub(super) mod bootstrap_address;
 mod cluster_warnings;
+pub(super) mod copies;
 pub(super) mod direct;
 pub(super) mod kraft;
 

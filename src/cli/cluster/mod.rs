@@ -8,9 +8,9 @@ mod moves;
 pub(super) mod nodes;
 pub(super) mod readiness;
 mod rebalance;
-mod recover;
 mod set_aside;
 mod skip_damage;
+pub(super) mod stopped;
 mod throttle;
 mod unregister;
 
@@ -87,8 +87,10 @@ enum Command {
         /// Node ID of the controller.
         id: i32,
     },
-    /// Make a stopped controller the only voter, after a majority of the voters was lost permanently.
-    Recover(recover::Arguments),
+    /// Continue from one stopped node, after the loss of the metadata log or of a majority of the voters.
+    Recover(stopped::recover::Arguments),
+    /// Let a stopped node whose metadata log cannot be used join the running cluster again.
+    Rejoin(stopped::NodeOptions),
 }
 
 pub(super) fn run(arguments: &Arguments) -> ExitCode {
@@ -101,10 +103,13 @@ pub(super) fn run(arguments: &Arguments) -> ExitCode {
         return run_to_end(health::run(&arguments.connection, output));
     }
     if let Command::Recover(options) = &command {
-        return run_to_end(async { recover::run(options) });
+        return run_to_end(stopped::recover::run(options));
+    }
+    if let Command::Rejoin(options) = &command {
+        return run_to_end(stopped::rejoin::run(options));
     }
     with_cluster(&arguments.connection, async |cluster| match command {
-        Command::Recover(_) => unreachable!("it needs no connection"),
+        Command::Recover(_) | Command::Rejoin(_) => unreachable!("it needs no connection"),
         Command::Nodes => nodes::list(cluster, output).await,
         Command::Rebalance(options) => rebalance::run(cluster, &options, output).await,
         Command::Elect(options) => elect::run(cluster, &options, output).await,

@@ -135,8 +135,7 @@ impl Observer {
                     if namesakes.insert(address.clone()) {
                         error!(
                             peer = address,
-                            "a controller belongs to a second cluster with the same ID; not following it. See \"A cluster was founded \
-                             twice\" in docs/operations/recovery.md"
+                            "a controller belongs to a second cluster with the same ID; not following it. Run `klamm cluster health`"
                         );
                     }
                     if self.addresses.iter().all(|address| namesakes.contains(address)) {

@@ -16,9 +16,7 @@ pub enum Error {
     Replay(#[from] ReplayError),
     /// The log has a batch that no quorum of Klamm has written.
     #[error(
-        "the record batch at offset {offset} of the metadata log was not written by Klamm. Restore the complete directory \
-         __cluster_metadata-0 from a backup if this is a single broker, and keep the partitions. In a cluster, see \
-         docs/operations/recovery.md"
+        "the record batch at offset {offset} of the metadata log was not written by Klamm. Run `klamm cluster recover`"
     )]
     NoEntry {
         /// The offset of the batch.

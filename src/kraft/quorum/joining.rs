@@ -106,15 +106,17 @@ impl Node {
                 Status { .. } => {}
             }
         }
-        if self.status().is_new && has_cluster {
+        if !self.status().is_new {
+            waiting.report_no_majority(settings);
+        } else if has_cluster {
             waiting.report(
-                "this node has no metadata yet, and needs an active controller. See docs/operations/recovery.md if the \
-                 majority is lost"
+                "this node has no metadata yet, and needs an active controller. If the majority is lost, the log of a node \
+                 with metadata names the next step"
                     .into(),
             );
-        } else if self.status().is_new && settings.initial_voters.is_empty() {
+        } else if settings.initial_voters.is_empty() {
             waiting.report(NO_FOUNDER.into());
-        } else if self.status().is_new && settings.awaits_bootstrap && is_any_silent {
+        } else if settings.awaits_bootstrap && is_any_silent {
             waiting.report(SILENT_BOOTSTRAP.into());
         } else if let Err(missing) = self.found_cluster(new).await {
             waiting.report(format!(

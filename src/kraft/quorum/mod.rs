@@ -34,7 +34,9 @@ pub use engine::{Voter, VoterEndpoint};
 pub use error::{Error, ProposeError, VoterError};
 pub use node::{Leader, QuorumMember};
 pub use peers::discovery::{ask_cluster_id, find_cluster_id, wait_for_leader};
-pub use recovery::{Losses, Recovery};
+pub use peers::survey::{History, OtherController};
+pub(crate) use recovery::skip_epochs;
+pub use recovery::{Losses, Recovery, SKIPPED_EPOCHS};
 pub use settings::{PeerSettings, Transport, without_cluster};
 pub use store::committed_log::Fetched;
 

@@ -247,6 +247,8 @@ impl Node {
             last: log.last.map(Into::into),
             has_leader: self.has_won(log.vote) || self.follows(log.vote),
             leader: self.leader().map(|leader| leader.voter.address()),
+            origin: Some(self.peers.log.origin()),
+            is_only_voter: self.is_only_voter(),
         }
     }
 

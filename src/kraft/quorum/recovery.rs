@@ -4,20 +4,20 @@
 //! * the log is only extended, and all its entries take effect: the lost majority may have committed any of them;
 //! * the new entries have an epoch that the former voters have not reached, so brokers with newer metadata detect its loss;
 //! * partitions skip leader epochs too. Otherwise a replica that returns could have other records at the same offset and epoch;
-//! * after a restore, no partition with several replicas has an ISR or eligible leader replicas: any of them may have fallen behind since.
-//!   Unclean elections are off, because they would choose the restored node, which is ready first;
+//! * no partition keeps its leader, ISR or eligible leader replicas, and all brokers are fenced: the cluster may have continued beyond this
+//!   log. The controller then collects all copies (`controller/cluster/copies.rs`). An only broker is exempt;
 //! * voters are removed one at a time, because brokers of Apache Kafka accept no other change;
 //! * `quorum-state` has the time of the recovery before the log changes. It keeps the former voters out (`peers/identity.rs`);
 //! * each member skips another number of epochs and producer ids. If two are recovered, neither takes the other's records for its own;
 //! * an interrupted recovery can be repeated.
 
-use super::QuorumConfig;
 use super::engine::{Entry, Membership, Proposal, Voter, node_id};
 use super::error::Error;
 use super::store::batches::{log_id, to_batch};
 use super::store::files::{OpenedFiles, read_files_unchecked};
-use crate::metadata::records::{ConfigRecord, MetadataRecord, PartitionRecord, resource_type};
-use crate::metadata::{ClusterImage, PartitionRegistration, UNCLEAN_ELECTION};
+use super::{History, QuorumConfig};
+use crate::metadata::records::{MetadataRecord, PartitionRecord};
+use crate::metadata::{Broker, ClusterImage, PartitionRegistration};
 use crate::record::{BatchBuilder, BatchView};
 use crate::storage::{self, LogOrigin, RecoveryPoint};
 use crate::types::{BrokerId, LeaderEpoch, Offset, OffsetAndEpoch, PartitionIndex, TimestampMs};
@@ -26,7 +26,9 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 /// More elections than the lost voters can have had without this one, in the quorum or in a partition.
-const SKIPPED_EPOCHS: i32 = 10_000;
+pub const SKIPPED_EPOCHS: i32 = 10_000;
+/// More than any cluster gives out, and few enough for the 53 bits of JavaScript's numbers.
+const PRODUCER_IDS_PER_MS: i64 = 1000;
 const BATCH_RECORDS_MAX: usize = 2000;
 
 /// The metadata log of a stopped controller, which can become the only voter.
@@ -35,8 +37,6 @@ pub struct Recovery {
     config: QuorumConfig,
     /// Its state has all entries applied.
     files: OpenedFiles,
-    /// Whether the cluster has continued beyond the end of this log.
-    is_restored: bool,
 }
 
 /// What a recovery may lose if the other voters never return.
@@ -68,25 +68,20 @@ impl Recovery {
         if let Some(id) = files.state.klamm.as_ref().and_then(|owner| owner.voter_directory) {
             config.directory_id = id.0;
         }
-        Ok(Recovery { directory: directory.to_owned(), config, files, is_restored: false })
+        Ok(Recovery { directory: directory.to_owned(), config, files })
     }
 
-    /// Declares the log outdated. Each partition then waits for all its replicas, and the best log is elected.
-    pub fn mark_restored(&mut self) {
-        self.is_restored = true;
+    /// The state of this log, for a comparison with those of other controllers.
+    pub fn history(&self) -> History {
+        let owner = self.files.state.klamm.as_ref();
+        let last = self.files.snapshot.applied.map(|id| (id.leader_id.term, id.index));
+        History { last, origin: owner.map(|owner| owner.origin.clone()) }
     }
 
-    /// Where a restore turns unclean elections off: a topic, or `None` for the default of the cluster, with the value that it has now.
-    /// A default without a value is included, because the controllers' own settings then apply.
-    pub fn unclean_settings(&self) -> Vec<(Option<&str>, Option<&str>)> {
-        let image = self.image();
-        let topics = image.topics().map(|topic| (Some(topic.name.as_str()), &topic.configs));
-        let all = [(None, &image.default_broker_configs)].into_iter().chain(topics);
-        let values = all.map(|(topic, configs)| (topic, configs.get(UNCLEAN_ELECTION).map(String::as_str)));
-        let may_allow = |(topic, value): &(Option<&str>, Option<&str>)| {
-            self.is_restored && value.map_or(topic.is_none(), |value| value.eq_ignore_ascii_case("true"))
-        };
-        values.filter(may_allow).collect()
+    /// The addresses that the log has for the other voters.
+    pub fn other_addresses(&self) -> Vec<String> {
+        let others = self.files.snapshot.membership.nodes().filter(|(id, _)| node_id(**id) != self.config.node_id);
+        others.map(|(_, voter)| voter.address()).collect()
     }
 
     /// The voters that the recovery removes.
@@ -122,8 +117,7 @@ impl Recovery {
     pub fn apply(self, now: TimestampMs) -> Result<(), Error> {
         let changes = self.voter_changes()?;
         let skips = self.skips();
-        let settings = self.unclean_settings().into_iter().map(|(topic, _)| forbid_unclean_elections(topic));
-        let all_records: Vec<_> = settings.chain(self.skipping_records(skips)).collect();
+        let all_records = self.skipping_records(skips, now);
         let (image, own) = (self.image().clone(), self.config.node_id);
         let OpenedFiles { stored, mut state, .. } = self.files;
         let epoch = state.leader_epoch.max(image.position.epoch.0).saturating_add(SKIPPED_EPOCHS.saturating_mul(skips));
@@ -159,7 +153,8 @@ impl Recovery {
         Ok(())
     }
 
-    fn image(&self) -> &ClusterImage {
+    /// The metadata at the end of the log.
+    pub fn image(&self) -> &ClusterImage {
         self.files.snapshot.replay.image()
     }
 
@@ -171,19 +166,21 @@ impl Recovery {
     }
 
     /// The records that skip the producer ids and the epochs of partitions that the lost voters may have used.
-    fn skipping_records(&self, skips: i32) -> Vec<MetadataRecord> {
-        let image = self.image();
-        let epochs = SKIPPED_EPOCHS.saturating_mul(skips);
-        let mut records = vec![image.skip_producer_ids(self.config.node_id, skips)];
+    fn skipping_records(&self, skips: i32, now: TimestampMs) -> Vec<MetadataRecord> {
+        let (mut image, own) = (self.image().clone(), self.config.node_id);
+        // An earlier recovery of the same log has skipped as many, but at another time.
+        image.next_producer_id.0 = image.next_producer_id.0.max(now.0.saturating_mul(PRODUCER_IDS_PER_MS));
+        let mut records = vec![image.skip_producer_ids(own, skips)];
+        let is_alone = image.brokers.keys().all(|id| *id == own);
+        let others = image.brokers.values().filter(|_| !is_alone);
+        records.extend(others.map(|broker| MetadataRecord::from(&Broker { fenced: true, ..broker.clone() })));
         for topic in image.topics() {
             for (index, partition) in (0..).map(PartitionIndex).zip(&topic.partitions) {
                 let mut record = partition.to_record(topic.id, index);
-                record.leader_epoch.0 = record.leader_epoch.0.saturating_add(epochs);
-                record.partition_epoch.0 = record.partition_epoch.0.saturating_add(epochs);
-                // The log of an only replica is not compared, so it could not be elected again.
-                if self.is_restored && record.replicas.len() > 1 {
-                    clear_complete_replicas(&mut record);
-                }
+                skip_epochs(&mut record, SKIPPED_EPOCHS.saturating_mul(skips));
+                record.leader = Some(own).filter(|_| is_alone && record.replicas == [own]);
+                record.isr = Vec::from_iter(record.leader);
+                (record.eligible_leader_replicas, record.last_known_elr) = (None, None);
                 records.push(record.into());
             }
         }
@@ -212,21 +209,9 @@ pub(super) fn find_divergence(origin: &LogOrigin, position: OffsetAndEpoch) -> O
     (position.offset > shared.offset || position.epoch > shared.epoch).then_some(shared)
 }
 
-/// The record for a topic, or for the default of the cluster.
-fn forbid_unclean_elections(topic: Option<&str>) -> MetadataRecord {
-    let record = ConfigRecord {
-        resource_type: if topic.is_some() { resource_type::TOPIC } else { resource_type::BROKER },
-        resource_name: topic.unwrap_or_default().into(),
-        name: UNCLEAN_ELECTION.into(),
-        value: Some("false".into()),
-    };
-    record.into()
-}
-
-/// Leaves no replica that could be elected without a comparison of all logs.
-fn clear_complete_replicas(record: &mut PartitionRecord) {
-    record.leader = None;
-    record.isr.clear();
-    record.eligible_leader_replicas = None;
-    record.last_known_elr = None;
+/// Lets a partition continue so many epochs later, and records that it may have lost committed records.
+pub(crate) fn skip_epochs(record: &mut PartitionRecord, count: i32) {
+    record.leader_epoch.0 = record.leader_epoch.0.saturating_add(count);
+    record.partition_epoch.0 = record.partition_epoch.0.saturating_add(count);
+    record.unclean_epoch = record.leader_epoch.0;
 }

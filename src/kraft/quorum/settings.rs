@@ -63,6 +63,8 @@ impl From<String> for SendFailure {
 /// The place of a controller among the others. The default is that of a single broker.
 #[derive(Clone, Default)]
 pub struct PeerSettings {
+    /// `klamm cluster recover` with the options for this node, for log lines.
+    pub recover_command: String,
     /// The listeners of this controller. Other controllers use the first one.
     pub endpoints: Vec<VoterEndpoint>,
     /// The voters of a new cluster, with their addresses. They found it together. Later, these addresses win over those in the log.

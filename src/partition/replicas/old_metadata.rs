@@ -46,8 +46,7 @@ impl Partition {
         error!(
             %topic, %partition, leader_epoch = leadership.epoch.0, %broker, log_epoch = log_epoch.0,
             "cannot lead partition: a replica has records of a later leader epoch than the metadata. If this lasts, the \
-             controllers have an older metadata log; stop all nodes and run `klamm cluster recover --restored` \
-             (docs/operations/recovery.md)"
+             controllers have an older metadata log; run `klamm cluster health`"
         );
     }
 }

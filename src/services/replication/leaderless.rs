@@ -9,12 +9,12 @@
 
 use super::Replication;
 use crate::client::{Error, LeaderlessPartition};
-use crate::kraft::membership::RepeatedErrors;
+use crate::kraft::membership::{ClusterMembership, RepeatedErrors};
 use crate::metadata::{Broker, ClusterImage};
 use crate::partition::{PartitionManager, TopicCursor};
 use crate::runtime::logging::warn;
 use crate::runtime::on_blocking_pool;
-use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, TopicPartition};
+use crate::types::{BrokerId, LeaderEpoch, TopicPartition};
 use crate::wire::ErrorCode;
 use crate::wire::extensions::{COMPARED_TAG, REPLICA_LOGS_TAG};
 use crate::wire::replica_logs::{LogEnd, ReplicaLog};
@@ -35,7 +35,7 @@ impl Replication {
         let (mut compared, mut cursor) = (Vec::new(), TopicCursor::default());
         loop {
             applied.mark_unchanged();
-            let own = own_logs(&self.partitions, &mut cursor, self.member.membership().node_id, self.member.epoch());
+            let own = own_logs(&self.partitions, &mut cursor, &self.member);
             if own.is_empty() {
                 repeated_errors.end();
             } else if let Some(later) = self.report(&own, &compared).await {
@@ -107,17 +107,14 @@ impl Replication {
     }
 }
 
-/// The local logs of the partitions that have no leader and other replicas.
-fn own_logs(
-    partitions: &PartitionManager,
-    cursor: &mut TopicCursor,
-    broker: BrokerId,
-    broker_epoch: BrokerEpoch,
-) -> Vec<ReplicaLog> {
+/// The local logs of the partitions that have no leader, and may have other copies.
+fn own_logs(partitions: &PartitionManager, cursor: &mut TopicCursor, member: &ClusterMembership) -> Vec<ReplicaLog> {
+    let (broker, broker_epoch, image) = (member.membership().node_id, member.epoch(), member.image());
     let topics = partitions.changed_topics(cursor).topics;
     let logs = topics.iter().flat_map(|topic| topic.online_partitions()).filter_map(|partition| {
         let leadership = partition.leadership();
-        if leadership.leader.is_some() || leadership.replicas.len() < 2 {
+        let registered = || image.topic_by_id(partition.topic_id())?.partition(partition.topic_partition().partition);
+        if leadership.leader.is_some() || (leadership.replicas.len() < 2 && !registered()?.awaits_copies()) {
             return None;
         }
         cursor.keep(partition.topic_id());

@@ -31,6 +31,7 @@ pub(super) mod properties;
 pub(super) mod provenance;
 pub(super) mod registration;
 mod removals;
+mod replacement;
 mod salvage;
 pub(super) mod seed;
 pub(super) mod startup_reserve;

@@ -23,6 +23,10 @@ pub(crate) struct MetadataDirectory {
 }
 
 impl MetadataDirectory {
+    pub(crate) fn path(&self) -> &Path {
+        &self.path
+    }
+
     /// Creates and locks the directory `path`. `None`: it is the data directory.
     pub(crate) fn open(disk: &Disk, data: &Path, path: &Path) -> Result<Option<MetadataDirectory>, Error> {
         disk.create_folders(path).map_err(Error::io("create", path))?;

@@ -164,8 +164,8 @@ impl Examination {
         if self.each().all(|(_, found)| found.idle_transactions.is_empty()) {
             return Ok(Vec::new());
         }
-        let mut cluster = Cluster::connect(settings.clone()).await?;
-        if !crate::txn::may_describe_all(&mut cluster).await {
+        let cluster = Cluster::connect(settings.clone()).await?;
+        if !crate::txn::may_describe_all(&cluster).await {
             eprintln!("klamm: open transactions were not checked, which needs Describe on all transactional IDs");
             return Ok(Vec::new());
         }

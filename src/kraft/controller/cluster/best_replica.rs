@@ -16,13 +16,14 @@
 //!
 //! Source: KIP-966, "balanced" recovery.
 
-use super::ClusterSettings;
 use super::changes::Changes;
 use super::heartbeat::check_epoch;
 use super::partition_change::{Election, PartitionChange};
 use super::request_error::RequestError;
+use super::{ClusterSettings, copies};
 use crate::controller::{Controller, Decision};
 use crate::metadata::{Broker, ClusterImage, PartitionRegistration, Topic};
+use crate::quorum::{SKIPPED_EPOCHS, skip_epochs};
 use crate::runtime::logging::warn;
 use crate::types::{BrokerEpoch, BrokerId, PartitionIndex, TimestampMs, TopicId};
 use crate::wire::ErrorCode;
@@ -30,6 +31,7 @@ use crate::wire::extensions::COMPARED_TAG;
 use crate::wire::replica_logs::{LogEnd, ReplicaLog};
 use bytes::Bytes;
 use kafka_protocol::messages::AlterPartitionRequest;
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The reported logs of the partitions without a leader.
@@ -137,8 +139,23 @@ impl ReportedLogs {
     /// Decides the elections. Must follow [`add`](ReportedLogs::add) with the same image.
     pub(super) fn decide(&self, image: &ClusterImage, settings: &ClusterSettings, now: TimestampMs) -> Decision<()> {
         let mut changes = Changes::new(image, settings);
+        let are_copies_known = LazyCell::new(|| copies::are_all_known(image));
         for ((id, index), reports) in &self.0 {
             let Some((topic, partition)) = find(image, *id, *index) else { continue };
+            if partition.awaits_copies() {
+                // The same backup was recovered before.
+                if let Some(used) =
+                    reports.logs.iter().map(|log| log.end.epoch).max().filter(|used| *used > partition.leader_epoch)
+                {
+                    let mut record = partition.to_record(*id, *index);
+                    skip_epochs(&mut record, (used.0 - partition.leader_epoch.0).saturating_add(SKIPPED_EPOCHS));
+                    changes.push(record);
+                    continue;
+                }
+                if !*are_copies_known {
+                    continue;
+                }
+            }
             // A broker reports its logs a moment before it is unfenced.
             let is_starting = |id: &BrokerId| !changes.can_lead(partition, *id);
             let has_starting_reporter = reports.logs.iter().map(|log| &log.broker).any(is_starting);
@@ -225,7 +242,8 @@ impl Reports {
         // A broker also reports its logs while it stops, and from a new directory.
         let is_best_of_all = self.missing(partition).next().is_none()
             && partition.replicas.iter().all(|id| changes.can_lead(partition, *id));
-        (is_best_of_all || changes.election(topic) == Election::Unclean).then_some(Election::Best(best.broker))
+        let may_be_unclean = changes.election(topic) == Election::Unclean && !partition.awaits_copies();
+        (is_best_of_all || may_be_unclean).then_some(Election::Best(best.broker))
     }
 
     fn later_starts<'a>(&'a self, log: &'a ReplicaLog) -> impl Iterator<Item = &'a ReplicaLog> {

@@ -12,6 +12,7 @@ mod activation;
 mod best_replica;
 mod changes;
 mod clocks;
+mod copies;
 mod detection;
 mod directories;
 mod duties;
@@ -35,7 +36,7 @@ use crate::metadata::{CLUSTER_FEATURES, ClusterImage, Feature};
 use crate::runtime::logging::info;
 use crate::types::{BrokerEpoch, BrokerId, Offset, TimestampMs};
 use crate::wire::ErrorCode;
-use crate::wire::extensions::{ACCEPTED_LOGS_TAG, CLOCKS_TAG, REPLICA_LOGS_TAG, json};
+use crate::wire::extensions::{ACCEPTED_LOGS_TAG, CLOCKS_TAG, COPIES_TAG, REPLICA_LOGS_TAG, json};
 use crate::wire::messages::{UnregisterControllerRequest, UnregisterControllerResponse};
 use crate::wire::replica_logs::ReplicaLog;
 use best_replica::ReportedLogs;
@@ -226,6 +227,14 @@ impl Controller {
                 Ok(field) => AlterPartitionResponse::default().with_unknown_tagged_field(REPLICA_LOGS_TAG, field),
                 Err(error) => AlterPartitionResponse::default().with_error_code(error.code.code()),
             };
+        }
+        if let Some(copies) = json::decode::<Vec<_>>(&request.unknown_tagged_fields, COPIES_TAG) {
+            let decided = self.answer(|image| {
+                let broker = heartbeat::check_epoch(image, BrokerId(request.broker_id.0), request.broker_epoch)?;
+                Ok(copies::decide(image, &self.cluster.settings, broker.id, &copies))
+            });
+            return AlterPartitionResponse::default()
+                .with_error_code(decided.await.map_or_else(|error| error.code.code(), |_| 0));
         }
         match self.answer(|image| isr::decide(image, &self.cluster.settings, &request)).await {
             Ok(decided) => AlterPartitionResponse::default().with_topics(decided.reply),

@@ -139,6 +139,9 @@ impl PartitionChange {
         match self.election {
             Election::Complete(leader) => return Elected { leader: Some(leader), is_unclean: false },
             Election::Best(leader) => return Elected { leader: Some(leader), is_unclean: true },
+            Election::Online | Election::Preferred | Election::Unclean if partition.awaits_copies() => {
+                return Elected { leader: None, is_unclean: false };
+            }
             Election::Online | Election::Preferred | Election::Unclean | Election::Forced => {}
         }
         let is_compared =

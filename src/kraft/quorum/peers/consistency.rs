@@ -20,7 +20,7 @@ pub(in crate::quorum) enum Contradiction {
     Vote,
     #[error(
         "the metadata logs of two controllers contradict each other: a node was restored from a backup, or belongs to a copy of the \
-         cluster. See docs/operations/recovery.md"
+         cluster"
     )]
     Log,
     #[error("two controllers have won the same election: one of them belongs to a copy of the cluster")]

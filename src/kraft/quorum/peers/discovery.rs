@@ -43,6 +43,14 @@ impl Waiting {
         Waiting { quiet_until: Instant::now() + settings.timeout, logged: BTreeSet::new() }
     }
 
+    /// For a node whose cluster has existed.
+    pub(in crate::quorum) fn report_no_majority(&mut self, settings: &PeerSettings) {
+        self.report(format!(
+            "no controller is active. Start the others. If most of them have lost their metadata, stop this node, and run `{}`",
+            settings.recover_command
+        ));
+    }
+
     pub(in crate::quorum) fn report(&mut self, error: String) {
         if Instant::now() >= self.quiet_until && self.logged.insert(error.clone()) {
             warn!(error, "waiting for other controllers");
@@ -98,6 +106,7 @@ pub async fn wait_for_leader(id: BrokerId, cluster: &ClusterId, settings: &PeerS
     let mut waiting = Waiting::new(settings);
     let has_leader = |status: &Status| status.cluster == *cluster && status.leader.is_some();
     while !Survey::take(id, settings, &mut waiting).await.statuses.iter().any(has_leader) {
+        waiting.report_no_majority(settings);
         sleep(settings.heartbeat_interval()).await;
     }
 }

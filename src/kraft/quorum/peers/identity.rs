@@ -15,17 +15,14 @@ use futures_util::future::join_all;
 use tokio::time::timeout;
 
 /// How a node continues whose metadata log cannot take part in the quorum.
-const START_AGAIN: &str =
-    "To let it join again with its partitions, move the directory __cluster_metadata-0 out of its data directory";
+const START_AGAIN: &str = "Run `klamm cluster rejoin`";
 
 /// Why a controller does not take part in the quorum.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(in crate::quorum) enum Rejection {
     #[error("node {0} belongs to another cluster, {1}")]
     OtherCluster(BrokerId, ClusterId),
-    #[error(
-        "node {0} belongs to another cluster with the same ID. See \"A cluster was founded twice\" in docs/operations/recovery.md"
-    )]
+    #[error("node {0} belongs to another cluster with the same ID. Run `klamm cluster health`")]
     OtherFounding(BrokerId),
     #[error("node {0} has another data directory than the expected controller")]
     OtherDirectory(BrokerId),
@@ -35,6 +32,8 @@ pub(in crate::quorum) enum Rejection {
     NotStored(BrokerId),
     #[error("node {0} has a metadata log from before `klamm cluster recover`")]
     NotRecovered(BrokerId),
+    #[error("node {0} has left this quorum by `klamm cluster recover`")]
+    HasLeft(BrokerId),
     #[error("node {recipient} has an active controller, and does not know node {sender} at {address}")]
     UnknownAddress { recipient: BrokerId, sender: BrokerId, address: String },
     #[error("node {0} responded at its previous address a moment ago")]
@@ -48,15 +47,12 @@ pub(in crate::quorum) enum Rejection {
     Replaced(BrokerId),
     #[error(
         "this node is no longer a controller of its cluster, which `klamm cluster recover` has continued without it (reported by node \
-         {0}). {START_AGAIN}. If the recovery was a mistake, leave __cluster_metadata-0 in place, and undo the recovery \
-         (docs/operations/recovery.md)"
+         {0}). {START_AGAIN}"
     )]
     Recovered(BrokerId),
     #[error(
         "this node's metadata log comes from `klamm cluster recover`, and the cluster was recovered later without it (reported by node \
-         {0}). If both recoveries followed the same failure, its partitions must not join that cluster: they could replace newer \
-         records. See \"Two nodes were recovered\" in docs/operations/recovery.md. If the later one continued this node's cluster, \
-         see \"Two disks are lost\""
+         {0}). {START_AGAIN}"
     )]
     RecoveredLater(BrokerId),
     #[error(
@@ -100,6 +96,8 @@ impl Node {
         if have_logs && *recovered_at != log.recovered_at {
             return Err(match *recovered_at {
                 time if time > log.recovered_at => Rejection::NotRecovered(id),
+                // The sender may belong to a working majority, which does not ask this node to join.
+                _ if !is_status && !matches!(request, Request::Join { .. }) => Rejection::HasLeft(id),
                 0 => Rejection::Recovered(id),
                 _ => Rejection::RecoveredLater(id),
             });

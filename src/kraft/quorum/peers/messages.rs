@@ -103,6 +103,11 @@ pub(in crate::quorum) struct Status {
     pub(in crate::quorum) has_leader: bool,
     /// The address of the active controller.
     pub(in crate::quorum) leader: Option<String>,
+    /// The origin of its log. Earlier versions leave it out.
+    pub(in crate::quorum) origin: Option<LogOrigin>,
+    /// Whether it needs no other voter.
+    #[serde(default)]
+    pub(in crate::quorum) is_only_voter: bool,
 }
 
 /// The role of a node after its request to join.

@@ -9,3 +9,4 @@ pub(super) mod namesakes;
 pub(super) mod network;
 pub(super) mod requests;
 mod rivals;
+pub(super) mod survey;

@@ -34,9 +34,8 @@ impl Namesakes {
         if has_room && met_at.insert(address.to_owned(), Instant::now()).is_none() {
             error!(
                 peer = address,
-                "another controller belongs to a second cluster with the same ID: a node with an empty disk has founded the cluster \
-                 again. The two exchange no metadata, but clients may write to either. See \"A cluster was founded twice\" in \
-                 docs/operations/recovery.md"
+                "another controller belongs to a second cluster with the same ID. The two exchange no metadata, but clients may write to \
+                 either. Run `klamm cluster health`"
             );
         }
     }

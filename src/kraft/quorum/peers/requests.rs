@@ -104,8 +104,8 @@ impl Node {
         if checked.is_err() && !self.role.was_contradicted.swap(true, Ordering::Relaxed) {
             error!(
                 "this node cannot follow the active controller, which lacks metadata that is committed here. Another node was \
-                 restored from a backup, or belongs to a copy of the cluster. Stop all nodes, and choose the metadata to keep with \
-                 `klamm cluster recover` (docs/operations/recovery.md)"
+                 restored from a backup, or belongs to a copy of the cluster. Stop all nodes, and run `{}`",
+                self.peers.settings.recover_command
             );
         }
         checked.map_err(|error| error.to_string())

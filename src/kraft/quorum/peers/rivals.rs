@@ -1,7 +1,9 @@
-//! Detects that `klamm cluster recover` has continued one cluster on two nodes.
+//! Detects that a cluster which `klamm cluster recover` has continued also runs elsewhere.
 //!
-//! Each of them is the only voter of its log, and would never call the other. So the active controller of a recovered cluster asks the
-//! configured controllers that are not among its members. As with any former voter, the log of the earlier recovery has to stop.
+//! The recovered node is the only voter of its log, and would never call the others. So it asks the configured controllers that are not
+//! among its members.
+//!
+//! Invariant: only a lone voter stops: before a working majority, or before a later recovery. Otherwise, health reports both clusters.
 
 use super::messages::{Request, Status};
 use crate::quorum::engine::node_id;
@@ -10,24 +12,42 @@ use crate::quorum::settings::FailureKind;
 use tokio::time::sleep;
 
 impl Node {
-    /// Stops this node if it leads a recovered cluster, and a configured controller has a log that was recovered later. Never returns.
+    /// Never returns.
     pub(in crate::quorum) async fn watch_for_later_recovery(&self) {
         let settings = &self.peers.settings;
         loop {
             let is_recovered = || self.peers.log.state().recovered_at != 0;
             self.wait_until(|| is_recovered() && self.is_active() && !self.absent_addresses().is_empty()).await;
             for address in self.absent_addresses() {
-                let response = settings.send::<Status>(&address, &self.peers.header(Request::Status), &[]).await;
-                if response.is_err_and(|failure| failure.kind == FailureKind::Dismissed) {
-                    self.failure.report(format!(
-                        "`klamm cluster recover` has continued this cluster twice: here, and later for the controller at {address}. \
-                         This node stops, because two clusters with one ID would both take records. Its data is unchanged; see \"Two \
-                         nodes were recovered\" in docs/operations/recovery.md"
-                    ));
-                }
+                self.check_rival(&address).await;
             }
             sleep(settings.timeout).await;
         }
+    }
+
+    async fn check_rival(&self, address: &str) {
+        let settings = &self.peers.settings;
+        let Err(refusal) = settings.send::<Status>(address, &self.peers.header(Request::Status), &[]).await else {
+            return;
+        };
+        let Ok(other) = settings.ask_status(address).await else { return };
+        // A controller that has just joined follows this one.
+        let has_own_leader = other.leader.is_some_and(|leader| leader != self.voter.address());
+        if other.cluster != self.peers.cluster_id || !has_own_leader {
+            return;
+        }
+        let cause = match refusal.kind {
+            _ if !self.is_only_voter() => return self.peers.namesakes.record(address),
+            FailureKind::Dismissed => "has continued this cluster twice: here, and later for",
+            FailureKind::Other if !other.is_only_voter => "was not needed: a majority still works, with",
+            FailureKind::Other | FailureKind::OtherFounding | FailureKind::WithoutCluster => {
+                return self.peers.namesakes.record(address);
+            }
+        };
+        self.failure.report(format!(
+            "`klamm cluster recover` {cause} the controller at {address}. This node stops, and its data is unchanged. Run `klamm cluster \
+             rejoin`"
+        ));
     }
 
     /// The configured addresses that belong to no member of the quorum.

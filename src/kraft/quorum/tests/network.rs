@@ -73,6 +73,7 @@ impl Network {
     /// The settings of a controller with these others in `controller.quorum.voters`.
     pub(super) fn settings(self: &Arc<Self>, name: &str, voters: &[&str]) -> PeerSettings {
         PeerSettings {
+            recover_command: String::new(),
             endpoints: vec![VoterEndpoint { name: "CONTROLLER".into(), host: name.into(), port: 1 }],
             initial_voters: voters.iter().map(|name| (id_of(name), address(name))).collect(),
             joins_as_voter: true,

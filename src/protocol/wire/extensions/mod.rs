@@ -82,6 +82,8 @@ extensions! {
     LEASE_TAG = 10_010, Fetch, "ClusterAction", "unreleased";
     /// Request: the broker's time. Response, in a cluster of three nodes or more: the ids and times of other nodes. Both in JSON
     CLOCKS_TAG = 10_011, BrokerHeartbeat, "ClusterAction", "unreleased";
+    /// Request, after `klamm cluster recover`: the topic ids and partitions of which the sender has unassigned copies, in JSON
+    COPIES_TAG = 10_012, AlterPartition, "ClusterAction", "unreleased";
     /// Query about mirrors (`mirror::query`)
     MIRROR_TAG = 10_030, DescribeLogDirs, "Describe; also Alter to check a source", "0.3.0";
     /// Request, for each topic: empty. A mirror extends its own topic. The field prevents mistakes, and replaces no permission
