@@ -52,7 +52,7 @@ pub(super) struct Disk {
     pub(super) config: LogConfig,
     pub(super) tuning: Tuning,
     pub(super) clock: Clock,
-    id: TopicId,
+    pub(super) id: TopicId,
 }
 
 impl Disk {

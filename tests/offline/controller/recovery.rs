@@ -14,6 +14,7 @@ use crate::support::nodes::{
     wait_until_in_sync, write,
 };
 use crate::support::process::{Finished, run};
+use crate::support::programs::advice::{follow, follow_last_line, wait_for_finding};
 use crate::support::programs::shell::Shell;
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, fetch, new_producer, set, values};
@@ -69,14 +70,13 @@ fn expect_records(nodes: &[&Broker], topic: &Topic, earlier: &[&str]) {
 }
 
 #[test]
-fn the_only_voter_skips_leader_epochs_each_time_that_it_is_declared_restored() {
+fn the_only_voter_skips_leader_epochs_each_time_that_it_is_recovered() {
     let site = new_site();
     let ([one, two, three], topic) = found(&site);
     let data = two.data();
     let [_, survivor, _] = [one, two, three].map(Broker::into_directory);
     let recover = |more: &[&str]| klamm(&[&["cluster", "recover", "--data-dir", text(&data)][..], more].concat());
     recover(&["--yes"]).expect_success("recover");
-    assert!(recover(&["--yes"]).expect_success("recover").contains("add --restored"));
     assert_eq!(recover(&["--restored"]).code, Some(2), "it asks first");
     for _ in 0..2 {
         recover(&["--restored", "--yes"]).expect_success("recover");
@@ -89,31 +89,9 @@ fn the_only_voter_skips_leader_epochs_each_time_that_it_is_declared_restored() {
 }
 
 #[test]
-fn after_a_restore_a_replica_that_was_in_sync_waits_for_the_others() {
-    restore_an_outdated_node(&new_site(), &[NO_DEFAULT]);
-}
-
-#[test]
-fn a_restore_turns_unclean_elections_off_and_says_how_to_turn_them_on() {
-    let allowing = ["broker '' unclean.leader.election.enable=true", "topic TOPIC unclean.leader.election.enable=true"];
-    restore_an_outdated_node(&new_site(), &allowing);
-}
-
-#[test]
-fn a_restore_overrides_unclean_elections_in_the_settings_of_the_nodes() {
-    restore_an_outdated_node(&new_site().on_all(["unclean.leader.election.enable=true"]), &[NO_DEFAULT]);
-}
-
-const NO_DEFAULT: &str = "broker '' unclean.leader.election.enable=";
-
-/// The `settings` are arguments of `klamm config set`. They apply before the recovery, which must print them.
-fn restore_an_outdated_node(site: &Cluster, settings: &[&str]) {
+fn after_a_recovery_a_replica_that_was_in_sync_waits_for_the_others_even_if_unclean_elections_are_allowed() {
+    let site = &new_site().on_all(["unclean.leader.election.enable=true"]);
     let ([one, two, three], topic) = found(site);
-    let command = |setting: &&str| format!("klamm config set {}", setting.replace("TOPIC", &topic.name));
-    let commands: Vec<_> = settings.iter().map(command).collect();
-    for command in &commands {
-        Shell::new(three.address()).output(command);
-    }
     let data = three.data();
     let outdated = three.into_directory();
     wait_until_in_sync(&one, &topic, 2);
@@ -123,10 +101,7 @@ fn restore_an_outdated_node(site: &Cluster, settings: &[&str]) {
     for directory in [&one, &two] {
         std::fs::remove_dir_all(directory.path().join(METADATA)).unwrap();
     }
-    let recovered = klamm(&["cluster", "recover", "--restored", "--yes", "--data-dir", text(&data)]);
-    let printed = recovered.errors.clone() + &recovered.expect_success("recover");
-    let advised: Vec<_> = printed.lines().map(str::trim).filter(|line| line.starts_with("klamm config set")).collect();
-    assert_eq!(advised, commands);
+    klamm(&["cluster", "recover", "--yes", "--data-dir", text(&data)]).expect_success("recover");
 
     let [three] = start_in(site, [(3, outdated)]);
     wait_until("the partitions wait", || three.log().contains("partitions stay without a leader"));
@@ -149,10 +124,9 @@ fn a_data_directory_can_be_named_beside_a_file_with_the_metadata_directory() {
         command.current_dir(directory.path()).args(["cluster", "recover", "--restored", "--yes"]).args(more);
         run(&mut command, b"", COMMAND_TIMEOUT)
     };
-    for (given, hint) in [(["--data-dir", text(&data)], "add --config"), (["--config", text(&file)], "--data-dir")] {
-        let refused = recover(&given);
-        assert!(refused.code == Some(1) && refused.errors.contains(hint), "{}", refused.errors);
-    }
+    let refused = recover(&["--config", text(&file)]);
+    assert!(refused.code == Some(1) && refused.errors.contains("--data-dir"), "{}", refused.errors);
+    assert!(recover(&["--data-dir", text(&data)]).errors.contains("This continues from offset"));
     recover(&["--config", text(&file), "--data-dir", text(&data)]).expect_success("recover");
 }
 
@@ -171,9 +145,7 @@ fn a_cluster_continues_from_one_survivor_and_a_former_voter_stops() {
     let lost = unconfirmed.errors.lines().find(|line| line.contains("only the removed nodes have"));
     assert_eq!(lost.map(|line| line.matches("single-").count()), Some(2), "{}", unconfirmed.errors);
     let advice = recover(&["--yes"]).expect_success("recover");
-    assert!(advice.contains("node 2 is the only voter. Start it") && advice.contains("still has partitions"));
-    assert!(advice.contains("klamm txn hanging"), "{advice}");
-    assert!(recover(&["--yes"]).expect_success("recover").contains("already"));
+    assert!(advice.contains("node 2 is the only voter. Start it"), "{advice}");
     let [two] = start_in(&site, [(2, survivor)]);
     let epochs: Vec<i32> =
         partitions(&mut Client::connect(two.address()), &topic).iter().map(|one| one.leader_epoch).collect();
@@ -183,8 +155,12 @@ fn a_cluster_continues_from_one_survivor_and_a_former_voter_stops() {
     let returned = run(&mut former.command(), b"", COMMAND_TIMEOUT);
     assert_eq!(returned.code, Some(1));
     assert!(returned.errors.contains("`klamm cluster recover` has continued without it"), "{}", returned.errors);
-    std::fs::remove_dir_all(former.directory().join(METADATA)).unwrap();
+    follow_last_line(&returned.errors);
     let [one, three] = concurrently([former, site.node(3)], Node::start);
+    let shell = Shell::new(three.address());
+    let report = wait_for_finding(&shell, "broker 3 has another data directory");
+    let elected = follow(&shell, report.lines().last().unwrap()).expect_success("the election");
+    assert!(elected.contains("unknown"), "{elected}");
     expect_records(&[&one, &two, &three], &topic, &["first"]);
 }
 
@@ -475,6 +451,11 @@ fn two_recovered_nodes_change_no_records_of_each_other() {
     wait_until("the earlier one stops", || !earlier.is_running());
     assert!(earlier.log().contains("has continued this cluster twice"), "{}", earlier.log());
     assert_eq!([logs(&earlier), logs(&later)], before);
-    let [one, three] = site.start([1, 3]);
+    follow_last_line(&earlier.log());
+    let [one, three] = start_in(&site, [(1, earlier.into_directory()), (3, empty())]);
     expect_records(&[&one, &later, &three], &topic, &["first", "at node 2"]);
+    let shell = Shell::new(later.address());
+    follow(&shell, wait_for_finding(&shell, "were set aside").lines().last().unwrap()).expect_success("put back");
+    let appended = shell.output("klamm consume set-aside -e");
+    assert!(appended.lines().count() >= 3 && appended.lines().all(|value| value == "at node 1"), "{appended}");
 }

@@ -4,6 +4,7 @@
 //! * Random moments and positions depend on a seed, which is printed and can be set with `KLAMM_TEST_SEED`.
 //! * Sleeps only choose the moment of a failure. Conditions are checked repeatedly until a deadline.
 
+mod advice;
 mod anomalies;
 mod backup;
 mod bank;

@@ -1,5 +1,6 @@
 //! Runs the commands of `klamm` as a user does: in a shell, on a terminal or from the image.
 
+pub mod advice;
 pub mod first_day;
 pub mod handover;
 pub mod image;

@@ -90,20 +90,30 @@ impl Node {
 
     /// Gives the node a disk of its own, and Klamm a clock.
     pub fn add_machine(&mut self) {
+        require("strace", "strace");
+        self.add_disk();
+        if self.program == Program::Klamm {
+            self.add_clock();
+        }
+    }
+
+    /// Lets [`set_clock`](Node::set_clock) work from the next start on.
+    pub fn add_clock(&mut self) {
         let library = format!("/usr/lib/{}-linux-gnu/faketime/libfaketimeMT.so.1", std::env::consts::ARCH);
         assert!(
             Path::new(&library).exists(),
             "this test needs {library}; on Debian or Ubuntu, run: sudo apt-get install faketime"
         );
-        require("strace", "strace");
-        self.add_disk();
-        if self.program == Program::Klamm {
-            self.set_clock(0);
-            self.command.env("LD_PRELOAD", library).env("FAKETIME_TIMESTAMP_FILE", self.directory.join("clock"));
-            let options =
-                ["FAKETIME_CACHE_DURATION", "FAKETIME_DONT_FAKE_MONOTONIC", "FAKETIME_DISABLE_SHM", "NO_FAKE_STAT"];
-            self.command.envs(options.map(|name| (name, "1")));
-        }
+        self.set_clock(0);
+        self.command.env("LD_PRELOAD", library).env("FAKETIME_TIMESTAMP_FILE", self.directory.join("clock"));
+        let options =
+            ["FAKETIME_CACHE_DURATION", "FAKETIME_DONT_FAKE_MONOTONIC", "FAKETIME_DISABLE_SHM", "NO_FAKE_STAT"];
+        self.command.envs(options.map(|name| (name, "1")));
+    }
+
+    /// Lets the node look for damage all the time.
+    pub fn check_often(&mut self) {
+        self.command.env("KLAMM_STORAGE_CHECK_INTERVAL", "2s").env("KLAMM_STORAGE_CHECK_RATE", "1GiB");
     }
 
     /// Lets Klamm found the cluster for which Apache Kafka's nodes are formatted.
@@ -121,12 +131,18 @@ impl Node {
 
     pub fn start(&mut self) {
         assert!(self.process.is_none(), "node {} is already running", self.host);
+        self.annotate_log("start");
         let log = self.open_log();
         self.command.stdout(log.try_clone().expect("a file can be shared"));
         self.process = Some(Process::start(&mut self.command, log));
     }
 
     /// Whether there is a process. It may have failed.
+    /// The log since the last start.
+    pub fn log_of_process(&self) -> String {
+        self.log().rsplit("== start\n").next().unwrap_or_default().into()
+    }
+
     pub fn is_started(&self) -> bool {
         self.process.is_some()
     }

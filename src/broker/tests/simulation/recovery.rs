@@ -4,7 +4,7 @@
 //! |---|---|
 //! | two nodes that are a majority of the voters | a controller changes the metadata, and a leader acknowledges a record |
 //! | the same, but one has lost data, or has crashed during a start or before it had the topic | the partition may instead wait for the third node, if neither of the two is eligible |
-//! | all nodes | also, all are in the ISR and have equal logs |
+//! | all nodes | also, all are in the ISR and have equal logs. After the loss of a disk, that can take an operator's election |
 
 use super::clients::{self, change_metadata, produce};
 use super::cluster::Cluster;
@@ -12,7 +12,9 @@ use super::plan::Operator;
 use super::process::{Process, TOPIC};
 use super::records;
 use super::world::{NODES, TIMEOUT};
+use crate::metadata::{Broker, PartitionRegistration};
 use crate::types::BrokerId;
+use kafka_protocol::messages::ElectLeadersRequest;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -91,6 +93,23 @@ impl Cluster {
             && (self.world.plan.operator == Operator::ChangesVoters || voters() == NODES.len())
     }
 
+    /// Gives up a lost disk, as an operator does when health says so: all nodes run, and partitions have had time to get a leader.
+    fn elect_without_lost_disk(&self) {
+        let Some((process, quorum)) = self.world.active() else { return };
+        let image = quorum.image();
+        let is_waiting = |partition: &PartitionRegistration| {
+            partition.leader.is_none() && image.brokers.values().any(|broker| partition.has_replaced_directory(broker))
+        };
+        if image.topics().flat_map(|topic| &topic.partitions).any(is_waiting)
+            && NODES.iter().all(|id| !self.has_fault(*id) && image.brokers.get(id).is_some_and(Broker::is_active))
+            && let Some(controller) = process.serving().map(|started| started.controller.clone())
+        {
+            self.world.record(format_args!("the operator elects"));
+            let request = ElectLeadersRequest::default().with_election_type(1).with_topic_partitions(None);
+            process.spawn(async move { drop(controller.elect_leaders(request).await) });
+        }
+    }
+
     fn check_settings(&self) {
         let Some((_, quorum)) = self.world.active() else { return };
         let image = quorum.image();
@@ -121,6 +140,9 @@ impl Cluster {
             self.world.expect_no_violation();
             if is_done {
                 return;
+            }
+            if deadline - Instant::now() < BOUND / 2 {
+                self.elect_without_lost_disk();
             }
             let state = |at: &Arc<Process>| at.quorum.get().map(|quorum| (quorum.state(), quorum.members()));
             let states = || self.world.running().iter().map(state).collect::<Vec<_>>();

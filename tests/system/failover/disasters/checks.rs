@@ -32,7 +32,9 @@ impl Deployment<'_> {
     pub fn check(&mut self) {
         self.expect_writes(&TOPICS);
         self.expect_marks();
-        self.wait_for("all replicas are in sync", |cluster| cluster.find_unless(|_, one| one.isr_nodes.len() == 3));
+        self.wait_for("all replicas are in sync", |cluster| {
+            cluster.find_unless(|_, one| one.isr_nodes.len() == one.replica_nodes.len())
+        });
         self.wait_for("all brokers have their own addresses", Self::check_addresses);
         self.request("three voters have the metadata", &klamm::internal::client::quorum_request(), 2, |found| {
             let Some(quorum) = found.topics.first().map(|topic| &topic.partitions[0]) else { return false };
@@ -66,14 +68,21 @@ impl Deployment<'_> {
         });
     }
 
-    /// Waits until the group's offset and the topic's setting can be read, and have the last mark.
+    /// Waits until the group's offset can be read, and has the last mark.
     #[track_caller]
-    pub fn expect_marks(&mut self) {
+    pub fn expect_committed_mark(&mut self) {
         let marks = self.marks.clone();
         let fetch = OffsetFetchRequest::default().with_group_id(GroupId(text(GROUP))).with_topics(None);
         let found = self.request("the group's offsets can be read", &fetch, 7, |found| found.error_code == 0);
         let offset = found.topics.first().map(|topic| topic.partitions[0].committed_offset);
         assert!(offset.is_some_and(|offset| marks.contains(&offset)), "lost commit: {offset:?} instead of {marks:?}");
+    }
+
+    /// The same, also for the topic's setting.
+    #[track_caller]
+    pub fn expect_marks(&mut self) {
+        self.expect_committed_mark();
+        let marks = self.marks.clone();
         let describe = describe_settings(&topic_name(SYNCED), &[MARK_SETTING]);
         self.request(&format!("the topic's setting is in {marks:?}"), &describe, 4, |found| {
             let value = found.results[0].configs.first().and_then(|setting| setting.value.as_ref()?.parse().ok());

@@ -7,9 +7,13 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use kafka_protocol::ResponseError;
+use kafka_protocol::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
 use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
-use kafka_protocol::messages::{DeleteRecordsRequest, FindCoordinatorRequest, GroupId, IncrementalAlterConfigsRequest};
+use kafka_protocol::messages::{
+    AlterPartitionReassignmentsRequest, DeleteRecordsRequest, FindCoordinatorRequest, GroupId,
+    IncrementalAlterConfigsRequest,
+};
 use kafka_protocol::protocol::Request;
 use rustix::process::Signal;
 
@@ -113,6 +117,7 @@ impl<'a> Deployment<'a> {
             node.host = site.host(node.id);
             node.configure(&site.settings());
             node.set_program(self.network, None);
+            node.check_often();
         }
         self.writers.iter().for_each(|writer| writer.pause().site = site);
     }
@@ -154,7 +159,19 @@ impl<'a> Deployment<'a> {
         self.marks = mark..=mark;
     }
 
-    fn set(&mut self, topic: &str, name: &str, value: i64) {
+    /// Moves the only replica of a topic.
+    pub fn reassign(&mut self, topic: &str, to: u8) {
+        let replicas = vec![i32::from(to).into()];
+        let partitions = vec![ReassignablePartition::default().with_replicas(Some(replicas.clone()))];
+        let topics = vec![ReassignableTopic::default().with_name(topic_name(topic)).with_partitions(partitions)];
+        let request = AlterPartitionReassignmentsRequest::default().with_topics(topics);
+        self.request("a move begins", &request, 0, |done| done.error_code == 0);
+        self.wait_for("the move ends", |cluster| {
+            cluster.find_unless(|name, one| name != topic || one.replica_nodes == replicas)
+        });
+    }
+
+    pub fn set(&mut self, topic: &str, name: &str, value: i64) {
         let setting = AlterableConfig::default().with_name(text(name)).with_value(Some(text(&value.to_string())));
         let resource = AlterConfigsResource::default().with_resource_type(2).with_resource_name(text(topic));
         let request =

@@ -9,6 +9,8 @@
 
 mod checks;
 mod deployment;
+mod mishaps;
+mod operator;
 mod plan;
 mod records;
 mod round;
@@ -28,7 +30,8 @@ use deployment::Deployment;
 use plan::Plan;
 use site::Site;
 
-const ROUNDS_PER_HISTORY: usize = 5;
+const ROUNDS: usize = 12;
+const ROUNDS_PER_HISTORY: usize = 3;
 const CLUSTERS: usize = 4;
 
 #[test]
@@ -36,7 +39,7 @@ fn three_nodes_keep_their_records_and_serve_again_after_each_disaster() {
     let _alone = ONE_AT_A_TIME.lock();
     let seed = seed();
     let disasters = plan::selected();
-    let rounds = variable("KLAMM_TEST_ROUNDS").unwrap_or(disasters.len());
+    let rounds = variable("KLAMM_TEST_ROUNDS").unwrap_or(ROUNDS);
     let plans = plan::draw(&mut Random::new(seed, 0), &disasters, rounds);
     let only = variable("KLAMM_TEST_POINT");
     let histories = plans.chunks(ROUNDS_PER_HISTORY).enumerate();

@@ -18,7 +18,7 @@ pub enum Disaster {
     Wipe,
     /// The victim starts again with its partitions, but without its metadata log.
     WipeMetadata,
-    /// The victim alone is restored from a backup, against the advice of the manual.
+    /// The victim alone is restored from a backup.
     RestoreOne,
     /// All nodes end at once, and return.
     AllDown,
@@ -36,11 +36,27 @@ pub enum Disaster {
     Restore,
     /// Backups of all nodes run as a second cluster, beside the first.
     StartCopy,
+    /// A bit flips in a record of the victim.
+    DamagedRecord,
+    /// The same in all replicas.
+    DamagedEverywhere,
+    /// Only the victim keeps an intact metadata log.
+    MostMetadataDamaged,
+    AllMetadataDamaged,
+    /// The victim starts once without its volume.
+    MissingVolume,
+    /// `klamm cluster recover` runs on the victim while the others work.
+    NeedlessRecovery,
+    /// It runs on the victim, whose metadata is old.
+    OutdatedRecovery,
+    /// `klamm cluster elect` gives up records of the victim, which returns.
+    EarlyElection,
+    WrongClock,
 }
 
 use Disaster::*;
 
-const DISASTERS: [Disaster; 17] = [
+const DISASTERS: [Disaster; 26] = [
     NodeGone,
     NodeFrozen,
     NodeCutOff,
@@ -58,6 +74,15 @@ const DISASTERS: [Disaster; 17] = [
     Move,
     Restore,
     StartCopy,
+    DamagedRecord,
+    DamagedEverywhere,
+    MostMetadataDamaged,
+    AllMetadataDamaged,
+    MissingVolume,
+    NeedlessRecovery,
+    OutdatedRecovery,
+    EarlyElection,
+    WrongClock,
 ];
 
 /// How a process ends.
@@ -79,6 +104,8 @@ pub struct Plan {
     pub trim: Option<i64>,
     /// The time between the starts of two nodes.
     pub stagger: Duration,
+    /// Selects the damaged byte, or a variant of the disaster.
+    pub place: u64,
 }
 
 /// The disasters that `KLAMM_TEST_DISASTERS` names, separated by commas, or else all.
@@ -104,6 +131,7 @@ pub fn draw(random: &mut Random, disasters: &[Disaster], rounds: usize) -> Vec<P
             // Every run has a new replica of a trimmed log.
             trim: (random.one_in(2) || disaster == Wipe).then(|| random.below(40)),
             stagger: Duration::from_millis(*random.pick(&[0, 0, 50, 700])),
+            place: random.below(1000),
         }
     };
     (0..rounds).map(draw_one).collect()

@@ -2,11 +2,11 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use rustix::process::Signal;
 
 use super::deployment::{Deployment, SYNCED, TOPICS, UNSYNCED};
+use super::mishaps;
 use super::plan::{Disaster, End, Plan};
 use super::records::Records;
 use super::site::IDS;
@@ -15,8 +15,8 @@ use crate::failover::cluster::TIMEOUT;
 use crate::failover::ledger::METADATA_LOG;
 use crate::failover::network::address;
 use crate::failover::nodes::{Node, klamm};
+use crate::support::broker;
 use crate::support::process::run;
-use crate::support::{broker, wait_until_within};
 
 /// The batches and producer epochs that the writers of a copy skip, so that the original cannot take their records for its own.
 const SKIPPED_BATCHES: u64 = 1_000_000;
@@ -79,7 +79,17 @@ pub fn play(plan: &Plan, cluster: &mut Deployment) {
         }
         Disaster::Restore => restore(plan, cluster),
         Disaster::StartCopy => start_copy(plan, cluster),
+        Disaster::DamagedRecord => mishaps::damage_records(plan, cluster, 1),
+        Disaster::DamagedEverywhere => mishaps::damage_records(plan, cluster, IDS.len()),
+        Disaster::MostMetadataDamaged => mishaps::damage_metadata(plan, cluster, &others(plan)),
+        Disaster::AllMetadataDamaged => mishaps::damage_metadata(plan, cluster, &IDS),
+        Disaster::MissingVolume => mishaps::miss_volume(plan, cluster),
+        Disaster::NeedlessRecovery => mishaps::recover_needlessly(plan, cluster),
+        Disaster::OutdatedRecovery => mishaps::recover_outdated(plan, cluster),
+        Disaster::EarlyElection => mishaps::elect_too_early(plan, cluster),
+        Disaster::WrongClock => mishaps::use_wrong_clock(plan, cluster),
     }
+    cluster.operate();
     cluster.check();
 }
 
@@ -112,12 +122,12 @@ fn start_without_metadata(node: &mut Node) {
     node.start();
 }
 
-fn start_lagging(plan: &Plan, cluster: &mut Deployment) {
+pub fn start_lagging(plan: &Plan, cluster: &mut Deployment) {
     cluster.start(plan.lagging.as_slice(), plan.stagger);
 }
 
 /// Ends all nodes at once. These lose their disks.
-fn end_all(plan: &Plan, cluster: &mut Deployment, wiped: &[u8]) {
+pub fn end_all(plan: &Plan, cluster: &mut Deployment, wiped: &[u8]) {
     cluster.end(&IDS, plan.end);
     wiped.iter().for_each(|id| cluster.node(*id).replace_disk());
     if plan.end == End::PowerCut {
@@ -126,11 +136,11 @@ fn end_all(plan: &Plan, cluster: &mut Deployment, wiped: &[u8]) {
 }
 
 /// Starts all nodes, the victim first.
-fn start_all(plan: &Plan, cluster: &mut Deployment) {
+pub fn start_all(plan: &Plan, cluster: &mut Deployment) {
     cluster.start(&[&[plan.victim], &others(plan)[..]].concat(), plan.stagger);
 }
 
-fn others(plan: &Plan) -> Vec<u8> {
+pub fn others(plan: &Plan) -> Vec<u8> {
     IDS.into_iter().filter(|id| *id != plan.victim).collect()
 }
 
@@ -160,13 +170,8 @@ fn recover(plan: &Plan, cluster: &mut Deployment) {
     cluster.accept_losses(&TOPICS);
     // Two nodes are enough to acknowledge a mark.
     cluster.marks = cluster.marks.start() - 1..=*cluster.marks.end();
-    let survivor = cluster.node(plan.victim);
-    let mut command = broker::program();
-    command.args(["cluster", "recover", "--yes", "--data-dir"]).arg(survivor.data());
-    run(&mut command, b"", TIMEOUT).expect_success("klamm cluster recover");
-    survivor.start();
-    elect(cluster);
-    cluster.start(&others(plan), plan.stagger);
+    start_all(plan, cluster);
+    cluster.operate();
     cluster.expect_marks();
     cluster.mark();
 }
@@ -203,15 +208,6 @@ fn restore_one(plan: &Plan, cluster: &mut Deployment) {
     serve_without_victim(plan, cluster);
     restore_own_backup(cluster.node(plan.victim));
     cluster.node(plan.victim).start();
-    wait_until_within(TIMEOUT, "the restored node exits or catches up", || {
-        std::thread::sleep(Duration::from_millis(100));
-        cluster.node(plan.victim).has_failed() || cluster.find_unless(|_, one| one.isr_nodes.len() == 3).is_ok()
-    });
-    let victim = cluster.node(plan.victim);
-    if victim.has_failed() {
-        victim.wait();
-        start_without_metadata(victim);
-    }
 }
 
 fn restore(plan: &Plan, cluster: &mut Deployment) {
@@ -241,6 +237,7 @@ fn start_copy(plan: &Plan, cluster: &mut Deployment) {
         copy.writers.push(Writer::start(copy.site, (writer.topic, writer.index), records, epoch));
     }
     start_all(plan, &mut copy);
+    copy.operate();
     copy.check();
     copy.mark();
     start_lagging(plan, cluster);

@@ -1,6 +1,7 @@
 //! Elections among the reported logs of a partition whose ISR is gone.
 
 use super::*;
+use crate::controller::{RiskyElection, RiskyElections};
 use crate::metadata::LOG_REPORTS;
 use crate::types::LeaderEpoch;
 use crate::wire::extensions::{ACCEPTED_LOGS_TAG, RETAINED_RECORDS_TAG};
@@ -363,8 +364,9 @@ fn an_unclean_election_is_counted_while_the_partition_recovers_from_another_one(
     assert!(outage.is_unclean());
     let (cluster, logs) = (&outage.cluster, [outage.log(1, 1, 70)]);
     let (records, _) = elections::decide(&cluster.image, &cluster.settings, &leaders::request(1, "a"), &logs).unwrap();
-    let counted: Vec<_> = records.iter().filter_map(crate::controller::unclean_election).collect();
-    assert_eq!(counted, [(outage.topic, PartitionIndex(0), BrokerId(1))]);
+    let counted = RiskyElections::default();
+    records.iter().filter_map(RiskyElection::find).for_each(|election| counted.record(&cluster.image, election));
+    assert_eq!((counted.unclean.get(), counted.unproven.get()), (1, 0));
 }
 
 #[test]

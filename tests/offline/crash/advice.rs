@@ -1,0 +1,99 @@
+//! A single broker loses its metadata or has damaged records, and the operator runs the commands that it prints.
+
+use std::fs;
+use std::os::unix::fs::FileExt;
+
+use crate::support::broker::{Broker, DATA, command};
+use crate::support::programs::advice::{follow, follow_last_line, wait_for_finding};
+use crate::support::programs::shell::Shell;
+use crate::support::requests::Topic;
+use crate::support::transactions::abort_commit_and_begin;
+
+const METADATA: &str = "__cluster_metadata-0";
+const READ: &str = "klamm consume orders -e";
+
+fn with_orders() -> (Broker, Shell) {
+    let broker = Broker::start_with(&["offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1"]);
+    let shell = Shell::new(broker.address());
+    shell.output("klamm topic create orders -p 1 -c retention.ms=-1; for value in one two three; do echo $value | klamm produce orders; done");
+    shell.output("klamm consume orders --group billing -n 2");
+    (broker, shell)
+}
+
+fn overwrite(broker: &Broker, partition: &str, text: &str) {
+    let path = broker.data().join(partition).join(format!("{:020}.log", 0));
+    let at = memchr::memmem::find(&fs::read(&path).unwrap(), text.as_bytes()).unwrap();
+    fs::File::options().write(true).open(path).unwrap().write_all_at(b"?", at as u64).unwrap();
+}
+
+#[test]
+fn rebuilt_metadata_keeps_records_and_offsets_and_leaves_a_secured_broker_closed() {
+    let (mut broker, _) = with_orders();
+    broker.kill();
+    fs::remove_dir_all(broker.data().join(METADATA)).unwrap();
+    let (directory, log) = Broker::try_start_in(broker.into_directory(), &[]).err().expect("the start is refused");
+    assert!(follow_last_line(&log).contains("This rebuilds 2 topics"));
+
+    let open_by_default = [
+        "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        "allow.everyone.if.no.acl.found=true",
+    ];
+    let secured = Broker::start_in(directory, &open_by_default);
+    for line in [READ, "klamm topic create other"] {
+        Shell::new(secured.address()).fails(line, 1, "AUTHORIZATION_FAILED");
+    }
+    let broker =
+        Broker::start_in(secured.into_directory(), &["log.retention.ms=1", "log.retention.check.interval.ms=1"]);
+    let shell = Shell::new(broker.address());
+    assert_eq!(
+        shell.output("echo four | klamm produce orders; klamm consume orders --group billing -n 2"),
+        "three\nfour\n"
+    );
+    shell.output("klamm cluster health");
+    assert_eq!(shell.output(READ), "one\ntwo\nthree\nfour\n");
+}
+
+#[test]
+fn a_topic_that_restored_metadata_lacks_comes_back_with_its_committed_records_at_their_offsets() {
+    let (mut broker, shell) = with_orders();
+    let data = broker.data().display().to_string();
+    shell.output(&format!("klamm backup {data} monday"));
+    let topic = Topic::create(&mut broker.client(), 1, &[]);
+    abort_commit_and_begin(&mut broker.client(), &topic);
+    let read = format!("klamm consume {} -e -f '%o %s\\n'", topic.name.as_str());
+    let committed = shell.output(&read);
+    broker.kill();
+    shell.output(&format!("klamm cluster recover --yes --data-dir {data} --from monday"));
+    let broker = Broker::start_in(broker.into_directory(), &[]);
+    let shell = Shell::new(broker.address());
+    shell.fails("klamm cluster set-aside --put-back --yes", 1, "name a topic for them");
+    follow(&shell, &wait_for_finding(&shell, "were set aside")).expect_success("put back");
+    assert_eq!((committed.lines().count(), shell.output(&read)), (1, committed));
+    let open = shell.output("klamm consume set-aside -e -J");
+    assert!(open.lines().count() == 1 && open.contains("klamm.set-aside.transaction"), "{open}");
+    shell.output("klamm cluster health");
+}
+
+#[test]
+fn the_broker_finds_damage_and_one_command_skips_it() {
+    let (mut broker, _) = with_orders();
+    broker.stop();
+    overwrite(&broker, "orders-0", "two");
+    overwrite(&broker, "__consumer_offsets-0", "billing");
+    let mut broker = Broker::start_in(broker.into_directory(), &[]);
+    wait_for_finding(&Shell::new(broker.address()), "__consumer_offsets-0 is damaged");
+    broker.stop();
+
+    let directory = broker.into_directory();
+    let mut checking = command(&directory.path().join(DATA), &[]);
+    checking.env("KLAMM_STORAGE_CHECK_INTERVAL", "100ms");
+    let (mut broker, _) = Broker::start_by(directory, checking);
+    let shell = Shell::new(broker.address());
+    let report = wait_for_finding(&shell, "orders-0 is damaged on broker 1: 1 record from offset 1 on");
+    shell.fails(READ, 1, "CORRUPT_MESSAGE");
+    follow(&shell, &report).expect_success("skip-damage");
+    assert_eq!(shell.output(READ), "one\nthree\n");
+    assert_eq!(shell.output("klamm cluster health >&2 && klamm consume orders --group billing -n 1"), "three\n");
+    broker.stop();
+    shell.output(&format!("klamm log verify {}", broker.data().display()));
+}
