@@ -1,11 +1,13 @@
 //! The health of a broker, for load balancers, orchestrators and people.
 
 use super::summary::Figure;
-use super::{AdminState, RunningBroker, with_broker};
+use super::{AdminState, RunningBroker, STALL_TIMEOUT, with_broker};
 use crate::partition::PartitionManager;
 use crate::security::Tls;
+use futures_util::future::OptionFuture;
 use serde::Serialize;
 use std::sync::Arc;
+use tokio::time::timeout;
 
 const CONTROLLER: &str = "controller";
 
@@ -71,9 +73,14 @@ struct Details {
 
 pub(super) async fn check(state: Arc<AdminState>) -> Health {
     let is_stopping = state.stop.is_cancelled();
-    let details = with_broker(state, details).await;
+    let are_workers_stalled = OptionFuture::from(state.running.get().map(|running| running.are_workers_stalled()));
+    let (details, are_workers_stalled) =
+        tokio::join!(timeout(STALL_TIMEOUT, with_broker(state.clone(), details)), are_workers_stalled);
+    let is_stalled = details.is_err() || are_workers_stalled == Some(true);
+    let details = details.ok().flatten();
     let status = match &details {
         _ if is_stopping => Status::Stopping,
+        _ if is_stalled => Status::Failing,
         None => Status::Starting,
         Some(details) if details.free_bytes.is_none() => Status::Failing,
         Some(details) if details.is_full => Status::Full,

@@ -3,6 +3,7 @@
 //! Invariants:
 //! * except for changes, it takes no lock that an append takes;
 //! * it responds from before the partitions are opened until the broker has stopped;
+//! * it has its own thread, so that health checks and metrics answer while a disk hangs. All other handlers run on the workers;
 //! * metrics are computed on request, so they cost nothing if nobody reads them.
 //!
 //! Called by `broker`.
@@ -61,9 +62,10 @@ use crate::server::api::Handlers;
 use crate::tools::schema::{self, Registry, RegistryConfig};
 use access::{Access, guard, only_operators};
 use axum::Router;
+use axum::extract::Request;
 use axum::http::header::{ACCEPT, CONTENT_TYPE};
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
-use axum::middleware::{from_fn, from_fn_with_state};
+use axum::middleware::{Next, from_fn, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use connections::Peer;
@@ -78,9 +80,11 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::runtime::Handle;
+use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use tokio_util::sync::{CancellationToken, DropGuard};
+use tokio_util::task::AbortOnDropHandle;
 #[cfg(not(feature = "console"))]
 use without_console as console;
 
@@ -88,6 +92,12 @@ use without_console as console;
 const LAST_RESPONSES_TIMEOUT: Duration = Duration::from_millis(500);
 /// How long a page or a sample waits for a broker.
 const BROKER_TIMEOUT: Duration = Duration::from_secs(3);
+/// After this time, workers that start no task count as stalled.
+const STALL_TIMEOUT: Duration = Duration::from_secs(3);
+/// Half of the time that Prometheus waits by default.
+const METRICS_TIMEOUT: Duration = Duration::from_secs(5);
+/// Limits the threads that a hanging disk can hold.
+const SCRAPES_MAX: usize = 4;
 
 /// The parts of a broker that the console and metrics read.
 pub struct AdminContext {
@@ -134,6 +144,10 @@ struct RunningBroker {
 }
 
 impl RunningBroker {
+    async fn are_workers_stalled(&self) -> bool {
+        timeout(STALL_TIMEOUT, self.runtime.spawn(async {})).await.is_err()
+    }
+
     /// An admin client for one page or sample. It reads from this broker without ACLs.
     fn admin_client(&self) -> client::admin::Admin {
         client::admin::Admin::new(self.context.services.router.with_timeout(BROKER_TIMEOUT))
@@ -146,6 +160,7 @@ struct AdminState {
     /// Cancelled when the broker begins to stop.
     stop: CancellationToken,
     access: Access,
+    scrapes: Arc<Semaphore>,
 }
 
 /// The admin listener. Dropping it closes the listener.
@@ -154,6 +169,7 @@ pub struct Admin {
     state: Arc<AdminState>,
     served: JoinHandle<io::Result<()>>,
     end: DropGuard,
+    _thread: DropGuard,
 }
 
 impl Admin {
@@ -161,7 +177,7 @@ impl Admin {
     /// is starting. `stop` is cancelled when the broker begins to stop.
     ///
     /// # Errors
-    /// The local address of the listener cannot be determined.
+    /// The process is out of threads or file descriptors.
     pub fn serve(
         listener: TcpListener,
         config: AdminConfig,
@@ -170,7 +186,12 @@ impl Admin {
     ) -> io::Result<Admin> {
         let (address, end) = (listener.local_addr()?, CancellationToken::new());
         let access = Access::new(config, address.ip());
-        let state = Arc::new(AdminState { running: OnceLock::new(), stop, access });
+        let state = Arc::new(AdminState {
+            running: OnceLock::new(),
+            stop,
+            access,
+            scrapes: Arc::new(Semaphore::new(SCRAPES_MAX)),
+        });
         let router = Router::new()
             .route("/api/v1/dev/reset", post(reset::reset))
             .route("/api/v1/dev/fail-next", post(faults::fail_next))
@@ -178,6 +199,7 @@ impl Admin {
             .merge(console::routes())
             .layer(from_fn_with_state(state.clone(), guard))
             .layer(from_fn_with_state(state.clone(), console::finish))
+            .layer(from_fn_with_state(Handle::current(), run_on_workers))
             .route("/metrics", get(serve_metrics))
             .route("/livez", get(async || "the process answers\n"))
             .route("/readyz", get(serve_ready))
@@ -185,10 +207,14 @@ impl Admin {
             .layer(from_fn(connections::track))
             .with_state(state.clone())
             .into_make_service_with_connect_info::<Peer>();
+        let (listener, thread_end) = (listener.into_std()?, CancellationToken::new());
+        let thread = runtime::start_side_thread("admin", thread_end.clone())?;
+        let (_entered, thread_end) = (thread.enter(), thread_end.drop_guard());
+        let listener = TcpListener::from_std(listener)?;
         let served = axum::serve(LimitedListener::new(listener, security), router)
             .with_graceful_shutdown(end.clone().cancelled_owned());
         let served = tokio::spawn(served.into_future());
-        Ok(Admin { address, state, served, end: end.drop_guard() })
+        Ok(Admin { address, state, served, end: end.drop_guard(), _thread: thread_end })
     }
 
     /// The address on which it listens.
@@ -241,6 +267,11 @@ async fn sample_history(running: Arc<RunningBroker>, stop: CancellationToken) {
     }
 }
 
+async fn run_on_workers(workers: axum::extract::State<Handle>, request: Request, next: Next) -> Response {
+    let response = AbortOnDropHandle::new(workers.spawn(next.run(request))).await;
+    response.unwrap_or_else(|_| StatusCode::INTERNAL_SERVER_ERROR.into_response())
+}
+
 /// Runs `work` on a thread that may block.
 async fn blocking<T: Send + 'static>(
     running: Arc<RunningBroker>,
@@ -263,10 +294,17 @@ async fn with_broker<T: Send + 'static>(
 async fn serve_metrics(axum::extract::State(state): State, headers: HeaderMap) -> Response {
     let accepted = headers.get(ACCEPT).and_then(|value| value.to_str().ok()).unwrap_or_default();
     let format = metrics::Format::accepted(accepted);
-    match with_broker(state, move |running| metrics::render(running, format)).await {
-        Some(Ok(text)) => ([(CONTENT_TYPE, HeaderValue::from_static(format.content_type()))], text).into_response(),
-        Some(Err(error)) => (StatusCode::INTERNAL_SERVER_ERROR, format!("{error}\n")).into_response(),
-        None => (StatusCode::SERVICE_UNAVAILABLE, "the broker is starting\n").into_response(),
+    let Some(running) = state.running.get() else {
+        return (StatusCode::SERVICE_UNAVAILABLE, "the broker is starting\n").into_response();
+    };
+    let page = async {
+        let is_stalled = running.are_workers_stalled().await;
+        let permit = state.scrapes.clone().acquire_owned().await;
+        blocking(running.clone(), move |running| (metrics::render(running, format, is_stalled), permit)).await.0
+    };
+    match timeout(METRICS_TIMEOUT, page).await.unwrap_or_else(|_| metrics::render_stalled(format)) {
+        Ok(text) => ([(CONTENT_TYPE, HeaderValue::from_static(format.content_type()))], text).into_response(),
+        Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, format!("{error}\n")).into_response(),
     }
 }
 

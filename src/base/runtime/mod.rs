@@ -18,6 +18,7 @@ mod outgoing;
 mod parallel;
 mod pinned_directory;
 pub mod polled;
+mod side_thread;
 #[cfg(debug_assertions)]
 pub mod simulation;
 mod task;
@@ -36,4 +37,5 @@ pub use loggers::{Loggers, ROOT_LOGGER};
 pub use outgoing::{Next, Outgoing};
 pub use parallel::{Parallel, in_parallel};
 pub use polled::polled;
+pub use side_thread::start_side_thread;
 pub use task::{Task, in_process, spawn};

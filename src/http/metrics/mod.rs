@@ -21,6 +21,7 @@ use prometheus_client::collector::Collector;
 use prometheus_client::encoding::text::encode;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeGaugeValue, EncodeLabelSet};
 use prometheus_client::metrics::MetricType;
+use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::registry::Registry;
 use std::fmt;
 use std::sync::Arc;
@@ -52,9 +53,20 @@ impl Format {
 }
 
 /// Renders all metrics with their current values.
-pub(super) fn render(running: &Arc<RunningBroker>, format: Format) -> Result<String, fmt::Error> {
+pub(super) fn render(running: &Arc<RunningBroker>, format: Format, is_stalled: bool) -> Result<String, fmt::Error> {
     let mut registry = Registry::default();
     registry.register_collector(Box::new(Metrics { running: running.clone(), snapshot: Snapshot::take(running) }));
+    write(registry, format, is_stalled)
+}
+
+/// The page of a broker whose state cannot be read in time.
+pub(super) fn render_stalled(format: Format) -> Result<String, fmt::Error> {
+    write(Registry::default(), format, true)
+}
+
+fn write(mut registry: Registry, format: Format, is_stalled: bool) -> Result<String, fmt::Error> {
+    let stalled = ConstGauge::new(i64::from(is_stalled));
+    registry.register("klamm_stalled", "Whether the broker's threads wait for seconds, usually for a disk", stalled);
     let mut text = String::new();
     encode(&mut text, &registry)?;
     Ok(match format {

@@ -1,8 +1,9 @@
 //! The thread on which a process sends and answers pings.
 
 use crate::runtime::logging::warn;
+use crate::runtime::start_side_thread;
 use std::sync::OnceLock;
-use tokio::runtime::{Builder, Handle};
+use tokio::runtime::Handle;
 use tokio::task::AbortHandle;
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
@@ -38,7 +39,11 @@ impl Liveness {
         if crate::runtime::simulation::current().is_some() {
             return None;
         }
-        let start = || self.start().inspect_err(|error| warn!(%error, "could not start the thread for pings")).ok();
+        let start = || {
+            start_side_thread("liveness", self.stop.clone())
+                .inspect_err(|error| warn!(%error, "could not start the thread for pings"))
+                .ok()
+        };
         self.thread.get_or_init(start).as_ref()
     }
 
@@ -46,22 +51,6 @@ impl Liveness {
     pub(super) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) -> OwnedTask {
         let runtime = self.thread().cloned().unwrap_or_else(Handle::current);
         OwnedTask(runtime.spawn(crate::runtime::in_process(task)).abort_handle())
-    }
-
-    fn start(&self) -> std::io::Result<Handle> {
-        let (started, start) = std::sync::mpsc::sync_channel(1);
-        let stop = self.stop.clone();
-        std::thread::Builder::new().name("liveness".into()).spawn(move || {
-            match Builder::new_current_thread().enable_all().build() {
-                Ok(runtime) => {
-                    let _ = started.send(Ok(runtime.handle().clone()));
-                    runtime.block_on(stop.cancelled());
-                    runtime.shutdown_background();
-                }
-                Err(error) => drop(started.send(Err(error))),
-            }
-        })?;
-        start.recv().map_err(std::io::Error::other)?
     }
 }
 

@@ -19,6 +19,7 @@ use tempfile::TempDir;
 use super::broker::{InProcess, config};
 use crate::support::batch::Batch;
 use crate::support::cluster::{Cluster, concurrently};
+use crate::support::console::Console;
 use crate::support::nodes::klamm;
 use crate::support::raw::{Client, decode_response};
 use crate::support::requests::{
@@ -236,7 +237,6 @@ fn a_full_node_leaves_the_isrs_and_returns_and_consumers_continue_if_all_are_ful
     nodes[0].wait_until_in_sync(&topic);
 
     nodes.iter().for_each(|node| node.disk.is_full.store(true, Ordering::Relaxed));
-    nodes.iter().for_each(|node| node.wait_for_readiness("the disk is full"));
     wait_until("the spare replicas have left", || nodes[0].partitions(&topic).iter().all(|(_, isr)| isr.len() == 2));
     for index in 0..3 {
         let latest = ListOffsetsPartition::default().with_partition_index(index).with_timestamp(-1);
@@ -248,6 +248,7 @@ fn a_full_node_leaves_the_isrs_and_returns_and_consumers_continue_if_all_are_ful
             end == 2 && values(&fetch(&mut leader, 12, &topic, index, 0)) == ["first", "second"]
         });
     }
+    nodes[nodes[0].partitions(&topic)[0].0 as usize - 1].wait_for_readiness("is ready");
     wait_until("an offset is committed", || {
         let commit = commit_request(&group, &topic, 2);
         nodes.iter().any(|node| node.client().call(&commit, 8).topics[0].partitions[0].error_code == 0)
@@ -288,4 +289,26 @@ fn a_full_node_that_has_left_the_isr_deletes_the_records_that_its_leader_deletes
         let found = fetch(&mut nodes[1].client(), 12, &topic, 0, 0);
         found.error_code == ResponseError::OffsetOutOfRange.code()
     });
+}
+
+#[test]
+fn a_single_broker_answers_health_checks_and_scrapes_while_its_disk_holds_all_workers() {
+    let (data, disk) = (crate::support::files::memory_directory::make(), Arc::new(IllDisk::default()));
+    let mut config = config(data.path(), &[]);
+    config.admin.listen = Some(HostPort { host: "127.0.0.1".into(), port: 0 });
+    let node = Node { id: 1, broker: InProcess::start(config, Disk::watched(disk.clone())), disk, _data: data };
+    let mut producers = [(); 8].map(|()| node.client());
+    let topic = Topic::create(&mut producers[0], 8, &[]);
+    (0..8).for_each(|index| drop(produce(&mut producers[0], 9, &topic, index, Batch::of(&["first"]).build())));
+    let metrics = || Console::at(&node.broker.console()).get("/metrics").1;
+    assert!(metrics().contains("\nklamm_stalled 0\n"));
+
+    node.freeze(|_| true);
+    for (index, producer) in (0..).zip(&mut producers) {
+        producer.send(&produce_request(9, &topic, &[(index, Batch::of(&["second"]).build())]), 9);
+    }
+    node.wait_for_readiness("does not respond");
+    assert!(metrics().contains("\nklamm_stalled 1\n"));
+    node.thaw();
+    node.wait_for_readiness("is ready");
 }
