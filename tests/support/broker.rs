@@ -174,7 +174,7 @@ impl Broker {
 
     /// Like [`Broker::start_ours`], with a limit on open file descriptors.
     pub fn start_with_descriptors(descriptors: u32, overrides: &[&str]) -> Broker {
-        let directory = tempfile::tempdir().expect("a temporary directory can be made");
+        let directory = super::files::memory_directory::make();
         let unlimited = command(&directory.path().join(DATA), overrides);
         let mut limited = Command::new("sh");
         let script = format!("ulimit -n {descriptors}; exec \"$0\" \"$@\"");

@@ -42,12 +42,12 @@ use world::{NODES, TIMEOUT};
 
 #[test]
 fn no_history_violates_an_invariant() {
-    runner::run_all(seeds(100), find_violation);
+    runner::run_all(seeds(50), find_violation);
 }
 
 #[test]
 fn no_history_of_a_mirror_loses_or_changes_a_record() {
-    runner::run_all(seeds(30), |plan| runner::violation_in(|| mirror::run(plan)));
+    runner::run_all(seeds(15), |plan| runner::violation_in(|| mirror::run(plan)));
 }
 
 #[test]

@@ -182,7 +182,7 @@ fn a_compacted_log_survives_kills_and_power_failures_after_each_change() {
     let events = recorder.take();
     assert!(ledger.cleaned > 3, "only {} runs of the cleaner removed records", ledger.cleaned);
     let rounds = rounds(1);
-    at_each_point(events.len(), |at| {
+    at_each_point(events.len(), seed, |at| {
         (0..rounds).for_each(|round| check_crashes(&ledger, &events, at, seed, (at * rounds + round) as u64));
     });
     println!("{} changes, {} runs of the cleaner, {} records", events.len(), ledger.cleaned, ledger.records.len());

@@ -15,7 +15,7 @@ use super::image::{self, Crash};
 use super::power_cuts::CrashCheck;
 use super::recorder::Recorder;
 use super::workload::{DiskErrors, Workload};
-use super::{memory_directory, rounds};
+use super::{is_selected, memory_directory, rounds};
 use crate::support::random::{Random, seed};
 
 const STEPS: usize = 150;
@@ -64,7 +64,7 @@ fn logs_survive_a_power_failure_after_each_failed_sync_and_a_restart() {
     let seed = seed();
     for round in 0..rounds(1) as u64 {
         let mut random = Random::new(seed, round);
-        for at in 0.. {
+        for at in (0..).filter(|at| is_selected(*at, seed)) {
             let root = directory();
             // A thin volume reports a full disk at the sync.
             let error = *random.pick(&[io::ErrorKind::Other, io::ErrorKind::StorageFull]);

@@ -48,7 +48,7 @@ fn damage_each_file(original: &Path, histories: &[PartitionHistory], random: &mu
             cases.extend(damages.into_iter().map(|damage| (path.clone(), damage)));
         }
     }
-    at_each_point(cases.len() - 1, |at| {
+    at_each_point(cases.len() - 1, random.below(usize::MAX) as u64, |at| {
         let (path, damage) = &cases[at];
         let damaged = copy_of(original);
         damage.apply(&damaged.path().join(path));

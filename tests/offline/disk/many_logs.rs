@@ -31,7 +31,7 @@ fn logs_that_were_synced_together_survive_a_power_failure_after_each_change() {
     append(&logs, 1);
     directory.close(&logs).unwrap();
     let events = recorder.take();
-    at_each_point(events.len(), |at| {
+    at_each_point(events.len(), seed, |at| {
         let image = tempfile::tempdir_in(memory_directory()).unwrap();
         image::make(&events[..at], None, Crash::PowerCut, &mut Random::new(seed, at as u64), image.path());
         let (directory, logs) = open(image.path(), Disk::system());

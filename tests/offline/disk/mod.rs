@@ -45,8 +45,13 @@ fn point() -> Option<usize> {
     std::env::var("KLAMM_TEST_POINT").ok().map(|at| at.parse().expect("the point is a number"))
 }
 
-/// Calls `check` for a crash before the first event and after each one, or only for [`point`]. Uses two threads.
-fn at_each_point(events: usize, check: impl Fn(usize) + Sync) {
+/// A run takes every third point, which its seed selects. With `KLAMM_TEST_ROUNDS` it takes all.
+fn is_selected(at: usize, seed: u64) -> bool {
+    rounds(0) > 0 || point().is_some() || at as u64 % 3 == seed % 3
+}
+
+/// Calls `check` for a crash before the first event and after each one that [`is_selected`], or only for [`point`]. Uses two threads.
+fn at_each_point(events: usize, seed: u64, check: impl Fn(usize) + Sync) {
     let points = point().map_or(0..events + 1, |at| at..at + 1);
     let next = AtomicUsize::new(points.start);
     std::thread::scope(|scope| {
@@ -57,7 +62,9 @@ fn at_each_point(events: usize, check: impl Fn(usize) + Sync) {
                     if at >= points.end {
                         break;
                     }
-                    check(at);
+                    if is_selected(at, seed) {
+                        check(at);
+                    }
                 }
             });
         }

@@ -33,7 +33,7 @@ fn logs_survive_kills_and_power_failures_after_each_change() {
     let histories = Workload::new(root.path(), &recorder, recorder.disk(), DiskErrors::Unexpected, seed).run(EVENTS);
     let events = recorder.take();
     let (rounds, checked) = (rounds(1), AtomicUsize::new(0));
-    at_each_point(events.len(), |at| {
+    at_each_point(events.len(), seed, |at| {
         for round in 0..rounds {
             for crash in [Crash::Kill, Crash::PowerCut] {
                 let stream = (at * rounds + round) as u64 * 2 + u64::from(crash == Crash::PowerCut);

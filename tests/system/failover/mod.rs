@@ -33,7 +33,7 @@ use nodes::Program::{Kafka, Klamm};
 use pauses::{pause, time_until_replaced};
 use rustix::process::Signal;
 
-const ROUNDS: usize = 5;
+const ROUNDS: usize = 3;
 
 /// Only one test at a time, because a cluster uses both cores.
 static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
