@@ -74,9 +74,32 @@ groups:
         expr: klamm_set_aside_folders > 0
         annotations:
           summary: "{{ $labels.instance }} has set aside records that its leaders do not have"
-          description: >-
-            Acknowledged records may be lost for consumers. The broker's log names the directories, which end in -truncated-stray. Read them
-            with `klamm log cat`, then remove them. See "Records that were set aside" in docs/operations/durability.md.
+          description: They may have been acknowledged. `klamm cluster set-aside` lists them, and puts them back.
+      - alert: KlammUnprovenElection
+        expr: >-
+          increase(klamm_unproven_elections_total[1h]) > 0
+          or (klamm_unproven_elections_total > 0 unless klamm_unproven_elections_total offset 1h)
+        annotations:
+          summary: "{{ $labels.instance }} has elected leaders after a failure of all replicas"
+          description: Records that no disk had are lost, if there were any. Its log names the partitions.
+      - alert: KlammDamage
+        expr: >-
+          klamm_damaged_replicas > 0 or increase(klamm_damage_repairs_total[1h]) > 0
+          or (klamm_damage_repairs_total > 0 unless klamm_damage_repairs_total offset 1h)
+        annotations:
+          summary: "{{ $labels.instance }} has found damaged records"
+          description: Check its disk, and run `klamm cluster health`.
+      - alert: KlammClockWrong
+        expr: klamm_clock_untrusted > 0
+        for: 5m
+        annotations:
+          summary: "No majority confirms the clock of {{ $labels.instance }}"
+          description: Nothing expires there until you correct the time. `klamm cluster health` names the difference.
+      - alert: KlammStalled
+        expr: klamm_stalled > 0
+        annotations:
+          summary: "The threads of {{ $labels.instance }} wait for seconds"
+          description: Check whether its disk hangs.
       - alert: KlammDiskGone
         expr: kafka_log_logmanager_offlinelogdirectorycount > 0
         annotations:

@@ -94,6 +94,26 @@ tests:
         expr: count by (instance) (ALERTS{alertname="KlammRecordsSetAside", alertstate="firing"})
         exp_samples: [{labels: '{instance="restarted"}', value: 1}]
 
+  - name: damage, clocks, stalls and unproven elections
+    interval: 1m
+    input_series:
+      - {series: 'klamm_damaged_replicas{instance="damaged"}', values: "0 1x20"}
+      - {series: 'klamm_damage_repairs_total{instance="repaired"}', values: "1x20"}
+      - {series: 'klamm_damage_repairs_total{instance="intact"}', values: "0x20"}
+      - {series: 'klamm_clock_untrusted{instance="ahead"}', values: "1x20"}
+      - {series: 'klamm_clock_untrusted{instance="starting"}', values: "0x13 1 1 0x5"}
+      - {series: 'klamm_stalled{instance="hanging"}', values: "0 1x20"}
+      - {series: 'klamm_unproven_elections_total{instance="rebooted"}', values: "3x20"}
+    promql_expr_test:
+      - eval_time: 15m
+        expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="KlammDamage", instance="damaged"}', value: 1}
+          - {labels: '{alertname="KlammDamage", instance="repaired"}', value: 1}
+          - {labels: '{alertname="KlammClockWrong", instance="ahead"}', value: 1}
+          - {labels: '{alertname="KlammStalled", instance="hanging"}', value: 1}
+          - {labels: '{alertname="KlammUnprovenElection", instance="rebooted"}', value: 1}
+
   - name: unclean elections
     interval: 5m
     input_series:
