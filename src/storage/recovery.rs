@@ -73,7 +73,7 @@ pub(super) mod tail;
 
 use crate::checksums::{self, Checksums};
 use crate::config::LogConfig;
-use crate::directory::last_stop::LastStop;
+use crate::directory::provenance::LastStop;
 use crate::log::Recovered;
 use crate::log::epochs::LeaderEpochs;
 use crate::producer::aborted_transactions::AbortedTransaction;
@@ -222,7 +222,9 @@ impl Recovery<'_> {
             LastStop::Clean => self.read_clean_segment(segments.last().expect("there is at least one"))?,
             LastStop::Killed | LastStop::Lost => None,
         };
-        let contents = match clean {
+        // No checksum was verified yet, so an end beyond the recovery point may be a damaged header.
+        let is_expected = |end| self.checkpoints.recovery_point.is_none_or(|point| end <= point);
+        let contents = match clean.filter(|(active, _)| is_expected(active.progress.next_offset)) {
             Some(active) => self.read_clean_log(segments, active, files)?,
             None => self.check_log(segments, files)?,
         };

@@ -22,8 +22,8 @@ mod transactions;
 pub use findings::{Finding, Severity, VerifierEvent, VerifierSummary};
 
 use crate::directory::boot::{self, BootRecord, Origin};
-use crate::directory::last_stop::LastStop;
 use crate::directory::properties::{self, FormattedBy, MetaProperties};
+use crate::directory::provenance::LastStop;
 use crate::directory::{checkpoint_files, clean_shutdown, lock, partition_directory};
 use crate::journal::replay::JournalContents;
 use crate::system;

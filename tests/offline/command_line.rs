@@ -75,7 +75,7 @@ fn recover_needs_no_certificate_for_the_console() {
     let mut broker = Broker::start_ours(&[]);
     broker.stop();
     let mut recover = Command::new(env!("CARGO_BIN_EXE_klamm"));
-    recover.args(["cluster", "recover", "--data-dir"]).arg(broker.data()).env("KLAMM_ADMIN_TLS", "true");
+    recover.args(["cluster", "recover", "--dry-run", "--data-dir"]).arg(broker.data()).env("KLAMM_ADMIN_TLS", "true");
     let output = recover.output().unwrap();
     assert!(output.status.success(), "{}", errors(&output));
 }

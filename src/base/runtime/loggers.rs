@@ -44,6 +44,7 @@ const NAMES: &[&str] = &[
     "klamm.quorum",
     "klamm.quota",
     "klamm.record",
+    "klamm.recovery",
     "klamm.redrive",
     "klamm.remote",
     "klamm.replication",

@@ -1,6 +1,6 @@
 //! The partitions that could not be opened. Their files and checkpoints stay unchanged, for a later start that can read them.
 
-use crate::directory::last_stop::LastStop;
+use crate::directory::provenance::LastStop;
 use crate::types::TopicPartition;
 use std::collections::BTreeMap;
 

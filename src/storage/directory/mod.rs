@@ -21,7 +21,6 @@ mod closing;
 pub(super) mod disk_reserve;
 mod failed_partitions;
 mod journal;
-pub(super) mod last_stop;
 pub(super) mod lock;
 mod metadata;
 mod opening;
@@ -35,7 +34,6 @@ mod replacement;
 mod salvage;
 pub(super) mod seed;
 pub(super) mod startup_reserve;
-pub(super) mod stray_files;
 mod truncation;
 pub(crate) mod unreplayed;
 

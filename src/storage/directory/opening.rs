@@ -2,8 +2,8 @@
 
 use super::DataDirectory;
 use crate::config::LogConfig;
-use crate::directory::last_stop::LastStop;
 use crate::directory::partition_directory;
+use crate::directory::provenance::LastStop;
 use crate::log::{Log, LogIdentity};
 use crate::recovery::{self, Opening};
 use crate::runtime::Clock;

@@ -7,9 +7,19 @@
 //! | is a copy, or names a backup | `CleanCopy` | `Copy` |
 
 use crate::directory::boot::{BootRecord, Origin};
-use crate::directory::last_stop::LastStop;
 use crate::directory::registration::Registration;
 use crate::types::BrokerEpoch;
+
+/// How the previous process ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum LastStop {
+    /// It stopped cleanly and closed all logs.
+    Clean,
+    /// It died, but the machine has not restarted since: everything that the process wrote is still there.
+    Killed,
+    /// The machine restarted, or this is unknown: writes that were not synced may be lost.
+    Lost,
+}
 
 /// How a data directory got into its state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,7 +1,7 @@
 //! Gives up the damaged records of a partition, so that its log opens and reads again.
 
 use super::DataDirectory;
-use super::last_stop::LastStop;
+use super::provenance::LastStop;
 use super::removals::complete_files;
 use crate::config::LogConfig;
 use crate::damage::skip::ClosedLog;

@@ -6,7 +6,7 @@
 use super::directory::Files;
 use super::{LogContents, Recovery, aborted, set_aside};
 use crate::checksums::Checksums;
-use crate::directory::last_stop::LastStop;
+use crate::directory::provenance::LastStop;
 use crate::log::Recovered;
 use crate::log::epochs::LeaderEpochs;
 use crate::log::positions::Positions;

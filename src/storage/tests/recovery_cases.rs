@@ -31,7 +31,7 @@ cases! {
             cut_to(&path, if at_a_batch { start } else { end - 9 });
             let message = refused(&disk);
             assert!(message.contains(&format!("is damaged at byte {start}, offset {}", END - 1)), "{message}");
-            assert!(message.contains(path.to_str().unwrap()) && message.contains("docs/operations/troubleshooting.md"), "{message}");
+            assert!(message.contains(path.to_str().unwrap()) && message.contains("Run `klamm cluster health`"), "{message}");
         }
     }
 

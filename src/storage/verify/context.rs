@@ -1,7 +1,7 @@
 //! What is known about a partition before its files are read, and the severity of findings that follows from it.
 
 use super::findings::Severity;
-use crate::directory::last_stop::LastStop;
+use crate::directory::provenance::LastStop;
 use crate::types::{Offset, TopicPartition};
 use std::path::Path;
 

@@ -6,7 +6,7 @@
 //! The file is replaced without a sync, so a power cut may lose the latest lines, or more.
 
 use super::findings::{Finding, Severity, reason};
-use crate::directory::last_stop::LastStop;
+use crate::directory::provenance::LastStop;
 use crate::log::epochs::{self, EpochStart};
 use crate::record::BatchInfo;
 use crate::types::{LeaderEpoch, Offset};

@@ -2,7 +2,7 @@
 
 use super::findings::{Finding, Reporter, Severity, reason};
 use crate::StoredMetadata;
-use crate::directory::last_stop::LastStop;
+use crate::directory::provenance::LastStop;
 use crate::directory::{clean_shutdown, registration};
 use crate::metadata_log::position;
 use crate::types::Offset;

@@ -6,7 +6,7 @@ use super::findings::{Finding, Reporter, Severity, VerifierSummary, reason};
 use super::segment::{self as one_segment, LogState, OffsetSequence};
 use super::transactions::Transactions;
 use crate::cleaner::swap;
-use crate::directory::last_stop::LastStop;
+use crate::directory::provenance::LastStop;
 use crate::directory::{checkpoint_files, partition_directory};
 use crate::producer::snapshot;
 use crate::segment::{self, DELETED, LOST};

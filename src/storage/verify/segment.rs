@@ -13,8 +13,8 @@ use super::entries::{Entries, IndexKind, IndexTail};
 use super::epochs::Epochs;
 use super::findings::{Finding, Reporter, Severity, VerifierSummary};
 use super::transactions::Transactions;
-use crate::directory::last_stop::LastStop;
 use crate::directory::partition_directory::CLUSTER_METADATA;
+use crate::directory::provenance::LastStop;
 use crate::record::{BatchInfo, BatchView, DECOMPRESSED_BYTES_MAX, HEADER_BYTES, Malformed};
 use crate::recovery::scan::{CRC_START, CrcReader};
 use crate::recovery::tail::{self, Tail as End};
@@ -469,7 +469,8 @@ fn check_records(bytes: &[u8], is_cleaned: bool) -> Result<Contents, Malformed> 
         (count, last) = (count + 1, delta);
         newest = newest.max(Some(record.timestamp(info)));
     }
-    if !is_cleaned && last != info.last_offset_delta {
+    // An empty batch stands for records that were skipped as damaged.
+    if !is_cleaned && count > 0 && last != info.last_offset_delta {
         return Ok(Contents::Invalid(format!(
             "the last offset delta is {}, but that of the last record is {last}",
             info.last_offset_delta

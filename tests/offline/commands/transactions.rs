@@ -22,7 +22,9 @@ fn a_hanging_transaction_is_found_and_aborted() {
     request.transactional_id = Some(TransactionalId(text("pay")));
     assert_eq!(client.call(&request, 9).responses[0].partition_responses[0].error_code, 0);
     assert_eq!(shell.json("klamm txn hanging --older 0s")[0]["producer_id"], 7);
-    shell.output(&format!("klamm txn abort {} 0 --producer-id 7 -y", topic.name.as_str()));
+    let health = shell.run("klamm cluster health");
+    assert!(health.code == Some(1) && health.output.contains("`klamm txn abort "), "{}", health.output);
+    shell.output(&format!("klamm txn abort {} 0 --producer-id 7 -y; klamm cluster health", topic.name.as_str()));
     assert_eq!(shell.json("klamm txn hanging --older 0s"), json!([]));
 }
 

@@ -61,7 +61,8 @@ fn health_names_a_frozen_broker_its_partitions_and_a_lost_controller() {
     let frozen_first = format!("{},{}", two.address(), one.address());
     let at_once = klamm(&frozen_first, "cluster health -X request.timeout.ms=3000", Duration::from_secs(15));
     assert!(at_once.code == Some(1) && at_once.output.contains("broker 2 is down"), "{}", at_once.output);
-    let effects = "\n1 partition offline, without a leader: alone-0\n1 partition taking no writes with acks=all: strict-0\n\
+    let effects = "\n1 partition offline, without a leader: alone-0\n  log ends of alone-0: unknown on broker 2\n\
+                   1 partition taking no writes with acks=all: strict-0\n\
                    1 partition working, but with replicas out of sync\n";
     assert!(expect_ill(&frozen_first, &[effects, "`klamm cluster elect`"]).starts_with("broker 2 is down"));
     two.signal(Signal::CONT);
@@ -83,7 +84,7 @@ fn health_does_not_blame_a_new_disk_whose_replica_waits_for_a_leader() {
     two.wipe();
     two.restart();
     let output = expect_ill(two.address(), &["broker 1 is down", "offline, without a leader: a-0"]);
-    assert!(!output.contains("broker 2"), "{output}");
+    assert!(output.contains("broker 2 has another data directory") && !output.contains("log of broker 2"), "{output}");
 }
 
 #[test]
@@ -125,7 +126,7 @@ fn health_names_a_leader_whose_log_has_a_later_epoch_than_the_metadata() {
     }
     two.restart();
     one.restart();
-    let texts = ["1 partition offline, because the leader refuses to lead: a-1-0", "older metadata log"];
+    let texts = ["1 partition offline, because the leader refuses to lead: a-1-0", "`klamm cluster recover`"];
     let output = expect_ill(one.address(), &texts);
     assert!(!output.contains("working") && !output.contains("Wait for"), "{output}");
     let rows: Value = serde_json::from_str(&cluster(&one, "health -o json").output).unwrap();

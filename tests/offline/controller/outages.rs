@@ -115,6 +115,8 @@ fn the_longest_log_wins_against_the_last_leader_with_an_empty_disk() {
     cluster.wait_for_warning();
     assert_eq!(cluster.leader(&topic), -1, "broker 2 may have more");
     cluster.start_again(2);
+    assert_eq!(cluster.leader(&topic), -1, "the old disk of broker 3 may return");
+    assert_eq!(cluster.elect("--yes").0, Some(0));
     cluster.expect_records(&topic, &["first", "second"]);
     wait_until_in_sync(cluster.broker(1), &topic, 3);
     assert!(cluster.controller.log().contains(UNCLEAN));

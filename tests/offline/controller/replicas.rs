@@ -229,7 +229,7 @@ fn a_replica_that_has_missed_a_tombstone_copies_the_log_again() {
     pair.one.stop();
     wait_for(&pair.two, &topic, 2, 1);
     assert_eq!(read(&pair.two, &topic), ["kept"]);
-    assert_eq!(cat(&pair.two, &topic, "-truncated-stray"), "0:0=kept 0:1=deleted ", "it had the only other copy");
+    assert_eq!(cat(&pair.two, &topic, "-stray"), "0:0=kept 0:1=deleted ", "it had the only other copy");
 }
 
 #[test]

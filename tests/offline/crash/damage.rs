@@ -116,7 +116,7 @@ impl Filled {
         assert_eq!(answer.error_code, ResponseError::KafkaStorageError.code(), "{case}: {answer:?}");
         let output = broker.log();
         assert_eq!(output.matches("is damaged at byte").count(), 1, "{case}:\n{output}");
-        assert!(output.contains("docs/operations/troubleshooting.md"), "{case}:\n{output}");
+        assert!(output.contains("Run `klamm cluster health`"), "{case}:\n{output}");
         assert!(broker.stop().0.success(), "{case}");
         let left = copy_of(&broker.data());
         assert!(logs(&left) == before, "{case}: the files were changed");

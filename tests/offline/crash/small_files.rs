@@ -119,6 +119,14 @@ impl Snapshots {
         let untouched = logs(&data);
         let broker = match Broker::try_start_in(directory, &SETTINGS) {
             Ok(broker) => broker,
+            // This refusal follows the recovery of the logs.
+            Err((directory, log)) if log.contains("may lie beyond lost records, and they cannot be read") => {
+                let now = logs(&directory.path().join("data"));
+                let mut of_first =
+                    untouched.iter().filter(|(path, _)| path.starts_with(format!("{}-0", self.topics[0].name.0)));
+                assert!(of_first.all(|(path, bytes)| now.get(path) == Some(bytes)), "{case}: a segment was changed");
+                return Outcome::Refused;
+            }
             Err((directory, log)) => {
                 assert!(
                     files(&directory.path().join("data")) == before,
@@ -126,7 +134,7 @@ impl Snapshots {
                 );
                 let message = log.lines().rfind(|line| line.starts_with("klamm: ")).expect("a refusal has a message");
                 assert!(
-                    ["put ", "remove ", "Restore ", "Delete "].iter().any(|hint| message.contains(hint)),
+                    ["put ", "remove ", "Restore ", "Delete ", "Run `klamm "].iter().any(|hint| message.contains(hint)),
                     "{case}: no hint in {message}"
                 );
                 return Outcome::Refused;
@@ -151,7 +159,7 @@ impl Snapshots {
         }
         if outcome == Outcome::Offline {
             let log = broker.log();
-            assert!(log.contains("docs/operations/troubleshooting.md"), "{case}: no hint in\n{log}");
+            assert!(log.contains("Run `klamm cluster health`"), "{case}: no hint in\n{log}");
             let now = logs(&broker.data());
             let folder = format!("{}-0", self.topics[0].name.0);
             for (path, bytes) in untouched.iter().filter(|(path, _)| path.starts_with(&folder)) {

@@ -130,6 +130,10 @@ impl Examination {
         format!("  log ends of {}-{}: {}", partition.0, partition.1, Vec::from_iter(replicas.map(describe)).join(", "))
     }
 
+    pub(super) fn has_damage(&self, broker: i32) -> bool {
+        self.each().any(|(id, found)| id == broker && !found.damaged.is_empty())
+    }
+
     pub(super) fn damaged(&self) -> Vec<DamagedPartition> {
         let mut by_partition = BTreeMap::<_, BTreeMap<_, _>>::new();
         for (id, found) in self.each() {

@@ -151,7 +151,8 @@ fn report(examined: &Examination, diagnosis: &Diagnosis, findings: &[Finding]) -
     }
     lines.extend([String::new(), "What to do:".into()]);
     let damaged = examined.damaged();
-    let is_explained = |cause: &&Cause| matches!(cause, Cause::Broker(id, BrokerFault::LogFailed) if damaged.iter().any(|one| one.broker == *id));
+    let is_explained =
+        |cause: &&Cause| matches!(cause, Cause::Broker(id, BrokerFault::LogFailed) if examined.has_damage(*id));
     let mut steps: Vec<_> = diagnosis
         .causes
         .iter()

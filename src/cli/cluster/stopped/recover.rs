@@ -114,7 +114,7 @@ fn continue_log(
             &node.directory.prepare_metadata(Some(backup)).map_err(refusal)?,
             log.image().cluster_id.clone(),
         )?,
-        None => log.apply(Clock::system().now()).map_err(refusal)?,
+        None => apply(node, log)?,
     }
     Ok(true)
 }
@@ -153,8 +153,12 @@ fn rebuild_log(node: &StoppedNode<'_>, cluster_id: ClusterId, others: &Others) -
 /// Recovers a prepared log before it replaces the node's own, so that no start finds it with its old epochs.
 fn install(node: &StoppedNode<'_>, prepared: &Path, cluster_id: ClusterId) -> Result<(), Failure> {
     let log = Recovery::read(prepared, node.identity(cluster_id)).map_err(refusal)?;
-    log.apply(Clock::system().now()).map_err(refusal)?;
+    apply(node, log)?;
     node.directory.remove_metadata_positions().and_then(|()| node.directory.replace_metadata(prepared)).map_err(refusal)
+}
+
+fn apply(node: &StoppedNode<'_>, log: Recovery) -> Result<(), Failure> {
+    log.with_internal_topics(&node.directory).and_then(|log| log.apply(Clock::system().now())).map_err(refusal)
 }
 
 fn unknown(others: &Others) -> Option<String> {

@@ -37,7 +37,8 @@ pub enum LostOffsetsError {
     /// A partition of the offsets topic cannot be read.
     #[error(
         "after an unclean stop, the offsets in {OFFSETS_TOPIC}-{0} may lie beyond lost records, and they cannot be read. Remove the cause \
-         that is logged above. To start without them, at the risk that their groups skip records, set [storage] sync = \"background\""
+         that is logged above. To start without them, at the risk that their groups skip records, start once with \
+         KLAMM_STORAGE_SYNC=background, and run `klamm cluster health`"
     )]
     Unreadable(PartitionIndex),
 }

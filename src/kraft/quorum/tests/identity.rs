@@ -202,7 +202,7 @@ async fn a_survivor_becomes_the_only_voter_and_the_former_voters_stop() {
     for name in ["a1", "a3"] {
         let reason = network.expect_failure(name).await;
         assert!(reason.contains("`klamm cluster recover` has continued without it"), "{reason}");
-        assert!(reason.contains("If the recovery was a mistake"), "{reason}");
+        assert!(reason.contains("Run `klamm cluster rejoin`"), "{reason}");
         network.wipe(name);
     }
     assert_eq!(survivor.image().position, end);
@@ -283,7 +283,7 @@ async fn of_two_recovered_nodes_the_earlier_one_stops_when_they_meet_and_their_e
         assert_eq!((first.image(), second.image()), (of_first, of_second));
         // A controller that has joined the earlier cluster calls the others by itself.
         let advice = second.0.node.check_header(&header).await.unwrap_err();
-        assert!(advice.is_final() && advice.to_string().contains("its partitions must not join"), "{advice}");
+        assert!(advice.is_final() && advice.to_string().contains("Run `klamm cluster rejoin`"), "{advice}");
         network.finish().await;
     }
 }

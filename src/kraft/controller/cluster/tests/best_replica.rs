@@ -406,3 +406,13 @@ fn a_broker_of_kafka_with_a_new_disk_is_not_elected_as_the_last_known_leader() {
     cluster.apply(removal.unwrap());
     assert_eq!(assign(&mut cluster), 0, "no other broker can have the records");
 }
+
+#[test]
+fn without_eligible_leader_replicas_an_empty_topic_waits_for_its_last_leader() {
+    let mut outage = Outage::begin(Cluster::new(3));
+    (1..=2).for_each(|id| outage.restart(id, Some(RetainedTopics::All)));
+    assert_eq!(outage.report_only(&[outage.log(1, -1, 0), outage.log(2, -1, 0)]), NO_LEADER);
+    outage.restart(3, Some(RetainedTopics::All));
+    assert_ne!(outage.report(&[1, 2, 3].map(|id| outage.log(id, -1, 0))), NO_LEADER);
+    assert!(!outage.is_unclean());
+}
