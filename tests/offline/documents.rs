@@ -55,6 +55,7 @@ const NOT_SETTINGS: &[&str] = &[
     "cluster.json",
     "manifest.json",
     "klamm.check",
+    "klamm.checked",
     "klamm.checksums",
     "klamm.synced",
     "klamm.dated",

@@ -25,6 +25,10 @@ fn records_from(log: &Log, from: Offset) -> Vec<Found> {
     let (mut next, mut all) = (from, Vec::new());
     while next < log.positions().log_end.offset {
         let read = log.read(next, 3000, Bound::LogEnd, Minimum::OneBatch).unwrap();
+        // During the read, the cleaner may have removed all records below the end that it began with.
+        if read.slice.is_none() && read.positions.log_end.offset < log.positions().log_end.offset {
+            continue;
+        }
         let bytes = bytes_of(&read.slice.expect("each segment ends with a batch"));
         let mut rest = &bytes[..];
         while !rest.is_empty() {

@@ -17,7 +17,7 @@ fn a_hanging_transaction_is_found_and_aborted() {
     let shell = Shell::new(broker.address());
     let mut client = Client::connect(broker.address());
     let topic = Topic::create(&mut client, 1, &[]);
-    let batch = Batch::of(&["hanging"]).by(7, 0, 0).with_attributes(TRANSACTIONAL);
+    let batch = Batch::at(&["hanging"], 1_700_000_000_000).by(7, 0, 0).with_attributes(TRANSACTIONAL);
     let mut request = produce_request(9, &topic, &[(0, batch.build())]);
     request.transactional_id = Some(TransactionalId(text("pay")));
     assert_eq!(client.call(&request, 9).responses[0].partition_responses[0].error_code, 0);

@@ -186,7 +186,11 @@ impl Copier {
     /// A coordinator whose clock has jumped may abort the transaction for its age, which fences the producer.
     fn check_failure(&self, Failure { node, api, error }: &Failure) {
         let mut ledger = self.world.ledger.lock();
-        let is_fenced = matches!(error, ErrorCode::ProducerFenced | ErrorCode::InvalidProducerEpoch);
+        // With KIP-890, a commit in the epoch before that abort looks like a retry with another outcome.
+        let is_late_commit = self.world.plan.transactions == TransactionProtocol::V2
+            && self.in_doubt.is_some()
+            && *error == ErrorCode::InvalidTxnState;
+        let is_fenced = is_late_commit || matches!(error, ErrorCode::ProducerFenced | ErrorCode::InvalidProducerEpoch);
         let is_explained = is_fenced && (self.may_be_fenced || ledger.has_clock_jumped);
         ledger.expect_response(is_explained, || format!("node {node} ended the copy's {api:?} with {error:?}"));
     }
