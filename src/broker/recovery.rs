@@ -43,7 +43,8 @@ pub fn command_options(data_dir: &Path, file: Option<&Path>, controllers: &[Stri
         .join(" ")
 }
 
-fn quoted(word: &str) -> String {
+/// One word for a shell.
+pub fn quoted(word: &str) -> String {
     let is_plain = word.chars().all(|c| c.is_ascii_alphanumeric() || "/._-:@,".contains(c));
     if is_plain { word.into() } else { format!("'{}'", word.replace('\'', "'\\''")) }
 }

@@ -4,26 +4,33 @@
 //! * no default deletes a record: topics have neither retention nor compaction, except those of the coordinators;
 //! * `allow.everyone.if.no.acl.found` opens nothing, because every resource has an ACL.
 
-use crate::metadata::records::{AccessControlEntryRecord, ConfigRecord, MetadataRecord, TopicRecord, resource_type};
-use crate::metadata::{
-    Acl, ClusterImage, Operation, PartitionRegistration, PatternType, Permission, Placement, ResourceType, directory_id,
+use crate::metadata::records::{
+    AccessControlEntryRecord, ConfigRecord, MetadataRecord, RemoveTopicRecord, TopicRecord, resource_type,
 };
-use crate::storage::{self, DataDirectory, FoundPartition};
+use crate::metadata::{
+    Acl, ClusterImage, Operation, PartitionRegistration, PatternType, Permission, Placement, Replay, ResourceType,
+    directory_id,
+};
+use crate::storage::{self, DataDirectory, FoundPartition, QuorumStateFile, StoredMetadata};
 use crate::types::{
     BrokerId, ClusterId, LeaderEpoch, OFFSETS_TOPIC, Offset, OffsetAndEpoch, PartitionEpoch, PartitionIndex,
     TRANSACTIONS_TOPIC, TimestampMs, TopicId, TopicName,
 };
-use std::collections::BTreeMap;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 use std::sync::Arc;
 use uuid::Uuid;
 
 /// The principal of the ACLs that only keep a broker closed.
 pub const NOBODY: &str = "User:klamm-lost-acls";
 
-const KEEPS_ALL: &[(&str, &str)] = &[("cleanup.policy", "delete"), ("retention.ms", "-1"), ("retention.bytes", "-1")];
+/// The settings with which a topic deletes nothing.
+pub const KEEPS_ALL: &[(&str, &str)] =
+    &[("cleanup.policy", "delete"), ("retention.ms", "-1"), ("retention.bytes", "-1")];
 const OF_COORDINATOR: &[(&str, &str)] = &[("cleanup.policy", "compact"), ("segment.bytes", "104857600")];
-/// A directory with a higher number and without a topic id is more likely a person's, such as `backup-20270101`.
-const UNIDENTIFIED_INDEX_MAX: i32 = 1000;
+/// A number so far beyond those of the other partitions is more likely a date.
+const INDEX_GAP_MAX: i32 = 1000;
 
 /// Metadata with the topics of a data directory.
 pub struct Rebuilt {
@@ -38,7 +45,7 @@ pub struct Rebuilt {
 /// Assigns all partitions to these brokers. Changes nothing.
 ///
 /// # Errors
-/// A directory cannot be read, or two topics have the same id.
+/// A directory cannot be read.
 pub fn rebuild(
     directory: &DataDirectory,
     cluster_id: ClusterId,
@@ -60,35 +67,78 @@ pub fn rebuild(
     Ok(rebuilt)
 }
 
-/// The records for internal topics that were created after `image`, if the directory has all their partitions.
+/// The metadata in the log of a broker that is no controller.
+///
+/// # Errors
+/// The log is damaged, or belongs to another cluster.
+pub fn read_copy(folder: &Path, cluster_id: ClusterId) -> Result<ClusterImage, storage::Error> {
+    let corrupt = |what| storage::Error::Corrupt { path: folder.into(), what };
+    let owner = QuorumStateFile::read(folder)?.and_then(|state| state.klamm);
+    if let Some(other) = owner.map(|owner| owner.cluster_id).filter(|other| *other != cluster_id) {
+        return Err(corrupt(format!(
+            "it belongs to cluster {other}. Format an empty directory with that ID, and recover that"
+        )));
+    }
+    let (stored, mut replay) = (StoredMetadata::read(folder)?, Replay::new(cluster_id));
+    let read = stored.snapshot.iter().try_for_each(|(end, snapshot)| replay.snapshot(*end, snapshot));
+    read.and_then(|()| replay.batches(&stored.batches)).map_err(|error| corrupt(error.to_string()))?;
+    Ok(replay.image().clone())
+}
+
+/// The records that bring metadata up to a data directory that is newer: topics keep their ids, and so their committed offsets.
 ///
 /// # Errors
 /// A directory cannot be read.
-pub fn newer_internal_topics(
-    directory: &DataDirectory,
-    image: &ClusterImage,
-) -> Result<Vec<MetadataRecord>, storage::Error> {
+pub fn catch_up(directory: &DataDirectory, image: &ClusterImage) -> Result<Vec<MetadataRecord>, storage::Error> {
     let (brokers, mut records) = (Vec::from_iter(image.brokers.keys().copied()), Vec::new());
+    for topic in image.topics().filter(|topic| !topic.name.is_internal()) {
+        records.extend(KEEPS_ALL.iter().map(|setting| config_record(&topic.name, setting)));
+    }
     for (name, partitions) in &find_topics(directory)? {
-        let is_whole = indexes(partitions).count() == partitions.len();
-        if name.is_internal() && image.topic(name.as_str()).is_none() && is_whole && !brokers.is_empty() {
+        let known = image.topic(name.as_str());
+        let is_known = known.is_some_and(|topic| partitions.values().any(|found| found.belongs_to(topic.id)));
+        let is_copy = topic_id(partitions).is_some_and(|id| image.topic_by_id(id).is_some());
+        // The others are set aside.
+        if !is_known && !is_copy && indexes(partitions).count() == partitions.len() && !brokers.is_empty() {
+            records.extend(known.map(|deleted| RemoveTopicRecord { topic_id: deleted.id }.into()));
             records.extend(topic_records(name, partitions, &brokers)?);
         }
     }
     Ok(records)
 }
 
+fn topic_id(partitions: &BTreeMap<PartitionIndex, FoundPartition>) -> Option<TopicId> {
+    partitions.values().find_map(|found| found.topic_id)
+}
+
+fn config_record(topic: &TopicName, (name, value): &(&str, &str)) -> MetadataRecord {
+    let (resource_name, value) = (topic.to_string(), Some((*value).into()));
+    ConfigRecord { resource_type: resource_type::TOPIC, resource_name, name: (*name).into(), value }.into()
+}
+
+/// Leaves out the copies that a person has made, such as `orders-2027` and `old-orders-0`.
 fn find_topics(
     directory: &DataDirectory,
 ) -> Result<BTreeMap<TopicName, BTreeMap<PartitionIndex, FoundPartition>>, storage::Error> {
     let mut topics = BTreeMap::<_, BTreeMap<_, _>>::new();
     for found in directory.partitions()? {
         let name = found.topic_partition.clone();
-        if found.topic_id.is_some() || (name.partition.0 < UNIDENTIFIED_INDEX_MAX && found.last_epoch()?.is_some()) {
+        if found.topic_id.is_some() || found.last_epoch()?.is_some() {
             topics.entry(name.topic).or_default().insert(name.partition, found);
         }
     }
-    Ok(topics)
+    for partitions in topics.values_mut() {
+        let mut previous = 0;
+        let far = partitions
+            .keys()
+            .copied()
+            .find(|index| index.0 - std::mem::replace(&mut previous, index.0) > INDEX_GAP_MAX);
+        partitions.retain(|index, _| far.is_none_or(|far| *index < far));
+    }
+    let mut topics = Vec::from_iter(topics.into_iter().filter(|(_, partitions)| !partitions.is_empty()));
+    topics.sort_by_key(|(name, partitions)| (Reverse(partitions.len()), name.as_str().len()));
+    let mut ids = BTreeSet::new();
+    Ok(topics.into_iter().filter(|(_, partitions)| topic_id(partitions).is_none_or(|id| ids.insert(id))).collect())
 }
 
 fn topic_records(
@@ -96,15 +146,12 @@ fn topic_records(
     partitions: &BTreeMap<PartitionIndex, FoundPartition>,
     brokers: &[BrokerId],
 ) -> Result<Vec<MetadataRecord>, storage::Error> {
-    let topic_id = partitions.values().find_map(|found| found.topic_id).unwrap_or_else(TopicId::random);
+    let topic_id = topic_id(partitions).unwrap_or_else(TopicId::random);
     let mut records = vec![TopicRecord { name: name.clone(), topic_id }.into()];
     let settings =
         if [OFFSETS_TOPIC, TRANSACTIONS_TOPIC].contains(&name.as_str()) { OF_COORDINATOR } else { KEEPS_ALL };
     let tiered = partitions.values().any(FoundPartition::is_tiered).then_some(&("remote.storage.enable", "true"));
-    records.extend(settings.iter().chain(tiered).map(|(setting, value)| {
-        let (resource_name, value) = (name.to_string(), Some((*value).into()));
-        ConfigRecord { resource_type: resource_type::TOPIC, resource_name, name: (*setting).into(), value }.into()
-    }));
+    records.extend(settings.iter().chain(tiered).map(|setting| config_record(name, setting)));
     let placement =
         Arc::new(Placement { directories: vec![directory_id::UNASSIGNED; brokers.len()], ..Placement::default() });
     for index in indexes(partitions) {

@@ -9,6 +9,7 @@ use super::hosted::Partition;
 use super::hosted_topics::{HostedPartition, HostedTopic, HostedTopics};
 use super::manager::PartitionManager;
 use crate::metadata::{PartitionRegistration, directory_id};
+use crate::record::BatchView;
 use crate::runtime::logging::warn;
 use crate::runtime::metrics::Counter;
 use crate::storage::{self, Damage};
@@ -54,12 +55,22 @@ impl Partition {
         self.log().damage()
     }
 
-    /// Uses the batches of another replica that have the damaged offsets. Blocks on the disk.
-    pub fn repair(&self, damage: &Damage, copy: &[u8]) -> Repair {
+    /// Uses the batches of another replica that have the damaged offsets, or the first of these. Blocks on the disk.
+    pub fn repair(&self, damage: &Damage, copy: &[u8], is_whole: bool) -> Repair {
         if !self.log().is_copy_of(damage, copy) {
             return Repair::NoCopy;
         }
-        if copy.is_empty() || copy.len() as u64 != damage.size_bytes() {
+        let is_stored_alike = !copy.is_empty() && BatchView::parse_all(copy).all(|batch| batch.info().record_count > 0);
+        let size = (copy.len() as u64).cmp(&damage.size_bytes());
+        if !is_whole {
+            // Both replicas are damaged, from different offsets on. Compaction gives each its own positions.
+            if is_stored_alike && size.is_lt() && self.config().compaction.is_none() {
+                // After a failure, the damage is as it was.
+                let _ = self.log().repair(damage, copy);
+            }
+            return Repair::NoCopy;
+        }
+        if !is_stored_alike || size.is_ne() {
             return Repair::DoesNotFit;
         }
         let (TopicPartition { topic, partition }, offset) = (self.topic_partition(), damage.offsets().start);

@@ -42,7 +42,7 @@ impl Partition {
             let info = batch.info();
             let has_gaps = info.base_offset > next || info.record_count <= info.last_offset_delta;
             let is_free = (next..next.plus(GAP_MAX)).contains(&info.base_offset) && (request.allows_gaps || !has_gaps);
-            if may_append && is_free {
+            if may_append && is_free && (request.clean_since.is_some() || self.would_keep(info)) {
                 new.extend(fillers(next..info.base_offset, info.leader_epoch, info.max_timestamp));
                 new.push(without_producer(&batch));
                 next = info.next_offset();
@@ -57,6 +57,13 @@ impl Partition {
         }
         self.sync().map_err(|_| AppendError::Offline)?;
         Ok(lacking)
+    }
+
+    /// The settings of a topic must not delete the records of its namesake at once.
+    fn would_keep(&self, batch: &BatchInfo) -> bool {
+        let (config, age_ms) = (self.config(), self.log().clock().now().0.saturating_sub(batch.max_timestamp.0));
+        let is_expired = config.retention.is_some_and(|retention| i128::from(age_ms) >= retention.as_millis() as i128);
+        !is_expired && config.compaction.is_none() && config.retention_bytes.is_none()
     }
 
     /// Whether the log has this batch, or retention or compaction has removed it.
@@ -74,6 +81,8 @@ impl Partition {
             place(stored.info()) == place(info) && stored.payload() == batch.payload()
         };
         let is_same_history = clean_since.is_some() && log.epoch_at(info.last_offset()) == Some(info.leader_epoch);
-        stored.is_some_and(is_equal) || (is_same_history && self.config().compaction.is_some())
+        let was_skipped =
+            stored.as_ref().is_some_and(|stored| stored.info().record_count == 0 && !stored.info().is_idempotent());
+        stored.is_some_and(is_equal) || (is_same_history && !was_skipped && self.config().compaction.is_some())
     }
 }

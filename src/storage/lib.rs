@@ -47,6 +47,7 @@ mod journal;
 mod log;
 mod metadata_log;
 mod migration;
+mod original;
 mod page_cache;
 mod producer;
 mod recovery;

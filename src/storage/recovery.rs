@@ -98,7 +98,7 @@ use synced_part::SyncedPart;
 use tail::Tail;
 
 /// A follower also leaves a gap between segments if only the end of its next batch is beyond an index. A batch has fewer than 2^25 records.
-const WIDE_GAP_MIN: i64 = (1 << 31) - (1 << 25);
+pub(super) const WIDE_GAP_MIN: i64 = (1 << 31) - (1 << 25);
 
 /// The lines of one log in the directory's checkpoints.
 #[derive(Clone, Copy, Debug, Default)]

@@ -1,11 +1,11 @@
 //! Lists, reads and removes the records that were set aside: directories that end in `-stray`, and files that end in `.lost`.
 
-use crate::damage::scanner::{Scanned, Scanner};
+use crate::damage::scanner::{Scanned, Scanner, Span};
 use crate::directory::partition_directory::{self, CLUSTER_METADATA, STRAY, TRUNCATED, UNCOMMITTED};
 use crate::log::epochs;
 use crate::record::BatchInfo;
 use crate::runtime::Disk;
-use crate::types::{LeaderEpoch, Offset, TopicId, TopicPartition};
+use crate::types::{LeaderEpoch, Offset, TopicId, TopicName, TopicPartition};
 use crate::{Error, checkpoint, segment};
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
@@ -14,6 +14,9 @@ use std::path::{Path, PathBuf};
 const CHUNK_BYTES: usize = 1 << 20;
 /// A read that selects few batches returns after scanning this much.
 const SCANNED_BYTES_MAX: u64 = 64 << 20;
+/// A longer name of a topic may not fit into that of the directory, which then has it in [`TOPIC_FILE`].
+pub(crate) const UNCUT_NAME_BYTES_MAX: usize = 190;
+pub(crate) const TOPIC_FILE: &str = "klamm.topic";
 
 /// Why records were set aside.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -33,7 +36,7 @@ pub enum SetAsideKind {
 pub struct SetAside {
     /// Its path inside the data directory.
     pub name: String,
-    /// The partition. A very long name of a topic is cut.
+    /// The partition.
     pub partition: TopicPartition,
     /// Why it exists.
     pub kind: SetAsideKind,
@@ -45,8 +48,8 @@ pub struct SetAside {
 pub struct SetAsideChunk {
     /// Their bytes.
     pub batches: Vec<u8>,
-    /// Whether damaged bytes were left out.
-    pub has_damage: bool,
+    /// The offsets of the damage that was left out. They may include intact ones.
+    pub damaged: Vec<Range<Offset>>,
     /// The number of a file and a position in it, at which the next read continues.
     pub next: Option<(usize, u64)>,
 }
@@ -91,7 +94,11 @@ impl SetAside {
         };
         let is_valid =
             partition != CLUSTER_METADATA && rest.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'.');
-        let partition = partition_directory::parse_directory_name(partition).filter(|_| is_valid)?;
+        let mut partition = partition_directory::parse_directory_name(partition).filter(|_| is_valid)?;
+        if partition.topic.as_str().len() > UNCUT_NAME_BYTES_MAX {
+            let whole = std::fs::read_to_string(data.join(name).join(TOPIC_FILE)).unwrap_or_default();
+            partition.topic = TopicName::new(&whole).unwrap_or(partition.topic);
+        }
         Some(SetAside { name: name.into(), partition, kind, path: data.join(name) })
     }
 
@@ -128,16 +135,17 @@ impl SetAside {
         let Some((base, path)) = files.get(file) else { return Ok(chunk) };
         let mut scanner = Scanner::open(path, *base)?;
         scanner.bytes.start = position;
+        let end = files.get(file + 1).map_or(Offset(i64::MAX), |(next, _)| *next);
         while let Some(scanned) = scanner.next()? {
             match scanned {
                 Scanned::Batch(bytes, batch) if is_wanted(&batch) => {
                     scanner.read(bytes, |piece| chunk.batches.extend(piece))?
                 }
                 Scanned::Batch(..) => {}
-                // Zeros at the end were preallocated.
-                Scanned::Damage(span) => scanner.read(span.bytes, |piece| {
-                    chunk.has_damage |= !span.offsets.is_empty() || piece.iter().any(|byte| *byte != 0);
-                })?,
+                Scanned::Damage(Span { offsets, .. }) if !offsets.is_empty() => chunk.damaged.push(offsets),
+                Scanned::Damage(Span { bytes, offsets }) => {
+                    chunk.damaged.extend(scanner.has_contents(bytes)?.then_some(offsets.start..end));
+                }
             }
             if chunk.batches.len() >= CHUNK_BYTES || scanner.bytes.start - position >= SCANNED_BYTES_MAX {
                 break;

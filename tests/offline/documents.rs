@@ -54,6 +54,8 @@ const NOT_SETTINGS: &[&str] = &[
     "klamm.bucket",
     "cluster.json",
     "manifest.json",
+    "klamm.applied",
+    "klamm.topic",
     "klamm.check",
     "klamm.checked",
     "klamm.checksums",

@@ -12,7 +12,7 @@
 //! ([`FileReader`](super::FileReader)).
 
 use super::blocking::leave_worker;
-use super::disk_monitor::{DiskCondition, DiskMonitor, Operation};
+use super::disk_monitor::{DiskCondition, DiskMonitor, Operation, Operations};
 use super::pinned_directory::PinnedDirectory;
 use crate::system::{self, FileExt, Space};
 use parking_lot::Mutex;
@@ -130,6 +130,8 @@ pub trait DiskWatcher: Debug + Send + Sync {
 pub struct Disk {
     watcher: Option<Arc<dyn DiskWatcher>>,
     monitor: Option<Arc<DiskMonitor>>,
+    /// The running operations if there is no monitor. Only health checks look at them.
+    unmonitored: Arc<Operations>,
     pinned: Option<Arc<Vec<PinnedDirectory>>>,
     skips_syncs: bool,
 }
@@ -166,9 +168,13 @@ impl Disk {
     /// Those of `space`, the directory was replaced, or an earlier query hangs.
     pub fn directory_space(&self, path: &Path, turn: &Mutex<()>) -> io::Result<Space> {
         const WAIT_MAX: Duration = Duration::from_secs(2);
+        const OPERATION_MAX: Duration = Duration::from_secs(3);
         leave_worker(|| {
             let _turn =
                 turn.try_lock_for(if self.is_stuck() { Duration::ZERO } else { WAIT_MAX }).ok_or_else(no_response)?;
+            if !self.unmonitored.end_within(OPERATION_MAX) {
+                return Err(no_response());
+            }
             // First, because it fails without blocking if the disk is stuck.
             let space = self.space(path)?;
             let _running = self.begin_write();
@@ -225,16 +231,20 @@ impl Disk {
         }
     }
 
-    fn begin_write(&self) -> Option<Operation<'_>> {
-        self.monitor.as_ref().map(|monitor| monitor.begin_write())
+    fn begin_write(&self) -> Operation<'_> {
+        self.monitor.as_ref().map_or_else(|| self.unmonitored.begin(), |monitor| monitor.begin_write())
     }
 
     fn change<T>(&self, change: Change<'_>, act: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
         let _running = match change {
-            Change::SyncFile(_) | Change::SyncFolder(_) => self.monitor.as_ref().map(|monitor| monitor.begin_sync()),
+            Change::SyncFile(_) | Change::SyncFolder(_) => self
+                .monitor
+                .as_ref()
+                .map(|monitor| monitor.begin_sync())
+                .or_else(|| self.unmonitored.begin_awaited_sync()),
             // It also waits for the data of other programs, so its duration says nothing about the disk.
             Change::SyncFileSystem => None,
-            _ => self.begin_write(),
+            _ => Some(self.begin_write()),
         };
         if let Change::CreateFile(path)
         | Change::CreateFolder(path)

@@ -62,7 +62,7 @@ pub(super) struct DiskMonitor {
 
 /// Counts operations in two groups. New ones join the current group, and the groups swap when the other one is empty.
 #[derive(Debug, Default)]
-struct Operations {
+pub(super) struct Operations {
     current: AtomicUsize,
     running: [AtomicUsize; 2],
 }
@@ -205,7 +205,27 @@ impl DiskMonitor {
 }
 
 impl Operations {
-    fn begin(&self) -> Operation<'_> {
+    /// Counts a sync only if somebody waits for it.
+    pub(super) fn begin_awaited_sync(&self) -> Option<Operation<'_>> {
+        ARE_SYNCS_AWAITED.get().then(|| self.begin())
+    }
+
+    /// Whether the operations that are running now end in about this time. One caller at a time.
+    pub(super) fn end_within(&self, time: Duration) -> bool {
+        const PAUSE: Duration = Duration::from_millis(5);
+        let mut pauses = 0..time.as_millis() / PAUSE.as_millis();
+        for _group in &self.running {
+            while self.age(0) > 0 {
+                if pauses.next().is_none() {
+                    return false;
+                }
+                thread::sleep(PAUSE);
+            }
+        }
+        true
+    }
+
+    pub(super) fn begin(&self) -> Operation<'_> {
         let running = &self.running[self.current.load(Ordering::Relaxed)];
         running.fetch_add(1, Ordering::Relaxed);
         Operation(running)

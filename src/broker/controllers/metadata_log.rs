@@ -44,6 +44,14 @@ pub(crate) async fn open(
         expect_no_other_voters(config, &quorum_config)?;
         return Err(error);
     }
+    if !config.allows_other_nodes() {
+        if directory.is_ahead_of(stored.position) {
+            let reason = "the metadata log is older than the partitions. Nothing was changed. If the newest log is lost, run \
+                          `klamm cluster recover`";
+            return Err(Error::Cluster(reason.into()));
+        }
+        directory.set_metadata_end(stored.position);
+    }
     let settings = cluster_settings(config, &stored);
     // An older version must not control a cluster that was upgraded.
     check_finalized(&stored, settings.features)?;

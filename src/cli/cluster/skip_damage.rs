@@ -26,7 +26,11 @@ pub struct Arguments {
 
 pub async fn run(cluster: &Cluster, arguments: &Arguments) -> Result<ExitCode, Failure> {
     let mut damaged = health::damaged_partitions(cluster.settings()).await?;
-    damaged.retain(|one| !one.has_good_copy && arguments.topic.as_ref().is_none_or(|topic| *topic == one.partition.0));
+    damaged.retain(|one| {
+        !one.has_good_copy
+            && one.successor.is_none()
+            && arguments.topic.as_ref().is_none_or(|topic| *topic == one.partition.0)
+    });
     if damaged.is_empty() {
         eprintln!("nothing to skip: no running broker has found damage without a good copy");
         return Ok(ExitCode::SUCCESS);
@@ -49,5 +53,10 @@ pub async fn run(cluster: &Cluster, arguments: &Arguments) -> Result<ExitCode, F
 
 fn describe(damaged: &DamagedPartition) -> String {
     let absent = damaged.absent.iter().map(|id| format!(" Broker {id} may have a good copy: start it first."));
-    format!("{damaged}.{}\n", String::from_iter(absent))
+    let bucket = if damaged.has_bucket {
+        " The bucket may have a good copy: first read it with `klamm dev --from URL`."
+    } else {
+        ""
+    };
+    format!("{damaged}.{}{bucket}\n", String::from_iter(absent))
 }

@@ -1,6 +1,7 @@
 //! Transactions as the leader of a partition has them. One that no coordinator will complete is *hanging* (KIP-664).
 
 use super::Admin;
+use crate::record::TransactionEnd;
 use crate::{Destination, Error, Partition, check, topic_name};
 use kafka_protocol::messages::describe_producers_request::TopicRequest;
 use kafka_protocol::messages::write_txn_markers_request::{WritableTxnMarker, WritableTxnMarkerTopic};
@@ -86,6 +87,17 @@ impl Admin {
 
     /// Aborts a transaction in one partition, without its coordinator.
     pub async fn abort_hanging(&self, leader: i32, partition: &Partition, open: &OpenTransaction) -> Result<(), Error> {
+        self.end_hanging(leader, partition, open, TransactionEnd::Abort).await
+    }
+
+    /// Writes the marker that a partition has lost.
+    pub async fn end_hanging(
+        &self,
+        leader: i32,
+        partition: &Partition,
+        open: &OpenTransaction,
+        end: TransactionEnd,
+    ) -> Result<(), Error> {
         let (topic, index) = partition;
         let wanted =
             WritableTxnMarkerTopic::default().with_name(topic_name(topic)).with_partition_indexes(vec![*index]);
@@ -93,7 +105,7 @@ impl Admin {
             .with_producer_id(ProducerId(open.producer_id))
             .with_producer_epoch(open.producer_epoch as i16)
             .with_coordinator_epoch(open.coordinator_epoch)
-            .with_transaction_result(false)
+            .with_transaction_result(end == TransactionEnd::Commit)
             .with_topics(vec![wanted]);
         let request = WriteTxnMarkersRequest::default().with_markers(vec![marker]);
         let markers = self.ask(Destination::Broker(leader), |_| request).await?.markers;

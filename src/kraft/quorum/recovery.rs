@@ -18,7 +18,7 @@ use super::store::files::{OpenedFiles, read_files_unchecked};
 use super::{History, QuorumConfig};
 use crate::metadata::records::{MetadataRecord, PartitionRecord};
 use crate::metadata::{Broker, ClusterImage, PartitionRegistration};
-use crate::rebuild::newer_internal_topics;
+use crate::rebuild::catch_up;
 use crate::record::{BatchBuilder, BatchView};
 use crate::storage::{self, DataDirectory, LogOrigin, RecoveryPoint};
 use crate::types::{BrokerId, LeaderEpoch, Offset, OffsetAndEpoch, PartitionIndex, TimestampMs};
@@ -38,7 +38,7 @@ pub struct Recovery {
     config: QuorumConfig,
     /// Its state has all entries applied.
     files: OpenedFiles,
-    added_topics: Vec<MetadataRecord>,
+    additions: Vec<MetadataRecord>,
 }
 
 /// What a recovery may lose if the other voters never return.
@@ -70,15 +70,15 @@ impl Recovery {
         if let Some(id) = files.state.klamm.as_ref().and_then(|owner| owner.voter_directory) {
             config.directory_id = id.0;
         }
-        Ok(Recovery { directory: directory.to_owned(), config, files, added_topics: Vec::new() })
+        Ok(Recovery { directory: directory.to_owned(), config, files, additions: Vec::new() })
     }
 
-    /// Adds the internal topics that the data directory has, and this log lacks: groups keep their offsets.
+    /// Adds what a newer data directory shows about its topics.
     ///
     /// # Errors
     /// A directory cannot be read.
-    pub fn with_internal_topics(self, directory: &DataDirectory) -> Result<Recovery, Error> {
-        Ok(Recovery { added_topics: newer_internal_topics(directory, self.image())?, ..self })
+    pub fn caught_up_with(self, directory: &DataDirectory) -> Result<Recovery, Error> {
+        Ok(Recovery { additions: catch_up(directory, self.image())?, ..self })
     }
 
     /// The state of this log, for a comparison with those of other controllers.
@@ -181,12 +181,8 @@ impl Recovery {
         // An earlier recovery of the same log has skipped as many, but at another time.
         image.next_producer_id.0 = image.next_producer_id.0.max(now.0.saturating_mul(PRODUCER_IDS_PER_MS));
         let mut records = vec![image.skip_producer_ids(own, skips)];
-        let mut extended = image.clone();
-        // This fails if a directory has the id of another topic. It is then set aside.
-        if extended.apply(now, &self.added_topics).is_ok() {
-            records.extend(self.added_topics.iter().cloned());
-            image = extended;
-        }
+        image.apply(now, &self.additions).expect("the additions were derived from this image");
+        records.extend(self.additions.iter().cloned());
         let is_alone = image.brokers.keys().all(|id| *id == own);
         let others = image.brokers.values().filter(|_| !is_alone);
         records.extend(others.map(|broker| MetadataRecord::from(&Broker { fenced: true, ..broker.clone() })));

@@ -10,7 +10,7 @@ use crate::types::{Offset, TimestampMs};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, sleep_until};
 
 const FILE_NAME: &str = "klamm.checked";
 /// A start has the disk to itself for this long.
@@ -90,16 +90,17 @@ impl Maintenance {
 
     /// Checks one segment, and returns where the next one begins.
     async fn check_slowly(&self, partition: Arc<Partition>, offset: Offset) -> Option<Offset> {
-        let pause = Duration::from_secs_f64(STEP_BYTES as f64 / self.partitions.config().storage.check_rate as f64);
+        let rate = self.partitions.config().storage.check_rate as f64;
         let log = partition.log().clone();
         let mut check = partition.complete_check(on_blocking_pool(move || log.begin_check(offset)).await)?;
         check.bypass_page_cache();
         loop {
-            let (log, step) = (partition.log().clone(), sleep(pause));
+            let (log, began, before) = (partition.log().clone(), Instant::now(), check.checked_bytes());
             let result;
             (result, check) = on_blocking_pool(move || (check.advance(&log, STEP_BYTES), check)).await;
             let is_done = partition.complete_check(result).unwrap_or(true);
-            step.await;
+            let bytes = STEP_BYTES.max(check.checked_bytes() - before);
+            sleep_until(began + Duration::from_secs_f64(bytes as f64 / rate)).await;
             if is_done || partition.log().is_offline() {
                 return check.next_segment;
             }

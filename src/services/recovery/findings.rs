@@ -10,14 +10,12 @@ use std::sync::Arc;
 
 /// Most transactions end sooner, so that their coordinators need not be asked.
 const IDLE_MS_MIN: u64 = 10_000;
-const DAMAGED_RANGES_MAX: usize = 1000;
 
 impl LocalData {
     /// Blocks on the disk.
     pub(super) fn findings(&self) -> Result<Findings, storage::Error> {
         let config = self.partitions.config();
-        let offsets =
-            |one: Arc<Partition>| one.damage().iter().take(DAMAGED_RANGES_MAX).map(|damage| damage.offsets()).collect();
+        let offsets = |one: Arc<Partition>| one.damage().iter().map(|damage| damage.offsets()).collect();
         let damaged = self.partitions.damaged().into_iter();
         let mut findings = Findings {
             damaged: damaged
@@ -27,6 +25,7 @@ impl LocalData {
                 .iter()
                 .map(|one| (partition_key(&one.partition), one.kind))
                 .collect(),
+            has_bucket: config.tier.url.is_some(),
             wrong_clocks: self.clock.wrong_clocks(),
             ..Findings::default()
         };

@@ -55,7 +55,7 @@ impl LocalData {
                 reply_from_disk(move || {
                     let read =
                         aside.read(from, |batch| batch.attributes.is_control() == (selection == Selection::Markers))?;
-                    Ok(Chunk { batches: Batches(read.batches), has_damage: read.has_damage, next: read.next })
+                    Ok(Chunk { batches: Batches(read.batches), damaged: read.damaged, next: read.next })
                 })
                 .await
             }

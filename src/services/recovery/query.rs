@@ -47,6 +47,7 @@ pub struct Findings {
     pub damaged: Vec<(PartitionName, Vec<Range<Offset>>)>,
     /// The directories with records that were set aside.
     pub set_aside: Vec<(PartitionName, SetAsideKind)>,
+    pub has_bucket: bool,
     pub wrong_clocks: Vec<WrongClock>,
     /// The log ends of partitions without a leader.
     pub copies: Vec<(PartitionName, Offset)>,
@@ -83,7 +84,7 @@ pub struct Listed {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Chunk {
     pub batches: Batches,
-    pub has_damage: bool,
+    pub damaged: Vec<Range<Offset>>,
     pub next: Option<(usize, u64)>,
 }
 

@@ -78,16 +78,19 @@ impl Replication {
         let mut is_good = Ok(true);
         for damage in partition.damage() {
             let (local, start) = (partition.clone(), damage.offsets().start);
-            match fetch_copy(&mut connection, partition, &damage).await {
-                Ok(Some(copy)) => {
-                    if on_blocking_pool(move || local.repair(&damage, &copy)).await == Repair::NoCopy {
-                        Query::Check(partition_key(partition.topic_partition()), start)
-                            .ask_on::<()>(&mut connection)
-                            .await?;
-                        is_good = Ok(false);
-                    }
+            let mut copy = Vec::new();
+            let fetched = fetch_copy(&mut connection, partition, &damage, &mut copy).await;
+            let is_whole = matches!(fetched, Ok(true));
+            let repair = on_blocking_pool(move || local.repair(&damage, &copy, is_whole)).await;
+            match fetched {
+                Ok(true) if repair == Repair::NoCopy => {
+                    Query::Check(partition_key(partition.topic_partition()), start)
+                        .ask_on::<()>(&mut connection)
+                        .await?;
+                    is_good = Ok(false);
                 }
-                Ok(None) => is_good = Ok(false),
+                Ok(true) => {}
+                Ok(false) => is_good = Ok(false),
                 Err(error @ Error::Refused(_)) => is_good = Err(error),
                 Err(error) => return Err(error),
             }
@@ -96,15 +99,15 @@ impl Replication {
     }
 }
 
-/// The other replica's batches with the damaged offsets, or the first of them if they cannot fit. `None` if it lacks some.
+/// Gets the other replica's batches with the damaged offsets, or the first of them if they cannot fit. `false` if it lacks some.
 async fn fetch_copy(
     connection: &mut Connection,
     partition: &Partition,
     damage: &Damage,
-) -> Result<Option<Vec<u8>>, Error> {
+    copy: &mut Vec<u8>,
+) -> Result<bool, Error> {
     let name = partition.topic_partition();
     let (mut next, end) = (damage.offsets().start.max(partition.local_start()), damage.offsets().end);
-    let mut copy = Vec::new();
     while next < end && copy.len() as u64 <= damage.size_bytes().min(COPY_BYTES_MAX) {
         let wanted = FetchPartition::default().with_partition(name.partition.0).with_fetch_offset(next.0);
         let topic =
@@ -112,7 +115,7 @@ async fn fetch_copy(
         let topics = vec![topic.with_partitions(vec![wanted.with_partition_max_bytes(FETCH_BYTES)])];
         let response = connection.ask(|_| FetchRequest::default().with_topics(topics)).await?;
         let Some(found) = response.responses.first().and_then(|topic| topic.partitions.first()) else {
-            return Ok(None);
+            return Ok(false);
         };
         check(found.error_code, None, name.to_string())?;
         let from = next;
@@ -123,8 +126,8 @@ async fn fetch_copy(
             next = next.max(batch.info().next_offset());
         }
         if next == from {
-            return Ok(None);
+            return Ok(false);
         }
     }
-    Ok(Some(copy))
+    Ok(true)
 }

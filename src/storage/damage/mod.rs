@@ -10,6 +10,7 @@ pub(crate) mod scanner;
 pub(crate) mod skip;
 #[cfg(test)]
 mod tests;
+mod transactions;
 
 use crate::log::segment_list::index_of;
 use crate::record::BatchView;
@@ -67,6 +68,11 @@ impl SegmentCheck {
         self.scanner.bypass_page_cache();
     }
 
+    /// How much of the segment it has read.
+    pub fn checked_bytes(&self) -> u64 {
+        self.scanner.bytes.start
+    }
+
     /// Checks about so many bytes. Returns whether the check is complete, and the log has its result. Blocks on the disk.
     ///
     /// # Errors
@@ -75,7 +81,8 @@ impl SegmentCheck {
         let until = self.scanner.bytes.start.saturating_add(bytes);
         while let Some(scanned) = self.scanner.next()? {
             if let Scanned::Damage(span) = scanned
-                && !span.offsets.is_empty()
+                && (!span.offsets.is_empty()
+                    || self.next_segment.is_some() && self.scanner.has_contents(span.bytes.clone())?)
             {
                 self.found.push(Damage { segment: self.segment.base_offset, span });
             }
@@ -107,7 +114,7 @@ impl Log {
         let mut scanner = Scanner::open(&segment.path(&self.directory(), segment::LOG), segment.base_offset)?;
         scanner.bytes.end = segment.end_below(log_end.bytes);
         scanner.end_offset = Some(next_segment.map_or(log_end.offset, |next| next.min(log_end.offset)));
-        scanner.has_gaps = self.config().compaction.is_some() || self.cleaned().is_some();
+        scanner.allow_gap_at_end(self.cleaned());
         Ok(SegmentCheck { segment, scanner, found: Vec::new(), next_segment })
     }
 
@@ -131,19 +138,20 @@ impl Log {
         let Range { start: mut next, end } = damage.offsets();
         BatchView::parse_all(batches).all(|batch| {
             let info = batch.info();
-            (next..end).contains(&info.base_offset)
+            let is_inside = info.base_offset >= std::mem::replace(&mut next, info.next_offset()) && next <= end;
+            // The other replica may have skipped more.
+            (is_inside || info.record_count == 0)
                 && batch.verify_crc()
                 && self.epoch_at(info.last_offset()).is_none_or(|epoch| epoch == info.leader_epoch)
-                && std::mem::replace(&mut next, info.next_offset()) < end
-        }) && next <= end
+        })
     }
 
-    /// Overwrites damage with a [copy](Log::is_copy_of) of the same size. Blocks on the disk.
+    /// Overwrites damage with a [copy](Log::is_copy_of) of the same size, or with its first batches. Blocks on the disk.
     ///
     /// # Errors
     /// The file cannot be written.
     pub fn repair(&self, damage: &Damage, copy: &[u8]) -> Result<(), Error> {
-        assert_eq!(copy.len() as u64, damage.size_bytes(), "the copy must not overwrite other batches");
+        assert!(copy.len() as u64 <= damage.size_bytes(), "the copy must not overwrite other batches");
         let _removals = self.segments.lock_removals();
         self.check_online()?;
         if !self.damage().contains(damage) {
@@ -153,7 +161,14 @@ impl Log {
         let file = disk.open(&path).map_err(Error::io("open", &path))?;
         let written = disk.write_at(&file, copy, damage.span.bytes.start).and_then(|()| disk.sync_data(&file));
         written.map_err(Error::io("repair", &path))?;
-        self.damage.all.lock().retain(|known| known != damage);
+        self.damage.all.lock().retain_mut(|known| {
+            if known != damage {
+                return true;
+            }
+            known.span.bytes.start += copy.len() as u64;
+            BatchView::parse_all(copy).for_each(|batch| known.span.offsets.start = batch.info().next_offset());
+            !known.span.bytes.is_empty()
+        });
         self.save_damage();
         Ok(())
     }

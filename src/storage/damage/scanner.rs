@@ -2,13 +2,15 @@
 //!
 //! Invariants:
 //! * memory holds one block, whatever a damaged length claims;
-//! * a page that the disk cannot read counts as zeros;
+//! * a page that the disk cannot read counts as zeros, and a missing file as empty;
 //! * no checksum covers the offset and the leader epoch of a batch. They are wrong if both neighbours contradict them.
 
 use crate::Error;
 use crate::record::{BatchInfo, HEADER_BYTES};
+use crate::recovery::WIDE_GAP_MIN;
 use crate::system::{self, FileExt};
 use crate::types::{LeaderEpoch, Offset};
+use bytes::Buf;
 use std::fs::File;
 use std::io;
 use std::ops::Range;
@@ -16,7 +18,9 @@ use std::path::{Path, PathBuf};
 
 const PAGE_BYTES: usize = 4096;
 const BLOCK_BYTES: usize = 1 << 20;
+const LENGTH_AT: usize = 8;
 const MAGIC_AT: usize = 16;
+const LAST_OFFSET_DELTA_AT: usize = 23;
 const CHECKSUMMED_FROM: u64 = 21;
 const EIO: i32 = 5;
 
@@ -35,7 +39,7 @@ pub(crate) enum Scanned {
 
 #[derive(Debug)]
 pub(crate) struct Scanner {
-    file: File,
+    file: Option<File>,
     path: PathBuf,
     /// Has room to align a block.
     buffer: Vec<u8>,
@@ -46,15 +50,19 @@ pub(crate) struct Scanner {
     /// The offset after the last batch, if it is known.
     pub(crate) end_offset: Option<Offset>,
     /// Compaction may have removed batches, also at the end.
-    pub(crate) has_gaps: bool,
+    has_gaps: bool,
     last_epoch: Option<LeaderEpoch>,
 }
 
 impl Scanner {
     /// Scans the whole file, whose first offset is at least `base_offset`.
     pub(crate) fn open(path: &Path, base_offset: Offset) -> Result<Scanner, Error> {
-        let file = File::open(path).map_err(Error::io("open", path))?;
-        let length = file.metadata().map_err(Error::io("inspect", path))?.len();
+        let file = match File::open(path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => None,
+            opened => Some(opened.map_err(Error::io("open", path))?),
+        };
+        let status = file.as_ref().map(File::metadata).transpose().map_err(Error::io("inspect", path))?;
+        let length = status.map_or(0, |status| status.len());
         let block_bytes = (length.min(BLOCK_BYTES as u64) as usize).next_multiple_of(PAGE_BYTES).max(2 * PAGE_BYTES);
         Ok(Scanner {
             file,
@@ -69,8 +77,14 @@ impl Scanner {
         })
     }
 
+    /// Accepts a gap before the next segment if the log has been cleaned, or no index could span it.
+    pub(crate) fn allow_gap_at_end(&mut self, cleaned: Option<Offset>) {
+        let is_wide = self.end_offset.is_some_and(|end| end.0 - self.next_offset.0 >= WIDE_GAP_MIN);
+        self.has_gaps = is_wide || cleaned.is_some();
+    }
+
     pub(crate) fn bypass_page_cache(&self) {
-        system::bypass_page_cache(&self.file);
+        self.file.iter().for_each(system::bypass_page_cache);
     }
 
     pub(crate) fn next(&mut self) -> Result<Option<Scanned>, Error> {
@@ -81,7 +95,8 @@ impl Scanner {
         if let Some(batch) = self.intact_at(start)?
             && self.fits_neighbours(start, &batch)?
         {
-            self.has_gaps |= batch.base_offset > self.next_offset || batch.record_count <= batch.last_offset_delta;
+            self.has_gaps |=
+                batch.base_offset > self.next_offset || (1..=batch.last_offset_delta).contains(&batch.record_count);
             self.bytes.start += u64::from(batch.size_bytes);
             (self.next_offset, self.last_epoch) = (batch.next_offset(), Some(batch.leader_epoch));
             return Ok(Some(Scanned::Batch(start..self.bytes.start, batch)));
@@ -132,29 +147,39 @@ impl Scanner {
         Ok(!(overlaps || changes_epoch && self.last_epoch == Some(next.leader_epoch)))
     }
 
-    /// The length of the damaged batch comes first, because a record's value can look like a batch.
+    /// A record's value can look like a batch. So one that the length or the offsets of the damaged header predict comes first.
     fn find_intact_after(&mut self, start: u64) -> Result<Option<(u64, Offset)>, Error> {
-        if let Some(damaged) = self.header_at(start)? {
-            let position = start + u64::from(damaged.size_bytes);
-            let offset = self.next_offset.plus(i64::from(damaged.last_offset_delta) + 1);
-            let found = if position == self.bytes.end {
-                self.end_offset
-            } else {
-                self.intact_at(position)?.map(|next| next.base_offset)
-            };
-            if found == Some(offset) {
-                return Ok(Some((position, offset)));
-            }
+        let header = self.block_from(start)?;
+        let [length, delta] = [LENGTH_AT, LAST_OFFSET_DELTA_AT].map(|at| (&header[at..]).get_u32());
+        let (end, offset) =
+            (start + LENGTH_AT as u64 + 4 + u64::from(length), self.next_offset.plus(i64::from(delta) + 1));
+        let found =
+            if end == self.bytes.end { self.end_offset } else { self.intact_at(end)?.map(|next| next.base_offset) };
+        if found == Some(offset) {
+            return Ok(Some((end, offset)));
         }
-        let mut position = start;
-        while position < self.bytes.end {
+        let (mut position, mut first) = (start, None);
+        while position < self.bytes.end && first.is_none_or(|(at, _)| position < at + BLOCK_BYTES as u64) {
             let magics = &self.block_from(position + 1)?[MAGIC_AT..];
             position += memchr::memchr(2, magics).map_or(magics.len(), |at| at + 1) as u64;
-            if let Some(next) = self.intact_at(position)?.filter(|next| next.base_offset > self.next_offset) {
-                return Ok(Some((position, next.base_offset)));
+            let Some(next) = self.header_at(position)?.filter(|next| next.base_offset > self.next_offset) else {
+                continue;
+            };
+            let is_predicted = position == end || next.base_offset == offset;
+            if (is_predicted || first.is_none()) && self.intact_at(position)?.is_some() {
+                first = Some((position, next.base_offset));
+                if is_predicted {
+                    return Ok(first);
+                }
             }
         }
-        Ok(None)
+        Ok(first.filter(|_| end != self.bytes.end && Some(offset) != self.end_offset))
+    }
+
+    /// Whether these bytes are more than preallocated space.
+    pub(crate) fn has_contents(&mut self, bytes: Range<u64>) -> Result<bool, Error> {
+        let mut found = false;
+        self.read(bytes, |piece| found |= piece.iter().any(|byte| *byte != 0)).map(|()| found)
     }
 
     /// At least [`HEADER_BYTES`], with zeros after the end of the file.
@@ -163,7 +188,7 @@ impl Scanner {
         let block = &mut self.buffer[padding..padding + length];
         if position < self.loaded.start || position + HEADER_BYTES as u64 > self.loaded.end {
             let start = position - position % PAGE_BYTES as u64;
-            fill(&self.file, block, start).map_err(Error::io("read", &self.path))?;
+            self.file.iter().try_for_each(|file| fill(file, block, start)).map_err(Error::io("read", &self.path))?;
             self.loaded = start..start + length as u64;
         }
         Ok(&block[(position - self.loaded.start) as usize..])

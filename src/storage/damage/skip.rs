@@ -6,16 +6,15 @@
 //! * a rename replaces each segment, so an interrupted run can be repeated.
 
 use super::scanner::{Scanned, Scanner, Span};
+use super::transactions::Transactions;
 use crate::cleaner::swap::CLEANED;
 use crate::directory::partition_directory;
 use crate::log::epochs::{self, EpochStart};
-use crate::producer::aborted_transactions::{AbortedTransaction, parse_index};
-use crate::record::{BatchInfo, EndMarker, HEADER_BYTES, TransactionEnd, fillers};
+use crate::record::{BatchInfo, HEADER_BYTES, fillers};
 use crate::recovery::set_aside::free_name;
 use crate::runtime::Disk;
-use crate::types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, TimestampMs};
+use crate::types::{LeaderEpoch, Offset, TimestampMs};
 use crate::{Error, checkpoint, epochs_mark, segment};
-use std::collections::{BTreeMap, HashMap};
 use std::fs::File;
 use std::ops::Range;
 use std::path::Path;
@@ -29,14 +28,15 @@ pub(crate) struct ClosedLog<'a> {
     /// The log has reached at least this offset.
     pub(crate) known_end: Offset,
     pub(crate) is_compacted: bool,
+    pub(crate) cleaned: Option<Offset>,
 }
 
 /// What the batches before a damaged span show about it.
 #[derive(Default)]
 struct Context {
     leader_epochs: Vec<EpochStart>,
-    aborted: Vec<AbortedTransaction>,
-    producer_epochs: HashMap<ProducerId, ProducerEpoch>,
+    snapshots: Vec<Offset>,
+    transactions: Transactions,
     previous: Option<BatchInfo>,
 }
 
@@ -48,6 +48,7 @@ impl ClosedLog<'_> {
         let epochs_path = self.directory.join(epochs::FILE_NAME);
         let mut context =
             Context { leader_epochs: epochs::read_entries(&epochs_path).unwrap_or_default(), ..Context::default() };
+        context.snapshots.extend(names.iter().filter_map(|name| segment::parse_file_name(name, segment::SNAPSHOT)));
         let mut skipped = Vec::new();
         if epochs_mark::exists(self.directory) {
             // The first segments are missing. Recovery builds both files again, from the remaining ones.
@@ -56,7 +57,8 @@ impl ClosedLog<'_> {
             checkpoint::remove(self.disk, &epochs_path)?;
         }
         for (at, base) in bases.iter().enumerate() {
-            if known.is_empty() || known.iter().any(|damage| damage.segment == *base) {
+            let offsets = *base..bases.get(at + 1).copied().unwrap_or(Offset(i64::MAX));
+            if known.is_empty() || known.iter().any(|damage| offsets.contains(&damage.segment)) {
                 skipped.extend(self.skip_in_segment(*base, bases.get(at + 1).copied(), &mut context)?);
             }
         }
@@ -71,15 +73,22 @@ impl ClosedLog<'_> {
         context: &mut Context,
     ) -> Result<Vec<Range<Offset>>, Error> {
         let path = |ending: &str| segment::file_path(self.directory, base, ending);
-        let mut scanner = Scanner::open(&path(segment::LOG), base)?;
-        (scanner.end_offset, scanner.has_gaps) = (end, self.is_compacted);
-        context.aborted = parse_index(&checkpoint::read_or_empty(&path(segment::TRANSACTION_INDEX))?, base).collect();
+        let scan = || {
+            let mut scanner = Scanner::open(&path(segment::LOG), base)?;
+            scanner.end_offset = end;
+            scanner.allow_gap_at_end(self.cleaned);
+            Ok::<_, Error>(scanner)
+        };
+        context.transactions = Transactions::read(self.directory, scan()?, &context.snapshots)?;
+        let mut scanner = scan()?;
         let replacements = self.find_replacements(&mut scanner, context)?;
         if replacements.is_empty() {
             return Ok(Vec::new());
         }
         let damaged = replacements.iter().map(|(span, _)| (span.bytes.clone(), &[][..]));
-        self.write(&free_name(&path(segment::LOG)), &mut scanner, damaged.collect())?;
+        if damaged.clone().any(|(bytes, _)| !bytes.is_empty()) {
+            self.write(&free_name(&path(segment::LOG)), &mut scanner, damaged.collect())?;
+        }
         let mut start = 0;
         let mut parts = Vec::new();
         for (span, batches) in &replacements {
@@ -114,9 +123,7 @@ impl ClosedLog<'_> {
                     break;
                 }
                 Some(Scanned::Batch(_, batch)) => {
-                    if batch.attributes.is_transactional() {
-                        context.producer_epochs.insert(batch.producer_id, batch.producer_epoch);
-                    }
+                    context.transactions.add(&batch);
                     context.previous = Some(batch);
                 }
                 Some(Scanned::Damage(span)) if span.offsets.is_empty() => tail = span.bytes,
@@ -157,15 +164,8 @@ impl ClosedLog<'_> {
 
 impl Context {
     /// The batches that take the place of a span.
-    fn replace(&self, span: Span, scanner: &mut Scanner) -> Result<(Span, Vec<u8>), Error> {
-        let mut markers = BTreeMap::new();
-        let header = scanner.header_at(span.bytes.start)?.filter(|header| header.attributes.is_control());
-        if let Some(header) =
-            header.filter(|header| self.producer_epochs.contains_key(&header.producer_id) && header.base_sequence.0 < 0)
-        {
-            markers.insert(span.offsets.start, (header.producer_id, TransactionEnd::Commit));
-        }
-        markers.extend(self.aborted.iter().map(|one| (one.last, (one.producer_id, TransactionEnd::Abort))));
+    fn replace(&mut self, span: Span, scanner: &mut Scanner) -> Result<(Span, Vec<u8>), Error> {
+        let markers = self.transactions.end_in(&span, scanner.header_at(span.bytes.start)?);
         let time = self.previous.map_or(TimestampMs(0), |previous| previous.max_timestamp);
         let (mut next, mut batches) = (span.offsets.start, Vec::new());
         while next < span.offsets.end {
@@ -173,11 +173,8 @@ impl Context {
                 self.leader_epochs.split_at(self.leader_epochs.partition_point(|one| one.start <= next));
             let known = earlier.last().map(|one| one.epoch).or(self.previous.map(|previous| previous.leader_epoch));
             let leader_epoch = known.unwrap_or(LeaderEpoch(0));
-            if let Some(&(producer_id, end)) = markers.get(&next) {
-                let producer_epoch = self.producer_epochs.get(&producer_id).copied().unwrap_or(ProducerEpoch(0));
-                let built =
-                    EndMarker { producer_id, producer_epoch, end, coordinator_epoch: 0, needs_new_epoch: false }
-                        .build(time);
+            if let Some(marker) = markers.get(&next) {
+                let built = marker.build(time);
                 let header = BatchInfo::parse_header(&built).expect("the marker was just built");
                 batches.extend(BatchInfo { base_offset: next, leader_epoch, ..header }.to_header());
                 batches.extend(&built[HEADER_BYTES..]);

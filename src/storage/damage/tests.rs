@@ -1,7 +1,7 @@
 use super::*;
 use crate::record::{BatchBuilder, EndMarker, TransactionEnd};
-use crate::tests::{Disk, append, batch, bytes_of, commit_all, open_and_lead, partition};
-use crate::types::{ProducerEpoch, ProducerId, Sequence, TimestampMs};
+use crate::tests::{Disk, NOW, append, batch, bytes_of, commit_all, open_and_lead, partition};
+use crate::types::{ProducerEpoch, ProducerId, Sequence};
 use crate::{Bound, DataDirectory, Minimum, SetAside};
 use proptest::prelude::*;
 use std::collections::BTreeMap;
@@ -27,6 +27,27 @@ fn read_each(log: &Log) -> (BTreeMap<i64, Vec<u8>>, Vec<i64>) {
     (batches, refused)
 }
 
+/// Two records, of which one has a batch with this offset as its value.
+fn with_nested_batch(offset: i64) -> bytes::Bytes {
+    let nested = BatchBuilder::new(Offset(offset)).append(NOW, None, None, &[]).build();
+    BatchBuilder::new(Offset::ZERO).append(NOW, None, Some(&nested), &[]).append(NOW, None, None, &[]).build()
+}
+
+/// Whether each record of a transaction is committed, as a replica finds that has only the batches.
+fn outcomes(log: &Log) -> BTreeMap<i64, Option<TransactionEnd>> {
+    let (mut ends, mut outcomes) = (BTreeMap::new(), BTreeMap::new());
+    for offset in (0..log.positions().log_end.offset.0).rev() {
+        let bytes = bytes_of(&log.read(Offset(offset), 0, Bound::LogEnd, Minimum::OneBatch).unwrap().slice.unwrap());
+        let batch = BatchView::parse(&bytes).unwrap();
+        if batch.info().attributes.is_control() {
+            ends.insert(batch.info().producer_id, EndMarker::read(&batch).unwrap().unwrap().end);
+        } else if batch.info().record_count > 0 {
+            outcomes.insert(offset, ends.get(&batch.info().producer_id).copied());
+        }
+    }
+    outcomes
+}
+
 fn check_all(log: &Log) {
     std::iter::successors(Some(Offset::ZERO), |offset| log.check_segment(*offset).unwrap()).for_each(drop);
 }
@@ -49,7 +70,7 @@ proptest! {
     ) {
         let disk = Disk::unmapped(1000);
         let (mut directory, log) = open_and_lead(&disk);
-        (0..END / 2).for_each(|_| drop(append(&log, &[batch(2, 20)])));
+        (0..END / 2).for_each(|at| drop(append(&log, &[if mask.len() == 1 { with_nested_batch(2 * at + 3) } else { batch(2, 20) }])));
         let (mut expected, _) = read_each(&log);
         let path = file.get(&disk.files(".log")).clone();
         let good = fs::read(&path).unwrap()[..crate::tests::logical_bytes(&path) as usize].to_vec();
@@ -86,35 +107,55 @@ proptest! {
         expected.retain(|offset, _| !(start.0..end.0).contains(offset));
         prop_assert_eq!((read_each(&log), log.positions().log_end.offset), ((expected, Vec::new()), Offset(END)));
     }
+
+    #[test]
+    fn a_skip_changes_the_outcome_of_no_transaction(
+        steps in prop::collection::vec((0..3_i64, 0..5_usize), 30),
+        (file, at) in any::<(prop::sample::Index, prop::sample::Index)>(),
+        length in 1..250_usize,
+    ) {
+        let disk = Disk::unmapped(600);
+        let (directory, log) = open_and_lead(&disk);
+        for (offset, (id, step)) in (0_u8..).zip(steps) {
+            let (producer_id, producer_epoch) = (ProducerId(id), ProducerEpoch(3));
+            let mut records = BatchBuilder::new(Offset::ZERO).producer(producer_id, producer_epoch, Sequence(0)).transactional();
+            let mut bytes = match [TransactionEnd::Commit, TransactionEnd::Abort].get(step) {
+                Some(&end) => EndMarker { producer_id, producer_epoch, end, coordinator_epoch: 0, needs_new_epoch: false }.build(NOW).to_vec(),
+                None => records.append(NOW, None, Some(b"x"), &[]).build().to_vec(),
+            };
+            bytes[7] = offset;
+            bytes[12..16].fill(0);
+            log.lock().append_as_follower(&bytes, NOW).unwrap();
+        }
+        commit_all(&mut log.lock());
+        let mut expected = outcomes(&log);
+        let path = file.get(&disk.files(".log")).clone();
+        let size = crate::tests::logical_bytes(&path) as usize;
+        let at = at.index(size);
+        fs::File::options().write(true).open(&path).unwrap().write_all_at(&vec![b'?'; length.min(size - at)], at as u64).unwrap();
+        check_all(&log);
+        let (log, skipped) = skip(&disk, &directory, Some(log));
+        expected.retain(|offset, _| !skipped.iter().any(|offsets| offsets.contains(&Offset(*offset))));
+        prop_assert_eq!(outcomes(&log), expected);
+    }
 }
 
 #[test]
-fn a_damaged_marker_is_built_again() {
-    for end in [TransactionEnd::Commit, TransactionEnd::Abort] {
-        let disk = Disk::unmapped(1000);
-        let (directory, log) = open_and_lead(&disk);
-        let (producer_id, producer_epoch, now) = (ProducerId(7), ProducerEpoch(3), TimestampMs(1));
-        let mut records =
-            BatchBuilder::new(Offset::ZERO).producer(producer_id, producer_epoch, Sequence(0)).transactional();
-        let records = records.append(now, None, Some(b"x"), &[]).build();
-        let mut marker = EndMarker { producer_id, producer_epoch, end, coordinator_epoch: 0, needs_new_epoch: false }
-            .build(now)
-            .to_vec();
-        marker[7] = 1;
-        let mut both = [&records[..], &marker].concat();
-        [12, records.len() + 12].into_iter().for_each(|epoch| both[epoch..epoch + 4].fill(0));
-        log.lock().append_as_follower(&both, now).unwrap();
-        commit_all(&mut log.lock());
-        let expected = read_each(&log);
-        fs::File::options()
-            .write(true)
-            .open(&disk.files(".log")[0])
-            .unwrap()
-            .write_all_at(b"?", both.len() as u64 - 3)
-            .unwrap();
+fn junk_after_a_segment_and_a_segment_that_is_removed_after_a_skip_are_found() {
+    let disk = Disk::unmapped(1000);
+    let (directory, log) = open_and_lead(&disk);
+    (0..END).for_each(|_| drop(append(&log, &[batch(2, 20)])));
+    let files = disk.files(".log");
+    directory.close(&[log]).unwrap();
+    fs::write(&files[1], [fs::read(&files[1]).unwrap(), vec![7; 500]].concat()).unwrap();
+    let directory = disk.open_directory();
+    let mut log = Arc::new(disk.open_log(&directory).unwrap());
+    for removed in [None, Some(&files[2]), Some(&files[3])] {
+        removed.into_iter().for_each(|path| fs::remove_file(path).unwrap());
         check_all(&log);
-        assert_eq!(read_each(&log).1, [1]);
-        assert_eq!(read_each(&skip(&disk, &directory, Some(log)).0), expected);
+        assert_eq!(log.damage().len(), 1, "{removed:?}");
+        log = Arc::new(skip(&disk, &directory, Some(log)).0);
+        assert_eq!(read_each(&log).1, [0; 0]);
     }
 }
 

@@ -14,8 +14,8 @@
 //! | 3 | the boot id from `/proc/sys/kernel/random/boot_id` and the inode number, which earlier versions omit; or `backup` and its time |
 //! | 4– | `topic partition stop` for each partition that could not be opened; `stop` is `killed` or `lost` |
 
-use crate::directory::original;
 use crate::directory::provenance::LastStop;
+use crate::original;
 use crate::runtime::Disk;
 use crate::runtime::logging::{info, warn};
 use crate::system::FileStatus;

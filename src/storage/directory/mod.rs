@@ -12,6 +12,7 @@
 //!
 //! Source: Kafka's `LogManager`, `LogDirUtils`, `PartitionMetadataFile`, `CleanShutdownFileHandler`.
 
+pub(super) mod applied;
 pub(super) mod backup;
 pub(super) mod boot;
 pub(super) mod checkpoint_files;
@@ -24,7 +25,6 @@ mod journal;
 pub(super) mod lock;
 mod metadata;
 mod opening;
-mod original;
 pub(super) mod partition_directory;
 pub(super) mod properties;
 pub(super) mod provenance;
@@ -98,6 +98,8 @@ pub struct DataDirectory {
     last_written: Option<TimestampMs>,
     /// The directory had `klamm.epochs` when it was opened.
     has_current_epochs: bool,
+    /// The last process has created the directories of all partitions in its metadata.
+    has_applied_all: bool,
     /// The logs of the start are open.
     has_opened_logs: AtomicBool,
     boot_id: Option<String>,
@@ -199,6 +201,7 @@ impl DataDirectory {
             new_id: TopicId::random(),
             provenance,
             last_written: last_written(path),
+            has_applied_all: false,
             has_current_epochs: epochs_mark::exists(path),
             has_opened_logs: AtomicBool::new(false),
             boot_id,

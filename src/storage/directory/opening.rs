@@ -84,7 +84,7 @@ impl DataDirectory {
                 topic = %topic_partition.topic,
                 partition = %topic_partition.partition,
                 %offset,
-                "the directory of this partition is missing, so its log starts empty; if its records are needed and no other replica has them, stop the broker and restore the directory"
+                "the directory of this partition is missing, so its log starts empty"
             );
         }
     }

@@ -14,7 +14,8 @@
 //! | 4– | a topic id |
 
 use crate::directory::checkpoint_files::HIGH_WATERMARKS;
-use crate::directory::{original, partition_directory, properties};
+use crate::directory::{partition_directory, properties};
+use crate::original;
 use crate::runtime::Disk;
 use crate::system::FileStatus;
 use crate::types::{TopicId, TopicPartition};

@@ -5,7 +5,7 @@ use crate::directory::partition_directory::{self, DELETE, FoundPartition, METADA
 use crate::log::Log;
 use crate::runtime::Disk;
 use crate::runtime::logging::{info, warn};
-use crate::set_aside::suffix_for;
+use crate::set_aside::{TOPIC_FILE, UNCUT_NAME_BYTES_MAX, suffix_for};
 use crate::system;
 use crate::types::{LeaderEpoch, TimestampMs, TopicId, TopicPartition};
 use crate::{Error, Journal, checkpoint};
@@ -121,8 +121,11 @@ impl DataDirectory {
         found: &FoundPartition,
         unclean_epoch: Option<LeaderEpoch>,
     ) -> Result<(), Error> {
-        let renamed = self.rename(&found.path, &found.topic_partition, suffix_for(&found.path, unclean_epoch))?;
         let TopicPartition { topic, partition } = &found.topic_partition;
+        if topic.as_str().len() > UNCUT_NAME_BYTES_MAX {
+            checkpoint::replace(self.disk(), &found.path.join(TOPIC_FILE), topic.as_str().as_bytes())?;
+        }
+        let renamed = self.rename(&found.path, &found.topic_partition, suffix_for(&found.path, unclean_epoch))?;
         warn!(
             %topic, %partition, path = %renamed.display(),
             "renamed the directory of a partition that the metadata does not assign to this broker. See `klamm cluster set-aside`"

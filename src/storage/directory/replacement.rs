@@ -6,7 +6,7 @@
 //!   whether a topic that the log lacks was deleted.
 
 use super::partition_directory::{self, CLUSTER_METADATA, DELETE, FoundPartition, STRAY};
-use super::{DataDirectory, clean_shutdown};
+use super::{DataDirectory, applied, clean_shutdown, registration};
 use crate::metadata_log::{directory, position};
 use crate::runtime::logging::warn;
 use crate::types::{LeaderEpoch, TopicPartition};
@@ -64,10 +64,17 @@ impl DataDirectory {
     /// # Errors
     /// A file cannot be removed.
     pub fn remove_metadata_positions(&self) -> Result<(), Error> {
+        checkpoint::replace(self.disk(), &self.path.join(MARK), b"")?;
         if self.provenance.is_clean() {
             clean_shutdown::write(self.disk(), &self.path, -1)?;
         }
+        checkpoint::remove(self.disk(), &self.path.join(applied::FILE_NAME))?;
         checkpoint::remove(self.disk(), &self.path.join(position::FILE_NAME))
+    }
+
+    /// Whether the last process was a broker that could have other nodes.
+    pub fn was_in_cluster(&self) -> bool {
+        clean_shutdown::broker_epoch(&self.path).is_some() || self.path.join(registration::FILE_NAME).exists()
     }
 
     /// Whether the metadata may lack topics and partitions of this directory that nobody has deleted.

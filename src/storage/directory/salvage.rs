@@ -44,6 +44,7 @@ impl DataDirectory {
             directory: &self.path.join(name.to_string()),
             known_end: checkpoints.recovery_point.max(checkpoints.high_watermark).unwrap_or(Offset::ZERO),
             is_compacted: config.compaction.is_some() || checkpoints.cleaned.is_some(),
+            cleaned: checkpoints.cleaned,
         };
         log.skip_damage(known)
     }

@@ -115,6 +115,7 @@ impl StoppedDirectory {
             registration::FILE_NAME,
             startup_reserve::FILE_NAME,
             position::FILE_NAME,
+            crate::directory::applied::FILE_NAME,
             directory::FILE_NAME,
         ] {
             checkpoint::remove(&self.disk, &self.path.join(ours))?;

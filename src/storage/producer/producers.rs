@@ -138,10 +138,9 @@ impl ProducerState {
         let (producer_id, is_transactional) = (batch.producer_id, batch.attributes.is_transactional());
         let fits = match is_transactional {
             _ if batch.attributes.is_control() => return Verdict::Append,
-            true => {
-                self.is_in_transaction(batch.producer_epoch)
-                    || verified.is_some_and(|verified| verified.ended == self.ended)
-            }
+            // One of an earlier epoch has lost its coordinator's state or its marker. The next commit must not include it.
+            true if self.transaction_start.is_some() => self.is_in_transaction(batch.producer_epoch),
+            true => verified.is_some_and(|verified| verified.ended == self.ended),
             false => self.transaction_start.is_none(),
         };
         if !fits {

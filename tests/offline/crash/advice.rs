@@ -62,8 +62,12 @@ fn a_topic_that_restored_metadata_lacks_comes_back_with_its_committed_records_at
     abort_commit_and_begin(&mut broker.client(), &topic);
     let read = format!("klamm consume {} -e -f '%o %s\\n'", topic.name.as_str());
     let committed = shell.output(&read);
-    broker.kill();
-    shell.output(&format!("klamm cluster recover --yes --data-dir {data} --from monday"));
+    broker.stop();
+    // On another node of a cluster, the command would not see the directory.
+    let folder = format!("{}-0", topic.name.as_str());
+    shell.output(&format!(
+        "mv {data}/{folder} .; klamm cluster recover --yes --data-dir {data} --from monday; mv {folder} {data}"
+    ));
     let broker = Broker::start_in(broker.into_directory(), &[]);
     let shell = Shell::new(broker.address());
     shell.fails("klamm cluster set-aside --put-back --yes", 1, "name a topic for them");
@@ -96,4 +100,34 @@ fn the_broker_finds_damage_and_one_command_skips_it() {
     assert_eq!(shell.output("klamm cluster health >&2 && klamm consume orders --group billing -n 1"), "three\n");
     broker.stop();
     shell.output(&format!("klamm log verify {}", broker.data().display()));
+}
+
+#[test]
+fn an_older_metadata_log_is_refused_and_its_recovery_keeps_newer_topics_with_their_offsets() {
+    let (mut broker, shell) = with_orders();
+    let data = broker.data().display().to_string();
+    shell.output(&format!("klamm topic create logs -c retention.ms=1; klamm backup {data} monday"));
+    shell.output("klamm config set topic logs retention.ms=-1; echo kept | klamm produce logs");
+    shell.output("klamm topic delete orders -y; klamm topic create orders -p 1; seq 3 | klamm produce orders");
+    shell.output("klamm consume orders --group billing -n 1");
+    broker.kill();
+    shell.output(&format!(
+        "rm -r {data}/{METADATA}; cp -r monday/{METADATA} {data}; cp -r {data}/orders-0 {data}/old-orders-0"
+    ));
+    let (directory, log) = Broker::try_start_in(broker.into_directory(), &[]).err().expect("the start is refused");
+    assert!(follow_last_line(&log).contains("klamm config set topic logs retention.ms=1"));
+    let broker = Broker::start_in(directory, &["log.retention.check.interval.ms=1"]);
+    let read = "echo 4 | klamm produce orders; klamm consume orders --group billing -n 3; klamm consume logs -e";
+    assert_eq!(Shell::new(broker.address()).output(read), "2\n3\n4\nkept\n");
+}
+
+#[test]
+fn a_missing_directory_of_a_partition_does_not_become_an_empty_log() {
+    let (mut broker, _) = with_orders();
+    broker.stop();
+    fs::remove_dir_all(broker.data().join("orders-0")).unwrap();
+    broker.start_again(&[]);
+    let shell = Shell::new(broker.address());
+    follow(&shell, &wait_for_finding(&shell, "orders-0 is damaged")).expect_success("skip");
+    assert_eq!(shell.output("echo four | klamm produce orders; klamm consume orders -e -f '%o %s'"), "3 four");
 }

@@ -134,7 +134,9 @@ impl Snapshots {
                 );
                 let message = log.lines().rfind(|line| line.starts_with("klamm: ")).expect("a refusal has a message");
                 assert!(
-                    ["put ", "remove ", "Restore ", "Delete ", "`klamm cluster recover "].iter().any(|hint| message.contains(hint)),
+                    ["put ", "remove ", "Restore ", "Delete ", "`klamm cluster recover "]
+                        .iter()
+                        .any(|hint| message.contains(hint)),
                     "{case}: no hint in {message}"
                 );
                 return Outcome::Refused;

@@ -28,7 +28,7 @@ pub(super) struct Finding {
     pub(super) advice: String,
 }
 
-/// A partition, with the damage of its leader or else of its most complete replica.
+/// A partition, with the damage of the in-sync replica that has least.
 pub(in crate::cluster) struct DamagedPartition {
     pub(in crate::cluster) partition: PartitionName,
     pub(in crate::cluster) broker: i32,
@@ -37,14 +37,16 @@ pub(in crate::cluster) struct DamagedPartition {
     pub(in crate::cluster) has_good_copy: bool,
     /// The replicas whose brokers are down.
     pub(in crate::cluster) absent: Vec<i32>,
+    /// The log is offline, and this running broker has an intact one, which may be behind.
+    pub(in crate::cluster) successor: Option<i32>,
+    pub(in crate::cluster) has_bucket: bool,
 }
 
 impl fmt::Display for DamagedPartition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}-{} is damaged on broker {}", self.partition.0, self.partition.1, self.broker)?;
         let Some(first) = self.offsets.first() else { return write!(f, ", at unknown offsets: its log is offline") };
-        let count: i64 = self.offsets.iter().map(|offsets| offsets.end.0 - offsets.start.0).sum();
-        write!(f, ": {} from offset {} on", plural(count, "record"), first.start)
+        write!(f, ": {} from offset {} on", plural(count(&self.offsets), "record"), first.start)
     }
 }
 
@@ -65,8 +67,10 @@ impl Examination {
         }
         for (id, found) in self.each() {
             if found.has_new_directory {
-                let advice =
-                    format!("If the earlier data directory of broker {id} still exists, start the broker with it.");
+                let advice = format!(
+                    "If the earlier data directory of broker {id} still exists, start the broker with it. Change one \
+                     node at a time, and wait until it is ready."
+                );
                 add(format!("broker {id} has another data directory than before"), advice);
             }
             let mut refusing = BTreeMap::<_, Vec<_>>::new();
@@ -145,10 +149,18 @@ impl Examination {
         let is_down = |id: &i32| matches!(self.survey.brokers.get(id), None | Some(Some(BrokerFault::Down(_))));
         let describe = |(name, replicas): (&PartitionName, BTreeMap<i32, &Vec<Range<Offset>>>)| {
             let state = self.survey.partitions.get(name)?;
-            let (broker, offsets) =
-                replicas.iter().max_by_key(|(id, _)| (**id == state.leader, state.isr.contains(id)))?;
-            let overlaps =
-                |other: &Range<Offset>| offsets.iter().any(|own| own.start < other.end && other.start < own.end);
+            let (broker, offsets) = replicas.iter().max_by_key(|(id, offsets)| {
+                (state.isr.contains(id), !offsets.is_empty(), -count(offsets), **id == state.leader)
+            })?;
+            let overlaps = |other: &Range<Offset>| {
+                offsets
+                    .get(offsets.partition_point(|own| own.end <= other.start))
+                    .is_some_and(|own| own.start < other.end)
+            };
+            let has_copy =
+                |found: &Findings| found.copies.iter().any(|(copy, end)| copy == name && *end > Offset::ZERO);
+            let mut intact =
+                self.each().filter(|(id, found)| offsets.is_empty() && !replicas.contains_key(id) && has_copy(found));
             let is_good = |id: &i32| {
                 !is_down(id) && replicas.get(id).is_none_or(|other| !other.is_empty() && !other.iter().any(overlaps))
             };
@@ -158,6 +170,8 @@ impl Examination {
                 offsets: offsets.to_vec(),
                 has_good_copy: state.isr.iter().any(is_good),
                 absent: state.replicas.iter().copied().filter(is_down).collect(),
+                successor: intact.next().map(|(id, _)| id),
+                has_bucket: self.each().any(|(_, found)| found.has_bucket),
             })
         };
         by_partition.into_iter().filter_map(describe).collect()
@@ -173,9 +187,11 @@ impl Examination {
             eprintln!("klamm: open transactions were not checked, which needs Describe on all transactional IDs");
             return Ok(Vec::new());
         }
+        let aside = self.set_aside(|kind| kind == SetAsideKind::Missing);
         let (admin, mut suspects) = (cluster.admin(), Vec::new());
         for (leader, found) in self.each() {
-            for partition in &found.idle_transactions {
+            // Records that were set aside may have the marker.
+            for partition in found.idle_transactions.iter().filter(|one| aside.binary_search(one).is_err()) {
                 suspects.push(Suspects {
                     leader,
                     open: admin.open_transactions(leader, partition).await?,
@@ -202,12 +218,19 @@ impl Examination {
     }
 }
 
+fn count(ranges: &[Range<Offset>]) -> i64 {
+    ranges.iter().map(|offsets| offsets.end.0 - offsets.start.0).sum()
+}
+
 fn damage(damaged: DamagedPartition) -> Finding {
     let advice = match damaged.absent.first() {
         _ if damaged.has_good_copy => format!(
             "Wait until broker {} has repaired its replicas from good ones, and check its disk.",
             damaged.broker
         ),
+        _ if damaged.successor.is_some() => {
+            "Run `klamm cluster elect`, which continues from an intact replica. The damaged one is set aside.".into()
+        }
         Some(id) => {
             format!("Broker {id} may have a good copy. If it does not return, run `klamm cluster skip-damage`.")
         }

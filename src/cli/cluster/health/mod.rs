@@ -25,6 +25,9 @@ use std::time::Duration;
 /// A node that takes longer counts as down, unless `request.timeout.ms` is set.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 const PARTITIONS_SHOWN_MAX: usize = 10;
+const FINDINGS_SHOWN_MAX: usize = 50;
+const UNEXAMINED: &str =
+    "whether records are damaged or set aside is unknown: that needs Klamm, and Describe on the cluster";
 
 pub async fn run(connection: &ConnectionOptions, output: Output) -> Result<ExitCode, Failure> {
     let settings = connection.settings()?;
@@ -42,6 +45,7 @@ pub async fn run(connection: &ConnectionOptions, output: Output) -> Result<ExitC
     let examined = examined?;
     if examined.survey.quorum == QuorumResponse::Hidden {
         eprintln!("klamm: the voters of the quorum were not checked, which needs KRaft and Describe on the cluster");
+        eprintln!("klamm: {UNEXAMINED}");
     }
     let diagnosis = examined.survey.diagnose();
     let mut findings = examined.problems();
@@ -76,7 +80,11 @@ pub async fn run(connection: &ConnectionOptions, output: Output) -> Result<ExitC
 
 /// The damage that the running brokers have found.
 pub(super) async fn damaged_partitions(settings: &Settings) -> Result<Vec<DamagedPartition>, Error> {
-    Ok(survey::examine(&with_short_timeout(settings.clone())).await?.damaged())
+    let examined = survey::examine(&with_short_timeout(settings.clone())).await?;
+    if !examined.findings.values().any(Result::is_ok) {
+        return Err(Error::Usage(UNEXAMINED.into()));
+    }
+    Ok(examined.damaged())
 }
 
 fn with_short_timeout(mut settings: Settings) -> Settings {
@@ -127,8 +135,15 @@ fn table(diagnosis: &Diagnosis, findings: &[Finding]) -> Table {
 
 /// The problems, and then the steps in the order in which to take them.
 fn report(examined: &Examination, diagnosis: &Diagnosis, findings: &[Finding]) -> String {
-    let mut lines: Vec<String> =
-        diagnosis.causes.iter().map(describe).chain(findings.iter().map(|one| one.text.clone())).collect();
+    let mut lines: Vec<String> = diagnosis
+        .causes
+        .iter()
+        .map(describe)
+        .chain(findings.iter().take(FINDINGS_SHOWN_MAX).map(|one| one.text.clone()))
+        .collect();
+    if let more @ 1.. = findings.len().saturating_sub(FINDINGS_SHOWN_MAX) {
+        lines.push(format!("and {more} more (-o json lists all)"));
+    }
     let with = |impact| {
         diagnosis.partitions.iter().filter(|ill| ill.impact == impact).map(|ill| &ill.partition).collect::<Vec<_>>()
     };

@@ -2,6 +2,7 @@
 //!
 //! Invariant: without `--discard`, a directory is removed only after topics have acknowledged all its records.
 
+mod markers;
 mod put_back;
 
 use crate::client::{Cluster, Error, Router};
@@ -10,8 +11,9 @@ use crate::storage::SetAsideKind;
 use crate::units::plural;
 use crate::{Confirmation, FAILED, Failure, usage};
 use clap::Args;
-use klamm_services::recovery::query::{Listed, Query};
+use klamm_services::recovery::query::{Chunk, Listed, Query, Selection};
 use serde::de::DeserializeOwned;
+use std::collections::HashSet;
 use std::process::ExitCode;
 
 #[derive(Args, Clone, Debug)]
@@ -83,8 +85,13 @@ async fn find(cluster: &Cluster, arguments: &Arguments) -> Result<Vec<Found>, Fa
     if let Some(name) = arguments.names.iter().find(|name| !all.iter().any(|one| selects(name, one))) {
         return Err(usage(format!("no running broker has set aside {name}; see `klamm cluster set-aside`")));
     }
+    let is_missing = |one: &Found| one.listed.kind == SetAsideKind::Missing;
+    let topics: HashSet<_> = all.iter().filter(|one| is_missing(one)).map(|one| one.listed.topic_id).collect();
     all.retain(|one| match &arguments.names[..] {
-        [] => !arguments.put_back || one.listed.kind == SetAsideKind::Missing,
+        // Empty partitions count for the size of their topic.
+        [] => {
+            !arguments.put_back || is_missing(one) || (one.listed.bytes == 0 && topics.contains(&one.listed.topic_id))
+        }
         names => names.iter().any(|name| selects(name, one)),
     });
     all.sort_by_cached_key(|Found { listed, .. }| {
@@ -103,6 +110,10 @@ fn table(found: &[Found]) -> Table {
 }
 
 impl Found {
+    async fn read(&self, router: &Router, from: (usize, u64), selection: Selection) -> Result<Chunk, Error> {
+        ask(router, self.broker, &Query::Read { name: self.listed.name.clone(), from, selection }).await
+    }
+
     async fn remove(&self, router: &Router) -> Result<(), Error> {
         ask(router, self.broker, &Query::Remove(self.listed.name.clone())).await
     }

@@ -2,30 +2,28 @@
 //!
 //! Invariants:
 //! * aborted records are dropped. Those of a transaction without a marker never return to their partition, where they would look committed;
-//! * a record that several replicas have set aside is appended once.
+//! * a transaction that hangs in the partition gets its marker back;
+//! * a record that several replicas have set aside is appended once in a run.
 
+use super::markers::Markers;
 use super::{Found, ask};
-use crate::client::{Cluster, Destination, Error, Message, Producer, Router, check, topic_name};
-use crate::record::{BatchInfo, BatchView, DECOMPRESSED_BYTES_MAX, EndMarker, TransactionEnd};
+use crate::client::{Cluster, Destination, Error, Message, Producer, check, topic_name};
+use crate::record::{BatchView, DECOMPRESSED_BYTES_MAX, TransactionEnd};
 use crate::runtime::Clock;
 use crate::topic::create::{NewTopic, create};
-use crate::types::{LeaderEpoch, Offset, ProducerId, TopicId, is_internal};
+use crate::types::{LeaderEpoch, Offset, TopicId, is_internal};
 use crate::units::plural;
 use crate::wire::ErrorCode;
 use crate::{Failure, printable};
 use kafka_protocol::messages::CreatePartitionsRequest;
 use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
-use klamm_services::recovery::query::{Batches, Chunk, Query, Selection};
-use std::collections::{BTreeMap, HashSet};
+use klamm_services::recovery::query::{Batches, Query, Selection};
+use std::collections::HashSet;
 
 const KEEPS_ALL: [&str; 3] = ["cleanup.policy=delete", "retention.ms=-1", "retention.bytes=-1"];
 /// Any stored record fits, with its new headers.
 const TAKES_ALL: &str = "max.message.bytes=104857600";
 const TIMEOUT_MS: i32 = 30_000;
-
-/// The markers of transactions in one directory.
-#[derive(Default)]
-struct Markers(BTreeMap<(ProducerId, Offset), TransactionEnd>);
 
 struct Mover<'a> {
     cluster: Cluster,
@@ -111,8 +109,8 @@ impl Mover<'_> {
         let has_partition = partition_count(&self.cluster, &found.listed.partition.0).await? > found.listed.partition.1;
         let (mut outcome, mut next) = (Outcome::default(), Some((0, 0)));
         while let Some(from) = next {
-            let chunk = read(&router, found, from, Selection::Records).await?;
-            (next, outcome.has_damage) = (chunk.next, outcome.has_damage || chunk.has_damage);
+            let chunk = found.read(&router, from, Selection::Records).await?;
+            (next, outcome.has_damage) = (chunk.next, outcome.has_damage || !chunk.damaged.is_empty());
             let is_live = |batch: &BatchView<'_>| {
                 batch.info().next_offset() > found.listed.offsets.start && batch.info().record_count > 0
             };
@@ -135,6 +133,9 @@ impl Mover<'_> {
         }
         if let Some(producer) = &mut self.producer {
             producer.flush().await?;
+        }
+        if has_partition {
+            markers.end_hanging(&self.cluster, found).await?;
         }
         Ok(outcome)
     }
@@ -197,33 +198,4 @@ impl Mover<'_> {
         }
         Ok(())
     }
-}
-
-impl Markers {
-    async fn read(router: &Router, found: &Found) -> Result<Markers, Error> {
-        let (mut markers, mut next) = (Markers::default(), Some((0, 0)));
-        while let Some(from) = next {
-            let chunk = read(router, found, from, Selection::Markers).await?;
-            for batch in BatchView::parse_all(&chunk.batches.0) {
-                // The cleaner empties a marker only after the records of its transaction.
-                let end = EndMarker::read(&batch).ok().flatten().map_or(TransactionEnd::Abort, |marker| marker.end);
-                markers.0.insert((batch.info().producer_id, batch.info().base_offset), end);
-            }
-            next = chunk.next;
-        }
-        Ok(markers)
-    }
-
-    /// `None` if its transaction has no marker here.
-    fn end_of(&self, batch: &BatchInfo) -> Option<TransactionEnd> {
-        if !batch.attributes.is_transactional() {
-            return Some(TransactionEnd::Commit);
-        }
-        let later = (batch.producer_id, batch.base_offset)..=(batch.producer_id, Offset(i64::MAX));
-        self.0.range(later).next().map(|(_, end)| *end)
-    }
-}
-
-async fn read(router: &Router, found: &Found, from: (usize, u64), selection: Selection) -> Result<Chunk, Error> {
-    ask(router, found.broker, &Query::Read { name: found.listed.name.clone(), from, selection }).await
 }

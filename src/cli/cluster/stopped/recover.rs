@@ -4,12 +4,14 @@
 
 use super::{NodeOptions, Others, StoppedNode, refusal};
 use crate::Failure;
+use crate::broker::recovery::quoted;
 use crate::kraft::quorum::{Found, History, Losses, Quorum, Recovery};
-use crate::kraft::rebuild::{NOBODY, Rebuilt, rebuild};
+use crate::kraft::rebuild::{KEEPS_ALL, NOBODY, Rebuilt, read_copy, rebuild};
 use crate::runtime::Clock;
 use crate::types::{BrokerId, ClusterId, METADATA_FOLDER};
 use crate::units::plural;
 use clap::Args;
+use klamm_protocol::metadata::ClusterImage;
 use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
@@ -22,7 +24,7 @@ const LISTED_MAX: usize = 20;
 pub struct Arguments {
     #[command(flatten)]
     node: NodeOptions,
-    /// Take the metadata log from this backup of the node, and keep the partitions.
+    /// Take the metadata log from this backup of the node, or data directory of a broker, and keep the partitions.
     #[arg(long, value_name = "DIRECTORY")]
     from: Option<PathBuf>,
     /// Has no effect: each recovery treats the metadata as outdated.
@@ -50,10 +52,13 @@ pub async fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     }
     let cluster_id =
         node.directory.cluster_id().or(node.config.cluster_id.as_ref()).cloned().unwrap_or_else(ClusterId::random);
-    let has_others = log.as_ref().is_some_and(|log| log.image().brokers.len() > 1) || !node.controllers().is_empty();
+    let has_others = log.as_ref().is_some_and(|log| log.image().brokers.len() > 1) || node.controllers().len() > 1;
     let is_done = match (log, &backup) {
         (Some(log), _) => continue_log(&node, log, backup.as_deref(), &others)?,
         (None, None) => rebuild_log(&node, cluster_id, &others)?,
+        (None, Some(copy)) if matches!(Quorum::find(copy), Ok(Found::ClusterLog)) => {
+            continue_copy(&node, copy, cluster_id)?
+        }
         (None, Some(backup)) => return Err(refusal(format!("{} is missing or damaged", backup.display()))),
     };
     if is_done && has_others {
@@ -99,7 +104,13 @@ fn continue_log(
         node.id
     )];
     lines.extend(list("It removes these voters", &log.other_voters()));
-    lines.push("Later changes of topics, settings, ACLs and users are lost; their number is unknown. Old retention settings apply again.".into());
+    let is_outdated = backup.is_some() || node.directory.is_ahead_of(log.image().position);
+    lines.push("Later changes of topics, settings, ACLs and users are lost; their number is unknown.".into());
+    if is_outdated {
+        lines.extend(suspended_settings(log.image()));
+    } else {
+        lines.push("The retention settings in this log apply to all replicas.".into());
+    }
     lines.extend(unknown(others));
     lines.push("No record is deleted. Each partition waits for all brokers, and continues from its best copy.".into());
     lines.extend(list("Partitions that only the removed nodes have", &without_replica));
@@ -114,12 +125,31 @@ fn continue_log(
             &node.directory.prepare_metadata(Some(backup)).map_err(refusal)?,
             log.image().cluster_id.clone(),
         )?,
-        None => apply(node, log)?,
+        None if is_outdated => apply_outdated(node, log)?,
+        None => log.apply(Clock::system().now()).map_err(refusal)?,
     }
     Ok(true)
 }
 
+fn continue_copy(node: &StoppedNode<'_>, folder: &Path, cluster_id: ClusterId) -> Result<bool, Failure> {
+    let image = read_copy(folder, cluster_id).map_err(refusal)?;
+    let heading = format!(
+        "This continues from offset {} of the broker's metadata; later changes are unknown.",
+        image.position.offset
+    );
+    let lines = Vec::from_iter(std::iter::once(heading).chain(suspended_settings(&image)));
+    if !node.options.confirmation.confirm(&lines.join("\n"), "Is all newer metadata lost for good?")? {
+        return Ok(false);
+    }
+    install_image(node, &image).map(|()| true)
+}
+
 fn rebuild_log(node: &StoppedNode<'_>, cluster_id: ClusterId, others: &Others) -> Result<bool, Failure> {
+    if node.directory.was_in_cluster() && node.controllers().is_empty() && !node.options.force {
+        return Err(refusal(
+            "this node belongs to a cluster, and has no usable metadata log. Add its --config or --controllers",
+        ));
+    }
     if !others.silent.is_empty() && !node.options.force {
         return Err(refusal(format!(
             "this node has no usable metadata log, and that of {} is unknown. Start those nodes, with empty data directories if theirs \
@@ -130,8 +160,7 @@ fn rebuild_log(node: &StoppedNode<'_>, cluster_id: ClusterId, others: &Others) -
     let controllers = node.controllers();
     let voters = controllers.iter().filter_map(|one| one.split_once('@')?.0.parse().ok().map(BrokerId));
     let brokers = Vec::from_iter(BTreeSet::from_iter(voters.chain([node.id])));
-    let Rebuilt { image, compacted, missing } =
-        rebuild(&node.directory, cluster_id.clone(), &brokers).map_err(refusal)?;
+    let Rebuilt { image, compacted, missing } = rebuild(&node.directory, cluster_id, &brokers).map_err(refusal)?;
     let mut lines = vec![
         "The metadata log is missing or damaged. If you have a backup of this node, name it with --from.".into(),
         format!("This rebuilds {} from their directories, with all records and committed offsets. It cannot restore:", plural(image.topics().len(), "topic")),
@@ -145,20 +174,38 @@ fn rebuild_log(node: &StoppedNode<'_>, cluster_id: ClusterId, others: &Others) -
     if !node.options.confirmation.confirm(&lines.join("\n"), "Rebuild the metadata?")? {
         return Ok(false);
     }
+    install_image(node, &image).map(|()| true)
+}
+
+fn install_image(node: &StoppedNode<'_>, image: &ClusterImage) -> Result<(), Failure> {
     let new = node.directory.prepare_metadata(None).map_err(refusal)?;
-    Quorum::create(&new, &node.identity(cluster_id.clone()), &image, image.position.epoch).map_err(refusal)?;
-    install(node, &new, cluster_id).map(|()| true)
+    Quorum::create(&new, &node.identity(image.cluster_id.clone()), image, image.position.epoch).map_err(refusal)?;
+    install(node, &new, image.cluster_id.clone())
 }
 
 /// Recovers a prepared log before it replaces the node's own, so that no start finds it with its old epochs.
 fn install(node: &StoppedNode<'_>, prepared: &Path, cluster_id: ClusterId) -> Result<(), Failure> {
     let log = Recovery::read(prepared, node.identity(cluster_id)).map_err(refusal)?;
-    apply(node, log)?;
-    node.directory.remove_metadata_positions().and_then(|()| node.directory.replace_metadata(prepared)).map_err(refusal)
+    apply_outdated(node, log)?;
+    node.directory.replace_metadata(prepared).map_err(refusal)
 }
 
-fn apply(node: &StoppedNode<'_>, log: Recovery) -> Result<(), Failure> {
-    log.with_internal_topics(&node.directory).and_then(|log| log.apply(Clock::system().now())).map_err(refusal)
+fn apply_outdated(node: &StoppedNode<'_>, log: Recovery) -> Result<(), Failure> {
+    log.caught_up_with(&node.directory).and_then(|log| log.apply(Clock::system().now())).map_err(refusal)?;
+    node.directory.remove_metadata_positions().map_err(refusal)
+}
+
+fn suspended_settings(image: &ClusterImage) -> impl Iterator<Item = String> {
+    let commands = image.topics().filter(|topic| !topic.name.is_internal()).filter_map(|topic| {
+        let changed = KEEPS_ALL
+            .iter()
+            .filter_map(|(name, kept)| Some((name, topic.configs.get(*name).filter(|value| value != kept)?)));
+        let settings: String = changed.map(|(name, value)| format!(" {name}={}", quoted(value))).collect();
+        (!settings.is_empty()).then(|| format!("  klamm config set topic {}{settings}", topic.name))
+    });
+    let heading = "All topics keep all records until you set retention.ms, retention.bytes and cleanup.policy again. They had the \
+                   defaults, except as follows.";
+    std::iter::once(heading.to_owned()).chain(commands)
 }
 
 fn unknown(others: &Others) -> Option<String> {

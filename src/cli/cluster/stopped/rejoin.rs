@@ -6,8 +6,9 @@
 
 use super::{NodeOptions, StoppedNode, refusal};
 use crate::Failure;
+use crate::broker::recovery::quoted;
 use crate::kraft::quorum::{History, Recovery, SKIPPED_EPOCHS};
-use crate::storage::{FoundPartition, QuorumStateFile, StoredMetadata};
+use crate::storage::{FoundPartition, LogOrigin, QuorumStateFile, StoredMetadata};
 use crate::types::LeaderEpoch;
 use std::process::ExitCode;
 
@@ -21,7 +22,8 @@ pub async fn run(options: &NodeOptions) -> Result<ExitCode, Failure> {
         None if options.force => {}
         None => {
             return Err(refusal(
-                "found no active controller to join. Start the controllers, or name them with --controllers",
+                "found no active controller to join. Start the controllers, or name them with --controllers. If most of \
+                 them cannot start, stop one that can, and run `klamm cluster recover` there",
             ));
         }
     }
@@ -52,7 +54,18 @@ fn check_history(node: &StoppedNode<'_>, own: &History, cluster: &History) -> Re
         let epoch = StoredMetadata::read(&node.folder).map_or(0, |stored| stored.end.epoch.0);
         let was_recovered =
             cluster.origin.iter().flat_map(|origin| &origin.recoveries).any(|point| point.next_epoch > epoch);
-        if !was_recovered && !cluster.was_founded_apart(&History { last: None, origin }) {
+        let founded_at = |origin: &Option<LogOrigin>| origin.as_ref().map(|origin| origin.founded_at);
+        let is_first = founded_at(&origin) < founded_at(&cluster.origin);
+        let is_apart = cluster.was_founded_apart(&History { last: None, origin });
+        if !was_recovered && is_apart && is_first && !node.options.force {
+            return Err(refusal(format!(
+                "the controllers have lost their metadata, and this broker has a copy. To give up its topics, users and ACLs, add --force. \
+                 To keep them, stop the controllers. On one of them, with its --config or --data-dir and with access to this broker's \
+                 metadata log, run `klamm cluster recover --from {}`",
+                quoted(&node.folder.parent().unwrap_or(&node.folder).to_string_lossy())
+            )));
+        }
+        if !was_recovered && !is_apart {
             return Err(refusal(
                 "the controllers were not recovered since this broker has run. If their metadata is older, stop them, and run `klamm cluster \
                  recover` on one of them. Start them, and repeat this command",

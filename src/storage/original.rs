@@ -17,13 +17,13 @@ pub(crate) fn identity(file: &FileStatus) -> String {
 }
 
 /// Whether a file is the one that has written this [`identity`] into itself.
-pub(super) fn has_identity(file: &FileStatus, written: &str) -> bool {
+pub(crate) fn has_identity(file: &FileStatus, written: &str) -> bool {
     identity(file) == written
 }
 
 /// Whether a partition's directory or its last segment got an earlier time of modification after `since`, as from `cp -a`, `rsync -a` or
 /// `tar`. A broker sets that time only for older segments.
-pub(super) fn was_restored(directory: &Path, since: i128) -> bool {
+pub(crate) fn was_restored(directory: &Path, since: i128) -> bool {
     let names = partition_directory::names(directory).ok().flatten().unwrap_or_default();
     let last = names.iter().filter_map(|name| segment::parse_file_name(name, segment::LOG)).max();
     let last = last.map(|base_offset| segment::file_path(directory, base_offset, segment::LOG));
@@ -32,6 +32,6 @@ pub(super) fn was_restored(directory: &Path, since: i128) -> bool {
 }
 
 /// Whether the file with a partition's topic id was written after `since`. A broker writes it only when it creates the directory.
-pub(super) fn was_created(directory: &Path, since: i128) -> bool {
+pub(crate) fn was_created(directory: &Path, since: i128) -> bool {
     FileStatus::at(&directory.join(partition_directory::METADATA)).is_ok_and(|file| file.changed_at > since)
 }

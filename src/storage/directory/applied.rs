@@ -1,0 +1,66 @@
+//! `klamm.applied`: how far a single broker has applied its metadata log. It reveals an older log, and missing directories.
+//!
+//! Invariant: it never names a position that is not on disk. It is not synced, so it may be behind, or damaged.
+
+use super::DataDirectory;
+use crate::runtime::logging::{debug, error};
+use crate::types::{Offset, OffsetAndEpoch, TopicPartition};
+use crate::{Error, Provenance, checkpoint};
+use std::cmp::Ordering;
+
+pub(crate) const FILE_NAME: &str = "klamm.applied";
+
+impl DataDirectory {
+    /// Records that the directories of the partitions match the metadata at this position.
+    pub fn save_applied(&self, position: OffsetAndEpoch) {
+        let (disk, path) = (self.disk(), self.path.join(FILE_NAME));
+        let text = checkpoint::with_checksum(line(position));
+        let file = disk.open(&path).or_else(|_| disk.create(&path));
+        if let Err(error) = file.and_then(|file| disk.write_at(&file, text.as_bytes(), 0)) {
+            debug!(%error, "could not record the position in the metadata log");
+        }
+    }
+
+    /// Whether the partitions have seen later metadata than a log with this end.
+    pub fn is_ahead_of(&self, end: OffsetAndEpoch) -> bool {
+        self.compare_applied(end) == Some(Ordering::Greater)
+    }
+
+    /// Gives the directory the end of the metadata log, before this process appends to it.
+    pub fn set_metadata_end(&mut self, end: OffsetAndEpoch) {
+        self.has_applied_all = self.compare_applied(end) == Some(Ordering::Equal);
+    }
+
+    /// Gives each selected partition that has had records, and has lost its directory, an empty one. Its log then counts as damaged.
+    ///
+    /// # Errors
+    /// A directory cannot be created.
+    pub fn mark_missing_directories(&self, is_selected: impl Fn(&TopicPartition) -> bool) -> Result<(), Error> {
+        // Otherwise a line of the checkpoint may belong to a deleted topic, whose successor has no directory yet.
+        if !self.provenance.is_clean() && !self.has_applied_all {
+            return Ok(());
+        }
+        for (name, offset) in &self.checkpoints.lock().high_watermarks {
+            if *offset == Offset::ZERO || !is_selected(name) {
+                continue;
+            }
+            let path = self.path.join(name.to_string());
+            if path.symlink_metadata().is_err() {
+                let TopicPartition { topic, partition } = name;
+                error!(%topic, %partition, %offset, "the directory of this partition is missing; run `klamm cluster health`");
+                self.disk().create_folder(&path).map_err(Error::io("create", &path))?;
+            }
+        }
+        Ok(())
+    }
+
+    fn compare_applied(&self, end: OffsetAndEpoch) -> Option<Ordering> {
+        let bytes = std::fs::read(self.path.join(FILE_NAME)).ok().filter(|_| self.provenance != Provenance::Copy)?;
+        Some(checkpoint::without_checksum(&bytes)?.trim_end().cmp(line(end).trim_end()))
+    }
+}
+
+/// All lines have one length, and the order of their positions.
+fn line(OffsetAndEpoch { offset, epoch }: OffsetAndEpoch) -> String {
+    format!("{:010} {:019}\n", epoch.0, offset.0)
+}
