@@ -85,21 +85,25 @@ pub fn read_copy(folder: &Path, cluster_id: ClusterId) -> Result<ClusterImage, s
     Ok(replay.image().clone())
 }
 
-/// The records that bring metadata up to a data directory that is newer: topics keep their ids, and so their committed offsets.
+/// The records for metadata that may be outdated: they suspend its retention, and add the topics and partitions of a `newer` data directory.
+/// These keep their ids, and so their committed offsets.
 ///
 /// # Errors
 /// A directory cannot be read.
-pub fn catch_up(directory: &DataDirectory, image: &ClusterImage) -> Result<Vec<MetadataRecord>, storage::Error> {
+pub fn catch_up(newer: Option<&DataDirectory>, image: &ClusterImage) -> Result<Vec<MetadataRecord>, storage::Error> {
     let (brokers, mut records) = (Vec::from_iter(image.brokers.keys().copied()), Vec::new());
     for topic in image.topics().filter(|topic| !topic.name.is_internal()) {
         records.extend(KEEPS_ALL.iter().map(|setting| config_record(&topic.name, setting)));
     }
+    let Some(directory) = newer.filter(|_| !brokers.is_empty()) else { return Ok(records) };
     for (name, partitions) in &find_topics(directory)? {
         let known = image.topic(name.as_str());
-        let is_known = known.is_some_and(|topic| partitions.values().any(|found| found.belongs_to(topic.id)));
         let is_copy = topic_id(partitions).is_some_and(|id| image.topic_by_id(id).is_some());
-        // The others are set aside.
-        if !is_known && !is_copy && indexes(partitions).count() == partitions.len() && !brokers.is_empty() {
+        // With too few partitions, coordinators would look for their state in the wrong ones.
+        let has_wrong_size = name.is_internal() && indexes(partitions).count() > partitions.len();
+        if let Some(topic) = known.filter(|topic| partitions.values().any(|found| found.belongs_to(topic.id))) {
+            records.extend(partition_records(topic.id, partitions, &brokers)?.into_iter().skip(topic.partitions.len()));
+        } else if !is_copy && !has_wrong_size {
             records.extend(known.map(|deleted| RemoveTopicRecord { topic_id: deleted.id }.into()));
             records.extend(topic_records(name, partitions, &brokers)?);
         }
@@ -136,7 +140,10 @@ fn find_topics(
         partitions.retain(|index, _| far.is_none_or(|far| *index < far));
     }
     let mut topics = Vec::from_iter(topics.into_iter().filter(|(_, partitions)| !partitions.is_empty()));
-    topics.sort_by_key(|(name, partitions)| (Reverse(partitions.len()), name.as_str().len()));
+    topics.sort_by_cached_key(|(name, partitions)| {
+        let was_hosted = partitions.values().any(|found| directory.was_hosted(&found.topic_partition));
+        (Reverse((was_hosted, partitions.len())), name.as_str().len())
+    });
     let mut ids = BTreeSet::new();
     Ok(topics.into_iter().filter(|(_, partitions)| topic_id(partitions).is_none_or(|id| ids.insert(id))).collect())
 }
@@ -152,6 +159,16 @@ fn topic_records(
         if [OFFSETS_TOPIC, TRANSACTIONS_TOPIC].contains(&name.as_str()) { OF_COORDINATOR } else { KEEPS_ALL };
     let tiered = partitions.values().any(FoundPartition::is_tiered).then_some(&("remote.storage.enable", "true"));
     records.extend(settings.iter().chain(tiered).map(|setting| config_record(name, setting)));
+    records.extend(partition_records(topic_id, partitions, brokers)?);
+    Ok(records)
+}
+
+fn partition_records(
+    topic_id: TopicId,
+    partitions: &BTreeMap<PartitionIndex, FoundPartition>,
+    brokers: &[BrokerId],
+) -> Result<Vec<MetadataRecord>, storage::Error> {
+    let mut records = Vec::new();
     let placement =
         Arc::new(Placement { directories: vec![directory_id::UNASSIGNED; brokers.len()], ..Placement::default() });
     for index in indexes(partitions) {

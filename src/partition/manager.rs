@@ -203,10 +203,12 @@ impl PartitionManager {
         let directory = self.directory.lock();
         let Some(directory) = &*directory else { return Ok(()) };
         let may_be_older = std::cell::LazyCell::new(|| directory.may_have_older_metadata() || image.awaits_copies());
-        // With other replicas, elections know of the loss.
+        // With other replicas, elections know of the loss. A mirror copies its source again.
         directory.mark_missing_directories(|name| {
-            let partition = image.topic(name.topic.as_str()).and_then(|topic| topic.partition(name.partition));
+            let topic = image.topic(name.topic.as_str());
+            let partition = topic.and_then(|topic| topic.partition(name.partition));
             partition.is_some_and(|partition| partition.replicas[..] == [self.local])
+                && topic.is_some_and(|topic| !self.config_of(topic).is_read_only())
         })?;
         for found in directory.partitions()? {
             let topic = topic_of_directory(image, &found).filter(|topic| found.belongs_to(topic.id));
@@ -271,7 +273,7 @@ impl PartitionManager {
         let changed: Vec<_> = image.topics().filter(|topic| unchanged(topic).is_none()).collect();
         topics.extend(self.host(directory, &changed, &before));
         self.publish(directory, topics);
-        if !self.config().allows_other_nodes() {
+        if self.config().roles().contains(&"controller") && image.brokers.keys().eq([&self.local]) {
             directory.save_applied(image.position);
         }
         self.applied.send_replace(image.position.offset);

@@ -274,11 +274,11 @@ impl Recovery<'_> {
         let recovery_point = self.checkpoints.recovery_point.unwrap_or(Offset::ZERO);
         // Include a segment that ends at the recovery point: it may have been closed later, and not durably.
         let place = segments.partition_point(|s| s.base_offset < recovery_point).saturating_sub(1);
-        let (segment, interval_bytes) = (&segments[place], self.directory.interval_bytes);
+        let segment = &segments[place];
         let file = self.directory.open_log_file(segment.base_offset)?;
         // A compacted segment may end with missing offsets. The next segment shows where.
-        let end = segments.get(place + 1).filter(|_| self.rules.is_compacted).map(|next| next.base_offset);
-        let synced = SyncedPart::find(segment, end, &file, self.directory.path, recovery_point, interval_bytes)?;
+        let end = segments.get(place + 1).map(|next| next.base_offset);
+        let synced = SyncedPart::find(segment, end, &file, self.directory.path, recovery_point, &self.rules)?;
         let below = LogPart {
             directory: &self.directory,
             segments: &segments[..=place],

@@ -169,7 +169,9 @@ impl SetAside {
 
 /// The suffix with which a replica is set aside. Its partition may lack records of epochs before `unclean_epoch`.
 pub(crate) fn suffix_for(directory: &Path, unclean_epoch: Option<LeaderEpoch>) -> &'static str {
-    let may_be_missing = |unclean| last_epoch(directory).map_or(true, |last| last.is_some_and(|last| last < unclean));
+    let is_tiered = || directory.join(crate::log::tiered::FILE_NAME).exists();
+    let may_be_missing =
+        |unclean| last_epoch(directory).map_or(true, |last| last.map_or_else(is_tiered, |last| last < unclean));
     if unclean_epoch.is_some_and(may_be_missing) { TRUNCATED } else { STRAY }
 }
 

@@ -44,7 +44,7 @@ pub(crate) async fn open(
         expect_no_other_voters(config, &quorum_config)?;
         return Err(error);
     }
-    if !config.allows_other_nodes() {
+    if !peers.has_others(config.node_id) && stored.position.offset > Offset::ZERO {
         if directory.is_ahead_of(stored.position) {
             let reason = "the metadata log is older than the partitions. Nothing was changed. If the newest log is lost, run \
                           `klamm cluster recover`";

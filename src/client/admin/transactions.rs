@@ -43,6 +43,7 @@ impl Transaction {
     pub fn covers(&self, producer_id: i64, producer_epoch: i32, partition: &Partition) -> bool {
         self.producer_id.0 == producer_id
             && i32::from(self.producer_epoch.0) >= producer_epoch
+            && (self.state != "Ongoing" || i32::from(self.producer_epoch.0) == producer_epoch)
             && self.partitions.iter().any(|own| partition_key(own) == *partition)
     }
 

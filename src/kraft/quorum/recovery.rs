@@ -73,12 +73,12 @@ impl Recovery {
         Ok(Recovery { directory: directory.to_owned(), config, files, additions: Vec::new() })
     }
 
-    /// Adds what a newer data directory shows about its topics.
+    /// Adds the records of [`catch_up`].
     ///
     /// # Errors
     /// A directory cannot be read.
-    pub fn caught_up_with(self, directory: &DataDirectory) -> Result<Recovery, Error> {
-        Ok(Recovery { additions: catch_up(directory, self.image())?, ..self })
+    pub fn caught_up_with(self, newer: Option<&DataDirectory>) -> Result<Recovery, Error> {
+        Ok(Recovery { additions: catch_up(newer, self.image())?, ..self })
     }
 
     /// The state of this log, for a comparison with those of other controllers.

@@ -149,9 +149,10 @@ fn junk_after_a_segment_and_a_segment_that_is_removed_after_a_skip_are_found() {
     directory.close(&[log]).unwrap();
     fs::write(&files[1], [fs::read(&files[1]).unwrap(), vec![7; 500]].concat()).unwrap();
     let directory = disk.open_directory();
-    let mut log = Arc::new(disk.open_log(&directory).unwrap());
-    for removed in [None, Some(&files[2]), Some(&files[3])] {
-        removed.into_iter().for_each(|path| fs::remove_file(path).unwrap());
+    assert!(disk.open_log(&directory).unwrap_err().is_damage());
+    let mut log = Arc::new(skip(&disk, &directory, None).0);
+    for removed in &files[2..4] {
+        fs::remove_file(removed).unwrap();
         check_all(&log);
         assert_eq!(log.damage().len(), 1, "{removed:?}");
         log = Arc::new(skip(&disk, &directory, Some(log)).0);

@@ -1,9 +1,10 @@
 //! Finds the markers of transactions that the damage of a segment has destroyed.
 //!
 //! The transaction index has the aborts. A transaction was committed in the damage if it was open before, is not aborted, has no commit
-//! marker afterwards, and has ended in the next producer snapshot.
+//! marker afterwards, and has ended in the next producer snapshot. If the index is damaged too, no commit can be proved.
 
 use super::scanner::{Scanned, Scanner, Span};
+use crate::checksums::Checksums;
 use crate::producer::aborted_transactions::{AbortedTransaction, parse_index};
 use crate::producer::producers::Producers;
 use crate::producer::snapshot;
@@ -16,6 +17,7 @@ use std::path::Path;
 /// The transactions of one segment, during a scan of it.
 #[derive(Default)]
 pub(super) struct Transactions {
+    has_all_aborts: bool,
     /// Each with its first offset.
     open: BTreeMap<ProducerId, (Offset, ProducerEpoch)>,
     /// By the offset of the marker.
@@ -32,7 +34,9 @@ impl Transactions {
         let base = scanner.next_offset;
         let read = |offset| snapshot::read(&segment::file_path(directory, offset, segment::SNAPSHOT)).ok();
         let index = checkpoint::read_or_empty(&segment::file_path(directory, base, segment::TRANSACTION_INDEX))?;
-        let aborted: BTreeMap<_, _> = parse_index(&index, base).map(|one| (one.last, one)).collect();
+        let has_all_aborts = Checksums::read(directory)?.unwrap_or_default().of_segment(base).aborted.matches(&index);
+        let aborted: BTreeMap<_, _> =
+            parse_index(&index, base).filter(|_| has_all_aborts).map(|one| (one.last, one)).collect();
         let mut markers: BTreeSet<_> = aborted.values().map(|one| (one.producer_id, one.last)).collect();
         while let Some(scanned) = scanner.next()? {
             if let Scanned::Batch(_, batch) = scanned {
@@ -43,7 +47,7 @@ impl Transactions {
         let open = before.open_transactions().map(|(id, first)| (id, (first, before.entries[&id].epoch))).collect();
         let last = snapshots.iter().rfind(|offset| scanner.end_offset.is_none_or(|end| **offset <= end));
         let at_end = last.and_then(|offset| Some((*offset, read(*offset)?.open_transactions().collect())));
-        Ok(Transactions { open, aborted, markers, at_end })
+        Ok(Transactions { has_all_aborts, open, aborted, markers, at_end })
     }
 
     pub(super) fn add(&mut self, batch: &BatchInfo) {
@@ -58,18 +62,24 @@ impl Transactions {
     pub(super) fn end_in(&mut self, span: &Span, header: Option<BatchInfo>) -> BTreeMap<Offset, EndMarker> {
         let is_marker = |header: &BatchInfo| header.attributes.is_control() && header.base_sequence.0 < 0;
         let named = header.filter(is_marker).map(|header| header.producer_id);
-        let mut committed =
-            Vec::from_iter(self.open.keys().copied().filter(|id| self.was_committed_in(span, *id, named)));
-        committed.sort_by_key(|id| Some(*id) != named);
+        let is_only_records = header.is_some_and(|one| {
+            one.base_sequence.0 >= 0 && u64::from(one.size_bytes) == span.bytes.end - span.bytes.start
+        });
+        let end = if self.has_all_aborts { TransactionEnd::Commit } else { TransactionEnd::Abort };
+        let may_hide_aborts = !self.has_all_aborts && !is_only_records;
+        let mut ended = Vec::from_iter(
+            self.open.keys().copied().filter(|id| may_hide_aborts || self.was_committed_in(span, *id, named)),
+        );
+        ended.sort_by_key(|id| Some(*id) != named);
         let free = (span.offsets.start.0..span.offsets.end.0).map(Offset).filter(|at| !self.aborted.contains_key(at));
-        let commits = free.zip(committed).map(|(at, id)| (at, id, TransactionEnd::Commit));
+        let inferred = free.zip(ended).map(|(at, id)| (at, id, end));
         let aborts =
             self.aborted.range(span.offsets.clone()).map(|(at, one)| (*at, one.producer_id, TransactionEnd::Abort));
         let build = |(at, producer_id, end)| {
             let producer_epoch = self.open.get(&producer_id).map_or(ProducerEpoch(0), |(_, epoch)| *epoch);
             (at, EndMarker { producer_id, producer_epoch, end, coordinator_epoch: 0, needs_new_epoch: false })
         };
-        let markers: BTreeMap<_, _> = commits.chain(aborts).map(build).collect();
+        let markers: BTreeMap<_, _> = inferred.chain(aborts).map(build).collect();
         markers.values().for_each(|marker| _ = self.open.remove(&marker.producer_id));
         markers
     }

@@ -41,11 +41,8 @@ impl DataDirectory {
             return Ok(());
         }
         for (name, offset) in &self.checkpoints.lock().high_watermarks {
-            if *offset == Offset::ZERO || !is_selected(name) {
-                continue;
-            }
             let path = self.path.join(name.to_string());
-            if path.symlink_metadata().is_err() {
+            if *offset > Offset::ZERO && path.symlink_metadata().is_err() && is_selected(name) {
                 let TopicPartition { topic, partition } = name;
                 error!(%topic, %partition, %offset, "the directory of this partition is missing; run `klamm cluster health`");
                 self.disk().create_folder(&path).map_err(Error::io("create", &path))?;

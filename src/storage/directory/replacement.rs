@@ -91,6 +91,11 @@ impl DataDirectory {
         if mark.exists() { self.sync_removals().and_then(|()| checkpoint::remove(self.disk(), &mark)) } else { Ok(()) }
     }
 
+    /// Whether the broker had a partition at its last checkpoint.
+    pub fn was_hosted(&self, partition: &TopicPartition) -> bool {
+        self.checkpoints.lock().high_watermarks.contains_key(partition)
+    }
+
     /// Whether the log of a partition has ever been compacted.
     pub fn was_compacted(&self, partition: &TopicPartition) -> bool {
         self.checkpoints.lock().for_partition(partition).cleaned.is_some()

@@ -82,7 +82,14 @@ pub(super) fn replay(
     let BatchPlace { path, position, .. } = place;
     let corrupt =
         |error| Error::Corrupt { path: path.to_owned(), what: format!("marker at position {position}: {error}") };
-    let marker = BatchView::parse(&bytes).and_then(|view| EndMarker::read(&view)).map_err(corrupt)?;
+    let view = BatchView::parse(&bytes).map_err(corrupt)?;
+    if !view.verify_crc() {
+        return Err(Error::Corrupt {
+            path: path.to_owned(),
+            what: format!("the marker at position {position} has a wrong checksum"),
+        });
+    }
+    let marker = EndMarker::read(&view).map_err(corrupt)?;
     if marker.is_some_and(|marker| marker.end == TransactionEnd::Abort) {
         let last_stable = producers.open_transactions().map(|(_, first)| first).min().unwrap_or(batch.next_offset());
         aborted.push(AbortedTransaction {

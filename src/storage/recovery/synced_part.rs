@@ -6,6 +6,7 @@
 //!   from the start of the segment;
 //! * if the headers do not lead to the recovery point, the log is damaged, because these records were on disk.
 
+use super::scan::ScanRules;
 use crate::Error;
 use crate::record::BatchInfo;
 use crate::runtime::logging::warn;
@@ -41,20 +42,20 @@ impl SyncedPart {
         SyncedPart { index: Index::default(), progress, first_timestamp: None, position: 0 }
     }
 
-    /// Finds the recovery point in its segment. `end` is the base offset of the next segment if offsets may be missing before it.
+    /// Finds the recovery point in its segment. `end` is the base offset of the next segment.
     pub(super) fn find(
         segment: &Segment,
         end: Option<Offset>,
         file: &File,
         directory: &Path,
         recovery_point: Offset,
-        interval_bytes: u32,
+        &ScanRules { is_compacted, interval_bytes, .. }: &ScanRules<'_>,
     ) -> Result<SyncedPart, Error> {
         if recovery_point <= segment.base_offset {
             return Ok(SyncedPart::empty(segment.base_offset));
         }
         let path = segment.path(directory, segment::LOG);
-        let search = Search { segment, end, file, path: &path, recovery_point, interval_bytes };
+        let search = Search { segment, end, file, path: &path, recovery_point, interval_bytes, is_compacted };
         let first_timestamp = search.first_timestamp()?;
         let mut index = segment.read_index_files(directory)?;
         index.keep_below(index::relative(segment.base_offset, recovery_point).unwrap_or(u32::MAX));
@@ -95,6 +96,7 @@ struct Search<'a> {
     path: &'a Path,
     recovery_point: Offset,
     interval_bytes: u32,
+    is_compacted: bool,
 }
 
 impl Search<'_> {
@@ -106,6 +108,16 @@ impl Search<'_> {
             Err(Fault::Broken { .. }) => Ok(None),
             Err(fault @ Fault::Io(_)) => Err(fault.at(self.path)),
         }
+    }
+
+    /// Whether a batch reaches the recovery point only by damage. The synced batches after it would then be cut off.
+    fn has_wrong_offsets(&self, batch: &BatchInfo, expected: Offset, headers: &mut Headers<'_>) -> bool {
+        let has_gaps = batch.base_offset > expected || batch.record_count <= batch.last_offset_delta;
+        let is_synced =
+            |(_, next): (u64, BatchInfo)| (expected.plus(1)..self.recovery_point).contains(&next.base_offset);
+        has_gaps
+            && ((!self.is_compacted && batch.next_offset() > self.recovery_point)
+                || headers.next().ok().flatten().is_some_and(is_synced))
     }
 
     /// Reads headers from the last entry of `index` on, and adds the missing entries.
@@ -125,7 +137,7 @@ impl Search<'_> {
         while progress.next_offset < self.recovery_point {
             let batch = match headers.next() {
                 Ok(Some((_, batch))) => batch,
-                Ok(None) if self.end.is_some_and(|end| end >= self.recovery_point) => {
+                Ok(None) if self.is_compacted && self.end.is_some_and(|end| end >= self.recovery_point) => {
                     progress.next_offset = self.recovery_point;
                     break;
                 }
@@ -133,6 +145,11 @@ impl Search<'_> {
                 Err(Fault::Broken { position, what }) => return not_found(position, progress, what),
                 Err(fault @ Fault::Io(_)) => return Err(fault.at(self.path)),
             };
+            if batch.next_offset() >= self.recovery_point
+                && self.has_wrong_offsets(&batch, progress.next_offset, &mut headers)
+            {
+                return not_found(position, progress, "the offsets of the batch are damaged".into());
+            }
             if batch.base_offset >= self.recovery_point {
                 // Compaction removed the batches before the recovery point. Gaps after it are checked later.
                 progress.next_offset = self.recovery_point;

@@ -26,6 +26,8 @@ fn an_old_metadata_log_deletes_no_topic_from_the_bucket() {
     broker.stop();
     fs::remove_dir_all(&metadata).unwrap();
     copy(&saved, &metadata);
+    // Earlier versions have not written this file, which would stop the start.
+    fs::remove_file(broker.data().join("klamm.applied")).unwrap();
 
     broker.restart();
     wait_for_problem(&broker, "has topic late, which this cluster lacks");

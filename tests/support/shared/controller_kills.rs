@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::time::Duration;
 
 use kafka_protocol::messages::TopicName;
 use klamm::broker::{self, Clock, Disk};
@@ -88,7 +89,8 @@ fn run_until(point: usize, data: &Path, address: &str) {
 
 /// Creates topics until `is_over`, and returns those that were acknowledged.
 pub fn create_topics(broker: &Broker, is_over: &AtomicBool) -> Vec<TopicName> {
-    let mut client = Client::connect(broker.address());
+    // On a slow disk, the kills during the start can outlast the time for which the broker holds a request.
+    let mut client = Client::connect_within(broker.address(), Duration::from_secs(60)).expect("the broker runs");
     let mut created = Vec::new();
     while !is_over.load(Ordering::Relaxed) {
         let name = new_name();

@@ -153,9 +153,11 @@ impl Examination {
                 (state.isr.contains(id), !offsets.is_empty(), -count(offsets), **id == state.leader)
             })?;
             let overlaps = |other: &Range<Offset>| {
-                offsets
-                    .get(offsets.partition_point(|own| own.end <= other.start))
-                    .is_some_and(|own| own.start < other.end)
+                // Junk after a segment has no offsets.
+                (other.is_empty() && offsets.contains(other))
+                    || offsets
+                        .get(offsets.partition_point(|own| own.end <= other.start))
+                        .is_some_and(|own| own.start < other.end)
             };
             let has_copy =
                 |found: &Findings| found.copies.iter().any(|(copy, end)| copy == name && *end > Offset::ZERO);

@@ -184,7 +184,8 @@ fn report(examined: &Examination, diagnosis: &Diagnosis, findings: &[Finding]) -
             election.into(),
         );
     }
-    steps.dedup();
+    let mut seen = BTreeSet::new();
+    steps.retain(|step| seen.insert(step.clone()));
     lines.extend(steps.iter().map(|step| format!("* {step}")));
     lines.iter().map(|line| printable(line) + "\n").collect()
 }

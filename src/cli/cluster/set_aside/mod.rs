@@ -58,8 +58,8 @@ pub async fn run(cluster: &mut Cluster, arguments: &Arguments, output: Output) -
         let others =
             arguments.to.as_ref().map_or_else(|| "stay aside".into(), |topic| format!("are appended to {topic}"));
         let preview = format!(
-            "This puts back the listed records of {count}, and creates missing topics with unlimited retention. Records whose offsets \
-             are taken {others}."
+            "This puts back the listed records of {count}, and creates missing topics with unlimited retention and without committed \
+             offsets. Records of transactions without a marker, and those whose offsets are taken, {others}."
         );
         if arguments.confirmation.confirm(&preview, "Put them back?")?
             && !put_back::run(cluster, &found, arguments.to.as_deref()).await?

@@ -8,6 +8,7 @@ use crate::broker::recovery::quoted;
 use crate::kraft::quorum::{Found, History, Losses, Quorum, Recovery};
 use crate::kraft::rebuild::{KEEPS_ALL, NOBODY, Rebuilt, read_copy, rebuild};
 use crate::runtime::Clock;
+use crate::storage::DataDirectory;
 use crate::types::{BrokerId, ClusterId, METADATA_FOLDER};
 use crate::units::plural;
 use clap::Args;
@@ -124,8 +125,9 @@ fn continue_log(
             node,
             &node.directory.prepare_metadata(Some(backup)).map_err(refusal)?,
             log.image().cluster_id.clone(),
+            Some(&node.directory),
         )?,
-        None if is_outdated => apply_outdated(node, log)?,
+        None if is_outdated => apply_outdated(node, log, Some(&node.directory))?,
         None => log.apply(Clock::system().now()).map_err(refusal)?,
     }
     Ok(true)
@@ -180,18 +182,23 @@ fn rebuild_log(node: &StoppedNode<'_>, cluster_id: ClusterId, others: &Others) -
 fn install_image(node: &StoppedNode<'_>, image: &ClusterImage) -> Result<(), Failure> {
     let new = node.directory.prepare_metadata(None).map_err(refusal)?;
     Quorum::create(&new, &node.identity(image.cluster_id.clone()), image, image.position.epoch).map_err(refusal)?;
-    install(node, &new, image.cluster_id.clone())
+    install(node, &new, image.cluster_id.clone(), None)
 }
 
 /// Recovers a prepared log before it replaces the node's own, so that no start finds it with its old epochs.
-fn install(node: &StoppedNode<'_>, prepared: &Path, cluster_id: ClusterId) -> Result<(), Failure> {
+fn install(
+    node: &StoppedNode<'_>,
+    prepared: &Path,
+    cluster_id: ClusterId,
+    newer: Option<&DataDirectory>,
+) -> Result<(), Failure> {
     let log = Recovery::read(prepared, node.identity(cluster_id)).map_err(refusal)?;
-    apply_outdated(node, log)?;
+    apply_outdated(node, log, newer)?;
     node.directory.replace_metadata(prepared).map_err(refusal)
 }
 
-fn apply_outdated(node: &StoppedNode<'_>, log: Recovery) -> Result<(), Failure> {
-    log.caught_up_with(&node.directory).and_then(|log| log.apply(Clock::system().now())).map_err(refusal)?;
+fn apply_outdated(node: &StoppedNode<'_>, log: Recovery, newer: Option<&DataDirectory>) -> Result<(), Failure> {
+    log.caught_up_with(newer).and_then(|log| log.apply(Clock::system().now())).map_err(refusal)?;
     node.directory.remove_metadata_positions().map_err(refusal)
 }
 
