@@ -21,6 +21,7 @@ const BLOCK_BYTES: usize = 1 << 20;
 const LENGTH_AT: usize = 8;
 const MAGIC_AT: usize = 16;
 const LAST_OFFSET_DELTA_AT: usize = 23;
+const RECORD_COUNT_AT: usize = 57;
 const CHECKSUMMED_FROM: u64 = 21;
 const EIO: i32 = 5;
 
@@ -49,6 +50,8 @@ pub(crate) struct Scanner {
     pub(crate) next_offset: Offset,
     /// The offset after the last batch, if it is known.
     pub(crate) end_offset: Option<Offset>,
+    /// Otherwise, an offset that the log has reached.
+    pub(crate) likely_end: Option<Offset>,
     /// Compaction may have removed batches, also at the end.
     has_gaps: bool,
     last_epoch: Option<LeaderEpoch>,
@@ -72,6 +75,7 @@ impl Scanner {
             bytes: 0..length,
             next_offset: base_offset,
             end_offset: None,
+            likely_end: None,
             has_gaps: false,
             last_epoch: None,
         })
@@ -150,7 +154,8 @@ impl Scanner {
     /// A record's value can look like a batch. So one that the length or the offsets of the damaged header predict comes first.
     fn find_intact_after(&mut self, start: u64) -> Result<Option<(u64, Offset)>, Error> {
         let header = self.block_from(start)?;
-        let [length, delta] = [LENGTH_AT, LAST_OFFSET_DELTA_AT].map(|at| (&header[at..]).get_u32());
+        let [length, delta, count] =
+            [LENGTH_AT, LAST_OFFSET_DELTA_AT, RECORD_COUNT_AT].map(|at| (&header[at..]).get_u32());
         let (end, offset) =
             (start + LENGTH_AT as u64 + 4 + u64::from(length), self.next_offset.plus(i64::from(delta) + 1));
         let found =
@@ -158,6 +163,7 @@ impl Scanner {
         if found == Some(offset) {
             return Ok(Some((end, offset)));
         }
+        let is_next = |found: Offset| found == offset && delta.checked_add(1) == Some(count);
         let (mut position, mut first) = (start, None);
         while position < self.bytes.end && first.is_none_or(|(at, _)| position < at + BLOCK_BYTES as u64) {
             let magics = &self.block_from(position + 1)?[MAGIC_AT..];
@@ -165,7 +171,7 @@ impl Scanner {
             let Some(next) = self.header_at(position)?.filter(|next| next.base_offset > self.next_offset) else {
                 continue;
             };
-            let is_predicted = position == end || next.base_offset == offset;
+            let is_predicted = position == end || is_next(next.base_offset);
             if (is_predicted || first.is_none()) && self.intact_at(position)?.is_some() {
                 first = Some((position, next.base_offset));
                 if is_predicted {
@@ -173,7 +179,7 @@ impl Scanner {
                 }
             }
         }
-        Ok(first.filter(|_| end != self.bytes.end && Some(offset) != self.end_offset))
+        Ok(first.filter(|_| end != self.bytes.end && !self.end_offset.or(self.likely_end).is_some_and(is_next)))
     }
 
     /// Whether these bytes are more than preallocated space.

@@ -75,7 +75,7 @@ impl ClosedLog<'_> {
         let path = |ending: &str| segment::file_path(self.directory, base, ending);
         let scan = || {
             let mut scanner = Scanner::open(&path(segment::LOG), base)?;
-            scanner.end_offset = end;
+            (scanner.end_offset, scanner.likely_end) = (end, Some(self.known_end));
             scanner.allow_gap_at_end(self.cleaned);
             Ok::<_, Error>(scanner)
         };

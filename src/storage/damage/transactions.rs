@@ -8,10 +8,10 @@ use crate::checksums::Checksums;
 use crate::producer::aborted_transactions::{AbortedTransaction, parse_index};
 use crate::producer::producers::Producers;
 use crate::producer::snapshot;
-use crate::record::{BatchInfo, EndMarker, TransactionEnd};
+use crate::record::{BatchInfo, BatchView, EndMarker, TransactionEnd};
 use crate::types::{Offset, ProducerEpoch, ProducerId};
 use crate::{Error, checkpoint, segment};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::Path;
 
 /// The transactions of one segment, during a scan of it.
@@ -23,7 +23,7 @@ pub(super) struct Transactions {
     /// By the offset of the marker.
     aborted: BTreeMap<Offset, AbortedTransaction>,
     /// Those of the aborts, and all intact ones.
-    markers: BTreeSet<(ProducerId, Offset)>,
+    markers: BTreeMap<(ProducerId, Offset), TransactionEnd>,
     /// The offset of the snapshot at the end, and the transactions that are open there.
     at_end: Option<(Offset, BTreeMap<ProducerId, Offset>)>,
 }
@@ -37,10 +37,16 @@ impl Transactions {
         let has_all_aborts = Checksums::read(directory)?.unwrap_or_default().of_segment(base).aborted.matches(&index);
         let aborted: BTreeMap<_, _> =
             parse_index(&index, base).filter(|_| has_all_aborts).map(|one| (one.last, one)).collect();
-        let mut markers: BTreeSet<_> = aborted.values().map(|one| (one.producer_id, one.last)).collect();
+        let mut markers: BTreeMap<_, _> =
+            aborted.values().map(|one| ((one.producer_id, one.last), TransactionEnd::Abort)).collect();
         while let Some(scanned) = scanner.next()? {
-            if let Scanned::Batch(_, batch) = scanned {
-                markers.extend(batch.attributes.is_control().then_some((batch.producer_id, batch.base_offset)));
+            if let Scanned::Batch(place, batch) = scanned
+                && batch.attributes.is_control()
+            {
+                let mut bytes = Vec::new();
+                scanner.read(place, |piece| bytes.extend(piece))?;
+                let marker = BatchView::parse(&bytes).and_then(|view| EndMarker::read(&view)).ok().flatten();
+                markers.extend(marker.map(|marker| ((batch.producer_id, batch.base_offset), marker.end)));
             }
         }
         let before: Producers = read(base).unwrap_or_default();
@@ -87,11 +93,12 @@ impl Transactions {
     fn was_committed_in(&self, span: &Span, id: ProducerId, named: Option<ProducerId>) -> bool {
         let first = self.open[&id].0;
         let next = self.markers.range((id, span.offsets.start)..=(id, Offset(i64::MAX))).next();
-        match (next.map(|(_, at)| self.aborted.get(at)), &self.at_end) {
-            (Some(Some(aborted)), _) => aborted.first > first,
+        match (next, &self.at_end) {
+            // The index omits an abort without records.
+            (Some(((_, at), TransactionEnd::Abort)), _) => self.aborted.get(at).is_none_or(|one| one.first > first),
             (None, Some((end, open))) if *end >= span.offsets.end => open.get(&id).is_none_or(|later| *later > first),
             // A later commit covers these records too.
-            (Some(None) | None, _) => named == Some(id),
+            (Some((_, TransactionEnd::Commit)) | None, _) => named == Some(id),
         }
     }
 }

@@ -111,13 +111,15 @@ impl Search<'_> {
     }
 
     /// Whether a batch reaches the recovery point only by damage. The synced batches after it would then be cut off.
-    fn has_wrong_offsets(&self, batch: &BatchInfo, expected: Offset, headers: &mut Headers<'_>) -> bool {
-        let has_gaps = batch.base_offset > expected || batch.record_count <= batch.last_offset_delta;
+    fn has_wrong_offsets(&self, batch: &BatchInfo, expected: Offset, position: u64) -> bool {
+        let following =
+            || Headers::new(self.file, None, position + u64::from(batch.size_bytes), self.segment.end()).next();
+        let has_gaps = batch.base_offset > expected || batch.record_count.wrapping_sub(1) != batch.last_offset_delta;
         let is_synced =
             |(_, next): (u64, BatchInfo)| (expected.plus(1)..self.recovery_point).contains(&next.base_offset);
         has_gaps
             && ((!self.is_compacted && batch.next_offset() > self.recovery_point)
-                || headers.next().ok().flatten().is_some_and(is_synced))
+                || following().ok().flatten().is_some_and(is_synced))
     }
 
     /// Reads headers from the last entry of `index` on, and adds the missing entries.
@@ -146,7 +148,7 @@ impl Search<'_> {
                 Err(fault @ Fault::Io(_)) => return Err(fault.at(self.path)),
             };
             if batch.next_offset() >= self.recovery_point
-                && self.has_wrong_offsets(&batch, progress.next_offset, &mut headers)
+                && self.has_wrong_offsets(&batch, progress.next_offset, position)
             {
                 return not_found(position, progress, "the offsets of the batch are damaged".into());
             }
