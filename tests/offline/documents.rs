@@ -59,6 +59,7 @@ const NOT_SETTINGS: &[&str] = &[
     "klamm.check",
     "klamm.checked",
     "klamm.checksums",
+    "klamm.gaps",
     "klamm.synced",
     "klamm.dated",
     "klamm.format.version",

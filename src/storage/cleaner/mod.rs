@@ -25,6 +25,7 @@ mod throttle;
 
 use crate::Error;
 use crate::config::{CleanerLimits, Compaction};
+use crate::damage::gaps::Gaps;
 use crate::log::Log;
 use crate::log::cleanable::Cleanable;
 use crate::log::segment_limits::{milliseconds, segment_bytes};
@@ -182,17 +183,20 @@ impl Log {
             delete_horizon,
             tombstones_kept_from: Offset(self.tombstones_kept_from.load(Ordering::Relaxed)),
         };
-        let mut scratch = rewrite::Scratch::default();
+        let gaps = Gaps::read(&self.directory(), self.cleaned().unwrap_or(to), self.active_start())?;
+        let mut scratch = rewrite::Scratch::new(Gaps { cleaned: to.max(gaps.cleaned), ..gaps });
         let mut done = CompactionResult { to, bytes_before: 0, bytes_after: 0 };
         let mut left = range.segments.partition_point(|s| s.base_offset < to);
         while left > 0 {
             // Replaced segments keep their files open until they are dropped.
             let count = self.group_length(&range, left.min(self.shared.tuning.merged_segments_max));
+            scratch.group_end = range.end_of(count - 1);
             let group: Vec<_> = range.segments.drain(..count).collect();
             done.bytes_before += group.iter().map(|s| s.end()).sum::<u64>();
             done.bytes_after += self.rewrite(&group, &rules, &mut scratch, &mut throttle)?;
             left -= count;
         }
+        scratch.into_gaps().write(&self.shared.disk, &self.directory())?;
         self.set_cleaned(to);
         Ok(done)
     }

@@ -9,6 +9,7 @@ use super::keys::{Keys, Seen};
 use super::swap::{self, CleanedSegment};
 use super::throttle::Throttle;
 use crate::Error;
+use crate::damage::gaps::Gaps;
 use crate::log::Log;
 use crate::record::{BatchInfo, BatchView, Compacted, Malformed, RecordAction, compact, emptied};
 use crate::segment::index::{Index, IndexProgress};
@@ -17,6 +18,7 @@ use crate::types::{Offset, ProducerId, TimestampMs};
 use std::collections::{BTreeSet, HashSet};
 use std::fs::File;
 use std::io;
+use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -66,7 +68,7 @@ impl CleaningRules {
             true if !loses_tombstones || record.offset >= self.keys.end() => RecordAction::RetainTombstone,
             _ => RecordAction::Remove,
         };
-        let Scratch { records, actions, in_transaction } = scratch;
+        let Scratch { records, actions, in_transaction, .. } = scratch;
         self.keys.look(batch, records)?;
         actions.clear();
         actions.extend(records.iter().map(action));
@@ -91,7 +93,6 @@ impl CleaningRules {
 }
 
 /// State that a round carries from batch to batch.
-#[derive(Default)]
 pub(super) struct Scratch {
     /// Buffer for the records of one batch.
     records: Vec<Seen>,
@@ -99,6 +100,31 @@ pub(super) struct Scratch {
     actions: Vec<RecordAction>,
     /// Producers whose current transaction keeps some records, or the header of a batch.
     in_transaction: HashSet<ProducerId>,
+    /// The base offset of the segment after the current group.
+    pub(super) group_end: Offset,
+    /// Those of the old segments and of the new ones.
+    gaps: Gaps,
+    new_gaps: Vec<Range<Offset>>,
+}
+
+impl Scratch {
+    pub(super) fn new(gaps: Gaps) -> Scratch {
+        Scratch {
+            records: Vec::new(),
+            actions: Vec::new(),
+            in_transaction: HashSet::new(),
+            group_end: Offset::ZERO,
+            gaps,
+            new_gaps: Vec::new(),
+        }
+    }
+
+    /// The gaps after the round.
+    pub(super) fn into_gaps(self) -> Gaps {
+        let later = self.gaps.allowed.iter().map(|gap| gap.start.max(self.group_end)..gap.end);
+        let allowed = self.new_gaps.into_iter().chain(later).filter(|gap| !gap.is_empty()).collect();
+        Gaps { allowed, ..self.gaps }
+    }
 }
 
 /// A new segment while it is written.
@@ -127,6 +153,12 @@ impl Log {
     ) -> Result<u64, Error> {
         let written = self.write_cleaned(group, rules, scratch, throttle);
         let replaced = written.and_then(|output| {
+            let gap = output.progress.next_offset..scratch.group_end;
+            scratch.new_gaps.push(gap.clone());
+            if scratch.gaps.required_end(&gap) > gap.start {
+                scratch.gaps.allowed.push(gap);
+                scratch.gaps.write(&self.shared.disk, &self.directory())?;
+            }
             if output.is_changed || group.len() > 1 {
                 self.replace(group, output.into_segment())
             } else {
@@ -151,7 +183,7 @@ impl Log {
     ) -> Result<Output<'_>, Error> {
         let bytes = group.iter().map(|segment| segment.end()).sum();
         let mut output = Output::create(self, group[0].base_offset, bytes)?;
-        for segment in group {
+        for (at, segment) in group.iter().enumerate() {
             let mut source = BatchReader::open(self, segment)?;
             let index = segment.read_index_files(&self.directory())?;
             let (mut offset, mut relevant) = (segment.base_offset, segment.base_offset);
@@ -181,6 +213,11 @@ impl Log {
                     }
                     Compacted::Nothing => output.is_changed = true,
                 }
+            }
+            let end = group.get(at + 1).map_or(scratch.group_end, |next| next.base_offset);
+            if offset < scratch.gaps.required_end(&(segment.base_offset..end)) {
+                let what = format!("the records from offset {offset} on are missing");
+                return Err(Error::Corrupt { path: segment.path(&self.directory(), segment::LOG), what });
             }
         }
         output.finish()?;

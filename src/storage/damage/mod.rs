@@ -6,10 +6,11 @@
 //!
 //! `partition` schedules the checks. [`skip`] gives damaged records up.
 
+pub(crate) mod gaps;
 pub(crate) mod scanner;
 pub(crate) mod skip;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 mod transactions;
 
 use crate::log::segment_list::index_of;
@@ -114,7 +115,8 @@ impl Log {
         let mut scanner = Scanner::open(&segment.path(&self.directory(), segment::LOG), segment.base_offset)?;
         scanner.bytes.end = segment.end_below(log_end.bytes);
         scanner.end_offset = Some(next_segment.map_or(log_end.offset, |next| next.min(log_end.offset)));
-        scanner.allow_gap_at_end(self.cleaned());
+        scanner.allow_gap_at_end(&self.directory(), self.cleaned())?;
+        scanner.leader_epochs = self.epochs.read().entries().to_vec();
         Ok(SegmentCheck { segment, scanner, found: Vec::new(), next_segment })
     }
 

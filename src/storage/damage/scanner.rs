@@ -3,9 +3,12 @@
 //! Invariants:
 //! * memory holds one block, whatever a damaged length claims;
 //! * a page that the disk cannot read counts as zeros, and a missing file as empty;
-//! * no checksum covers the offset and the leader epoch of a batch. They are wrong if both neighbours contradict them.
+//! * no checksum covers the offset and the leader epoch of a batch. They are wrong if both neighbours contradict them. The log's list of
+//!   epochs stands in for a missing neighbour.
 
+use super::gaps::Gaps;
 use crate::Error;
+use crate::log::epochs::EpochStart;
 use crate::record::{BatchInfo, HEADER_BYTES};
 use crate::recovery::WIDE_GAP_MIN;
 use crate::system::{self, FileExt};
@@ -52,9 +55,12 @@ pub(crate) struct Scanner {
     pub(crate) end_offset: Option<Offset>,
     /// Otherwise, an offset that the log has reached.
     pub(crate) likely_end: Option<Offset>,
-    /// Compaction may have removed batches, also at the end.
+    pub(crate) leader_epochs: Vec<EpochStart>,
+    /// The offset that the batches must reach, if the log has been cleaned.
+    required_end: Option<Offset>,
+    /// Otherwise, whether it looks compacted, so that batches may be missing at the end too.
     has_gaps: bool,
-    last_epoch: Option<LeaderEpoch>,
+    last: Option<BatchInfo>,
 }
 
 impl Scanner {
@@ -76,15 +82,20 @@ impl Scanner {
             next_offset: base_offset,
             end_offset: None,
             likely_end: None,
+            leader_epochs: Vec::new(),
+            required_end: None,
             has_gaps: false,
-            last_epoch: None,
+            last: None,
         })
     }
 
-    /// Accepts a gap before the next segment if the log has been cleaned, or no index could span it.
-    pub(crate) fn allow_gap_at_end(&mut self, cleaned: Option<Offset>) {
-        let is_wide = self.end_offset.is_some_and(|end| end.0 - self.next_offset.0 >= WIDE_GAP_MIN);
-        self.has_gaps = is_wide || cleaned.is_some();
+    /// Accepts a gap before the next segment if the cleaner has left it, or no index could span it.
+    pub(crate) fn allow_gap_at_end(&mut self, directory: &Path, cleaned: Option<Offset>) -> Result<(), Error> {
+        let Some(end) = self.end_offset else { return Ok(()) };
+        let gaps = cleaned.map(|cleaned| Gaps::read(directory, cleaned, end)).transpose()?;
+        self.required_end = gaps.map(|gaps| gaps.required_end(&(self.next_offset..end)));
+        self.has_gaps = end.0 - self.next_offset.0 >= WIDE_GAP_MIN;
+        Ok(())
     }
 
     pub(crate) fn bypass_page_cache(&self) {
@@ -93,7 +104,8 @@ impl Scanner {
 
     pub(crate) fn next(&mut self) -> Result<Option<Scanned>, Error> {
         let start = self.bytes.start;
-        if self.bytes.is_empty() && (self.has_gaps || self.end_offset.is_none_or(|end| end <= self.next_offset)) {
+        let required_end = self.required_end.or(self.end_offset.filter(|_| !self.has_gaps));
+        if self.bytes.is_empty() && required_end.is_none_or(|end| end <= self.next_offset) {
             return Ok(None);
         }
         if let Some(batch) = self.intact_at(start)?
@@ -102,7 +114,7 @@ impl Scanner {
             self.has_gaps |=
                 batch.base_offset > self.next_offset || (1..=batch.last_offset_delta).contains(&batch.record_count);
             self.bytes.start += u64::from(batch.size_bytes);
-            (self.next_offset, self.last_epoch) = (batch.next_offset(), Some(batch.leader_epoch));
+            (self.next_offset, self.last) = (batch.next_offset(), Some(batch));
             return Ok(Some(Scanned::Batch(start..self.bytes.start, batch)));
         }
         let first = self.next_offset;
@@ -142,13 +154,26 @@ impl Scanner {
 
     fn fits_neighbours(&mut self, position: u64, batch: &BatchInfo) -> Result<bool, Error> {
         let skips = batch.base_offset > self.next_offset;
-        let changes_epoch = self.last_epoch != Some(batch.leader_epoch);
-        if !skips && !changes_epoch {
+        let last_epoch = self.last.map(|last| last.leader_epoch);
+        let changes_epoch = last_epoch != Some(batch.leader_epoch);
+        let is_unlisted = self.has_listed_epoch(batch) == Some(false) && batch.leader_epoch != LeaderEpoch::NONE;
+        if !skips && !changes_epoch && !is_unlisted {
             return Ok(true);
         }
-        let Some(next) = self.header_at(position + u64::from(batch.size_bytes))? else { return Ok(true) };
+        let next = self.header_at(position + u64::from(batch.size_bytes))?;
+        let mut neighbours = self.last.iter().chain(&next).map(|one| self.has_listed_epoch(one)).peekable();
+        if is_unlisted && neighbours.peek().is_some() && neighbours.all(|is_listed| is_listed == Some(true)) {
+            return Ok(false);
+        }
+        let Some(next) = next else { return Ok(true) };
         let overlaps = skips && (self.next_offset.plus(1)..batch.next_offset()).contains(&next.base_offset);
-        Ok(!(overlaps || changes_epoch && self.last_epoch == Some(next.leader_epoch)))
+        Ok(!(overlaps || changes_epoch && last_epoch == Some(next.leader_epoch)))
+    }
+
+    /// `None` if the list of epochs begins after the batch.
+    fn has_listed_epoch(&self, batch: &BatchInfo) -> Option<bool> {
+        let earlier = &self.leader_epochs[..self.leader_epochs.partition_point(|one| one.start <= batch.last_offset())];
+        earlier.last().map(|listed| listed.epoch == batch.leader_epoch)
     }
 
     /// A record's value can look like a batch. So one that the length or the offsets of the damaged header predict comes first.

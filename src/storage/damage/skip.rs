@@ -76,7 +76,8 @@ impl ClosedLog<'_> {
         let scan = || {
             let mut scanner = Scanner::open(&path(segment::LOG), base)?;
             (scanner.end_offset, scanner.likely_end) = (end, Some(self.known_end));
-            scanner.allow_gap_at_end(self.cleaned);
+            scanner.allow_gap_at_end(self.directory, self.cleaned)?;
+            scanner.leader_epochs.clone_from(&context.leader_epochs);
             Ok::<_, Error>(scanner)
         };
         context.transactions = Transactions::read(self.directory, scan()?, &context.snapshots)?;

@@ -1,7 +1,8 @@
 use super::*;
 use crate::record::{BatchBuilder, EndMarker, TransactionEnd};
+use crate::tests::compaction::{LIMITS, clean};
 use crate::tests::{Disk, NOW, append, batch, bytes_of, commit_all, open_and_lead, partition};
-use crate::types::{ProducerEpoch, ProducerId, Sequence};
+use crate::types::{LeaderEpoch, ProducerEpoch, ProducerId, Sequence};
 use crate::{Bound, DataDirectory, Minimum, SetAside};
 use proptest::prelude::*;
 use std::collections::BTreeMap;
@@ -21,8 +22,7 @@ fn read_each(log: &Log) -> (BTreeMap<i64, Vec<u8>>, Vec<i64>) {
         let bytes = bytes_of(&found.slice.unwrap());
         assert_eq!(BatchView::parse_all(&bytes).map(|one| one.bytes().len()).sum::<usize>(), bytes.len());
         let filled = BatchView::parse_all(&bytes).filter(|one| one.info().record_count > 0);
-        // Without the leader epoch, which only two neighbours can contradict.
-        batches.extend(filled.map(|one| (one.info().base_offset.0, one.bytes()[16..].to_vec())));
+        batches.extend(filled.map(|one| (one.info().base_offset.0, one.bytes().to_vec())));
     }
     (batches, refused)
 }
@@ -48,7 +48,7 @@ fn outcomes(log: &Log) -> BTreeMap<i64, Option<TransactionEnd>> {
     outcomes
 }
 
-fn check_all(log: &Log) {
+pub(crate) fn check_all(log: &Log) {
     std::iter::successors(Some(Offset::ZERO), |offset| log.check_segment(*offset).unwrap()).for_each(drop);
 }
 
@@ -70,6 +70,7 @@ proptest! {
     ) {
         let disk = Disk::unmapped(1000);
         let (mut directory, log) = open_and_lead(&disk);
+        log.lock().assign_epoch(LeaderEpoch(3)).unwrap();
         (0..END / 2).for_each(|at| drop(append(&log, &[if mask.len() == 1 { with_nested_batch(2 * at + 3) } else { batch(2, 20) }])));
         let (mut expected, _) = read_each(&log);
         let path = file.get(&disk.files(".log")).clone();
@@ -137,6 +138,63 @@ proptest! {
         let (log, skipped) = skip(&disk, &directory, Some(log));
         expected.retain(|offset, _| !skipped.iter().any(|offsets| offsets.contains(&Offset(*offset))));
         prop_assert_eq!(outcomes(&log), expected);
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(24))]
+
+    #[test]
+    fn batches_that_the_cleaner_has_not_removed_are_missed(
+        keys in prop::collection::vec(0..60_u8, 80),
+        (file, kept) in any::<(prop::sample::Index, Option<prop::sample::Index>)>(),
+    ) {
+        let disk = Disk::compacted(600);
+        let (directory, log) = open_and_lead(&disk);
+        let write = |log: &Log, keys: &[u8]| {
+            for key in keys {
+                append(log, &[BatchBuilder::new(Offset::ZERO).append(NOW, Some(&[*key]), Some(b"x"), &[]).build()]);
+            }
+        };
+        for round in keys.chunks(40) {
+            write(&log, round);
+            clean(&disk, &directory, &log, &LIMITS);
+        }
+        write(&log, &keys[..20]);
+        directory.close(&[log]).unwrap();
+        let files = disk.files(".log");
+        let filled = Vec::from_iter(files[1..files.len() - 1].iter().filter(|path| path.metadata().unwrap().len() > 0));
+        let path = file.get(&filled);
+        let bytes = fs::read(path).unwrap();
+        let batches = Vec::from_iter(BatchView::parse_all(&bytes));
+        let count = kept.map_or(0, |kept| kept.index(batches.len()));
+        match kept {
+            Some(_) => fs::write(path, &bytes[..count * batches[0].bytes().len()]).unwrap(),
+            None => fs::remove_file(path).unwrap(),
+        }
+        let (directory, log) = open_and_lead(&disk);
+        prop_assert!(log.clean(log.prepare_compaction(), &LIMITS, NOW).unwrap_err().is_damage());
+        check_all(&log);
+        let lost = batches[count].info().base_offset;
+        prop_assert!(log.damage().iter().any(|damage| damage.offsets().contains(&lost)), "{:?}", log.damage());
+        let log = skip(&disk, &directory, Some(log)).0;
+        check_all(&log);
+        prop_assert_eq!(log.damage(), []);
+    }
+}
+
+#[test]
+fn a_wrong_leader_epoch_is_found_at_both_ends_of_a_segment() {
+    for is_last in [false, true] {
+        let disk = Disk::unmapped(1000);
+        let (_directory, log) = open_and_lead(&disk);
+        log.lock().assign_epoch(LeaderEpoch(3)).unwrap();
+        (0..END).for_each(|_| drop(append(&log, &[batch(2, 20)])));
+        let path = &disk.files(".log")[1];
+        let at = if is_last { crate::tests::logical_bytes(path) - batch(2, 20).len() as u64 } else { 0 };
+        fs::File::options().write(true).open(path).unwrap().write_all_at(&[1], at + 13).unwrap();
+        check_all(&log);
+        assert_eq!(Vec::from_iter(log.damage().iter().map(|damage| damage.span.bytes.start)), [at]);
     }
 }
 

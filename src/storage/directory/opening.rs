@@ -2,6 +2,7 @@
 
 use super::DataDirectory;
 use crate::config::LogConfig;
+use crate::damage::gaps;
 use crate::directory::partition_directory;
 use crate::directory::provenance::LastStop;
 use crate::log::{Log, LogIdentity};
@@ -158,6 +159,13 @@ impl DataDirectory {
             }
             other => other?,
         };
+        if self.provenance == Provenance::Copy
+            && last_stop == LastStop::Lost
+            && names.iter().any(|name| name == gaps::FILE_NAME)
+        {
+            // It may have been copied in another round of the cleaner than the segments.
+            crate::checkpoint::remove(self.disk(), &directory.join(gaps::FILE_NAME))?;
+        }
         let identity = LogIdentity { topic_partition: topic_partition.clone(), topic_id, directory };
         let log = Log::new(identity, config, clock.clone(), self.shared.clone(), recovered);
         log.lock().restore_open_transactions().map_err(|error| match error {

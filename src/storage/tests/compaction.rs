@@ -154,6 +154,8 @@ impl Model {
     }
 
     fn compare(&self, log: &Log) {
+        crate::damage::tests::check_all(log);
+        assert_eq!(log.damage(), []);
         let positions = log.positions();
         assert_eq!((positions.log_start.0, positions.log_end.offset.0), (self.log_start, self.log_end()));
         let expected: Vec<Found> =

@@ -67,7 +67,9 @@ fn damage_each_file(original: &Path, histories: &[PartitionHistory], random: &mu
 }
 
 fn is_derived(path: &Path) -> bool {
-    ["index", ".snapshot", "klamm.checksums"].iter().any(|ending| path.to_string_lossy().ends_with(ending))
+    ["index", ".snapshot", "klamm.checksums", "klamm.gaps"]
+        .iter()
+        .any(|ending| path.to_string_lossy().ends_with(ending))
 }
 
 fn directory() -> TempDir {

@@ -1,0 +1,55 @@
+//! `klamm.gaps` in a compacted partition's directory: the offsets that may be missing between the end of a segment and the next one.
+//!
+//! Without it, a segment that was removed, emptied or cut would look like the work of the cleaner.
+//!
+//! Invariants:
+//! * the cleaner stores a gap before it replaces the segments, and drops outdated gaps only afterwards;
+//! * the file does not count if another program has compacted the log further.
+
+use crate::recovery::WIDE_GAP_MIN;
+use crate::runtime::Disk;
+use crate::types::Offset;
+use crate::{Error, checkpoint};
+use std::ops::Range;
+use std::path::Path;
+
+pub(crate) const FILE_NAME: &str = "klamm.gaps";
+
+/// The contents of the file.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Gaps {
+    /// The end of the last round that has begun.
+    pub(crate) cleaned: Offset,
+    pub(crate) allowed: Vec<Range<Offset>>,
+}
+
+impl Gaps {
+    /// The gaps of a log that is clean up to an offset. If they are unknown, all offsets below `end` may be missing.
+    pub(crate) fn read(directory: &Path, cleaned: Offset, end: Offset) -> Result<Gaps, Error> {
+        let bytes = checkpoint::read_or_empty(&directory.join(FILE_NAME))?;
+        let stored = checkpoint::without_checksum(&bytes).and_then(Gaps::parse).filter(|gaps| gaps.cleaned >= cleaned);
+        Ok(stored.unwrap_or_else(|| Gaps { cleaned, allowed: vec![Offset::ZERO..end] }))
+    }
+
+    /// The offset that the batches of a closed segment with these offsets must reach.
+    pub(crate) fn required_end(&self, segment: &Range<Offset>) -> Offset {
+        if segment.end.0 - segment.start.0 >= WIDE_GAP_MIN {
+            return segment.start;
+        }
+        let reaching = self.allowed.iter().filter(|gap| gap.end >= segment.end);
+        reaching.map(|gap| gap.start).fold(segment.end, Offset::min)
+    }
+
+    pub(crate) fn write(&self, disk: &Disk, directory: &Path) -> Result<(), Error> {
+        let mut text = format!("{}\n", self.cleaned);
+        text.extend(self.allowed.iter().map(|gap| format!("{} {}\n", gap.start, gap.end)));
+        checkpoint::replace(disk, &directory.join(FILE_NAME), checkpoint::with_checksum(text).as_bytes())
+    }
+
+    fn parse(text: &str) -> Option<Gaps> {
+        let offset = |word: &str| word.parse().ok().map(Offset);
+        let gap = |line: &str| line.split_once(' ').and_then(|(start, end)| Some(offset(start)?..offset(end)?));
+        let mut lines = text.lines();
+        Some(Gaps { cleaned: offset(lines.next()?)?, allowed: lines.map(gap).collect::<Option<_>>()? })
+    }
+}
