@@ -12,6 +12,8 @@ RUN cargo build --profile dist --locked
 
 # The broker can write only to directories for data, so the root file system may be read-only.
 FROM debian:bookworm-slim AS production
+# For buckets and identity providers.
+COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 RUN useradd --uid 1000 --gid 0 --no-create-home klamm
 COPY --from=build /source/target/dist/klamm /usr/local/bin/
 COPY config/docker/run /etc/kafka/docker/run

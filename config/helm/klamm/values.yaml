@@ -102,6 +102,8 @@ nodeSelector: {}
 affinity: {}
 tolerations: []
 priorityClassName: ""
+# An existing service account, whose cloud role gives access to a bucket.
+serviceAccountName: ""
 extraEnv: []
 extraVolumes: []
 extraVolumeMounts: []

@@ -5,7 +5,7 @@
 use super::document;
 use super::error::Error;
 use super::manifest::{Manifest, Part, Run, check_chain};
-use super::store::{Condition, Store, Version};
+use super::store::{Condition, Pages, Store, TOPICS, Version};
 use crate::types::{Offset, PartitionIndex, TimestampMs, TopicId};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -13,7 +13,6 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
-const TOPICS: &str = "topics";
 const MANIFEST: &str = "manifest.json";
 const SET_ASIDE: &str = ".set-aside.json";
 const DISPLACED: &str = ".displaced.json";
@@ -87,6 +86,11 @@ impl Folder {
         Ok(self.store.list(&self.path()).await?.objects.into_iter().collect())
     }
 
+    /// The objects that begin at this offset or later, and the manifest.
+    pub fn pages(&self, from: Offset) -> Pages {
+        self.store.pages(self.path(), if from > Offset::ZERO { format!("{:020}", from.0) } else { String::new() })
+    }
+
     pub async fn manifest(&self) -> Result<Option<(Manifest, Version)>, Error> {
         self.read_manifest(MANIFEST).await
     }
@@ -153,8 +157,8 @@ impl Folder {
 
     /// Whether a part begins at this offset or later. The earlier ones are not listed.
     pub async fn has_parts_beyond(&self, end: Offset) -> Result<bool, Error> {
-        let names = self.store.list_after(&self.path(), &format!("{:020}", end.0)).await?;
-        Ok(names.iter().any(|name| Folder::is_part_beyond(name, end)))
+        let first = self.pages(end).next().await?;
+        Ok(first.iter().flatten().any(|(name, _)| Folder::is_part_beyond(name, end)))
     }
 
     /// Protects objects that no manifest has. Returns the key of their list, if there are any.

@@ -25,5 +25,5 @@ pub use error::Error;
 pub use folder::{Folder, offsets_of};
 pub use manifest::{Manifest, PART_BYTES, Part, Run, Sweep};
 pub use reader::{Pending, RemoteLog};
-pub use store::{Condition, Store, Version};
+pub use store::{Condition, Pages, SMALL_UPLOAD_BYTES_MAX, Store, Version};
 pub use throttle::Throttle;

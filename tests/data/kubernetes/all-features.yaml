@@ -19,6 +19,7 @@ config: |
   [topics]
   partitions = 4
 podAnnotations: { owner: shop }
+serviceAccountName: bucket-writer
 podLabels: { team: shop }
 nodeSelector: { disk: ssd }
 affinity:

@@ -2,10 +2,14 @@
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use futures_util::stream::BoxStream;
 use std::io;
+use std::time::Duration;
 
 /// The object that every bucket has.
 pub(in crate::remote) const CLUSTER_KEY: &str = "cluster.json";
+/// The folder with the records.
+pub(in crate::remote) const TOPICS: &str = "topics";
 /// The folder for the test of conditional writes.
 pub(super) const PROBES: &str = "probes";
 
@@ -32,17 +36,16 @@ pub struct Listing {
 /// The kind `NotFound` means that the object is missing, and `AlreadyExists` that a condition does not hold.
 pub(super) type Request<T> = BoxFuture<'static, io::Result<T>>;
 
+/// Names and sizes.
+pub(super) type Objects = BoxStream<'static, io::Result<(String, u64)>>;
+
 pub(super) trait Backend: std::fmt::Debug + Send + Sync {
     fn get(&self, key: &str) -> Request<(Bytes, Version)>;
     fn size(&self, key: &str) -> Request<u64>;
-    fn put(&self, key: &str, bytes: Bytes, condition: Condition) -> Request<Version>;
+    /// A large upload has a time limit, after which its response counts as lost.
+    fn put(&self, key: &str, bytes: Bytes, condition: Condition, limit: Option<Duration>) -> Request<Version>;
     fn list(&self, folder: &str) -> Request<Listing>;
-    /// The names of the objects in a folder that sort after `name`.
-    fn list_after(&self, folder: &str, name: String) -> Request<Vec<String>> {
-        let listing = self.list(folder);
-        Box::pin(async move {
-            Ok(listing.await?.objects.into_iter().map(|(found, _)| found).filter(|found| *found > name).collect())
-        })
-    }
+    /// The objects in a folder whose names sort after `name`, in this order.
+    fn list_after(&self, folder: &str, name: String) -> Objects;
     fn delete(&self, key: &str) -> Request<()>;
 }

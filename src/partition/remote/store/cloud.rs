@@ -1,29 +1,33 @@
 //! S3, Google Cloud Storage and Azure Blob Storage, through the crate `object_store`.
 
-use super::backend::{Backend, Condition, Listing, Request, Version};
+use super::backend::{Backend, Condition, Listing, Objects, Request, Version};
 use super::buffers::Buffers;
 use bytes::Bytes;
-use futures_util::TryStreamExt;
-use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
+use futures_util::{StreamExt, TryStreamExt, future, stream};
+use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, Checksum};
 use object_store::azure::MicrosoftAzureBuilder;
 use object_store::gcp::GoogleCloudStorageBuilder;
 use object_store::path::Path;
-use object_store::{ClientOptions, ObjectStore, ObjectStoreExt, PutMode, RetryConfig, UpdateVersion};
+use object_store::{Certificate, ClientOptions, ObjectStore, ObjectStoreExt, PutMode, RetryConfig, UpdateVersion};
 use std::io::{self, ErrorKind};
 use std::str::FromStr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 /// Lets the parts that travel at once pass a link of 1 Mbit/s.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(300);
 const SILENCE_MAX: Duration = Duration::from_secs(30);
-const SMALL_UPLOAD_BYTES_MAX: usize = 256 << 10;
+const CA_BUNDLE: &str = "AWS_CA_BUNDLE";
 
 #[derive(Debug)]
 pub(super) struct Cloud {
     store: Arc<dyn ObjectStore>,
     /// Has no limit on silence, because the store sends nothing during an upload.
     for_large_uploads: Arc<dyn ObjectStore>,
+    /// For S3 with Object Lock. Other stores may refuse the header, so it is only used after a refusal.
+    with_checksums: Option<Arc<dyn ObjectStore>>,
+    needs_checksums: Arc<AtomicBool>,
     prefix: String,
     buffers: Buffers,
 }
@@ -36,11 +40,17 @@ impl Cloud {
         if !bucket.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._".contains(&byte)) {
             return Err("its name can have only letters, digits, '-', '.' and '_'".into());
         }
-        let options = ClientOptions::new().with_timeout(TRANSFER_TIMEOUT);
+        let options = with_private_authorities(ClientOptions::new())?;
+        let limited = options.clone().with_timeout(TRANSFER_TIMEOUT).with_read_timeout(SILENCE_MAX);
+        let unlimited = options.with_timeout_disabled().with_read_timeout_disabled();
+        let with_checksums =
+            (scheme == "s3").then(|| connect(scheme, bucket, unlimited.clone(), Some(Checksum::SHA256)));
         Ok(Cloud {
             buffers,
-            store: connect(scheme, bucket, options.clone().with_read_timeout(SILENCE_MAX))?,
-            for_large_uploads: connect(scheme, bucket, options.with_read_timeout_disabled())?,
+            store: connect(scheme, bucket, limited, None)?,
+            for_large_uploads: connect(scheme, bucket, unlimited, None)?,
+            with_checksums: with_checksums.transpose()?,
+            needs_checksums: Arc::default(),
             prefix: prefix.trim_end_matches('/').to_owned(),
         })
     }
@@ -82,16 +92,34 @@ impl Backend for Cloud {
         self.run(key, |store, path| async move { Ok(store.head(&path).await?.size) })
     }
 
-    fn put(&self, key: &str, bytes: Bytes, condition: Condition) -> Request<Version> {
+    fn put(&self, key: &str, bytes: Bytes, condition: Condition, limit: Option<Duration>) -> Request<Version> {
         let mode = match condition {
             Condition::Always => PutMode::Overwrite,
             Condition::Absent => PutMode::Create,
             Condition::Unchanged(Version(e_tag, version)) => PutMode::Update(UpdateVersion { e_tag, version }),
         };
-        let large = (bytes.len() > SMALL_UPLOAD_BYTES_MAX).then(|| self.for_large_uploads.clone());
-        self.run(key, |store, path| async move {
-            let written = large.unwrap_or(store).put_opts(&path, bytes.into(), mode.into()).await?;
-            Ok(Version(written.e_tag, written.version))
+        let send = |store: &Arc<dyn ObjectStore>, limit| {
+            let (store, bytes, mode) = (store.clone(), bytes.clone(), mode.clone());
+            let request =
+                self.run(key, |_, path| async move { store.put_opts(&path, bytes.into(), mode.into()).await });
+            async move {
+                let written = tokio::time::timeout(limit, request).await??;
+                io::Result::Ok(Version(written.e_tag, written.version))
+            }
+        };
+        let plain =
+            limit.map_or_else(|| send(&self.store, TRANSFER_TIMEOUT), |limit| send(&self.for_large_uploads, limit));
+        let Some(store) = &self.with_checksums else { return Box::pin(plain) };
+        let checked = send(store, limit.unwrap_or(SILENCE_MAX));
+        let needs_checksums = self.needs_checksums.clone();
+        Box::pin(async move {
+            if !needs_checksums.load(Ordering::Relaxed) {
+                match plain.await {
+                    Err(error) if may_lack_checksum(&error.to_string()) => {}
+                    other => return other,
+                }
+            }
+            checked.await.inspect(|_| needs_checksums.store(true, Ordering::Relaxed))
         })
     }
 
@@ -106,11 +134,23 @@ impl Backend for Cloud {
         })
     }
 
-    fn list_after(&self, folder: &str, name: String) -> Request<Vec<String>> {
-        self.run(folder, |store, path| async move {
-            let found = store.list_with_offset(Some(&path), &Path::parse(format!("{path}/{name}"))?);
-            found.map_ok(|object| object.location.filename().unwrap_or_default().to_owned()).try_collect().await
-        })
+    fn list_after(&self, folder: &str, name: String) -> Objects {
+        let begin = self.run(folder, |store, path| async move {
+            let found = if name.is_empty() {
+                store.list(Some(&path))
+            } else {
+                store.list_with_offset(Some(&path), &Path::parse(format!("{path}/{name}"))?)
+            };
+            let prefix = format!("{path}/");
+            // Azurite ignores the offset.
+            let select = move |object: object_store::ObjectMeta| {
+                let own =
+                    object.location.as_ref().strip_prefix(&prefix).filter(|own| !own.contains('/') && **own > *name);
+                future::ok(own.map(|own| (own.to_owned(), object.size)))
+            };
+            Ok(found.map_err(|error| convert(&error)).try_filter_map(select))
+        });
+        stream::once(begin).try_flatten().boxed()
     }
 
     fn delete(&self, key: &str) -> Request<()> {
@@ -118,12 +158,33 @@ impl Backend for Cloud {
     }
 }
 
-fn connect(scheme: &str, bucket: &str, options: ClientOptions) -> Result<Arc<dyn ObjectStore>, String> {
+fn may_lack_checksum(error: &str) -> bool {
+    error.starts_with("InvalidRequest") || error.starts_with("MissingContentMD5")
+}
+
+fn with_private_authorities(options: ClientOptions) -> Result<ClientOptions, String> {
+    let Some(path) = std::env::var(CA_BUNDLE).ok().filter(|path| !path.trim().is_empty()) else { return Ok(options) };
+    let text = std::fs::read(path.trim()).map_err(|error| format!("could not read {CA_BUNDLE}: {error}"))?;
+    let found = Certificate::from_pem_bundle(text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&text));
+    let found = found.ok().filter(|found| !found.is_empty()).ok_or(format!("{CA_BUNDLE} has no certificate in PEM"))?;
+    Ok(found.into_iter().fold(options, ClientOptions::with_root_certificate))
+}
+
+fn connect(
+    scheme: &str,
+    bucket: &str,
+    options: ClientOptions,
+    checksum: Option<Checksum>,
+) -> Result<Arc<dyn ObjectStore>, String> {
     // Few retries, so that the cause is reported soon. The work is repeated afterwards.
-    let retry = RetryConfig { max_retries: 4, retry_timeout: Duration::from_secs(20), ..RetryConfig::default() };
+    let mut retry = RetryConfig { max_retries: 4, retry_timeout: Duration::from_secs(20), ..RetryConfig::default() };
     let store = match scheme {
-        "s3" => s3_builder(options)?.with_bucket_name(bucket).with_retry(retry).build().map(shared),
+        "s3" => {
+            let builder = checksum.into_iter().fold(s3_builder(options)?, AmazonS3Builder::with_checksum_algorithm);
+            builder.with_bucket_name(bucket).with_retry(retry).build().map(shared)
+        }
         "gs" => {
+            retry.backoff.init_backoff = super::RETRY_PAUSE;
             let builder = GoogleCloudStorageBuilder::new().with_client_options(options);
             let builder = variables("GOOGLE_").fold(builder, |builder, (key, value)| builder.with_config(key, value));
             builder.with_bucket_name(bucket).with_retry(retry).build().map(shared)
@@ -134,7 +195,12 @@ fn connect(scheme: &str, bucket: &str, options: ClientOptions) -> Result<Arc<dyn
             builder.with_container_name(bucket).with_retry(retry).build().map(shared)
         }
     };
-    store.map_err(|error| error.to_string())
+    store.map_err(|error| match root_cause(&error) {
+        cause if cause.contains("CA certificates") => {
+            "the system has no CA certificates. Install the package ca-certificates, or set SSL_CERT_FILE".into()
+        }
+        _ => error.to_string(),
+    })
 }
 
 fn shared(store: impl ObjectStore) -> Arc<dyn ObjectStore> {
@@ -165,7 +231,11 @@ fn s3_builder(options: ClientOptions) -> Result<AmazonS3Builder, String> {
     if !is_endpoint(&endpoint) {
         return Err("AWS_ENDPOINT_URL must be https://HOST[:PORT] or http://HOST[:PORT], without a login".into());
     }
-    let logins = [AmazonS3ConfigKey::AccessKeyId, AmazonS3ConfigKey::WebIdentityTokenFile];
+    let logins = [
+        AmazonS3ConfigKey::AccessKeyId,
+        AmazonS3ConfigKey::WebIdentityTokenFile,
+        AmazonS3ConfigKey::ContainerCredentialsFullUri,
+    ];
     if logins.iter().all(|key| builder.get_config_value(key).is_none()) {
         return Err(
             "with AWS_ENDPOINT_URL, also set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY; ~/.aws is not read".into()
@@ -192,9 +262,16 @@ fn variables<K: FromStr>(prefix: &'static str) -> impl Iterator<Item = (K, Strin
     })
 }
 
-fn convert(error: &object_store::Error) -> io::Error {
+fn root_cause(error: &object_store::Error) -> String {
     let causes = std::iter::successors(Some(error as &dyn std::error::Error), |error| error.source());
-    let cause = causes.last().expect("it begins with the error").to_string();
+    causes.last().expect("it begins with the error").to_string()
+}
+
+fn convert(error: &object_store::Error) -> io::Error {
+    let mut cause = root_cause(error);
+    if cause.contains("UnknownIssuer") {
+        cause += "; for a private CA, set SSL_CERT_FILE";
+    }
     let kind = match error {
         object_store::Error::InvalidPath { .. } => {
             return io::Error::new(ErrorKind::InvalidData, format!("{cause}; delete that foreign object"));

@@ -3,18 +3,24 @@
 //! Invariants:
 //! * an object is synced under a temporary name, and then renamed;
 //! * a conditional write holds the lock of the file `.lock` in its folder;
-//! * without `cluster.json`, other objects are neither written nor reported as missing: the share may not be mounted.
+//! * without `cluster.json` and any topic, other objects are neither written nor reported as missing: the share may not be mounted.
 
-use super::backend::{Backend, CLUSTER_KEY, Condition, Listing, PROBES, Request, Version};
+use super::backend::{Backend, CLUSTER_KEY, Condition, Listing, Objects, PROBES, Request, TOPICS, Version};
 use super::buffers::Buffers;
 use crate::runtime::{Disk, on_blocking_pool};
 use bytes::Bytes;
+use futures_util::{StreamExt, TryStreamExt, stream};
 use siphasher::sip::SipHasher13;
+use std::collections::BinaryHeap;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
-#[derive(Debug)]
+/// A directory has no order, so it is read once for each so many names.
+const SORTED_NAMES_MAX: usize = 1 << 16;
+
+#[derive(Clone, Debug)]
 pub(super) struct Files(pub(super) PathBuf, pub(super) Buffers);
 
 impl Files {
@@ -27,13 +33,19 @@ impl Files {
         let path = root.join(key);
         let needs_cluster = key.contains('/') && !key.starts_with(PROBES);
         Box::pin(on_blocking_pool(move || {
-            if needs_cluster && !root.join(CLUSTER_KEY).try_exists()? {
+            if needs_cluster && !root.join(CLUSTER_KEY).try_exists()? && !root.join(TOPICS).try_exists()? {
                 return Err(io::Error::other(format!(
                     "{} has no {CLUSTER_KEY}; it may not be mounted",
                     root.display()
                 )));
             }
-            work(&path)
+            work(&path).map_err(|error| match error.kind() {
+                ErrorKind::ReadOnlyFilesystem => io::Error::other(format!(
+                    "{error}; under systemd, add ReadWritePaths=-{} with `systemctl edit klamm`",
+                    root.display()
+                )),
+                _ => error,
+            })
         }))
     }
 }
@@ -55,7 +67,7 @@ impl Backend for Files {
         self.run(key, |path| Ok(path.metadata()?.len()))
     }
 
-    fn put(&self, key: &str, bytes: Bytes, condition: Condition) -> Request<Version> {
+    fn put(&self, key: &str, bytes: Bytes, condition: Condition, _: Option<Duration>) -> Request<Version> {
         self.run(key, move |path| {
             let disk = Disk::system();
             let folder = path.parent().expect("the path ends in a key");
@@ -86,6 +98,24 @@ impl Backend for Files {
         })
     }
 
+    fn list_after(&self, folder: &str, name: String) -> Objects {
+        let (files, folder) = (self.clone(), folder.to_owned());
+        let read = move |after: Option<String>| -> Request<_> {
+            let Some(after) = after else { return Box::pin(std::future::ready(Ok(None))) };
+            files.run(&folder, move |path| {
+                let names = first_names(path, &after)?;
+                let last = names.last().filter(|_| names.len() == SORTED_NAMES_MAX).cloned();
+                let mut objects = Vec::new();
+                for name in names {
+                    let found = unless_missing(path.join(&name).metadata())?;
+                    objects.extend(found.filter(|found| !found.is_dir()).map(|found| Ok((name, found.len()))));
+                }
+                Ok(Some((stream::iter(objects), last)))
+            })
+        };
+        stream::try_unfold(Some(name), read).try_flatten().boxed()
+    }
+
     fn delete(&self, key: &str) -> Request<()> {
         let depth = key.matches('/').count();
         self.run(key, move |path| {
@@ -95,6 +125,17 @@ impl Backend for Files {
             Ok(())
         })
     }
+}
+
+fn first_names(folder: &Path, after: &str) -> io::Result<Vec<String>> {
+    let mut names = BinaryHeap::new();
+    for entry in unless_missing(fs::read_dir(folder))?.into_iter().flatten() {
+        names.extend(entry?.file_name().into_string().ok().filter(|name| name.as_str() > after));
+        if names.len() > SORTED_NAMES_MAX {
+            names.pop();
+        }
+    }
+    Ok(names.into_sorted_vec())
 }
 
 /// Checks a condition. It holds until the returned file is closed.
@@ -119,7 +160,10 @@ fn version_of(path: &Path, bytes: &[u8]) -> Version {
 /// Unlike [`Disk::create_folders`], this accepts that others create the same folders.
 fn create_folders(disk: &Disk, folder: &Path) -> io::Result<()> {
     let missing = folder.ancestors().take_while(|path| !path.exists()).count();
-    fs::create_dir_all(folder).map_err(io::Error::other)?;
+    // Other kinds would pass for the answer to a condition.
+    let convert =
+        |error: io::Error| if error.kind() == ErrorKind::ReadOnlyFilesystem { error } else { io::Error::other(error) };
+    fs::create_dir_all(folder).map_err(convert)?;
     folder.ancestors().skip(1).take(missing).try_for_each(|parent| disk.sync_folder(parent))
 }
 

@@ -7,9 +7,11 @@ mod buffers;
 #[cfg(feature = "object-stores")]
 mod cloud;
 mod files;
+mod pages;
 
-pub(super) use backend::CLUSTER_KEY;
+pub(super) use backend::{CLUSTER_KEY, TOPICS};
 pub use backend::{Condition, Version};
+pub use pages::Pages;
 
 use super::error::Error;
 use crate::config::TierConfig;
@@ -19,16 +21,23 @@ use crate::types::{TopicId, shortened};
 use backend::{Backend, Listing, PROBES, Request};
 use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, stream};
+use parking_lot::Mutex;
 use std::io::{self, ErrorKind};
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::Runtime;
 use tokio::sync::Semaphore;
 
-const REQUESTS_MAX: usize = 32;
+const REQUESTS_MAX: usize = 128;
 const DELETIONS_AT_ONCE: usize = 8;
 /// Longer than the timeouts and retries of `object_store`, which have better messages.
 const TIMEOUT: Duration = Duration::from_secs(360);
+/// The store sends nothing during an upload, so only the duration of earlier ones shows that a response is lost. The upper limit lets
+/// the parts that travel at once pass a link of 1 Mbit/s.
+const UPLOAD_TIMEOUTS: RangeInclusive<Duration> = Duration::from_secs(30)..=Duration::from_secs(600);
+/// An upload of this size takes about as long as any other request.
+pub const SMALL_UPLOAD_BYTES_MAX: u64 = 256 << 10;
 /// How long a command repeats a request to a store that has worked before.
 const PATIENCE: Duration = Duration::from_secs(120);
 /// Some stores allow one write of a key in a second.
@@ -45,10 +54,14 @@ pub struct Store {
     runtime: Option<Runtime>,
     permits: Arc<Semaphore>,
     patience: Duration,
+    upload_timeout: Mutex<Duration>,
     pub buffers: buffers::Buffers,
     pub uploaded_bytes: Counter,
     pub downloaded_bytes: Counter,
     pub requests: Counter,
+    /// The requests that cost as much as a write, which listings do, and as much as a read.
+    pub writes: Counter,
+    pub reads: Counter,
     pub failures: Counter,
 }
 
@@ -83,12 +96,16 @@ impl Store {
             uploaded_bytes: Counter::default(),
             downloaded_bytes: Counter::default(),
             requests: Counter::default(),
+            writes: Counter::default(),
+            reads: Counter::default(),
+            upload_timeout: Mutex::new(*UPLOAD_TIMEOUTS.start()),
             failures: Counter::default(),
         }))
     }
 
     /// An object; `None` if it does not exist.
     pub async fn get(&self, key: &str) -> Result<Option<(Bytes, Version)>, Error> {
+        self.reads.add(1);
         let found = self.find("read", key, || self.backend.get(key)).await?;
         Ok(found.inspect(|(bytes, _)| self.downloaded_bytes.add(bytes.len() as u64)))
     }
@@ -99,6 +116,7 @@ impl Store {
             let request = self.backend.get(key);
             Box::pin(async move { request.await.map(|(bytes, _)| (crc32c::crc32c(&bytes) == crc, bytes)) })
         };
+        self.reads.add(1);
         let found = self.find("read", key, checked).await?;
         let (is_intact, bytes) = found.ok_or_else(|| Error::Missing(key.to_owned()))?;
         self.downloaded_bytes.add(bytes.len() as u64);
@@ -107,13 +125,23 @@ impl Store {
 
     /// The size of an object; `None` if it does not exist.
     pub async fn size(&self, key: &str) -> Result<Option<u64>, Error> {
+        self.reads.add(1);
         self.find("inspect", key, || self.backend.size(key)).await
     }
 
     /// Writes an object. After any error, the write may have happened, or may still happen.
     pub async fn put(&self, key: &str, bytes: Bytes, condition: Condition) -> Result<Version, Error> {
         let length = bytes.len() as u64;
-        match self.send(|| self.backend.put(key, bytes.clone(), condition.clone()), TIMEOUT).await {
+        let limit = (length > SMALL_UPLOAD_BYTES_MAX).then(|| *self.upload_timeout.lock());
+        let since = tokio::time::Instant::now();
+        let request = || self.backend.put(key, bytes.clone(), condition.clone(), limit);
+        self.writes.add(1);
+        let written = self.send(request, TIMEOUT + limit.unwrap_or_default()).await;
+        if limit.is_some() {
+            let mut next = self.upload_timeout.lock();
+            *next = (3 * since.elapsed()).max(*next * 9 / 10).clamp(*UPLOAD_TIMEOUTS.start(), *UPLOAD_TIMEOUTS.end());
+        }
+        match written {
             Err(error) if error.kind() == ErrorKind::AlreadyExists => Err(Error::Conflict(key.to_owned())),
             other => {
                 other.inspect(|_| self.uploaded_bytes.add(length)).map_err(|error| self.fail("write", key, &error))
@@ -123,17 +151,12 @@ impl Store {
 
     /// The contents of a folder, sorted by name.
     pub async fn list(&self, folder: &str) -> Result<Listing, Error> {
+        self.writes.add(1);
         let listed = self.send(|| self.backend.list(folder), LISTING_TIMEOUT).await;
         let mut listing = listed.map_err(|error| self.fail("list", folder, &error))?;
         listing.objects.sort_unstable();
         listing.folders.sort_unstable();
         Ok(listing)
-    }
-
-    /// The names of the objects in a folder that sort after `name`.
-    pub async fn list_after(&self, folder: &str, name: &str) -> Result<Vec<String>, Error> {
-        let listed = self.send(|| self.backend.list_after(folder, name.to_owned()), LISTING_TIMEOUT).await;
-        listed.map_err(|error| self.fail("list", folder, &error))
     }
 
     /// Deletes the objects that exist.
