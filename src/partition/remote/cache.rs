@@ -2,7 +2,7 @@
 //!
 //! Invariants:
 //! * a part that is being read is not evicted. With more readers than room, they take turns;
-//! * a part that is only read ahead never waits for room, and never takes it from a reader that waits.
+//! * a part that is only read ahead never waits for room, and never takes it from a reader. Such parts fill at most half.
 
 use super::cached_part::CachedPart;
 use super::error::Error;
@@ -19,13 +19,15 @@ use std::time::Duration;
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio::time::{Instant, timeout};
 
-/// Each part has an open file.
+/// Each part has an open file. A larger cache has room for twice as many parts as full ones.
 const PARTS_MAX: usize = 128;
 /// The memory of all downloads.
 const DOWNLOAD_BYTES_MAX: u64 = 4 * PART_BYTES;
 /// A part counts as being read for this long after each read, but at most for `TURN_MAX`.
 const IN_USE: Duration = Duration::from_secs(8);
 const TURN_MAX: Duration = Duration::from_secs(60);
+/// A consumer leaves its group if it does not poll for this long.
+const ABANDONED_AFTER: Duration = Duration::from_secs(300);
 /// Unused parts leave the disk after this time.
 const IDLE_MAX: Duration = Duration::from_secs(600);
 
@@ -47,8 +49,16 @@ struct Entry {
     part: Option<Arc<CachedPart>>,
     loaded_at: Instant,
     used_at: Instant,
+    progress: Progress,
+}
+
+/// In the order of eviction.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Progress {
     /// The last read has reached its end.
-    is_finished: bool,
+    Finished,
+    Ahead,
+    Reading,
 }
 
 impl Cache {
@@ -90,54 +100,64 @@ impl Cache {
         let mut entries = self.entries.lock();
         let entry = entries.get_mut(name)?;
         entry.used_at = Instant::now();
-        entry.is_finished = false;
+        entry.progress = Progress::Reading;
         entry.part.clone()
     }
 
     /// Lets a part be evicted at once.
     pub(super) fn finish(&self, name: &str) {
-        self.entries.lock().get_mut(name).into_iter().for_each(|entry| entry.is_finished = true);
+        self.entries.lock().get_mut(name).into_iter().for_each(|entry| entry.progress = Progress::Finished);
         self.freed.notify_one();
     }
 
     /// Reserves room to read ahead, if there is plenty, and the part is not there yet.
     pub(super) fn reserve_ahead(&self, part: &Part) -> bool {
+        let (parts_max, bytes_max) = self.limits();
         {
-            let entries = self.entries.lock();
-            let used: Vec<_> =
-                entries.values().filter(|entry| !entry.can_be_evicted()).map(|entry| entry.bytes).collect();
-            let is_busy =
-                used.len() > PARTS_MAX / 2 || used.iter().sum::<u64>() > self.config.borrow().tier.cache_bytes / 2;
-            if is_busy || entries.contains_key(&part.name) {
+            let mut entries = self.entries.lock();
+            if let Some(entry) = entries.get_mut(&part.name) {
+                entry.used_at = Instant::now();
+                return false;
+            }
+            let ahead = entries.values().filter(|entry| entry.progress == Progress::Ahead && !entry.is_unneeded());
+            let (parts, bytes) = ahead.fold((1, part.bytes), |(parts, bytes), entry| (parts + 1, bytes + entry.bytes));
+            if parts > parts_max / 2 || bytes > bytes_max / 2 {
                 return false;
             }
         }
-        self.queue.try_lock().is_ok() && self.try_reserve(part)
+        self.queue.try_lock().is_ok() && self.try_reserve(part, Progress::Ahead)
+    }
+
+    fn limits(&self) -> (usize, u64) {
+        let bytes_max = self.config.borrow().tier.cache_bytes;
+        (PARTS_MAX.max((bytes_max / (PART_BYTES / 2)) as usize), bytes_max)
     }
 
     pub(super) async fn reserve(&self, part: &Part) {
         let _turn = self.queue.lock().await;
-        while !self.try_reserve(part) {
+        while !self.try_reserve(part, Progress::Reading) {
             let _ = timeout(IN_USE / 16, self.freed.notified()).await;
         }
     }
 
-    fn try_reserve(&self, part: &Part) -> bool {
-        let bytes_max = self.config.borrow().tier.cache_bytes;
+    fn try_reserve(&self, part: &Part, progress: Progress) -> bool {
+        let (parts_max, bytes_max) = self.limits();
+        let may_leave = if progress == Progress::Ahead { Entry::is_unneeded } else { Entry::can_be_evicted };
         let mut entries = self.entries.lock();
         while !entries.contains_key(&part.name) {
             let bytes = entries.values().map(|entry| entry.bytes).sum::<u64>() + part.bytes;
-            if entries.is_empty() || (entries.len() < PARTS_MAX && bytes <= bytes_max) {
+            if entries.is_empty() || (entries.len() < parts_max && bytes <= bytes_max) {
                 let now = Instant::now();
                 entries.insert(
                     part.name.clone(),
-                    Entry { bytes: part.bytes, part: None, loaded_at: now, used_at: now, is_finished: false },
+                    Entry { bytes: part.bytes, part: None, loaded_at: now, used_at: now, progress },
                 );
                 break;
             }
-            let candidates = entries.iter().filter(|(_, entry)| entry.can_be_evicted());
-            let oldest =
-                candidates.min_by_key(|(_, entry)| (!entry.is_finished, entry.used_at)).map(|(name, _)| name.clone());
+            let candidates = entries.iter().filter(|(_, entry)| may_leave(entry));
+            let oldest = candidates
+                .min_by_key(|(_, entry)| (!entry.is_unneeded(), entry.progress, entry.used_at))
+                .map(|(name, _)| name.clone());
             let Some(evicted) = oldest.and_then(|name| entries.remove(&name)) else { return false };
             evicted.close();
         }
@@ -148,15 +168,9 @@ impl Cache {
     pub(super) async fn fill(&self, folder: &Folder, part: &Part) -> Result<(), Error> {
         let loaded = self.download(folder, part).await;
         let mut entries = self.entries.lock();
-        entries.remove(&part.name);
+        let progress = entries.remove(&part.name).map_or(Progress::Reading, |reserved| reserved.progress);
         let now = Instant::now();
-        let entry = Entry {
-            bytes: part.bytes,
-            part: Some(Arc::new(loaded?)),
-            loaded_at: now,
-            used_at: now,
-            is_finished: false,
-        };
+        let entry = Entry { bytes: part.bytes, part: Some(Arc::new(loaded?)), loaded_at: now, used_at: now, progress };
         entries.insert(part.name.clone(), entry);
         Ok(())
     }
@@ -180,9 +194,15 @@ impl Cache {
 }
 
 impl Entry {
+    fn is_unneeded(&self) -> bool {
+        self.part.is_some() && (self.progress == Progress::Finished || self.used_at.elapsed() > ABANDONED_AFTER)
+    }
+
     fn can_be_evicted(&self) -> bool {
         self.part.is_some()
-            && (self.is_finished || self.used_at.elapsed() > IN_USE || self.loaded_at.elapsed() > TURN_MAX)
+            && (self.progress != Progress::Reading
+                || self.used_at.elapsed() > IN_USE
+                || self.loaded_at.elapsed() > TURN_MAX)
     }
 
     /// Freeing the pages of the file takes milliseconds.

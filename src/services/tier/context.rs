@@ -1,12 +1,14 @@
 //! What all work on a bucket shares, and the report that follows from it.
 
+use super::memory::UploadMemory;
+use super::rates::Rates;
 use super::report::{Report, TopicReport};
 use crate::client::Router;
 use crate::config::TierConfig;
 use crate::kraft::controller::Membership;
 use crate::kraft::membership::BrokerState;
 use crate::partition::{Bound, Partition, PartitionManager, Replica};
-use crate::remote::{Cache, PART_BYTES, Store, Throttle};
+use crate::remote::{Cache, Store, Throttle};
 use crate::runtime::Clock;
 use crate::types::{
     BrokerId, LeaderEpoch, Offset, PartitionIndex, TRANSACTIONS_TOPIC, TimestampMs, TopicId, TopicName,
@@ -18,8 +20,6 @@ use std::time::Duration;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::Instant;
 
-/// The memory of all uploads.
-const UPLOAD_BYTES_MAX: u64 = 3 * PART_BYTES;
 /// How often the work looks at the logs that have changed.
 const TICK: Duration = Duration::from_secs(1);
 
@@ -61,7 +61,8 @@ pub(super) struct Context {
     pub(super) statuses: Mutex<HashMap<Key, Status>>,
     /// When a failed request was last logged for any partition.
     pub(super) logged_at: Mutex<Option<Instant>>,
-    pub(super) upload_memory: Arc<Semaphore>,
+    pub(super) rates: Mutex<Rates>,
+    pub(super) upload_memory: UploadMemory,
     pub(super) upload_throttle: Throttle,
     /// Limits the blocking threads that the partitions use.
     pub(super) disk_permits: Semaphore,
@@ -132,7 +133,8 @@ impl Context {
             metadata_checked_at: Mutex::default(),
             statuses: Mutex::default(),
             logged_at: Mutex::default(),
-            upload_memory: Arc::new(Semaphore::new(UPLOAD_BYTES_MAX as usize)),
+            rates: Mutex::default(),
+            upload_memory: UploadMemory::new(),
             upload_throttle: Throttle::default(),
             disk_permits: Semaphore::new(4),
         }
@@ -152,7 +154,11 @@ impl Context {
 
     /// A number that changes with each interval. It follows the wall clock, so that all brokers back up at about the same moment.
     pub(super) fn round(&self) -> i64 {
-        self.now().0 / self.config.interval.as_millis() as i64 + *self.flushes.borrow()
+        self.interval_at(self.now()) + *self.flushes.borrow()
+    }
+
+    pub(super) fn interval_at(&self, time: TimestampMs) -> i64 {
+        time.0 / self.config.interval.as_millis() as i64
     }
 
     /// Whether `delete_delay` has passed, even if the clock has jumped.
@@ -183,6 +189,7 @@ impl Context {
             interval_ms: self.config.interval.as_millis() as u64,
             may_write: self.access().generation().is_some(),
             metadata_age_ms: self.metadata_checked_at.lock().filter(|_| self.is_custodian()).map(|at| self.age_ms(at)),
+            monthly_requests: self.rates.lock().monthly(),
             cache_bytes: self.cache.bytes(),
             problems: self.problem.lock().iter().map(|problem| (self.node_id.0, problem.clone())).collect(),
             ..Report::default()

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 /// The list prices of S3 Standard, in US dollars.
 const DOLLARS_PER_BYTE_MONTH: f64 = 0.023 / (1u64 << 30) as f64;
 const DOLLARS_PER_WRITE: f64 = 0.005 / 1000.0;
+const DOLLARS_PER_READ: f64 = 0.0004 / 1000.0;
 const MONTH_MS: f64 = 30.0 * 24.0 * 3600.0 * 1000.0;
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -20,6 +21,8 @@ pub struct Report {
     /// Only the broker that backs the metadata up has it.
     pub metadata_age_ms: Option<u64>,
     pub cache_bytes: u64,
+    /// The writes and the reads at the recent rate; `None` unless each broker has counted for an interval.
+    pub monthly_requests: Option<[u64; 2]>,
     /// Each with its broker.
     pub problems: Vec<(i32, String)>,
     pub topics: BTreeMap<String, TopicReport>,
@@ -74,6 +77,8 @@ impl Report {
         self.may_write &= other.may_write;
         self.metadata_age_ms = self.metadata_age_ms.or(other.metadata_age_ms);
         self.cache_bytes += other.cache_bytes;
+        let both = self.monthly_requests.zip(other.monthly_requests);
+        self.monthly_requests = both.map(|(own, more)| [own[0] + more[0], own[1] + more[1]]);
         self.problems.extend(other.problems);
         other.topics.into_iter().for_each(|(name, topic)| self.topics.entry(name).or_default().add(topic));
     }
@@ -112,11 +117,16 @@ impl Report {
         Some(cause.to_owned())
     }
 
-    /// What storage and regular writes would cost in S3.
+    /// What storage and requests would cost in S3.
     pub fn monthly_dollars(&self) -> f64 {
-        self.topics.values().map(|topic| self.dollars_of(topic)).fold(0.0, |sum, dollars| sum + dollars)
+        let Some([writes, reads]) = self.monthly_requests else {
+            return self.topics.values().map(|topic| self.dollars_of(topic)).fold(0.0, |sum, dollars| sum + dollars);
+        };
+        let bytes: u64 = self.topics.values().map(|topic| topic.bucket_bytes).sum();
+        bytes as f64 * DOLLARS_PER_BYTE_MONTH + writes as f64 * DOLLARS_PER_WRITE + reads as f64 * DOLLARS_PER_READ
     }
 
+    /// The same for the storage of a topic, and the two writes of each backup.
     pub fn dollars_of(&self, topic: &TopicReport) -> f64 {
         let writes = 2.0 * topic.busy as f64 * MONTH_MS / self.interval_ms.max(1) as f64;
         topic.bucket_bytes as f64 * DOLLARS_PER_BYTE_MONTH + writes * DOLLARS_PER_WRITE

@@ -15,6 +15,8 @@ use tokio::time::{Instant, sleep_until};
 /// Keeps the queue of requests short, so that readers and the renewal get their turn. Followers, and replicas whose readers need a
 /// manifest, do not count.
 const LEADER_JOBS_MAX: usize = 24;
+/// If no job ends for a whole tick, their responses may be lost, and more begin.
+const STALLED_JOBS_MAX: usize = 72;
 
 struct Slot {
     partition: Arc<Partition>,
@@ -32,6 +34,8 @@ pub(super) async fn run(cx: Arc<Context>) {
     let mut flushes = cx.flushes.subscribe();
     let mut applied = cx.local.partitions.subscribe_applied();
     let mut next_tick = Instant::now();
+    let mut progress_at = Instant::now();
+    let mut stalled = 0;
     loop {
         let finished: Option<Session> = tokio::select! {
             biased;
@@ -46,7 +50,10 @@ pub(super) async fn run(cx: Arc<Context>) {
                 continue;
             }
             Some(session) = others.next() => Some(session),
-            Some(session) = uploads.next() => Some(session),
+            Some(session) = uploads.next() => {
+                progress_at = Instant::now();
+                Some(session)
+            }
         };
         let due = match finished {
             Some(session) => {
@@ -63,13 +70,18 @@ pub(super) async fn run(cx: Arc<Context>) {
         for session in due {
             if session.may_upload() { waiting.push_back(session) } else { others.push(session.run()) }
         }
-        let room = LEADER_JOBS_MAX.saturating_sub(uploads.len()).min(waiting.len());
+        if waiting.is_empty() || progress_at.elapsed() >= cx.tick() {
+            stalled = if waiting.is_empty() { 0 } else { uploads.len().min(STALLED_JOBS_MAX) };
+            progress_at = Instant::now();
+        }
+        let room = (LEADER_JOBS_MAX + stalled).saturating_sub(uploads.len()).min(waiting.len());
         uploads.extend(waiting.drain(..room).map(Session::run));
     }
 }
 
 fn find_due(cx: &Arc<Context>, slots: &mut BTreeMap<Key, Slot>) -> Vec<Session> {
     cx.cache.evict_idle();
+    cx.rates.lock().sample(cx.interval_at(cx.now()), &cx.store);
     add_changed(cx, slots, cx.local.partitions.visits(Chore::Tier).partitions);
     slots.retain(|key, slot| {
         let is_gone = slot.session.is_some() && slot.partition.stored_log().is_offline();

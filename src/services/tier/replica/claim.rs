@@ -223,7 +223,7 @@ impl Session {
         if let Some(known) = self.compared_parts.lock().get(&key) {
             return Ok(*known);
         }
-        let _memory = self.reserve_memory(part.bytes).await;
+        let _memory = self.cx.upload_memory.reserve(part.bytes).await;
         let has_batch =
             crate::remote::batches(&self.folder().download(&part).await?).flatten().any(|found| *found.info() == batch);
         self.compared_parts.lock().insert(key, has_batch);
@@ -240,7 +240,7 @@ impl Session {
         let start = manifest.runs[..whole_runs].last().map_or(manifest.start, |run| run.end);
         let mut parts = self.folder().parts(manifest, start..end).await?;
         let last = parts.pop().expect("the manifest has records below the offset");
-        let _memory = self.reserve_memory(last.bytes).await;
+        let _memory = self.cx.upload_memory.reserve(last.bytes).await;
         let bytes = self.folder().download(&last).await?;
         let bytes = bytes.slice(..whole_batches(&bytes, end));
         manifest.runs.truncate(whole_runs);

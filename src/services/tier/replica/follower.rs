@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How often a follower looks whether its leader has uploaded the segments that are due.
+/// When a follower looks again whether its leader has uploaded the segments that are due. The pause doubles, up to an interval.
 const READ_PAUSE: Duration = Duration::from_secs(2);
 
 impl Session {
@@ -72,11 +72,13 @@ impl Session {
         if due_end <= self.log().local_start() {
             return Ok(());
         }
-        if occasion == Occasion::Change && self.read_at.is_some_and(|at| at.elapsed() < READ_PAUSE) {
+        let pause = READ_PAUSE.saturating_mul(1 << self.vain_reads.min(16));
+        if occasion == Occasion::Change && self.read_at.is_some_and(|at| at.elapsed() < pause) {
             self.is_changed = true;
             return Ok(());
         }
         self.read_at = Some(Instant::now());
+        self.vain_reads = self.vain_reads.saturating_add(1);
         let Some(manifest) = self.leaders_manifest().await?.filter(|manifest| manifest.is_tiered) else {
             return Ok(());
         };
@@ -87,6 +89,7 @@ impl Session {
         }
         let manifest = Arc::new(manifest);
         self.remote.set_manifest(manifest.clone(), agreed_end);
+        self.vain_reads = 0;
         self.offload(&manifest, end).await
     }
 

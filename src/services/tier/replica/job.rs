@@ -48,7 +48,8 @@ impl Session {
         self.publish_problem();
         let has_work =
             self.is_changed || self.has_more || self.needs_reload || self.done_round != Some(self.cx.round());
-        self.role != self.current_role() || self.failing.map_or(has_work, |(_, retry_at)| Instant::now() >= retry_at)
+        let may_retry = |(_, retry_at)| Instant::now() >= retry_at || self.tried_round != self.cx.round();
+        self.role != self.current_role() || self.failing.map_or(has_work, may_retry)
     }
 
     pub(in crate::tier) fn run(mut self) -> BoxFuture<'static, Session> {
@@ -59,9 +60,11 @@ impl Session {
                 self.is_dormant = false;
                 self.complete_at = None;
                 self.done_round = None;
+                self.failing = None;
                 self.update_status(|status| status.due_since = None);
             }
-            let round = Some(self.cx.round());
+            self.tried_round = self.cx.round();
+            let round = Some(self.tried_round);
             let occasion = if round == self.done_round { Occasion::Change } else { Occasion::Interval };
             self.is_changed = false;
             self.has_more = false;
@@ -228,11 +231,10 @@ impl Session {
         self.remote.record_result(&result);
         let now = Instant::now();
         let since = self.failing.map_or(now, |(since, _)| since);
-        let is_damage = matches!(&result, Err(Failure::Bucket(error)) if error.is_damage());
-        // A sweep that finds damage reads all indexes, so it is not repeated quickly for long.
-        let pause_max = if is_damage { self.cx.config.interval } else { RETRY_PAUSE_MAX.min(self.cx.config.interval) };
-        self.failing =
-            result.is_err().then(|| (since, if self.has_more { now } else { now + (now - since).min(pause_max) }));
+        // Each round has an attempt anyway. Readers wait for the first manifest.
+        let is_down = matches!(&result, Err(Failure::Bucket(error)) if !error.is_damage());
+        let pause = if is_down && self.lacks_manifest() { RETRY_PAUSE_MAX.min(now - since) } else { now - since };
+        self.failing = result.is_err().then(|| (since, if self.has_more { now } else { now + pause }));
         let shown = result.err().filter(|failure| !failure.is_transient() || now - since > PATIENCE);
         self.problem = shown.map(|failure| failure.to_string());
         self.publish_problem();

@@ -91,8 +91,12 @@ pub(super) fn to_merge(tail: &[Part], bytes_max: u64, span_max: Duration) -> Opt
         bytes += part.bytes;
         is_comparable && bytes <= bytes_max && elapsed(part.uploaded.0, last.uploaded.1) <= span_max
     });
-    let count = fitting.count();
-    (count >= MERGED_PARTS_MIN).then(|| &tail[tail.len() - count..])
+    let (count, bytes) = fitting.fold((0, 0), |(count, bytes), part| (count + 1, bytes + part.bytes));
+    // The next part would not fit, or the last one has left no room for the first.
+    let is_before = |part: &Part| part.bytes <= bytes_max / 2 && bytes + part.bytes > bytes_max;
+    let is_full =
+        count > 1 && (bytes + last.bytes > bytes_max || tail[..tail.len() - count].last().is_some_and(is_before));
+    (count >= MERGED_PARTS_MIN || is_full).then(|| &tail[tail.len() - count..])
 }
 
 /// The description of the concatenation of parts.
@@ -117,7 +121,7 @@ mod tests {
 
     #[test]
     fn a_day_of_small_backups_leaves_few_parts_and_few_rewrites() {
-        for bytes in [100, 10_000, 200_000] {
+        for bytes in [100, 10_000, 200_000, 600_000, 3_000_000] {
             let mut tail: Vec<Part> = Vec::new();
             let mut rewritten = 0;
             for minute in 0..1440 {
@@ -141,7 +145,7 @@ mod tests {
                     tail.push(whole);
                 }
             }
-            assert!(tail.len() < 70, "{bytes}: {} parts", tail.len());
+            assert!((tail.len() as u64) < 40 + 1440 * bytes / (PART_BYTES / 2), "{bytes}: {} parts", tail.len());
             assert!(rewritten < 8 * 1440 * bytes + 100 * SMALL_BYTES, "{bytes}: {rewritten} bytes");
         }
     }

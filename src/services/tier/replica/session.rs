@@ -28,12 +28,15 @@ pub(in crate::tier) struct Session {
     pub(super) uncompacted_from: Option<Offset>,
     /// When a follower has last read the manifest, or a leader has checked its parts for a new replica.
     pub(super) read_at: Option<Instant>,
+    /// How often in a row a follower has found nothing to offload there.
+    pub(super) vain_reads: u32,
     /// Whether a part has the batch with a CRC.
     pub(super) compared_parts: parking_lot::Mutex<std::collections::HashMap<(String, u32), bool>>,
     /// The number of flushes and the round at which a leader has last found its manifest in the bucket.
     pub(super) checked: (i64, i64),
     /// Whether the operator has deleted all set-aside manifests and lists of kept parts; `None` until the next listing.
     pub(super) is_given_up: Option<bool>,
+    pub(super) tried_round: i64,
     pub(super) done_round: Option<i64>,
     pub(super) is_changed: bool,
     /// The last job has left records for the next one, so that other partitions get their turn.
@@ -70,10 +73,12 @@ impl Session {
             is_dormant: false,
             complete_at: None,
             read_at: None,
+            vain_reads: 0,
             uncompacted_from: None,
             compared_parts: parking_lot::Mutex::default(),
             checked: (0, 0),
             is_given_up: None,
+            tried_round: 0,
             done_round: None,
             is_changed: false,
             has_more: false,

@@ -171,7 +171,8 @@ impl Session {
             self.throttle(bytes.len() as u64).await;
             let folder = self.folder().clone();
             keys.push(folder.key(&added.name));
-            running.push_back(spawn(async move { (folder.upload(&added.name, bytes).await, memory).0 }));
+            let pools = self.cx.upload_memory.clone();
+            running.push_back(spawn(async move { pools.hold(memory, folder.upload(&added.name, bytes)).await }));
             if running.len() == UPLOADS_AT_ONCE {
                 finish(running.pop_front().expect("it is not empty")).await?;
             }
@@ -193,7 +194,7 @@ impl Session {
         });
         let slice = read.await?.slice;
         let length = slice.as_ref().map_or(0, |slice| slice.length());
-        let memory = self.reserve_memory(length).await;
+        let memory = self.cx.upload_memory.reserve(length).await;
         let buffers = self.cx.store.buffers.clone();
         let mut bytes = buffers.take(length as usize);
         let bytes = self.on_disk(move |_| {
@@ -202,11 +203,6 @@ impl Session {
             Ok(buffers.share(bytes))
         });
         Ok((bytes.await?, memory))
-    }
-
-    pub(super) async fn reserve_memory(&self, bytes: u64) -> OwnedSemaphorePermit {
-        let permits = bytes.min(2 * PART_BYTES) as u32;
-        self.cx.upload_memory.clone().acquire_many_owned(permits).await.expect("the semaphore is never closed")
     }
 
     async fn throttle(&self, bytes: u64) {
@@ -221,14 +217,16 @@ impl Session {
         let live = &manifest.tail[manifest.tail.partition_point(|part| part.start < self.log().log_start())..];
         let Some(parts) = to_merge(live, PART_BYTES.min(config.segment_bytes.into()), span_max) else { return };
         let whole = merged(parts);
-        let _memory = self.reserve_memory(2 * whole.bytes).await;
+        let memory = self.cx.upload_memory.reserve(2 * whole.bytes).await;
         let downloads: Vec<_> = parts.iter().map(|part| self.folder().download(part)).collect();
-        let Ok(pieces) = try_join_all(downloads).await else { return };
-        self.throttle(whole.bytes).await;
-        // The sweep deletes the small parts, which may be the only other copy.
-        if self.folder().upload(&whole.name, pieces.concat().into()).await.is_ok()
-            && self.folder().download(&whole).await.is_ok()
-        {
+        let transfer = async {
+            let bytes = try_join_all(downloads).await?.concat();
+            self.throttle(whole.bytes).await;
+            self.folder().upload(&whole.name, bytes.into()).await?;
+            // The sweep deletes the small parts, which may be the only other copy.
+            self.folder().download(&whole).await
+        };
+        if self.cx.upload_memory.hold(memory, transfer).await.is_ok() {
             manifest.tail.retain(|part| part.end <= whole.start);
             manifest.tail.push(whole);
         }
