@@ -55,7 +55,7 @@ impl Partition {
         self.log().damage()
     }
 
-    /// Uses the batches of another replica that have the damaged offsets, or the first of these. Blocks on the disk.
+    /// Uses the batches of another replica, or of the bucket, that have the damaged offsets, or the first of these. Blocks on the disk.
     pub fn repair(&self, damage: &Damage, copy: &[u8], is_whole: bool) -> Repair {
         if !self.log().is_copy_of(damage, copy) {
             return Repair::NoCopy;
@@ -78,7 +78,7 @@ impl Partition {
             warn!(%topic, %partition, %offset, %error, "could not overwrite damaged records");
             return Repair::DoesNotFit;
         }
-        warn!(%topic, %partition, %offset, "repaired damaged records from another replica; check the disk");
+        warn!(%topic, %partition, %offset, "repaired damaged records from a good copy; check the disk");
         self.background.damage.repairs.add(1);
         Repair::Done
     }

@@ -98,6 +98,8 @@ pub struct Partition {
     pub(super) electable_in: AtomicEpoch,
     /// The epoch of a leader that has sent this follower to the bucket.
     pub(super) needs_seed_in: AtomicEpoch,
+    /// The epoch in which this leader has an empty log, although the bucket may have records.
+    pub(super) awaits_bucket_in: AtomicEpoch,
     remote: OnceLock<Arc<RemoteLog>>,
     downloaded: Notify,
     pub(super) aged_end: Mutex<AgedEnd>,
@@ -170,6 +172,7 @@ impl Partition {
             matched_in: AtomicEpoch::default(),
             electable_in: AtomicEpoch::default(),
             needs_seed_in: AtomicEpoch::default(),
+            awaits_bucket_in: AtomicEpoch::default(),
             remote: OnceLock::new(),
             downloaded: Notify::new(),
             aged_end: Mutex::default(),
@@ -220,6 +223,11 @@ impl Partition {
                 } else {
                     log.assign_epoch_lazily(leadership.epoch)?;
                 }
+            }
+            let may_have_lost_all =
+                metadata.placement.unclean_epoch.is_some() && log.positions().log_end.offset == Offset::ZERO;
+            if is_new_leader && may_have_lost_all && log.config().tiering.is_enabled() && !leadership.leads_mirror {
+                self.awaits_bucket_in.set(leadership.epoch);
             }
             self.update_match(metadata, local);
             if leadership.is_eligible || leadership.isr.contains(&local) {

@@ -30,6 +30,8 @@ pub enum Suspension {
     Replaced,
     /// Its leases have ended, so it may have been replaced.
     NoProof,
+    /// Its log is empty after an unclean election, and the bucket may have the records.
+    BehindBucket,
     /// The disk hangs, so that another replica is about to take over.
     DiskStuck,
     /// The broker has started with stored metadata, which no controller has confirmed.
@@ -59,9 +61,13 @@ impl Role {
     pub fn lasting_epoch(self) -> Option<LeaderEpoch> {
         match self {
             Role::Leader(epoch) | Role::MirrorLeader(epoch) => Some(epoch),
-            Role::Suspended(epoch, Suspension::NoProof | Suspension::DiskStuck | Suspension::MetadataUnconfirmed) => {
-                Some(epoch)
-            }
+            Role::Suspended(
+                epoch,
+                Suspension::NoProof
+                | Suspension::BehindBucket
+                | Suspension::DiskStuck
+                | Suspension::MetadataUnconfirmed,
+            ) => Some(epoch),
             Role::Suspended(_, Suspension::LogAheadOfMetadata | Suspension::Replaced) | Role::Follower => None,
         }
     }
@@ -71,9 +77,9 @@ impl Role {
         self.lasting_epoch().is_some() && !self.lacks_proof()
     }
 
-    /// Whether it must give no answer that a successor could have outdated.
+    /// Whether it must give no answer that a successor, or the bucket, could have outdated.
     pub fn lacks_proof(self) -> bool {
-        self.suspension() == Some(Suspension::NoProof)
+        matches!(self.suspension(), Some(Suspension::NoProof | Suspension::BehindBucket))
     }
 
     /// The reason for a suspension.
@@ -113,6 +119,8 @@ impl Partition {
             Some(Suspension::Replaced)
         } else if leadership.replicas.len() > 1 && !availability.proof.covers(leadership.successors()) {
             Some(Suspension::NoProof)
+        } else if leadership.epoch == self.awaits_bucket_in.get() && self.awaits_bucket() {
+            Some(Suspension::BehindBucket)
         } else if availability.disk.is_stuck() {
             Some(Suspension::DiskStuck)
         } else if leadership.replicas.len() > 1 && availability.is_unconfirmed.load(Ordering::Relaxed) {

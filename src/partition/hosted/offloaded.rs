@@ -95,6 +95,18 @@ impl Partition {
         self.needs_seed_in.get() == self.leadership().epoch
     }
 
+    /// Whether this leader must continue after the records in the bucket before it serves clients.
+    pub fn awaits_bucket(&self) -> bool {
+        let leadership = self.leadership.load();
+        leadership.is_local && self.awaits_bucket_in.get() == leadership.epoch && self.config().tiering.is_enabled()
+    }
+
+    /// Lets it serve them, because the bucket has no records.
+    pub fn stop_awaiting_bucket(&self) {
+        self.awaits_bucket_in.set(LeaderEpoch::NONE);
+        self.wake_all();
+    }
+
     /// The end of its records in the bucket, including those that were set aside; `None` before this leader has written its manifest.
     pub fn bucket_end(&self) -> Option<Offset> {
         let (manifest, _) =

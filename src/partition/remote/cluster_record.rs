@@ -19,6 +19,9 @@ pub struct ClusterRecord {
     pub written_at: TimestampMs,
     /// The time between two writes of a running broker.
     pub interval_ms: i64,
+    /// Whether each writer since the last backup has had `backup = true`. Release 0.3.0 does not say.
+    #[serde(default)]
+    pub backs_up: bool,
     pub backup: Option<Backup>,
     /// The backups that claims have found, the oldest first.
     #[serde(default)]
@@ -40,6 +43,29 @@ pub struct Backup {
     pub checked_at: TimestampMs,
     /// All records that were committed before this time are in the bucket.
     pub complete_at: Option<TimestampMs>,
+    pub cut: Option<Cut>,
+}
+
+/// The end of each partition, by topic. No offset of a group is newer than the records there, and no transaction is partly committed.
+pub type Ends = BTreeMap<TopicId, Vec<Offset>>;
+
+/// An object with [`Ends`], which all manifests have reached.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Cut {
+    pub key: String,
+    /// When the ends were taken.
+    pub at: TimestampMs,
+    pub reached_at: TimestampMs,
+}
+
+impl Cut {
+    pub async fn read(store: &Store, key: &str) -> Result<Ends, Error> {
+        document::decode(key, &store.get(key).await?.ok_or_else(|| Error::Missing(key.to_owned()))?.0)
+    }
+
+    pub fn encode(ends: &Ends) -> bytes::Bytes {
+        document::encode(ends)
+    }
 }
 
 impl ClusterRecord {
@@ -55,6 +81,12 @@ impl ClusterRecord {
 
     pub async fn write(&self, store: &Store, condition: Condition) -> Result<(), Error> {
         store.put(CLUSTER_KEY, document::encode(self), condition).await.map(drop)
+    }
+
+    /// Whether the brokers may have run without a backup after this one.
+    pub fn has_outdated(&self, backup: &Backup) -> bool {
+        backup.generation != self.generation
+            || !(self.backs_up || self.is_within_pause(backup.checked_at, self.written_at))
     }
 
     /// Whether a running cluster may have written nothing between these two times.

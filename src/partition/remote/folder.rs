@@ -4,7 +4,7 @@
 
 use super::document;
 use super::error::Error;
-use super::manifest::{Manifest, Part, Run, check_chain};
+use super::manifest::{Manifest, Part, Replaced, Run, check_chain};
 use super::store::{Condition, Pages, Store, TOPICS, Version};
 use crate::types::{Offset, PartitionIndex, TimestampMs, TopicId};
 use bytes::Bytes;
@@ -16,7 +16,9 @@ use std::sync::Arc;
 const MANIFEST: &str = "manifest.json";
 const SET_ASIDE: &str = ".set-aside.json";
 const DISPLACED: &str = ".displaced.json";
+const REPLACED: &str = ".replaced.json";
 const KEPT: &str = ".kept.json";
+const ALL_OFFSETS: Range<Offset> = Offset::ZERO..Offset(i64::MAX);
 
 #[derive(Clone, Debug)]
 pub struct Folder {
@@ -34,7 +36,8 @@ struct Index {
 /// The offsets in the name of an object; `None` for the manifest, and for objects that are not Klamm's.
 pub fn offsets_of(name: &str) -> Option<Range<Offset>> {
     let (stem, ending) = name.split_at(name.find('.')?);
-    let is_known = [".log", ".index.json", SET_ASIDE, KEPT, DISPLACED].contains(&ending) || ending.ends_with(".tmp");
+    let is_known =
+        [".log", ".index.json", SET_ASIDE, KEPT, DISPLACED, REPLACED].contains(&ending) || ending.ends_with(".tmp");
     if !is_known || !stem.bytes().all(|byte| byte == b'-' || byte.is_ascii_hexdigit()) {
         return None;
     }
@@ -91,6 +94,41 @@ impl Folder {
         self.store.pages(self.path(), if from > Offset::ZERO { format!("{:020}", from.0) } else { String::new() })
     }
 
+    /// The selected objects among those that begin in a range.
+    pub async fn select(
+        &self,
+        starts: Range<Offset>,
+        is_selected: impl Fn(&str) -> bool,
+    ) -> Result<BTreeMap<String, u64>, Error> {
+        let (mut pages, mut selected) = (self.pages(starts.start), BTreeMap::new());
+        while pages.position().and_then(offsets_of).is_none_or(|last| last.start < starts.end)
+            && let Some(page) = pages.next().await?
+        {
+            selected.extend(page.into_iter().filter(|(name, _)| is_selected(name)));
+        }
+        Ok(selected)
+    }
+
+    /// Whether an object keeps others: a manifest that was set aside, or a list of parts.
+    pub fn is_protector(name: &str) -> bool {
+        (name.ends_with(SET_ASIDE) || name.ends_with(KEPT)) && offsets_of(name).is_some()
+    }
+
+    /// All manifests that were set aside.
+    pub async fn all_set_aside(&self) -> Result<Vec<(String, Manifest)>, Error> {
+        self.read_set_aside(&self.select(ALL_OFFSETS, Folder::is_protector).await?).await
+    }
+
+    pub async fn save_replaced(&self, manifest: &Manifest, at: TimestampMs) -> Result<Replaced, Error> {
+        let name = Folder::new_name(manifest.log_start..manifest.end, REPLACED);
+        self.upload(&name, document::encode(&Manifest { replaced: Vec::new(), ..manifest.clone() })).await?;
+        Ok(Replaced { name, compacted_to: manifest.compacted_to, end: manifest.end, at })
+    }
+
+    pub async fn read_replaced(&self, Replaced { name, .. }: &Replaced) -> Result<Manifest, Error> {
+        Ok(self.read_manifest(name).await?.ok_or_else(|| Error::Missing(self.key(name)))?.0)
+    }
+
     pub async fn manifest(&self) -> Result<Option<(Manifest, Version)>, Error> {
         self.read_manifest(MANIFEST).await
     }
@@ -141,8 +179,11 @@ impl Folder {
     /// The last manifest of a generation, or of an earlier one if that has written none.
     pub async fn displaced(&self, generation: u32) -> Result<Manifest, Error> {
         let generation_of = |name: &String| name.strip_suffix(DISPLACED)?.rsplit_once('-')?.1.parse::<u32>().ok();
-        let names =
-            self.list().await?.into_keys().filter(|name| generation_of(name).is_some_and(|found| found <= generation));
+        let names = self
+            .select(ALL_OFFSETS, Folder::is_displaced)
+            .await?
+            .into_keys()
+            .filter(|name| generation_of(name).is_some_and(|found| found <= generation));
         let name = names.max_by_key(generation_of).unwrap_or_else(|| format!("{generation}{DISPLACED}"));
         Ok(self.read_manifest(&name).await?.ok_or_else(|| Error::Missing(self.key(&name)))?.0)
     }
@@ -200,29 +241,25 @@ impl Folder {
 
     /// The parts of a run.
     pub async fn index(&self, run: &Run) -> Result<Vec<Part>, Error> {
-        let key = self.key(&run.name);
+        self.read_index(&run.name, run.start..run.end).await
+    }
+
+    /// The last parts in an index, which must cover exactly these offsets.
+    pub async fn read_index(&self, wanted: &str, offsets: Range<Offset>) -> Result<Vec<Part>, Error> {
+        let key = self.key(wanted);
         let (bytes, _) = self.store.get(&key).await?.ok_or_else(|| Error::Missing(key.clone()))?;
         let Index { name, mut parts } = document::decode(&key, &bytes)?;
-        if name != run.name {
+        if name != wanted {
             return Err(Error::damaged(&key, "it belongs to another run"));
         }
-        parts.retain(|part| part.end > run.start);
-        check_chain(run.start..run.end, parts.iter().map(Part::link)).map_err(|what| Error::damaged(&key, what))?;
+        parts.retain(|part| part.end > offsets.start);
+        check_chain(offsets, parts.iter().map(Part::link)).map_err(|what| Error::damaged(&key, what))?;
         Ok(parts)
     }
 
     /// Makes a run of at least one part.
     pub async fn write_index(&self, parts: Vec<Part>) -> Result<Run, Error> {
-        let offsets = parts[0].start..parts[parts.len() - 1].end;
-        let run = Run {
-            name: Folder::new_name(offsets.clone(), ".index.json"),
-            start: offsets.start,
-            end: offsets.end,
-            has_timestamps: parts.iter().all(|part| part.max_timestamp >= TimestampMs(0)),
-            is_dated: parts.iter().all(|part| part.is_dated),
-            bytes: parts.iter().map(|part| part.bytes).sum(),
-            max_timestamp: parts.iter().map(|part| part.max_timestamp).max().unwrap_or(TimestampMs::NONE),
-        };
+        let run = Run::new(Folder::new_name(parts[0].start..parts[parts.len() - 1].end, ".index.json"), &parts);
         let index = document::encode(&Index { name: run.name.clone(), parts });
         self.store.put(&self.key(&run.name), index, Condition::Always).await?;
         // It becomes the only list of parts that no disk may have.

@@ -12,6 +12,7 @@ use crate::types::{
 };
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 /// The size limit of a part with more than one batch.
@@ -19,6 +20,7 @@ pub const PART_BYTES: u64 = 8 << 20;
 /// Larger offsets and sizes can only be damage, and their sums could overflow.
 const NUMBER_MAX: u64 = 1 << 62;
 const RUN_BYTES_MAX: u64 = 1 << 40;
+const LOG_STARTS_MAX: usize = 64;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Manifest {
@@ -42,9 +44,9 @@ pub struct Manifest {
     /// The leader epochs of the records, each with its first offset.
     pub epochs: Vec<(LeaderEpoch, Offset)>,
     /// The header of the last batch, in base64. Copies of a broker can write different records in the same epoch.
-    last_batch: Option<String>,
+    pub(super) last_batch: Option<String>,
     /// The producers at the end, as Kafka's snapshot in base64.
-    producers: String,
+    pub(super) producers: String,
     /// All records that were committed before this time are included.
     pub complete_at: Option<TimestampMs>,
     /// The end of the records that were set aside.
@@ -52,6 +54,37 @@ pub struct Manifest {
     pub sweep: Sweep,
     pub runs: Vec<Run>,
     pub tail: Vec<Part>,
+    /// For a restore without metadata. Release 0.3.0 writes none of the fields from here on.
+    pub description: Option<Description>,
+    /// Below this offset, records may have been deleted before their upload.
+    pub bridged_to: Option<Offset>,
+    /// Records below this offset may have replaced earlier ones, so the log is no earlier state if it is cut there.
+    pub compacted_to: Option<Offset>,
+    /// The end of the last marker that commits a transaction.
+    pub commits_end: Option<Offset>,
+    /// The log starts above `start`, each with the time at which it was written.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub log_starts: Vec<(TimestampMs, Offset)>,
+    /// The oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub replaced: Vec<Replaced>,
+}
+
+/// The topic of a manifest.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Description {
+    pub partitions: i32,
+    pub replicas: usize,
+    pub settings: BTreeMap<String, String>,
+}
+
+/// A copy of the manifest from before a compacted log was uploaded again. Its objects stay while it is listed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Replaced {
+    pub name: String,
+    pub compacted_to: Option<Offset>,
+    pub end: Offset,
+    pub at: TimestampMs,
 }
 
 /// The progress of deletions.
@@ -62,6 +95,9 @@ pub struct Sweep {
     /// The lowest log start since `at`. It becomes `done` after the delay.
     pub next: Offset,
     pub at: TimestampMs,
+    /// Not all objects have been looked at yet.
+    #[serde(default)]
+    pub is_running: bool,
 }
 
 /// Consecutive parts, whose list is an object of its own. That index may begin with parts that were swept.
@@ -123,10 +159,15 @@ impl Manifest {
             producers: BASE64_STANDARD.encode(ProducerReplay::default().to_snapshot()),
             complete_at: None,
             set_aside_end: None,
-
-            sweep: Sweep { done: Offset::ZERO, next: Offset::ZERO, at: now },
+            sweep: Sweep { done: Offset::ZERO, next: Offset::ZERO, at: now, is_running: false },
             runs: Vec::new(),
             tail: Vec::new(),
+            description: None,
+            bridged_to: None,
+            compacted_to: Some(Offset::ZERO),
+            commits_end: None,
+            log_starts: Vec::new(),
+            replaced: Vec::new(),
         }
     }
 
@@ -138,6 +179,7 @@ impl Manifest {
         self.tail.clear();
         self.epochs.clear();
         self.last_batch = None;
+        self.bridged_to = None;
         self.set_producers(&ProducerReplay::default());
         self.set_log_start(start);
     }
@@ -147,6 +189,38 @@ impl Manifest {
         self.log_start = start.clamp(self.start, self.end);
         self.sweep.done = self.sweep.done.min(self.log_start);
         self.sweep.next = self.sweep.next.min(self.log_start);
+    }
+
+    /// Adds the current log start to the earlier ones. Of too many, the one that has deleted least is dropped.
+    pub fn record_log_start(&mut self, now: TimestampMs) {
+        let starts = &mut self.log_starts;
+        starts.retain(|(_, offset)| self.start < *offset && *offset <= self.log_start);
+        if starts.last().map_or(self.start, |last| last.1) < self.log_start {
+            starts.push((now, self.log_start));
+        }
+        if starts.len() > LOG_STARTS_MAX {
+            starts.remove((1..LOG_STARTS_MAX).min_by_key(|at| starts[*at].1.0 - starts[at - 1].1.0).unwrap_or(0));
+        }
+    }
+
+    /// The log start at a time, or an earlier one.
+    pub fn log_start_at(&self, time: TimestampMs) -> Offset {
+        self.log_starts.iter().rfind(|(at, _)| *at <= time).map_or(self.start, |found| found.1)
+    }
+
+    /// From here on, it has all records that the log had.
+    pub fn whole_start(&self) -> Offset {
+        self.bridged_to.map_or(self.start, |offset| offset.clamp(self.start, self.end))
+    }
+
+    /// The size of the parts and runs without deleted records.
+    pub fn live_bytes(&self) -> u64 {
+        let all = self
+            .runs
+            .iter()
+            .map(|run| (run.start, run.bytes))
+            .chain(self.tail.iter().map(|part| (part.start, part.bytes)));
+        all.filter(|(start, _)| *start >= self.log_start).map(|(_, bytes)| bytes).sum()
     }
 
     /// The size of all parts.
@@ -212,6 +286,9 @@ impl Manifest {
         if !rises || !is_ordered || self.log_start > self.end || self.sequence > NUMBER_MAX {
             return Err("its offsets or epochs are out of order");
         }
+        if self.replaced.iter().any(|one| one.name.contains('/')) {
+            return Err("it has an invalid name");
+        }
         self.decode_producers().map(drop).ok_or("its producers cannot be read")
     }
 
@@ -221,6 +298,19 @@ impl Manifest {
 }
 
 impl Run {
+    /// Describes at least one part.
+    pub fn new(name: String, parts: &[Part]) -> Run {
+        Run {
+            name,
+            start: parts[0].start,
+            end: parts[parts.len() - 1].end,
+            has_timestamps: parts.iter().all(|part| part.max_timestamp >= TimestampMs(0)),
+            is_dated: parts.iter().all(|part| part.is_dated),
+            bytes: parts.iter().map(|part| part.bytes).sum(),
+            max_timestamp: parts.iter().map(|part| part.max_timestamp).max().unwrap_or(TimestampMs::NONE),
+        }
+    }
+
     /// Whether a search for `at` must look at its parts.
     pub(super) fn may_reach(&self, at: TimestampMs) -> bool {
         self.max_timestamp >= at || !(self.is_dated || self.has_timestamps)

@@ -20,10 +20,10 @@ mod throttle;
 
 pub use cache::Cache;
 pub use cached_part::batches;
-pub use cluster_record::{Backup, ClusterRecord};
+pub use cluster_record::{Backup, ClusterRecord, Cut, Ends};
 pub use error::Error;
 pub use folder::{Folder, offsets_of};
-pub use manifest::{Manifest, PART_BYTES, Part, Run, Sweep};
+pub use manifest::{Description, Manifest, PART_BYTES, Part, Replaced, Run, Sweep};
 pub use reader::{Pending, RemoteLog};
 pub use store::{Condition, Pages, SMALL_UPLOAD_BYTES_MAX, Store, Version};
 pub use throttle::Throttle;

@@ -34,8 +34,8 @@ impl PartitionManager {
         self.replace_logs(truncations, |directory, logs| directory.truncate_logs(logs, &self.clock))
     }
 
-    /// Lets a follower continue after the records in the bucket, unless it has fetched records meanwhile. Blocks on the disk.
-    pub fn seed_follower(
+    /// Lets a follower or an empty leader continue after the records in the bucket, unless it has them by now. Blocks on the disk.
+    pub fn seed_replica(
         &self,
         partition: Arc<Partition>,
         epoch: LeaderEpoch,
@@ -161,7 +161,7 @@ impl FollowerTruncation {
     /// offline.
     fn is_current(&self) -> bool {
         let leadership = self.partition.leadership();
-        (!leadership.is_local || leadership.leads_mirror)
+        (!leadership.is_local || leadership.leads_mirror || self.partition.awaits_bucket())
             && leadership.epoch == self.epoch
             && !self.partition.log().is_offline()
     }
@@ -170,7 +170,7 @@ impl FollowerTruncation {
         let TopicPartition { topic, partition } = self.partition.topic_partition();
         let (log_start, log_end) = (self.partition.log_start(), self.partition.positions().log_end.offset);
         match self.truncation {
-            Truncation::FullyAndStartAt(start) if self.partition.needs_seed() => {
+            Truncation::FullyAndStartAt(start) if self.partition.needs_seed() || self.partition.awaits_bucket() => {
                 info!(%topic, %partition, offset = %start, "starting the replica after the records in the bucket");
             }
             Truncation::To { end, .. } | Truncation::AfterFailover { end, .. } => {

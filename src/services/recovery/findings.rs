@@ -61,6 +61,7 @@ impl LocalData {
 fn obstacle(partition: &Partition) -> Option<Obstacle> {
     match partition.role().suspension() {
         Some(Suspension::NoProof | Suspension::MetadataUnconfirmed) => Some(Obstacle::Unconfirmed),
+        Some(Suspension::BehindBucket) => Some(Obstacle::BehindBucket),
         // Health finds these by itself.
         Some(Suspension::LogAheadOfMetadata | Suspension::Replaced | Suspension::DiskStuck) => None,
         None => (partition.config().message_bytes_max as usize <= HEADER_BYTES).then_some(Obstacle::SizeLimit),

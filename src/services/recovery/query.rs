@@ -67,6 +67,8 @@ pub enum Obstacle {
     Unconfirmed,
     /// `max.message.bytes` is less than any batch.
     SizeLimit,
+    /// It has yet to continue after the records in the bucket.
+    BehindBucket,
 }
 
 /// Records that were set aside.

@@ -66,6 +66,7 @@ pub(super) struct Context {
     pub(super) upload_throttle: Throttle,
     /// Limits the blocking threads that the partitions use.
     pub(super) disk_permits: Semaphore,
+    pub(super) sweep_permits: Semaphore,
 }
 
 /// The state of one replica.
@@ -137,6 +138,7 @@ impl Context {
             upload_memory: UploadMemory::new(),
             upload_throttle: Throttle::default(),
             disk_permits: Semaphore::new(4),
+            sweep_permits: Semaphore::new(4),
         }
     }
 

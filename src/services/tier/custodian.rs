@@ -185,6 +185,7 @@ async fn snapshot(cx: &Context) -> (Bytes, Backup) {
                 epoch: position.epoch,
                 checked_at,
                 complete_at: None,
+                cut: None,
             },
         )
     })

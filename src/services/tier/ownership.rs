@@ -235,6 +235,7 @@ impl Ownership {
             members: BTreeMap::new(),
             written_at: self.cx.now(),
             interval_ms: 0,
+            backs_up: false,
             backup: None,
             before_claims: Vec::new(),
             deleted: BTreeMap::new(),

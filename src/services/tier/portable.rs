@@ -1,5 +1,6 @@
 //! The metadata of a cluster without its nodes, as a backup has it and a restore needs it.
 
+use crate::config::Mirrored;
 use crate::metadata::{ClusterImage, ELR_VERSION, PartitionRegistration, Placement, Topic};
 use crate::types::{BrokerId, LeaderEpoch, PartitionEpoch, PartitionIndex, TimestampMs};
 use std::sync::Arc;
@@ -32,4 +33,9 @@ pub(super) fn on_one_node(
         }
     }
     single
+}
+
+/// Whether a setting also suits another topic with the same records. The state of a mirror and the throttles of replicas do not.
+pub(super) fn is_portable(setting: &str) -> bool {
+    !Mirrored::SETTINGS.contains(&setting) && !setting.ends_with(".throttled.replicas")
 }

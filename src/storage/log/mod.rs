@@ -335,7 +335,7 @@ impl Log {
     }
 
     /// The log is compacted up to this offset; `None` if it was never compacted.
-    pub(super) fn cleaned(&self) -> Option<Offset> {
+    pub fn cleaned(&self) -> Option<Offset> {
         Some(self.cleaned.load(Ordering::Acquire)).filter(|to| *to != NEVER_CLEANED).map(Offset)
     }
 

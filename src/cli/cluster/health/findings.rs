@@ -86,6 +86,7 @@ impl Examination {
                     Obstacle::Unconfirmed => {
                         ("no other node confirms that it leads", format!("Check the network of broker {id}."))
                     }
+                    Obstacle::BehindBucket => ("it waits for the bucket", "Run `klamm tier status`.".into()),
                     Obstacle::SizeLimit => {
                         ("no batch fits max.message.bytes", "Raise max.message.bytes of these topics.".into())
                     }

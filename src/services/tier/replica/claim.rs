@@ -5,13 +5,12 @@
 //! * a manifest with records that the leader lacks is set aside whole. A later leader that has them takes it back;
 //! * if the bucket lacks offloaded records, nothing is changed.
 
-use super::parts::{Appending, whole_batches};
-use super::session::Session;
+use super::session::{CHECK_ROUNDS, Session};
 use crate::record::BatchInfo;
-use crate::remote::{Condition, Folder, Manifest, offsets_of};
+use crate::remote::{Condition, Folder, Manifest, PART_BYTES, offsets_of};
 use crate::runtime::logging::warn;
-use crate::storage::ProducerReplay;
 use crate::tier::failure::Failure;
+use crate::tier::manifests::{rebuild, shorten};
 use crate::types::{Offset, TopicPartition};
 use std::sync::Arc;
 
@@ -39,8 +38,9 @@ impl Session {
         self.follow_sweeps(&next, agreed_end).await?;
         self.check_no_gap(&next, agreed_end)?;
         let log_start = self.log().log_start();
-        let starts_again = agreed_end < log_start || next.start > log_start;
         let is_foreign = Some(found.generation) != self.role.access.generation();
+        let is_passed = agreed_end < log_start && (is_foreign || agreed_end < next.end);
+        let starts_again = is_passed || next.whole_start() > log_start;
         if found.start < found.end && (agreed_end < next.end || next != found || (starts_again && is_foreign)) {
             next.set_aside_end = found.set_aside_end.max(Some(found.end));
             let path = self.folder().set_aside(&found).await?;
@@ -54,17 +54,24 @@ impl Session {
             self.folder().save_displaced(&found).await?;
             // No sweep runs during the delay, so that the displaced cluster can be restored.
             next.sweep.at = self.cx.now();
+            next.sweep.is_running = false;
         }
         if is_foreign || agreed_end < next.end {
             let is_lost = |end: &Offset| found.sequence == 0 && *end > self.partition.positions().log_end.offset;
             next.set_aside_end = next.set_aside_end.max(self.keep_unlisted(&found).await?.filter(is_lost));
         }
-        if starts_again {
+        next.replaced.retain(|replaced| replaced.end <= agreed_end);
+        let is_compacted_later =
+            agreed_end < next.end && next.compacted_to > Some(agreed_end) && !self.log().has_offloaded();
+        if starts_again || is_compacted_later || (agreed_end < next.end && agreed_end <= log_start) {
             next.restart_at(log_start);
+            next.compacted_to = Some(Offset::ZERO);
         } else if agreed_end < next.end {
-            self.cut(&mut next, agreed_end).await?;
+            self.shorten(&mut next, agreed_end).await?;
         }
         if next != found || is_foreign {
+            // Its scan has not seen what was set aside now.
+            self.sweep = None;
             // An idle partition has no upload that would set it.
             let now = self.cx.now();
             next.complete_at = self.committed_end().filter(|end| *end <= next.end).map(|_| now);
@@ -76,8 +83,10 @@ impl Session {
     /// Protects the parts beyond a manifest of another cluster, or beyond a new one. If it was lost or is outdated, they are the only copy,
     /// and new records would come to cover their offsets. Returns their end.
     async fn keep_unlisted(&self, manifest: &Manifest) -> Result<Option<Offset>, Failure> {
-        let names: Vec<_> =
-            self.folder().list().await?.into_keys().filter(|name| Folder::is_part_beyond(name, manifest.end)).collect();
+        // Only the tail is merged, and only a log that is whole on the disk is uploaded again.
+        let from = manifest.runs.last().filter(|_| manifest.is_tiered).map_or(Offset::ZERO, |run| run.end);
+        let is_beyond = |name: &str| Folder::is_part_beyond(name, manifest.end);
+        let names: Vec<_> = self.folder().select(from..Offset(i64::MAX), is_beyond).await?.into_keys().collect();
         if let Some(path) = self.folder().keep(&names).await? {
             let TopicPartition { topic, partition } = self.partition.topic_partition();
             warn!(%topic, %partition, %path, count = names.len(), "keeping parts in the bucket that the manifest lacks, until the log start passes them");
@@ -96,8 +105,8 @@ impl Session {
         let offloaded = self.log().log_start()..self.log().local_start();
         if offloaded.is_empty() {
             Ok(())
-        } else if manifest.start > offloaded.start {
-            Err(Failure::Gap(offloaded.start, manifest.start.min(offloaded.end).plus(-1)))
+        } else if manifest.whole_start() > offloaded.start {
+            Err(Failure::Gap(offloaded.start, manifest.whole_start().min(offloaded.end).plus(-1)))
         } else if agreed_end < offloaded.end {
             Err(Failure::Gap(agreed_end.max(offloaded.start), offloaded.end.plus(-1)))
         } else {
@@ -108,11 +117,11 @@ impl Session {
     /// Lets the log start pass offloaded records that an earlier leader, or the owner of the bucket, has deleted there.
     pub(super) async fn follow_sweeps(&self, manifest: &Manifest, agreed_end: Offset) -> Result<(), Failure> {
         let is_predecessor = Some(manifest.generation) == self.role.access.generation() && agreed_end == manifest.end;
-        let gone = if is_predecessor { manifest.start } else { manifest.start.min(manifest.sweep.done) };
+        let gone = if is_predecessor { manifest.whole_start() } else { manifest.start.min(manifest.sweep.done) };
         self.trim(gone.min(self.log().local_start())).await
     }
 
-    async fn read_or_create(&self) -> Result<(Manifest, Condition), Failure> {
+    async fn read_or_create(&mut self) -> Result<(Manifest, Condition), Failure> {
         let found = self.folder().manifest().await?;
         let condition = found.as_ref().map_or(Condition::Absent, |(_, version)| Condition::Unchanged(version.clone()));
         let found = found.map(|(manifest, _)| manifest);
@@ -133,9 +142,23 @@ impl Session {
             return Ok((found, condition));
         }
         if self.log().has_offloaded() {
-            return Err(self.folder().missing_manifest().into());
+            return Ok((self.rebuild_manifest().await?.ok_or_else(|| self.folder().missing_manifest())?, condition));
         }
         Ok((self.empty_manifest(), condition))
+    }
+
+    /// A manifest from the objects, if there are any. It is built again only now and then, while the replica cannot use it.
+    pub(super) async fn rebuild_manifest(&mut self) -> Result<Option<Manifest>, Failure> {
+        let round = self.cx.round();
+        self.rebuilt.take_if(|(built_in, _)| self.failing.is_some() && built_in.abs_diff(round) >= CHECK_ROUNDS);
+        if self.rebuilt.is_none() {
+            let _memory = self.cx.upload_memory.reserve(PART_BYTES).await;
+            let Some(manifest) = rebuild(self.folder(), self.empty_manifest()).await? else { return Ok(None) };
+            let TopicPartition { topic, partition } = self.partition.topic_partition();
+            warn!(%topic, %partition, offset = %manifest.end, "rebuilt a missing manifest from its parts. Find out what else changes the bucket");
+            self.rebuilt = Some((round, manifest));
+        }
+        Ok(self.rebuilt.as_ref().map(|(_, manifest)| manifest.clone()))
     }
 
     pub(super) fn empty_manifest(&self) -> Manifest {
@@ -150,10 +173,10 @@ impl Session {
     /// The current manifest, or a better one that was set aside; and the offset up to which it agrees with the log.
     pub(super) async fn best_match(&self, current: &Manifest) -> Result<(Manifest, Offset), Failure> {
         let agreed_end = self.agreed_end(current).await?;
-        let fits = |manifest: &Manifest, end| end == manifest.end && self.check_no_gap(manifest, end).is_ok();
+        let may_have_better = agreed_end < current.end && current.set_aside_end.is_some();
         let mut best = None;
-        if self.log().has_offloaded() && !fits(current, agreed_end) {
-            for (_, other) in self.folder().read_set_aside(&self.folder().list().await?).await? {
+        if self.log().has_offloaded() && (may_have_better || self.check_no_gap(current, agreed_end).is_err()) {
+            for (_, other) in self.folder().all_set_aside().await? {
                 let end = self.agreed_end(&other).await?;
                 let rank = (end == other.end, end, other.sequence);
                 let is_better = self.check_no_gap(&other, end).is_ok()
@@ -180,6 +203,12 @@ impl Session {
         }
         let last = self.on_disk(move |partition| Ok(partition.stored_log().batch_before(common_end)?)).await?;
         if last.is_some() && last == manifest.last_batch() {
+            return Ok(common_end);
+        }
+        // A restored log can end inside the manifest.
+        if let Some(last) = last.filter(|_| manifest.start < common_end && common_end < manifest.end)
+            && self.may_have_batch(manifest, last).await?
+        {
             return Ok(common_end);
         }
         let offloaded = self.on_disk(|partition| Ok(partition.stored_log().offloaded_batch())).await?;
@@ -230,30 +259,12 @@ impl Session {
         Ok(has_batch)
     }
 
-    /// Drops the records from an offset on. The part with that offset, or before it, is written again.
-    async fn cut(&self, manifest: &mut Manifest, end: Offset) -> Result<(), Failure> {
-        if end <= self.log().log_start() {
-            manifest.restart_at(end);
-            return Ok(());
+    /// Drops the records from an offset on, which lies above the start.
+    pub(super) async fn shorten(&self, manifest: &mut Manifest, end: Offset) -> Result<(), Failure> {
+        let _memory = self.cx.upload_memory.reserve(PART_BYTES).await;
+        if let Some((bytes, part)) = shorten(self.folder(), manifest, end).await?.zip(manifest.tail.last()) {
+            self.folder().upload(&part.name, bytes).await?;
         }
-        let whole_runs = manifest.runs.partition_point(|run| run.end < end);
-        let start = manifest.runs[..whole_runs].last().map_or(manifest.start, |run| run.end);
-        let mut parts = self.folder().parts(manifest, start..end).await?;
-        let last = parts.pop().expect("the manifest has records below the offset");
-        let _memory = self.cx.upload_memory.reserve(last.bytes).await;
-        let bytes = self.folder().download(&last).await?;
-        let bytes = bytes.slice(..whole_batches(&bytes, end));
-        manifest.runs.truncate(whole_runs);
-        manifest.tail = parts;
-        manifest.end = last.start;
-        manifest.epochs.retain(|(_, first)| *first < last.start);
-        manifest.set_last_batch(None);
-        let mut appending = Appending { manifest: manifest.clone(), producers: ProducerReplay::from_open(&last.open) };
-        if !bytes.is_empty() {
-            let name = appending.add(&bytes, last.uploaded.1)?.name;
-            self.folder().upload(&name, bytes).await?;
-        }
-        *manifest = appending.finish();
         Ok(())
     }
 }

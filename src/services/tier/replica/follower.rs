@@ -2,7 +2,7 @@
 
 use super::session::{Occasion, Session};
 use crate::config::Threshold;
-use crate::remote::Manifest;
+use crate::remote::{ClusterRecord, Manifest};
 use crate::storage::Cleanable;
 use crate::tier::context::Access;
 use crate::tier::failure::Failure;
@@ -44,11 +44,11 @@ impl Session {
     async fn observe(&mut self) -> Result<(), Failure> {
         let current = match self.folder().manifest().await? {
             Some((manifest, _)) => manifest,
-            None if self.log().has_offloaded() => return Err(self.folder().missing_manifest().into()),
-            None if self.folder().has_parts_beyond(Offset::ZERO).await? => {
-                return Err(self.folder().missing_manifest().into());
-            }
-            None => self.empty_manifest(),
+            None => match self.rebuild_manifest().await? {
+                Some(manifest) => manifest,
+                None if self.log().has_offloaded() => return Err(self.folder().missing_manifest().into()),
+                None => self.empty_manifest(),
+            },
         };
         let (manifest, agreed_end) = self.load(&current).await?;
         self.follow_sweeps(&manifest, agreed_end).await?;
@@ -63,7 +63,7 @@ impl Session {
         };
         let expiring = start.min(current.end).0.saturating_sub(current.log_start.0).max(0);
         let end = self.agreed_end(&current).await?;
-        self.is_given_up = None;
+        self.is_given_up.take_if(|is_given_up| !*is_given_up);
         self.record_comparison(&current, end, expiring).await
     }
 
@@ -84,7 +84,7 @@ impl Session {
         };
         let agreed_end = self.agreed_end(&manifest).await?;
         let end = self.offload_end(due_end.min(agreed_end));
-        if manifest.start > self.log().log_start() || end <= self.log().local_start() {
+        if manifest.whole_start() > self.log().log_start() || end <= self.log().local_start() {
             return Ok(());
         }
         let manifest = Arc::new(manifest);
@@ -106,8 +106,27 @@ impl Session {
         let manifest =
             self.leaders_manifest().await?.filter(|manifest| manifest.end > log_end).ok_or(Failure::Unclaimed)?;
         self.confirm(&manifest, self.log().local_start().max(manifest.log_start)..log_end).await?;
+        self.continue_after(manifest).await
+    }
+
+    /// The same for an empty leader, which serves no client until then.
+    pub(super) async fn seed_leader(&mut self) -> Result<(), Failure> {
+        // With a wrong URL, a missing manifest would prove nothing.
+        ClusterRecord::expect(&self.cx.store).await?;
+        let found = match self.folder().manifest().await? {
+            Some((manifest, _)) => Some(manifest),
+            None => self.rebuild_manifest().await?,
+        };
+        match found.filter(|manifest| manifest.end > Offset::ZERO) {
+            Some(manifest) => self.continue_after(manifest).await?,
+            None => self.partition.stop_awaiting_bucket(),
+        }
+        Ok(())
+    }
+
+    async fn continue_after(&self, manifest: Manifest) -> Result<(), Failure> {
         let partitions = self.cx.local.partitions.clone();
         let epoch = self.role.epoch;
-        self.on_disk(move |partition| Ok(partitions.seed_follower(partition.clone(), epoch, &manifest.seed())?)).await
+        self.on_disk(move |partition| Ok(partitions.seed_replica(partition.clone(), epoch, &manifest.seed())?)).await
     }
 }

@@ -1,8 +1,9 @@
 //! When a replica works on the bucket, the order of a leader's steps, and what becomes of a failure.
 
-use super::session::{Occasion, Session};
+use super::scan::RunningSweep;
+use super::session::{CHECK_ROUNDS, Occasion, Session};
 use crate::config::Tiering;
-use crate::remote::{Condition, Manifest};
+use crate::remote::{Condition, Folder, Manifest};
 use crate::runtime::logging::warn;
 use crate::tier::context::Compared;
 use crate::tier::failure::Failure;
@@ -11,7 +12,6 @@ use futures_util::future::BoxFuture;
 use std::time::Duration;
 use tokio::time::Instant;
 
-const CHECK_ROUNDS: u64 = 10;
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(10);
 /// A transient failure is a problem after this time.
 const PATIENCE: Duration = Duration::from_secs(10);
@@ -34,7 +34,7 @@ impl Session {
 
     /// Whether readers wait for the first manifest.
     pub(super) fn lacks_manifest(&self) -> bool {
-        self.log().has_offloaded() && self.remote.manifest().is_none()
+        self.partition.awaits_bucket() || (self.log().has_offloaded() && self.remote.manifest().is_none())
     }
 
     /// Collects the failures of readers, and returns whether a job is due.
@@ -46,6 +46,7 @@ impl Session {
             self.is_changed |= self.log().size_bytes() > 0;
         }
         self.publish_problem();
+        self.is_changed |= self.sweep.as_ref().is_some_and(RunningSweep::has_result);
         let has_work =
             self.is_changed || self.has_more || self.needs_reload || self.done_round != Some(self.cx.round());
         let may_retry = |(_, retry_at)| Instant::now() >= retry_at || self.tried_round != self.cx.round();
@@ -58,6 +59,7 @@ impl Session {
             if std::mem::replace(&mut self.role, role) != role {
                 self.claimed = None;
                 self.is_dormant = false;
+                self.sweep = None;
                 self.complete_at = None;
                 self.done_round = None;
                 self.failing = None;
@@ -72,7 +74,15 @@ impl Session {
             self.uncompacted_from =
                 is_tiered.then(|| self.uncompacted_from.unwrap_or_else(|| self.log().active_start()));
             let may_write = role.is_leader && role.access.generation().is_some();
-            let result = if may_write { self.lead(occasion).await } else { self.follow(occasion).await };
+            let repaired = self.repair_log().await;
+            let result = if self.partition.awaits_bucket() {
+                self.seed_leader().await
+            } else if may_write {
+                self.lead(occasion).await
+            } else {
+                self.follow(occasion).await
+            };
+            let result = result.and(repaired);
             if result.is_ok() && !self.has_more {
                 self.done_round = round;
             }
@@ -99,13 +109,13 @@ impl Session {
         if tiering == Tiering::Ended && self.partition.leadership().replicas.len() == 1 && self.log().has_offloaded() {
             self.trim(self.log().local_start()).await?;
         }
-        if !tiering.is_enabled() && !self.backs_up() && !self.log().has_offloaded() && self.clean_up().await? {
+        if !tiering.is_enabled() && !self.backs_up() && !self.log().has_offloaded() && self.clean_up(occasion).await? {
             return Ok(());
         }
         self.is_dormant = false;
         self.check_manifest().await?;
         if std::mem::take(&mut self.needs_reload)
-            || self.claimed.as_ref().is_none_or(|(manifest, _)| manifest.start > self.log().log_start())
+            || self.claimed.as_ref().is_none_or(|(manifest, _)| manifest.whole_start() > self.log().log_start())
         {
             self.claim().await?;
         }
@@ -127,8 +137,8 @@ impl Session {
         if self.claimed.is_some() && occasion == Occasion::Interval {
             result = result.and(self.apply_retention().await);
         }
-        if self.claimed.is_some() && occasion == Occasion::Interval {
-            result = result.and(self.sweep_if_due().await);
+        if self.claimed.is_some() {
+            result = result.and(self.sweep_if_due(occasion).await);
         }
         // A flush may have begun meanwhile.
         self.check_manifest().await?;
@@ -147,15 +157,16 @@ impl Session {
                 let found = self.folder().manifest().await?.filter(|(found, _)| *found == *own);
                 self.claimed = found.map(|(_, version)| (own, version));
             }
+            // The listing may be long.
+            self.is_given_up.take_if(|is_given_up| !*is_given_up || now.0 != self.checked.0);
             self.checked = now;
-            self.is_given_up = None;
         }
         Ok(())
     }
 
     /// Removes the records of a topic whose tiering has ended. The last backup of a topic stays.
     /// Returns `false` while followers may have offloaded records that are not deleted.
-    async fn clean_up(&mut self) -> Result<bool, Failure> {
+    async fn clean_up(&mut self, occasion: Occasion) -> Result<bool, Failure> {
         if self.is_dormant {
             return Ok(true);
         }
@@ -170,11 +181,13 @@ impl Session {
             None => self.folder().manifest().await?,
         };
         let has_work = |manifest: &Manifest| {
-            manifest.is_tiered || (manifest.start == manifest.end && manifest.sweep.done < manifest.end)
+            let is_swept = manifest.sweep.done >= manifest.end && !manifest.sweep.is_running;
+            manifest.is_tiered || (manifest.start == manifest.end && !is_swept)
         };
         let is_own = |manifest: &Manifest| Some(manifest.generation) == self.role.access.generation();
         let Some((mut manifest, version)) = found.filter(|(manifest, _)| has_work(manifest) && is_own(manifest)) else {
             self.is_dormant = true;
+            self.sweep = None;
             return Ok(true);
         };
         if is_needed(&manifest) {
@@ -186,7 +199,7 @@ impl Session {
             return self.write(manifest, Condition::Unchanged(version)).await.map(|()| true);
         }
         self.claimed = Some((manifest.into(), version));
-        self.sweep_if_due().await.map(|()| true)
+        self.sweep_if_due(occasion).await.map(|()| true)
     }
 
     /// Publishes the figures of a leader whose log agrees with a manifest up to an offset.
@@ -198,7 +211,7 @@ impl Session {
     ) -> Result<(), Failure> {
         let has_set_aside = manifest.set_aside_end > Some(manifest.log_start);
         if has_set_aside && self.is_given_up.is_none() {
-            self.is_given_up = Some(self.lists_lost_records().await.is_ok_and(|is_listed| !is_listed));
+            self.is_given_up = Some(self.lists_lost_records(manifest).await.is_ok_and(|is_listed| !is_listed));
         }
         let committed = self.partition.positions().high_watermark;
         let pending_bytes = if committed.offset <= end { 0 } else { self.committed_bytes_from(end).await? };
@@ -221,10 +234,20 @@ impl Session {
     }
 
     /// Whether the bucket has a set-aside manifest or a list of kept parts.
-    async fn lists_lost_records(&self) -> Result<bool, Failure> {
-        let listed = self.folder().list().await?;
-        Ok(!self.folder().read_set_aside(&listed).await?.is_empty()
-            || !self.folder().read_kept(&listed).await?.is_empty())
+    async fn lists_lost_records(&mut self, manifest: &Manifest) -> Result<bool, Failure> {
+        if let Some(name) = &self.protector
+            && self.folder().store.size(&self.folder().key(name)).await?.is_some()
+        {
+            return Ok(true);
+        }
+        // A manifest that was set aside is among the first objects.
+        for end in [Some(manifest.log_start.plus(1)), manifest.set_aside_end].into_iter().flatten() {
+            self.protector = self.folder().select(Offset::ZERO..end, Folder::is_protector).await?.into_keys().next();
+            if self.protector.is_some() {
+                break;
+            }
+        }
+        Ok(self.protector.is_some())
     }
 
     fn record(&mut self, result: Result<(), Failure>) {
@@ -242,6 +265,7 @@ impl Session {
 
     fn publish_problem(&self) {
         let problem = self.problem.clone().or_else(|| self.remote.read_failure(self.log().log_start()));
+        let problem = problem.or_else(|| self.sweep.as_ref()?.problem.clone());
         self.update_status(|status| status.problem.clone_from(&problem));
         let Some(error) = problem else { return };
         let mut logged_at = self.cx.logged_at.lock();

@@ -89,7 +89,7 @@ impl Session {
         Ok(())
     }
 
-    async fn confirm_part(&self, part: &Part) -> Result<(), Failure> {
+    pub(super) async fn confirm_part(&self, part: &Part) -> Result<(), Failure> {
         let size = self.folder().store.size(&self.folder().key(&part.name)).await?;
         match self.folder().check_size(part, size) {
             Ok(()) => Ok(()),
@@ -98,7 +98,7 @@ impl Session {
     }
 
     /// Writes a part again if the local log has the same bytes. Any replica may, because nothing changes.
-    pub(super) async fn repair(&self, part: &Part, damage: remote::Error) -> Result<(), Failure> {
+    async fn repair(&self, part: &Part, damage: remote::Error) -> Result<(), Failure> {
         let mut bytes = Vec::new();
         let mut from = part.start;
         while (self.log().local_start()..part.end).contains(&from) && (bytes.len() as u64) < part.bytes {

@@ -21,7 +21,11 @@ impl Session {
         {
             self.trim(self.retained_start(&manifest, &cleanable).await?.min(cleanable.end)).await?;
         }
-        if manifest.log_start != self.log().log_start() || manifest.is_tiered != self.is_tiered(&manifest) {
+        let is_outdated = self.description().is_some_and(|now| manifest.description != Some(now));
+        if is_outdated
+            || manifest.log_start != self.log().log_start()
+            || manifest.is_tiered != self.is_tiered(&manifest)
+        {
             self.commit(Manifest::clone(&manifest)).await?;
         }
         Ok(())

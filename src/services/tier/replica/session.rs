@@ -2,15 +2,20 @@
 //!
 //! Invariant: after a failed write, the manifest is read again, and objects that were uploaded for that write are not used for another.
 
+use super::scan::RunningSweep;
 use crate::partition::{Partition, ReadError};
-use crate::remote::{Condition, Folder, Manifest, RemoteLog, Version};
+use crate::remote::{Condition, Description, Folder, Manifest, RemoteLog, Version};
 use crate::runtime::on_blocking_pool;
-use crate::storage::Log;
+use crate::storage::{Damage, Log};
 use crate::tier::context::{Access, Context, Status, key_of};
 use crate::tier::failure::Failure;
 use crate::types::{LeaderEpoch, Offset, TimestampMs};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::time::Instant;
+
+/// An idle leader reads its manifest once in so many rounds.
+pub(super) const CHECK_ROUNDS: u64 = 10;
 
 pub(in crate::tier) struct Session {
     pub(super) cx: Arc<Context>,
@@ -36,6 +41,13 @@ pub(in crate::tier) struct Session {
     pub(super) checked: (i64, i64),
     /// Whether the operator has deleted all set-aside manifests and lists of kept parts; `None` until the next listing.
     pub(super) is_given_up: Option<bool>,
+    /// One of them.
+    pub(super) protector: Option<String>,
+    /// A manifest that the bucket lacks, and the round in which it was built.
+    pub(super) rebuilt: Option<(i64, Manifest)>,
+    pub(super) sweep: Option<RunningSweep>,
+    /// The damage of the log for which the bucket has no fitting copy.
+    pub(super) unrepairable: Vec<Damage>,
     pub(super) tried_round: i64,
     pub(super) done_round: Option<i64>,
     pub(super) is_changed: bool,
@@ -78,6 +90,10 @@ impl Session {
             compared_parts: parking_lot::Mutex::default(),
             checked: (0, 0),
             is_given_up: None,
+            protector: None,
+            rebuilt: None,
+            sweep: None,
+            unrepairable: Vec::new(),
             tried_round: 0,
             done_round: None,
             is_changed: false,
@@ -140,6 +156,19 @@ impl Session {
         }
     }
 
+    /// `None` if the topic is deleted.
+    pub(super) fn description(&self) -> Option<Description> {
+        let image = self.cx.local.membership.image();
+        let topic = image.topic_by_id(self.partition.topic_id())?;
+        let mut settings = BTreeMap::clone(&topic.configs);
+        settings.retain(|name, _| crate::tier::portable::is_portable(name));
+        Some(Description {
+            partitions: topic.partition_count(),
+            replicas: self.partition.leadership().replicas.len(),
+            settings,
+        })
+    }
+
     /// Replaces the claimed manifest.
     pub(super) async fn commit(&mut self, next: Manifest) -> Result<(), Failure> {
         let (_, version) = self.claimed.take().expect("a job ends when it loses the manifest");
@@ -154,7 +183,10 @@ impl Session {
         next.has_ended &= !self.partition.config().tiering.is_enabled();
         next.is_tiered = self.is_tiered(&next);
         next.set_log_start(self.log().log_start());
+        next.record_log_start(self.cx.now());
+        next.description = self.description().or(next.description);
         let version = self.folder().write_manifest(&next, condition).await?;
+        self.rebuilt = None;
         let next = Arc::new(next);
         self.remote.set_manifest(next.clone(), next.end);
         self.claimed = Some((next, version));

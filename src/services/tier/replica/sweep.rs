@@ -1,37 +1,125 @@
 //! Deletes the objects of a partition that are no longer needed, once in each `delete_delay`.
 //!
 //! Invariants:
-//! * the order is: list, write the manifest, delete. The write shows that no later leader had uploaded any of the listed objects;
+//! * the order of each step is: list, write the manifest, delete. The write shows that no later leader had uploaded any of the listed objects;
 //! * an object is deleted if it has been below the log start for the delay, or if the manifest has its offsets in other objects, all
 //!   of which exist. Objects beyond the manifest stay, whatever manifest somebody has put there.
 
-use super::session::Session;
-use crate::remote::{self, Manifest, Sweep, offsets_of};
+use super::scan::{Findings, RunningSweep};
+use super::session::{Occasion, Session};
+use crate::partition::ReadError;
+use crate::remote::{self, ClusterRecord, Manifest, Replaced, Sweep};
+use crate::runtime::spawn;
+use crate::tier::context::elapsed;
 use crate::tier::failure::Failure;
-use crate::types::Offset;
-use std::collections::{BTreeMap, HashSet};
+use crate::types::{Offset, TimestampMs};
+use std::time::Duration;
+use tokio_util::task::AbortOnDropHandle;
 
-type Listing = BTreeMap<String, u64>;
+/// How long a restore can read the replaced parts of a compacted log. A busy log leaves a copy for each round of the cleaner.
+const REPLACED_KEPT: Duration = Duration::from_secs(3600);
 
 impl Session {
-    pub(super) async fn sweep_if_due(&mut self) -> Result<(), Failure> {
-        if !self.cx.is_delay_over(self.manifest().sweep.at) {
-            return Ok(());
+    pub(super) async fn sweep_if_due(&mut self, occasion: Occasion) -> Result<(), Failure> {
+        if !self.manifest().sweep.is_running {
+            self.sweep = None;
+            if occasion == Occasion::Change || !self.begin_sweep().await? {
+                return Ok(());
+            }
         }
-        if self.has_compacted_records().await? {
+        let mut sweep = self.sweep.take().unwrap_or_default();
+        let mut result = Ok(());
+        let mut is_due = sweep.task.is_none() && occasion == Occasion::Interval;
+        if let Some(task) = sweep.task.take_if(|task| task.is_finished()) {
+            // The task ends early only if the broker stops.
+            result = match task.await.map_err(|_| ReadError::Offline)? {
+                Ok(found) => self.finish_step(&mut sweep, found).await,
+                Err(error) => Err(error.into()),
+            };
+            sweep.problem = result.as_ref().err().filter(|failure| !failure.is_transient()).map(ToString::to_string);
+            is_due = result.is_ok() && self.manifest().sweep.is_running;
+        }
+        if is_due {
+            let (cx, folder, manifest, step) =
+                (self.cx.clone(), self.folder().clone(), self.manifest(), sweep.next.clone());
+            sweep.task = Some(AbortOnDropHandle::new(spawn(async move {
+                let _permit = cx.sweep_permits.acquire().await;
+                step.run(&folder, manifest).await
+            })));
+        }
+        self.sweep = Some(sweep);
+        // Otherwise the uploads continue.
+        if self.claimed.is_none() { result } else { Ok(()) }
+    }
+
+    /// Returns whether one is due.
+    async fn begin_sweep(&mut self) -> Result<bool, Failure> {
+        let is_due = self.cx.is_delay_over(self.manifest().sweep.at);
+        if is_due && self.has_compacted_records().await? {
             self.upload_again().await?;
         }
-        let mut next = Manifest::clone(&self.manifest());
-        next.set_log_start(self.log().log_start());
-        let done = next.sweep.next;
-        self.drop_swept(&mut next, done).await?;
-        next.sweep = Sweep { done, next: next.log_start, at: self.cx.now() };
-        match self.sweep(next).await {
-            Err(Failure::Bucket(error)) if error.is_damage() && self.can_upload_again().await => {
-                self.upload_again().await
-            }
-            other => other,
+        let replaced = self.needed_replaced().await?;
+        if !is_due && replaced == self.manifest().replaced {
+            return Ok(false);
         }
+        let mut next = Manifest::clone(&self.manifest());
+        next.replaced = replaced;
+        // A generation is the time of its claim.
+        next.sweep.is_running = self.cx.is_delay_over(TimestampMs(1000 * i64::from(next.generation)));
+        if is_due {
+            next.set_log_start(self.log().log_start());
+            let done = next.sweep.next;
+            match self.drop_swept(&mut next, done).await {
+                Err(error) if error.is_damage() && !self.log().has_offloaded() => {
+                    return self.upload_again().await.map(|()| false);
+                }
+                other => other?,
+            }
+            next.sweep = Sweep { done, next: next.log_start, at: self.cx.now(), is_running: true };
+        }
+        self.commit(next).await.map(|()| self.manifest().sweep.is_running)
+    }
+
+    /// Those that are recent, and those that the published cut may need.
+    async fn needed_replaced(&self) -> Result<Vec<Replaced>, Failure> {
+        let mut all = self.manifest().replaced.clone();
+        // A topic that is restored gets the offsets that it had before its deletion.
+        let is_internal = self.partition.topic_partition().topic.is_internal();
+        let kept = self.cx.config.delete_delay.min(if is_internal { Duration::MAX } else { REPLACED_KEPT });
+        let is_recent = |one: &Replaced| elapsed(one.at, self.cx.local.clock.settled_for(kept)) < kept;
+        if all.iter().all(is_recent) {
+            return Ok(all);
+        }
+        let cut = ClusterRecord::expect(&self.cx.store).await?.backup.and_then(|backup| backup.cut);
+        let needed = cut
+            .map(|cut| cut.at..=all.iter().map(|one| one.at).find(|at| *at > cut.reached_at).unwrap_or(cut.reached_at));
+        all.retain(|one| is_recent(one) || needed.as_ref().is_some_and(|times| times.contains(&one.at)));
+        Ok(all)
+    }
+
+    /// Repairs what a step has missed, and confirms its garbage for the next one.
+    async fn finish_step(&mut self, sweep: &mut RunningSweep, mut found: Findings) -> Result<(), Failure> {
+        sweep.next.garbage.clear();
+        let repair = async {
+            for part in &found.missing {
+                self.confirm_part(part).await?;
+            }
+            found.damage.take().map_or(Ok(()), |damage| Err(Failure::Bucket(damage)))
+        };
+        match repair.await {
+            Err(Failure::Bucket(error)) if error.is_damage() && !self.log().has_offloaded() => {
+                return self.upload_again().await;
+            }
+            other => other?,
+        }
+        found.spare_newer(self.folder(), &self.manifest()).await?;
+        if found.next.is_last || !found.next.garbage.is_empty() {
+            let mut next = Manifest::clone(&self.manifest());
+            next.sweep.is_running = !found.next.garbage.is_empty();
+            self.commit(next).await?;
+        }
+        sweep.next = found.next;
+        Ok(())
     }
 
     /// Whether the backup has records that the cleaner has removed. They may have been erased on purpose.
@@ -41,58 +129,7 @@ impl Session {
             return Ok(false);
         }
         let pending_bytes = self.committed_bytes_from(manifest.end).await?;
-        Ok(manifest.bytes() + pending_bytes != self.committed_bytes_from(manifest.start).await?)
-    }
-
-    /// Whether the damage is in parts or indexes, and the disk has all their records.
-    async fn can_upload_again(&self) -> bool {
-        let Some((manifest, _)) = self.claimed.as_ref().filter(|_| !self.log().has_offloaded()) else { return false };
-        let Ok(listed) = self.folder().list().await else { return false };
-        matches!(self.needed_by(manifest, &listed).await, Err(Failure::Bucket(error)) if error.is_damage())
-    }
-
-    /// Deletes the parts that others have replaced, unless something is damaged.
-    pub(super) async fn delete_replaced(&mut self) -> Result<(), Failure> {
-        // A generation is the time of its claim.
-        if !self.cx.is_delay_over(crate::types::TimestampMs(1000 * i64::from(self.manifest().generation))) {
-            return Ok(());
-        }
-        match self.sweep(Manifest::clone(&self.manifest())).await {
-            Err(Failure::Bucket(error)) if error.is_damage() && self.claimed.is_some() => Ok(()),
-            other => other,
-        }
-    }
-
-    async fn sweep(&mut self, next: Manifest) -> Result<(), Failure> {
-        let listed = self.folder().list().await?;
-        let done = next.sweep.done;
-        let mut needed = self.needed_by(&next, &listed).await?;
-        needed.extend(self.folder().read_kept(&listed).await?);
-        for (name, other) in self.folder().read_set_aside(&listed).await? {
-            needed.insert(name);
-            needed.extend(self.folder().parts(&other, done..other.end).await?.into_iter().map(|part| part.name));
-            needed.extend(other.runs.into_iter().map(|run| run.name));
-        }
-        let is_garbage = |name: &&String| {
-            let Some(offsets) = offsets_of(name) else { return false };
-            let is_covered = next.log_start <= offsets.start && offsets.end <= next.end;
-            offsets.end <= done || (is_covered && !needed.contains(*name) && !remote::Folder::is_displaced(name))
-        };
-        let garbage = listed.keys().filter(is_garbage).map(|name| self.folder().key(name)).collect();
-        self.commit(next).await?;
-        Ok(self.folder().store.delete(garbage).await?)
-    }
-
-    /// The objects with the records of a manifest that are not deleted. All of them exist.
-    async fn needed_by(&self, manifest: &Manifest, listed: &Listing) -> Result<HashSet<String>, Failure> {
-        let mut needed: HashSet<_> = manifest.runs.iter().map(|run| run.name.clone()).collect();
-        for part in self.folder().parts(manifest, manifest.log_start..manifest.end).await? {
-            if let Err(damage) = self.folder().check_size(&part, listed.get(&part.name).copied()) {
-                self.repair(&part, damage).await?;
-            }
-            needed.insert(part.name);
-        }
-        Ok(needed)
+        Ok(manifest.live_bytes() + pending_bytes != self.committed_bytes_from(manifest.start).await?)
     }
 
     /// Removes the parts that end at or below an offset from a manifest.

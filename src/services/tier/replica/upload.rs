@@ -6,15 +6,16 @@
 //! * if compaction has removed records that were never uploaded, one of them may be a tombstone or a marker. The whole log is then
 //!   uploaded again, while the cleaner waits, and replaces all parts in one write.
 
-use super::parts::{Appending, merged, to_merge, whole_batches};
 use super::session::{Occasion, Session};
 use crate::config::Tiering;
 use crate::partition::Replica;
+use crate::record::fillers;
 use crate::remote::{Manifest, PART_BYTES};
 use crate::runtime::spawn;
-use crate::storage::{Bound, Minimum};
+use crate::storage::{Bound, Minimum, ProducerReplay};
 use crate::tier::failure::Failure;
-use crate::types::Offset;
+use crate::tier::parts::{Appending, merged, to_merge, whole_batches};
+use crate::types::{LeaderEpoch, Offset, TimestampMs};
 use bytes::Bytes;
 use futures_util::future::try_join_all;
 use std::collections::VecDeque;
@@ -59,7 +60,7 @@ impl Session {
         let target = self.upload_end(occasion).await?;
         let before = self.manifest();
         let log_start = self.log().log_start();
-        let has_surplus = before.bytes() > 2 * self.log().size_bytes() + SURPLUS_BYTES;
+        let has_surplus = before.live_bytes() > 2 * self.log().size_bytes() + SURPLUS_BYTES;
         let is_compacted = self.partition.config().compaction.is_some() && !self.log().has_offloaded();
         let begins_tiering = self.partition.config().tiering == Tiering::On && !self.is_tiered(&before);
         if (is_compacted && has_surplus) || begins_tiering {
@@ -68,7 +69,7 @@ impl Session {
             self.update_status(|status| _ = status.due_since.get_or_insert(now));
             let mut next = Manifest::clone(&before);
             if log_start > next.end {
-                next.restart_at(log_start);
+                self.continue_at(&mut next, log_start).await?;
             }
             match self.add_parts(next, target, Extent::Step).await? {
                 Some(mut next) => {
@@ -113,19 +114,52 @@ impl Session {
 
     /// Replaces all parts by the local log, which must be complete.
     pub(super) async fn upload_again(&mut self) -> Result<(), Failure> {
-        // Without this, a busy log would leave a copy for each round of the cleaner until the next sweep.
-        self.delete_replaced().await?;
         let partition = self.partition.clone();
         let _paused = partition.pause_compaction().await;
         let now = self.cx.now();
         let target = partition.latest(Bound::HighWatermark, Replica::Leader, None)?.offset;
         let mut next = Manifest::clone(&self.manifest());
-        next.restart_at(self.log().log_start());
+        if self.log().was_compacted() && next.log_start < next.end {
+            let replaced = self.folder().save_replaced(&next, now).await?;
+            next.replaced.push(replaced);
+        }
+        self.continue_at(&mut next, self.log().log_start()).await?;
+        next.compacted_to = Some(self.log().cleaned().unwrap_or(Offset::ZERO).min(target));
         next.complete_at = Some(now);
         next.is_tiered |= partition.config().tiering.is_enabled();
         let mut next = self.add_parts(next, target, Extent::WholeLog).await?.expect("a whole log may have gaps");
         self.seal_runs(&mut next).await?;
+        next.replaced.iter_mut().filter(|one| one.at == now).for_each(|one| one.at = self.cx.now());
         self.commit(next).await
+    }
+
+    /// Lets a manifest end at the log start. The deleted records stay listed, so that `klamm restore --topic` finds them.
+    async fn continue_at(&self, manifest: &mut Manifest, log_start: Offset) -> Result<(), Failure> {
+        if manifest.start < log_start && log_start <= manifest.end {
+            match self.shorten(manifest, log_start).await {
+                Err(Failure::Bucket(error)) if error.is_damage() => manifest.restart_at(log_start),
+                other => other?,
+            }
+        }
+        if manifest.start >= log_start.min(manifest.end) {
+            manifest.restart_at(log_start);
+            return Ok(());
+        }
+        let open = manifest.producers().open();
+        let epoch = manifest.epochs.last().map_or(LeaderEpoch::NONE, |last| last.0);
+        let bridge = Vec::from_iter(fillers(manifest.end..log_start, epoch, TimestampMs(0)).flatten());
+        let mut appending = Appending { manifest: &mut *manifest, producers: ProducerReplay::default() };
+        if !bridge.is_empty() {
+            self.folder().upload(&appending.add(&bridge, self.cx.now())?.name, bridge.into()).await?;
+        }
+        appending.finish();
+        // Their markers may be gone.
+        let last = manifest.tail.last_mut().expect("it was shortened or bridged");
+        last.aborted.retain(|(producer, first, _)| open.iter().all(|one| (one.0, one.2) != (*producer, *first)));
+        last.aborted.extend(open.into_iter().map(|(producer, _, first)| (producer, first, log_start.plus(-1))));
+        manifest.bridged_to = Some(log_start);
+        manifest.set_log_start(log_start);
+        Ok(())
     }
 
     /// Uploads the records between the end of a manifest and `target`. `None` if a step cannot continue it.

@@ -83,7 +83,7 @@ impl Restoring<'_> {
     }
 
     async fn last_set_aside(&self) -> Result<Option<Manifest>, Error> {
-        let others = self.folder.read_set_aside(&self.folder.list().await?).await?;
+        let others = self.folder.all_set_aside().await?;
         Ok(others.into_iter().map(|(_, other)| other).max_by_key(|other| other.sequence))
     }
 

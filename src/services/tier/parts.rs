@@ -5,6 +5,7 @@ use crate::storage::ProducerReplay;
 use crate::tier::context::elapsed;
 use crate::tier::failure::Failure;
 use crate::types::{LeaderEpoch, Offset, TimestampMs};
+use std::borrow::BorrowMut;
 use std::time::Duration;
 
 /// A merge costs a read of each part, and one write.
@@ -13,8 +14,8 @@ const MERGED_PARTS_MIN: usize = 16;
 const SMALL_BYTES: u64 = 64 << 10;
 
 /// A manifest that gets new parts.
-pub(super) struct Appending {
-    pub(super) manifest: Manifest,
+pub(super) struct Appending<M = Manifest> {
+    pub(super) manifest: M,
     pub(super) producers: ProducerReplay,
 }
 
@@ -37,10 +38,11 @@ pub(super) fn whole_batches(bytes: &[u8], end: Offset) -> usize {
     length
 }
 
-impl Appending {
+impl<M: BorrowMut<Manifest>> Appending<M> {
     /// Checks at least one batch, and adds them as a part.
     pub(super) fn add(&mut self, bytes: &[u8], now: TimestampMs) -> Result<Added, Failure> {
-        let Appending { manifest, producers } = self;
+        let manifest: &mut Manifest = self.manifest.borrow_mut();
+        let producers = &mut self.producers;
         let mut part = Part {
             name: String::new(),
             start: manifest.end,
@@ -61,6 +63,9 @@ impl Appending {
             let info = batch.info();
             let aborted = producers.apply(&batch).map_err(|_| Failure::DamagedBatch(part.end))?;
             part.aborted.extend(aborted.map(|first| (info.producer_id, first, info.base_offset)));
+            if info.attributes.is_control() && aborted.is_none() {
+                manifest.commits_end = Some(info.next_offset());
+            }
             if info.leader_epoch > manifest.epochs.last().map_or(LeaderEpoch::NONE, |last| last.0) {
                 manifest.epochs.push((info.leader_epoch, info.base_offset.max(part.end)));
             }
@@ -76,8 +81,8 @@ impl Appending {
         Ok(Added { name, has_gaps })
     }
 
-    pub(super) fn finish(mut self) -> Manifest {
-        self.manifest.set_producers(&self.producers);
+    pub(super) fn finish(mut self) -> M {
+        self.manifest.borrow_mut().set_producers(&self.producers);
         self.manifest
     }
 }

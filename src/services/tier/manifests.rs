@@ -1,0 +1,128 @@
+//! Derives manifests from the objects of a partition: one that ends earlier, and one that was lost. Writes nothing.
+
+use super::parts::{Appending, whole_batches};
+use crate::record::BatchInfo;
+use crate::remote::{Error, Folder, Manifest, Part, Run, offsets_of};
+use crate::storage::ProducerReplay;
+use crate::types::{Offset, TimestampMs};
+use bytes::Bytes;
+use std::collections::{BTreeMap, HashSet};
+
+/// Drops the records from an offset on, which lies above the start. Returns the bytes of the last part if that is new.
+pub(super) async fn shorten(folder: &Folder, manifest: &mut Manifest, end: Offset) -> Result<Option<Bytes>, Error> {
+    let whole_runs = manifest.runs.partition_point(|run| run.end < end);
+    let start = manifest.runs[..whole_runs].last().map_or(manifest.start, |run| run.end);
+    let mut parts = folder.parts(manifest, start..end).await?;
+    let last = parts.pop().expect("the manifest has records below the offset");
+    let bytes = folder.download(&last).await?;
+    let bytes = bytes.slice(..whole_batches(&bytes, end));
+    manifest.runs.truncate(whole_runs);
+    manifest.tail = parts;
+    manifest.end = last.start;
+    manifest.epochs.retain(|(_, first)| *first < last.start);
+    manifest.set_last_batch(None);
+    manifest.set_producers(&ProducerReplay::from_open(&last.open));
+    if bytes.is_empty() {
+        return Ok(None);
+    }
+    let added = append(folder, manifest, (&last.name, &bytes), last.uploaded.1)?;
+    if added.end < last.end {
+        return Ok(Some(bytes));
+    }
+    *added = last;
+    Ok(None)
+}
+
+/// Fills an empty manifest with the longest chain of objects; `None` if there are none. Records that were deleted but not swept return.
+pub(super) async fn rebuild(folder: &Folder, mut manifest: Manifest) -> Result<Option<Manifest>, Error> {
+    let listed = folder.list().await?;
+    let chain = longest_chain(&listed, &former_parts(folder, &listed).await?);
+    let Some((start, first)) = chain.first_key_value() else { return Ok(None) };
+    let now = manifest.sweep.at;
+    manifest.restart_at(*start);
+    manifest.compacted_to = None;
+    let header = BatchInfo::parse_header(&read(folder, first).await?);
+    manifest.epochs.extend(header.map(|batch| (batch.leader_epoch, *start)));
+    // Indexes save the download of their parts.
+    for name in listed.keys().filter(|name| name.ends_with(".index.json")) {
+        let Some(offsets) = offsets_of(name).filter(|offsets| offsets.contains(&manifest.end)) else { continue };
+        match folder.read_index(name, manifest.end..offsets.end).await {
+            Ok(parts) if parts.iter().all(|part| chain.get(&part.start) == Some(&&*part.name)) => {
+                manifest.runs.push(Run::new(name.clone(), &parts));
+                manifest.end = offsets.end;
+            }
+            Err(error) if !error.is_damage() => return Err(error),
+            Ok(_) | Err(_) => {}
+        }
+    }
+    let indexed_end = manifest.end;
+    if indexed_end > *start {
+        // This finds the open transactions.
+        shorten(folder, &mut manifest, indexed_end).await?;
+    }
+    for name in chain.range(indexed_end..).map(|(_, name)| *name) {
+        let added = append(folder, &mut manifest, (name, &read(folder, name).await?), now)?;
+        if offsets_of(name) != Some(added.start..added.end) {
+            return Err(Error::damaged(&folder.key(name), "it has other offsets than its name"));
+        }
+        added.name = name.to_owned();
+    }
+    Ok(Some(manifest))
+}
+
+/// The parts that may belong to a history that was set aside.
+async fn former_parts(folder: &Folder, listed: &BTreeMap<String, u64>) -> Result<HashSet<String>, Error> {
+    let mut names = HashSet::from_iter(folder.read_kept(listed).await?);
+    let first = listed.keys().filter(|name| name.ends_with(".log")).find_map(|name| offsets_of(name));
+    for (_, other) in folder.read_set_aside(listed).await? {
+        let start = first.as_ref().map_or(other.end, |first| first.start);
+        names.extend(folder.parts(&other, start..other.end).await?.into_iter().map(|part| part.name));
+    }
+    Ok(names)
+}
+
+/// Consecutive parts by their starts, back from the highest end. Parts of a `former` history count only where no others do.
+fn longest_chain<'a>(listed: &'a BTreeMap<String, u64>, former: &HashSet<String>) -> BTreeMap<Offset, &'a str> {
+    // For each end: whether its best part is a former one, the start of its chain, and its own start and name.
+    let mut best = BTreeMap::<Offset, (bool, Offset, Offset, &str)>::new();
+    for name in listed.keys().filter(|name| name.ends_with(".log")) {
+        let Some(offsets) = offsets_of(name).filter(|offsets| !offsets.is_empty()) else { continue };
+        let reach = best.get(&offsets.start).map_or(offsets.start, |before| before.1);
+        let candidate = (former.contains(name), reach, offsets.start, name.as_str());
+        best.entry(offsets.end).and_modify(|known| *known = candidate.min(*known)).or_insert(candidate);
+    }
+    let last = best.values().rfind(|(is_former, ..)| !is_former).or(best.values().next_back());
+    std::iter::successors(last, |(_, _, start, _)| best.get(start)).map(|(_, _, start, name)| (*start, *name)).collect()
+}
+
+async fn read(folder: &Folder, name: &str) -> Result<Bytes, Error> {
+    let key = folder.key(name);
+    Ok(folder.store.get(&key).await?.ok_or(Error::Missing(key))?.0)
+}
+
+/// Adds the batches of an object as a part with a new name.
+fn append<'a>(
+    folder: &Folder,
+    manifest: &'a mut Manifest,
+    (name, bytes): (&str, &[u8]),
+    now: TimestampMs,
+) -> Result<&'a mut Part, Error> {
+    let mut appending = Appending { producers: manifest.producers(), manifest: &mut *manifest };
+    appending.add(bytes, now).map_err(|_| Error::damaged(&folder.key(name), "it has an invalid batch"))?;
+    appending.finish();
+    Ok(manifest.tail.last_mut().expect("a part was added"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_chain_takes_merged_parts_and_avoids_dead_ends_and_former_histories() {
+        let name = |(start, end)| Folder::new_name(Offset(start)..Offset(end), ".log");
+        let former = HashSet::from([(0, 5), (5, 12), (12, 40), (40, 50)].map(name));
+        let current = [(5, 10), (10, 20), (10, 15), (15, 30), (30, 35), (35, 40), (30, 40)].map(name);
+        let listed = former.iter().cloned().chain(current).map(|name| (name, 1)).collect();
+        assert_eq!(Vec::from_iter(longest_chain(&listed, &former).keys().map(|start| start.0)), [0, 5, 10, 15, 30]);
+    }
+}
