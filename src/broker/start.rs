@@ -48,6 +48,7 @@ impl Broker {
                 let local = LocalBroker {
                     membership: broker.membership.clone(),
                     partitions: partitions.clone(),
+                    transactions: broker.transactions.clone(),
                     router: broker.router.clone(),
                     clock: broker.clock.clone(),
                 };

@@ -103,6 +103,8 @@ pub struct Partition {
     remote: OnceLock<Arc<RemoteLog>>,
     downloaded: Notify,
     pub(super) aged_end: Mutex<AgedEnd>,
+    /// The cleaner stays below this offset, up to which a backup is being uploaded.
+    pub(super) compaction_end: AtomicI64,
     /// Held by the cleaner, or by an upload that needs the whole log unchanged.
     pub(super) compacting: tokio::sync::Mutex<()>,
     pub(super) background: Background,
@@ -176,6 +178,7 @@ impl Partition {
             remote: OnceLock::new(),
             downloaded: Notify::new(),
             aged_end: Mutex::default(),
+            compaction_end: AtomicI64::new(i64::MAX),
             compacting: tokio::sync::Mutex::default(),
             background,
         };

@@ -175,10 +175,14 @@ impl BrokerConfig {
         before: &DynamicSettings,
         after: &DynamicSettings,
     ) -> Result<(), DynamicConfigError> {
-        let changed = match level {
-            DynamicLevel::Defaults => &after.defaults,
-            DynamicLevel::Own => &after.own,
+        let (stored, mut changed) = match level {
+            DynamicLevel::Defaults => (&before.defaults, after.defaults.clone()),
+            DynamicLevel::Own => (&before.own, after.own.clone()),
         };
+        // A restore can store a setting that no request can. It must not block other changes.
+        let is_read_only = |name: &str| find(name).is_some_and(|setting| setting.update == Update::ReadOnly);
+        changed.retain(|name, text| !is_read_only(name) || stored.get(name) != Some(text));
+        let changed = &changed;
         check_names(changed)?;
         let invalid = |text: String| DynamicConfigError::InvalidRequest(text);
         for (name, text) in changed {

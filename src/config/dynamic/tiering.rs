@@ -23,7 +23,7 @@ impl BrokerConfig {
         }
     }
 
-    /// The defaults that decide which records topics keep, where they differ from those of an empty configuration.
+    /// The defaults that decide when records and offsets expire, where they differ from those of an empty configuration.
     pub fn retention_defaults(&self) -> Vec<(String, String)> {
         let names = [
             "log.cleanup.policy",
@@ -33,6 +33,11 @@ impl BrokerConfig {
             "log.retention.bytes",
             "log.local.retention.ms",
             "log.local.retention.bytes",
+            "log.cleaner.max.compaction.lag.ms",
+            "log.message.timestamp.type",
+            "log.roll.ms",
+            "log.segment.bytes",
+            "offsets.retention.minutes",
         ];
         let changed = |name: &str| {
             let value = self.effective.effective_string(name)?;

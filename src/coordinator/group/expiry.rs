@@ -9,6 +9,7 @@ use crate::{GroupCoordinator, GroupError, Unavailable};
 use klamm_base::runtime::logging::{info, warn};
 use klamm_base::runtime::spawn_blocking;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -56,6 +57,11 @@ impl GroupCoordinator {
     }
 
     fn expire_offsets_now(&self) {
+        if self.runtime.partitions().holds_retention.load(Ordering::Relaxed) {
+            return;
+        }
+        // A restore can have stored it.
+        let retention = self.runtime.partitions().config().groups.offset_retention.max(self.config.offset_retention);
         let now = self.runtime.clock().settled();
         for slot in self.runtime.slots().iter().flatten() {
             let Ok(ids) = slot.read(|shard, _| shard.ids()) else { continue };
@@ -63,7 +69,7 @@ impl GroupCoordinator {
             for group in ids {
                 // After a failure, the next check tries again.
                 let _ = self.append_each(slot, |shard| shard.reconcile_topics(&group, &self.images.load()));
-                let expire = |shard: &mut Groups, _| shard.expire_offsets(&group, now, self.config.offset_retention);
+                let expire = |shard: &mut Groups, _| shard.expire_offsets(&group, now, retention);
                 let expired = self.runtime.update(slot, None, expire);
                 if let Ok(Done { value: count @ 1.., .. }) = expired {
                     info!(%group, offsets = count, "deleted expired offsets");

@@ -20,6 +20,7 @@ mod admission;
 mod batches;
 mod error;
 mod expiry;
+mod hold;
 mod markers;
 mod other_brokers;
 mod recovery;
@@ -29,6 +30,7 @@ mod state;
 
 pub use crate::types::ProducerIdAndEpoch;
 pub use error::TransactionError;
+pub use hold::HOLD_MAX;
 pub use shard::ListedTransaction;
 pub use state::{Transaction, TransactionProtocol, TransactionState};
 
@@ -71,6 +73,7 @@ pub struct TransactionCoordinator {
     router: Router,
     admissions: Batches<AddPartitionsToTxnTransaction>,
     markers: Batches<WritableTxnMarker>,
+    hold: watch::Sender<Option<hold::Hold>>,
 }
 
 impl TransactionCoordinator {
@@ -85,7 +88,7 @@ impl TransactionCoordinator {
         let runtime = Arc::new(Runtime::new(clock, partitions, groups.images.clone(), config.log_timeout));
         let admissions = Batches::new(router.clone());
         let markers = Batches::new(router.clone());
-        TransactionCoordinator { config, runtime, groups, router, admissions, markers }
+        TransactionCoordinator { config, runtime, groups, router, admissions, markers, hold: watch::Sender::new(None) }
     }
 
     /// Loads all transactions, and aborts those that are open in partitions but not in the log. Call it once, before any client is served.
@@ -247,12 +250,14 @@ impl TransactionCoordinator {
         new_id: Option<ProducerId>,
         sent_after: Instant,
     ) -> Result<ProducerIdAndEpoch, TransactionError> {
+        self.wait_for_release().await;
         self.update_and_end(id, |shard, now| {
             let known = shard.get(id).ok_or(TransactionError::InvalidProducerIdMapping)?;
             let may_be_late = protocol == TransactionProtocol::V1 && shard.may_have_begun_after(id, sent_after);
             match known.ended(producer, end, protocol, new_id, now.time)? {
                 EndOutcome::Already(producer) => Ok((None, producer)),
                 EndOutcome::Prepared(_) if may_be_late => Err(TransactionError::MayBeLate),
+                EndOutcome::Prepared(_) if self.current_hold().is_some() => Err(TransactionError::Concurrent),
                 EndOutcome::Prepared(next) => {
                     let producer = next.completed(now.time).map_or(producer, |completed| completed.producer);
                     Ok((Some(next), producer))

@@ -110,6 +110,11 @@ impl Transactions {
         entry.is_some_and(|entry| entry.transaction.protocol == TransactionProtocol::V1 && entry.known_since > time)
     }
 
+    /// Whether a commit may have only some of its markers.
+    pub(super) fn is_committing(&self) -> bool {
+        self.by_id.values().any(|entry| entry.transaction.state == TransactionState::PrepareCommit)
+    }
+
     /// The transaction, if it has timed out.
     pub(super) fn expired(&self, id: &TransactionalId, now: Instant) -> Option<&Transaction> {
         let entry = self.by_id.get(id)?;

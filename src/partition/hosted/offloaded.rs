@@ -10,6 +10,7 @@ use crate::runtime::timeout_at;
 use crate::storage::{Bound, FoundRecord, Log};
 use crate::types::{LeaderEpoch, Offset, TimestampMs};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use tokio::time::Instant;
 
 impl Partition {
@@ -33,6 +34,11 @@ impl Partition {
             Arc::new(RemoteLog::new(folder, cache.clone(), wake_readers))
         };
         self.remote.get_or_init(attach).clone()
+    }
+
+    /// The same, if [`attach_bucket`](Partition::attach_bucket) was called.
+    pub fn remote_log(&self) -> Option<&Arc<RemoteLog>> {
+        self.remote.get()
     }
 
     /// Repeats a read for as long as it needs a download, at most until the deadline.
@@ -118,6 +124,11 @@ impl Partition {
     /// Keeps the cleaner from this log, after its current round.
     pub async fn pause_compaction(&self) -> tokio::sync::MutexGuard<'_, ()> {
         self.compacting.lock().await
+    }
+
+    /// Keeps the next rounds of the cleaner below an offset; `None` ends that.
+    pub fn limit_compaction(&self, end: Option<Offset>) {
+        self.compaction_end.store(end.map_or(i64::MAX, |end| end.0), Ordering::Relaxed);
     }
 
     /// Removes the segments below an offset from the disk. Blocks on it.

@@ -18,6 +18,7 @@ use crate::types::{Offset, TimestampMs, TopicPartition};
 use std::cmp::Reverse;
 use std::collections::HashSet;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 /// A thread takes further logs into its group until they have this size together.
@@ -117,7 +118,7 @@ impl Maintenance {
         let log = partition.log();
         log.keep_tombstones_from(partition.full_copy_end());
         let Some(mut cleanable) = self.partitions.cleanable(partition) else { return Ok(false) };
-        cleanable.end = cleanable.end.min(durable);
+        cleanable.end = cleanable.end.min(durable).min(Offset(partition.compaction_end.load(Ordering::Relaxed)));
         let (since, now) = (Instant::now(), self.partitions.clock.settled());
         // The clock is not trusted, and tombstones would get wrong delete horizons.
         if now == TimestampMs(0) {

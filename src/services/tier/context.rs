@@ -1,23 +1,26 @@
 //! What all work on a bucket shares, and the report that follows from it.
 
+use super::failure::Failure;
 use super::memory::UploadMemory;
 use super::rates::Rates;
-use super::report::{Report, TopicReport};
+use super::report::{Report, TopicReport, late_ms};
 use crate::client::Router;
 use crate::config::TierConfig;
+use crate::coordinator::transaction::TransactionCoordinator;
 use crate::kraft::controller::Membership;
 use crate::kraft::membership::BrokerState;
 use crate::partition::{Bound, Partition, PartitionManager, Replica};
-use crate::remote::{Cache, Store, Throttle};
+use crate::remote::{Cache, Cut, Store, Throttle};
 use crate::runtime::Clock;
+use crate::runtime::logging::warn;
 use crate::types::{
     BrokerId, LeaderEpoch, Offset, PartitionIndex, TRANSACTIONS_TOPIC, TimestampMs, TopicId, TopicName,
 };
 use parking_lot::Mutex;
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::{Notify, Semaphore, watch};
 use tokio::time::Instant;
 
 /// How often the work looks at the logs that have changed.
@@ -29,6 +32,7 @@ pub(super) type Key = (TopicId, PartitionIndex);
 pub struct LocalBroker {
     pub membership: Arc<dyn Membership>,
     pub partitions: Arc<PartitionManager>,
+    pub transactions: Arc<TransactionCoordinator>,
     pub router: Router,
     pub clock: Clock,
 }
@@ -57,6 +61,10 @@ pub(super) struct Context {
     /// The topics that had objects when this broker began to write.
     pub(super) listed_topics: Mutex<Option<HashSet<TopicId>>>,
     pub(super) problem: Mutex<Option<String>>,
+    custodian_problems: Mutex<BTreeMap<Work, String>>,
+    /// The last cut of this custodian that all uploads have reached, with its generation.
+    pub(super) cut: watch::Sender<Option<(u32, Cut)>>,
+    pub(super) ends_fixed: Notify,
     pub(super) metadata_checked_at: Mutex<Option<TimestampMs>>,
     pub(super) statuses: Mutex<HashMap<Key, Status>>,
     /// When a failed request was last logged for any partition.
@@ -69,9 +77,26 @@ pub(super) struct Context {
     pub(super) sweep_permits: Semaphore,
 }
 
+/// A task of the custodian.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Work {
+    Cuts,
+    Removals,
+}
+
+/// The end of a partition in the last cut.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Target {
+    pub(super) epoch: LeaderEpoch,
+    pub(super) end: Offset,
+    pub(super) at: TimestampMs,
+    pub(super) round: i64,
+}
+
 /// The state of one replica.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Status {
+    pub(super) target: Option<Target>,
     pub(super) compared: Option<Compared>,
     pub(super) due_since: Option<TimestampMs>,
     pub(super) uploaded_at: Option<TimestampMs>,
@@ -131,6 +156,9 @@ impl Context {
             flushes: watch::Sender::new(0),
             listed_topics: Mutex::default(),
             problem: Mutex::new(Some("the bucket has not been read yet".into())),
+            custodian_problems: Mutex::default(),
+            cut: watch::Sender::new(None),
+            ends_fixed: Notify::new(),
             metadata_checked_at: Mutex::default(),
             statuses: Mutex::default(),
             logged_at: Mutex::default(),
@@ -184,9 +212,22 @@ impl Context {
             && image.brokers.values().find(|broker| !broker.fenced).is_some_and(|first| first.id == self.node_id)
     }
 
+    pub(super) fn late_after(&self) -> Duration {
+        Duration::from_millis(late_ms(self.config.interval.as_millis() as u64))
+    }
+
+    pub(super) fn record_result(&self, work: Work, result: Result<(), Failure>) {
+        let mut problems = self.custodian_problems.lock();
+        let Err(error) = result else { return drop(problems.remove(&work)) };
+        if problems.insert(work, error.to_string()).is_none() {
+            warn!(%error, "could not maintain the bucket");
+        }
+    }
+
     pub(super) fn report(&self) -> Report {
         let mut report = Report {
             url: self.config.url.clone().unwrap_or_default(),
+            takes_cuts: true,
             has_backup: self.config.backup,
             interval_ms: self.config.interval.as_millis() as u64,
             may_write: self.access().generation().is_some(),
@@ -196,6 +237,11 @@ impl Context {
             problems: self.problem.lock().iter().map(|problem| (self.node_id.0, problem.clone())).collect(),
             ..Report::default()
         };
+        if self.is_custodian() {
+            report
+                .problems
+                .extend(self.custodian_problems.lock().values().map(|problem| (self.node_id.0, problem.clone())));
+        }
         let holds_retention = self.holds_retention();
         for topic in self.local.partitions.hosted().topics() {
             let is_tiered = topic.is_tiered();

@@ -1,15 +1,13 @@
-//! The work that one broker does for the whole bucket: it backs up the metadata, and removes deleted topics.
+//! The work that one broker does for the whole bucket: it backs up the metadata, and lists the deleted topics.
 //!
-//! Invariants:
-//! * deletions follow a write of `cluster.json`, which shows that this cluster still owns the bucket;
-//! * metadata that lacks a topic of this generation, which no broker has seen deleted, does not replace the backup.
+//! Invariant: metadata that lacks a topic of this generation, which no broker has seen deleted, does not replace the backup.
 
 use super::context::Context;
 use super::failure::Failure;
+use super::history::Kind;
 use super::{portable, query};
 use crate::metadata::{ControlRecord, SnapshotWriter};
 use crate::remote::{Backup, ClusterRecord, Condition, Folder};
-use crate::runtime::logging::info;
 use crate::runtime::on_blocking_pool;
 use crate::types::{BrokerId, LeaderEpoch, Offset, TimestampMs, TopicId};
 use bytes::Bytes;
@@ -18,9 +16,6 @@ use std::time::Duration;
 use tokio::time::timeout;
 use uuid::Uuid;
 
-const METADATA: &str = "metadata";
-/// Between so many deletions, the metadata is backed up.
-const DELETIONS_PER_ROUND: usize = 2000;
 const LATE_WRITES_MAX: Duration = Duration::from_secs(3600);
 const REPORTS_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -29,12 +24,13 @@ pub(super) struct Custodian {
     /// The position of the last image that was looked at, and the CRC of its snapshot.
     seen: Option<(Offset, u32)>,
     /// Folders that this generation has never had, and empty ones, which some stores keep.
-    foreign: HashSet<TopicId>,
+    pub(super) foreign: HashSet<TopicId>,
     /// The other folders.
-    with_objects: HashSet<TopicId>,
-    pruned_at: Option<TimestampMs>,
-    /// A deleted topic has more objects.
-    is_deleting: bool,
+    pub(super) with_objects: HashSet<TopicId>,
+    /// The time of the last cut that was looked at.
+    seen_cut: Option<TimestampMs>,
+    /// Not all brokers take part in cuts.
+    pub(super) has_older_brokers: bool,
 }
 
 impl Custodian {
@@ -46,7 +42,7 @@ impl Custodian {
             return true;
         }
         self.seen = Some((position, crc));
-        self.is_deleting
+        cx.cut.borrow().as_ref().is_some_and(|(_, cut)| Some(cut.at) != self.seen_cut)
     }
 
     /// Brings the next `cluster.json` up to date.
@@ -83,6 +79,9 @@ impl Custodian {
     }
 
     async fn back_up(&mut self, cx: &Context, record: &mut ClusterRecord) -> Result<(), Failure> {
+        // The metadata must be at least as new.
+        let cut = cx.cut.borrow().clone();
+        self.seen_cut = cut.as_ref().map(|(_, cut)| cut.at);
         let (bytes, mut backup) = snapshot(cx).await;
         backup.generation = record.generation;
         self.seen = Some((backup.offset, backup.crc32c));
@@ -95,45 +94,23 @@ impl Custodian {
             Some(_) | None => drop(cx.store.put(&backup.key, bytes, Condition::Always).await?),
         }
         let report = timeout(REPORTS_TIMEOUT, query::gather(&cx.local.router)).await.ok().and_then(Result::ok);
-        let complete_at =
-            report.and_then(|report| report.records_age_ms()).map(|age| TimestampMs(backup.checked_at.0 - age as i64));
+        self.has_older_brokers = report.as_ref().map_or(self.has_older_brokers, |report| !report.takes_cuts);
+        let cut = cut.filter(|(generation, _)| *generation == record.generation).map(|(_, cut)| cut);
+        let complete_at = if self.has_older_brokers {
+            report.and_then(|report| report.records_age_ms()).map(|age| TimestampMs(backup.checked_at.0 - age as i64))
+        } else {
+            backup.cut = cut.or_else(|| earlier?.cut.clone());
+            backup.cut.as_ref().map(|cut| cut.at)
+        };
         backup.complete_at = complete_at.or(earlier.and_then(|earlier| earlier.complete_at));
         record.backup = Some(backup);
+        record.backs_up = true;
         Ok(())
     }
 
-    /// Deletes what is due according to the `cluster.json` that was just written.
-    pub(super) async fn delete_due(&mut self, cx: &Context, record: &ClusterRecord) -> Result<(), Failure> {
-        if record.backup.is_some() && self.pruned_at.is_none_or(|at| cx.is_delay_over(at)) {
-            cx.store.delete(outdated_snapshots(cx, record).await?).await?;
-            self.pruned_at = Some(cx.now());
-        }
-        let mut room = DELETIONS_PER_ROUND;
-        self.is_deleting = true;
-        for (id, since) in &record.deleted {
-            if !self.with_objects.contains(id)
-                || !cx.is_delay_over(*since)
-                || cx.local.membership.image().topic_by_id(*id).is_some()
-            {
-                continue;
-            }
-            let room_before = room;
-            for folder in Folder::of_topic(&cx.store, *id).await? {
-                let keys: Vec<_> = folder.list().await?.keys().take(room).map(|name| folder.key(name)).collect();
-                room -= keys.len();
-                cx.store.delete(keys).await?;
-                if room == 0 {
-                    return Ok(());
-                }
-            }
-            if room == room_before {
-                self.foreign.insert(*id);
-            } else {
-                info!(topic_id = %id, "removed a deleted topic from the bucket");
-            }
-        }
-        self.is_deleting = false;
-        Ok(())
+    /// The time of the metadata or of the cut, whichever is older.
+    pub(super) fn time_of(&self, backup: &Backup) -> Option<TimestampMs> {
+        if self.has_older_brokers { Some(backup.checked_at) } else { backup.cut.as_ref().map(|cut| cut.at) }
     }
 }
 
@@ -142,23 +119,6 @@ async fn is_intact(cx: &Context, backup: &Backup) -> Result<bool, Failure> {
         Err(error) if error.is_damage() => Ok(false),
         other => Ok(other.map(|_| true)?),
     }
-}
-
-/// The snapshots that were replaced before the delay, except those that `cluster.json` names.
-async fn outdated_snapshots(cx: &Context, record: &ClusterRecord) -> Result<Vec<String>, Failure> {
-    let parse = |(name, _): (String, u64)| {
-        let (time, _) = name.strip_suffix(".checkpoint")?.split_once('-').filter(|(_, crc)| crc.len() == 8)?;
-        Some((TimestampMs(time.parse().ok()?), format!("{METADATA}/{name}")))
-    };
-    let mut all: Vec<_> = cx.store.list(METADATA).await?.objects.into_iter().filter_map(parse).collect();
-    all.sort_unstable();
-    let replaced = all
-        .windows(2)
-        .filter(|pair| pair[1].0 <= record.written_at && cx.is_delay_over(pair[1].0))
-        .map(|pair| pair[0].1.clone());
-    Ok(replaced
-        .filter(|key| record.backup.iter().chain(&record.before_claims).all(|backup| backup.key != *key))
-        .collect())
 }
 
 /// The current metadata. Elections do not change these bytes.
@@ -173,7 +133,7 @@ async fn snapshot(cx: &Context) -> (Bytes, Backup) {
         let header = [ControlRecord::SnapshotHeader(Default::default())];
         let bytes = SnapshotWriter::write(&single, LeaderEpoch(0), TimestampMs(0), &header);
         let crc32c = crc32c::crc32c(&bytes);
-        let key = format!("{METADATA}/{checked_at}-{crc32c:08x}.checkpoint");
+        let key = Kind::Snapshot.key(checked_at, crc32c);
         let position = image.position;
         (
             bytes.into(),

@@ -57,6 +57,8 @@ pub enum Failure {
         "a later leader or cluster has written the manifest. If that stays so, and this is the cluster in use, run `klamm tier claim`"
     )]
     Fenced,
+    #[error("the backup has no new consistent cut: {0}")]
+    NoCut(String),
     #[error("the new replica waits until its leader has written the manifest")]
     Unclaimed,
     #[error(

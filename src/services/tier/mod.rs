@@ -8,15 +8,17 @@
 //! | work | runs on | file |
 //! |---|---|---|
 //! | get and renew the right to write | every broker | `ownership.rs` |
-//! | back up the metadata; remove deleted topics | the unfenced broker with the lowest id | `custodian.rs` |
+//! | back up the metadata, take cuts, remove deleted topics | the unfenced broker with the lowest id | `custodian.rs`, `cut/`, `removals.rs` |
 //! | upload, apply retention, sweep | the leader of each partition | `replica/` |
 //! | offload segments; start a new replica | each replica | `replica/` |
 //! | restore, verify | the command line | `restore/`, `verify.rs` |
 
 mod context;
 mod custodian;
+mod cut;
 mod deletions;
 mod failure;
+mod history;
 mod lease;
 mod manifests;
 mod memory;
@@ -25,6 +27,7 @@ mod parts;
 mod portable;
 pub mod query;
 mod rates;
+mod removals;
 mod replica;
 pub mod report;
 pub mod restore;
@@ -87,7 +90,11 @@ impl Tier {
     }
 
     pub fn tasks(&self) -> Vec<Task> {
-        vec![Box::pin(self.ownership.clone().run()), Box::pin(scheduler::run(self.cx.clone()))]
+        vec![
+            Box::pin(self.ownership.clone().run()),
+            Box::pin(scheduler::run(self.cx.clone())),
+            Box::pin(cut::rounds::run(self.cx.clone())),
+        ]
     }
 
     pub fn store(&self) -> &Store {
@@ -114,6 +121,7 @@ impl Tier {
                 Ok(Reply::Done)
             }
             Query::Vouch { broker, incarnation } => Ok(self.ownership.vouch(broker, incarnation)),
+            Query::Cut(step) => cut::leader::answer(&self.cx, step).map(Reply::Cut),
             Query::PreviewClaim => self.ownership.preview_claim().await.map(Reply::Warnings),
             Query::Claim => self.ownership.claim().await.map(|()| Reply::Done),
         };

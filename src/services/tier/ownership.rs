@@ -12,13 +12,15 @@ use super::deletions::Deletions;
 use super::failure::Failure;
 use super::lease::{Lease, Stage};
 use super::query::{self, Query, Reply};
+use super::removals::Removals;
 use crate::remote::{self, ClusterRecord, Condition, Folder};
 use crate::runtime::logging::{info, warn};
 use crate::runtime::on_blocking_pool;
-use crate::types::{BrokerId, TopicId};
-use futures_util::future::join_all;
+use crate::types::{BrokerId, TimestampMs, TopicId};
+use futures_util::future::{join_all, select};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -34,6 +36,7 @@ pub(super) struct Ownership {
     cx: Arc<Context>,
     lease: Mutex<Option<Lease>>,
     deletions: Deletions,
+    removals: Removals,
     /// Held during a renewal or a claim.
     custodian: tokio::sync::Mutex<Custodian>,
 }
@@ -42,6 +45,7 @@ impl Ownership {
     pub(super) fn new(cx: Arc<Context>, lease: Option<Lease>) -> Ownership {
         Ownership {
             deletions: Deletions::read(&cx),
+            removals: Removals::default(),
             cx,
             lease: Mutex::new(lease),
             custodian: tokio::sync::Mutex::default(),
@@ -55,21 +59,33 @@ impl Ownership {
             *cx.problem.lock() = None;
             return std::future::pending().await;
         }
-        futures_util::future::join(self.deletions.save_changes(cx), self.renew_regularly()).await;
+        futures_util::future::join3(self.deletions.save_changes(cx), self.removals.run(cx), self.renew_regularly())
+            .await;
     }
 
     async fn renew_regularly(&self) {
         let cx = &*self.cx;
         let mut flushes = cx.flushes.subscribe();
-        let mut done_round = None;
+        let mut cuts = cx.cut.subscribe();
+        let mut seen_flushes = 0;
+        let mut renewed_at = None;
         let mut failing_since: Option<Instant> = None;
         loop {
-            let round = Some(cx.round());
             let mut custodian = self.custodian.lock().await;
-            let has_deletions = !self.deletions.pending(cx).is_empty();
-            if round != done_round || has_deletions || (cx.is_custodian() && custodian.has_work(cx).await) {
+            let flush_count = *flushes.borrow_and_update();
+            let is_flushed = std::mem::replace(&mut seen_flushes, flush_count) != flush_count;
+            let mut pause_max = RETRY_PAUSE_MAX.min(cx.config.interval);
+            if renewed_at.is_none_or(|at| self.is_due(at))
+                || !self.deletions.pending(cx).is_empty()
+                || (cx.is_custodian() && custodian.has_work(cx).await)
+                || (is_flushed && (custodian.has_older_brokers || !self.is_still_member().await))
+            {
+                let began = cx.now();
                 let renewed = self.renew(&mut custodian).await;
-                done_round = round.filter(|_| renewed.is_ok());
+                renewed_at = renewed.is_ok().then_some(began);
+                if matches!(renewed, Err(Failure::ReadOnly(_) | Failure::OtherCluster(_) | Failure::LacksTopic(_))) {
+                    pause_max = cx.config.interval;
+                }
                 failing_since = renewed.is_err().then(|| failing_since.unwrap_or_else(Instant::now));
                 match renewed {
                     Ok(()) => *cx.problem.lock() = None,
@@ -79,10 +95,24 @@ impl Ownership {
                 }
             }
             drop(custodian);
-            let retry_pause =
-                |since: Instant| since.elapsed().clamp(RETRY_PAUSE_MIN, RETRY_PAUSE_MAX.min(cx.config.interval));
-            let _ = timeout(failing_since.map_or(cx.tick(), retry_pause), flushes.changed()).await;
+            let pause = failing_since.map_or(cx.tick(), |since| since.elapsed().clamp(RETRY_PAUSE_MIN, pause_max));
+            let _ = timeout(pause, select(pin!(flushes.changed()), pin!(cuts.changed()))).await;
         }
+    }
+
+    /// Each broker has its own moment in an interval, because some stores allow one write of an object in a second. The first quarter is
+    /// for the cut.
+    fn is_due(&self, renewed_at: TimestampMs) -> bool {
+        let cx = &*self.cx;
+        let brokers = &cx.local.membership.image().brokers;
+        let rank = brokers.keys().filter(|id| **id < cx.node_id).count() as i64;
+        let quarter = cx.config.interval.as_millis() as i64 / 4;
+        let shifted = TimestampMs(cx.now().0 - quarter - 3 * quarter / brokers.len().max(1) as i64 * rank);
+        cx.interval_at(shifted) > cx.interval_at(renewed_at) || cx.now() < renewed_at
+    }
+
+    async fn is_still_member(&self) -> bool {
+        self.admit().await.is_ok_and(|(record, _)| Some(record.generation) == self.cx.access().generation())
     }
 
     fn report(&self, failure: &Failure) {
@@ -109,13 +139,15 @@ impl Ownership {
             *cx.metadata_checked_at.lock() = None;
             return self.write(&mut record, condition).await.map(|()| self.deletions.remove(&deleted));
         }
+        custodian.foreign.extend(self.removals.empty.lock().drain());
         let prepared = custodian.prepare(cx, &mut record).await;
         self.write_past_renewals(&found, &mut record, condition).await?;
         self.deletions.remove(&deleted);
         prepared?;
         *cx.metadata_checked_at.lock() =
-            record.backup.as_ref().filter(|_| cx.config.backup).map(|backup| backup.checked_at);
-        custodian.delete_due(cx, &record).await
+            record.backup.as_ref().filter(|_| cx.config.backup).and_then(|backup| custodian.time_of(backup));
+        self.removals.request(record, &custodian.with_objects);
+        Ok(())
     }
 
     /// Writes the record even if other members have renewed their tokens since it was `found`. They would overtake each slow backup.
@@ -262,6 +294,7 @@ impl Ownership {
         let lease = Lease { bucket_id: record.bucket_id, stage, tokens: Some(tokens) };
         self.save(lease.clone()).await?;
         record.members.insert(cx.node_id, tokens[1]);
+        record.backs_up &= cx.config.backup;
         record.written_at = cx.now();
         record.interval_ms = cx.config.interval.as_millis() as i64;
         record.write(&cx.store, condition).await?;

@@ -1,5 +1,6 @@
 //! A tagged field of DescribeLogDirs, with which a command or a broker asks a broker about its bucket. Both directions are JSON.
 
+use super::cut::{Progress, Step};
 use super::report::Report;
 use crate::client::{Error, Router};
 use crate::types::{BrokerId, TopicId};
@@ -19,6 +20,7 @@ pub enum Query {
     },
     PreviewClaim,
     Claim,
+    Cut(Step),
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -32,6 +34,7 @@ pub enum Reply {
         is_restored: bool,
     },
     Warnings(Vec<String>),
+    Cut(Progress),
     Failed(String),
 }
 

@@ -14,11 +14,13 @@ const MONTH_MS: f64 = 30.0 * 24.0 * 3600.0 * 1000.0;
 pub struct Report {
     pub url: String,
     pub has_backup: bool,
+    /// Release 0.3.0 does not.
+    pub takes_cuts: bool,
     pub interval_ms: u64,
     pub may_write: bool,
     /// The brokers name different buckets.
     pub is_split: bool,
-    /// Only the broker that backs the metadata up has it.
+    /// The age of the metadata and of the cut. Only the broker that backs them up has it.
     pub metadata_age_ms: Option<u64>,
     pub cache_bytes: u64,
     /// The writes and the reads at the recent rate; `None` unless each broker has counted for an interval.
@@ -74,6 +76,7 @@ impl Report {
                 format!("it uses {}, so no bucket has all records. Give all brokers the same url", other.url),
             ));
         }
+        self.takes_cuts &= other.takes_cuts;
         self.may_write &= other.may_write;
         self.metadata_age_ms = self.metadata_age_ms.or(other.metadata_age_ms);
         self.cache_bytes += other.cache_bytes;
@@ -97,7 +100,7 @@ impl Report {
     }
 
     pub fn is_healthy(&self) -> bool {
-        let is_current = !self.has_backup || self.backup_age_ms().is_some_and(|age| age <= self.late_ms());
+        let is_current = !self.has_backup || self.backup_age_ms().is_some_and(|age| age <= late_ms(self.interval_ms));
         let are_topics_fine = self.topics.values().all(|topic| self.cause(topic).is_none());
         self.may_write && self.problems.is_empty() && are_topics_fine && is_current
     }
@@ -108,7 +111,7 @@ impl Report {
             Some(problem) => problem,
             None if topic.led < topic.partitions => "a partition has no leader that reports on the bucket",
             None if topic.compared < topic.partitions => "a partition has not been compared with the bucket yet",
-            None if topic.lag_ms > self.late_ms() => "uploads are behind; check the store and the throttle",
+            None if topic.lag_ms > late_ms(self.interval_ms) => "uploads are behind; check the store and the throttle",
             None if self.has_backup && self.may_write && topic.complete_age_ms().is_none() => {
                 "the first backup is not complete yet"
             }
@@ -131,10 +134,11 @@ impl Report {
         let writes = 2.0 * topic.busy as f64 * MONTH_MS / self.interval_ms.max(1) as f64;
         topic.bucket_bytes as f64 * DOLLARS_PER_BYTE_MONTH + writes * DOLLARS_PER_WRITE
     }
+}
 
-    fn late_ms(&self) -> u64 {
-        self.interval_ms.saturating_mul(3).max(10_000)
-    }
+/// The age at which a backup or an upload is a problem.
+pub(super) fn late_ms(interval_ms: u64) -> u64 {
+    interval_ms.saturating_mul(3).max(10_000)
 }
 
 impl TopicReport {

@@ -44,6 +44,7 @@ pub(super) async fn run(cx: Arc<Context>) {
                 None
             }
             _ = flushes.changed() => None,
+            () = cx.ends_fixed.notified() => None,
             () = sleep_until(next_tick) => None,
             _ = applied.changed() => {
                 next_tick = next_tick.min(Instant::now() + cx.tick() / 20);

@@ -1,8 +1,8 @@
 //! Checks a bucket against its manifests. Changes nothing, and can run beside its brokers.
 
 use super::context::belongs_in_backup;
-use super::restore::read_metadata;
-use crate::remote::{ClusterRecord, Error, Folder, Manifest, Part, Store, offsets_of};
+use super::history::read_metadata;
+use crate::remote::{ClusterRecord, Cut, Error, Folder, Manifest, Part, Store, offsets_of};
 use crate::types::{PartitionIndex, TopicId};
 use futures_util::{StreamExt, stream};
 use std::collections::{BTreeMap, BTreeSet};
@@ -45,6 +45,9 @@ pub async fn verify(store: &Arc<Store>, depth: Depth) -> Result<Verified, Error>
     let mut image = None;
     if let Some((record, backup)) = record.as_ref().and_then(|record| Some((record, record.backup.as_ref()?))) {
         let is_current = record.is_within_pause(backup.checked_at, record.written_at);
+        if let Some(cut) = &backup.cut {
+            verified.unless_damaged(Cut::read(store, &cut.key).await)?;
+        }
         image = verified.unless_damaged(read_metadata(store, backup).await)?.filter(|_| is_current);
     }
     let expected = image.iter().flat_map(|image| image.topics()).filter(|topic| belongs_in_backup(&topic.name));

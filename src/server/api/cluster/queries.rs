@@ -48,7 +48,7 @@ async fn describe_bucket(bucket: &Tier, call: &Call<'_>, query: &[u8]) -> Result
     let query = serde_json::from_slice(query).map_err(|_| ErrorCode::InvalidRequest)?;
     let operation = match query {
         tier::Query::Report if !call.allows(Operation::ClusterAction, Resource::Cluster) => Operation::Describe,
-        tier::Query::Report | tier::Query::Vouch { .. } => Operation::ClusterAction,
+        tier::Query::Report | tier::Query::Vouch { .. } | tier::Query::Cut(_) => Operation::ClusterAction,
         tier::Query::Flush | tier::Query::PreviewClaim | tier::Query::Claim => Operation::Alter,
     };
     call.authorize(operation, Resource::Cluster)?;

@@ -47,6 +47,12 @@ impl Session {
         }
         self.publish_problem();
         self.is_changed |= self.sweep.as_ref().is_some_and(RunningSweep::has_result);
+        let is_behind =
+            self.target().zip(self.claimed.as_ref()).is_some_and(|(target, (manifest, _))| manifest.end < target.end);
+        self.is_changed |= is_behind;
+        if !is_behind || self.failing.is_some() {
+            self.partition.limit_compaction(None);
+        }
         let has_work =
             self.is_changed || self.has_more || self.needs_reload || self.done_round != Some(self.cx.round());
         let may_retry = |(_, retry_at)| Instant::now() >= retry_at || self.tried_round != self.cx.round();

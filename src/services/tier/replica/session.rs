@@ -7,7 +7,7 @@ use crate::partition::{Partition, ReadError};
 use crate::remote::{Condition, Description, Folder, Manifest, RemoteLog, Version};
 use crate::runtime::on_blocking_pool;
 use crate::storage::{Damage, Log};
-use crate::tier::context::{Access, Context, Status, key_of};
+use crate::tier::context::{Access, Context, Status, Target, key_of};
 use crate::tier::failure::Failure;
 use crate::types::{LeaderEpoch, Offset, TimestampMs};
 use std::collections::BTreeMap;
@@ -75,7 +75,8 @@ pub(super) enum Occasion {
 
 impl Session {
     pub(in crate::tier) fn new(cx: Arc<Context>, partition: Arc<Partition>) -> Session {
-        cx.statuses.lock().insert(key_of(&partition), Status::default());
+        let reset = |status: &mut Status| *status = Status { target: status.target, ..Status::default() };
+        cx.statuses.lock().entry(key_of(&partition)).and_modify(reset).or_default();
         Session {
             remote: partition.attach_bucket(&cx.store, &cx.cache),
             cx,
@@ -124,6 +125,11 @@ impl Session {
 
     pub(super) fn update_status<T>(&self, update: impl FnOnce(&mut Status) -> T) -> T {
         update(self.cx.statuses.lock().entry(key_of(&self.partition)).or_default())
+    }
+
+    /// The end of this leader in the last cut.
+    pub(super) fn target(&self) -> Option<Target> {
+        self.update_status(|status| status.target).filter(|target| target.epoch == self.role.epoch)
     }
 
     /// Runs work that blocks on the disk.

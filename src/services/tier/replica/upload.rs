@@ -57,6 +57,11 @@ impl Session {
     pub(super) async fn upload_due(&mut self, occasion: Occasion) -> Result<(), Failure> {
         let now = self.cx.now();
         let committed = self.committed_end();
+        let cut = self.target();
+        let complete_at = |end| {
+            let has_all = committed.is_some_and(|committed| committed <= end);
+            if has_all { Some(now) } else { cut.filter(|cut| cut.end <= end).map(|cut| cut.at) }
+        };
         let target = self.upload_end(occasion).await?;
         let before = self.manifest();
         let log_start = self.log().log_start();
@@ -73,7 +78,7 @@ impl Session {
             }
             match self.add_parts(next, target, Extent::Step).await? {
                 Some(mut next) => {
-                    next.complete_at = committed.filter(|end| *end <= next.end).map(|_| now).or(next.complete_at);
+                    next.complete_at = complete_at(next.end).or(next.complete_at);
                     self.merge_small_parts(&mut next).await;
                     self.seal_runs(&mut next).await?;
                     self.commit(next).await?;
@@ -87,9 +92,7 @@ impl Session {
         if end >= target {
             self.update_status(|status| status.due_since = None);
         }
-        if committed.is_some_and(|committed| committed <= end) {
-            self.complete_at = Some(now);
-        }
+        self.complete_at = complete_at(end).max(self.complete_at.min(Some(now)));
         Ok(())
     }
 
@@ -101,15 +104,19 @@ impl Session {
     /// The end of the records that should be in the bucket now.
     async fn upload_end(&self, occasion: Occasion) -> Result<Offset, Failure> {
         let committed = self.log().high_watermark();
-        if self.backs_up() && occasion == Occasion::Interval {
+        let target = self.target();
+        // Records beyond a cut may be set aside after a restore, so they wait for the next one, unless that fails to come.
+        let expects_cut = target.is_some_and(|target| target.round.abs_diff(self.cx.round()) <= 1);
+        if self.backs_up() && occasion == Occasion::Interval && !expects_cut {
             return Ok(committed);
         }
+        let in_cut = target.map_or(Offset::ZERO, |target| target.end.min(committed));
         if self.partition.config().tiering != Tiering::On || committed <= self.manifest().end {
-            return Ok(Offset::ZERO);
+            return Ok(in_cut);
         }
         let lag = self.partition.config().upload_lag;
         let closed = self.due_end(lag).await?.min(self.log().active_start());
-        Ok(closed.max(self.local_due_end(occasion).await?).min(committed))
+        Ok(closed.max(self.local_due_end(occasion).await?).clamp(in_cut, committed))
     }
 
     /// Replaces all parts by the local log, which must be complete.

@@ -13,18 +13,19 @@ pub use error::Error;
 pub use logs::State;
 
 use super::context::belongs_in_backup;
+use super::history::read_metadata;
 use super::lease::{Lease, Stage};
 use super::portable;
 use crate::config::{BrokerConfig, DynamicSettings, LogConfig, Mirrored};
 use crate::coordinator::RestoredOffsets;
 use crate::kraft::quorum::{Quorum, QuorumConfig};
 use crate::metadata::records::{ConfigRecord, resource_type};
-use crate::metadata::{ClusterImage, Replay, Topic};
+use crate::metadata::{ClusterImage, Topic};
 use crate::remote::{self, Backup, ClusterRecord, Folder, Store};
 use crate::runtime::{Clock, Disk};
 use crate::storage::{Bound, DataDirectory, Minimum};
 use crate::types::{
-    BrokerId, ClusterId, LeaderEpoch, METADATA_FOLDER, OFFSETS_TOPIC, PartitionIndex, TimestampMs, TopicId, TopicName,
+    BrokerId, LeaderEpoch, METADATA_FOLDER, OFFSETS_TOPIC, PartitionIndex, TimestampMs, TopicId, TopicName,
     TopicPartition,
 };
 use error::Losses;
@@ -65,13 +66,6 @@ pub struct RestoredTopic {
     pub newest: Option<TimestampMs>,
     /// It has all records that were committed before this time; `None` if that is unknown.
     pub complete_at: Option<TimestampMs>,
-}
-
-pub(super) async fn read_metadata(store: &Store, backup: &Backup) -> Result<ClusterImage, remote::Error> {
-    let bytes = store.get_checked(&backup.key, backup.crc32c).await?;
-    let mut replay = Replay::new(ClusterId::random());
-    replay.snapshot(backup.position(), &bytes).map_err(|error| remote::Error::damaged(&backup.key, error))?;
-    Ok(replay.image().clone())
 }
 
 impl Restore<'_> {
