@@ -263,7 +263,7 @@ impl Builder {
     }
 }
 
-/// Fills the data directory from a bucket. Its cluster may be running, so a topic that is just being created is no error.
+/// Fills the data directory from a bucket. What the bucket lacks is only a warning.
 async fn restore(url: String, config: &BrokerConfig) -> Result<(), restore::Error> {
     let path = config.data_dir.clone();
     let node_id = config.node_id;
@@ -276,6 +276,9 @@ async fn restore(url: String, config: &BrokerConfig) -> Result<(), restore::Erro
                 node_id,
                 is_partial: true,
                 state: restore::State::Current,
+                tiers_all: false,
+                without: &[],
+                announce: &|_, _| {},
             }
             .run(),
         )

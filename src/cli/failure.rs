@@ -61,7 +61,7 @@ pub(super) fn explain_with_hint(failure: &Failure, hint: &str) -> ExitCode {
         Failure::Client(Error::Usage(_))
         | Failure::Schema(schema::Error::Config(_))
         | Failure::Bucket(remote::Error::Settings(_))
-        | Failure::Restore(restore::Error::NotEmpty(_)) => USAGE,
+        | Failure::Restore(restore::Error::NotEmpty(_) | restore::Error::Selection(_)) => USAGE,
         Failure::Client(
             Error::Refused(_) | Error::Unsupported { .. } | Error::Unreadable { .. } | Error::Damaged(_),
         )

@@ -115,7 +115,8 @@ fn topic_id(partitions: &BTreeMap<PartitionIndex, FoundPartition>) -> Option<Top
     partitions.values().find_map(|found| found.topic_id)
 }
 
-fn config_record(topic: &TopicName, (name, value): &(&str, &str)) -> MetadataRecord {
+/// Sets a setting of a topic.
+pub fn config_record(topic: &TopicName, (name, value): &(&str, &str)) -> MetadataRecord {
     let (resource_name, value) = (topic.to_string(), Some((*value).into()));
     ConfigRecord { resource_type: resource_type::TOPIC, resource_name, name: (*name).into(), value }.into()
 }
@@ -190,7 +191,8 @@ fn indexes(partitions: &BTreeMap<PartitionIndex, FoundPartition>) -> impl Iterat
     (0..=partitions.keys().last().map_or(0, |last| last.0)).map(PartitionIndex)
 }
 
-fn closing_acls() -> impl Iterator<Item = MetadataRecord> {
+/// ACLs that only keep a broker closed.
+pub fn closing_acls() -> impl Iterator<Item = MetadataRecord> {
     ResourceType::ALL.iter().map(|&resource_type| {
         let acl = Acl {
             resource_type,

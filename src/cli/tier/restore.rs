@@ -3,6 +3,7 @@
 use crate::output::{Output, Table, cells};
 use crate::remote::Store;
 use crate::types::{BrokerId, IsoTime, TimestampMs};
+use crate::units::size;
 use crate::{Failure, printable, run_to_end};
 use clap::Args;
 use klamm_services::tier::restore::{Restore, Restored, State};
@@ -13,7 +14,7 @@ use std::process::ExitCode;
 pub(crate) struct Arguments {
     /// URL of the bucket, such as s3://bucket/prefix. The command does not change the bucket.
     url: String,
-    /// New data directory, which must be empty or not exist.
+    /// New data directory, which must be empty or not exist. An interrupted restore continues there.
     directory: PathBuf,
     /// Node ID of the broker.
     #[arg(long, value_name = "ID", default_value_t = 1, value_parser = clap::value_parser!(i32).range(0..))]
@@ -27,6 +28,15 @@ pub(crate) struct Arguments {
     /// Restore the cluster as it was before the last `klamm tier claim`; with =N, before the last N claims.
     #[arg(long, value_name = "N", num_args = 0..=1, require_equals = true, default_missing_value = "1", conflicts_with = "set_aside")]
     before_claim: Option<usize>,
+    /// Also restore what was uploaded after the last consistent cut. Transactions can be incomplete, and groups ahead of their output.
+    #[arg(long, conflicts_with_all = ["set_aside", "before_claim"])]
+    newest: bool,
+    /// Tier all topics that are not compacted, so that their records stay in the bucket.
+    #[arg(long)]
+    tiered: bool,
+    /// Leave a topic out. The option can be repeated.
+    #[arg(long, value_name = "TOPIC")]
+    without: Vec<String>,
     #[command(flatten)]
     output: Output,
 }
@@ -38,17 +48,22 @@ pub(crate) fn run(arguments: &Arguments) -> ExitCode {
 }
 
 async fn restore(
-    Arguments { url, directory, node_id, partial, set_aside, before_claim, output }: &Arguments,
+    Arguments { url, directory, node_id, partial, set_aside, before_claim, newest, tiered, without, output }: &Arguments,
 ) -> Result<ExitCode, Failure> {
     let restore = Restore {
         store: &Store::open_for_command(url)?,
         path: directory,
         node_id: BrokerId(*node_id),
         is_partial: *partial,
+        tiers_all: *tiered,
+        without,
+        announce: &|needed, free| eprintln!("klamm: the restore needs {}; the disk has {}", size(needed), size(free)),
         state: if let Some(count) = before_claim {
             State::BeforeClaim(*count)
         } else if *set_aside {
             State::SetAside
+        } else if *newest {
+            State::Newest
         } else {
             State::Current
         },

@@ -14,7 +14,7 @@ pub enum Failure {
     Read(#[from] ReadError),
     #[error("could not access klamm.bucket in the data directory: {0}")]
     Lease(std::io::Error),
-    #[error("`klamm restore` was interrupted here. Empty the directory, and restore it again")]
+    #[error("`klamm restore` was interrupted here. Run it again, so that it continues")]
     UnfinishedRestore,
     #[error("the old records of {0} are only in a bucket. Set its url in [tier], or KLAMM_TIER_URL")]
     NoBucket(TopicPartition),
@@ -44,7 +44,7 @@ pub enum Failure {
     Unconfirmed,
     #[error(
         "the bucket has topic {0}, which this cluster lacks but has not deleted, so its metadata may be outdated and is not backed up. \
-         Get the topic back with `klamm restore --partial`, or give it up with `klamm tier claim --force`"
+         Get the topic back with `klamm restore --topic {0}`. Then, or to give it up, run `klamm tier claim --force`"
     )]
     LacksTopic(crate::types::TopicName),
     #[error(

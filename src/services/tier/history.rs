@@ -2,7 +2,7 @@
 
 use crate::metadata::{ClusterImage, Replay};
 use crate::remote::{Backup, Error, Store};
-use crate::types::{ClusterId, TimestampMs};
+use crate::types::{ClusterId, LeaderEpoch, Offset, TimestampMs};
 
 const FOLDER: &str = "metadata";
 
@@ -55,6 +55,22 @@ impl History {
             all
         };
         Ok(History { snapshots: select(Kind::Snapshot), cuts: select(Kind::Cut) })
+    }
+}
+
+impl Entry {
+    /// What the name of a snapshot shows.
+    pub(super) fn to_backup(&self) -> Backup {
+        Backup {
+            key: self.key.clone(),
+            crc32c: self.crc32c,
+            generation: 0,
+            offset: Offset(1),
+            epoch: LeaderEpoch(1),
+            checked_at: self.at,
+            complete_at: None,
+            cut: None,
+        }
     }
 }
 

@@ -14,7 +14,7 @@ use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
-const FILE_NAME: &str = "klamm.bucket";
+pub(super) const FILE_NAME: &str = "klamm.bucket";
 const FILE_BYTES: usize = 512;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -53,6 +53,7 @@ impl DataDirectory {
         checkpoint::sync_directory(disk, &directory)?;
         checkpoint::sync_directory(disk, &self.path)?;
         let log = self.recover_log(name, topic_id, config, clock, Source::ThisProcess { start: None })?;
+        self.failed.lock().mark_opened(name);
         log.flush_and_move_recovery_point()?;
         Ok(log)
     }

@@ -21,8 +21,15 @@ pub enum Error {
     Directory(PathBuf, std::io::Error),
     #[error("{} is not empty. A restore needs a new directory", .0.display())]
     NotEmpty(PathBuf),
-    #[error("the bucket has no metadata, because its brokers had no `backup = true` in [tier]")]
-    NoBackup,
+    #[error(
+        "the restore needs {} MiB more, but the disk has {} MiB. --tiered leaves all but compacted topics in the bucket, and \
+         --without TOPIC leaves one out", .needed.div_ceil(1 << 20), .free >> 20
+    )]
+    NoSpace { needed: u64, free: u64 },
+    #[error("the running cluster has replaced objects during the restore. Repeat the command")]
+    Outdated,
+    #[error("{0}")]
+    Selection(String),
     #[error("the bucket has no backup from before that claim")]
     NoClaim,
     #[error("{0}. To restore the rest, add --partial")]
@@ -32,6 +39,8 @@ pub enum Error {
 /// What a restore could not get.
 pub(super) struct Losses {
     pub(super) are_allowed: bool,
+    /// Whether objects that a running cluster has removed lead to another attempt.
+    pub(super) may_retry: bool,
     pub(super) found: RefCell<Vec<String>>,
 }
 

@@ -1,57 +1,42 @@
-//! Restores the log of one partition.
+//! Restores the log of one partition, or continues one that an interrupted restore has left.
 
 use super::error::{Error, Losses};
+use super::plan::Plan;
 use crate::config::LogConfig;
 use crate::partition::FetchedRecords;
 use crate::record::{BatchInfo, EndMarker, TransactionEnd, stamp};
-use crate::remote::{Folder, Manifest, Part};
+use crate::remote::Part;
 use crate::runtime::Clock;
 use crate::storage::{DataDirectory, Log, ProducerReplay, Seed};
-use crate::types::{LeaderEpoch, Offset, TopicPartition};
-use futures_util::{StreamExt, stream};
+use crate::tier::parts::whole_batches;
+use crate::types::{LeaderEpoch, Offset};
+use std::path::PathBuf;
 use std::sync::Arc;
+use std::{fs, io};
 
-const DOWNLOADS_AT_ONCE: usize = 3;
-
-/// Which state of a bucket is restored.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum State {
-    Current,
-    /// Each partition as it was before it last lost records.
-    SetAside,
-    /// The cluster as it was so many claims ago.
-    BeforeClaim(usize),
-}
+/// Marks a log that lacks records, so that no later run continues it without listing that loss.
+const PARTIAL: &str = "klamm.partial";
 
 pub(super) struct Restoring<'a> {
     pub(super) directory: &'a DataDirectory,
     pub(super) losses: &'a Losses,
     pub(super) clock: &'a Clock,
-    pub(super) folder: Folder,
-    pub(super) name: TopicPartition,
+    pub(super) plan: Plan,
     pub(super) config: Arc<LogConfig>,
-    pub(super) state: State,
-    /// That of the metadata.
-    pub(super) generation: u32,
 }
 
 pub(super) struct RestoredLog {
     pub(super) log: Arc<Log>,
-    pub(super) manifest: Manifest,
-    pub(super) is_whole: bool,
-    /// The bucket has parts beyond the manifest.
-    pub(super) has_more: bool,
-    /// [`State::SetAside`] would restore records that the partition has lost.
-    has_set_aside: bool,
+    pub(super) plan: Plan,
 }
 
 impl RestoredLog {
     pub(super) fn notes(&self) -> impl Iterator<Item = String> {
         let name = self.log.topic_partition();
-        let more = self.has_more.then(|| {
+        let more = self.plan.has_more.then(|| {
             format!("{name} has parts beyond its manifest: an upload was unfinished, or the manifest is an old version")
         });
-        let set_aside = self.has_set_aside.then(|| {
+        let set_aside = (self.plan.has_set_aside && !name.topic.is_internal()).then(|| {
             format!("{name} has lost records before; --set-aside restores those instead, and can leave out newer ones")
         });
         more.into_iter().chain(set_aside)
@@ -60,73 +45,29 @@ impl RestoredLog {
 
 impl Restoring<'_> {
     /// The records of a tiered topic stay in the bucket.
-    pub(super) async fn run(self) -> Result<RestoredLog, Error> {
-        let found = match self.manifest().await {
-            Err(Error::Bucket(error)) => self.losses.unless_damaged(|| self.name.to_string(), Err(error))?,
-            other => Some(other?),
-        };
-        let mut is_whole = found.is_some();
-        let manifest =
-            found.unwrap_or_else(|| Manifest::new(&self.name, self.folder.topic_id, Offset::ZERO, self.clock.now()));
-        let log = if self.config.tiering.is_enabled() {
-            self.create(&manifest.seed())?
+    pub(super) async fn run(mut self) -> Result<RestoredLog, Error> {
+        let manifest = &self.plan.manifest;
+        let (log, is_whole) = if self.config.tiering.is_enabled() {
+            (self.create(&manifest.seed())?, true)
         } else {
-            self.download(&manifest, &mut is_whole).await?
+            self.download().await?
         };
         log.lock().set_high_watermark(manifest.end)?;
         log.advance_log_start(manifest.log_start)?;
-        let has_more = self.folder.has_parts_beyond(manifest.end).await?;
-        let has_lost = manifest.set_aside_end > Some(manifest.sweep.done);
-        // It is only a hint, so a damaged set-aside manifest must not fail the restore.
-        let has_set_aside = has_lost && !matches!(self.last_set_aside().await, Ok(None));
-        Ok(RestoredLog { log: Arc::new(log), manifest, is_whole, has_more, has_set_aside })
+        self.plan.is_whole &= is_whole;
+        Ok(RestoredLog { log: Arc::new(log), plan: self.plan })
     }
 
-    async fn last_set_aside(&self) -> Result<Option<Manifest>, Error> {
-        let others = self.folder.all_set_aside().await?;
-        Ok(others.into_iter().map(|(_, other)| other).max_by_key(|other| other.sequence))
-    }
-
-    async fn manifest(&self) -> Result<Manifest, Error> {
-        let current = self.folder.expect_manifest().await?;
-        let earlier = match self.state {
-            State::BeforeClaim(_) if current.generation > self.generation => {
-                Some(self.folder.displaced(self.generation).await?)
-            }
-            State::Current | State::BeforeClaim(_) => None,
-            State::SetAside => self.last_set_aside().await?,
-        };
-        let Some(mut last) = earlier else { return Ok(current) };
-        if current.sweep.done.min(last.end) > last.log_start {
-            self.losses
-                .add(format!("the records of {} below offset {} were deleted since", self.name, current.sweep.done))?;
-        }
-        last.set_log_start(last.log_start.max(current.sweep.done));
-        last.leader_epoch = last.leader_epoch.max(current.leader_epoch);
-        // It belongs to no current generation, so only its own time says up to when it is complete.
-        last.generation = 0;
-        Ok(last)
-    }
-
-    async fn download(&self, manifest: &Manifest, is_whole: &mut bool) -> Result<Log, Error> {
-        let live = manifest.log_start..manifest.end;
-        let describe =
-            |start: Offset, end: Offset| move || format!("offsets {start} to {} of {}", end.0 - 1, self.name);
-        let mut parts = Vec::new();
-        for run in manifest.runs_in(&live) {
-            let index = self.losses.unless_damaged(describe(run.start, run.end), self.folder.index(run).await)?;
-            *is_whole &= index.is_some();
-            parts.extend(index.unwrap_or_default());
-        }
-        parts.extend_from_slice(&manifest.tail);
-        parts.retain(|part| part.overlaps(&live));
-        let download = |part: Part| async move { (self.folder.download(&part).await, part) };
-        let mut downloads = stream::iter(parts).map(download).buffered(DOWNLOADS_AT_ONCE);
-        let mut created = None;
-        while let Some((bytes, part)) = downloads.next().await {
-            let Some(bytes) = self.losses.unless_damaged(describe(part.start, part.end), bytes)? else {
-                *is_whole = false;
-                continue;
+    /// Also returns whether it has got all parts.
+    async fn download(&self) -> Result<(Log, bool), Error> {
+        let manifest = &self.plan.manifest;
+        let mut created = self.open_unfinished();
+        let from = created.as_ref().map_or(manifest.log_start, |log| log.positions().log_end.offset);
+        let mut is_whole = true;
+        let append = async |downloaded: Option<(&Part, bytes::Bytes)>| {
+            let Some((part, bytes)) = downloaded else {
+                is_whole = false;
+                return Ok(());
             };
             let log = match &mut created {
                 Some(log) => log,
@@ -136,15 +77,48 @@ impl Restoring<'_> {
                 )?),
             };
             let end = log.positions().log_end.offset;
-            if (FetchedRecords { records: &bytes, high_watermark: end, log_start: end }).has_gaps(end) {
+            let records = &bytes[whole_batches(&bytes, end)..];
+            if (FetchedRecords { records, high_watermark: end, log_start: end }).has_gaps(end) {
                 log.prepare_compaction();
             }
             if end < part.start {
-                self.abort_in_gap(log, &part)?;
+                let marked = fs::write(self.path().join(PARTIAL), "")
+                    .and_then(|()| self.directory.disk().sync_folder(&self.path()));
+                marked.map_err(|error| Error::Directory(self.path(), error))?;
+                self.abort_in_gap(log, part)?;
             }
-            log.lock().append_as_follower(&bytes, self.clock.now())?;
+            log.lock().append_as_follower(records, self.clock.now()).map_err(Error::from)
+        };
+        self.plan.read(from, self.losses, append).await?;
+        Ok((created.map_or_else(|| self.create_at(manifest.end), Ok)?, is_whole))
+    }
+
+    /// The log of an earlier run, if the planned one continues it.
+    fn open_unfinished(&self) -> Option<Log> {
+        let Plan { name, manifest, .. } = &self.plan;
+        if !self.path().exists() || self.path().join(PARTIAL).exists() {
+            return None;
         }
-        created.map_or_else(|| self.create_at(manifest.end), Ok)
+        let log = self.directory.open_log(name, manifest.topic_id, self.config.clone(), self.clock).ok()?;
+        let (end, epochs) = (log.positions().log_end.offset, log.epoch_starts());
+        let compacted_to =
+            manifest.compacted_to.unwrap_or(if self.config.compaction.is_some() { manifest.end } else { Offset::ZERO });
+        let is_prefix = log.local_start() <= manifest.log_start
+            && manifest.log_start < end
+            && manifest.common_end(&epochs, end) == end;
+        // Recovery keeps what it cuts off, but the bucket has all of that.
+        let lost = fs::read_dir(self.path()).ok()?.flatten().map(|entry| entry.path());
+        lost.filter(|path| path.extension().is_some_and(|ending| ending == "lost"))
+            .try_for_each(fs::remove_file)
+            .ok()?;
+        if compacted_to > Offset::ZERO {
+            log.prepare_compaction();
+        }
+        (is_prefix && compacted_to <= end && !epochs.is_empty() && !log.has_offloaded()).then_some(log)
+    }
+
+    fn path(&self) -> PathBuf {
+        self.directory.path().join(self.plan.name.to_string())
     }
 
     /// Aborts the transactions whose markers were in a lost part. The next marker of their producers would decide them otherwise.
@@ -176,7 +150,16 @@ impl Restoring<'_> {
     }
 
     fn create(&self, seed: &Seed) -> Result<Log, Error> {
-        Ok(self.directory.seed_log((&self.name, self.folder.topic_id), seed, self.config.clone(), self.clock)?)
+        match fs::remove_dir_all(self.path()) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(Error::Directory(self.path(), error)),
+            Ok(()) | Err(_) => {}
+        }
+        Ok(self.directory.seed_log(
+            (&self.plan.name, self.plan.folder.topic_id),
+            seed,
+            self.config.clone(),
+            self.clock,
+        )?)
     }
 }
 
