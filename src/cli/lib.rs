@@ -174,7 +174,7 @@ enum Command {
     Release(release::Arguments),
     /// Copy a data directory, even while a broker is using it.
     Backup(backup::Arguments),
-    /// Build a data directory from the backup in a bucket.
+    /// Build a data directory from a bucket, or bring one topic back into a running cluster.
     Restore(tier::restore::Arguments),
     /// Inspect and verify log segments without a broker.
     Log(log::Arguments),

@@ -8,7 +8,7 @@ mod moves;
 pub(super) mod nodes;
 pub(super) mod readiness;
 mod rebalance;
-mod set_aside;
+pub(super) mod set_aside;
 mod skip_damage;
 pub(super) mod stopped;
 mod throttle;

@@ -54,7 +54,7 @@ pub async fn run(cluster: &Cluster, arguments: &Arguments) -> Result<ExitCode, F
 fn describe(damaged: &DamagedPartition) -> String {
     let absent = damaged.absent.iter().map(|id| format!(" Broker {id} may have a good copy: start it first."));
     let bucket = if damaged.has_bucket {
-        " The bucket may have a good copy: first read it with `klamm dev --from URL`."
+        " The bucket may have a good copy: first get it with `klamm restore --topic NAME --as NEW`."
     } else {
         ""
     };

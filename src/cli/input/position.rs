@@ -64,7 +64,7 @@ pub(crate) async fn starts_and_ends(
 }
 
 /// Parses milliseconds since 1970, a time, or an age such as `15min`.
-fn parse_time(text: &str) -> Result<i64, String> {
+pub(crate) fn parse_time(text: &str) -> Result<i64, String> {
     let text = text.trim().trim_end_matches("ago").trim_end();
     if let Ok(milliseconds) = text.parse::<i64>() {
         if let Some(meaning) = other_meaning(milliseconds) {

@@ -3,6 +3,7 @@
 mod claim;
 pub(super) mod restore;
 pub(super) mod status;
+mod undo;
 
 use super::output::{Output, Table, cells};
 use super::{ClusterCommand, Confirmation, FAILED, Failure, printable, run_to_end, with_cluster};

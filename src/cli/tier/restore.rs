@@ -1,21 +1,41 @@
-//! `klamm restore`: builds a data directory from a bucket.
+//! `klamm restore`: builds a data directory from a bucket, lists its topics, or brings one back.
 
+use super::undo::Undo;
+use crate::client::Cluster;
+use crate::input::position::parse_time;
 use crate::output::{Output, Table, cells};
 use crate::remote::Store;
 use crate::types::{BrokerId, IsoTime, TimestampMs};
 use crate::units::size;
-use crate::{Failure, printable, run_to_end};
+use crate::{ConnectionOptions, Failure, printable, run_to_end, with_cluster};
 use clap::Args;
+use klamm_services::tier::query::gather;
+use klamm_services::tier::restore::catalog::{Catalog, Extent};
+use klamm_services::tier::restore::topic::Selection;
 use klamm_services::tier::restore::{Restore, Restored, State};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Arguments {
-    /// URL of the bucket, such as s3://bucket/prefix. The command does not change the bucket.
-    url: String,
+    /// URL of the bucket, such as s3://bucket/prefix. The command does not change the bucket [default with --topic or --list: the cluster's]
+    #[arg(required_unless_present_any = ["topic", "list"])]
+    url: Option<String>,
     /// New data directory, which must be empty or not exist. An interrupted restore continues there.
-    directory: PathBuf,
+    #[arg(required_unless_present_any = ["topic", "list"], conflicts_with_all = ["topic", "list"])]
+    directory: Option<PathBuf>,
+    /// List the topics in the bucket, also deleted ones.
+    #[arg(long, conflicts_with_all = ["topic", "node_id", "before_claim", "tiered", "without"])]
+    list: bool,
+    /// Bring this topic back into the running cluster. The value can also be an ID from the list.
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["node_id", "before_claim", "tiered", "without"])]
+    topic: Option<String>,
+    /// Restore the topic as of its last backup before this time, such as 2026-12-24T18:30 or 15min.
+    #[arg(long, value_name = "TIME", conflicts_with_all = ["directory", "list", "newest", "set_aside"], value_parser = parse_time)]
+    at: Option<i64>,
+    /// Give the restored topic another name.
+    #[arg(long = "as", value_name = "NEW", conflicts_with_all = ["directory", "list"])]
+    new_name: Option<String>,
     /// Node ID of the broker.
     #[arg(long, value_name = "ID", default_value_t = 1, value_parser = clap::value_parser!(i32).range(0..))]
     node_id: i32,
@@ -38,18 +58,85 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "TOPIC")]
     without: Vec<String>,
     #[command(flatten)]
+    connection: ConnectionOptions,
+    #[command(flatten)]
     output: Output,
 }
 
 pub(crate) fn run(arguments: &Arguments) -> ExitCode {
-    crate::serve::raise_descriptor_limit();
-    crate::owner::warn_root(&arguments.directory);
-    run_to_end(restore(arguments))
+    match (&arguments.url, &arguments.directory) {
+        (Some(url), Some(directory)) => {
+            crate::serve::raise_descriptor_limit();
+            crate::owner::warn_root(directory);
+            run_to_end(restore(url, directory, arguments))
+        }
+        (Some(url), None) if arguments.list => run_to_end(list(url, arguments.output)),
+        _ => with_cluster(&arguments.connection, async |cluster| use_cluster(cluster, arguments).await),
+    }
 }
 
-async fn restore(
-    Arguments { url, directory, node_id, partial, set_aside, before_claim, newest, tiered, without, output }: &Arguments,
-) -> Result<ExitCode, Failure> {
+impl Arguments {
+    fn state(&self) -> State {
+        match self.before_claim {
+            Some(count) => State::BeforeClaim(count),
+            None if self.set_aside => State::SetAside,
+            None if self.newest => State::Newest,
+            None => State::Current,
+        }
+    }
+}
+
+async fn use_cluster(cluster: &mut Cluster, arguments: &Arguments) -> Result<ExitCode, Failure> {
+    let metadata = cluster.metadata(None).await?;
+    let url = match &arguments.url {
+        Some(url) => url.clone(),
+        None => gather(&cluster.router()).await?.url,
+    };
+    let Some(name) = &arguments.topic else { return list(&url, arguments.output).await };
+    let catalog = Catalog::read(&Store::open_for_command(&url)?).await?;
+    let at = arguments.at.map(TimestampMs);
+    let topic = catalog.find(name, at)?;
+    let exists = metadata.topics.iter().any(|one| one.topic_id == topic.topic_id.0);
+    let stored =
+        catalog.plan(Selection { topic, at, exists, state: arguments.state(), is_partial: arguments.partial }).await?;
+    let name = arguments.new_name.as_deref().unwrap_or(topic.topic.as_str());
+    Undo { name, stored }.run(cluster, arguments.output).await
+}
+
+async fn list(url: &str, output: Output) -> Result<ExitCode, Failure> {
+    let catalog = Catalog::read(&Store::open_for_command(url)?).await?;
+    let mut table = Table::new(&[
+        "topic",
+        "id",
+        "deleted at",
+        "partitions",
+        "offsets",
+        "deleted offsets",
+        "deleted since",
+        "bytes",
+        "newest record",
+    ]);
+    for topic in &catalog.topics {
+        let Extent { partitions, offsets, trimmed, trimmed_at, bytes, newest } = catalog.extent(topic.topic_id).await?;
+        let (id, deleted_at) = (topic.topic_id.to_string(), catalog.deleted_at(topic.topic_id));
+        table.row(cells![
+            topic.topic.as_str(),
+            id,
+            time(deleted_at),
+            partitions,
+            offsets,
+            trimmed,
+            time(trimmed_at),
+            bytes,
+            time(newest)
+        ]);
+    }
+    output.print(&table)?;
+    Ok(ExitCode::SUCCESS)
+}
+
+async fn restore(url: &str, directory: &Path, arguments: &Arguments) -> Result<ExitCode, Failure> {
+    let Arguments { node_id, partial, tiered, without, output, .. } = arguments;
     let restore = Restore {
         store: &Store::open_for_command(url)?,
         path: directory,
@@ -58,20 +145,9 @@ async fn restore(
         tiers_all: *tiered,
         without,
         announce: &|needed, free| eprintln!("klamm: the restore needs {}; the disk has {}", size(needed), size(free)),
-        state: if let Some(count) = before_claim {
-            State::BeforeClaim(*count)
-        } else if *set_aside {
-            State::SetAside
-        } else if *newest {
-            State::Newest
-        } else {
-            State::Current
-        },
+        state: arguments.state(),
     };
     let Restored { topics, losses, notes } = restore.run().await?;
-    let time = |at: Option<TimestampMs>| {
-        IsoTime::format(i128::from(at.filter(|at| at.0 >= 0)?.0) * 1_000_000, 3).map(|time| time + "Z")
-    };
     let mut table = Table::new(&["topic", "partitions", "offsets", "local bytes", "newest record", "complete until"]);
     for topic in topics {
         table.row(cells![
@@ -92,4 +168,8 @@ async fn restore(
          claim`. Further nodes join it with empty directories"
     );
     Ok(ExitCode::SUCCESS)
+}
+
+fn time(at: Option<TimestampMs>) -> Option<String> {
+    IsoTime::format(i128::from(at.filter(|at| at.0 >= 0)?.0) * 1_000_000, 3).map(|time| time + "Z")
 }

@@ -6,8 +6,10 @@ use crate::units::without_unit;
 use crate::wire::ErrorCode;
 use crate::{Failure, usage};
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
+use kafka_protocol::messages::create_topics_response::CreatableTopicResult;
 use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
 use kafka_protocol::messages::{CreateTopicsRequest, DeleteTopicsRequest};
+use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -28,6 +30,25 @@ pub struct NewTopic<'a> {
 
 /// Returns the number of partitions, which old brokers do not report.
 pub(crate) async fn create(cluster: &mut Cluster, topic: &NewTopic<'_>) -> Result<Option<usize>, Failure> {
+    Ok(usize::try_from(send(cluster, topic, CreateTopicsRequest::default()).await?.num_partitions).ok())
+}
+
+/// Checks a new topic, and returns all settings that it would have.
+pub(crate) async fn preview(cluster: &Cluster, topic: &NewTopic<'_>) -> Result<BTreeMap<String, String>, Failure> {
+    let result = send(cluster, topic, CreateTopicsRequest::default().with_validate_only(true)).await?;
+    Ok(result
+        .configs
+        .into_iter()
+        .flatten()
+        .filter_map(|one| Some((one.name.to_string(), one.value?.to_string())))
+        .collect())
+}
+
+async fn send(
+    cluster: &Cluster,
+    topic: &NewTopic<'_>,
+    empty: CreateTopicsRequest,
+) -> Result<CreatableTopicResult, Failure> {
     let config = |config: &String| {
         let config = without_unit(config);
         let (name, value) = config.split_once('=').ok_or_else(|| usage(format!("'{config}': expected NAME=VALUE")))?;
@@ -42,15 +63,12 @@ pub(crate) async fn create(cluster: &mut Cluster, topic: &NewTopic<'_>) -> Resul
             .with_num_partitions(topic.partitions.unwrap_or(unset))
             .with_replication_factor(topic.replicas.unwrap_or(unset as i16))
             .with_configs(configs);
-        CreateTopicsRequest::default().with_topics(vec![created]).with_timeout_ms(TIMEOUT_MS)
+        empty.with_topics(vec![created]).with_timeout_ms(TIMEOUT_MS)
     };
-    let mut partitions = None;
-    for result in cluster.ask(Destination::Controller, request).await?.topics {
-        let checked = check(result.error_code, result.error_message.as_deref(), format!("topic {}", topic.name));
-        checked.map_err(|error| ResourceType::Topic.with_hint(error, topic.configs))?;
-        partitions = usize::try_from(result.num_partitions).ok();
-    }
-    Ok(partitions)
+    let result = cluster.ask(Destination::Controller, request).await?.topics.pop().unwrap_or_default();
+    let checked = check(result.error_code, result.error_message.as_deref(), format!("topic {}", topic.name));
+    checked.map_err(|error| ResourceType::Topic.with_hint(error, topic.configs))?;
+    Ok(result)
 }
 
 /// Fails if the cluster refuses this name for a new topic. The automatic creation of a topic gives no reason.

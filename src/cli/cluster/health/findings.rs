@@ -87,9 +87,10 @@ impl Examination {
                         ("no other node confirms that it leads", format!("Check the network of broker {id}."))
                     }
                     Obstacle::BehindBucket => ("it waits for the bucket", "Run `klamm tier status`.".into()),
-                    Obstacle::SizeLimit => {
-                        ("no batch fits max.message.bytes", "Raise max.message.bytes of these topics.".into())
-                    }
+                    Obstacle::SizeLimit => (
+                        "no batch fits max.message.bytes",
+                        "Raise max.message.bytes of these topics, or let `klamm restore --topic` finish.".into(),
+                    ),
                 };
                 add(format!("broker {id} accepts no records for {}: {cause}", names(partitions)), advice);
             }

@@ -3,7 +3,7 @@
 //! Invariant: without `--discard`, a directory is removed only after topics have acknowledged all its records.
 
 mod markers;
-mod put_back;
+pub(crate) mod put_back;
 
 use crate::client::{Cluster, Error, Router};
 use crate::output::{Output, Table, cells};

@@ -8,6 +8,7 @@
 use super::markers::Markers;
 use super::{Found, ask};
 use crate::client::{Cluster, Destination, Error, Message, Producer, check, topic_name};
+use crate::kraft::rebuild::KEEPS_ALL;
 use crate::record::{BatchView, DECOMPRESSED_BYTES_MAX, TransactionEnd};
 use crate::runtime::Clock;
 use crate::topic::create::{NewTopic, create};
@@ -17,12 +18,11 @@ use crate::wire::ErrorCode;
 use crate::{Failure, printable};
 use kafka_protocol::messages::CreatePartitionsRequest;
 use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
-use klamm_services::recovery::query::{Batches, Query, Selection};
+use klamm_services::recovery::query::{Batches, PartitionName, Query, Selection};
 use std::collections::HashSet;
 
-const KEEPS_ALL: [&str; 3] = ["cleanup.policy=delete", "retention.ms=-1", "retention.bytes=-1"];
 /// Any stored record fits, with its new headers.
-const TAKES_ALL: &str = "max.message.bytes=104857600";
+const TAKES_ALL: (&str, &str) = ("max.message.bytes", "104857600");
 const TIMEOUT_MS: i32 = 30_000;
 
 struct Mover<'a> {
@@ -46,7 +46,7 @@ pub(super) async fn run(cluster: &mut Cluster, found: &[Found], target: Option<&
         let (topic, last) = &of_topic[of_topic.len() - 1].listed.partition;
         // Coordinators create their own topics.
         if !is_internal(topic) {
-            provide(cluster, topic, last + 1, &KEEPS_ALL).await?;
+            provide(cluster, topic, last + 1, KEEPS_ALL).await?;
         }
     }
     let mut mover = Mover { cluster: cluster.clone(), target, producer: None, appended: HashSet::new() };
@@ -82,10 +82,10 @@ async fn partition_count(cluster: &Cluster, topic: &str) -> Result<i32, Error> {
 }
 
 /// Creates a topic, or adds partitions to it, so that it has so many.
-async fn provide(cluster: &mut Cluster, name: &str, partitions: i32, configs: &[&str]) -> Result<(), Failure> {
+async fn provide(cluster: &mut Cluster, name: &str, partitions: i32, configs: &[(&str, &str)]) -> Result<(), Failure> {
     let existing = partition_count(cluster, name).await?;
     if existing == 0 {
-        let configs: Vec<_> = configs.iter().map(ToString::to_string).collect();
+        let configs: Vec<_> = configs.iter().map(|(name, value)| format!("{name}={value}")).collect();
         create(cluster, &NewTopic { name, partitions: Some(partitions), replicas: None, configs: &configs }).await?;
     } else if existing < partitions {
         let topic =
@@ -95,11 +95,36 @@ async fn provide(cluster: &mut Cluster, name: &str, partitions: i32, configs: &[
             check(result.error_code, result.error_message.as_deref(), format!("topic {name}"))?;
         }
     }
+    wait_until_known(cluster, name, partitions).await
+}
+
+/// Waits until the metadata has so many partitions of a topic.
+pub(crate) async fn wait_until_known(cluster: &Cluster, name: &str, partitions: i32) -> Result<(), Failure> {
     let is_known = async || {
         let is_missing = partition_count(cluster, name).await? < partitions;
         check(if is_missing { ErrorCode::UnknownTopicOrPartition.code() } else { 0 }, None, format!("topic {name}"))
     };
     Ok(cluster.router().retry(is_known, |_| true).await?)
+}
+
+/// Puts batches of the topic with this id at their offsets. Returns the base offsets of those that the partition still lacks.
+pub(crate) async fn offer(
+    cluster: &Cluster,
+    partition: &PartitionName,
+    topic_id: Option<TopicId>,
+    batches: Vec<u8>,
+) -> Result<HashSet<Offset>, Error> {
+    let query = Query::PutBack { partition: partition.clone(), topic_id, batches: Batches(batches) };
+    let (router, (topic, index)) = (cluster.router(), partition);
+    let attempt = async || {
+        cluster.metadata(Some(vec![topic])).await?;
+        ask(&router, router.find(Destination::Leader(topic, *index)).await?, &query).await
+    };
+    router.retry(attempt, is_retriable).await
+}
+
+pub(crate) fn is_retriable(error: &Error) -> bool {
+    error.code().is_some_and(|code| ErrorCode::try_from_code(code).is_some_and(|code| code.is_retriable()))
 }
 
 impl Mover<'_> {
@@ -120,7 +145,11 @@ impl Mover<'_> {
             let batches: Vec<_> = batches.filter(|(end, _)| *end != Some(TransactionEnd::Abort)).collect();
             let committed: Vec<_> =
                 batches.iter().filter(|(end, _)| end.is_some()).map(|(_, batch)| batch.bytes()).collect();
-            let lacking = if has_partition { Some(self.offer(found, committed.concat()).await?) } else { None };
+            let lacking = if has_partition {
+                Some(offer(&self.cluster, &found.listed.partition, found.listed.topic_id, committed.concat()).await?)
+            } else {
+                None
+            };
             for (end, batch) in &batches {
                 let info = batch.info();
                 if end.is_some() && lacking.as_ref().is_some_and(|lacking| !lacking.contains(&info.base_offset)) {
@@ -140,25 +169,6 @@ impl Mover<'_> {
         Ok(outcome)
     }
 
-    /// Returns the base offsets of the batches that the partition still lacks.
-    async fn offer(&self, Found { listed, .. }: &Found, batches: Vec<u8>) -> Result<HashSet<Offset>, Error> {
-        let query = Query::PutBack {
-            partition: listed.partition.clone(),
-            topic_id: listed.topic_id,
-            batches: Batches(batches),
-        };
-        let (router, (topic, index)) = (self.cluster.router(), &listed.partition);
-        let attempt = async || {
-            self.cluster.metadata(Some(vec![topic])).await?;
-            ask(&router, router.find(Destination::Leader(topic, *index)).await?, &query).await
-        };
-        router
-            .retry(attempt, |error: &Error| {
-                error.code().is_some_and(|code| ErrorCode::try_from_code(code).is_some_and(|code| code.is_retriable()))
-            })
-            .await
-    }
-
     /// The records get the current time, so that the retention of the target does not delete them at once.
     async fn append(
         &mut self,
@@ -174,7 +184,7 @@ impl Mover<'_> {
         let producer = match &mut self.producer {
             Some(producer) => producer,
             none => {
-                provide(&mut self.cluster, target, 1, &[&KEEPS_ALL[..], &[TAKES_ALL, "flush.messages=1"]].concat())
+                provide(&mut self.cluster, target, 1, &[KEEPS_ALL, &[TAKES_ALL, ("flush.messages", "1")]].concat())
                     .await?;
                 none.insert(Producer::new(&self.cluster, target).await?)
             }

@@ -1,4 +1,4 @@
-//! Finds the committed offsets in a restored partition of `__consumer_offsets` that lie beyond the restored records.
+//! Finds the committed offsets in a restored partition of `__consumer_offsets`, and those that lie beyond the restored records.
 
 use crate::group::schema::{CommittedOffset, Record};
 use crate::record::{BatchBuilder, BatchView, DECOMPRESSED_BYTES_MAX, EndMarker, Malformed, TransactionEnd};
@@ -40,11 +40,16 @@ impl RestoredOffsets {
         Ok(())
     }
 
+    /// All offsets that are committed.
+    pub fn into_committed(self) -> impl Iterator<Item = (GroupId, TopicPartition, CommittedOffset)> {
+        self.committed.into_iter().filter_map(|((group, name), (_, committed))| Some((group, name, committed?)))
+    }
+
     /// A batch for each offset beyond the end of its partition, which commits that end.
     pub fn corrections(self, end_of: impl Fn(&TopicPartition) -> Option<Offset>, now: TimestampMs) -> Vec<Vec<u8>> {
-        let corrections = self.committed.into_iter().filter_map(|((group, name), (_, committed))| {
+        let corrections = self.into_committed().filter_map(|(group, name, committed)| {
             let offset = end_of(&name).unwrap_or(Offset::ZERO);
-            let committed = Some(committed.filter(|committed| committed.offset > offset)?.lowered_to(offset));
+            let committed = Some((committed.offset > offset).then(|| committed.lowered_to(offset))?);
             let record = Record::Offset { group, topic: name.topic, partition: name.partition, committed };
             let mut batch = BatchBuilder::new(Offset::ZERO);
             batch.append(now, Some(&record.key()), record.value().as_deref(), &[]);

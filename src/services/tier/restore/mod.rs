@@ -6,11 +6,13 @@
 //! * its leader epochs and producer ids lie beyond all that clients can have seen, and no group is ahead of a log;
 //! * no broker starts from an unfinished restore, and the next run continues it.
 
+pub mod catalog;
 mod error;
 mod finish;
 mod logs;
 mod plan;
 mod source;
+pub mod topic;
 
 pub use error::Error;
 pub use plan::State;
@@ -193,7 +195,7 @@ impl Restore<'_> {
     }
 
     async fn check_space(&self, plans: &Plans) -> Result<(), Error> {
-        let mut needed = Tuning::default().reserve_bytes;
+        let mut needed = 0;
         for (plan, config) in plans {
             let bytes = if config.tiering.is_enabled() { 0 } else { plan.bytes_from(plan.manifest.log_start).await };
             let files = fs::read_dir(self.path.join(plan.name.to_string())).into_iter().flatten().flatten();

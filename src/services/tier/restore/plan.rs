@@ -239,7 +239,7 @@ impl Plan {
         Ok(())
     }
 
-    async fn download(&self, part: &Part) -> Result<Bytes, remote::Error> {
+    pub(super) async fn download(&self, part: &Part) -> Result<Bytes, remote::Error> {
         let Some(longer) = self.longer_part.as_ref().filter(|longer| longer.start == part.start) else {
             return self.folder.download(part).await;
         };
