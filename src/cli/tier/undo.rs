@@ -16,15 +16,15 @@ use crate::units::size;
 use crate::wire::ErrorCode;
 use crate::{FAILED, Failure, printable, usage};
 use futures_util::{StreamExt, TryStreamExt, stream};
+use klamm_services::tier::restore::catalog::{CLOSED, FINGERPRINT};
+use klamm_services::tier::restore::groups::Positions;
 use klamm_services::tier::restore::topic::{StoredPartition, StoredTopic};
 use std::collections::BTreeMap;
 use std::process::ExitCode;
 
 const PARTITIONS_AT_ONCE: usize = 2;
-const CLOSED: (&str, &str) = ("max.message.bytes", "0");
+const HAS_MEMBERS: [ErrorCode; 2] = [ErrorCode::UnknownMemberId, ErrorCode::NonEmptyGroup];
 const KEEPS_TIMES: (&str, &str) = ("message.timestamp.type", "CreateTime");
-/// It has no effect without compaction, so it can say which restore the topic belongs to.
-const FINGERPRINT: &str = "delete.retention.ms";
 
 type Settings = BTreeMap<String, String>;
 
@@ -128,16 +128,23 @@ impl Undo<'_> {
     /// A coordinator refuses such a commit for a group with members.
     async fn commit_offsets(&self, cluster: &Cluster) -> Result<(Table, ExitCode), Failure> {
         let (mut table, mut code) = (Table::new(&["group", "offsets"]), ExitCode::SUCCESS);
-        for (group, offsets) in &self.stored.groups {
-            let commits = Commits::from_iter(offsets.iter().filter_map(|(index, committed)| {
+        for (group, Positions { is_share_group, offsets }) in &self.stored.groups {
+            let commits = Commits::from_iter(offsets.iter().filter_map(|(index, (offset, metadata))| {
                 let end = self.stored.partitions.get(index.0 as usize)?.offsets.end;
-                Some(((self.name.to_owned(), index.0), (committed.offset.min(end).0, committed.metadata.to_string())))
+                Some(((self.name.to_owned(), index.0), (end.min(*offset).0, metadata.clone())))
             }));
             let (admin, group) = (cluster.admin(), group.as_str());
-            let commit = || admin.commit_with_metadata(group, Committer::ADMINISTRATOR, &commits);
+            let starts = commits.iter().map(|(partition, (offset, _))| (partition.clone(), *offset)).collect();
+            let commit = async || {
+                if *is_share_group {
+                    admin.reset_start_offsets(group, &starts).await
+                } else {
+                    admin.commit_with_metadata(group, Committer::ADMINISTRATOR, &commits).await
+                }
+            };
             let outcome = match cluster.router().retry(commit, is_retriable).await {
                 Ok(()) => "restored".to_owned(),
-                Err(error) if error.code() == Some(ErrorCode::UnknownMemberId.code()) => {
+                Err(error) if HAS_MEMBERS.iter().any(|one| error.code() == Some(one.code())) => {
                     "not restored: it has members".into()
                 }
                 Err(error @ Error::Refused(_)) if !is_retriable(&error) => {

@@ -9,6 +9,7 @@
 
 mod error;
 mod extension;
+mod restored;
 mod schema;
 mod shard;
 mod state;
@@ -17,6 +18,7 @@ mod store;
 mod tests;
 
 pub use error::StateError;
+pub use restored::RestoredStarts;
 pub use state::{Delivery, RecordState, ShareKey, ShareState, StateRange, state_range};
 pub use store::StateStore;
 

@@ -46,8 +46,8 @@ pub struct Backup {
     pub cut: Option<Cut>,
 }
 
-/// The end of each partition, by topic. No offset of a group is newer than the records there, and no transaction is partly committed.
-pub type Ends = BTreeMap<TopicId, Vec<Offset>>;
+/// The start and the end of each partition, by topic. No offset of a group is newer than the records there, and no transaction is partly committed.
+pub type Ends = BTreeMap<TopicId, Vec<(Offset, Offset)>>;
 
 /// An object with [`Ends`], which all manifests have reached.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -395,7 +395,7 @@ impl Log {
         !self.state.lock().producers.is_empty()
     }
 
-    pub(super) fn first_base_offset(&self) -> Offset {
+    pub fn first_base_offset(&self) -> Offset {
         self.segments.load()[0].base_offset
     }
 

@@ -56,6 +56,17 @@ impl Log {
         }
     }
 
+    /// At least one batch, also from below the log start while its segment exists. Waits for the disk.
+    ///
+    /// # Errors
+    /// As [`read`](Log::read).
+    pub fn read_deleted(&self, from: Offset, bytes_max: usize) -> Result<LogRead, LogReadError> {
+        let _removals = self.segments.lock_removals();
+        let positions = Positions { log_start: self.first_base_offset(), ..self.positions() };
+        let reader = FileReader::new(&self.shared.disk, ReadMode::Disk);
+        self.read_within((&reader, positions), from, bytes_max, Bound::LogEnd, Minimum::OneBatch)
+    }
+
     fn read_by(
         &self,
         reader: &FileReader,
@@ -64,10 +75,21 @@ impl Log {
         bound: Bound,
         minimum: Minimum,
     ) -> Result<LogRead, LogReadError> {
+        self.read_within((reader, self.positions()), from, bytes_max, bound, minimum)
+    }
+
+    #[inline(always)]
+    fn read_within(
+        &self,
+        (reader, positions): (&FileReader, Positions),
+        from: Offset,
+        bytes_max: usize,
+        bound: Bound,
+        minimum: Minimum,
+    ) -> Result<LogRead, LogReadError> {
         if self.is_offline() {
             return Err(LogReadError::Offline);
         }
-        let positions = self.positions();
         check_range(from, &positions)?;
         if from >= positions.bound(bound).offset {
             return Ok(LogRead { slice: None, available_bytes: 0, positions, aborted: Vec::new() });

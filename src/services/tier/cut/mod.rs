@@ -1,9 +1,10 @@
 //! Makes a backup a consistent cut: an end for each partition, at which a restore lets the internal and the transactional ones stop.
 //!
 //! In each round, the custodian takes these [steps](Step) with all brokers:
-//! 1. The coordinators hold commits back, and complete the running ones. So each transaction has all its commit markers or none.
-//! 2. The leaders fix the ends of the internal topics, and only then those of the others. So no offset is newer than its output.
-//! 3. The coordinators release the commits, and confirm that the hold has lasted.
+//! 1. The leaders report their log starts. So a record that is deleted after the commit of its offset is in the cut, or that commit is.
+//! 2. The coordinators hold commits back, and complete the running ones. So each transaction has all its commit markers or none.
+//! 3. The leaders fix the ends of the internal topics, and only then those of the others. So no offset is newer than its output.
+//! 4. The coordinators release the commits, and confirm that the hold has lasted.
 //!
 //! The leaders then upload up to these ends. When all manifests have reached them, the custodian publishes the cut.
 
@@ -28,8 +29,22 @@ pub enum Step {
 pub struct Progress {
     /// The shards of transactions in which no commit runs.
     quiet: Vec<(PartitionIndex, LeaderEpoch)>,
-    /// Each led partition with its epoch, and its fixed end, or the first and the last offset at which its manifest can be cut.
     led: Vec<((TopicId, PartitionIndex), Led)>,
 }
 
-type Led = (LeaderEpoch, Option<(Offset, Offset)>);
+/// A partition at its leader.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+struct Led {
+    epoch: LeaderEpoch,
+    start: Offset,
+    end: Offset,
+    uploaded: Option<Uploaded>,
+}
+
+/// From the manifest that it has written.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+struct Uploaded {
+    start: Offset,
+    compacted_to: Option<Offset>,
+    end: Offset,
+}

@@ -1,13 +1,13 @@
 //! The part of the custodian in a cut.
 
-use super::{Led, Progress, Step};
+use super::{Led, Progress, Step, Uploaded};
 use crate::coordinator::transaction::HOLD_MAX;
 use crate::remote::{Condition, Cut, Ends};
 use crate::tier::context::{Context, Key, Work};
 use crate::tier::failure::Failure;
 use crate::tier::history::Kind;
 use crate::tier::query::{self, Query, Reply};
-use crate::types::{LeaderEpoch, Offset, PartitionIndex, TRANSACTIONS_TOPIC, TimestampMs, TopicId};
+use crate::types::{Offset, PartitionIndex, TRANSACTIONS_TOPIC, TimestampMs, TopicId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,7 +21,9 @@ const PAUSE_PER_HOLD: u32 = 9;
 /// A cut whose uploads are running.
 struct Pending {
     at: TimestampMs,
-    ends: BTreeMap<Key, (LeaderEpoch, Offset)>,
+    ends: BTreeMap<Key, Led>,
+    /// A cut is taken once more if records were deleted before their upload. Retention can do that all the time.
+    is_first: bool,
 }
 
 struct Rounds {
@@ -31,6 +33,7 @@ struct Rounds {
     pending: Vec<Pending>,
     taken_in: Option<i64>,
     tried_in: Option<i64>,
+    has_lost_one: bool,
     next_hold: Instant,
     /// When the first cut since the last published one was due.
     due_since: Option<Instant>,
@@ -59,6 +62,18 @@ pub(in crate::tier) async fn run(cx: Arc<Context>) {
     }
 }
 
+impl Pending {
+    /// Another leader may have other records below an end, and the cleaner or retention may have come before an upload.
+    fn is_lost(&self, current: &BTreeMap<Key, Led>) -> bool {
+        self.ends.iter().filter_map(|(key, led)| Some((led, current.get(key)?))).any(|(led, now)| {
+            let is_passed = |one: Uploaded| {
+                one.compacted_to > Some(led.end) || (self.is_first && one.start.min(led.end) > led.start)
+            };
+            now.epoch != led.epoch || now.uploaded.is_some_and(is_passed)
+        })
+    }
+}
+
 impl Rounds {
     fn new(cx: Arc<Context>, generation: Option<u32>) -> Rounds {
         cx.cut.send_replace(None);
@@ -68,6 +83,7 @@ impl Rounds {
             pending: Vec::new(),
             taken_in: None,
             tried_in: None,
+            has_lost_one: false,
             next_hold: Instant::now(),
             due_since: None,
         }
@@ -105,7 +121,7 @@ impl Rounds {
 
     async fn take(&mut self) -> Result<Pending, Failure> {
         // No commit waits for a cut that cannot succeed.
-        self.by_partition(self.ask(Step::Inspect).await?.led)?;
+        let before = self.by_partition(self.ask(Step::Inspect).await?.led)?;
         let (id, at, since) = (TopicId::random().0.as_u64_pair().1, self.cx.now(), Instant::now());
         let fixed = timeout(HOLD_MAX, self.hold_and_fix(id)).await;
         let released = self.ask(Step::Release(id)).await;
@@ -114,9 +130,9 @@ impl Rounds {
         if released?.quiet != fixed.quiet {
             return Err(Failure::NoCut("a coordinator has moved".into()));
         }
-        let ends =
-            self.by_partition(fixed.led)?.into_iter().filter_map(|(key, (epoch, end))| Some((key, (epoch, end?.1))));
-        Ok(Pending { at, ends: ends.collect() })
+        let mut ends = self.by_partition(fixed.led)?;
+        ends.iter_mut().for_each(|(key, led)| led.start = before.get(key).map_or(Offset::ZERO, |before| before.start));
+        Ok(Pending { at, ends, is_first: !std::mem::take(&mut self.has_lost_one) })
     }
 
     async fn hold_and_fix(&self, id: u64) -> Result<Progress, Failure> {
@@ -155,20 +171,12 @@ impl Rounds {
         let uploaded = BTreeMap::from_iter(self.ask(Step::Inspect).await?.led);
         let image = self.cx.local.membership.image();
         self.pending.iter_mut().for_each(|cut| cut.ends.retain(|(id, _), _| image.topic_by_id(*id).is_some()));
-        // Another leader may have other records below an end, and the cleaner may have passed it.
-        let is_lost = |cut: &Pending| {
-            cut.ends.iter().any(|(key, (epoch, end))| {
-                uploaded
-                    .get(key)
-                    .is_some_and(|(now, offsets)| now != epoch || offsets.is_some_and(|(first, _)| first > *end))
-            })
-        };
-        if self.pending.last().is_some_and(is_lost) {
-            self.taken_in = None;
+        if self.pending.last().is_some_and(|cut| cut.is_lost(&uploaded)) {
+            (self.taken_in, self.has_lost_one) = (None, true);
         }
-        self.pending.retain(|cut| !is_lost(cut));
-        let has_reached = |key, end| uploaded.get(key).and_then(|led| led.1).is_some_and(|(_, last)| last >= end);
-        let is_reached = |at: &usize| self.pending[*at].ends.iter().all(|(key, (_, end))| has_reached(key, *end));
+        self.pending.retain(|cut| !cut.is_lost(&uploaded));
+        let has_reached = |key, end| uploaded.get(key).and_then(|led| led.uploaded).is_some_and(|now| now.end >= end);
+        let is_reached = |at: &usize| self.pending[*at].ends.iter().all(|(key, led)| has_reached(key, led.end));
         let Some(at) = (0..self.pending.len()).rfind(is_reached) else {
             return Err(Failure::NoCut("the uploads of a partition are behind".into()));
         };
@@ -180,7 +188,7 @@ impl Rounds {
 
     async fn publish(&self, cut: &Pending) -> Result<(), Failure> {
         let mut ends = Ends::new();
-        cut.ends.iter().for_each(|((id, _), (_, end))| ends.entry(*id).or_default().push(*end));
+        cut.ends.iter().for_each(|((id, _), led)| ends.entry(*id).or_default().push((led.start, led.end)));
         let (store, bytes) = (&self.cx.store, Cut::encode(&ends));
         let crc = crc32c::crc32c(&bytes);
         let earlier = self.cx.cut.borrow().clone().map(|(_, earlier)| earlier.key);

@@ -12,7 +12,7 @@ use crate::partition::Replica;
 use crate::record::fillers;
 use crate::remote::{Manifest, PART_BYTES};
 use crate::runtime::spawn;
-use crate::storage::{Bound, Minimum, ProducerReplay};
+use crate::storage::{Bound, ProducerReplay};
 use crate::tier::failure::Failure;
 use crate::tier::parts::{Appending, merged, to_merge, whole_batches};
 use crate::types::{LeaderEpoch, Offset, TimestampMs};
@@ -73,8 +73,14 @@ impl Session {
         } else if target > before.end || log_start > before.end {
             self.update_status(|status| _ = status.due_since.get_or_insert(now));
             let mut next = Manifest::clone(&before);
-            if log_start > next.end {
-                self.continue_at(&mut next, log_start).await?;
+            // The cut needs the records that were deleted after it, unless they are the cause of a failure.
+            let oldest = if self.backs_up() && self.problem.is_none() {
+                self.log().first_base_offset().min(log_start)
+            } else {
+                log_start
+            };
+            if oldest > next.end {
+                self.continue_at(&mut next, oldest).await?;
             }
             match self.add_parts(next, target, Extent::Step).await? {
                 Some(mut next) => {
@@ -107,10 +113,11 @@ impl Session {
         let target = self.target();
         // Records beyond a cut may be set aside after a restore, so they wait for the next one, unless that fails to come.
         let expects_cut = target.is_some_and(|target| target.round.abs_diff(self.cx.round()) <= 1);
-        if self.backs_up() && occasion == Occasion::Interval && !expects_cut {
+        let in_cut = target.map_or(Offset::ZERO, |target| target.end.min(committed));
+        let is_passed = self.log().log_start() > in_cut.max(self.manifest().end);
+        if self.backs_up() && (is_passed || (occasion == Occasion::Interval && !expects_cut)) {
             return Ok(committed);
         }
-        let in_cut = target.map_or(Offset::ZERO, |target| target.end.min(committed));
         if self.partition.config().tiering != Tiering::On || committed <= self.manifest().end {
             return Ok(in_cut);
         }
@@ -230,9 +237,8 @@ impl Session {
     /// The first batches in a range, from one segment, and the permit for their memory.
     pub(super) async fn read_batches(&self, offsets: Range<Offset>) -> Result<(Bytes, OwnedSemaphorePermit), Failure> {
         let Range { start, end } = offsets;
-        let read = self.on_disk(move |partition| {
-            Ok(partition.stored_log().read(start, PART_BYTES as usize, Bound::LogEnd, Minimum::OneBatch)?)
-        });
+        let read =
+            self.on_disk(move |partition| Ok(partition.stored_log().read_deleted(start, PART_BYTES as usize)?));
         let slice = read.await?.slice;
         let length = slice.as_ref().map_or(0, |slice| slice.length());
         let memory = self.cx.upload_memory.reserve(length).await;

@@ -8,6 +8,11 @@ use crate::types::{TimestampMs, TopicId};
 use futures_util::{StreamExt, TryStreamExt, stream};
 use std::sync::Arc;
 
+/// The setting with which a topic refuses producers while it is restored.
+pub const CLOSED: (&str, &str) = ("max.message.bytes", "0");
+/// It has no effect without compaction, so it can say which restore such a topic belongs to.
+pub const FINGERPRINT: &str = "delete.retention.ms";
+
 pub struct Catalog {
     pub(super) store: Arc<Store>,
     pub(super) record: Option<ClusterRecord>,
@@ -52,7 +57,10 @@ impl Catalog {
 
     /// The topic with this id, or the one that had this name at a time.
     pub fn find(&self, name: &str, at: Option<TimestampMs>) -> Result<&Manifest, Error> {
-        let named = self.topics.iter().filter(|one| one.topic.as_str() == name || one.topic_id.to_string() == name);
+        let named = self
+            .topics
+            .iter()
+            .filter(|one| (one.topic.as_str() == name && !is_unfinished(one)) || one.topic_id.to_string() == name);
         let found =
             Vec::from_iter(named.filter(|one| self.deleted_at(one.topic_id).is_none_or(|deleted| Some(deleted) > at)));
         let problem = match found[..] {
@@ -84,4 +92,9 @@ impl Catalog {
         }
         Ok(extent)
     }
+}
+
+fn is_unfinished(manifest: &Manifest) -> bool {
+    let setting = |name| manifest.description.as_ref()?.settings.get(name);
+    setting(CLOSED.0).is_some_and(|value| value == CLOSED.1) && setting(FINGERPRINT).is_some()
 }

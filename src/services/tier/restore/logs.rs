@@ -46,6 +46,10 @@ impl RestoredLog {
 impl Restoring<'_> {
     /// The records of a tiered topic stay in the bucket.
     pub(super) async fn run(mut self) -> Result<RestoredLog, Error> {
+        if self.config.tiering.is_enabled() {
+            let manifest = &mut self.plan.manifest;
+            manifest.set_log_start(manifest.log_start.max(manifest.whole_start()));
+        }
         let manifest = &self.plan.manifest;
         let (log, is_whole) = if self.config.tiering.is_enabled() {
             (self.create(&manifest.seed())?, true)

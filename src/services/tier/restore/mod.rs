@@ -9,6 +9,7 @@
 pub mod catalog;
 mod error;
 mod finish;
+pub mod groups;
 mod logs;
 mod plan;
 mod source;

@@ -57,7 +57,8 @@ pub(super) struct Plan {
 impl Planner<'_> {
     pub(super) async fn plan(self, folder: Folder, name: TopicPartition) -> Result<Plan, Error> {
         let manifest = Manifest::new(&name, folder.topic_id, Offset::ZERO, Clock::system().now());
-        let end = self.cut.and_then(|(_, ends)| ends.get(&folder.topic_id)?.get(folder.partition.0 as usize).copied());
+        let offsets =
+            self.cut.and_then(|(_, ends)| ends.get(&folder.topic_id)?.get(folder.partition.0 as usize).copied());
         let mut plan = Plan {
             folder,
             name,
@@ -72,7 +73,7 @@ impl Planner<'_> {
         match plan.folder.expect_manifest().await {
             Ok(current) => self.select(&mut plan, current).await?,
             // The partition is newer than the cut. A manifest is written before any part.
-            Err(remote::Error::Missing(_)) if self.cut.is_some() && end.is_none() => return Ok(plan),
+            Err(remote::Error::Missing(_)) if self.cut.is_some() && offsets.is_none() => return Ok(plan),
             Err(error) => {
                 self.losses.unless_damaged::<()>(
                     || format!("{}, except from the names of its parts", plan.name),
@@ -86,7 +87,11 @@ impl Planner<'_> {
             }
         }
         match self.cut {
-            Some((at, _)) => self.apply_cut(&mut plan, end.unwrap_or(Offset::ZERO), *at).await?,
+            Some((at, _)) => {
+                let (start, end) = offsets.unwrap_or((Offset::ZERO, Offset::ZERO));
+                self.apply_cut(&mut plan, end, *at).await?;
+                plan.manifest.set_log_start(start.max(plan.oldest()));
+            }
             None => plan.has_more = plan.folder.has_parts_beyond(plan.manifest.end).await?,
         }
         Ok(plan)
@@ -174,7 +179,7 @@ impl Plan {
             None => current.clone(),
         };
         if end <= next.start {
-            next.restart_at(current.log_start);
+            next.restart_at(current.start);
         } else if end < next.end {
             let last = self.folder.parts(&next, end.plus(-1)..end).await?.pop();
             self.longer_part = shorten(&self.folder, &mut next, end).await?.and(last);

@@ -5,19 +5,16 @@
 use super::PLANS_AT_ONCE;
 use super::catalog::Catalog;
 use super::error::{Error, Losses};
+use super::groups::Groups;
 use super::plan::{Plan, Planner, State};
 use super::source::describe;
-use crate::coordinator::{CommittedOffset, RestoredOffsets};
 use crate::metadata::ClusterImage;
 use crate::record::{BatchInfo, fillers};
 use crate::remote::{self, Cut, Description, Ends, Folder, Manifest, Part, batches};
 use crate::tier::history::{History, read_metadata};
 use crate::tier::manifests::shorten;
 use crate::tier::portable::is_portable;
-use crate::types::{
-    GroupId, LeaderEpoch, OFFSETS_TOPIC, Offset, PartitionIndex, ProducerId, TimestampMs, TopicId, TopicName,
-    TopicPartition,
-};
+use crate::types::{LeaderEpoch, Offset, PartitionIndex, ProducerId, TimestampMs, TopicId, TopicName, TopicPartition};
 use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use std::collections::BTreeMap;
@@ -37,7 +34,7 @@ pub struct Selection<'a> {
 pub struct StoredTopic {
     pub description: Description,
     pub partitions: Vec<StoredPartition>,
-    pub groups: BTreeMap<GroupId, BTreeMap<PartitionIndex, CommittedOffset>>,
+    pub groups: Groups,
     pub notes: Vec<String>,
     losses: Losses,
 }
@@ -77,9 +74,9 @@ impl Catalog {
         let mut partitions = Vec::new();
         for plan in self.plan_all(planner, (&topic.topic, id), description.partitions).await? {
             let start = match at {
-                Some(time) => plan.manifest.log_start_at(time),
+                Some(time) if cut.is_none() => plan.manifest.log_start_at(time),
                 None if exists => Offset::ZERO,
-                None => plan.manifest.log_start,
+                Some(_) | None => plan.manifest.log_start,
             };
             partitions.push(StoredPartition::new(start.clamp(plan.oldest(), plan.manifest.end), plan).await?);
         }
@@ -142,7 +139,7 @@ impl Catalog {
         Ok((image, cut))
     }
 
-    async fn plan_all(
+    pub(super) async fn plan_all(
         &self,
         planner: Planner<'_>,
         (name, topic_id): (&TopicName, TopicId),
@@ -155,34 +152,6 @@ impl Catalog {
             )
         };
         stream::iter(0..count).map(PartitionIndex).map(plan).buffered(PLANS_AT_ONCE).try_collect().await
-    }
-
-    async fn read_groups(
-        &self,
-        planner: Planner<'_>,
-        image: Option<&ClusterImage>,
-        id: TopicId,
-    ) -> Result<BTreeMap<GroupId, BTreeMap<PartitionIndex, CommittedOffset>>, Error> {
-        let mut groups = BTreeMap::<_, BTreeMap<_, _>>::new();
-        let both = image
-            .filter(|_| planner.cut.is_some())
-            .and_then(|image| image.topic(OFFSETS_TOPIC).zip(image.topic_by_id(id)));
-        let Some((internal, topic)) = both else { return Ok(groups) };
-        for plan in self.plan_all(planner, (&internal.name, internal.id), internal.partition_count()).await? {
-            let mut offsets = RestoredOffsets::default();
-            let apply = async |part: Option<(&Part, Bytes)>| {
-                let Some((part, bytes)) = part else { return Ok(()) };
-                let applied = batches(&bytes).try_for_each(|batch| offsets.apply(&batch?));
-                applied.map_err(|error| Error::from(remote::Error::damaged(&plan.folder.key(&part.name), error)))
-            };
-            plan.read(plan.manifest.log_start, planner.losses, apply).await?;
-            for (group, name, committed) in offsets.into_committed() {
-                if name.topic == topic.name && committed.topic_id.is_none_or(|other| other == id) {
-                    groups.entry(group).or_default().insert(name.partition, committed);
-                }
-            }
-        }
-        Ok(groups)
     }
 }
 
