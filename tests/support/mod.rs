@@ -91,3 +91,8 @@ pub fn wait_until_within(timeout: Duration, what: &str, mut is_so: impl FnMut() 
         std::thread::sleep(Duration::from_millis(2));
     }
 }
+
+/// The number of rounds of a random test: `KLAMM_TEST_ROUNDS`, or the default.
+pub fn rounds(default: usize) -> usize {
+    std::env::var("KLAMM_TEST_ROUNDS").map_or(default, |rounds| rounds.parse().expect("rounds are a number"))
+}

@@ -158,6 +158,12 @@ def a_founded_cluster_keeps_its_name() -> None:
 
 
 @case
+def the_pods_use_a_service_account() -> None:
+    nodes = render({"serviceAccountName": "bucket-writer"})["StatefulSet/klamm"]
+    assert nodes["spec"]["template"]["spec"]["serviceAccountName"] == "bucket-writer"
+
+
+@case
 def the_values_in_the_manual_are_valid() -> None:
     examples = [yaml.safe_load(block) for block in re.findall(r"```yaml\n(.*?)```", MANUAL.read_text(), re.DOTALL)]
     assert examples

@@ -3,8 +3,9 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use super::bucket::{Bucket, folder_name};
+use super::bucket::Bucket;
 use super::proxy::{Fault, Operation};
+use super::server::Server;
 use super::steps;
 use super::waits::wait_until_offloaded;
 use crate::mirror::clients::{Clients, Library};
@@ -20,16 +21,24 @@ const BATCH_RECORDS: usize = 50;
 
 #[test]
 fn groups_read_from_a_slow_store_and_continue_after_a_restore() {
+    read_and_restore(&Bucket::create());
+}
+
+#[test]
+fn groups_do_the_same_with_azure() {
+    read_and_restore(&Bucket::on(Server::azurite().into()));
+}
+
+fn read_and_restore(bucket: &Bucket) {
     let libraries = [("java", Library::Java), ("librdkafka", Library::Librdkafka), ("python", Library::KafkaPython)];
     let groups = libraries.map(|(name, library)| (name, library.launch()));
-    let bucket = Bucket::create();
     let proxy = bucket.proxy();
     let broker = bucket.connect(Node::new(1), &proxy).start();
     let topic = steps::create(&mut broker.client(), TOPIC, &[1]);
+    proxy.inject(|_| Some(Fault::Latency(Duration::ZERO)));
     offload(&broker, &topic, 0..300);
 
-    let objects = bucket.objects(&format!("topics/{}", folder_name(&topic)));
-    let parts = objects.iter().filter(|name| name.ends_with(".log")).count();
+    let parts = proxy.affected(Operation::WritePart);
     // Each download outlasts four fetches.
     proxy.inject(|_| Some(Fault::Latency(Duration::from_secs(2))));
     consume(&groups, &broker, 0..300);
@@ -43,6 +52,12 @@ fn groups_read_from_a_slow_store_and_continue_after_a_restore() {
     tier(&restored, &["claim", "--force", "--yes"]).expect_success("klamm tier claim");
     offload(&restored, &topic, 400..500);
     consume(&groups, &restored, 300..500);
+
+    offload(&restored, &topic, 500..600);
+    flush(&restored);
+    bucket.run(&["topic", "delete", TOPIC, "--yes", "-b", restored.address()]);
+    bucket.run(&["restore", "--topic", TOPIC, "-b", restored.address()]);
+    consume(&groups, &restored, 500..600);
     bucket.verify();
 }
 

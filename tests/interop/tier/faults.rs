@@ -6,12 +6,14 @@ use std::time::{Duration, Instant};
 use super::bucket::{Bucket, folder_name};
 use super::proxy::Operation::{InspectPart, ReadManifest, ReadPart, WriteManifest, WritePart};
 use super::proxy::{Fault, Moment};
+use super::server::Server;
 use super::steps::{self, EARLIEST, Expected};
 use super::waits::wait_until;
 use crate::support::broker::Broker;
+use crate::support::certificates::Authority;
 use crate::support::cluster::Node;
 use crate::support::requests::{Topic, batches, fetch_request, the_partition};
-use crate::support::tiered::{EARLIEST_LOCAL, assert_reads, list_offset, tier};
+use crate::support::tiered::{EARLIEST_LOCAL, assert_reads, flush, list_offset, tier};
 
 const MAX_WAIT: Duration = Duration::from_millis(400);
 
@@ -126,6 +128,33 @@ fn a_store_that_ignores_conditions_is_refused() {
     assert_eq!(list_offset(&mut client, &expected.topic, 0, EARLIEST_LOCAL), Ok(0));
     assert_reads(&mut client, &expected.topic, 0, expected.offsets);
     wait_until("the bucket is empty between two probes", || bucket.objects("").is_empty());
+}
+
+#[test]
+fn a_bucket_with_object_lock_gets_checksums() {
+    let bucket = Bucket::create();
+    let proxy = bucket.proxy();
+    proxy.inject(|_| Some(Fault::ObjectLock));
+    let broker = bucket.connect(Node::new(1), &proxy).start();
+    offloaded_topic(&broker, &bucket).check(&mut broker.client(), &bucket);
+}
+
+#[test]
+fn a_private_authority_is_trusted_once_a_variable_names_it() {
+    let authority = Authority::new("private");
+    let server = Server::minio(Some(&authority));
+    let endpoint = format!("https://{}", server.address);
+    let server = std::sync::Arc::new(server);
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, authority.pem()).unwrap();
+    let node = || {
+        let bucket = Bucket::on(server.clone());
+        bucket.connect(Node::new(1), &bucket.proxy()).env("AWS_ENDPOINT_URL", &endpoint)
+    };
+    wait_for_cause(&node().start(), "set SSL_CERT_FILE");
+    for name in ["SSL_CERT_FILE", "AWS_CA_BUNDLE"] {
+        flush(&node().env(name, file.path().to_str().unwrap()).start());
+    }
 }
 
 /// A topic whose records are neither on the disk nor in the cache.

@@ -1,4 +1,4 @@
-//! Object storage with a real S3 server: MinIO, behind a proxy that injects faults.
+//! Object storage with real servers: MinIO and Azurite, behind a proxy that injects faults.
 
 mod bucket;
 mod clients;
@@ -6,5 +6,6 @@ mod failover;
 mod faults;
 mod kills;
 mod proxy;
+mod server;
 mod steps;
 mod waits;

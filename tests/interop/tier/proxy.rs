@@ -47,6 +47,8 @@ pub enum Fault {
     IgnoredCondition,
     /// Status 200 with a page of HTML, as from a web server at the wrong address.
     WebPage,
+    /// A write without a checksum is refused, as with S3 Object Lock.
+    ObjectLock,
     Latency(Duration),
 }
 
@@ -184,7 +186,13 @@ fn serve(mut client: TcpStream, store: &str, state: &Mutex<State>) -> Option<()>
         pass(Moment::AfterStore).map(|()| response)
     };
     let response = match fault {
-        None => forward()?,
+        Some(Fault::ObjectLock)
+            if request.bytes.starts_with(b"PUT")
+                && !String::from_utf8_lossy(&request.bytes).contains("x-amz-checksum-") =>
+        {
+            respond("400 Bad Request", "<Error><Code>InvalidRequest</Code></Error>")
+        }
+        None | Some(Fault::ObjectLock) => forward()?,
         Some(Fault::Error) => respond("500 Internal Server Error", "<Error><Code>InternalError</Code></Error>"),
         Some(Fault::Throttling) => respond("503 Service Unavailable", "<Error><Code>SlowDown</Code></Error>"),
         Some(Fault::WebPage) => respond("200 OK", "<html><body>Welcome</body></html>"),

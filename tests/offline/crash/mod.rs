@@ -32,12 +32,8 @@ use std::time::Duration;
 use crate::support::broker::{self, Broker};
 use crate::support::files::damage::{entries_of, files_in, logical_bytes, simulate_machine_crash};
 use crate::support::refusal::refusal;
+use crate::support::rounds;
 use crate::support::wait_until;
-
-/// The number of rounds: `KLAMM_TEST_ROUNDS` or a default.
-fn rounds(default: usize) -> usize {
-    std::env::var("KLAMM_TEST_ROUNDS").map_or(default, |rounds| rounds.parse().expect("rounds are a number"))
-}
 
 /// Starts the broker on the same data and kills it after this time, which may be before it is ready.
 fn kill_while_starting(broker: &Broker, settings: &[&str], moment: Duration) {

@@ -29,16 +29,12 @@ mod slow_commits;
 mod transactions;
 mod workload;
 
+use crate::support::rounds;
 use std::fs::File;
 use std::io;
 use std::os::fd::AsRawFd;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicUsize, Ordering};
-
-/// The number of rounds: `KLAMM_TEST_ROUNDS` or a default.
-fn rounds(default: usize) -> usize {
-    std::env::var("KLAMM_TEST_ROUNDS").map_or(default, |rounds| rounds.parse().expect("rounds are a number"))
-}
 
 /// The only point to test, if `KLAMM_TEST_POINT` is set. A failure prints its point.
 fn point() -> Option<usize> {

@@ -28,7 +28,7 @@ fn start(bucket: &Bucket) -> [Broker; 3] {
 }
 
 /// Creates a topic with one partition. The broker must be its first replica.
-fn create_on(leader: &Broker, name: &str, replicas: &[i32], settings: &[(&str, &str)]) -> Topic {
+pub fn create_on(leader: &Broker, name: &str, replicas: &[i32], settings: &[(&str, &str)]) -> Topic {
     let name = topic_name(name);
     let created = leader.client().call(&create_request_on(&name, &[replicas], settings), 7).topics.remove(0);
     assert_eq!(created.error_code, 0, "{:?}", created.error_message);
@@ -235,4 +235,25 @@ fn the_end_of_tiering_moves_the_log_start_only_once() {
     elect(&two, &topic, 2);
     bucket.wait_for_sweeps(&topic);
     assert_log(&two, &topic, 0..6);
+}
+
+#[test]
+fn the_only_replica_continues_after_the_bucket_when_its_disk_is_lost() {
+    let bucket = Bucket::new();
+    let [_controller, one, mut two] = start(&bucket);
+    let topic = create_on(&two, "events", &[2], &TIERED);
+    write_and_offload(&two, &topic, 0..3);
+    two.kill();
+    two.wipe();
+    let unmounted = bucket.path().with_file_name("unmounted");
+    std::fs::rename(bucket.path(), &unmounted).unwrap();
+    two.restart();
+    shell(&one).run("klamm cluster elect events -y");
+    wait_until("the leader waits", || shell(&one).run("klamm cluster health").output.contains("waits for the bucket"));
+    assert!(list_offset(&mut two.client(), &topic, 0, LATEST).is_err());
+
+    std::fs::rename(unmounted, bucket.path()).unwrap();
+    assert_log(&two, &topic, 0..3);
+    write_and_offload(&two, &topic, 3..5);
+    assert!(!bucket.has_set_aside(&topic));
 }

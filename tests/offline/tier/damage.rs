@@ -30,11 +30,11 @@ fn assert_reader_waits(broker: &Broker, topic: &Topic, offset: i64) {
 }
 
 #[test]
-fn an_older_foreign_damaged_or_missing_manifest_deletes_nothing() {
+fn an_older_foreign_or_damaged_manifest_deletes_nothing() {
     let bucket = Bucket::new();
     let mut broker = bucket.node().start();
     let intact = create_offloaded(&broker, "intact", 6);
-    let topics = ["older", "foreign", "damaged", "missing"].map(|name| create_offloaded(&broker, name, 2));
+    let topics = ["older", "foreign", "damaged"].map(|name| create_offloaded(&broker, name, 2));
     let paths = topics.each_ref().map(|topic| bucket.manifest_path(topic));
     let older = fs::read(&paths[0]).unwrap();
     topics.iter().for_each(|topic| write_and_offload(&broker, topic, 2..5));
@@ -43,13 +43,12 @@ fn an_older_foreign_damaged_or_missing_manifest_deletes_nothing() {
     put(&paths[0], &older);
     put(&paths[1], &fs::read(bucket.manifest_path(&intact)).unwrap());
     flip_bit(&paths[2]);
-    fs::remove_file(&paths[3]).unwrap();
     let folders = || topics.each_ref().map(|topic| contents(&bucket.folder(topic)));
     let before = folders();
 
     broker.restart();
     topics.iter().for_each(|topic| write(&mut broker.client(), topic, 0, 5..8));
-    for problem in ["offsets 2 to 4 are neither on the disk nor in the manifest", "checksum", "the bucket lacks"] {
+    for problem in ["offsets 2 to 4 are neither on the disk nor in the manifest", "checksum"] {
         wait_for_problem(&broker, problem);
     }
     bucket.wait_for_sweeps(&intact);
@@ -214,4 +213,34 @@ fn a_claim_replaces_a_lost_cluster_record() {
     write_and_offload(&broker, &topic, 3..5);
     flush(&broker);
     assert_log(&bucket.start_restored(), &topic, 0..5);
+}
+
+#[test]
+fn a_lost_manifest_is_rebuilt_from_indexes_and_parts() {
+    let bucket = Bucket::new();
+    let mut broker = bucket.node().start();
+    let topic = create_offloaded(&broker, "events", 165);
+    broker.stop();
+    let runs = bucket.manifest(&topic)["runs"].clone();
+    fs::remove_file(bucket.manifest_path(&topic)).unwrap();
+    broker.restart();
+    write_and_offload(&broker, &topic, 165..166);
+    bucket.wait_for_sweeps(&topic);
+    assert_log(&broker, &topic, 0..166);
+    assert_eq!(bucket.manifest(&topic)["runs"][0]["end"], runs[0]["end"]);
+    bucket.assert_intact();
+}
+
+#[test]
+fn a_damaged_batch_on_the_disk_is_repaired_from_the_bucket() {
+    let bucket = Bucket::new();
+    let mut broker = bucket.backup_node().env("KLAMM_STORAGE_CHECK_INTERVAL", "1s").start();
+    let topic = create(&broker, "plain", &[SMALL_SEGMENTS]);
+    write(&mut broker.client(), &topic, 0, 0..3);
+    flush(&broker);
+    broker.stop();
+    flip_bit(&broker.data().join(format!("plain-0/{:020}.log", 1)));
+    broker.restart();
+    wait_until("the batch is repaired", || broker.log().contains("repaired damaged records"));
+    assert_log(&broker, &topic, 0..3);
 }

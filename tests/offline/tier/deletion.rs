@@ -50,7 +50,9 @@ fn a_deleted_topic_leaves_the_bucket_and_its_successor_stays() {
     let topic = create_offloaded(&broker, "events", 2);
     wait_until("the topic's folder is gone", || !bucket.folder(&deleted).parent().unwrap().exists());
     flush(&broker);
-    wait_until("one snapshot is left", || fs::read_dir(bucket.path().join("metadata")).unwrap().count() == 1);
+    wait_until("one snapshot and one cut are left", || {
+        fs::read_dir(bucket.path().join("metadata")).unwrap().count() == 2
+    });
     bucket.wait_until_swept(&topic, 0);
     assert_log(&bucket.start_restored(), &topic, 0..2);
 }
@@ -176,4 +178,20 @@ fn the_copy_lag_delays_uploads_and_local_retention_offloads_only_old_records() {
     shell(&broker).output("klamm config set topic events remote.copy.lag.bytes=1500 local.retention.ms=3600000");
     assert_settles_at(4, 2);
     assert_log(&broker, &topic, 0..7);
+}
+
+#[test]
+fn a_sweep_deletes_more_objects_than_one_step_holds() {
+    let bucket = Bucket::new();
+    let mut broker = bucket.node().start();
+    let topic = create_offloaded(&broker, "events", 20);
+    broker.stop();
+    for number in 0..17_000 {
+        let name = format!("{:020}-{:020}-{number:016x}.log", number % 20, number % 20 + 1);
+        std::fs::write(bucket.folder(&topic).join(name), "").unwrap();
+    }
+    broker.restart();
+    bucket.wait_for_sweeps(&topic);
+    bucket.wait_until_swept(&topic, 0);
+    assert_log(&broker, &topic, 0..20);
 }

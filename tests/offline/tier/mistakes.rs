@@ -40,7 +40,7 @@ fn an_old_metadata_log_deletes_no_topic_from_the_bucket() {
 }
 
 #[test]
-fn parts_without_a_manifest_outlive_new_records_at_their_offsets() {
+fn parts_without_a_manifest_are_restored_and_continued() {
     let bucket = Bucket::new();
     let broker = bucket.backup_node().start();
     let topic = create_offloaded(&broker, "events", 2);
@@ -50,11 +50,12 @@ fn parts_without_a_manifest_outlive_new_records_at_their_offsets() {
     fs::remove_file(bucket.manifest_path(&topic)).unwrap();
 
     let broker = bucket.backup_node().in_directory(bucket.restore(&["--partial"]).0).start();
-    shell(&broker).fails("klamm tier claim --yes", 1, "manifest.json");
+    assert_log(&broker, &topic, 0..2);
     claim(&broker);
-    write_and_offload(&broker, &topic, 0..4);
+    write_and_offload(&broker, &topic, 2..4);
     bucket.wait_for_sweeps(&topic);
     assert!(part.exists());
+    assert_log(&broker, &topic, 0..4);
 }
 
 #[test]

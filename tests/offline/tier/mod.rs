@@ -11,7 +11,10 @@ mod mistakes;
 mod operating;
 mod reads;
 mod restore;
+mod rounds;
 mod transactions;
+mod undo;
+mod workers;
 
 use std::ops::Range;
 use std::time::{SystemTime, UNIX_EPOCH};

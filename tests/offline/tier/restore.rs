@@ -19,12 +19,13 @@ use crate::support::requests::{Topic, commit_request, new_group, produce_at, wai
 use crate::support::tiered::{EARLIEST_LOCAL, SMALL_SEGMENTS, TIERED, flush, list_offset, value, write};
 use crate::support::wait_until;
 
-/// Checks that a restore fails for this reason, and leaves no file.
+/// Checks that a restore fails for this reason, and leaves no directory that a broker would start from.
 #[track_caller]
 fn assert_refused(bucket: &Bucket, options: &[&str], reason: &str) {
     let (directory, refused) = bucket.restore(options);
     assert!(refused.code == Some(1) && refused.errors.contains(reason), "{:?} {}", refused.code, refused.errors);
-    assert!(contents(directory.path()).is_empty());
+    let lease = fs::read_to_string(directory.path().join(DATA).join("klamm.bucket"));
+    assert!(lease.map_or_else(|_| contents(directory.path()).is_empty(), |lease| lease.contains("restoring")));
 }
 
 /// Restores with `--partial`, which must list this loss.
@@ -234,13 +235,14 @@ fn a_damaged_backup_is_only_restored_with_partial() {
     let record = bucket.path().join("cluster.json");
     for path in [bucket.path().join(document(&record)["backup"]["key"].as_str().unwrap()), record] {
         let intact = flip_bit(&path);
-        assert_refused(&bucket, &["--partial"], "damaged");
+        assert_refused(&bucket, &[], "damaged");
+        assert_log(&start_partial(&bucket, "damaged"), &topic, 0..5);
         put(&path, &intact);
     }
     let manifest = fs::read(bucket.manifest_path(&other)).unwrap();
     fs::remove_file(bucket.manifest_path(&other)).unwrap();
     assert_refused(&bucket, &[], "cannot restore other-0");
-    assert_log(&start_partial(&bucket, "other-0"), &topic, 0..5);
+    assert_log(&start_partial(&bucket, "other-0"), &other, 0..2);
     put(&bucket.manifest_path(&other), &manifest);
 
     flip_bit(&bucket.part(&topic, 3));
@@ -265,7 +267,7 @@ fn stale_metadata_is_only_restored_with_partial() {
     let older = fs::read(&path).unwrap();
 
     let broker = bucket.node().in_directory(directory).start();
-    create_offloaded(&broker, "later", 1);
+    let later = create_offloaded(&broker, "later", 1);
     wait_until("the broker has run for two intervals and two seconds without a backup", || {
         let record = document(&path);
         record["written_at"].as_i64().unwrap() > record["backup"]["checked_at"].as_i64().unwrap() + 2200
@@ -273,8 +275,38 @@ fn stale_metadata_is_only_restored_with_partial() {
     drop(broker);
     assert_refused(&bucket, &[], "after the last backup of its metadata");
     put(&path, &older);
-    assert_refused(&bucket, &[], "cannot restore later");
-    assert_log(&start_partial(&bucket, "the metadata is older"), &topic, 0..2);
+    let broker = bucket.start_restored();
+    assert_log(&broker, &topic, 0..2);
+    assert_log(&broker, &later, 0..1);
+}
+
+#[test]
+fn a_failed_restore_continues_without_the_parts_that_it_has() {
+    let bucket = Bucket::new();
+    let broker = bucket.backup_node().start();
+    let topic = create(&broker, "events", &[SMALL_SEGMENTS]);
+    write(&mut broker.client(), &topic, 0, 0..5);
+    flush(&broker);
+    drop(broker);
+    let intact = flip_bit(&bucket.part(&topic, 3));
+    let (directory, failed) = bucket.restore(&[]);
+    assert!(!failed.succeeded && failed.errors.contains("the restore needs"), "{}", failed.errors);
+    let (directory, log) = bucket.backup_node().in_directory(directory).expect_failure();
+    assert!(log.contains("Run it again"), "{log}");
+
+    put(&bucket.part(&topic, 3), &intact);
+    fs::remove_file(bucket.part(&topic, 1)).unwrap();
+    klamm(&["restore", &bucket.url(), directory.path().join(DATA).to_str().unwrap()]).expect_success("klamm restore");
+    assert_log(&bucket.backup_node().in_directory(directory).start(), &topic, 0..5);
+}
+
+#[test]
+fn the_retention_of_offsets_is_restored_and_blocks_no_other_setting() {
+    let bucket = Bucket::new();
+    flush(&bucket.backup_node().set(["offsets.retention.minutes=525600"]).start());
+    let shown = shell(&bucket.start_restored())
+        .output("klamm config set broker '' log.retention.ms=-1 && klamm config get broker 1 -o json");
+    assert!(shown.contains("525600"), "{shown}");
 }
 
 #[test]
@@ -282,8 +314,9 @@ fn a_restore_needs_a_backup_and_an_empty_directory() {
     let bucket = Bucket::new();
     assert_refused(&bucket, &[], "no cluster.json");
     let broker = bucket.node().start();
-    create_offloaded(&broker, "events", 1);
+    let topic = create_offloaded(&broker, "events", 1);
     assert_refused(&bucket, &[], "backup = true");
+    assert_log(&start_partial(&bucket, "backup = true"), &topic, 0..1);
 
     let broker = bucket.backup_node().in_directory(broker.into_directory()).start();
     flush(&broker);
