@@ -41,7 +41,7 @@ impl Server {
             let key = certificates.join("private.key");
             authority.sign_broker_at(&[address.split(':').next().unwrap()], &key, 1);
             let both = fs::read_to_string(&key).unwrap();
-            let (private, public) = both.split_at(both.find("-----BEGIN CERTIFICATE").unwrap());
+            let (public, private) = both.split_at(both.find("-----BEGIN PRIVATE").unwrap());
             fs::write(certificates.join("public.crt"), public).and_then(|()| fs::write(key, private)).unwrap();
         }
         let mut command = Command::new(conda::program(MINIO, "minio"));
