@@ -5,9 +5,10 @@ use crate::client::Cluster;
 use crate::input::position::parse_time;
 use crate::output::{Output, Table, cells};
 use crate::remote::Store;
+use crate::runtime::Clock;
 use crate::types::{BrokerId, IsoTime, TimestampMs};
 use crate::units::size;
-use crate::{ConnectionOptions, Failure, printable, run_to_end, with_cluster};
+use crate::{ConnectionOptions, Failure, printable, run_to_end, usage, with_cluster};
 use clap::Args;
 use klamm_services::tier::query::gather;
 use klamm_services::tier::restore::catalog::{Catalog, Extent};
@@ -95,11 +96,24 @@ async fn use_cluster(cluster: &mut Cluster, arguments: &Arguments) -> Result<Exi
     let Some(name) = &arguments.topic else { return list(&url, arguments.output).await };
     let catalog = Catalog::read(&Store::open_for_command(&url)?).await?;
     let at = arguments.at.map(TimestampMs);
+    let now = Some(Clock::system().now());
+    if at > now {
+        return Err(usage(format!(
+            "--at is in the future. Times are in UTC, where it is {}",
+            time(now).unwrap_or_default()
+        )));
+    }
     let topic = catalog.find(name, at)?;
     let exists = metadata.topics.iter().any(|one| one.topic_id == topic.topic_id.0);
     let stored =
         catalog.plan(Selection { topic, at, exists, state: arguments.state(), is_partial: arguments.partial }).await?;
     let name = arguments.new_name.as_deref().unwrap_or(topic.topic.as_str());
+    if let Some(at) = time(at) {
+        eprintln!(
+            "klamm: the last backup before --at {at} is of {}",
+            time(stored.cut_at).as_deref().unwrap_or("an unknown time")
+        );
+    }
     Undo { name, stored }.run(cluster, arguments.output).await
 }
 

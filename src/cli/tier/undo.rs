@@ -22,8 +22,10 @@ use klamm_services::tier::restore::topic::{StoredPartition, StoredTopic};
 use std::collections::BTreeMap;
 use std::process::ExitCode;
 
-const PARTITIONS_AT_ONCE: usize = 2;
+const PARTITIONS_AT_ONCE: usize = 4;
 const HAS_MEMBERS: [ErrorCode; 2] = [ErrorCode::UnknownMemberId, ErrorCode::NonEmptyGroup];
+/// Any stored batch fits, whatever the topic was given later.
+const TAKES_ALL: (&str, &str) = ("segment.bytes", "134217728");
 const KEEPS_TIMES: (&str, &str) = ("message.timestamp.type", "CreateTime");
 
 type Settings = BTreeMap<String, String>;
@@ -57,8 +59,10 @@ impl Undo<'_> {
     }
 
     fn temporary_settings(&self) -> Settings {
-        let fixed =
-            KEEPS_ALL.iter().chain([&CLOSED, &KEEPS_TIMES]).map(|(name, value)| ((*name).into(), (*value).into()));
+        let fixed = KEEPS_ALL
+            .iter()
+            .chain([&CLOSED, &TAKES_ALL, &KEEPS_TIMES])
+            .map(|(name, value)| ((*name).into(), (*value).into()));
         fixed.chain([(FINGERPRINT.into(), self.stored.fingerprint().to_string())]).collect()
     }
 
@@ -73,6 +77,11 @@ impl Undo<'_> {
                 .as_ref()
                 .is_some_and(|found| temporary.iter().any(|(name, value)| found.get(name) != Some(value)))
         {
+            if existing.is_some_and(|found| found.get(CLOSED.0) == temporary.get(CLOSED.0)) {
+                return Err(usage(format!(
+                    "topic {name} is an unfinished restore of another state. Use the same options, or delete it"
+                )));
+            }
             return Err(usage(format!("topic {name} exists, and a restore never overwrites one. Add --as NEW")));
         }
         let replicas = i16::try_from(description.replicas.min(cluster.brokers().len())).ok().filter(|count| *count > 0);
@@ -106,8 +115,8 @@ impl Undo<'_> {
         let from = Offset(admin.offset_range(&partition).await?.end);
         let refused = || {
             usage(format!(
-                "{}-{index} has other records at the restored offsets, or a replica is an older Klamm or has no fast failover. Delete the \
-                 topic, and repeat the command",
+                "{}-{index} does not take the restored offsets: it has other records there, they are above 2^42, or a replica is an older \
+                 Klamm or has no fast failover. Delete the topic. `klamm dev --from URL` also reads the bucket",
                 self.name
             ))
         };
@@ -149,7 +158,9 @@ impl Undo<'_> {
                 }
                 Err(error @ Error::Refused(_)) if !is_retriable(&error) => {
                     code = ExitCode::from(FAILED);
-                    format!("not restored: {error}")
+                    let offsets =
+                        Vec::from_iter(commits.iter().map(|((_, index), (offset, _))| format!("{index}:{offset}")));
+                    format!("not restored ({}): {error}", offsets.join(" "))
                 }
                 Err(error) => return Err(error.into()),
             };

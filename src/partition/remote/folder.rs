@@ -76,6 +76,16 @@ impl Folder {
         format!("{:020}-{:020}-{:016x}{ending}", offsets.start.0, offsets.end.0, high ^ low)
     }
 
+    /// A new name for a part. Its time tells it from those that it replaces, if the manifest is lost.
+    pub fn new_part_name(offsets: Range<Offset>, at: TimestampMs) -> String {
+        Folder::new_name(offsets, &format!("-{:x}.log", at.0.max(0)))
+    }
+
+    /// That time; `None` in release 0.3.0.
+    pub fn part_time(name: &str) -> Option<TimestampMs> {
+        i64::from_str_radix(name.strip_suffix(".log")?.split('-').nth(3)?, 16).ok().map(TimestampMs)
+    }
+
     pub fn path(&self) -> String {
         format!("{TOPICS}/{}/{}", self.topic_id, self.partition)
     }

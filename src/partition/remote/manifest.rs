@@ -129,6 +129,9 @@ pub struct Part {
     /// they were, so their parts may have later records.
     #[serde(default)]
     pub is_dated: bool,
+    /// It stands for records that were deleted before their upload.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_bridge: bool,
     /// When its first and its last batch were first uploaded.
     pub uploaded: (TimestampMs, TimestampMs),
     /// Each with its first offset.

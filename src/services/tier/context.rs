@@ -64,6 +64,8 @@ pub(super) struct Context {
     custodian_problems: Mutex<BTreeMap<Work, String>>,
     /// The last cut of this custodian that all uploads have reached, with its generation.
     pub(super) cut: watch::Sender<Option<(u32, Cut)>>,
+    /// The time of the cut in `cluster.json`.
+    pub(super) published_cut_at: Mutex<Option<TimestampMs>>,
     pub(super) ends_fixed: Notify,
     pub(super) metadata_checked_at: Mutex<Option<TimestampMs>>,
     pub(super) statuses: Mutex<HashMap<Key, Status>>,
@@ -158,6 +160,7 @@ impl Context {
             problem: Mutex::new(Some("the bucket has not been read yet".into())),
             custodian_problems: Mutex::default(),
             cut: watch::Sender::new(None),
+            published_cut_at: Mutex::default(),
             ends_fixed: Notify::new(),
             metadata_checked_at: Mutex::default(),
             statuses: Mutex::default(),
@@ -194,6 +197,11 @@ impl Context {
     /// Whether `delete_delay` has passed, even if the clock has jumped.
     pub(super) fn is_delay_over(&self, since: TimestampMs) -> bool {
         elapsed(since, self.local.clock.settled_for(self.config.delete_delay)) >= self.config.delete_delay
+    }
+
+    /// Whether a restore does without what was deleted before this time.
+    pub(super) fn has_cut_after(&self, time: TimestampMs) -> bool {
+        !self.config.backup || self.published_cut_at.lock().is_none_or(|at| at > time)
     }
 
     pub(super) fn backs_up(&self, topic: &TopicName) -> bool {
@@ -279,9 +287,11 @@ impl Context {
         report.bucket_bytes = compared.bucket_bytes;
         report.pending_bytes =
             positions.high_watermark.bytes.saturating_sub(compared.end_bytes).min(report.local_bytes);
-        report.diverging = compared.diverging;
+        // A restore leaves out the commits after its cut on purpose.
+        let is_internal = partition.topic_partition().topic.is_internal();
+        report.diverging = if is_internal && self.holds_retention() { 0 } else { compared.diverging };
         report.set_aside = compared.has_set_aside.into();
-        report.given_up = compared.is_given_up.into();
+        report.given_up = (compared.is_given_up || (is_internal && compared.has_set_aside)).into();
         report.expiring = compared.expiring;
         if self.config.backup && compared.access.generation().is_some() {
             let has_all = partition

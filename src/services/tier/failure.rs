@@ -33,7 +33,7 @@ pub enum Failure {
     OtherCluster(ClusterId),
     #[error(
         "the bucket has no cluster.json, although it has other objects or this cluster has used a bucket. Check the URL and the \
-         mount. If they are right, run `klamm tier claim`"
+         mount. If they are right, run `klamm tier claim --force`"
     )]
     NoRecord,
     #[error("the broker only reads the bucket, because {0}. If this is the cluster in use, run `klamm tier claim`")]

@@ -1,12 +1,14 @@
 //! Derives manifests from the objects of a partition: one that ends earlier, and one that was lost. Writes nothing.
 
-use super::parts::{Appending, whole_batches};
+use super::parts::{Appending, UPLOADS_AT_ONCE, whole_batches};
 use crate::record::BatchInfo;
 use crate::remote::{Error, Folder, Manifest, Part, Run, offsets_of};
 use crate::storage::ProducerReplay;
 use crate::types::{Offset, TimestampMs};
 use bytes::Bytes;
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashSet};
+use std::ops::Range;
 
 /// Drops the records from an offset on, which lies above the start. Returns the bytes of the last part if that is new.
 pub(super) async fn shorten(folder: &Folder, manifest: &mut Manifest, end: Offset) -> Result<Option<Bytes>, Error> {
@@ -34,6 +36,7 @@ pub(super) async fn shorten(folder: &Folder, manifest: &mut Manifest, end: Offse
 }
 
 /// Fills an empty manifest with the longest chain of objects; `None` if there are none. Records that were deleted but not swept return.
+/// A part that is missing or damaged is listed too, so that it hides no others.
 pub(super) async fn rebuild(folder: &Folder, mut manifest: Manifest) -> Result<Option<Manifest>, Error> {
     let listed = folder.list().await?;
     let chain = longest_chain(&listed, &former_parts(folder, &listed).await?);
@@ -60,14 +63,44 @@ pub(super) async fn rebuild(folder: &Folder, mut manifest: Manifest) -> Result<O
         // This finds the open transactions.
         shorten(folder, &mut manifest, indexed_end).await?;
     }
-    for name in chain.range(indexed_end..).map(|(_, name)| *name) {
-        let added = append(folder, &mut manifest, (name, &read(folder, name).await?), now)?;
-        if offsets_of(name) != Some(added.start..added.end) {
-            return Err(Error::damaged(&folder.key(name), "it has other offsets than its name"));
+    for (start, name) in chain.range(indexed_end..) {
+        if manifest.end < *start {
+            let missing = Folder::new_name(manifest.end..*start, ".log");
+            append_lost(&mut manifest, missing, *start);
         }
-        added.name = name.to_owned();
+        let (count, end) = (manifest.tail.len(), offsets_of(name).map_or(*start, |offsets| offsets.end));
+        match append(folder, &mut manifest, (name, &read(folder, name).await?), now) {
+            Ok(added) if added.end == end => added.name = (*name).to_owned(),
+            Ok(_) | Err(_) => {
+                manifest.tail.truncate(count);
+                manifest.end = *start;
+                append_lost(&mut manifest, (*name).to_owned(), end);
+            }
+        }
     }
     Ok(Some(manifest))
+}
+
+/// Adds a part that nobody can read. The transactions that may have ended in it count as aborted.
+fn append_lost(manifest: &mut Manifest, name: String, end: Offset) {
+    let (start, open) = (std::mem::replace(&mut manifest.end, end), manifest.producers().open());
+    let aborted = open.iter().map(|(producer, _, first)| (*producer, *first, start)).collect();
+    let uploaded = (TimestampMs(0), TimestampMs(0));
+    manifest.tail.push(Part {
+        name,
+        start,
+        end,
+        bytes: 1,
+        crc32c: 1,
+        max_timestamp: TimestampMs::NONE,
+        is_dated: true,
+        is_bridge: false,
+        uploaded,
+        open,
+        aborted,
+    });
+    manifest.epochs.retain(|(_, first)| *first <= start);
+    manifest.set_producers(&ProducerReplay::default());
 }
 
 /// The parts that may belong to a history that was set aside.
@@ -81,18 +114,33 @@ async fn former_parts(folder: &Folder, listed: &BTreeMap<String, u64>) -> Result
     Ok(names)
 }
 
-/// Consecutive parts by their starts, back from the highest end. Parts of a `former` history count only where no others do.
+/// Parts by their starts, back from the highest end. Those of a `former` history count only where no others do.
 fn longest_chain<'a>(listed: &'a BTreeMap<String, u64>, former: &HashSet<String>) -> BTreeMap<Offset, &'a str> {
-    // For each end: whether its best part is a former one, the start of its chain, and its own start and name.
-    let mut best = BTreeMap::<Offset, (bool, Offset, Offset, &str)>::new();
+    let mut best = BTreeMap::<Offset, Link<'_>>::new();
     for name in listed.keys().filter(|name| name.ends_with(".log")) {
-        let Some(offsets) = offsets_of(name).filter(|offsets| !offsets.is_empty()) else { continue };
-        let reach = best.get(&offsets.start).map_or(offsets.start, |before| before.1);
-        let candidate = (former.contains(name), reach, offsets.start, name.as_str());
-        best.entry(offsets.end).and_modify(|known| *known = candidate.min(*known)).or_insert(candidate);
+        let Some(Range { start, end }) = offsets_of(name).filter(|offsets| !offsets.is_empty()) else { continue };
+        let reach = best.get(&start).map_or(start, |before| before.reach);
+        let link =
+            Link { is_former: former.contains(name), reach, time: Reverse(Folder::part_time(name)), start, name };
+        best.entry(end).and_modify(|known| *known = link.min(*known)).or_insert(link);
     }
-    let last = best.values().rfind(|(is_former, ..)| !is_former).or(best.values().next_back());
-    std::iter::successors(last, |(_, _, start, _)| best.get(start)).map(|(_, _, start, name)| (*start, *name)).collect()
+    let last = best.iter().rfind(|(_, link)| !link.is_former).or(best.iter().next_back());
+    let mut chain = Vec::from_iter(std::iter::successors(last, |(_, link)| best.range(..=link.start).next_back()));
+    // The last uploads may have overtaken one that never arrived.
+    let overtaken = chain.windows(2).take(UPLOADS_AT_ONCE - 1).rposition(|pair| *pair[1].0 < pair[0].1.start);
+    chain.drain(..overtaken.map_or(0, |at| at + 1));
+    chain.into_iter().map(|(_, link)| (link.start, link.name)).collect()
+}
+
+/// A part. Of those with one end, the lowest is the best.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Link<'a> {
+    is_former: bool,
+    /// The start of its chain.
+    reach: Offset,
+    time: Reverse<Option<TimestampMs>>,
+    start: Offset,
+    name: &'a str,
 }
 
 async fn read(folder: &Folder, name: &str) -> Result<Bytes, Error> {
@@ -116,6 +164,19 @@ fn append<'a>(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    proptest::proptest! {
+        #[test]
+        fn a_chain_has_the_newest_edition_whatever_part_is_lost(old_step in 1..7_i64, lost in 0..30_i64) {
+            let edition = |step: i64, at| (0..60 / step).map(move |n| Folder::new_part_name(Offset(n * step)..Offset((n + 1) * step), TimestampMs(at)));
+            let mut new = Vec::from_iter(edition(3, 2));
+            let old = edition(old_step, 1).filter(|_| lost >= 20);
+            new.retain(|name| offsets_of(name).unwrap().start != Offset(3 * lost));
+            let listed = new.iter().cloned().chain(old).map(|name| (name, 1)).collect();
+            new.truncate(if lost >= 16 { lost as usize } else { 20 });
+            assert_eq!(Vec::from_iter(longest_chain(&listed, &HashSet::new()).into_values()), new);
+        }
+    }
 
     #[test]
     fn a_chain_takes_merged_parts_and_avoids_dead_ends_and_former_histories() {

@@ -298,6 +298,7 @@ impl Ownership {
         record.written_at = cx.now();
         record.interval_ms = cx.config.interval.as_millis() as i64;
         record.write(&cx.store, condition).await?;
+        *cx.published_cut_at.lock() = record.backup.as_ref().and_then(|backup| Some(backup.cut.as_ref()?.at));
         if stage != Stage::Member {
             self.save(Lease { stage: Stage::Member, ..lease }).await?;
         }

@@ -8,6 +8,8 @@ use crate::types::{LeaderEpoch, Offset, TimestampMs};
 use std::borrow::BorrowMut;
 use std::time::Duration;
 
+/// The parts of one partition that travel at once.
+pub(super) const UPLOADS_AT_ONCE: usize = 4;
 /// A merge costs a read of each part, and one write.
 const MERGED_PARTS_MIN: usize = 16;
 /// A larger part is only merged with at least half as many bytes, so that no record is written again and again.
@@ -51,6 +53,7 @@ impl<M: BorrowMut<Manifest>> Appending<M> {
             crc32c: crc32c::crc32c(bytes),
             max_timestamp: TimestampMs::NONE,
             is_dated: true,
+            is_bridge: false,
             uploaded: (now, now),
             open: producers.open(),
             aborted: Vec::new(),
@@ -74,7 +77,7 @@ impl<M: BorrowMut<Manifest>> Appending<M> {
             part.end = info.next_offset();
             last = Some(*info);
         }
-        let name = Folder::new_name(part.start..part.end, ".log");
+        let name = Folder::new_part_name(part.start..part.end, now);
         manifest.end = part.end;
         manifest.set_last_batch(last);
         manifest.tail.push(Part { name: name.clone(), ..part });
@@ -116,7 +119,7 @@ pub(super) fn merged(parts: &[Part]) -> Part {
         whole.uploaded.1 = part.uploaded.1;
         whole.aborted.extend_from_slice(&part.aborted);
     }
-    Part { name: Folder::new_name(whole.start..whole.end, ".log"), ..whole }
+    Part { name: Folder::new_part_name(whole.start..whole.end, whole.uploaded.1), ..whole }
 }
 
 #[cfg(test)]
@@ -140,6 +143,7 @@ mod tests {
                     crc32c: 0,
                     max_timestamp: at,
                     is_dated: true,
+                    is_bridge: false,
                     uploaded: (at, at),
                     open: Vec::new(),
                     aborted: Vec::new(),

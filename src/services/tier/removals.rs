@@ -35,7 +35,10 @@ impl Removals {
             self.has_request.notified().await;
             let Some((record, topics)) = self.requested.lock().take() else { continue };
             let mut result = prune(cx, &record, &mut pruned_at).await;
-            for id in topics.into_iter().filter(|id| cx.is_delay_over(record.deleted[id])) {
+            for id in topics
+                .into_iter()
+                .filter(|id| cx.is_delay_over(record.deleted[id]) && cx.has_cut_after(record.deleted[id]))
+            {
                 result = result.and(self.remove_topic(cx, record.generation, id).await);
             }
             cx.record_result(Work::Removals, result);

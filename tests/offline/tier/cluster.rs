@@ -3,7 +3,7 @@
 use kafka_protocol::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
 use kafka_protocol::messages::{AlterPartitionReassignmentsRequest, BrokerId, ElectLeadersRequest};
 
-use super::bucket::{Bucket, in_memory};
+use super::bucket::{Bucket, flip_bit, in_memory, put};
 use super::{assert_log, claim, consume, hours_ago, offset, shell, wait_until_healthy, write_and_offload, write_at};
 use crate::support::batch::Batch;
 use crate::support::broker::Broker;
@@ -245,14 +245,13 @@ fn the_only_replica_continues_after_the_bucket_when_its_disk_is_lost() {
     write_and_offload(&two, &topic, 0..3);
     two.kill();
     two.wipe();
-    let unmounted = bucket.path().with_file_name("unmounted");
-    std::fs::rename(bucket.path(), &unmounted).unwrap();
+    let intact = flip_bit(&bucket.manifest_path(&topic));
     two.restart();
     shell(&one).run("klamm cluster elect events -y");
     wait_until("the leader waits", || shell(&one).run("klamm cluster health").output.contains("waits for the bucket"));
     assert!(list_offset(&mut two.client(), &topic, 0, LATEST).is_err());
 
-    std::fs::rename(unmounted, bucket.path()).unwrap();
+    put(&bucket.manifest_path(&topic), &intact);
     assert_log(&two, &topic, 0..3);
     write_and_offload(&two, &topic, 3..5);
     assert!(!bucket.has_set_aside(&topic));

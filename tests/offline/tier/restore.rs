@@ -326,3 +326,18 @@ fn a_restore_needs_a_backup_and_an_empty_directory() {
     assert!(refused.code == Some(2) && refused.errors.contains("is not empty"), "{}", refused.errors);
     assert!(contents(directory.path()) == before);
 }
+
+#[test]
+fn a_topic_that_was_deleted_after_the_cut_is_back() {
+    let bucket = Bucket::new();
+    let broker = bucket.backup_node().env("KLAMM_TIER_INTERVAL", "365d").start();
+    let topic = create(&broker, "input", &[]);
+    write(&mut broker.client(), &topic, 0, 0..2);
+    flush(&broker);
+    shell(&broker).output("klamm topic delete input -y");
+    wait_until("the bucket has the deletion", || {
+        document(&bucket.path().join("cluster.json"))["deleted"] != serde_json::json!({})
+    });
+    drop(broker);
+    assert_log(&bucket.start_restored(), &topic, 0..2);
+}

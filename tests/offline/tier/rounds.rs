@@ -9,7 +9,7 @@ use std::sync::atomic::Ordering;
 use std::thread::{self, sleep};
 
 use super::bucket::{Bucket, in_memory};
-use super::workers::{Expected, Workers, assert_consistent};
+use super::workers::{Workers, assert_consistent};
 use super::{claim, shell};
 use crate::support::broker::{Broker, program};
 use crate::support::cluster::{Cluster, Node, concurrently};
@@ -26,7 +26,8 @@ struct Round<'a> {
     link: PathBuf,
     broker: &'a Broker,
     workers: &'a Workers<'a>,
-    expected: Expected,
+    flushed: [i64; 2],
+    keeps_deleted: bool,
     random: Random,
 }
 
@@ -58,7 +59,8 @@ fn a_restore_at_any_moment_is_a_consistent_cut() {
             link,
             broker: &brokers[0],
             workers: &workers,
-            expected: Expected { flushed: [0; 2], has_deleted: keeps_deleted(seed) },
+            flushed: [0; 2],
+            keeps_deleted: keeps_deleted(seed),
             random: Random::new(seed, 0),
         };
         thread::scope(|scope| {
@@ -68,13 +70,13 @@ fn a_restore_at_any_moment_is_a_consistent_cut() {
             workers.stop.store(true, Ordering::SeqCst);
             result.unwrap_or_else(|panic| resume_unwind(panic));
         });
-        let Round { expected, mut random, .. } = round;
+        let Round { flushed, mut random, .. } = round;
         drop(brokers);
         let restored = restore(&bucket, &mut random);
-        assert_consistent(&restored, expected);
+        assert_consistent(&restored, flushed);
         claim(&restored);
         flush(&restored);
-        assert_consistent(&restore(&bucket, &mut random), expected);
+        assert_consistent(&restore(&bucket, &mut random), flushed);
         bucket.assert_intact();
     }
 }
@@ -116,7 +118,7 @@ impl Round<'_> {
                     let _stalled = self.stall_partition();
                     self.drill();
                 }
-                3 if self.expected.has_deleted => self.delete_and_undo(step),
+                3 if self.keeps_deleted => self.delete_and_undo(step),
                 _ => self.drill(),
             }
         }
@@ -125,7 +127,7 @@ impl Round<'_> {
     }
 
     fn flush(&mut self) {
-        self.expected.flushed = self.workers.done();
+        self.flushed = self.workers.done();
         flush(self.broker);
     }
 
@@ -138,12 +140,12 @@ impl Round<'_> {
     fn stall_partition(&mut self) -> File {
         let lock = File::open(self.bucket.folder(&self.random.pick(&self.workers.outputs).0).join(".lock")).unwrap();
         lock.lock().unwrap();
-        sleep(self.random.milliseconds(1500));
+        sleep(self.random.milliseconds(2500));
         lock
     }
 
     fn drill(&mut self) {
-        assert_consistent(&restore(self.bucket, &mut self.random), self.expected);
+        assert_consistent(&restore(self.bucket, &mut self.random), self.flushed);
     }
 
     fn delete_and_undo(&mut self, step: usize) {
@@ -163,6 +165,6 @@ impl Round<'_> {
             numbers.len() as i64
         };
         assert_eq!(numbers(&format!("t{step}")), 10);
-        assert!(numbers(if self.random.one_in(2) { "ledger" } else { "tiered" }) >= self.expected.flushed[1]);
+        assert!(numbers(if self.random.one_in(2) { "ledger" } else { "tiered" }) >= self.flushed[1]);
     }
 }

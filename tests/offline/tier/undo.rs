@@ -81,7 +81,9 @@ fn records_return_after_a_mistyped_retention_even_if_that_has_passed_the_backup(
 
     let then = undo(&broker, &format!("--topic orders --at {before} --as then"));
     assert_log(&broker, &then, 0..3);
-    let all = undo(&broker, "--topic orders --as all");
+    let output = shell(&broker).output("klamm restore --topic orders --as all");
+    assert!(output.contains("2 offsets of orders-0 were deleted before their upload"), "{output}");
+    let all = topic(&mut broker.client(), "all");
     assert_eq!(consume(&broker, "reader", "all"), [0, 1, 2, 3, 6]);
     assert_eq!([then, all].map(|topic| setting(&broker, &topic, "retention.ms")), ["86400000", "-1"]);
     shell(&broker).fails("klamm restore --topic orders --at 1d --as early", 2, "no backup of the topic from that time");
@@ -107,6 +109,7 @@ fn an_unfinished_topic_refuses_producers_and_is_continued() {
     let intact = flip_bit(&bucket.part(&old, 3));
     shell(&broker).fails("klamm restore --topic events", 1, "cannot restore offsets 3 to 3");
     shell(&broker).fails("echo x | klamm produce events", 1, "max.message.bytes");
+    shell(&broker).fails("klamm restore --topic events --partial", 2, "an unfinished restore of another state");
     put(&bucket.part(&old, 3), &intact);
     fs::remove_file(bucket.part(&old, 1)).unwrap();
     let unfinished = topic(&mut broker.client(), "events");
@@ -133,4 +136,22 @@ fn a_cluster_that_is_larger_than_a_disk_is_restored_in_pieces() {
     assert_log(&broker, &large, 0..3);
     assert_log(&broker, &undo(&broker, "--topic later"), 0..3);
     assert_eq!(consume(&broker, "billing", "later"), [2]);
+}
+
+#[test]
+fn a_mistaken_compaction_is_undone() {
+    let bucket = Bucket::new();
+    let broker = start(bucket.backup_node().set(["log.cleaner.backoff.ms=20"]));
+    let old = create(&broker, "keys", &[("segment.bytes", "1048576")]);
+    let shell = shell(&broker);
+    shell.output("seq -f 'k:%01000g' 3500 | klamm produce keys -K :");
+    flush(&broker);
+    let before = now_ms();
+    shell.output("klamm topic trim keys --before 15 -y; klamm config set topic keys cleanup.policy=compact,delete");
+    wait_until("the log is uploaded again", || {
+        flush(&broker);
+        bucket.manifest(&old)["replaced"].is_array()
+    });
+    undo(&broker, &format!("--topic keys --at {before} --as new"));
+    assert_eq!(consume(&broker, "reader", "new"), Vec::from_iter(0..3500));
 }

@@ -129,15 +129,8 @@ impl<'a> Workers<'a> {
     }
 }
 
-#[derive(Clone, Copy)]
-pub struct Expected {
-    pub flushed: [i64; 2],
-    /// The bucket still has the records that were deleted after the cut.
-    pub has_deleted: bool,
-}
-
 /// Checks that transactions are whole, and that each position lies between the `flushed` one and the end of its output.
-pub fn assert_consistent(restored: &Broker, Expected { flushed, has_deleted }: Expected) {
+pub fn assert_consistent(restored: &Broker, flushed: [i64; 2]) {
     let [plain, ledger, tiered, table] = ["plain", "ledger", "tiered", "table"].map(|name| {
         let values = read_committed(restored, &topic(&mut restored.client(), name), 0);
         Vec::from_iter(values.iter().map(|value| value.parse::<i64>().unwrap()))
@@ -151,10 +144,7 @@ pub fn assert_consistent(restored: &Broker, Expected { flushed, has_deleted }: E
         let exported = shell(restored).output(&format!("klamm group export worker-{index}"));
         let position = exported.trim().rsplit(',').next().unwrap().parse().unwrap();
         let start = super::offset(restored, &topic(&mut restored.client(), "input"), EARLIEST);
-        assert!(
-            index > 0 || !has_deleted || start <= position,
-            "the input begins at {start}, after the position {position}"
-        );
+        assert!(index > 0 || start <= position, "the input begins at {start}, after the position {position}");
         assert!(
             (flushed[index]..=count).contains(&position),
             "worker {index} is at {position} of {count}, after {flushed:?}"

@@ -7,6 +7,7 @@ use crate::runtime::WrongClock;
 use crate::storage::SetAsideKind;
 use crate::tools::balance::{BrokerFault, QuorumResponse, Survey};
 use crate::types::Offset;
+use crate::types::is_internal;
 use crate::units::{plural, time};
 use klamm_services::recovery::query::{Findings, Obstacle, PartitionName};
 use std::collections::{BTreeMap, BTreeSet};
@@ -238,6 +239,11 @@ fn damage(damaged: DamagedPartition) -> Finding {
         Some(id) => {
             format!("Broker {id} may have a good copy. If it does not return, run `klamm cluster skip-damage`.")
         }
+        None if damaged.has_bucket && !is_internal(&damaged.partition.0) => format!(
+            "If the next backup does not repair them, get the bucket's copy with `klamm restore --topic {0} --as {0}-restored`. Then run \
+             `klamm cluster skip-damage`.",
+            damaged.partition.0
+        ),
         None => "Run `klamm cluster skip-damage`, which gives up the damaged records and keeps all others.".into(),
     };
     Finding { text: damaged.to_string(), partition: Some(damaged.partition), advice }

@@ -231,12 +231,13 @@ fn s3_builder(options: ClientOptions) -> Result<AmazonS3Builder, String> {
     if !is_endpoint(&endpoint) {
         return Err("AWS_ENDPOINT_URL must be https://HOST[:PORT] or http://HOST[:PORT], without a login".into());
     }
-    let logins = [
-        AmazonS3ConfigKey::AccessKeyId,
-        AmazonS3ConfigKey::WebIdentityTokenFile,
-        AmazonS3ConfigKey::ContainerCredentialsFullUri,
+    // With half of a pair, `object_store` would ask the metadata service of an instance.
+    let logins: [&[_]; 3] = [
+        &[AmazonS3ConfigKey::AccessKeyId],
+        &[AmazonS3ConfigKey::WebIdentityTokenFile, AmazonS3ConfigKey::RoleArn],
+        &[AmazonS3ConfigKey::ContainerCredentialsFullUri, AmazonS3ConfigKey::ContainerAuthorizationTokenFile],
     ];
-    if logins.iter().all(|key| builder.get_config_value(key).is_none()) {
+    if !logins.iter().any(|keys| keys.iter().all(|key| builder.get_config_value(key).is_some())) {
         return Err(
             "with AWS_ENDPOINT_URL, also set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY; ~/.aws is not read".into()
         );

@@ -41,7 +41,7 @@ impl Files {
             }
             work(&path).map_err(|error| match error.kind() {
                 ErrorKind::ReadOnlyFilesystem => io::Error::other(format!(
-                    "{error}; under systemd, add ReadWritePaths=-{} with `systemctl edit klamm`",
+                    "{error}; under systemd, create the directory, and add ReadWritePaths=-{} with `systemctl edit klamm`",
                     root.display()
                 )),
                 _ => error,

@@ -120,9 +120,11 @@ impl Rounds {
     }
 
     async fn take(&mut self) -> Result<Pending, Failure> {
+        let at = self.cx.now();
         // No commit waits for a cut that cannot succeed.
         let before = self.by_partition(self.ask(Step::Inspect).await?.led)?;
-        let (id, at, since) = (TopicId::random().0.as_u64_pair().1, self.cx.now(), Instant::now());
+        let id = TopicId::random().0.as_u64_pair().1;
+        let since = Instant::now();
         let fixed = timeout(HOLD_MAX, self.hold_and_fix(id)).await;
         let released = self.ask(Step::Release(id)).await;
         self.next_hold = Instant::now() + PAUSE_PER_HOLD * since.elapsed().min(HOLD_MAX);

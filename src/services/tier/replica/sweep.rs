@@ -54,7 +54,8 @@ impl Session {
 
     /// Returns whether one is due.
     async fn begin_sweep(&mut self) -> Result<bool, Failure> {
-        let is_due = self.cx.is_delay_over(self.manifest().sweep.at);
+        let Sweep { done, next, at, .. } = self.manifest().sweep;
+        let is_due = self.cx.is_delay_over(at) && (done == next || self.cx.has_cut_after(at));
         if is_due && self.has_compacted_records().await? {
             self.upload_again().await?;
         }
@@ -83,10 +84,13 @@ impl Session {
     /// Those that are recent, and those that the published cut may need.
     async fn needed_replaced(&self) -> Result<Vec<Replaced>, Failure> {
         let mut all = self.manifest().replaced.clone();
-        // A topic that is restored gets the offsets that it had before its deletion.
+        // A topic that is restored gets the offsets that it had before its deletion, and a first compaction may be a mistake.
         let is_internal = self.partition.topic_partition().topic.is_internal();
-        let kept = self.cx.config.delete_delay.min(if is_internal { Duration::MAX } else { REPLACED_KEPT });
-        let is_recent = |one: &Replaced| elapsed(one.at, self.cx.local.clock.settled_for(kept)) < kept;
+        let is_recent = |one: &Replaced| {
+            let is_undone = is_internal || one.compacted_to <= Some(Offset::ZERO);
+            let kept = self.cx.config.delete_delay.min(if is_undone { Duration::MAX } else { REPLACED_KEPT });
+            elapsed(one.at, self.cx.local.clock.settled_for(kept)) < kept
+        };
         if all.iter().all(is_recent) {
             return Ok(all);
         }

@@ -14,11 +14,11 @@ use crate::remote::{Manifest, PART_BYTES};
 use crate::runtime::spawn;
 use crate::storage::{Bound, ProducerReplay};
 use crate::tier::failure::Failure;
-use crate::tier::parts::{Appending, merged, to_merge, whole_batches};
+use crate::tier::parts::{Appending, UPLOADS_AT_ONCE, merged, to_merge, whole_batches};
 use crate::types::{LeaderEpoch, Offset, TimestampMs};
 use bytes::Bytes;
 use futures_util::future::try_join_all;
-use std::collections::VecDeque;
+use std::collections::{HashSet, VecDeque};
 use std::ops::Range;
 use std::time::Duration;
 use tokio::sync::OwnedSemaphorePermit;
@@ -27,7 +27,6 @@ use tokio::time::Instant;
 /// A job writes the manifest after so many parts, or after this time.
 const PARTS_PER_JOB: usize = 32;
 const JOB_TIME: Duration = Duration::from_secs(5);
-const UPLOADS_AT_ONCE: usize = 4;
 const RUN_PARTS: usize = 128;
 /// The last parts stay in the manifest, where they can be merged.
 const TAIL_PARTS: usize = 32;
@@ -149,8 +148,16 @@ impl Session {
 
     /// Lets a manifest end at the log start. The deleted records stay listed, so that `klamm restore --topic` finds them.
     async fn continue_at(&self, manifest: &mut Manifest, log_start: Offset) -> Result<(), Failure> {
-        if manifest.start < log_start && log_start <= manifest.end {
-            match self.shorten(manifest, log_start).await {
+        let has_hole = manifest.end < log_start;
+        // The transactions that are not known to be committed.
+        let mut uncommitted = HashSet::<_>::from_iter(manifest.producers().open().into_iter().map(|(.., first)| first));
+        if manifest.start < log_start && !has_hole {
+            let shortened = async {
+                let later = self.folder().parts(manifest, log_start..manifest.end).await?;
+                uncommitted.extend(later.iter().flat_map(|part| &part.aborted).map(|(_, first, _)| *first));
+                self.shorten(manifest, log_start).await
+            };
+            match shortened.await {
                 Err(Failure::Bucket(error)) if error.is_damage() => manifest.restart_at(log_start),
                 other => other?,
             }
@@ -159,9 +166,9 @@ impl Session {
             manifest.restart_at(log_start);
             return Ok(());
         }
-        let open = manifest.producers().open();
+        let (open, kept_end) = (manifest.producers().open(), manifest.end);
         let epoch = manifest.epochs.last().map_or(LeaderEpoch::NONE, |last| last.0);
-        let bridge = Vec::from_iter(fillers(manifest.end..log_start, epoch, TimestampMs(0)).flatten());
+        let bridge = Vec::from_iter(fillers(kept_end..log_start, epoch, TimestampMs(0)).flatten());
         let mut appending = Appending { manifest: &mut *manifest, producers: ProducerReplay::default() };
         if !bridge.is_empty() {
             self.folder().upload(&appending.add(&bridge, self.cx.now())?.name, bridge.into()).await?;
@@ -169,8 +176,9 @@ impl Session {
         appending.finish();
         // Their markers may be gone.
         let last = manifest.tail.last_mut().expect("it was shortened or bridged");
-        last.aborted.retain(|(producer, first, _)| open.iter().all(|one| (one.0, one.2) != (*producer, *first)));
-        last.aborted.extend(open.into_iter().map(|(producer, _, first)| (producer, first, log_start.plus(-1))));
+        let ended = open.into_iter().filter(|(.., first)| uncommitted.contains(first));
+        last.aborted.extend(ended.map(|(producer, _, first)| (producer, first, kept_end.plus(-1))));
+        last.is_bridge |= has_hole;
         manifest.bridged_to = Some(log_start);
         manifest.set_log_start(log_start);
         Ok(())

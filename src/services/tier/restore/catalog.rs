@@ -4,6 +4,7 @@ use super::PLANS_AT_ONCE;
 use super::error::Error;
 use super::source::any_or_nameless;
 use crate::remote::{self, ClusterRecord, Folder, Manifest, Store};
+use crate::tier::history::read_metadata;
 use crate::types::{TimestampMs, TopicId};
 use futures_util::{StreamExt, TryStreamExt, stream};
 use std::sync::Arc;
@@ -39,9 +40,17 @@ impl Catalog {
             other => other?.map(|(record, _)| record),
         };
         let reads = stream::iter(Folder::topics(store).await?).map(|id| any_or_nameless(store, id));
-        let found: Vec<_> = reads.buffered(PLANS_AT_ONCE).try_collect().await?;
+        let mut found: Vec<_> = reads.buffered(PLANS_AT_ONCE).try_collect().await?;
         if record.is_none() && found.is_empty() {
             return Err(remote::Error::NoBucket.into());
+        }
+        if let Some(backup) = record.as_ref().and_then(|record| record.backup.as_ref())
+            && let Ok(image) = read_metadata(store, backup).await
+        {
+            // For the topics without any manifest.
+            for one in found.iter_mut().flatten() {
+                one.topic = image.topic_by_id(one.topic_id).map_or(&one.topic, |topic| &topic.name).clone();
+            }
         }
         let catalog = Catalog { store: store.clone(), record, topics: Vec::new() };
         let mut topics = Vec::from_iter(found.into_iter().flatten().filter(|manifest| !manifest.topic.is_internal()));
@@ -68,7 +77,10 @@ impl Catalog {
             [first, ..] if at.is_some() && self.deleted_at(first.topic_id).is_some() => return Ok(first),
             [] if at.is_some() => format!("the bucket has no topic {name} of that time"),
             [] => format!("the bucket has no topic {name}"),
-            _ => format!("{} topics have had the name {name}. Add --at TIME, or give an id as --topic", found.len()),
+            _ => format!(
+                "{} topics have had the name {name}. Give an id as --topic, or a time before a deletion as --at",
+                found.len()
+            ),
         };
         Err(Error::Selection(format!("{problem}; see `klamm restore --list`")))
     }

@@ -90,6 +90,16 @@ impl Planner<'_> {
             Some((at, _)) => {
                 let (start, end) = offsets.unwrap_or((Offset::ZERO, Offset::ZERO));
                 self.apply_cut(&mut plan, end, *at).await?;
+                if start < plan.swept().min(end) {
+                    if self.losses.may_retry {
+                        return Err(Error::Outdated);
+                    }
+                    self.losses.add(format!(
+                        "the records of {} below offset {} were deleted since",
+                        plan.name,
+                        plan.swept()
+                    ))?;
+                }
                 plan.manifest.set_log_start(start.max(plan.oldest()));
             }
             None => plan.has_more = plan.folder.has_parts_beyond(plan.manifest.end).await?,
@@ -149,7 +159,7 @@ impl Planner<'_> {
                 .add(format!("the manifest of {} ends at offset {uploaded}, before the backup at {end}", plan.name));
         }
         let must_end = self.cuts_all || plan.name.topic.is_internal() || plan.manifest.commits_end > Some(end);
-        if uploaded == end || !must_end {
+        if (uploaded == end && !self.cuts_all) || !must_end {
             plan.manifest.complete_at = plan.manifest.complete_at.max(Some(at));
             return Ok(());
         }
@@ -192,8 +202,11 @@ impl Plan {
 
     /// The first offset whose object still exists.
     pub(super) fn oldest(&self) -> Offset {
-        let swept = self.deletions.as_ref().map_or(Offset::ZERO, |(sweep, _)| sweep.done);
-        swept.clamp(self.manifest.start, self.manifest.log_start)
+        self.swept().clamp(self.manifest.start, self.manifest.log_start)
+    }
+
+    fn swept(&self) -> Offset {
+        self.deletions.as_ref().map_or(Offset::ZERO, |(sweep, _)| sweep.done)
     }
 
     /// At least the size of the parts from an offset on.

@@ -125,11 +125,12 @@ impl Source {
         Ok(())
     }
 
-    /// Adds the topics and partitions that were created after the metadata was saved.
+    /// Adds the topics and partitions that were created after the metadata was saved, or deleted after the cut.
     async fn add_newer_topics(&mut self, store: &Arc<Store>, losses: &Losses) -> Result<(), Error> {
         let mut found = Vec::new();
         for id in Folder::topics(store).await? {
             let manifest = match self.image.topic_by_id(id) {
+                None if self.is_in_cut(id) => Folder::any_manifest(store, id).await?,
                 _ if self.record.as_ref().is_some_and(|record| record.deleted.contains_key(&id)) => None,
                 Some(topic) => {
                     let next = Folder {
@@ -145,7 +146,7 @@ impl Source {
                 None if self.backup.is_none() => any_or_nameless(store, id).await?,
                 None => Folder::any_manifest(store, id).await?,
             };
-            found.extend(manifest.filter(|manifest| self.is_newer(manifest)));
+            found.extend(manifest.filter(|manifest| self.is_in_cut(id) || self.is_newer(manifest)));
         }
         found.sort_by_key(|manifest| (manifest.generation, written_at(manifest)));
         for manifest in found {
@@ -157,8 +158,15 @@ impl Source {
                 }
                 if let Some(older) = self.image.topic(name.as_str()).map(|topic| topic.id) {
                     self.notes.push(format!("an earlier topic had the name {name}; see `klamm restore --list`"));
+                    if self.is_in_cut(topic_id) {
+                        continue;
+                    }
                     self.apply(&[RemoveTopicRecord { topic_id: older }.into()]);
                 }
+                self.notes.extend(
+                    self.is_in_cut(topic_id)
+                        .then(|| format!("{name} was deleted after the last consistent cut, and is back")),
+                );
                 let settings =
                     description.settings.iter().map(|(setting, value)| config_record(name, &(setting, value)));
                 self.apply(&Vec::from_iter(
@@ -172,6 +180,10 @@ impl Source {
             ));
         }
         Ok(())
+    }
+
+    fn is_in_cut(&self, id: TopicId) -> bool {
+        self.cut.as_ref().is_some_and(|(_, ends)| ends.contains_key(&id))
     }
 
     /// Otherwise, it was deleted or given up.

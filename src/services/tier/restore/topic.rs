@@ -36,6 +36,9 @@ pub struct StoredTopic {
     pub partitions: Vec<StoredPartition>,
     pub groups: Groups,
     pub notes: Vec<String>,
+    /// When its cut was taken.
+    pub cut_at: Option<TimestampMs>,
+    is_at_cut: bool,
     losses: Losses,
 }
 
@@ -47,9 +50,14 @@ pub struct StoredPartition {
     plan: Plan,
 }
 
-/// The last offset of each transaction that is not committed, by producer and first offset.
+/// The offsets of a partition that get no records.
 #[derive(Default)]
-struct Uncommitted(BTreeMap<(ProducerId, Offset), Offset>);
+struct Skipped {
+    /// The last offset of each transaction that is not committed, by producer and first offset.
+    transactions: BTreeMap<(ProducerId, Offset), Offset>,
+    /// How many the bucket never had.
+    unsaved: i64,
+}
 
 impl Catalog {
     pub async fn plan(
@@ -78,8 +86,9 @@ impl Catalog {
                 None if exists => Offset::ZERO,
                 Some(_) | None => plan.manifest.log_start,
             };
-            partitions.push(StoredPartition::new(start.clamp(plan.oldest(), plan.manifest.end), plan).await?);
+            partitions.push(StoredPartition::new(start.clamp(plan.oldest(), plan.manifest.end), plan));
         }
+        let partitions: Vec<_> = stream::iter(partitions).buffered(PLANS_AT_ONCE).try_collect().await?;
         let mut notes = Vec::new();
         let hidden: i64 = partitions.iter().map(|one| one.offsets.start.0 - one.plan.oldest().0).sum();
         notes
@@ -94,14 +103,18 @@ impl Catalog {
                 .any(|one| one.plan.has_set_aside)
                 .then(|| "it has lost records before; see --set-aside".into()),
         );
+        notes.extend(planner.cut.is_none().then(|| {
+            "this is no consistent cut: it has all uploaded records, whatever their time, and no offsets of groups"
+                .into()
+        }));
+        let is_compacted = description.settings.get("cleanup.policy").is_some_and(|policy| policy.contains("compact"))
+            || partitions.iter().any(|one| one.plan.manifest.compacted_to > Some(Offset::ZERO));
         notes.extend(
-            planner
-                .cut
-                .is_none()
-                .then(|| "this is no consistent cut: it has all uploaded records, and no offsets of groups".into()),
+            is_compacted.then(|| "it is compacted. If that is a mistake, choose a time before it with --at".into()),
         );
         let groups = self.read_groups(planner, image.as_ref(), id).await?;
-        Ok(StoredTopic { description, partitions, groups, notes, losses })
+        let cut_at = planner.cut.map(|(at, _)| *at);
+        Ok(StoredTopic { description, partitions, groups, notes, cut_at, is_at_cut: at.is_some(), losses })
     }
 
     /// The last metadata and the last cut with a topic, up to a time.
@@ -161,7 +174,8 @@ impl StoredTopic {
         let describe = |StoredPartition { plan: Plan { manifest, .. }, offsets, .. }: &StoredPartition| {
             format!("{} {} {:?} {}", manifest.topic_id, offsets.start, manifest.compacted_to, manifest.generation)
         };
-        crc32c::crc32c(String::from_iter(self.partitions.iter().map(describe)).as_bytes())
+        let options = format!("{} {:?}", self.losses.are_allowed, self.cut_at.filter(|_| self.is_at_cut));
+        crc32c::crc32c(String::from_iter(self.partitions.iter().map(describe).chain([options])).as_bytes())
     }
 
     pub fn losses(&self) -> Vec<String> {
@@ -176,13 +190,17 @@ impl StoredTopic {
         mut take: impl AsyncFnMut(Vec<u8>) -> Result<(), E>,
     ) -> Result<(), E> {
         let StoredPartition { plan, offsets, .. } = partition;
-        let uncommitted = Uncommitted::find(plan, offsets).await?;
+        let skipped = Skipped::find(plan, offsets).await?;
+        if skipped.unsaved > 0 {
+            let loss = format!("{} offsets of {} were deleted before their upload", skipped.unsaved, plan.name);
+            self.losses.found.borrow_mut().push(loss);
+        }
         let mut next = from;
         let select = async |part: Option<(&Part, Bytes)>| {
             let mut selected = Vec::new();
             for batch in part.iter().flat_map(|(_, bytes)| batches(bytes)).flatten() {
                 let info = batch.info();
-                let has_records = info.record_count > 0 && !info.attributes.is_control() && !uncommitted.contains(info);
+                let has_records = info.record_count > 0 && !info.attributes.is_control() && !skipped.contains(info);
                 if has_records && info.base_offset >= next && info.next_offset() > offsets.start {
                     selected.extend(batch.bytes());
                     next = info.next_offset();
@@ -190,7 +208,9 @@ impl StoredTopic {
             }
             if selected.is_empty() { Ok(()) } else { take(selected).await }
         };
-        plan.read(from.max(offsets.start), &self.losses, select).await?;
+        // The losses of an earlier run must be listed too.
+        plan.read(if self.losses.are_allowed { offsets.start } else { from.max(offsets.start) }, &self.losses, select)
+            .await?;
         let time = plan.manifest.max_timestamp().unwrap_or(TimestampMs(0));
         take(fillers(next..offsets.end, LeaderEpoch(0), time).flatten().collect()).await
     }
@@ -210,14 +230,14 @@ impl StoredPartition {
     }
 }
 
-impl Uncommitted {
-    async fn find(plan: &Plan, offsets: &Range<Offset>) -> Result<Uncommitted, Error> {
-        let mut found = Uncommitted::default();
+impl Skipped {
+    async fn find(plan: &Plan, offsets: &Range<Offset>) -> Result<Skipped, Error> {
+        let mut found = Skipped::default();
         let mut last = None;
         for run in plan.manifest.runs_in(offsets) {
             match intact(plan.folder.index(run).await)? {
                 Some(mut parts) => {
-                    found.add(&parts);
+                    found.add(&parts, offsets);
                     last = parts.pop();
                 }
                 // The markers of the transactions before it are lost with it.
@@ -230,26 +250,29 @@ impl Uncommitted {
                 }
             }
         }
-        found.add(&plan.manifest.tail);
+        found.add(&plan.manifest.tail, offsets);
         found.add_open(&plan.manifest);
         Ok(found)
     }
 
-    fn add(&mut self, parts: &[Part]) {
-        self.0.extend(
+    fn add(&mut self, parts: &[Part], offsets: &Range<Offset>) {
+        let bridges = parts.iter().filter(|part| part.is_bridge && part.overlaps(offsets));
+        self.unsaved += bridges.map(|part| part.end.0 - part.start.0).sum::<i64>();
+        self.transactions.extend(
             parts.iter().flat_map(|part| &part.aborted).map(|(producer, first, marker)| ((*producer, *first), *marker)),
         );
     }
 
     fn add_open(&mut self, manifest: &Manifest) {
-        self.0.extend(
+        self.transactions.extend(
             manifest.producers().open().into_iter().map(|(producer, _, first)| ((producer, first), manifest.end)),
         );
     }
 
     fn contains(&self, batch: &BatchInfo) -> bool {
-        let mut earlier =
-            self.0.range((batch.producer_id, Offset::ZERO)..=(batch.producer_id, batch.base_offset.max(Offset::ZERO)));
+        let mut earlier = self
+            .transactions
+            .range((batch.producer_id, Offset::ZERO)..=(batch.producer_id, batch.base_offset.max(Offset::ZERO)));
         batch.attributes.is_transactional() && earlier.next_back().is_some_and(|(_, last)| batch.base_offset <= *last)
     }
 }
