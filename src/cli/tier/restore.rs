@@ -109,11 +109,12 @@ async fn use_cluster(cluster: &mut Cluster, arguments: &Arguments) -> Result<Exi
         catalog.plan(Selection { topic, at, exists, state: arguments.state(), is_partial: arguments.partial }).await?;
     let name = arguments.new_name.as_deref().unwrap_or(topic.topic.as_str());
     if let Some(at) = time(at) {
-        eprintln!(
-            "klamm: the last backup before --at {at} is of {}",
-            time(stored.cut_at).as_deref().unwrap_or("an unknown time")
-        );
+        eprintln!("klamm: restoring the last backup before --at {at}");
     }
+    eprintln!(
+        "klamm: the backup is complete until {}",
+        time(stored.complete_at).as_deref().unwrap_or("an unknown time")
+    );
     Undo { name, stored }.run(cluster, arguments.output).await
 }
 

@@ -1,7 +1,8 @@
 //! `klamm restore --topic`: creates a topic, and fills it from a bucket.
 //!
 //! Invariants:
-//! * until it is complete, the topic has settings that refuse producers and delete nothing. Only a topic with these is continued;
+//! * until it is complete, the topic has settings that refuse producers and delete nothing;
+//! * it is continued only if it has exactly the records that a new run would give it;
 //! * its final retention deletes no restored record at once.
 
 use crate::client::admin::{Commits, Committer, SettingChanges};
@@ -39,6 +40,11 @@ impl Undo<'_> {
     pub(super) async fn run(&self, cluster: &mut Cluster, output: Output) -> Result<ExitCode, Failure> {
         let Undo { name, stored } = self;
         let effective = self.begin(cluster).await?;
+        if stored.is_partial() {
+            // No later run could tell what this one has left out.
+            let never_continued = SettingChanges::from([(FINGERPRINT.into(), Some(i64::MAX.to_string()))]);
+            cluster.admin().alter_all_topics(&[((*name).to_owned(), never_continued)]).await?;
+        }
         eprintln!(
             "klamm: restoring {} to {name}. After an interruption, repeat the command",
             size(stored.partitions.iter().map(|one| one.bytes).sum())
@@ -46,7 +52,7 @@ impl Undo<'_> {
         let fills = (0..).zip(&stored.partitions).map(|(index, partition)| self.fill(cluster, index, partition));
         stream::iter(fills).buffer_unordered(PARTITIONS_AT_ONCE).try_collect::<()>().await?;
         let (groups, code) = self.commit_offsets(cluster).await?;
-        self.open(cluster, &effective).await?;
+        self.open(cluster, effective).await?;
         let mut partitions = Table::new(&["topic", "partition", "start", "end"]);
         for (index, StoredPartition { offsets, .. }) in stored.partitions.iter().enumerate() {
             partitions.row(cells![*name, index, offsets.start.0, offsets.end.0]);
@@ -79,7 +85,7 @@ impl Undo<'_> {
         {
             if existing.is_some_and(|found| found.get(CLOSED.0) == temporary.get(CLOSED.0)) {
                 return Err(usage(format!(
-                    "topic {name} is an unfinished restore of another state. Use the same options, or delete it"
+                    "topic {name} is an unfinished restore that may have other records. Run `klamm topic delete {name}` first"
                 )));
             }
             return Err(usage(format!("topic {name} exists, and a restore never overwrites one. Add --as NEW")));
@@ -151,16 +157,16 @@ impl Undo<'_> {
                     admin.commit_with_metadata(group, Committer::ADMINISTRATOR, &commits).await
                 }
             };
+            let positions =
+                Vec::from_iter(commits.iter().map(|((_, index), (offset, _))| format!("{index}:{offset}"))).join(" ");
             let outcome = match cluster.router().retry(commit, is_retriable).await {
                 Ok(()) => "restored".to_owned(),
                 Err(error) if HAS_MEMBERS.iter().any(|one| error.code() == Some(one.code())) => {
-                    "not restored: it has members".into()
+                    format!("not restored ({positions}): it has members")
                 }
                 Err(error @ Error::Refused(_)) if !is_retriable(&error) => {
                     code = ExitCode::from(FAILED);
-                    let offsets =
-                        Vec::from_iter(commits.iter().map(|((_, index), (offset, _))| format!("{index}:{offset}")));
-                    format!("not restored ({}): {error}", offsets.join(" "))
+                    format!("not restored ({positions}): {error}")
                 }
                 Err(error) => return Err(error.into()),
             };
@@ -169,11 +175,16 @@ impl Undo<'_> {
         Ok((table, code))
     }
 
-    /// Gives the topic its own settings.
-    async fn open(&self, cluster: &Cluster, effective: &Settings) -> Result<(), Failure> {
-        let Undo { name, stored: StoredTopic { description, partitions, .. } } = self;
+    /// Gives the topic its own settings, and its former defaults where the present ones differ.
+    async fn open(&self, cluster: &Cluster, mut effective: Settings) -> Result<(), Failure> {
+        let Undo { name, stored: StoredTopic { description, partitions, inherited, .. } } = self;
         let own = |setting: String| (setting.clone(), description.settings.get(&setting).cloned());
         let mut changes: SettingChanges = self.temporary_settings().into_keys().map(own).collect();
+        for (setting, value) in inherited.iter().filter(|(setting, _)| !description.settings.contains_key(*setting)) {
+            if effective.insert(setting.clone(), value.clone()).as_ref() != Some(value) {
+                changes.insert(setting.clone(), Some(value.clone()));
+            }
+        }
         let filled = partitions.iter().filter(|one| !one.offsets.is_empty());
         let age_ms =
             filled.clone().map(|one| Clock::system().now().0 - one.oldest.map_or(0, |time| time.0.max(0))).max();

@@ -10,6 +10,9 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashSet};
 use std::ops::Range;
 
+/// Less than any batch.
+const LOST_BYTES: u64 = 1;
+
 /// Drops the records from an offset on, which lies above the start. Returns the bytes of the last part if that is new.
 pub(super) async fn shorten(folder: &Folder, manifest: &mut Manifest, end: Offset) -> Result<Option<Bytes>, Error> {
     let whole_runs = manifest.runs.partition_point(|run| run.end < end);
@@ -36,10 +39,14 @@ pub(super) async fn shorten(folder: &Folder, manifest: &mut Manifest, end: Offse
 }
 
 /// Fills an empty manifest with the longest chain of objects; `None` if there are none. Records that were deleted but not swept return.
-/// A part that is missing or damaged is listed too, so that it hides no others.
-pub(super) async fn rebuild(folder: &Folder, mut manifest: Manifest) -> Result<Option<Manifest>, Error> {
+/// A part that is missing or damaged is listed too, so that it hides no others. The lost manifest had `reached` this offset.
+pub(super) async fn rebuild(
+    folder: &Folder,
+    mut manifest: Manifest,
+    reached: Offset,
+) -> Result<Option<Manifest>, Error> {
     let listed = folder.list().await?;
-    let chain = longest_chain(&listed, &former_parts(folder, &listed).await?);
+    let chain = longest_chain(&listed, &former_parts(folder, &listed).await?, reached);
     let Some((start, first)) = chain.first_key_value() else { return Ok(None) };
     let now = manifest.sweep.at;
     manifest.restart_at(*start);
@@ -65,7 +72,7 @@ pub(super) async fn rebuild(folder: &Folder, mut manifest: Manifest) -> Result<O
     }
     for (start, name) in chain.range(indexed_end..) {
         if manifest.end < *start {
-            let missing = Folder::new_name(manifest.end..*start, ".log");
+            let missing = format!("{:020}-{:020}-0.log", manifest.end.0, start.0);
             append_lost(&mut manifest, missing, *start);
         }
         let (count, end) = (manifest.tail.len(), offsets_of(name).map_or(*start, |offsets| offsets.end));
@@ -81,6 +88,11 @@ pub(super) async fn rebuild(folder: &Folder, mut manifest: Manifest) -> Result<O
     Ok(Some(manifest))
 }
 
+/// Whether a rebuilt manifest has found no intact object for a part.
+pub(super) fn is_lost(part: &Part) -> bool {
+    part.bytes == LOST_BYTES
+}
+
 /// Adds a part that nobody can read. The transactions that may have ended in it count as aborted.
 fn append_lost(manifest: &mut Manifest, name: String, end: Offset) {
     let (start, open) = (std::mem::replace(&mut manifest.end, end), manifest.producers().open());
@@ -90,7 +102,7 @@ fn append_lost(manifest: &mut Manifest, name: String, end: Offset) {
         name,
         start,
         end,
-        bytes: 1,
+        bytes: LOST_BYTES,
         crc32c: 1,
         max_timestamp: TimestampMs::NONE,
         is_dated: true,
@@ -115,7 +127,11 @@ async fn former_parts(folder: &Folder, listed: &BTreeMap<String, u64>) -> Result
 }
 
 /// Parts by their starts, back from the highest end. Those of a `former` history count only where no others do.
-fn longest_chain<'a>(listed: &'a BTreeMap<String, u64>, former: &HashSet<String>) -> BTreeMap<Offset, &'a str> {
+fn longest_chain<'a>(
+    listed: &'a BTreeMap<String, u64>,
+    former: &HashSet<String>,
+    reached: Offset,
+) -> BTreeMap<Offset, &'a str> {
     let mut best = BTreeMap::<Offset, Link<'_>>::new();
     for name in listed.keys().filter(|name| name.ends_with(".log")) {
         let Some(Range { start, end }) = offsets_of(name).filter(|offsets| !offsets.is_empty()) else { continue };
@@ -127,7 +143,8 @@ fn longest_chain<'a>(listed: &'a BTreeMap<String, u64>, former: &HashSet<String>
     let last = best.iter().rfind(|(_, link)| !link.is_former).or(best.iter().next_back());
     let mut chain = Vec::from_iter(std::iter::successors(last, |(_, link)| best.range(..=link.start).next_back()));
     // The last uploads may have overtaken one that never arrived.
-    let overtaken = chain.windows(2).take(UPLOADS_AT_ONCE - 1).rposition(|pair| *pair[1].0 < pair[0].1.start);
+    let overtaken =
+        chain.windows(2).take(UPLOADS_AT_ONCE - 1).rposition(|pair| (reached..pair[0].1.start).contains(pair[1].0));
     chain.drain(..overtaken.map_or(0, |at| at + 1));
     chain.into_iter().map(|(_, link)| (link.start, link.name)).collect()
 }
@@ -173,8 +190,8 @@ mod tests {
             let old = edition(old_step, 1).filter(|_| lost >= 20);
             new.retain(|name| offsets_of(name).unwrap().start != Offset(3 * lost));
             let listed = new.iter().cloned().chain(old).map(|name| (name, 1)).collect();
-            new.truncate(if lost >= 16 { lost as usize } else { 20 });
-            assert_eq!(Vec::from_iter(longest_chain(&listed, &HashSet::new()).into_values()), new);
+            new.truncate(if lost >= 17 { lost as usize } else { 20 });
+            assert_eq!(Vec::from_iter(longest_chain(&listed, &HashSet::new(), Offset(3 * 17)).into_values()), new);
         }
     }
 
@@ -184,6 +201,9 @@ mod tests {
         let former = HashSet::from([(0, 5), (5, 12), (12, 40), (40, 50)].map(name));
         let current = [(5, 10), (10, 20), (10, 15), (15, 30), (30, 35), (35, 40), (30, 40)].map(name);
         let listed = former.iter().cloned().chain(current).map(|name| (name, 1)).collect();
-        assert_eq!(Vec::from_iter(longest_chain(&listed, &former).keys().map(|start| start.0)), [0, 5, 10, 15, 30]);
+        assert_eq!(
+            Vec::from_iter(longest_chain(&listed, &former, Offset::ZERO).keys().map(|start| start.0)),
+            [0, 5, 10, 15, 30]
+        );
     }
 }

@@ -91,12 +91,15 @@ fn records_return_after_a_mistyped_retention_even_if_that_has_passed_the_backup(
 }
 
 #[test]
-fn only_committed_records_return() {
+fn only_committed_records_return_and_no_new_default_deletes_them() {
     let bucket = Bucket::new();
     let broker = start(bucket.backup_node());
     abort_commit_and_begin(&mut broker.client(), &create(&broker, "payments", &[]));
     flush(&broker);
-    let new = undo(&broker, "--topic payments --as new");
+    let before = now_ms();
+    shell(&broker).output("klamm config set broker '' log.cleanup.policy=compact");
+    let new = undo(&broker, &format!("--topic payments --at {before} --as new"));
+    assert_eq!(setting(&broker, &new, "cleanup.policy"), "delete");
     assert_eq!((read_committed(&broker, &new, 0), offset(&broker, &new, LATEST)), (vec!["committed".into()], 5));
 }
 
@@ -109,7 +112,6 @@ fn an_unfinished_topic_refuses_producers_and_is_continued() {
     let intact = flip_bit(&bucket.part(&old, 3));
     shell(&broker).fails("klamm restore --topic events", 1, "cannot restore offsets 3 to 3");
     shell(&broker).fails("echo x | klamm produce events", 1, "max.message.bytes");
-    shell(&broker).fails("klamm restore --topic events --partial", 2, "an unfinished restore of another state");
     put(&bucket.part(&old, 3), &intact);
     fs::remove_file(bucket.part(&old, 1)).unwrap();
     let unfinished = topic(&mut broker.client(), "events");
@@ -154,4 +156,20 @@ fn a_mistaken_compaction_is_undone() {
     });
     undo(&broker, &format!("--topic keys --at {before} --as new"));
     assert_eq!(consume(&broker, "reader", "new"), Vec::from_iter(0..3500));
+}
+
+#[test]
+fn a_topic_is_not_continued_after_a_transaction_that_it_has_skipped_was_committed() {
+    let bucket = Bucket::new();
+    let broker = start(bucket.backup_node());
+    let old = create(&broker, "payments", &[SMALL_SEGMENTS]);
+    let producer = abort_commit_and_begin(&mut broker.client(), &old);
+    write(&mut broker.client(), &old, 0, 5..8);
+    flush(&broker);
+    let intact = flip_bit(&bucket.part(&old, 7));
+    shell(&broker).fails("klamm restore --topic payments --as new", 1, "add --partial");
+    put(&bucket.part(&old, 7), &intact);
+    assert_eq!(broker.client().call(&producer.end(true), 3).error_code, 0);
+    flush(&broker);
+    shell(&broker).fails("klamm restore --topic payments --as new", 2, "klamm topic delete new");
 }

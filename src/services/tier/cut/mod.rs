@@ -41,6 +41,12 @@ struct Led {
     uploaded: Option<Uploaded>,
 }
 
+impl Led {
+    fn is_uploaded(&self) -> bool {
+        self.uploaded.is_some_and(|uploaded| uploaded.end >= self.end)
+    }
+}
+
 /// From the manifest that it has written.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 struct Uploaded {

@@ -2,6 +2,7 @@
 
 use super::{Led, Progress, Step, Uploaded};
 use crate::coordinator::transaction::HOLD_MAX;
+use crate::metadata::ClusterImage;
 use crate::remote::{Condition, Cut, Ends};
 use crate::tier::context::{Context, Key, Work};
 use crate::tier::failure::Failure;
@@ -63,9 +64,10 @@ pub(in crate::tier) async fn run(cx: Arc<Context>) {
 }
 
 impl Pending {
-    /// Another leader may have other records below an end, and the cleaner or retention may have come before an upload.
-    fn is_lost(&self, current: &BTreeMap<Key, Led>) -> bool {
-        self.ends.iter().filter_map(|(key, led)| Some((led, current.get(key)?))).any(|(led, now)| {
+    /// Another leader may have other records below an end, and the cleaner, retention or a deletion may have come before an upload.
+    fn is_lost(&self, current: &BTreeMap<Key, Led>, image: &ClusterImage) -> bool {
+        self.ends.iter().any(|(key, led)| {
+            let Some(now) = current.get(key) else { return image.topic_by_id(key.0).is_none() && !led.is_uploaded() };
             let is_passed = |one: Uploaded| {
                 one.compacted_to > Some(led.end) || (self.is_first && one.start.min(led.end) > led.start)
             };
@@ -172,13 +174,17 @@ impl Rounds {
     async fn publish_reached(&mut self) -> Result<(), Failure> {
         let uploaded = BTreeMap::from_iter(self.ask(Step::Inspect).await?.led);
         let image = self.cx.local.membership.image();
-        self.pending.iter_mut().for_each(|cut| cut.ends.retain(|(id, _), _| image.topic_by_id(*id).is_some()));
-        if self.pending.last().is_some_and(|cut| cut.is_lost(&uploaded)) {
+        for (key, led) in self.pending.iter_mut().flat_map(|cut| &mut cut.ends) {
+            // A deleted topic stays in the cut, which may lack the output that was made from it.
+            led.uploaded = uploaded
+                .get(key)
+                .map_or(led.uploaded.filter(|_| image.topic_by_id(key.0).is_none()), |now| now.uploaded);
+        }
+        if self.pending.last().is_some_and(|cut| cut.is_lost(&uploaded, &image)) {
             (self.taken_in, self.has_lost_one) = (None, true);
         }
-        self.pending.retain(|cut| !cut.is_lost(&uploaded));
-        let has_reached = |key, end| uploaded.get(key).and_then(|led| led.uploaded).is_some_and(|now| now.end >= end);
-        let is_reached = |at: &usize| self.pending[*at].ends.iter().all(|(key, led)| has_reached(key, led.end));
+        self.pending.retain(|cut| !cut.is_lost(&uploaded, &image));
+        let is_reached = |at: &usize| self.pending[*at].ends.values().all(Led::is_uploaded);
         let Some(at) = (0..self.pending.len()).rfind(is_reached) else {
             return Err(Failure::NoCut("the uploads of a partition are behind".into()));
         };

@@ -153,7 +153,9 @@ impl Session {
         self.rebuilt.take_if(|(built_in, _)| self.failing.is_some() && built_in.abs_diff(round) >= CHECK_ROUNDS);
         if self.rebuilt.is_none() {
             let _memory = self.cx.upload_memory.reserve(PART_BYTES).await;
-            let Some(manifest) = rebuild(self.folder(), self.empty_manifest()).await? else { return Ok(None) };
+            let Some(manifest) = rebuild(self.folder(), self.empty_manifest(), self.log().local_start()).await? else {
+                return Ok(None);
+            };
             let TopicPartition { topic, partition } = self.partition.topic_partition();
             warn!(%topic, %partition, offset = %manifest.end, "rebuilt a missing manifest from its parts. Find out what else changes the bucket");
             self.rebuilt = Some((round, manifest));

@@ -3,7 +3,7 @@
 use super::error::{Error, Losses};
 use crate::remote::{self, Ends, Folder, Manifest, Part, Replaced, Sweep};
 use crate::runtime::Clock;
-use crate::tier::manifests::{rebuild, shorten};
+use crate::tier::manifests::{is_lost, rebuild, shorten};
 use crate::tier::parts::whole_batches;
 use crate::types::{Offset, TimestampMs, TopicPartition};
 use bytes::Bytes;
@@ -70,21 +70,38 @@ impl Planner<'_> {
             cut_off: 0,
             has_set_aside: false,
         };
+        // A manifest is written before any part.
+        let is_new_and_empty =
+            self.cut.is_some() && offsets.is_none() && !plan.folder.has_parts_beyond(Offset::ZERO).await?;
         match plan.folder.expect_manifest().await {
             Ok(current) => self.select(&mut plan, current).await?,
-            // The partition is newer than the cut. A manifest is written before any part.
-            Err(remote::Error::Missing(_)) if self.cut.is_some() && offsets.is_none() => return Ok(plan),
+            Err(remote::Error::Missing(_)) if is_new_and_empty => return Ok(plan),
             Err(error) => {
                 self.losses.unless_damaged::<()>(
                     || format!("{}, except from the names of its parts", plan.name),
                     Err(error),
                 )?;
-                let rebuilt = self
-                    .losses
-                    .unless_damaged(|| plan.name.to_string(), rebuild(&plan.folder, plan.manifest.clone()).await)?;
+                let rebuilt = self.losses.unless_damaged(
+                    || plan.name.to_string(),
+                    rebuild(&plan.folder, plan.manifest.clone(), offsets.map_or(Offset(i64::MAX), |(_, end)| end))
+                        .await,
+                )?;
                 plan.manifest = rebuilt.flatten().unwrap_or(plan.manifest);
                 plan.is_whole = false;
+                if offsets.is_some_and(|(start, _)| start < plan.manifest.start) {
+                    self.losses.add(format!("cannot restore {} below offset {}", plan.name, plan.manifest.start))?;
+                }
             }
+        }
+        for Part { start, end, .. } in
+            plan.manifest.tail.iter().filter(|part| is_lost(part) && part.end > plan.manifest.log_start)
+        {
+            plan.is_whole = false;
+            self.losses.add(format!(
+                "{} has lost offsets {start} to {}, and the earlier records of transactions that were open there",
+                plan.name,
+                end.0 - 1
+            ))?;
         }
         match self.cut {
             Some((at, _)) => {

@@ -130,7 +130,7 @@ impl Source {
         let mut found = Vec::new();
         for id in Folder::topics(store).await? {
             let manifest = match self.image.topic_by_id(id) {
-                None if self.is_in_cut(id) => Folder::any_manifest(store, id).await?,
+                None if self.is_in_cut(id) => any_or_nameless(store, id).await?,
                 _ if self.record.as_ref().is_some_and(|record| record.deleted.contains_key(&id)) => None,
                 Some(topic) => {
                     let next = Folder {

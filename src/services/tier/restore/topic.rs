@@ -20,6 +20,10 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+/// Settings with their values in an empty configuration, which a backup does not list.
+const INHERITED: [(&str, &str); 3] =
+    [("cleanup.policy", "delete"), ("retention.ms", "604800000"), ("retention.bytes", "-1")];
+
 #[derive(Clone, Copy)]
 pub struct Selection<'a> {
     /// Any manifest of the topic.
@@ -36,9 +40,10 @@ pub struct StoredTopic {
     pub partitions: Vec<StoredPartition>,
     pub groups: Groups,
     pub notes: Vec<String>,
-    /// When its cut was taken.
-    pub cut_at: Option<TimestampMs>,
-    is_at_cut: bool,
+    /// It has all records that were committed before this time.
+    pub complete_at: Option<TimestampMs>,
+    /// The defaults that decided what it kept.
+    pub inherited: BTreeMap<String, String>,
     losses: Losses,
 }
 
@@ -113,8 +118,16 @@ impl Catalog {
             is_compacted.then(|| "it is compacted. If that is a mistake, choose a time before it with --at".into()),
         );
         let groups = self.read_groups(planner, image.as_ref(), id).await?;
-        let cut_at = planner.cut.map(|(at, _)| *at);
-        Ok(StoredTopic { description, partitions, groups, notes, cut_at, is_at_cut: at.is_some(), losses })
+        let complete_at = partitions.iter().map(|one| one.plan.manifest.complete_at).min().flatten();
+        let inherited = image.iter().flat_map(|image| {
+            INHERITED.map(|(name, built_in)| {
+                (
+                    name.into(),
+                    image.default_broker_configs.get(&format!("log.{name}")).map_or(built_in, |value| value).into(),
+                )
+            })
+        });
+        Ok(StoredTopic { description, partitions, groups, notes, complete_at, inherited: inherited.collect(), losses })
     }
 
     /// The last metadata and the last cut with a topic, up to a time.
@@ -169,13 +182,21 @@ impl Catalog {
 }
 
 impl StoredTopic {
-    /// A number that is equal for two plans if one can continue the other.
+    /// A number that is equal for two plans if they select the same records, as far as both reach.
     pub fn fingerprint(&self) -> u32 {
         let describe = |StoredPartition { plan: Plan { manifest, .. }, offsets, .. }: &StoredPartition| {
-            format!("{} {} {:?} {}", manifest.topic_id, offsets.start, manifest.compacted_to, manifest.generation)
+            let Manifest { topic_id, generation, set_aside_end, compacted_to, .. } = manifest;
+            format!(
+                "{topic_id} {generation} {set_aside_end:?} {compacted_to:?} {} {:?}",
+                offsets.start,
+                manifest.producers().open()
+            )
         };
-        let options = format!("{} {:?}", self.losses.are_allowed, self.cut_at.filter(|_| self.is_at_cut));
-        crc32c::crc32c(String::from_iter(self.partitions.iter().map(describe).chain([options])).as_bytes())
+        crc32c::crc32c(String::from_iter(self.partitions.iter().map(describe)).as_bytes())
+    }
+
+    pub fn is_partial(&self) -> bool {
+        self.losses.are_allowed
     }
 
     pub fn losses(&self) -> Vec<String> {
@@ -192,7 +213,10 @@ impl StoredTopic {
         let StoredPartition { plan, offsets, .. } = partition;
         let skipped = Skipped::find(plan, offsets).await?;
         if skipped.unsaved > 0 {
-            let loss = format!("{} offsets of {} were deleted before their upload", skipped.unsaved, plan.name);
+            let loss = format!(
+                "{} offsets of {} were deleted before their upload, with the ends of their transactions",
+                skipped.unsaved, plan.name
+            );
             self.losses.found.borrow_mut().push(loss);
         }
         let mut next = from;
@@ -208,9 +232,7 @@ impl StoredTopic {
             }
             if selected.is_empty() { Ok(()) } else { take(selected).await }
         };
-        // The losses of an earlier run must be listed too.
-        plan.read(if self.losses.are_allowed { offsets.start } else { from.max(offsets.start) }, &self.losses, select)
-            .await?;
+        plan.read(from.max(offsets.start), &self.losses, select).await?;
         let time = plan.manifest.max_timestamp().unwrap_or(TimestampMs(0));
         take(fillers(next..offsets.end, LeaderEpoch(0), time).flatten().collect()).await
     }
