@@ -230,10 +230,12 @@ impl Lifecycle {
                 }
             };
             let is_duplicate = code == ErrorCode::DuplicateBrokerRegistration.code();
-            if !is_duplicate || since.elapsed() > SESSION_MAX {
+            // A controller whose quorum has failed stops. If it is this node's, its reason must be the last line.
+            let has_failed = code == ErrorCode::UnknownServerError.code();
+            if !(is_duplicate || has_failed) || since.elapsed() > SESSION_MAX {
                 return Err(join_errors::registration_error(code, &self.membership));
             }
-            if !is_logged {
+            if is_duplicate && !is_logged {
                 match join_errors::other_broker_with_id(&self.published.image(), &self.membership) {
                     Some(address) => warn!(
                         address,
