@@ -155,6 +155,16 @@ impl SetAside {
         Ok(chunk)
     }
 
+    /// Keeps it, but no longer as [missing](SetAsideKind::Missing). Blocks on the disk.
+    ///
+    /// # Errors
+    /// It cannot be renamed.
+    pub fn keep_as_spare(&self, disk: &Disk) -> Result<(), Error> {
+        let Some(stem) = self.name.strip_suffix(TRUNCATED) else { return Ok(()) };
+        disk.rename(&self.path, &self.path.with_file_name(format!("{stem}{STRAY}")))
+            .map_err(Error::io("rename", &self.path))
+    }
+
     /// Deletes it, if it exists. Blocks on the disk.
     ///
     /// # Errors

@@ -62,6 +62,10 @@ impl LocalData {
             Query::PutBack { partition, topic_id, batches } => {
                 json::encode(&Ok::<_, ()>(self.put_back(self.find(&partition)?, topic_id, batches.0).await?))
             }
+            Query::KeepAsSpare(name) => {
+                let aside = self.set_aside(&name)?;
+                reply_from_disk(move || aside.keep_as_spare(self.partitions.disk())).await
+            }
             Query::Remove(name) => {
                 let aside = self.set_aside(&name)?;
                 info!(path = name, "removing records that were set aside");

@@ -31,6 +31,8 @@ pub enum Query {
     PutBack { partition: PartitionName, topic_id: Option<TopicId>, batches: Batches },
     /// Deletes the records with this name. `()`.
     Remove(String),
+    /// All intact records with this name are back. `()`.
+    KeepAsSpare(String),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -40,7 +40,7 @@ struct Outcome {
     has_damage: bool,
 }
 
-/// Returns whether all records are back. `found` is ordered by partition.
+/// Returns whether all intact records are back. `found` is ordered by partition.
 pub(super) async fn run(cluster: &mut Cluster, found: &[Found], target: Option<&str>) -> Result<bool, Failure> {
     for of_topic in found.chunk_by(|one, next| one.listed.partition.0 == next.listed.partition.0) {
         let (topic, last) = &of_topic[of_topic.len() - 1].listed.partition;
@@ -62,15 +62,13 @@ pub(super) async fn run(cluster: &mut Cluster, found: &[Found], target: Option<&
                 eprintln!(
                     "klamm: name a topic for them, as in `klamm cluster set-aside --put-back --to set-aside -- {name}`"
                 );
+                is_complete = false;
             } else if has_damage {
-                eprintln!(
-                    "klamm: the rest is damaged. To delete it, run `klamm cluster set-aside --discard -- {name}`"
-                );
+                ask::<()>(&cluster.router(), one.broker, &Query::KeepAsSpare(one.listed.name.clone())).await?;
+                eprintln!("klamm: the rest is damaged, and stays on the disk; see `klamm cluster set-aside`");
             } else {
                 one.remove(&cluster.router()).await?;
-                continue;
             }
-            is_complete = false;
         }
     }
     Ok(is_complete)

@@ -92,7 +92,7 @@ async fn recover(services: &Services, call: &Call<'_>, query: &[u8]) -> Result<V
         Query::SkipDamage((topic, _)) => on_topic(Operation::Delete, topic)?,
         Query::PutBack { partition: (topic, _), .. } => on_topic(Operation::Write, topic)?,
         Query::Read { name, .. } => on_records(Operation::Read, name)?,
-        Query::Remove(name) => on_records(Operation::Delete, name)?,
+        Query::Remove(name) | Query::KeepAsSpare(name) => on_records(Operation::Delete, name)?,
     }
     let reopens_log = matches!(query, Query::SkipDamage(_));
     let reply = local.answer(query).await?;
