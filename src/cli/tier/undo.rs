@@ -78,17 +78,14 @@ impl Undo<'_> {
         let temporary = self.temporary_settings();
         let existing = cluster.admin().topic_settings(&[name]).await?.into_values().find_map(Result::ok);
         let existing = existing.map(|all| Settings::from_iter(all.into_iter().map(|one| (one.name, one.value))));
-        if is_internal(name)
-            || existing
-                .as_ref()
-                .is_some_and(|found| temporary.iter().any(|(name, value)| found.get(name) != Some(value)))
-        {
-            if existing.is_some_and(|found| found.get(CLOSED.0) == temporary.get(CLOSED.0)) {
-                return Err(usage(format!(
-                    "topic {name} is an unfinished restore that may have other records. Run `klamm topic delete {name}` first"
-                )));
-            }
+        let has = |setting: &String| existing.as_ref().is_none_or(|found| found.get(setting) == temporary.get(setting));
+        if is_internal(name) || !temporary.keys().filter(|setting| *setting != FINGERPRINT).all(has) {
             return Err(usage(format!("topic {name} exists, and a restore never overwrites one. Add --as NEW")));
+        }
+        if !temporary.keys().all(has) {
+            return Err(usage(format!(
+                "topic {name} is an unfinished restore that may have other records. Run `klamm topic delete {name}` first"
+            )));
         }
         let replicas = i16::try_from(description.replicas.min(cluster.brokers().len())).ok().filter(|count| *count > 0);
         if description.replicas > cluster.brokers().len() {
@@ -196,7 +193,8 @@ impl Undo<'_> {
             if deletes && needed.is_some_and(|needed| (0..needed).contains(&limit)) {
                 changes.remove(setting);
                 eprintln!(
-                    "klamm: {setting} is -1, because {limit} would delete restored records. Set it with: klamm config set topic {name} {setting}=VALUE"
+                    "klamm: {setting} is -1, because {limit} would delete restored records. Set it with: \
+                     klamm config set topic {name} {setting}=VALUE"
                 );
             }
         }

@@ -46,7 +46,8 @@ pub struct Backup {
     pub cut: Option<Cut>,
 }
 
-/// The start and the end of each partition, by topic. No offset of a group is newer than the records there, and no transaction is partly committed.
+/// The start and the end of each partition, by topic. No offset of a group is newer than the records there, and no transaction is
+/// partly committed.
 pub type Ends = BTreeMap<TopicId, Vec<(Offset, Offset)>>;
 
 /// An object with [`Ends`], which all manifests have reached.

@@ -185,7 +185,8 @@ mod tests {
     proptest::proptest! {
         #[test]
         fn a_chain_has_the_newest_edition_whatever_part_is_lost(old_step in 1..7_i64, lost in 0..30_i64) {
-            let edition = |step: i64, at| (0..60 / step).map(move |n| Folder::new_part_name(Offset(n * step)..Offset((n + 1) * step), TimestampMs(at)));
+            let name = |start, end, at| Folder::new_part_name(Offset(start)..Offset(end), TimestampMs(at));
+            let edition = |step: i64, at| (0..60 / step).map(move |n| name(n * step, (n + 1) * step, at));
             let mut new = Vec::from_iter(edition(3, 2));
             let old = edition(old_step, 1).filter(|_| lost >= 20);
             new.retain(|name| offsets_of(name).unwrap().start != Offset(3 * lost));

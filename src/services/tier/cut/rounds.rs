@@ -153,9 +153,9 @@ impl Rounds {
         Ok(progress)
     }
 
-    /// Checks that each partition has replied.
+    /// Checks that exactly the partitions in the metadata have replied.
     fn by_partition(&self, led: Vec<(Key, Led)>) -> Result<BTreeMap<Key, Led>, Failure> {
-        let mut led = BTreeMap::from_iter(led);
+        let led = BTreeMap::from_iter(led);
         let image = self.cx.local.membership.image();
         for topic in image.topics().filter(|topic| self.cx.backs_up(&topic.name)) {
             if let Some(index) =
@@ -167,7 +167,10 @@ impl Rounds {
                 )));
             }
         }
-        led.retain(|(id, index), _| image.topic_by_id(*id).is_some_and(|topic| topic.partition(*index).is_some()));
+        if !led.keys().all(|(id, index)| image.topic_by_id(*id).is_some_and(|topic| topic.partition(*index).is_some()))
+        {
+            return Err(Failure::NoCut("the brokers have different topics".into()));
+        }
         Ok(led)
     }
 

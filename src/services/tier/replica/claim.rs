@@ -157,7 +157,10 @@ impl Session {
                 return Ok(None);
             };
             let TopicPartition { topic, partition } = self.partition.topic_partition();
-            warn!(%topic, %partition, offset = %manifest.end, "rebuilt a missing manifest from its parts. Find out what else changes the bucket");
+            warn!(
+                %topic, %partition, offset = %manifest.end,
+                "rebuilt a missing manifest from its parts. Find out what else changes the bucket"
+            );
             self.rebuilt = Some((round, manifest));
         }
         Ok(self.rebuilt.as_ref().map(|(_, manifest)| manifest.clone()))

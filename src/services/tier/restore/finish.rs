@@ -46,7 +46,8 @@ impl Restore<'_> {
         notes.extend(adjust_settings(&mut image));
         let cut_off: i64 =
             logs.values().filter(|one| !one.plan.name.topic.is_internal()).map(|one| one.plan.cut_off).sum();
-        notes.extend((cut_off > 0).then(|| format!("{cut_off} offsets after the last consistent cut are left out, so that transactions are whole. --newest has them, and `klamm tier claim --force` sets them aside")));
+        notes.extend((cut_off > 0).then(|| format!("{cut_off} offsets after the last consistent cut are left out, so that transactions are whole. --newest has \
+                 them, and `klamm tier claim --force` sets them aside")));
         image.apply(clock.now(), &[image.skip_producer_ids(BrokerId(-1), 2)]).expect("the ids rise");
         notes.extend(logs.values().filter(|_| self.state == State::Current).flat_map(RestoredLog::notes));
         notes.extend(

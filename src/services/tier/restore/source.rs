@@ -75,7 +75,8 @@ impl Source {
     async fn read_image(&mut self, store: &Store, losses: &Losses) -> Result<(), Error> {
         let Some(backup) = &self.backup else {
             self.begin_without_metadata();
-            return losses.add("the brokers had no `backup = true` in [tier], so the bucket has only the uploaded records of tiered topics".into());
+            return losses
+                .add("the brokers had no `backup = true` in [tier], so the bucket has only tiered records".into());
         };
         match self
             .unless_damaged(store, losses, "users, ACLs, quotas and defaults", read_metadata(store, backup).await)
