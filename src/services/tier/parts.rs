@@ -154,6 +154,7 @@ mod tests {
                     tail.push(whole);
                 }
             }
+            assert!(bytes > 200_000 || tail.len() < 70, "{bytes}: {} parts", tail.len());
             assert!((tail.len() as u64) < 40 + 1440 * bytes / (PART_BYTES / 2), "{bytes}: {} parts", tail.len());
             assert!(rewritten < 8 * 1440 * bytes + 100 * SMALL_BYTES, "{bytes}: {rewritten} bytes");
         }

@@ -242,7 +242,10 @@ fn a_damaged_backup_is_only_restored_with_partial() {
     let manifest = fs::read(bucket.manifest_path(&other)).unwrap();
     fs::remove_file(bucket.manifest_path(&other)).unwrap();
     assert_refused(&bucket, &[], "cannot restore other-0");
-    assert_log(&start_partial(&bucket, "other-0"), &other, 0..2);
+    let broker = start_partial(&bucket, "other-0");
+    assert_log(&broker, &topic, 0..5);
+    assert_log(&broker, &other, 0..2);
+    drop(broker);
     put(&bucket.manifest_path(&other), &manifest);
 
     flip_bit(&bucket.part(&topic, 3));
