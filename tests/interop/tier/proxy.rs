@@ -182,7 +182,8 @@ fn serve(mut client: TcpStream, store: &str, state: &Mutex<State>) -> Option<()>
     };
     let forward = || {
         pass(Moment::BeforeStore)?;
-        let response = exchange(store, &request.bytes).ok()?;
+        let report = |error: &io::Error| println!("the store has not responded to {:?}: {error}", request.operation);
+        let response = exchange(store, &request.bytes).inspect_err(report).ok()?;
         pass(Moment::AfterStore).map(|()| response)
     };
     let response = match fault {
