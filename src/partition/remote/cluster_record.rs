@@ -61,7 +61,7 @@ pub struct Cut {
 
 impl Cut {
     pub async fn read(store: &Store, key: &str) -> Result<Ends, Error> {
-        document::decode(key, &store.get(key).await?.ok_or_else(|| Error::Missing(key.to_owned()))?.0)
+        document::decode(key, &store.expect(key).await?)
     }
 
     pub fn encode(ends: &Ends) -> bytes::Bytes {

@@ -34,3 +34,11 @@ impl Error {
         matches!(self, Error::Missing(_) | Error::Damaged { .. })
     }
 }
+
+/// `None` for [damage](Error::is_damage) that is reported elsewhere, or does not matter.
+pub fn intact<T>(result: Result<T, Error>) -> Result<Option<T>, Error> {
+    match result {
+        Err(error) if error.is_damage() => Ok(None),
+        other => other.map(Some),
+    }
+}

@@ -257,7 +257,7 @@ impl Folder {
     /// The last parts in an index, which must cover exactly these offsets.
     pub async fn read_index(&self, wanted: &str, offsets: Range<Offset>) -> Result<Vec<Part>, Error> {
         let key = self.key(wanted);
-        let (bytes, _) = self.store.get(&key).await?.ok_or_else(|| Error::Missing(key.clone()))?;
+        let bytes = self.store.expect(&key).await?;
         let Index { name, mut parts } = document::decode(&key, &bytes)?;
         if name != wanted {
             return Err(Error::damaged(&key, "it belongs to another run"));

@@ -21,7 +21,7 @@ mod throttle;
 pub use cache::Cache;
 pub use cached_part::batches;
 pub use cluster_record::{Backup, ClusterRecord, Cut, Ends};
-pub use error::Error;
+pub use error::{Error, intact};
 pub use folder::{Folder, offsets_of};
 pub use manifest::{Description, Manifest, PART_BYTES, Part, Replaced, Run, Sweep};
 pub use reader::{Pending, RemoteLog};

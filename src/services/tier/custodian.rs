@@ -7,7 +7,7 @@ use super::failure::Failure;
 use super::history::Kind;
 use super::{portable, query};
 use crate::metadata::{ControlRecord, SnapshotWriter};
-use crate::remote::{Backup, ClusterRecord, Condition, Folder};
+use crate::remote::{Backup, ClusterRecord, Condition, Folder, intact};
 use crate::runtime::on_blocking_pool;
 use crate::types::{BrokerId, LeaderEpoch, Offset, TimestampMs, TopicId};
 use bytes::Bytes;
@@ -115,10 +115,7 @@ impl Custodian {
 }
 
 async fn is_intact(cx: &Context, backup: &Backup) -> Result<bool, Failure> {
-    match cx.store.get_checked(&backup.key, backup.crc32c).await {
-        Err(error) if error.is_damage() => Ok(false),
-        other => Ok(other.map(|_| true)?),
-    }
+    Ok(intact(cx.store.get_checked(&backup.key, backup.crc32c).await)?.is_some())
 }
 
 /// The current metadata. Elections do not change these bytes.

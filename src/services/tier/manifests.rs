@@ -161,8 +161,7 @@ struct Link<'a> {
 }
 
 async fn read(folder: &Folder, name: &str) -> Result<Bytes, Error> {
-    let key = folder.key(name);
-    Ok(folder.store.get(&key).await?.ok_or(Error::Missing(key))?.0)
+    folder.store.expect(&folder.key(name)).await
 }
 
 /// Adds the batches of an object as a part with a new name.

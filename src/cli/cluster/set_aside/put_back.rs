@@ -11,7 +11,7 @@ use crate::client::{Cluster, Destination, Error, Message, Producer, check, topic
 use crate::kraft::rebuild::KEEPS_ALL;
 use crate::record::{BatchView, DECOMPRESSED_BYTES_MAX, TransactionEnd};
 use crate::runtime::Clock;
-use crate::topic::create::{NewTopic, create};
+use crate::topic::create::{NewTopic, TIMEOUT_MS, create};
 use crate::types::{LeaderEpoch, Offset, TopicId, is_internal};
 use crate::units::plural;
 use crate::wire::ErrorCode;
@@ -23,7 +23,6 @@ use std::collections::HashSet;
 
 /// Any stored record fits, with its new headers.
 const TAKES_ALL: (&str, &str) = ("max.message.bytes", "104857600");
-const TIMEOUT_MS: i32 = 30_000;
 
 struct Mover<'a> {
     cluster: Cluster,

@@ -110,6 +110,11 @@ impl Store {
         Ok(found.inspect(|(bytes, _)| self.downloaded_bytes.add(bytes.len() as u64)))
     }
 
+    /// Reads an object that must exist.
+    pub async fn expect(&self, key: &str) -> Result<Bytes, Error> {
+        Ok(self.get(key).await?.ok_or_else(|| Error::Missing(key.to_owned()))?.0)
+    }
+
     /// An object that must exist and have this CRC.
     pub async fn get_checked(&self, key: &str, crc: u32) -> Result<Bytes, Error> {
         let checked = || -> Request<_> {

@@ -2,7 +2,7 @@
 //!
 //! Invariant: a step holds at most [`PAGES_PER_STEP`] pages of names.
 
-use crate::remote::{Error, Folder, Manifest, Part, Replaced, Run, offsets_of};
+use crate::remote::{Error, Folder, Manifest, Part, Replaced, Run, intact, offsets_of};
 use crate::types::Offset;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -163,11 +163,8 @@ async fn spare(
 async fn spare_replaced(folder: &Folder, garbage: &mut BTreeSet<String>, all: &[Replaced]) -> Result<(), Error> {
     for replaced in all {
         garbage.remove(&replaced.name);
-        match async { spare(folder, garbage, &folder.read_replaced(replaced).await?, &[]).await }.await {
-            // No restore can use it.
-            Err(error) if error.is_damage() => {}
-            other => other?,
-        }
+        // No restore can use a damaged one.
+        intact(async { spare(folder, garbage, &folder.read_replaced(replaced).await?, &[]).await }.await)?;
     }
     Ok(())
 }

@@ -3,7 +3,7 @@
 use super::PLANS_AT_ONCE;
 use super::error::Error;
 use super::source::any_or_nameless;
-use crate::remote::{self, ClusterRecord, Folder, Manifest, Store};
+use crate::remote::{self, ClusterRecord, Folder, Manifest, Store, intact};
 use crate::tier::history::read_metadata;
 use crate::types::{TimestampMs, TopicId};
 use futures_util::{StreamExt, TryStreamExt, stream};
@@ -35,10 +35,7 @@ pub struct Extent {
 
 impl Catalog {
     pub async fn read(store: &Arc<Store>) -> Result<Catalog, Error> {
-        let record = match ClusterRecord::read(store).await {
-            Err(error) if error.is_damage() => None,
-            other => other?.map(|(record, _)| record),
-        };
+        let record = intact(ClusterRecord::read(store).await)?.flatten().map(|(record, _)| record);
         let reads = stream::iter(Folder::topics(store).await?).map(|id| any_or_nameless(store, id));
         let mut found: Vec<_> = reads.buffered(PLANS_AT_ONCE).try_collect().await?;
         if record.is_none() && found.is_empty() {
@@ -90,10 +87,7 @@ impl Catalog {
         let mut extent = Extent { partitions: folders.len(), ..Extent::default() };
         let mut manifests = stream::iter(&folders).map(Folder::expect_manifest).buffered(PLANS_AT_ONCE);
         while let Some(read) = manifests.next().await {
-            let manifest = match read {
-                Err(error) if error.is_damage() => continue,
-                other => other?,
-            };
+            let Some(manifest) = intact(read)? else { continue };
             let oldest = manifest.start.max(manifest.sweep.done);
             let trimmed_at = manifest.log_starts.iter().find(|(_, start)| *start > oldest).map(|(at, _)| *at);
             extent.offsets += manifest.end.0 - manifest.log_start.0;

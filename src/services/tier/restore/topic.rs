@@ -10,7 +10,7 @@ use super::plan::{Plan, Planner, State};
 use super::source::describe;
 use crate::metadata::ClusterImage;
 use crate::record::{BatchInfo, fillers};
-use crate::remote::{self, Cut, Description, Ends, Folder, Manifest, Part, batches};
+use crate::remote::{Cut, Description, Ends, Folder, Manifest, Part, batches, intact};
 use crate::tier::history::{History, read_metadata};
 use crate::tier::manifests::shorten;
 use crate::tier::portable::is_portable;
@@ -296,13 +296,5 @@ impl Skipped {
             .transactions
             .range((batch.producer_id, Offset::ZERO)..=(batch.producer_id, batch.base_offset.max(Offset::ZERO)));
         batch.attributes.is_transactional() && earlier.next_back().is_some_and(|(_, last)| batch.base_offset <= *last)
-    }
-}
-
-/// Damage is reported when the records are read, or does not matter.
-fn intact<T>(result: Result<T, remote::Error>) -> Result<Option<T>, remote::Error> {
-    match result {
-        Err(error) if error.is_damage() => Ok(None),
-        other => other.map(Some),
     }
 }
