@@ -168,7 +168,11 @@ pub fn exchange(address: &str, request: &[u8]) -> io::Result<Vec<u8>> {
     stream.set_read_timeout(Some(TIMEOUT))?;
     stream.write_all(request)?;
     let mut response = Vec::new();
-    stream.read_to_end(&mut response).map(|_| response)
+    match stream.read_to_end(&mut response) {
+        // MinIO refuses a conditional write without reading its body, so a reset follows the response.
+        Err(error) if error.kind() == io::ErrorKind::ConnectionReset && response.ends_with(b"</Error>") => Ok(response),
+        other => other.map(|_| response),
+    }
 }
 
 fn serve(mut client: TcpStream, store: &str, state: &Mutex<State>) -> Option<()> {
