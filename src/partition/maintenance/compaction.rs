@@ -48,6 +48,7 @@ impl Maintenance {
             // Cleaning leaves gaps between offsets. Recovery treats gaps as lost records, unless the checkpoint files list the log as
             // cleaned and contain its recovery point. Therefore they are written first.
             let prepare = |partition: &Arc<Partition>| {
+                partition.log().check_before_compaction()?;
                 partition.move_recovery_point().map(|()| partition.log().prepare_compaction())
             };
             let prepared: Vec<_> = claims.iter().map(|claim| prepare(&claim.partition)).collect();

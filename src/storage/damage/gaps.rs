@@ -8,10 +8,12 @@
 
 use crate::recovery::WIDE_GAP_MIN;
 use crate::runtime::Disk;
+use crate::segment::Segment;
 use crate::types::Offset;
 use crate::{Error, checkpoint};
 use std::ops::Range;
 use std::path::Path;
+use std::sync::Arc;
 
 pub(crate) const FILE_NAME: &str = "klamm.gaps";
 
@@ -29,6 +31,12 @@ impl Gaps {
         let bytes = checkpoint::read_or_empty(&directory.join(FILE_NAME))?;
         let stored = checkpoint::without_checksum(&bytes).and_then(Gaps::parse).filter(|gaps| gaps.cleaned >= cleaned);
         Ok(stored.unwrap_or_else(|| Gaps { cleaned, allowed: vec![Offset::ZERO..end] }))
+    }
+
+    /// All gaps that another program's cleaner can have left: each segment with batches has at least one offset.
+    pub(crate) fn possible(segments: &[Arc<Segment>], cleaned: Offset) -> Gaps {
+        let gap = |pair: &[Arc<Segment>]| pair[0].base_offset.plus(i64::from(pair[0].end() > 0))..pair[1].base_offset;
+        Gaps { cleaned, allowed: segments.windows(2).map(gap).collect() }
     }
 
     /// The offset that the batches of a closed segment with these offsets must reach.

@@ -129,6 +129,21 @@ impl Log {
         check.advance(self, u64::MAX).map(|_| check.next_segment)
     }
 
+    /// Looks for lost segments before the cleaner's first round. Afterwards, they would look like its work. Blocks on the disk.
+    ///
+    /// # Errors
+    /// Records are missing, the log is offline, or a file cannot be read.
+    pub fn check_before_compaction(&self) -> Result<(), Error> {
+        let end = if self.was_compacted() { Offset::ZERO } else { self.active_start() };
+        let mut next = Some(self.first_base_offset());
+        while let Some(offset) = next.filter(|offset| *offset < end) {
+            next = self.check_segment(offset)?;
+        }
+        let Some(lost) = self.damage().into_iter().find(|damage| damage.span.bytes.is_empty()) else { return Ok(()) };
+        let what = format!("the records from offset {} on are missing", lost.span.offsets.start);
+        Err(Error::Corrupt { path: segment::file_path(&self.directory(), lost.segment, segment::LOG), what })
+    }
+
     /// The known damage above the log start, in the order of the offsets.
     pub fn damage(&self) -> Vec<Damage> {
         let start = self.local_start();

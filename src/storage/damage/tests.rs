@@ -142,12 +142,13 @@ proptest! {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(24))]
+    #![proptest_config(ProptestConfig::with_cases(64))]
 
     #[test]
     fn batches_that_the_cleaner_has_not_removed_are_missed(
         keys in prop::collection::vec(0..60_u8, 80),
         (file, kept) in any::<(prop::sample::Index, Option<prop::sample::Index>)>(),
+        (is_cleaned, is_upgraded) in any::<(bool, bool)>(),
     ) {
         let disk = Disk::compacted(600);
         let (directory, log) = open_and_lead(&disk);
@@ -158,22 +159,31 @@ proptest! {
         };
         for round in keys.chunks(40) {
             write(&log, round);
-            clean(&disk, &directory, &log, &LIMITS);
+            if is_cleaned {
+                clean(&disk, &directory, &log, &LIMITS);
+            }
         }
         write(&log, &keys[..20]);
         directory.close(&[log]).unwrap();
+        // An earlier version has stored no gaps, so only the loss of all batches of a segment shows.
+        if is_upgraded {
+            disk.files(".gaps").iter().for_each(|path| fs::remove_file(path).unwrap());
+            let (directory, log) = open_and_lead(&disk);
+            directory.close(&[log]).unwrap();
+        }
         let files = disk.files(".log");
         let filled = Vec::from_iter(files[1..files.len() - 1].iter().filter(|path| path.metadata().unwrap().len() > 0));
         let path = file.get(&filled);
         let bytes = fs::read(path).unwrap();
         let batches = Vec::from_iter(BatchView::parse_all(&bytes));
-        let count = kept.map_or(0, |kept| kept.index(batches.len()));
+        let count = kept.filter(|_| !is_upgraded).map_or(0, |kept| kept.index(batches.len()));
         match kept {
             Some(_) => fs::write(path, &bytes[..count * batches[0].bytes().len()]).unwrap(),
             None => fs::remove_file(path).unwrap(),
         }
         let (directory, log) = open_and_lead(&disk);
-        prop_assert!(log.clean(log.prepare_compaction(), &LIMITS, NOW).unwrap_err().is_damage());
+        prop_assert_eq!(log.check_before_compaction().is_ok(), is_cleaned);
+        prop_assert!(!is_cleaned || log.clean(log.prepare_compaction(), &LIMITS, NOW).unwrap_err().is_damage());
         check_all(&log);
         let lost = batches[count].info().base_offset;
         prop_assert!(log.damage().iter().any(|damage| damage.offsets().contains(&lost)), "{:?}", log.damage());

@@ -176,6 +176,13 @@ impl DataDirectory {
         })?;
         if let Some(cleaned) = checkpoints.cleaned {
             log.set_cleaned(cleaned);
+            let gaps = gaps::Gaps::possible(&log.segments.load(), cleaned);
+            if !gaps.allowed.is_empty() && !log.directory().join(gaps::FILE_NAME).exists() {
+                match gaps.write(disk, &log.directory()) {
+                    Err(error) if error.is_disk_full() => {}
+                    other => other?,
+                }
+            }
         }
         if is_synced {
             // Recovery may have created or removed files.
