@@ -105,6 +105,13 @@ impl Report {
         self.may_write && self.problems.is_empty() && are_topics_fine && is_current
     }
 
+    /// The first thing that fails or is late. A start or an election causes none.
+    pub fn failure(&self) -> Option<String> {
+        let is_failing = |topic: &&TopicReport| topic.problem.is_some() || topic.lag_ms > late_ms(self.interval_ms);
+        let of_topic = || self.cause(self.topics.values().find(is_failing)?);
+        self.problems.first().map(|(broker, problem)| format!("broker {broker}: {problem}")).or_else(of_topic)
+    }
+
     /// What is wrong with a topic, in the sum of all reports.
     pub fn cause(&self, topic: &TopicReport) -> Option<String> {
         let cause = match &topic.problem {

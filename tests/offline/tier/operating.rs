@@ -1,5 +1,8 @@
 //! Refused settings and commands, the status and the metrics.
 
+use std::fs;
+
+use rustix::process::Signal;
 use serde_json::json;
 
 use super::bucket::{Bucket, in_memory};
@@ -10,6 +13,7 @@ use crate::support::files::directory::contents;
 use crate::support::nodes::{klamm, quick_cluster};
 use crate::support::requests::new_group;
 use crate::support::tiered::{TIERED, flush, with_bucket};
+use crate::support::wait_until;
 
 #[test]
 fn contradictory_settings_are_refused_with_the_reason() {
@@ -138,4 +142,23 @@ fn each_metric_of_the_bucket_is_documented() {
     assert!(!names.is_empty());
     names.retain(|name| !manual.contains(name));
     assert_eq!(names, [""; 0], "docs/operations/monitoring.md lacks these metrics");
+}
+
+#[test]
+fn the_cluster_is_unhealthy_while_its_backup_fails() {
+    let bucket = Bucket::new();
+    let broker = bucket.backup_node().start();
+    create(&broker, "events", &[]);
+    flush(&broker);
+    let shell = shell(&broker);
+    shell.output("klamm cluster health");
+    broker.signal(Signal::STOP);
+    let away = bucket.path().with_extension("away");
+    fs::rename(bucket.path(), &away).and_then(|()| fs::write(bucket.path(), "")).unwrap();
+    broker.signal(Signal::CONT);
+    wait_until("health names the bucket", || shell.run("klamm cluster health").output.contains("klamm tier status"));
+    broker.signal(Signal::STOP);
+    fs::remove_file(bucket.path()).and_then(|()| fs::rename(away, bucket.path())).unwrap();
+    broker.signal(Signal::CONT);
+    wait_until("the cluster is healthy", || shell.run("klamm cluster health").code == Some(0));
 }

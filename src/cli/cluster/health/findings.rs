@@ -181,6 +181,18 @@ impl Examination {
         by_partition.into_iter().filter_map(describe).collect()
     }
 
+    /// What keeps the brokers from using their bucket.
+    pub(super) async fn bucket_failure(&self, settings: &Settings) -> Option<Finding> {
+        self.each().find(|(_, found)| found.has_bucket)?;
+        let report =
+            async { klamm_services::tier::query::gather(&Cluster::connect(settings.clone()).await?.router()).await };
+        let text = match report.await {
+            Ok(report) => format!("the bucket is not up to date ({})", report.failure()?),
+            Err(error) => format!("the state of the bucket is unknown ({error})"),
+        };
+        Some(Finding { partition: None, text, advice: "Run `klamm tier status`.".into() })
+    }
+
     /// The open transactions that no coordinator will end. All coordinators must be available.
     pub(super) async fn hanging_transactions(&self, settings: &Settings) -> Result<Vec<Finding>, Error> {
         if self.each().all(|(_, found)| found.idle_transactions.is_empty()) {

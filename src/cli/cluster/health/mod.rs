@@ -56,6 +56,10 @@ pub async fn run(connection: &ConnectionOptions, output: Output) -> Result<ExitC
             Err(error) => eprintln!("klamm: open transactions were not checked: {}", printable(error)),
         }
     }
+    // Other problems stop uploads too, and come first.
+    if diagnosis.is_healthy() && findings.is_empty() {
+        findings.extend(examined.bucket_failure(&settings).await);
+    }
     if let harmless @ [_, ..] = &examined.set_aside(|kind| kind != SetAsideKind::Missing)[..] {
         eprintln!(
             "klamm: spare or uncommitted records of {} were set aside; see `klamm cluster set-aside`",
