@@ -132,6 +132,9 @@ pub struct Part {
     /// It stands for records that were deleted before their upload.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_bridge: bool,
+    /// It lists a transaction as aborted whose records were deleted before its marker was uploaded.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_undecided: bool,
     /// When its first and its last batch were first uploaded.
     pub uploaded: (TimestampMs, TimestampMs),
     /// Each with its first offset.

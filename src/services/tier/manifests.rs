@@ -107,6 +107,7 @@ fn append_lost(manifest: &mut Manifest, name: String, end: Offset) {
         max_timestamp: TimestampMs::NONE,
         is_dated: true,
         is_bridge: false,
+        has_undecided: false,
         uploaded,
         open,
         aborted,

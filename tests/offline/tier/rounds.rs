@@ -107,7 +107,7 @@ impl Round<'_> {
         self.flush();
         for step in 0..STEPS {
             sleep(self.random.milliseconds(300));
-            match self.random.below(5) {
+            match self.random.below(6) {
                 0 => self.flush(),
                 1 => {
                     self.link_to("/dev/null".into());
@@ -115,10 +115,14 @@ impl Round<'_> {
                     self.link_to(self.bucket.path());
                 }
                 2 => {
+                    // The cut that waits for the upload has this topic.
+                    shell(self.broker).output("klamm topic create brief --replicas 1; echo x | klamm produce brief");
                     let _stalled = self.stall_partition();
+                    shell(self.broker).output("klamm topic delete brief -y");
                     self.drill();
                 }
                 3 if self.keeps_deleted => self.delete_and_undo(step),
+                4 => self.lose_manifest(),
                 _ => self.drill(),
             }
         }
@@ -142,6 +146,14 @@ impl Round<'_> {
         lock.lock().unwrap();
         sleep(self.random.milliseconds(2500));
         lock
+    }
+
+    fn lose_manifest(&mut self) {
+        let path = self.bucket.manifest_path(&self.random.pick(&self.workers.outputs).0);
+        fs::remove_file(&path).unwrap();
+        wait_until("the leader has written the manifest again", || path.exists());
+        self.flush();
+        self.drill();
     }
 
     fn drill(&mut self) {

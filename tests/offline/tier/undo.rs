@@ -173,3 +173,31 @@ fn a_topic_is_not_continued_after_a_transaction_that_it_has_skipped_was_committe
     flush(&broker);
     shell(&broker).fails("klamm restore --topic payments --as new", 2, "klamm topic delete new");
 }
+
+#[test]
+fn a_transaction_below_the_log_start_returns_or_is_refused_if_its_end_is_unknown() {
+    for is_marker_uploaded in [true, false] {
+        let bucket = Bucket::new();
+        let mut broker = start(bucket.backup_node());
+        let old = create(&broker, "payments", &[]);
+        broker.stop();
+        fs::write(broker.data().join("cleaner-offset-checkpoint"), "0\n1\npayments 0 0\n").unwrap();
+        broker.restart();
+        let producer = abort_commit_and_begin(&mut broker.client(), &old);
+        flush(&broker);
+        assert_eq!(broker.client().call(&producer.end(true), 3).error_code, 0);
+        wait_until("the marker is written", || offset(&broker, &old, LATEST) == 6);
+        if is_marker_uploaded {
+            flush(&broker);
+        }
+        // Tiering uploads a log again if it was once compacted.
+        shell(&broker).output("klamm topic trim payments --before 5 -y");
+        set(&mut broker.client(), &old, "remote.storage.enable", Some("true"));
+        flush(&broker);
+        if is_marker_uploaded {
+            assert_eq!(read_committed(&broker, &undo(&broker, "--topic payments --as new"), 0), ["committed", "open"]);
+        } else {
+            shell(&broker).fails("klamm restore --topic payments --as new", 1, "a transaction below offset 5");
+        }
+    }
+}

@@ -151,6 +151,7 @@ impl Session {
         let has_hole = manifest.end < log_start;
         // The transactions that are not known to be committed.
         let mut uncommitted = HashSet::<_>::from_iter(manifest.producers().open().into_iter().map(|(.., first)| first));
+        let has_undecided = uncommitted.iter().any(|first| *first < log_start);
         if manifest.start < log_start && !has_hole {
             let shortened = async {
                 let later = self.folder().parts(manifest, log_start..manifest.end).await?;
@@ -179,6 +180,7 @@ impl Session {
         let ended = open.into_iter().filter(|(.., first)| uncommitted.contains(first));
         last.aborted.extend(ended.map(|(producer, _, first)| (producer, first, kept_end.plus(-1))));
         last.is_bridge |= has_hole;
+        last.has_undecided |= has_undecided;
         manifest.bridged_to = Some(log_start);
         manifest.set_log_start(log_start);
         Ok(())

@@ -39,7 +39,12 @@ impl RestoredLog {
         let set_aside = (self.plan.has_set_aside && !name.topic.is_internal()).then(|| {
             format!("{name} has lost records before; --set-aside restores those instead, and can leave out newer ones")
         });
-        more.into_iter().chain(set_aside)
+        let unsaved = self.plan.unsaved_end.map(|end| {
+            format!(
+                "{name} deleted its records below offset {end} before the last backup was done; groups may skip them"
+            )
+        });
+        more.into_iter().chain(set_aside).chain(unsaved)
     }
 }
 

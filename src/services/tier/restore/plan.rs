@@ -50,6 +50,8 @@ pub(super) struct Plan {
     pub(super) has_more: bool,
     /// The offsets beyond the cut that are left out.
     pub(super) cut_off: i64,
+    /// Records of the cut below this offset were deleted while it was uploaded.
+    pub(super) unsaved_end: Option<Offset>,
     /// [`State::SetAside`] would restore records that the partition has lost.
     pub(super) has_set_aside: bool,
 }
@@ -68,6 +70,7 @@ impl Planner<'_> {
             is_whole: true,
             has_more: false,
             cut_off: 0,
+            unsaved_end: None,
             has_set_aside: false,
         };
         // A manifest is written before any part.
@@ -111,12 +114,14 @@ impl Planner<'_> {
                     if self.losses.may_retry {
                         return Err(Error::Outdated);
                     }
+                    plan.is_whole = false;
                     self.losses.add(format!(
                         "the records of {} below offset {} were deleted since",
                         plan.name,
                         plan.swept()
                     ))?;
                 }
+                plan.unsaved_end = Some(plan.manifest.whole_start().min(end)).filter(|whole| start < *whole);
                 plan.manifest.set_log_start(start.max(plan.oldest()));
             }
             None => plan.has_more = plan.folder.has_parts_beyond(plan.manifest.end).await?,
@@ -156,6 +161,7 @@ impl Planner<'_> {
             return Ok(());
         };
         if current.sweep.done.min(last.end) > last.log_start {
+            plan.is_whole = false;
             self.losses
                 .add(format!("the records of {} below offset {} were deleted since", plan.name, current.sweep.done))?;
         }
@@ -185,7 +191,9 @@ impl Planner<'_> {
         if self.losses.may_retry && matches!(ended, Ok(false)) {
             return Err(Error::Outdated);
         }
-        match plan.unless_damaged(self.losses, &what, ended).await? {
+        let ended = plan.unless_damaged(self.losses, &what, ended).await?;
+        plan.is_whole &= ended == Some(true);
+        match ended {
             Some(true) => plan.manifest.complete_at = Some(at),
             Some(false) => self.losses.add(format!("cannot restore {what}: it was compacted since"))?,
             None => {}

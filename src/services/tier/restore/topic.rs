@@ -62,6 +62,8 @@ struct Skipped {
     transactions: BTreeMap<(ProducerId, Offset), Offset>,
     /// How many the bucket never had.
     unsaved: i64,
+    /// The end of deleted records whose transaction may have been committed.
+    undecided_end: Option<Offset>,
 }
 
 impl Catalog {
@@ -219,6 +221,12 @@ impl StoredTopic {
             );
             self.losses.found.borrow_mut().push(loss);
         }
+        if let Some(end) = skipped.undecided_end {
+            self.losses.add(format!(
+                "cannot restore a transaction below offset {end} of {}: it was deleted before the upload of its end",
+                plan.name
+            ))?;
+        }
         let mut next = from;
         let select = async |part: Option<(&Part, Bytes)>| {
             let mut selected = Vec::new();
@@ -280,6 +288,8 @@ impl Skipped {
     fn add(&mut self, parts: &[Part], offsets: &Range<Offset>) {
         let bridges = parts.iter().filter(|part| part.is_bridge && part.overlaps(offsets));
         self.unsaved += bridges.map(|part| part.end.0 - part.start.0).sum::<i64>();
+        let undecided = parts.iter().rfind(|part| part.has_undecided && part.overlaps(offsets));
+        self.undecided_end = self.undecided_end.max(undecided.map(|part| part.end));
         self.transactions.extend(
             parts.iter().flat_map(|part| &part.aborted).map(|(producer, first, marker)| ((*producer, *first), *marker)),
         );
