@@ -112,6 +112,11 @@ impl BatchBuilder {
         self
     }
 
+    /// Gives the next record this distance from the base offset, as in a compacted batch.
+    pub(super) fn skip_to(&mut self, offset_delta: i32) {
+        self.info.last_offset_delta = offset_delta - 1;
+    }
+
     /// The number of records.
     pub fn record_count(&self) -> i32 {
         self.info.record_count

@@ -78,7 +78,7 @@ fn check_lz4(payload: &[u8]) -> Result<(), FramingError> {
 }
 
 /// The second byte of the xxHash32 of a descriptor, which has fewer than 16 bytes.
-fn descriptor_checksum(descriptor: &[u8]) -> u8 {
+pub(super) fn descriptor_checksum(descriptor: &[u8]) -> u8 {
     const PRIMES: [u32; 5] = [0x9e37_79b1, 0x85eb_ca77, 0xc2b2_ae3d, 0x27d4_eb2f, 0x1656_67b1];
     let (words, bytes) = descriptor.as_chunks();
     let mut hash = PRIMES[4].wrapping_add(descriptor.len() as u32);

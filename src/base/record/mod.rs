@@ -27,6 +27,7 @@ mod dating;
 mod encoder;
 mod framing;
 mod header;
+pub mod legacy;
 mod malformed;
 mod marker;
 mod partitioner;
