@@ -7,7 +7,7 @@
 use super::{ConfigRules, Decision, MIN_INSYNC_REPLICAS, TopicError, limits, mirrors, share_settings, tiering};
 use crate::config::{DynamicConfigError, DynamicLevel, DynamicSettings, broker_list_default, check_client_metrics};
 use crate::metadata::records::{ConfigRecord, MetadataRecord, resource_type};
-use crate::metadata::{ClusterImage, ELR_VERSION};
+use crate::metadata::{ClusterImage, ELR_VERSION, MirrorNotes};
 use crate::types::{BrokerId, TimestampMs};
 use std::borrow::Cow;
 use std::collections::{BTreeMap, HashSet};
@@ -172,6 +172,7 @@ fn check(
             Ok((rules.broker)(DynamicLevel::Defaults, &before, &after)?)
         }
         ConfiguredResource::ClientMetrics(_) => Ok(check_client_metrics(configs)?),
+        ConfiguredResource::Group(name) if MirrorNotes::is_resource(name) => Ok(()),
         ConfiguredResource::Group(_) => (rules.group)(configs).map_err(TopicError::InvalidConfig),
     }
 }

@@ -26,9 +26,12 @@ pub(super) fn check_not_mirrored<'a>(mut names: impl Iterator<Item = &'a String>
 }
 
 /// Checks the settings of a new topic.
-pub(super) fn check_creation(image: &ClusterImage, configs: &Configs) -> Result<(), TopicError> {
+pub(super) fn check_creation(image: &ClusterImage, topic: &str, configs: &Configs) -> Result<(), TopicError> {
     if !FIXED.iter().all(|name| configs.contains_key(*name)) {
         return check_not_mirrored(configs.keys());
+    }
+    if !image.mirror(&configs[Mirrored::NAME]).creatable()(topic) {
+        return Err(TopicError::InvalidConfig("Cannot mirror the topic after the promotion.".into()));
     }
     match image.brokers.values().find(|broker| !broker.supports(MIRRORS.name, 1)) {
         Some(Broker { id, .. }) => Err(TopicError::InvalidConfig(format!(

@@ -164,7 +164,7 @@ fn decide_topic(
     let configs = check_configs(topic, rules.config_check)?;
     super::tiering::check_name(name.as_str(), &configs).map_err(TopicError::InvalidConfig)?;
     topic.check_creator()?;
-    mirrors::check_creation(image, &configs)?;
+    mirrors::check_creation(image, &topic.name, &configs)?;
     let id = choose_id(mirrors::requested_id(image, &configs));
     let mut partitions = if topic.assignments.is_empty() {
         place_by_counts(image, topic, rules.defaults, id)?
@@ -341,6 +341,7 @@ pub(super) fn decide_deletion(
             })),
         };
         if let Ok(deleted) = &result {
+            records.extend(image.topic_by_id(deleted.id).into_iter().flat_map(|topic| image.note_deletion(topic)));
             records.push(RemoveTopicRecord { topic_id: deleted.id }.into());
         }
         reply.push((topic.clone(), result));

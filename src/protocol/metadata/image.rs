@@ -176,7 +176,9 @@ impl ClusterImage {
             Some((topic, mirror)) => Err(format!(
                 "topic {topic} belongs to the mirror {mirror}; promote its topics, and run `klamm mirror remove {mirror}`"
             )),
-            None => Ok(()),
+            None => self.noted_mirrors().next().map_or(Ok(()), |mirror| {
+                Err(format!("the mirror {mirror} still exists; run `klamm mirror remove {mirror}`"))
+            }),
         }
     }
 

@@ -19,6 +19,7 @@ mod control;
 mod directories;
 mod feature;
 mod image;
+mod mirror_notes;
 mod model;
 mod producer_ids;
 mod published;
@@ -45,6 +46,7 @@ pub use feature::{
     SupportedFeature,
 };
 pub use image::{ClusterImage, Effect, Inconsistent, topic_records};
+pub use mirror_notes::MirrorNotes;
 pub use model::UNCLEAN_ELECTION;
 pub use model::{Broker, Endpoint, PartitionRegistration, Placement, SecurityProtocol, Topic};
 pub use published::Published;

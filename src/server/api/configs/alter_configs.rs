@@ -17,6 +17,7 @@ use crate::api::{Call, Handlers, NodeContext};
 use crate::context::{NotThisBroker, this_broker};
 use crate::kraft::controller::{self, ConfigChanges, ConfigOperation, ConfiguredResource, Mode, OtherOverrides};
 use crate::metadata::ClusterImage;
+use crate::metadata::MirrorNotes;
 use crate::metadata::records::NoOpRecord;
 use crate::runtime::logging::info;
 use crate::security::{Operation, Resource};
@@ -309,7 +310,7 @@ fn may_change(
         }
         TOPIC if name.is_empty() => Err((ErrorCode::InvalidRequest, "Default topic resources are not allowed.".into())),
         TOPIC => Ok(Changeable::Settings(ConfiguredResource::Topic(name.to_owned()))),
-        GROUP if !allowed(Resource::Group(name)) => {
+        GROUP if !allowed(if MirrorNotes::is_resource(name) { Resource::Cluster } else { Resource::Group(name) }) => {
             Err((ErrorCode::GroupAuthorizationFailed, GROUP_AUTHORIZATION_FAILED.into()))
         }
         GROUP => Ok(Changeable::Settings(ConfiguredResource::Group(name.to_owned()))),
