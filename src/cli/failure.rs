@@ -63,7 +63,11 @@ pub(super) fn explain_with_hint(failure: &Failure, hint: &str) -> ExitCode {
         | Failure::Bucket(remote::Error::Settings(_))
         | Failure::Restore(restore::Error::NotEmpty(_) | restore::Error::Selection(_)) => USAGE,
         Failure::Client(
-            Error::Refused(_) | Error::Unsupported { .. } | Error::Unreadable { .. } | Error::Damaged(_),
+            Error::Refused(_)
+            | Error::Unsupported { .. }
+            | Error::Unreadable { .. }
+            | Error::OtherCluster { .. }
+            | Error::Damaged(_),
         )
         | Failure::System(_)
         | Failure::Bucket(_)

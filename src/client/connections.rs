@@ -6,6 +6,7 @@
 
 use super::transport::{RawRequest, RawResponse};
 use super::{Connection, Error, Settings};
+use kafka_protocol::messages::MetadataRequest;
 use kafka_protocol::protocol::Request;
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -68,7 +69,15 @@ impl Connections {
     pub async fn open(&self, address: &str, timeout: Duration) -> Result<Connection, Error> {
         let settings = Settings { timeout, ..self.settings.clone() };
         let Some((_, connect)) = self.own_node.as_ref().filter(|(own, _)| address == *own) else {
-            return Connection::open(address, &settings).await;
+            let mut connection = Connection::open(address, &settings).await?;
+            if let Some(expected) = &settings.cluster_id {
+                let request = MetadataRequest::default().with_topics(Some(Vec::new()));
+                let found = Box::pin(connection.ask(|_| request)).await?.cluster_id.unwrap_or_default().to_string();
+                if found != *expected {
+                    return Err(Error::OtherCluster { address: address.into(), found });
+                }
+            }
+            return Ok(connection);
         };
         let stream =
             connect().map_err(|error| Error::Unreachable { address: address.into(), reason: error.to_string() })?;

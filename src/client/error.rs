@@ -27,6 +27,14 @@ pub enum Error {
         /// The name of the API.
         api: String,
     },
+    /// The broker lacks [`Settings::cluster_id`](crate::Settings::cluster_id).
+    #[error("{address} leads to another cluster, with the id {found}")]
+    OtherCluster {
+        /// The address of the broker.
+        address: String,
+        /// Its cluster id.
+        found: String,
+    },
     /// The response is malformed.
     #[error("could not read the response of {address}: {reason}")]
     Unreadable {
@@ -140,6 +148,7 @@ impl Error {
             Error::Refused(refused) => Some(refused.code),
             Error::Unreachable { .. }
             | Error::Unsupported { .. }
+            | Error::OtherCluster { .. }
             | Error::Unreadable { .. }
             | Error::Damaged(_)
             | Error::Usage(_) => None,

@@ -15,6 +15,8 @@ use std::time::Duration;
 pub struct Settings {
     /// The bootstrap servers, as `HOST:PORT`.
     pub brokers: Vec<String>,
+    /// If set, a [`Cluster`](crate::Cluster) uses no connection to a broker of another cluster.
+    pub cluster_id: Option<String>,
     /// The client ID in requests.
     pub client_id: String,
     /// The timeout for a response.
@@ -122,6 +124,7 @@ impl Default for Settings {
     fn default() -> Settings {
         Settings {
             brokers: vec!["localhost:9092".into()],
+            cluster_id: None,
             client_id: "klamm".into(),
             timeout: Duration::from_secs(30),
             delivery_timeout: Duration::from_secs(300),

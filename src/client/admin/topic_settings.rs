@@ -1,4 +1,4 @@
-//! Reads and changes the settings of many topics.
+//! Reads and changes the settings of many topics, and single ones of other resources.
 
 use super::Admin;
 use crate::wire::ErrorCode;
@@ -6,11 +6,16 @@ use crate::{Destination, Error, check, text};
 use kafka_protocol::error::ParseResponseErrorCode;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
-use kafka_protocol::messages::{DescribeConfigsRequest, IncrementalAlterConfigsRequest};
+use kafka_protocol::messages::{
+    AlterConfigsRequest, DescribeConfigsRequest, IncrementalAlterConfigsRequest, alter_configs_request,
+};
+use klamm_protocol::metadata::MirrorNotes;
 use std::collections::BTreeMap;
 
 /// `ConfigResource.Type`.
 const TOPIC: i8 = 2;
+const BROKER: i8 = 4;
+const GROUP: i8 = 32;
 /// `DescribeConfigsResponse.ConfigSource`.
 const TOPIC_OVERRIDE: i8 = 1;
 /// `AlterConfigOp.OpType`.
@@ -31,6 +36,46 @@ pub struct TopicSetting {
 }
 
 impl Admin {
+    /// A setting of a broker; `None` if it does not respond, or the user may not see it.
+    pub async fn broker_setting(&self, broker: i32, name: &str) -> Option<String> {
+        let resource = DescribeConfigsResource::default()
+            .with_resource_type(BROKER)
+            .with_resource_name(text(&broker.to_string()))
+            .with_configuration_keys(Some(vec![text(name)]));
+        let request = DescribeConfigsRequest::default().with_resources(vec![resource]);
+        let mut response = self.ask(Destination::Broker(broker), |_| request).await.ok()?;
+        Some(response.results.pop()?.configs.pop()?.value?.to_string())
+    }
+
+    /// Removes all [notes](MirrorNotes) of a mirror.
+    pub async fn remove_mirror_notes(&self, mirror: &str) -> Result<(), Error> {
+        let resource = alter_configs_request::AlterConfigsResource::default()
+            .with_resource_type(GROUP)
+            .with_resource_name(text(&MirrorNotes::resource(mirror)));
+        let request = AlterConfigsRequest::default().with_resources(vec![resource]);
+        let results = self.ask(Destination::Controller, |_| request).await?.responses;
+        results
+            .iter()
+            .try_for_each(|one| check(one.error_code, one.error_message.as_deref(), "could not remove the mirror"))
+    }
+
+    /// Changes the [notes](MirrorNotes) of a mirror.
+    pub async fn alter_mirror_notes(&self, mirror: &str, changes: SettingChanges) -> Result<(), Error> {
+        for some in Vec::from_iter(changes).chunks(TOPICS_PER_REQUEST) {
+            let resource = alteration(&(MirrorNotes::resource(mirror), some.iter().cloned().collect()));
+            let request =
+                IncrementalAlterConfigsRequest::default().with_resources(vec![resource.with_resource_type(GROUP)]);
+            for result in self.ask(Destination::Controller, |_| request).await?.responses {
+                check(
+                    result.error_code,
+                    result.error_message.as_deref(),
+                    "could not change the mirror, which needs AlterConfigs on the cluster",
+                )?;
+            }
+        }
+        Ok(())
+    }
+
     /// The settings of each topic, or its error.
     pub async fn topic_settings(
         &self,

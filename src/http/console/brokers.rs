@@ -174,7 +174,11 @@ fn http_error(broker: i32, error: &Error) -> HttpError {
             format!("Broker {broker} returned {}. Add the brokers' user to super.users.", name_of(refused.code))
         }
         Error::Refused(refused) => format!("Broker {broker} returned {}.", name_of(refused.code)),
-        Error::Unsupported { .. } | Error::Unreadable { .. } | Error::Damaged(_) | Error::Usage(_) => {
+        Error::Unsupported { .. }
+        | Error::Unreadable { .. }
+        | Error::OtherCluster { .. }
+        | Error::Damaged(_)
+        | Error::Usage(_) => {
             format!("A request to broker {broker} failed: {error}.")
         }
     };
