@@ -149,6 +149,7 @@ fn mirror(source: &str, arguments: &Arguments) -> Result<MirrorConfig, String> {
     let mut mirror = MirrorConfig {
         client_file: arguments.client_config.clone(),
         since: arguments.since,
+        accepts_fewer_replicas: true,
         ..MirrorConfig::new("dev")
     };
     mirror.set_client("bootstrap.servers", source);

@@ -6,11 +6,17 @@ use crate::client::{Cluster, Destination, Error, check};
 use crate::output::{named, report_done};
 use crate::runtime::Clock;
 use crate::topic::create::deletion_request;
+use crate::wire::ErrorCode;
 use crate::{Confirmation, Failure, usage};
 use klamm_config::{MirrorState, Mirrored};
+use klamm_protocol::metadata::MirrorNotes;
 use klamm_services::mirror::report::{LIMITS, TopicReport, TopicState};
 use klamm_services::tier;
 use std::process::ExitCode;
+
+/// The states of the topics that a mirror has created.
+pub(super) const EXISTING: [TopicState; 4] =
+    [TopicState::Copying, TopicState::Stopped, TopicState::Promoting, TopicState::Promoted];
 
 pub(super) async fn approve(
     cluster: &Cluster,
@@ -19,14 +25,19 @@ pub(super) async fn approve(
     confirmation: Confirmation,
 ) -> Result<ExitCode, Failure> {
     let status = find(cluster, mirror).await?;
-    let mut topics = select(&status, topics, &[TopicState::Promoted])?;
-    topics.retain(|topic| topic.is_forced);
+    let mut topics = select(&status, topics, &EXISTING)?;
+    topics.retain(|topic| topic.is_forced || !topic.gaps.is_empty());
     if topics.is_empty() {
         report_done("no topic waits for an approval");
         return Ok(ExitCode::SUCCESS);
     }
-    let forced: Vec<&str> = topics.iter().map(|topic| topic.name.as_str()).collect();
+    let forced: Vec<&str> = topics.iter().filter(|topic| topic.is_forced).map(|topic| topic.name.as_str()).collect();
     let mut lines = Vec::new();
+    let mut accepted = SettingChanges::new();
+    for TopicReport { name, gaps, .. } in &topics {
+        lines.extend(gaps.iter().map(|(index, count)| format!("{name}-{index}: {count} offsets were never copied")));
+        accepted.extend(gaps.keys().map(|index| (MirrorNotes::gap_key(name, *index), None)));
+    }
     for (topic, settings) in cluster.admin().topic_settings(&forced).await? {
         if let Err(code) = &settings {
             check(code.code(), None, "could not read the settings of a topic")?;
@@ -35,13 +46,16 @@ pub(super) async fn approve(
         let limits: Vec<_> = limits.map(|setting| format!("{}={}", setting.name, setting.value)).collect();
         lines.push(format!("{topic}: {}", limits.join(" ")));
     }
-    lines.push(
-        "Records beyond these limits are deleted at once. To change a limit, run `klamm topic alter` first.".into(),
-    );
-    if confirmation.confirm(&lines.join("\n"), "Apply these settings?")? {
+    if !forced.is_empty() {
+        lines.push(
+            "Records beyond these limits are deleted at once. To change a limit, run `klamm topic alter` first.".into(),
+        );
+    }
+    if confirmation.confirm(&lines.join("\n"), "Accept this?")? {
         let removal = SettingChanges::from([(Mirrored::FORCED.into(), None)]);
-        let changes: Vec<_> = names(&topics).into_iter().map(|topic| (topic, removal.clone())).collect();
+        let changes: Vec<_> = forced.iter().map(|topic| ((*topic).to_owned(), removal.clone())).collect();
         cluster.admin().alter_all_topics(&changes).await?;
+        cluster.admin().alter_mirror_notes(mirror, accepted).await?;
         report_done(format_args!("approved {}", named("topic", &names(&topics))));
     }
     Ok(ExitCode::SUCCESS)
@@ -143,6 +157,14 @@ pub(super) async fn remove(cluster: &Cluster, mirror: &str) -> Result<ExitCode, 
     let removals: SettingChanges = Mirrored::SETTINGS.iter().map(|name| ((*name).to_owned(), None)).collect();
     let changes: Vec<_> = status.topics.into_keys().map(|topic| (topic, removals.clone())).collect();
     cluster.admin().alter_all_topics(&changes).await?;
+    match cluster.admin().remove_mirror_notes(mirror).await {
+        Err(error) if error.error_code() == Some(ErrorCode::GroupAuthorizationFailed) => {
+            eprintln!(
+                "klamm: the name of the mirror stays in use until a user with AlterConfigs on the cluster removes it"
+            );
+        }
+        other => other?,
+    }
     report_done(format_args!("removed mirror {mirror}"));
     Ok(ExitCode::SUCCESS)
 }

@@ -5,11 +5,10 @@ use crate::client::{Cluster, Destination, Error};
 use crate::connection::options::ConnectionOptions;
 use crate::output::{Output, Table, cells};
 use crate::{FAILED, Failure, usage};
-use klamm_config::BrokerConfig;
-use klamm_services::mirror::check::{self, Check};
+use klamm_config::{BrokerConfig, MirrorConfig};
+use klamm_services::mirror::check::{self, Check, Target};
 use klamm_services::mirror::query::{self, Query, Reply};
-use klamm_services::mirror::report::TopicState;
-use klamm_services::mirror::status::gather;
+use klamm_services::mirror::status::{MirrorStatus, gather};
 use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -18,13 +17,13 @@ use std::time::Duration;
 const CHECK_TIME_MAX: Duration = Duration::from_secs(300);
 
 pub(super) async fn at_broker(cluster: &Cluster, name: &str, output: Output) -> Result<ExitCode, Failure> {
-    status::find(cluster, name).await?;
+    let status = status::find(cluster, name).await?;
     let broker = cluster.find(Destination::Controller).await?;
     let router = cluster.router().with_timeout(CHECK_TIME_MAX);
     let Reply::Check(mut check) = query::ask(&router, broker, &Query::Check(name.to_owned())).await? else {
         return Err(usage(format!("the configuration of broker {broker} has no section [mirror.{name}]")));
     };
-    add_local_topics(&mut check, cluster, name).await?;
+    add_target(&mut check, cluster, &status).await?;
     print(&check, output)
 }
 
@@ -37,23 +36,26 @@ pub(super) async fn from_file(
     let config = BrokerConfig::check(file).map_err(|errors| usage(errors[0].to_string()))?;
     let mirror = config.mirrors.iter().find(|mirror| mirror.name == name);
     let mirror = mirror.ok_or_else(|| usage(format!("{} has no section [mirror.{name}]", file.display())))?;
-    let mut check = check::run(mirror).await;
-    let compared = async { add_local_topics(&mut check, &Cluster::connect(target.settings()?).await?, name).await };
-    if let Err(error) = compared.await {
-        check.notes.push(format!("did not look for topics with the same names in the target: {error}"));
+    let running = async {
+        let cluster = Cluster::connect(target.settings()?).await?;
+        Ok::<_, Error>((gather(&cluster.router()).await?.remove(name).unwrap_or_default(), cluster))
+    };
+    let running = running.await;
+    let known = running.as_ref().ok();
+    let cluster_id = mirror.cluster_id.clone().or_else(|| known?.0.source_id.clone());
+    let brokers = known.map(|(_, cluster)| cluster.brokers().len()).or(config.cluster.is_none().then_some(1));
+    let mut check =
+        check::run(&MirrorConfig { cluster_id, ..mirror.clone() }, Target { config: &config, brokers }).await;
+    match running {
+        Ok((status, cluster)) => add_target(&mut check, &cluster, &status).await?,
+        Err(error) => check.notes.push(format!("did not look at the brokers and topics of the target: {error}")),
     }
     print(&check, output)
 }
 
-async fn add_local_topics(check: &mut Check, cluster: &Cluster, name: &str) -> Result<(), Error> {
+async fn add_target(check: &mut Check, cluster: &Cluster, status: &MirrorStatus) -> Result<(), Error> {
     let local = cluster.metadata(None).await?.topics;
-    let mirrored = gather(&cluster.router()).await?.remove(name).unwrap_or_default().topics;
-    check.add_collisions(local.iter().filter_map(|topic| Some(topic.name.as_ref()?.as_str())));
-    for topic in local.into_iter().filter_map(|topic| topic.name) {
-        if mirrored.get(topic.as_str()).is_none_or(|known| known.state == TopicState::Missing) {
-            check.add_local_topic(&topic);
-        }
-    }
+    check.add_target(status, &Vec::from_iter(local.iter().filter_map(|topic| Some(topic.name.as_ref()?.as_str()))));
     Ok(())
 }
 

@@ -1,6 +1,6 @@
 //! `klamm mirror`: checks, shows and promotes the mirrors of a cluster.
 //!
-//! Invariant: a command changes only the settings of topics, or deletes topics, so it can be repeated after any interruption.
+//! Invariant: a command changes only settings, or deletes topics, so it can be repeated after any interruption.
 
 mod changes;
 mod check;
@@ -30,7 +30,7 @@ pub(super) enum Command {
     },
     /// Wait until the copy is complete, then let producers write to it.
     Promote(promote::Arguments),
-    /// Let retention and compaction continue after a forced promotion.
+    /// Accept missed records, and let retention and compaction continue after a forced promotion.
     Approve(Selection),
     /// Try to resume the copying of stopped topics, or cancel an unfinished promotion.
     Resume(Selection),
@@ -48,7 +48,7 @@ pub(super) enum Command {
 pub(super) struct Selection {
     /// Name of the mirror.
     mirror: String,
-    /// Mirrored topics [default: for approve, those promoted by force; for reset, stopped ones; for resume, those stopped or being
+    /// Mirrored topics [default: for approve, all; for reset, stopped ones; for resume, those stopped or being
     /// promoted]
     #[arg(value_name = "TOPIC")]
     topics: Vec<String>,

@@ -3,8 +3,8 @@
 //! Invariant: without `--force`, topics are promoted only after the source has confirmed, since the start of the command, that all their
 //! records and settings are committed here, and the offsets of groups were copied after that.
 
-use super::changes::{names, new_state};
-use super::status::{find, select};
+use super::changes::{EXISTING, names, new_state};
+use super::status::{find, find_fresh, select};
 use crate::client::Cluster;
 use crate::client::admin::SettingChanges;
 use crate::output::{Output, Table, cells};
@@ -12,7 +12,7 @@ use crate::types::parse_duration;
 use crate::{Confirmation, FAILED, Failure, printable, units, usage};
 use clap::Args;
 use klamm_config::{MirrorState, Mirrored};
-use klamm_services::mirror::report::{TopicReport, TopicState};
+use klamm_services::mirror::report::{GroupState, TopicReport, TopicState, invalid_setting};
 use klamm_services::mirror::status::MirrorStatus;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -48,9 +48,8 @@ pub(crate) struct Arguments {
 }
 
 pub(super) async fn run(cluster: &Cluster, arguments: &Arguments, output: Output) -> Result<ExitCode, Failure> {
-    let mut status = find(cluster, &arguments.mirror).await?;
-    let existing = [TopicState::Copying, TopicState::Stopped, TopicState::Promoting, TopicState::Promoted];
-    let selected = select(&status, &arguments.topics, &existing)?;
+    let mut status = first_status(cluster, arguments).await?;
+    let selected = select(&status, &arguments.topics, &EXISTING)?;
     if selected.is_empty() {
         return Err(usage("the mirror has not created any topic; see `klamm mirror status`"));
     }
@@ -72,13 +71,18 @@ pub(super) async fn run(cluster: &Cluster, arguments: &Arguments, output: Output
     }
     // The confirmation may have taken a while.
     status = find(cluster, &arguments.mirror).await?;
-    let changes = select(&status, &pending, &[])?.into_iter().map(|topic| promotion(topic, arguments));
-    cluster.admin().alter_all_topics(&changes.collect::<Result<Vec<_>, _>>()?).await?;
     if let Some(new) = status.topics.keys().find(|name| arguments.topics.is_empty() && all.binary_search(name).is_err())
     {
+        if !arguments.force {
+            eprintln!("klamm: nothing was promoted, because topic {} is new. Run the command again", printable(new));
+            return Ok(ExitCode::from(FAILED));
+        }
         eprintln!("klamm: topic {} is new or missing, and was not promoted", printable(new));
     }
+    let changes = select(&status, &pending, &[])?.into_iter().map(|topic| promotion(topic, arguments));
+    cluster.admin().alter_all_topics(&changes.collect::<Result<Vec<_>, _>>()?).await?;
     output.print(&summary(&status, &all))?;
+    name_groups(&status, &all);
     if arguments.force && !pending.is_empty() {
         eprintln!(
             "klamm: retention and compaction are paused, because the settings may be outdated. Check them, then run \
@@ -90,7 +94,40 @@ pub(super) async fn run(cluster: &Cluster, arguments: &Arguments, output: Output
         let waiting = all.iter().find(|name| !status.topics.get(*name).is_some_and(TopicReport::is_writable))?;
         Some(format!("{waiting} is promoted, but a partition has no leader or too few replicas yet"))
     });
-    Ok(if is_done.await { ExitCode::SUCCESS } else { ExitCode::from(FAILED) })
+    let late =
+        all.iter().filter_map(|name| status.topics.get(name)).find(|topic| !arguments.force && topic.late_records > 0);
+    if let Some(topic) = late {
+        eprintln!("klamm: {} was promoted earlier, and {}", topic.name, topic.cause().unwrap_or_default());
+    }
+    Ok(if is_done.await && late.is_none() { ExitCode::SUCCESS } else { ExitCode::from(FAILED) })
+}
+
+/// The status once the mirror has tried to create all that the source has now.
+async fn first_status(cluster: &Cluster, arguments: &Arguments) -> Result<MirrorStatus, Failure> {
+    let is_new = |topic: &&TopicReport| {
+        let is_selected = arguments.topics.is_empty() || arguments.topics.contains(&topic.name);
+        is_selected && topic.state == TopicState::Missing && topic.cause().is_none()
+    };
+    let awaited =
+        |status: &MirrorStatus| Some(format!("{} is not created yet", status.topics.values().find(is_new)?.name));
+    if !arguments.force && awaited(&find_fresh(cluster, &arguments.mirror).await?).is_some() {
+        wait(cluster, arguments, awaited).await;
+    }
+    find(cluster, &arguments.mirror).await
+}
+
+/// Names the groups that still read these topics at the source, or that lack its offsets.
+fn name_groups(status: &MirrorStatus, topics: &[String]) {
+    for (id, group) in &status.groups {
+        if group.reads.iter().any(|topic| topics.binary_search(topic).is_ok()) {
+            eprintln!(
+                "klamm: group {} still has members at the source, which get no new records. Move them",
+                printable(id)
+            );
+        } else if group.state == GroupState::Behind && !group.is_unknown {
+            eprintln!("klamm: group {} is behind: {}", printable(id), printable(group.remarks.join("; ")));
+        }
+    }
 }
 
 /// Refuses topics that cannot become complete, and asks before a forced promotion. Returns whether to proceed.
@@ -98,7 +135,7 @@ fn confirm(arguments: &Arguments, status: &MirrorStatus, pending: &[&TopicReport
     let missing =
         status.topics.values().filter(|topic| arguments.topics.is_empty() && topic.state == TopicState::Missing);
     let topics: Vec<&TopicReport> = pending.iter().copied().chain(missing).collect();
-    let is_blocked = |topic: &TopicReport| !topic.state.is_copying() || retention_risk(topic).is_some();
+    let is_blocked = |topic: &TopicReport| !topic.state.is_copying() || lasting_obstacle(topic).is_some();
     if let Some(topic) = topics.iter().find(|topic| !arguments.force && is_blocked(topic)) {
         return Err(usage(refusal(topic)));
     }
@@ -126,19 +163,17 @@ fn promotion(topic: &TopicReport, arguments: &Arguments) -> Result<(String, Sett
     let mut changes = new_state(MirrorState::Promoted);
     if arguments.force {
         changes.insert(Mirrored::FORCED.into(), Some("true".into()));
-    } else if let Some(cause) = retention_risk(topic) {
+    } else if let Some(cause) = lasting_obstacle(topic) {
         return Err(usage(format!("cannot promote {}: {cause}", topic.name)));
     }
     Ok((topic.name.clone(), changes))
 }
 
-/// Why the retention of a topic could delete records that should stay: its settings are not those of the source, or it has stopped and may
-/// have waited for longer than its retention, as the only copy.
-fn retention_risk(topic: &TopicReport) -> Option<String> {
-    let skipped = topic
-        .skipped_limit()
-        .map(|name| format!("the source's {name} is not valid here. Change it there, or add it to `exclude_settings`"));
-    topic.problem.clone().or(skipped).filter(|_| topic.state != TopicState::Promoted)
+/// What no waiting repairs: the topic has missed records, or its retention could delete some that should stay. Its settings are then not
+/// those of the source, or it has stopped and may be the only copy.
+fn lasting_obstacle(topic: &TopicReport) -> Option<String> {
+    let skipped = topic.skipped_limit().map(invalid_setting);
+    topic.problem.clone().or(skipped).or_else(|| topic.loss()).filter(|_| topic.state != TopicState::Promoted)
 }
 
 /// Returns `false` after the timeout, and fails as soon as a topic stops.
@@ -149,7 +184,7 @@ async fn wait_until_complete(cluster: &Cluster, arguments: &Arguments, topics: &
     let mut stopped = None;
     let has_ended = wait(cluster, arguments, |status| {
         let mut reports = topics.iter().filter_map(|name| status.topics.get(name));
-        stopped = reports.find(|topic| topic.state == TopicState::Stopped).map(refusal);
+        stopped = reports.find(|topic| topic.state == TopicState::Stopped || topic.loss().is_some()).map(refusal);
         if stopped.is_some() {
             return None;
         }
@@ -164,18 +199,18 @@ async fn wait_until_complete(cluster: &Cluster, arguments: &Arguments, topics: &
         });
         if incomplete.is_some() {
             complete_since = None;
-            return incomplete;
+            return incomplete.map(|reason| with_problems(reason, status));
         }
         let since = *complete_since.get_or_insert_with(Instant::now);
         let has_old_settings = |topic: &&TopicReport| {
-            topic.state.is_copying() && !topic.settings_age_ms.is_some_and(|age_ms| is_after(age_ms, began))
+            topic.state.is_copying() && !topic.settings_age_ms.is_some_and(|age_ms| is_after(age_ms, since))
         };
         let awaited = match topics.iter().filter_map(|name| status.topics.get(name)).find(has_old_settings) {
             Some(topic) => format!("the settings of {} are not copied yet", topic.name),
             None if status.groups_age_ms.is_some_and(|age_ms| is_after(age_ms, since)) => return None,
             None => "the offsets of groups are not copied yet".to_owned(),
         };
-        Some(status.problems.keys().fold(awaited, |text, problem| format!("{text}; {problem}")))
+        Some(with_problems(awaited, status))
     })
     .await;
     let Some(refusal) = stopped else { return Ok(has_ended) };
@@ -185,6 +220,10 @@ async fn wait_until_complete(cluster: &Cluster, arguments: &Arguments, topics: &
         );
     }
     Err(usage(refusal))
+}
+
+fn with_problems(reason: String, status: &MirrorStatus) -> String {
+    status.problems.keys().fold(reason, |text, problem| format!("{text}; {problem}"))
 }
 
 /// Waits until `reason` returns none, and shows it meanwhile. Returns `false` after the timeout.
@@ -214,7 +253,7 @@ async fn wait(
 
 /// Why the copy of a topic may be incomplete.
 fn obstacle(topic: &TopicReport) -> Option<String> {
-    if let Some(cause) = retention_risk(topic) {
+    if let Some(cause) = lasting_obstacle(topic).or_else(|| topic.risk.clone()) {
         return Some(cause);
     }
     match (topic.lag(), topic.open_transactions.first()) {
@@ -225,7 +264,7 @@ fn obstacle(topic: &TopicReport) -> Option<String> {
         (_, Some((partition, offset))) => {
             Some(format!("partition {partition} has an open transaction at offset {offset}"))
         }
-        (_, None) => None,
+        (_, None) => topic.incomplete.clone(),
     }
 }
 

@@ -1,20 +1,30 @@
 //! `klamm mirror status`, and the lookup of a mirror and its topics for the other commands.
 
-use crate::client::Cluster;
+use crate::client::{Cluster, Error, Router};
 use crate::output::{Output, Table, cells};
 use crate::{FAILED, Failure, usage};
 use klamm_config::unknown_name;
 use klamm_services::mirror::report::{TopicReport, TopicState};
-use klamm_services::mirror::status::{MirrorStatus, gather};
+use klamm_services::mirror::status::{MirrorStatus, gather, gather_fresh};
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
 
 const NO_MIRROR: &str =
     "the cluster has no mirror. Add a section [mirror.NAME] to the configuration of each broker, and restart it";
 
+type Mirrors = BTreeMap<String, MirrorStatus>;
+
 /// The status of one mirror.
 pub(super) async fn find(cluster: &Cluster, name: &str) -> Result<MirrorStatus, Failure> {
-    let mut mirrors = all(cluster).await?;
+    take(all(cluster, gather).await?, name)
+}
+
+/// The same after a new look at the source.
+pub(super) async fn find_fresh(cluster: &Cluster, name: &str) -> Result<MirrorStatus, Failure> {
+    take(all(cluster, gather_fresh).await?, name)
+}
+
+fn take(mut mirrors: Mirrors, name: &str) -> Result<MirrorStatus, Failure> {
     mirrors.remove(name).ok_or_else(|| usage(unknown_name("mirror", name, mirrors.keys().map(String::as_str))))
 }
 
@@ -40,11 +50,11 @@ pub(super) fn select<'a>(
 
 pub(super) async fn print(cluster: &Cluster, name: Option<&str>, output: Output) -> Result<ExitCode, Failure> {
     let mirrors = match name {
-        Some(name) => BTreeMap::from([(name.to_owned(), find(cluster, name).await?)]),
-        None => all(cluster).await?,
+        Some(name) => BTreeMap::from([(name.to_owned(), find_fresh(cluster, name).await?)]),
+        None => all(cluster, gather_fresh).await?,
     };
     let mut topics = Table::new(&["mirror", "topic", "state", "partitions", "lag", "lag seconds", "cause"]);
-    let mut groups = Table::new(&["mirror", "group", "state"]);
+    let mut groups = Table::new(&["mirror", "group", "state", "cause"]);
     let mut problems = Table::new(&["mirror", "brokers", "problem"]);
     for (mirror, status) in &mirrors {
         for (name, topic) in &status.topics {
@@ -59,7 +69,9 @@ pub(super) async fn print(cluster: &Cluster, name: Option<&str>, output: Output)
                 cause
             ]);
         }
-        status.groups.iter().for_each(|(id, state)| groups.row(cells![&**mirror, &**id, state.name()]));
+        for (id, group) in &status.groups {
+            groups.row(cells![&**mirror, &**id, group.state_name(), group.remarks.join("; ")]);
+        }
         status
             .problems
             .iter()
@@ -70,7 +82,7 @@ pub(super) async fn print(cluster: &Cluster, name: Option<&str>, output: Output)
     Ok(if is_healthy { ExitCode::SUCCESS } else { ExitCode::from(FAILED) })
 }
 
-async fn all(cluster: &Cluster) -> Result<BTreeMap<String, MirrorStatus>, Failure> {
+async fn all(cluster: &Cluster, gather: impl AsyncFn(&Router) -> Result<Mirrors, Error>) -> Result<Mirrors, Failure> {
     // Brokers may have left or returned.
     cluster.metadata(Some(Vec::new())).await?;
     Some(gather(&cluster.router()).await?).filter(|mirrors| !mirrors.is_empty()).ok_or_else(|| usage(NO_MIRROR))

@@ -2,6 +2,7 @@
 
 use super::listeners::password::Password;
 use regex::RegexSet;
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -14,6 +15,10 @@ pub struct MirrorConfig {
     pub client_file: Option<PathBuf>,
     /// Further settings of that client, which take precedence.
     pub client: Vec<(String, Password)>,
+    /// The id that the source must have. `None`: that of the first contact.
+    pub cluster_id: Option<String>,
+    /// Whether a copy may have fewer replicas than its original.
+    pub accepts_fewer_replicas: bool,
     /// The topics to copy.
     pub topics: Selection,
     /// The groups whose offsets are copied.
@@ -56,6 +61,8 @@ impl MirrorConfig {
             name: name.to_owned(),
             client_file: None,
             client: Vec::new(),
+            cluster_id: None,
+            accepts_fewer_replicas: false,
             topics: all.clone(),
             groups: all,
             excluded_settings: Patterns::default(),
@@ -84,7 +91,10 @@ impl MirrorConfig {
         ];
         let keys =
             (lists.map(|list| list.0.patterns()), self.since, self.retention_ms, self.copies_acls, self.copies_quotas);
-        crc32c::crc32c(format!("{keys:?}").as_bytes())
+        // Earlier releases lack these, and must get the same checksum without them.
+        let cluster_id = self.cluster_id.as_deref().unwrap_or_default();
+        let replicas = if self.accepts_fewer_replicas { " fewer" } else { "" };
+        crc32c::crc32c(format!("{keys:?}{cluster_id}{replicas}").as_bytes())
     }
 
     /// Whether a topic is copied. Names that start with two underscores belong to brokers and managed services.
@@ -114,6 +124,13 @@ impl Patterns {
         }
         let whole = expressions().map(|expression| format!("^(?s:{expression})$"));
         RegexSet::new(whole).map(Patterns).map_err(|_| "the patterns are too large: write fewer or simpler ones".into())
+    }
+
+    /// The expressions, as they were written, that match none of these names.
+    pub fn unmatched<'a>(&self, names: impl Iterator<Item = &'a str>) -> Vec<&str> {
+        let matched: BTreeSet<usize> = names.flat_map(|name| self.0.matches(name)).collect();
+        let others = self.0.patterns().iter().enumerate().filter(|(at, _)| !matched.contains(at));
+        others.filter_map(|(_, whole)| whole.strip_prefix("^(?s:")?.strip_suffix(")$")).collect()
     }
 
     /// Whether one of them matches the name.

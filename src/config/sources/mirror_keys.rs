@@ -6,10 +6,12 @@ use crate::tables::native_table::{Form, key};
 use std::time::Duration;
 use toml::de::DeValue;
 
-const KEYS: [&str; 14] = [
+const KEYS: [&str; 16] = [
     "brokers",
     "client",
     "client_file",
+    "cluster_id",
+    "fewer_replicas",
     "topics",
     "exclude_topics",
     "groups",
@@ -57,6 +59,8 @@ pub(super) fn set(mirror: &mut MirrorConfig, name: &str, value: &DeValue<'_>) ->
         "client" if value.is_table() => set_client(mirror, "", value)?,
         "client" => return Err(format!("write it as a section [mirror.{}.client], or use client_file", mirror.name)),
         "client_file" => mirror.client_file = Some(text(Form::String)?.into()),
+        "cluster_id" => mirror.cluster_id = Some(text(Form::String)?),
+        "fewer_replicas" => mirror.accepts_fewer_replicas = text(Form::Truth)? == "true",
         "topics" => mirror.topics.included = patterns()?,
         "exclude_topics" => mirror.topics.excluded = patterns()?,
         "groups" => mirror.groups.included = patterns()?,

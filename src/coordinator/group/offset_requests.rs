@@ -6,13 +6,12 @@ use super::classic::Claim;
 use super::lost::CommitKind;
 use super::offsets::TopicOffsets;
 use super::schema::CommittedOffset;
-use super::shard::mirrored::CopiedOffsets;
 use super::shard::{Commit, Groups, ShardContext};
 use crate::partition::{Partition, ProducerError, TransactionRole};
 use crate::record::EndMarker;
 use crate::runtime::Done;
 use crate::runtime::journal::Writer;
-use crate::types::{GroupId, Offset, PartitionIndex, ProducerIdAndEpoch, TopicPartition};
+use crate::types::{GroupId, Offset, PartitionIndex, ProducerIdAndEpoch, TopicName, TopicPartition};
 use crate::{GroupCoordinator, GroupError, Unavailable};
 use std::sync::Arc;
 
@@ -61,7 +60,7 @@ impl GroupCoordinator {
     ///
     /// # Errors
     /// This broker is not the coordinator, or the offsets could not be replicated.
-    pub async fn copy_offsets(&self, group: &GroupId, commits: Vec<Commit>) -> Result<CopiedOffsets, GroupError> {
+    pub async fn copy_offsets(&self, group: &GroupId, commits: Vec<Commit>) -> Result<Vec<TopicName>, GroupError> {
         self.runtime.update_and_replicate(group, |shard, _| Ok(shard.copy_offsets(group, commits))).await
     }
 

@@ -6,7 +6,7 @@ use super::html::text::{count, duration, list, name};
 use super::page::Page;
 use super::request::PageRequest;
 use crate::error::HttpError;
-use crate::mirror::report::{GroupState, TopicState};
+use crate::mirror::report::TopicState;
 use crate::mirror::status::gather;
 use crate::security::{Operation, Resource};
 use maud::{Markup, html};
@@ -41,7 +41,8 @@ struct TopicRow {
 struct GroupRow {
     mirror: String,
     group: String,
-    state: GroupState,
+    state: &'static str,
+    cause: String,
 }
 
 pub(super) fn build(request: &PageRequest) -> Result<Mirrors, HttpError> {
@@ -68,7 +69,12 @@ pub(super) fn build(request: &PageRequest) -> Result<Mirrors, HttpError> {
             .groups
             .into_iter()
             .filter(|(group, _)| is_wanted(group) && request.may_describe(Resource::Group(group)));
-        page.groups.extend(groups.map(|(group, state)| GroupRow { mirror: mirror.clone(), group, state }));
+        page.groups.extend(groups.map(|(group, report)| GroupRow {
+            mirror: mirror.clone(),
+            group,
+            state: report.state_name(),
+            cause: report.remarks.join("; "),
+        }));
     }
     page.topics.sort_by_key(|row| (row.state, row.cause.is_empty()));
     Ok(page)
@@ -81,7 +87,8 @@ impl Page for Mirrors {
 
     fn render(&self, request: &PageRequest) -> Markup {
         const PROBLEMS: [Column; 3] = [Column::text("Mirror"), Column::text("Brokers"), Column::text("Problem")];
-        const GROUPS: [Column; 3] = [Column::text("Group"), Column::text("Mirror"), Column::text("State")];
+        const GROUPS: [Column; 4] =
+            [Column::text("Group"), Column::text("Mirror"), Column::text("State"), Column::text("Cause")];
         const TOPICS: [Column; 6] = [
             Column::text("Topic"),
             Column::text("Mirror"),
@@ -113,7 +120,8 @@ impl Page for Mirrors {
                     (table("Mirrored groups", &GROUPS, html! { @for row in groups { tr {
                         th.name scope="row" { (name(&row.group)) }
                         td { (row.mirror) }
-                        td { (row.state.name()) }
+                        td { (row.state) }
+                        td.name { (row.cause) }
                     } } }))
                     (more)
                 }

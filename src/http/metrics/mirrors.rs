@@ -2,7 +2,7 @@
 
 use super::super::RunningBroker;
 use super::Page;
-use crate::mirror::report::{TopicReport, TopicState};
+use crate::mirror::report::{MirrorReport, TopicReport, TopicState};
 use std::fmt;
 
 pub(super) fn write(page: &mut Page<'_>, running: &RunningBroker) -> fmt::Result {
@@ -15,6 +15,13 @@ pub(super) fn write(page: &mut Page<'_>, running: &RunningBroker) -> fmt::Result
     page.gauges("klamm_mirror_problems", help, mirrors().map(|(labels, report)| (labels, report.problems.len())))?;
     let help = "Bytes of records that were copied from the source";
     page.counters("klamm_mirror_copied_bytes", help, mirrors().map(|(labels, report)| (labels, report.copied_bytes)))?;
+    let help = "Groups that still read at the source, although they have moved or their topics were promoted";
+    let left_behind = |report: &MirrorReport| report.groups.iter().filter(|group| group.is_left_behind).count();
+    page.gauges(
+        "klamm_mirror_groups_left_behind",
+        help,
+        mirrors().map(|(labels, report)| (labels, left_behind(report))),
+    )?;
     let mut of_topics = |name, help, value: fn(&TopicReport) -> Option<f64>| {
         let topics = reports.iter().flat_map(|report| report.topics.iter().map(move |topic| (report, topic)));
         let samples = topics.filter_map(|(report, topic)| {
@@ -37,6 +44,11 @@ pub(super) fn write(page: &mut Page<'_>, running: &RunningBroker) -> fmt::Result
     of_topics("klamm_mirror_cleanup_paused", "1 if a forced promotion has paused retention and compaction", |topic| {
         (topic.state == TopicState::Promoted).then_some(f64::from(topic.is_forced))
     })?;
+    of_topics(
+        "klamm_mirror_missed_records",
+        "Offsets that were deleted before their copy, until that is accepted",
+        |topic| Some(topic.missed() as f64),
+    )?;
     of_topics("klamm_mirror_late_records", "Offsets at the source that a promoted topic lacks", |topic| {
         (topic.state == TopicState::Promoted).then_some(topic.late_records as f64)
     })

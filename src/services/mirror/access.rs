@@ -5,6 +5,7 @@
 //! * ACLs of the cluster resource are not copied: they name the source's brokers and operators, and could lock ours out.
 
 use crate::client::{Destination, Error, Router, check};
+use crate::metadata::{Operation, Permission};
 use kafka_protocol::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
 use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::{
@@ -12,6 +13,7 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 
 /// The value of a filter's field that matches all.
 const ANY: i8 = 1;
@@ -31,13 +33,28 @@ pub(super) struct AclRule {
     operation: i8,
 }
 
+impl AclRule {
+    pub(super) fn is_copied(&self) -> bool {
+        COPIED_RESOURCES.contains(&self.resource_type)
+    }
+}
+
+impl fmt::Display for AclRule {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let verb = if Permission::from_code(self.permission) == Some(Permission::Deny) { "may not" } else { "may" };
+        let operation = Operation::from_code(self.operation).map_or("use".into(), |one| format!("{one:?}"));
+        write!(f, "{} {verb} {operation} {}", self.principal, self.name)
+    }
+}
+
 /// The values of each entity, which is a list of types and names.
 type Quotas = BTreeMap<BTreeMap<StrBytes, Option<StrBytes>>, BTreeMap<StrBytes, f64>>;
 
 pub(super) async fn copy_acls(from: &Router, to: &Router) -> Result<(), Error> {
     let wanted = read_acls(from, "the source").await?;
     let present = read_acls(to, "this cluster").await?;
-    let missing: Vec<AclCreation> = wanted.difference(&present).cloned().map(creation).collect();
+    let missing: Vec<AclCreation> =
+        wanted.difference(&present).filter(|rule| rule.is_copied()).cloned().map(creation).collect();
     let mut result = Ok(());
     for rules in missing.chunks(RULES_PER_REQUEST) {
         let request = CreateAclsRequest::default().with_creations(rules.to_vec());
@@ -84,7 +101,7 @@ pub(super) async fn read_acls(router: &Router, cluster: &str) -> Result<BTreeSet
     let response = router.ask(Destination::AnyBroker, |_| request).await?;
     check(response.error_code, response.error_message.as_deref(), cluster)?;
     let mut rules = BTreeSet::new();
-    for resource in response.resources.into_iter().filter(|one| COPIED_RESOURCES.contains(&one.resource_type)) {
+    for resource in response.resources {
         rules.extend(resource.acls.into_iter().map(|acl| AclRule {
             permission: acl.permission_type,
             resource_type: resource.resource_type,

@@ -1,12 +1,10 @@
 //! Looks at the headers of the batches in a response of the source.
 
 use super::problem::Problem;
-use crate::record::{BatchBuilder, BatchInfo, BatchView, Malformed, emptied};
+use crate::record::{BatchBuilder, BatchInfo, BatchView, Malformed, emptied, legacy};
 use crate::types::{LeaderEpoch, Offset, TimestampMs};
 use std::borrow::Cow;
 
-/// The position of the magic byte, which is the same in all message formats.
-const MAGIC_POSITION: usize = 16;
 /// The logs do not expect offsets near the end of their type.
 const OFFSET_MAX: Offset = Offset(i64::MAX / 2);
 
@@ -17,6 +15,8 @@ pub(super) struct Batches<'a> {
     pub(super) first: Option<BatchInfo>,
     pub(super) last: Option<BatchInfo>,
     pub(super) highest_epoch: LeaderEpoch,
+    /// The source has them in a format from before Kafka 0.11.
+    pub(super) are_converted: bool,
 }
 
 impl Batches<'_> {
@@ -25,20 +25,55 @@ impl Batches<'_> {
         let single = BatchBuilder::new(end.plus(-1)).append(now, None, None, &[]).build();
         let header = BatchInfo::parse_header(&single).expect("the builder writes a valid batch");
         let (bytes, info) = emptied(&BatchInfo { leader_epoch, ..header });
-        Batches { bytes: bytes.into(), first: Some(info), last: Some(info), highest_epoch: leader_epoch }
+        Batches {
+            bytes: bytes.into(),
+            first: Some(info),
+            last: Some(info),
+            highest_epoch: leader_epoch,
+            are_converted: false,
+        }
     }
 
-    /// Finds the batches before the first one that is incomplete or unusable. `from` is the offset of the fetch.
+    /// Finds the batches before the first one that is incomplete, unusable or of another format. `from` is the offset of the fetch.
+    /// Messages of an old format become batches with this `epoch`.
     ///
     /// # Errors
     /// The first one is incomplete or unusable.
-    pub(super) fn scan(records: &[u8], from: Offset) -> Result<Batches<'_>, Problem> {
-        let mut found = Batches { bytes: Cow::default(), first: None, last: None, highest_epoch: LeaderEpoch::NONE };
+    pub(super) fn read(mut records: &[u8], from: Offset, epoch: LeaderEpoch) -> Result<Batches<'_>, Problem> {
+        let Some(first_size) = legacy::message_size(records) else { return Batches::scan(records, from) };
+        if first_size > records.len() {
+            return Err(Problem::Incomplete(from));
+        }
+        let mut converted = Vec::new();
+        while let Some((size, batch)) = legacy::message_size(records).zip(legacy::convert(records, epoch)) {
+            converted.extend(batch);
+            records = &records[size..];
+        }
+        let found = Some(Batches::scan(&converted, from)?).filter(|found| found.first.is_some());
+        Ok(Batches { are_converted: true, ..found.ok_or(Problem::Damaged(from))?.into_owned() })
+    }
+
+    fn into_owned(self) -> Batches<'static> {
+        let Batches { bytes, first, last, highest_epoch, are_converted } = self;
+        Batches { bytes: bytes.into_owned().into(), first, last, highest_epoch, are_converted }
+    }
+
+    /// Whether the first one can be the last batch of the copy.
+    pub(super) fn begin_with(&self, own: &BatchInfo) -> bool {
+        let Some(first) = &self.first else { return false };
+        // Compaction changes the offsets that an old message spans. Kafka 4 also converts it, to a batch without an epoch.
+        let is_old = self.are_converted || first.leader_epoch == LeaderEpoch::NONE;
+        let is_inside = own.base_offset <= first.base_offset && first.next_offset() <= own.next_offset();
+        are_same(own, first) || (is_old && is_inside && (!self.are_converted || own.base_offset < first.base_offset))
+    }
+
+    fn scan(records: &[u8], from: Offset) -> Result<Batches<'_>, Problem> {
+        let highest_epoch = LeaderEpoch::NONE;
+        let mut found = Batches { bytes: Cow::default(), first: None, last: None, highest_epoch, are_converted: false };
         let problem = loop {
             let rest = &records[found.bytes.len()..];
             let info = match BatchView::parse(rest) {
-                _ if matches!(rest.get(MAGIC_POSITION), Some(0 | 1)) => break Problem::OldFormat(from),
-                _ if rest.is_empty() => return Ok(found),
+                _ if rest.is_empty() || legacy::message_size(rest).is_some() => return Ok(found),
                 Err(Malformed::HeaderTruncated(_) | Malformed::Truncated { .. }) => break Problem::Incomplete(from),
                 Ok(batch) if (Offset::ZERO..OFFSET_MAX).contains(&batch.info().base_offset) => *batch.info(),
                 Ok(_) | Err(_) => break Problem::Damaged(from),
@@ -53,7 +88,7 @@ impl Batches<'_> {
 }
 
 /// Whether two headers are of the same batch. Compaction on either side may have removed records, or marked tombstones for deletion.
-pub(super) fn are_same(one: &BatchInfo, other: &BatchInfo) -> bool {
+fn are_same(one: &BatchInfo, other: &BatchInfo) -> bool {
     let identity =
         |of: &BatchInfo| (of.base_offset, of.last_offset_delta, of.leader_epoch, of.producer_id, of.base_sequence);
     let is_original = |of: &BatchInfo| of.record_count > of.last_offset_delta && !of.attributes.has_delete_horizon();
@@ -71,11 +106,11 @@ mod tests {
     #[test]
     fn batches_before_an_old_message_or_a_cut_are_usable() {
         let whole = batch(b"a");
-        let old = [&[0; MAGIC_POSITION][..], &[1; 10]].concat();
+        let old = [&[0; 16][..], &[1; 10]].concat();
         for rest in [&old[..], &whole[..30]] {
             assert_eq!(Batches::scan(&[&whole, rest].concat(), Offset(5)).unwrap().bytes, whole);
         }
-        assert_eq!(Batches::scan(&old, Offset(6)), Err(Problem::OldFormat(Offset(6))));
+        assert_eq!(Batches::read(&old, Offset(6), LeaderEpoch(0)), Err(Problem::Damaged(Offset(6))));
     }
 
     #[test]

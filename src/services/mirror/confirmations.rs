@@ -34,7 +34,7 @@ pub(super) async fn run(link: Arc<Link>) {
 
 async fn planners_reports(link: &Arc<Link>) -> Option<Vec<MirrorReport>> {
     if link.local.is_planner() {
-        return Some(local_report::build(&link.local, std::slice::from_ref(link)));
+        return Some(local_report::build(&link.local, std::slice::from_ref(link), None));
     }
     match timeout(RESPONSE_TIMEOUT, query::ask(&link.local.router, link.local.planner()?.0, &Query::Reports))
         .await

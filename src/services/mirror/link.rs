@@ -2,20 +2,23 @@
 
 use super::local::{LocalCluster, LocalTopic};
 use super::problem::Problem;
+use super::replicas::Safety;
 use super::report::{GroupReport, Progress};
 use super::source::{SourceImage, client_settings};
 use crate::client::admin::SettingChanges;
 use crate::client::{Cluster, Error};
 use crate::config::{MirrorConfig, MirrorState, Mirrored};
+use crate::metadata::MirrorNotes;
 use crate::runtime::logging::{error, info, warn};
 use crate::runtime::on_blocking_pool;
-use crate::types::{TimestampMs, TopicId};
+use crate::types::{TimestampMs, TopicId, TopicPartition};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Notify, watch};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 /// The least time between two requests for the source's metadata.
 const REFRESH_PAUSE: Duration = Duration::from_millis(100);
@@ -33,6 +36,26 @@ pub(super) struct Link {
     /// The causes of stops that the metadata lacks.
     stops: Mutex<BTreeMap<TopicId, String>>,
     has_stops: Notify,
+    /// The missed offsets that the metadata lacks, by their key there.
+    gaps: Mutex<BTreeMap<String, Vec<Range<i64>>>>,
+    has_gaps: Notify,
+    /// Keeps older metadata of the source from replacing newer.
+    refreshing: tokio::sync::Mutex<()>,
+    /// A command waits for a comparison of the groups.
+    pub(super) needs_groups: Notify,
+    /// The last one.
+    pub(super) groups: watch::Sender<Option<Arc<ComparedGroups>>>,
+}
+
+/// The result of one round over the groups that this broker coordinates.
+#[derive(Debug)]
+pub(super) struct ComparedGroups {
+    pub(super) began: Instant,
+    pub(super) ended: Instant,
+    pub(super) coordinator_epochs: i64,
+    /// No group can have been overlooked, and none has failed.
+    pub(super) is_complete: bool,
+    pub(super) reports: Vec<GroupReport>,
 }
 
 #[derive(Debug)]
@@ -47,6 +70,7 @@ pub(super) enum Duty {
     Source,
     Topics,
     Stops,
+    Gaps,
     Groups,
     Acls,
     Quotas,
@@ -62,9 +86,6 @@ pub(super) struct LinkState {
     pub(super) copied_bytes: u64,
     /// The results of the planner, by topic.
     pub(super) findings: BTreeMap<String, TopicFindings>,
-    pub(super) groups: Vec<GroupReport>,
-    /// When the last round began that has copied the offsets of all groups.
-    pub(super) groups_copied_at: Option<TimestampMs>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -75,6 +96,9 @@ pub(super) struct TopicFindings {
     /// When the last round began that has copied the settings.
     pub(super) settings_copied_at: Option<TimestampMs>,
     pub(super) late_records: i64,
+    pub(super) source_safety: Safety,
+    /// While it is being promoted: whether it had the source's whole log in the last round, or why not.
+    pub(super) completeness: Option<Result<(), String>>,
 }
 
 impl Link {
@@ -88,6 +112,11 @@ impl Link {
             state: Mutex::default(),
             stops: Mutex::default(),
             has_stops: Notify::new(),
+            gaps: Mutex::default(),
+            has_gaps: Notify::new(),
+            refreshing: tokio::sync::Mutex::default(),
+            needs_groups: Notify::new(),
+            groups: watch::Sender::new(None),
         }
     }
 
@@ -112,10 +141,17 @@ impl Link {
         if self.state.lock().problems.contains_key(&Duty::Source) {
             return false;
         }
-        match &*self.source.borrow() {
+        let is_selected = match &*self.source.borrow() {
             Some(source) => source.image.topics.contains_key(name),
             None => self.config.selects_topic(name),
-        }
+        };
+        is_selected && self.local.membership.image().mirror(&self.config.name).creatable()(name)
+    }
+
+    /// The id that the source must have; `None` before the planner has stored one.
+    pub(super) fn source_id(&self) -> Option<String> {
+        let stored = || self.local.membership.image().mirror(&self.config.name).source().map(str::to_owned);
+        self.config.cluster_id.clone().or_else(stored)
     }
 
     /// Publishes the result of a duty, and logs when it begins or ceases to fail.
@@ -125,6 +161,7 @@ impl Link {
             Duty::Source => "read the metadata of the source",
             Duty::Topics => "copy topics and their settings",
             Duty::Stops => "stop topics",
+            Duty::Gaps => "store missed offsets",
             Duty::Groups => "copy the offsets of groups",
             Duty::Acls => "copy ACLs",
             Duty::Quotas => "copy quotas",
@@ -144,35 +181,85 @@ impl Link {
     /// Keeps [`source`](Link::source) current. Never returns.
     pub(super) async fn watch_source(self: Arc<Self>) {
         loop {
-            let result = self.refresh().await.map_err(Problem::Unreachable);
-            let pause = if result.is_ok() { REFRESH_PAUSE } else { self.config.interval };
-            self.record_result(Duty::Source, result);
+            let pause = if self.refresh().await.is_some() { REFRESH_PAUSE } else { self.config.interval };
             sleep(pause).await;
             let _ = timeout(self.config.interval.saturating_sub(pause), self.needs_refresh.notified()).await;
         }
     }
 
-    async fn refresh(&self) -> Result<(), Error> {
-        // The file may have a new password.
-        let config = self.config.clone();
-        let settings = on_blocking_pool(move || client_settings(&config)).await?;
-        let known = self.source.borrow().clone().filter(|known| *known.cluster.settings() == settings);
-        let cluster = match &known {
-            Some(known) => known.cluster.clone(),
-            None => Cluster::connect(settings).await?,
-        };
-        let image = SourceImage::read(&cluster, &self.config).await?;
-        if image.is_same_cluster(&self.local.membership.image()) {
-            // The client has learned the wrong brokers.
+    /// Reads the metadata of the source now. `None` if that fails.
+    pub(super) async fn refresh(&self) -> Option<Arc<Source>> {
+        let _only_one = self.refreshing.lock().await;
+        let result = self.read_source().await;
+        if matches!(result, Err(Problem::OwnCluster | Problem::OtherCluster(_))) {
+            // The client may have learned the wrong brokers.
             self.source.send_replace(None);
-            return Err(Error::Usage(
-                "the source is this cluster itself. Give `brokers` an address of the real source".into(),
-            ));
         }
-        if known.is_none_or(|known| known.image != image) {
-            self.source.send_replace(Some(Arc::new(Source { cluster, image })));
+        self.record_result(Duty::Source, result);
+        self.reachable_source()
+    }
+
+    async fn read_source(&self) -> Result<(), Problem> {
+        let local = self.local.membership.image();
+        let known = self.source.borrow().clone();
+        let read = async {
+            // The file may have a new password.
+            let config = self.config.clone();
+            let mut settings = on_blocking_pool(move || client_settings(&config)).await?;
+            settings.cluster_id = self.source_id().or_else(|| Some(known.as_ref()?.image.cluster_id.clone()));
+            if settings.cluster_id.is_none() {
+                let first = Cluster::connect(settings.clone()).await?.metadata(Some(Vec::new())).await?;
+                settings.cluster_id = Some(first.cluster_id.unwrap_or_default().to_string());
+            }
+            let cluster = match known.as_ref().filter(|known| *known.cluster.settings() == settings) {
+                Some(known) => known.cluster.clone(),
+                None => Cluster::connect(settings).await?,
+            };
+            Ok(Source { image: SourceImage::read(&cluster, &self.config).await?, cluster })
+        };
+        let source = match Box::pin(read).await {
+            Err(Error::OtherCluster { found, .. }) if *found == *local.cluster_id.0 => return Err(Problem::OwnCluster),
+            Ok(source) if source.image.is_same_cluster(&local) => return Err(Problem::OwnCluster),
+            other => other?,
+        };
+        if known
+            .is_none_or(|known| known.image != source.image || known.cluster.settings() != source.cluster.settings())
+        {
+            self.source.send_replace(Some(Arc::new(source)));
         }
         Ok(())
+    }
+
+    /// Asks the controller to store that a partition misses offsets.
+    ///
+    /// # Errors
+    /// The metadata has no alarm for it yet, so the copy must not continue.
+    pub(super) fn report_gap(&self, partition: &TopicPartition, offsets: Range<i64>) -> Result<(), Problem> {
+        let key = MirrorNotes::gap_key(partition.topic.as_str(), partition.partition.0);
+        let is_stored = self.local.membership.image().mirror(&self.config.name).has_gap(&key);
+        self.gaps.lock().entry(key).or_default().push(offsets);
+        self.has_gaps.notify_one();
+        if is_stored { Ok(()) } else { Err(Problem::UnstoredGap) }
+    }
+
+    /// Stores the [reported gaps](Link::report_gap) in the metadata. Never returns.
+    pub(super) async fn store_gaps(self: Arc<Self>) {
+        loop {
+            self.has_gaps.notified().await;
+            let image = self.local.membership.image();
+            let notes = image.mirror(&self.config.name);
+            let gaps = std::mem::take(&mut *self.gaps.lock());
+            let changes = gaps.iter().map(|(key, gaps)| (key.clone(), Some(notes.with_gaps(key, gaps))));
+            let changes: SettingChanges = changes.collect();
+            loop {
+                let result = self.local.admin().alter_mirror_notes(&self.config.name, changes.clone()).await;
+                self.record_result(Duty::Gaps, result.clone());
+                sleep(if result.is_ok() { REFRESH_PAUSE } else { self.config.interval }).await;
+                if result.is_ok() {
+                    break;
+                }
+            }
+        }
     }
 
     /// Asks the controller to stop a topic.

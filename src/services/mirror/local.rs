@@ -10,6 +10,7 @@ use crate::partition::PartitionManager;
 use crate::types::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC, TimestampMs};
 use kafka_protocol::messages::FindCoordinatorRequest;
 use std::collections::{BTreeMap, HashMap};
+use std::ops::Range;
 use std::sync::Arc;
 
 /// The parts of a broker that its mirrors use.
@@ -29,6 +30,13 @@ pub struct LocalCluster {
 pub(super) struct LocalTopic {
     pub(super) topic: Arc<Topic>,
     pub(super) mirrored: Mirrored,
+}
+
+impl LocalTopic {
+    /// The fewest replicas of any partition, without those that are being added.
+    pub(super) fn replicas(&self) -> usize {
+        self.topic.partitions.iter().map(|one| one.replicas.len() - one.placement.adding.len()).min().unwrap_or(0)
+    }
 }
 
 /// `CoordinatorType`.
@@ -78,6 +86,26 @@ impl LocalCluster {
             FindCoordinatorRequest::default().with_key_type(kind as i8).with_coordinator_keys(vec![text("mirror")]);
         let found = self.router.ask(Destination::AnyBroker, |_| request).await?.coordinators;
         found.iter().try_for_each(|one| check(one.error_code, None, format!("could not create {topic}")))
+    }
+
+    /// A number that rises whenever a group gets another coordinator.
+    pub(super) fn coordinator_epochs(&self) -> i64 {
+        let image = self.membership.image();
+        image
+            .topic(OFFSETS_TOPIC)
+            .iter()
+            .flat_map(|topic| &topic.partitions)
+            .map(|one| i64::from(one.leader_epoch.0))
+            .sum()
+    }
+
+    /// The offsets that consumers can read, in each of these partitions whose leader responds.
+    pub(super) async fn offset_ranges(
+        &self,
+        partitions: Vec<&Partition>,
+    ) -> Result<HashMap<Partition, Range<i64>>, Error> {
+        let admin = self.admin();
+        Ok(admin.offset_ranges(&admin.last_leaders(partitions).await?).await.found)
     }
 
     /// The offset after the last committed record from the source, in each partition whose leader responds.

@@ -2,32 +2,42 @@
 
 use super::link::{Duty, Link};
 use super::local::{LocalCluster, LocalTopic};
-use super::report::{MirrorReport, TopicReport, TopicState};
+use super::plan::milliseconds;
+use super::report::{GroupReport, MirrorReport, TopicReport, TopicState};
+use super::source_health;
 use crate::config::MirrorState;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
 
 /// Older progress is unknown: the copier waits for the disk.
 const PROGRESS_AGE_MS_MAX: i64 = 10_000;
+/// A comparison of the groups that is later than this makes them unknown.
+const GROUPS_DELAY_MAX: Duration = Duration::from_secs(3);
 
-/// The reports of the configured mirrors, and of those that only topics refer to.
-pub(super) fn build(local: &LocalCluster, links: &[Arc<Link>]) -> Vec<MirrorReport> {
+/// The reports of the configured mirrors, and of those that only the metadata has. Groups count if they were compared after `fresh_since`.
+pub(super) fn build(local: &LocalCluster, links: &[Arc<Link>], fresh_since: Option<Instant>) -> Vec<MirrorReport> {
     let mut mirrors: BTreeMap<String, Vec<LocalTopic>> =
         links.iter().map(|link| (link.config.name.clone(), Vec::new())).collect();
+    mirrors.extend(local.membership.image().noted_mirrors().map(|name| (name.to_owned(), Vec::new())));
     for topic in local.topics() {
         mirrors.entry(topic.mirrored.mirror.clone()).or_default().push(topic);
     }
     let reports = mirrors.into_iter().map(|(name, topics)| match links.iter().find(|link| link.config.name == name) {
-        Some(link) => configured(link, &topics),
+        Some(link) => configured(link, &topics, fresh_since),
         None => unconfigured(local, name, &topics),
     });
     reports.collect()
 }
 
-fn configured(link: &Link, local_topics: &[LocalTopic]) -> MirrorReport {
+fn configured(link: &Link, local_topics: &[LocalTopic], fresh_since: Option<Instant>) -> MirrorReport {
     let now = link.local.now();
     let source = link.source.borrow().clone();
+    let image = link.local.membership.image();
+    let notes = image.mirror(&link.config.name);
     let state = link.state.lock();
+    let mut deleted = Vec::new();
     let mut topics = BTreeMap::new();
     for local in local_topics {
         let mut report = stored(&link.local, local);
@@ -40,9 +50,20 @@ fn configured(link: &Link, local_topics: &[LocalTopic]) -> MirrorReport {
                 report.progress.lag_ms += age_ms;
             }
         }
+        if let Some(findings) = state.findings.get(&report.name).filter(|_| report.state.is_copying()) {
+            let safety = findings.source_safety;
+            let original = source.as_ref().and_then(|source| source.image.topics.get(&report.name));
+            report.risk = original
+                .and_then(|original| source_health::below_min_isr(&report.name, original, safety.min_isr))
+                .or_else(|| safety.weakness(&link.config, image.brokers.len(), local.replicas()));
+        }
         topics.insert(report.name.clone(), report);
     }
     for (name, original) in source.iter().flat_map(|source| &source.image.topics) {
+        if notes.is_deleted(name) {
+            deleted.push(name.clone());
+            continue;
+        }
         let report =
             topics.entry(name.clone()).or_insert_with(|| TopicReport { name: name.clone(), ..TopicReport::default() });
         report.is_at_source = !state.problems.contains_key(&Duty::Source);
@@ -55,25 +76,41 @@ fn configured(link: &Link, local_topics: &[LocalTopic]) -> MirrorReport {
         if report.state != TopicState::Promoted {
             report.problem = report.problem.take().or_else(|| findings.problem.clone());
         }
-        report.settings_age_ms = findings.settings_copied_at.map(|at| now.0 - at.0);
+        // A promotion waits for this time, also that of an earlier release.
+        let is_checked = report.state != TopicState::Promoting || findings.completeness == Some(Ok(()));
+        report.settings_age_ms = findings.settings_copied_at.filter(|_| is_checked).map(|at| now.0 - at.0);
+        report.incomplete = findings.completeness.clone().and_then(Result::err);
         report.skipped_settings.clone_from(&findings.skipped_settings);
         report.late_records = findings.late_records;
     }
     let mut problems: Vec<String> = state.problems.values().cloned().collect();
     if source.is_none() && !state.problems.contains_key(&Duty::Source) {
         problems.push("the source has not responded yet".into());
-    } else if source.is_some() && topics.is_empty() {
+    } else if source.is_some() && topics.is_empty() && !notes.has_ended() {
         problems.push("no topic of the source matches. Check the mirror's `brokers` and `topics`".into());
     }
+    let (groups, groups_age_ms) = groups(link, fresh_since);
     MirrorReport {
+        source_id: link.source_id(),
+        deleted,
         name: link.config.name.clone(),
         section: Some(link.config.checksum()),
         problems,
         copied_bytes: state.copied_bytes,
         topics: topics.into_values().collect(),
-        groups: state.groups.clone(),
-        groups_age_ms: state.groups_copied_at.map(|at| now.0 - at.0),
+        groups,
+        groups_age_ms,
     }
+}
+
+/// The groups, and the age of their last comparison if that was complete.
+fn groups(link: &Link, fresh_since: Option<Instant>) -> (Vec<GroupReport>, Option<i64>) {
+    let Some(last) = link.groups.borrow().clone() else { return (Vec::new(), None) };
+    let is_overdue = last.ended.elapsed() > link.config.interval + (last.ended - last.began) + GROUPS_DELAY_MAX;
+    if is_overdue || Some(last.began) < fresh_since || last.coordinator_epochs != link.local.coordinator_epochs() {
+        return (last.reports.iter().map(GroupReport::outdated).collect(), None);
+    }
+    (last.reports.clone(), last.is_complete.then(|| milliseconds(last.began.elapsed())))
 }
 
 fn unconfigured(local: &LocalCluster, name: String, topics: &[LocalTopic]) -> MirrorReport {
@@ -116,6 +153,7 @@ fn stored(local: &LocalCluster, LocalTopic { topic, mirrored }: &LocalTopic) -> 
         led: led.len(),
         writable: led.iter().filter(|partition| !partition.leads_mirror()).count(),
         problem,
+        gaps: local.membership.image().mirror(&mirrored.mirror).gaps(topic.name.as_str()).collect(),
         is_forced: mirrored.is_forced,
         open_transactions: open_transactions.collect(),
         ..TopicReport::default()

@@ -3,15 +3,16 @@
 //! Invariants:
 //! * the source sees an ordinary consumer that only reads and describes;
 //! * a mirror deletes only records below the log start of the same topic at the source. In any doubt, the topic stops;
-//! * all durable state is in the logs and in the settings of the topics ([`Mirrored`](crate::config::Mirrored)).
+//! * each connection to the source is checked for its cluster id;
+//! * all durable state is in the logs, in [`Mirrored`](crate::config::Mirrored) and in [`MirrorNotes`](crate::metadata::MirrorNotes).
 //!
 //! | task | runs on | file |
 //! |---|---|---|
 //! | read the source's metadata | every broker | `link.rs` |
 //! | allow retention and compaction while the settings are current | every broker | `confirmations.rs` |
 //! | copy records | the leader of each partition | `copier/` |
-//! | copy offsets | the coordinator of each group | `groups.rs` |
-//! | create topics; copy settings, ACLs and quotas | the unfenced broker with the lowest id | `planner.rs` |
+//! | copy offsets | the coordinator of each group | `groups/` |
+//! | create topics; copy settings, ACLs and quotas | the unfenced broker with the lowest id | `planner/` |
 //! | abort the source's transactions after a promotion | the leader of each partition | `promoted.rs` |
 //!
 //! `broker` runs the tasks. The command line and the console show the [`status`].
@@ -30,8 +31,10 @@ mod planner;
 mod problem;
 mod promoted;
 pub mod query;
+mod replicas;
 pub mod report;
 mod source;
+mod source_health;
 pub mod status;
 mod stored_times;
 mod used_ids;
@@ -46,10 +49,11 @@ use query::{Query, Reply};
 use report::{MirrorReport, TopicReport};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout_at};
 use used_ids::UsedIds;
 
 const START_TIME_MAX: Duration = Duration::from_secs(10);
+const COMPARISON_TIME_MAX: Duration = Duration::from_secs(10);
 const START_CHECK_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The mirrors of a broker.
@@ -80,6 +84,7 @@ impl Mirrors {
         for link in &self.links {
             tasks.push(Box::pin(link.clone().watch_source()));
             tasks.push(Box::pin(link.clone().store_stops()));
+            tasks.push(Box::pin(link.clone().store_gaps()));
             tasks.push(Box::pin(copier::run(link.clone())));
             tasks.push(Box::pin(confirmations::run(link.clone())));
             tasks.push(Box::pin(groups::run(link.clone())));
@@ -107,20 +112,36 @@ impl Mirrors {
 
     /// This broker's part of each mirror. Takes no lock of a log.
     pub fn reports(&self) -> Vec<MirrorReport> {
-        local_report::build(&self.local, &self.links)
+        local_report::build(&self.local, &self.links, None)
+    }
+
+    async fn fresh_reports(&self) -> Vec<MirrorReport> {
+        let now = Instant::now();
+        self.links.iter().for_each(|link| link.needs_groups.notify_one());
+        for link in &self.links {
+            let mut rounds = link.groups.subscribe();
+            let fresh = rounds.wait_for(|last| last.as_ref().is_some_and(|last| last.began >= now));
+            let _ = timeout_at(now + COMPARISON_TIME_MAX, fresh).await;
+        }
+        local_report::build(&self.local, &self.links, Some(now))
     }
 
     /// Answers the query of a command or of another broker.
     pub async fn answer(&self, query: &Query) -> Reply {
         match query {
             Query::Reports => Reply::Reports(self.reports()),
+            Query::FreshReports => Reply::Reports(self.fresh_reports().await),
             Query::UsedIds(ids) => Reply::UsedIds(self.used_ids.find(&self.local, ids)),
             Query::Check(name) => {
                 let Some(link) = self.links.iter().find(|link| link.config.name == *name) else {
                     return Reply::UnknownMirror;
                 };
                 let _only_one = self.checking.lock().await;
-                Reply::Check(Box::pin(check::run(&link.config)).await)
+                let mirror = MirrorConfig { cluster_id: link.source_id(), ..link.config.clone() };
+                let config = self.local.partitions.config();
+                let target =
+                    check::Target { config: &config, brokers: Some(self.local.membership.image().brokers.len()) };
+                Reply::Check(Box::pin(check::run(&mirror, target)).await)
             }
         }
     }

@@ -14,12 +14,13 @@ pub(super) type Configs = BTreeMap<String, String>;
 /// How many elections the source can have in a partition before its leader epoch reaches the mirror's.
 const EPOCH_DISTANCE: i32 = 1_000_000;
 /// With a shorter `delete.retention.ms`, no consumer can rely on tombstones, and every failover would stop the topic.
-const TOMBSTONE_TIME_MIN: Duration = Duration::from_secs(5 * 60);
+pub(super) const TOMBSTONE_TIME_MIN: Duration = Duration::from_secs(5 * 60);
 /// For how long a tiered copy, which has no compaction of its own, may be behind a compacted source.
 pub(super) const UNCOMPACTED_UNSYNCED_MS_MAX: i64 = 300_000;
 
 /// The prefixes of the settings that depend on a cluster's brokers and disks.
-const OF_CLUSTER: [&str; 9] = [
+const OF_CLUSTER: [&str; 10] = [
+    "message.format.version",
     "min.insync.replicas",
     "unclean.leader.election.enable",
     "leader.replication.throttled.",
@@ -31,16 +32,26 @@ const OF_CLUSTER: [&str; 9] = [
     "mirror.",
 ];
 /// The settings that decide which records a topic keeps. A copy always has its own, because defaults can differ between brokers.
-const LIMITS: [&str; 5] =
-    ["cleanup.policy", "delete.retention.ms", "min.compaction.lag.ms", "retention.bytes", "retention.ms"];
+pub(super) const LIMITS: [&str; 7] = [
+    "cleanup.policy",
+    "delete.retention.ms",
+    "min.compaction.lag.ms",
+    "retention.bytes",
+    "retention.ms",
+    "segment.bytes",
+    "segment.ms",
+];
 /// The other settings whose defaults are copied, if they differ.
-const WITH_DEFAULTS: [&str; 6] = [
+pub(super) const WITH_DEFAULTS: [&str; 9] = [
     "compression.type",
     "max.compaction.lag.ms",
     "max.message.bytes",
     "message.timestamp.after.max.ms",
     "message.timestamp.before.max.ms",
     "message.timestamp.type",
+    "min.cleanable.dirty.ratio",
+    "segment.index.bytes",
+    "segment.jitter.ms",
 ];
 /// Before Kafka 4, it applies to each of the [`TIMESTAMP_LIMITS`] that is missing or unlimited (KIP-937).
 const OLD_TIMESTAMP_LIMIT: &str = "message.timestamp.difference.max.ms";
@@ -193,7 +204,7 @@ mod tests {
         let wanted = wanted(&MirrorConfig::new("prod"), &overrides, &inherited);
         assert_eq!(
             wanted.configs,
-            configs(&[("segment.ms", "60000"), ("retention.ms", "-1"), ("cleanup.policy", "delete")])
+            configs(&[("segment.ms", "60000"), ("retention.ms", "-1"), ("cleanup.policy", "delete"), inherited[2]])
         );
         assert_eq!(wanted.skipped, ["confluent.tier.enable"]);
     }

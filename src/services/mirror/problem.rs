@@ -10,6 +10,12 @@ use std::time::Duration;
 pub(super) enum Problem {
     #[error("{0}. Check the mirror's `brokers` and client settings")]
     Unreachable(Error),
+    #[error("the source is this cluster itself. Give `brokers` an address of the real source")]
+    OwnCluster,
+    #[error(
+        "{0}. Check the mirror's `brokers` and the DNS. If the source has a new id, set the mirror's `cluster_id` to it"
+    )]
+    OtherCluster(Error),
     #[error("{1}. Broker {0} of the source advertises this address; it must be running and reachable from here")]
     BrokerUnreachable(i32, Error),
     #[error("the source has not responded since the start of this broker")]
@@ -26,11 +32,6 @@ pub(super) enum Problem {
     Quota(Duration),
     #[error("the source is older than Apache Kafka 2.8. Upgrade it first")]
     OldBroker,
-    #[error(
-        "offset {0} has a message format from before Kafka 0.11. Raise `message.format.version` at the source, and delete the old \
-         records there or skip them with `since`"
-    )]
-    OldFormat(Offset),
     #[error("the source sent a damaged batch at offset {0}. Check its log with kafka-dump-log")]
     Damaged(Offset),
     #[error("the source sent only a part of the batch at offset {0}. Check its log with kafka-dump-log, and any proxy")]
@@ -57,6 +58,15 @@ pub(super) enum Problem {
     Collision(String),
     #[error("the topic belongs to the mirror {0}. Give the section that name, or add the topic to `exclude_topics`")]
     OtherMirror(String),
+    #[error(
+        "it is not copied, because the mirror has ended with its last promotion. Add it to `exclude_topics`, and if you need it, to a \
+         mirror with a new name"
+    )]
+    Ended,
+    #[error(
+        "the source has deleted records that were not copied. Copying continues when the controller has stored that"
+    )]
+    UnstoredGap,
     #[error("too few replicas are in sync here. Run `klamm cluster health`")]
     TooFewReplicas,
     #[error("it waits until the bucket shows that its log has lost no records. Run `klamm tier status`")]
@@ -98,5 +108,11 @@ impl From<ErrorCode> for Problem {
             }
             other => Problem::Refused(other),
         }
+    }
+}
+
+impl From<Error> for Problem {
+    fn from(error: Error) -> Problem {
+        if let Error::OtherCluster { .. } = error { Problem::OtherCluster(error) } else { Problem::Unreachable(error) }
     }
 }

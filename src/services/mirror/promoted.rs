@@ -2,10 +2,10 @@
 //!
 //! Invariant: every new leader of a promoted partition checks again, so neither a crash nor a failover leaves one open.
 
+use super::copier::markers::abort_marker;
 use super::local::LocalCluster;
 use crate::metadata::ClusterImage;
 use crate::partition::{MarkerError, Partition, TopicCursor};
-use crate::record::{EndMarker, TransactionEnd};
 use crate::runtime::logging::warn;
 use crate::runtime::on_blocking_pool;
 use crate::types::{TimestampMs, TopicPartition};
@@ -53,14 +53,7 @@ fn abort(log: &Arc<Partition>, image: &ClusterImage, now: TimestampMs) -> Result
             None => !image.is_own_producer_id(producer.id),
         };
         if is_copied {
-            let marker = EndMarker {
-                producer_id: producer.id,
-                producer_epoch: producer.epoch,
-                end: TransactionEnd::Abort,
-                coordinator_epoch: producer.coordinator_epoch.max(0),
-                needs_new_epoch: false,
-            };
-            log.append_marker(None, &marker, now)?;
+            log.append_marker(None, &abort_marker(&producer), now)?;
             let TopicPartition { topic, partition } = log.topic_partition();
             warn!(
                 %topic, %partition, producer_id = %producer.id, %offset,

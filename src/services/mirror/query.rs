@@ -12,6 +12,8 @@ use serde::{Deserialize, Serialize};
 pub enum Query {
     /// The broker's part of each mirror.
     Reports,
+    /// The same after a new comparison of the groups.
+    FreshReports,
     /// Checks the source of the mirror with this name.
     Check(String),
     /// Which of these topic ids the broker has or had.

@@ -3,11 +3,17 @@
 //! Invariant: times are ages in milliseconds, so the clocks of brokers and commands need not agree.
 
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 const CLEANUP_PAUSED: &str = "retention and compaction are paused. Check the settings, then run `klamm mirror approve`";
 
 /// The settings that decide which records a topic deletes.
 pub const LIMITS: [&str; 3] = ["cleanup.policy", "retention.bytes", "retention.ms"];
+
+/// The cause and the next step for a setting of the source that Klamm does not accept.
+pub fn invalid_setting(name: &str) -> String {
+    format!("the source's {name} is not valid here. Change it there, or add it to `exclude_settings`")
+}
 
 /// One broker's part of a mirror.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -16,6 +22,10 @@ pub struct MirrorReport {
     pub name: String,
     /// The checksum of the broker's section; `None` if only topics refer to the mirror.
     pub section: Option<u32>,
+    /// The cluster id that its source must have.
+    pub source_id: Option<String>,
+    /// The topics of the source that were deleted here after their promotion.
+    pub deleted: Vec<String>,
     /// What fails apart from single topics.
     pub problems: Vec<String>,
     /// The bytes of records that the broker has appended since its start.
@@ -46,6 +56,12 @@ pub struct TopicReport {
     pub is_at_source: bool,
     /// Why it has stopped, or does not exist here, or its settings are not copied.
     pub problem: Option<String>,
+    /// Why it is less safe than its original, or why the source may hide records.
+    pub risk: Option<String>,
+    /// Why its promotion waits, although consumers of the source may see no further record.
+    pub incomplete: Option<String>,
+    /// The partitions whose records the source has deleted before they were copied, each with the number of offsets.
+    pub gaps: BTreeMap<i32, i64>,
     pub progress: Progress,
     /// The partitions with an open transaction, each with its first offset.
     pub open_transactions: Vec<(i32, i64)>,
@@ -86,8 +102,6 @@ pub struct Progress {
     pub unsynced_ms: i64,
     /// For how long the source is known to have had no new record; `None` without partitions.
     pub quiet_ms: Option<i64>,
-    /// The offsets that the source had deleted before their present leader could copy them.
-    pub missed: i64,
     /// Whether the mirror's `rate` or a quota of the source slows them.
     pub is_throttled: bool,
     /// Why one of them is not copied.
@@ -95,19 +109,28 @@ pub struct Progress {
 }
 
 /// A group with offsets in mirrored topics.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
 pub struct GroupReport {
     pub id: String,
     pub state: GroupState,
+    /// There is no current comparison. For earlier releases, its state is then [`GroupState::Behind`].
+    pub is_unknown: bool,
+    /// Its consumers at the source read a topic that was promoted, or that it also reads here.
+    pub is_left_behind: bool,
+    /// The mirrored topics that its members at the source read.
+    pub reads: Vec<String>,
+    pub remarks: Vec<String>,
 }
 
 /// Whether a group can move.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum GroupState {
     /// It has the offsets of the source.
     Copied,
     /// It has earlier offsets, for example because their records are not copied yet.
+    #[default]
     Behind,
     /// It runs here, and keeps its own offsets.
     Moved,
@@ -141,7 +164,23 @@ impl TopicReport {
         let late = || {
             format!("the source has {count} offsets that were not copied. Find the producers that still write there")
         };
-        self.problem.clone().or_else(|| self.progress.problem.clone()).or_else(|| (count > 0).then(late))
+        let problem = [&self.problem, &self.progress.problem, &self.risk].into_iter().find_map(Clone::clone);
+        problem.or_else(|| (count > 0).then(late))
+    }
+
+    /// The number of offsets in its gaps.
+    pub fn missed(&self) -> i64 {
+        self.gaps.values().copied().fold(0, i64::saturating_add)
+    }
+
+    /// The alarm for its gaps.
+    pub fn loss(&self) -> Option<String> {
+        (!self.gaps.is_empty()).then(|| {
+            format!(
+                "the source deleted {} offsets before they were copied. To accept that, run `klamm mirror approve`",
+                self.missed()
+            )
+        })
     }
 
     /// The [cause](TopicReport::cause), and further facts.
@@ -150,9 +189,7 @@ impl TopicReport {
         if self.is_forced {
             remarks.push(CLEANUP_PAUSED.into());
         }
-        if self.progress.missed > 0 {
-            remarks.push(format!("the source deleted {} offsets before they were copied", self.progress.missed));
-        }
+        remarks.extend(self.loss());
         if self.progress.is_throttled {
             remarks.push("slowed by the mirror's `rate` or a quota of the source".into());
         }
@@ -172,6 +209,9 @@ impl TopicReport {
         self.is_forced |= other.is_forced;
         self.is_at_source |= other.is_at_source;
         self.problem = self.problem.take().or(other.problem);
+        self.risk = self.risk.take().or(other.risk);
+        self.incomplete = self.incomplete.take().or(other.incomplete);
+        self.gaps.extend(other.gaps);
         self.progress.merge(other.progress);
         self.open_transactions.extend(other.open_transactions);
         self.skipped_settings.extend(other.skipped_settings);
@@ -188,7 +228,6 @@ impl Progress {
         self.lag_ms = self.lag_ms.max(other.lag_ms);
         self.unsynced_ms = self.unsynced_ms.max(other.unsynced_ms);
         self.quiet_ms = self.quiet_ms.into_iter().chain(other.quiet_ms).min();
-        self.missed = self.missed.saturating_add(other.missed);
         self.is_throttled |= other.is_throttled;
         self.problem = self.problem.take().or(other.problem);
     }
@@ -212,10 +251,25 @@ impl TopicState {
     }
 }
 
-impl GroupState {
-    /// Its name in commands and the console.
-    pub fn name(self) -> &'static str {
-        match self {
+impl GroupReport {
+    pub(super) fn unknown(id: &str, cause: String) -> GroupReport {
+        GroupReport { id: id.to_owned(), is_unknown: true, remarks: vec![cause], ..GroupReport::default() }
+    }
+
+    /// What remains of it without a current comparison.
+    pub(super) fn outdated(&self) -> GroupReport {
+        match self.state {
+            GroupState::Moved => self.clone(),
+            GroupState::Copied | GroupState::Behind => {
+                GroupReport::unknown(&self.id, "it could not be compared now".into())
+            }
+        }
+    }
+
+    /// Its state in commands and the console.
+    pub fn state_name(&self) -> &'static str {
+        match self.state {
+            _ if self.is_unknown => "unknown",
             GroupState::Copied => "copied",
             GroupState::Behind => "behind",
             GroupState::Moved => "moved",

@@ -4,7 +4,7 @@ use super::problem::Problem;
 use crate::client::{Cluster, Connection, Error, Settings};
 use crate::config::{MirrorConfig, Mirrored};
 use crate::metadata::ClusterImage;
-use crate::types::{LeaderEpoch, TopicId};
+use crate::types::{LeaderEpoch, OFFSETS_TOPIC, TopicId};
 use crate::wire::ErrorCode;
 use kafka_protocol::error::ParseResponseErrorCode;
 use kafka_protocol::messages::{ApiKey, MetadataResponse};
@@ -24,6 +24,8 @@ pub(super) struct SourceImage {
     /// The advertised hosts and ports.
     addresses: BTreeSet<(String, i32)>,
     pub(super) topics: BTreeMap<String, SourceTopic>,
+    /// `__consumer_offsets`; `None` if it does not exist, or the mirror's user may not describe it.
+    pub(super) coordinators: Option<SourceTopic>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,6 +33,10 @@ pub(super) struct SourceTopic {
     /// Nil if the source's `inter.broker.protocol.version` is below 2.8.
     pub(super) id: Uuid,
     pub(super) partitions: BTreeMap<i32, SourceLeader>,
+    /// The median of its partitions. One that moves has more for a while.
+    pub(super) replicas: usize,
+    /// The partitions with replicas outside their ISR, each with the size of the ISR.
+    pub(super) shrunk: BTreeMap<i32, usize>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,7 +60,7 @@ pub fn client_settings(config: &MirrorConfig) -> Result<Settings, Error> {
     if settings.brokers.is_empty() {
         return Err(Error::Usage("brokers is missing: set it to the HOST:PORT of the source".into()));
     }
-    Ok(settings)
+    Ok(Settings { cluster_id: config.cluster_id.clone(), ..settings })
 }
 
 /// A connection for fetches from a broker of the source.
@@ -76,7 +82,9 @@ impl SourceImage {
         if response.brokers.is_empty() {
             return Err(Error::Usage("the source has no metadata yet".into()));
         }
-        response.topics.retain(|topic| topic.name.as_ref().is_some_and(|name| config.selects_topic(name)));
+        response.topics.retain(|topic| {
+            topic.name.as_ref().is_some_and(|name| name.as_str() == OFFSETS_TOPIC || config.selects_topic(name))
+        });
         Ok(SourceImage::from(response))
     }
 
@@ -85,6 +93,11 @@ impl SourceImage {
         let mut endpoints = local.brokers.values().flat_map(|broker| broker.endpoints.iter());
         *self.cluster_id == *local.cluster_id.0
             && endpoints.any(|own| self.addresses.contains(&(own.host.clone(), own.port.into())))
+    }
+
+    /// Whether no group can have changed its coordinator since an earlier image, as far as the metadata shows.
+    pub(super) fn has_coordinators_of(&self, earlier: &SourceImage) -> bool {
+        self.addresses == earlier.addresses && self.coordinators == earlier.coordinators
     }
 
     /// The value of [`Mirrored::SOURCE_ID`] for a copy of this topic.
@@ -112,9 +125,15 @@ impl From<MetadataResponse> for SourceImage {
                     SourceLeader { broker: found.leader_id.0, epoch: LeaderEpoch(found.leader_epoch) },
                 )
             });
-            topics.insert(name.to_string(), SourceTopic { id: topic.topic_id, partitions: partitions.collect() });
+            let mut counts = Vec::from_iter(topic.partitions.iter().map(|found| found.replica_nodes.len()));
+            let replicas = *counts.select_nth_unstable(topic.partitions.len() / 2).1;
+            let shrunk = topic.partitions.iter().filter(|found| found.isr_nodes.len() < found.replica_nodes.len());
+            let shrunk = shrunk.map(|found| (found.partition_index, found.isr_nodes.len())).collect();
+            let found = SourceTopic { id: topic.topic_id, partitions: partitions.collect(), replicas, shrunk };
+            topics.insert(name.to_string(), found);
         }
         let addresses = response.brokers.iter().map(|broker| (broker.host.to_string(), broker.port)).collect();
-        SourceImage { cluster_id: response.cluster_id.unwrap_or_default().to_string(), addresses, topics }
+        let coordinators = topics.remove(OFFSETS_TOPIC);
+        SourceImage { cluster_id: response.cluster_id.unwrap_or_default().to_string(), addresses, topics, coordinators }
     }
 }

@@ -3,21 +3,26 @@
 //! Invariant: a partition that no broker has measured makes the lag of its topic unknown, not zero.
 
 use super::query::{self, Query, Reply};
-use super::report::{GroupState, MirrorReport, TopicReport, TopicState};
+use super::report::{GroupReport, MirrorReport, TopicReport, TopicState};
 use crate::client::admin::{Partial, ask_each};
 use crate::client::{Error, Router};
-use std::collections::BTreeMap;
+use crate::wire::ErrorCode;
 use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A mirror in the whole cluster.
 #[derive(Clone, Debug, Default)]
 pub struct MirrorStatus {
     /// The checksum of its section on the first broker that has one.
     pub section: Option<u32>,
+    /// The cluster id that its source must have.
+    pub source_id: Option<String>,
+    /// The topics of the source that were deleted here after their promotion.
+    pub deleted: BTreeSet<String>,
     /// What fails apart from single topics, with the brokers on which it does.
     pub problems: BTreeMap<String, Vec<i32>>,
     pub topics: BTreeMap<String, TopicReport>,
-    pub groups: BTreeMap<String, GroupState>,
+    pub groups: BTreeMap<String, GroupReport>,
     /// The age of the last complete copy of the offsets of all groups.
     pub groups_age_ms: Option<i64>,
 }
@@ -27,8 +32,27 @@ pub struct MirrorStatus {
 /// # Errors
 /// No broker has reported.
 pub async fn gather(router: &Router) -> Result<BTreeMap<String, MirrorStatus>, Error> {
+    gather_with(router, &Query::Reports).await
+}
+
+/// Like [`gather`], after each broker has read the source's topics and compared its groups once more.
+///
+/// # Errors
+/// No broker has reported.
+pub async fn gather_fresh(router: &Router) -> Result<BTreeMap<String, MirrorStatus>, Error> {
+    gather_with(router, &Query::FreshReports).await
+}
+
+async fn gather_with(router: &Router, query: &Query) -> Result<BTreeMap<String, MirrorStatus>, Error> {
     let ask = |broker| async move {
-        Ok(match query::ask(router, broker, &Query::Reports).await? {
+        let reply = match query::ask(router, broker, query).await {
+            // The broker has an earlier release.
+            Err(error) if error.error_code() == Some(ErrorCode::InvalidRequest) => {
+                query::ask(router, broker, &Query::Reports).await
+            }
+            other => other,
+        };
+        Ok(match reply? {
             Reply::Reports(reports) => vec![(broker, reports)],
             Reply::Check(_) | Reply::UsedIds(_) | Reply::UnknownMirror => Vec::new(),
         })
@@ -62,12 +86,14 @@ pub async fn gather(router: &Router) -> Result<BTreeMap<String, MirrorStatus>, E
 }
 
 impl MirrorStatus {
-    /// Whether nothing fails, no promotion is unfinished, and the lag of each topic is known.
+    /// Whether nothing fails, no promotion is unfinished, nothing was lost or left behind, and each lag and group is known.
     pub fn is_healthy(&self) -> bool {
         let is_known = |topic: &TopicReport| {
             (topic.state == TopicState::Copying && topic.lag().is_some()) || topic.state == TopicState::Promoted
         };
         self.problems.is_empty()
+            && self.groups.values().all(|group| !group.is_unknown && !group.is_left_behind)
+            && self.topics.values().all(|topic| topic.gaps.is_empty())
             && self.topics.values().all(|topic| topic.cause().is_none() && !topic.is_forced && is_known(topic))
     }
 
@@ -78,7 +104,9 @@ impl MirrorStatus {
             self.problems.entry(problem.into()).or_default().push(broker);
         }
         report.problems.into_iter().for_each(|problem| self.problems.entry(problem).or_default().push(broker));
-        self.groups.extend(report.groups.into_iter().map(|group| (group.id, group.state)));
+        self.groups.extend(report.groups.into_iter().map(|group| (group.id.clone(), group)));
+        self.source_id = self.source_id.take().or(report.source_id);
+        self.deleted.extend(report.deleted);
         self.groups_age_ms = self.groups_age_ms.zip(report.groups_age_ms).map(|(one, other)| one.max(other));
         for topic in report.topics {
             match self.topics.entry(topic.name.clone()) {

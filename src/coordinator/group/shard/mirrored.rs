@@ -7,20 +7,11 @@
 use super::{Commit, Groups};
 use crate::group::schema::{CommittedOffset, Record};
 use crate::runtime::result::CoordinatorResult;
-use crate::types::{GroupId, GroupKind, Offset, TimestampMs, TopicId, TopicPartition};
+use crate::types::{GroupId, GroupKind, Offset, TimestampMs, TopicId, TopicName, TopicPartition};
 
 const DAY_MS: i64 = 24 * 60 * 60 * 1000;
 /// Long enough for any outage of the source. No client asks for this odd retention.
 const RETENTION_MS: i64 = 365 * DAY_MS + 1279;
-
-/// The result of copying the offsets of a group.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum CopiedOffsets {
-    /// The group has them.
-    Stored,
-    /// The group runs on this cluster, and keeps its own for at least one partition.
-    Moved,
-}
 
 impl CommittedOffset {
     /// An offset that a mirror copies.
@@ -45,8 +36,9 @@ impl CommittedOffset {
 }
 
 impl Groups {
-    /// Stores those [copied](CommittedOffset::copied) offsets that have changed, and renews the others daily.
-    pub fn copy_offsets(&self, id: &GroupId, commits: Vec<Commit>) -> CoordinatorResult<Record, CopiedOffsets> {
+    /// Stores those [copied](CommittedOffset::copied) offsets that have changed, and renews the others daily. Returns the topics
+    /// in which the group keeps its own.
+    pub fn copy_offsets(&self, id: &GroupId, commits: Vec<Commit>) -> CoordinatorResult<Record, Vec<TopicName>> {
         let entry = self.groups.get(id);
         let stored = |commit: &Commit| {
             let stored = entry?.offsets.get(commit.topic.as_str(), commit.partition);
@@ -74,9 +66,6 @@ impl Groups {
             partition,
             committed: Some(committed),
         });
-        CoordinatorResult::new(
-            records.collect(),
-            if moved.is_empty() { CopiedOffsets::Stored } else { CopiedOffsets::Moved },
-        )
+        CoordinatorResult::new(records.collect(), moved.into_iter().map(|commit| commit.topic).collect())
     }
 }

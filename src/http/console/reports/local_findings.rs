@@ -51,13 +51,30 @@ fn check_bucket(report: &crate::tier::report::Report) -> Option<Finding> {
     })
 }
 
-fn check_mirror(MirrorReport { name, problems, topics, .. }: MirrorReport) -> Vec<Finding> {
+fn check_mirror(MirrorReport { name, problems, topics, groups, .. }: MirrorReport) -> Vec<Finding> {
     let mut findings = Vec::new();
     let (late, failing): (Vec<_>, Vec<_>) =
         topics.iter().filter(|topic| topic.cause().is_some()).partition(|topic| topic.late_records > 0);
     if let Some(topic) = late.first() {
         let problem = format!("The source of mirror {name} has records that the promoted topic {} lacks.", topic.name);
         findings.push(Harm::Risk.finding("mirror_late_records", problem, "Move the producers that still write there."));
+    }
+    if let Some(topic) = topics.iter().find(|topic| topic.loss().is_some()) {
+        let problem =
+            format!("The source of mirror {name} has deleted records of {} before they were copied.", topic.name);
+        findings.push(Harm::Risk.finding(
+            "mirror_missed_records",
+            problem,
+            "To accept that, run klamm mirror approve.",
+        ));
+    }
+    if groups.iter().any(|group| group.is_left_behind) {
+        let problem = format!("Consumers were left behind at the source of mirror {name}.");
+        findings.push(Harm::Risk.finding(
+            "mirror_left_behind",
+            problem,
+            "Look them up on the page of mirrors, and move them.",
+        ));
     }
     if let Some(topic) = topics.iter().find(|topic| topic.is_forced) {
         let problem = format!("Topic {} keeps growing since the forced promotion of mirror {name}.", topic.name);

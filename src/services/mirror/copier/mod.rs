@@ -5,6 +5,7 @@
 //! * each broker of the source has at most one fetch, and a slow one delays only its own partitions;
 //! * a partition waits for its followers, so that a fast source cannot push them out of the ISR.
 
+pub(super) mod markers;
 mod partition_copy;
 mod requests;
 mod responses;
@@ -14,6 +15,7 @@ use super::link::{Link, Source};
 use super::problem::Problem;
 use super::report::Progress;
 use crate::client::Connection;
+use crate::config::MirrorState;
 use crate::replication::Key;
 use crate::runtime::logging::warn;
 use crate::runtime::on_blocking_pool;
@@ -283,11 +285,12 @@ impl Copier {
         state.copied_bytes = self.copied_bytes;
     }
 
-    /// Deletes the committed records that the source has deleted.
+    /// Deletes the committed records that the source has deleted. A promotion keeps all that the source had when it began.
     async fn follow_log_starts(&mut self) {
         let is_behind = |copy: &&PartitionCopy| {
             let positions = copy.partition.positions();
-            !copy.mirrored.keeps_records && copy.source_start.min(positions.high_watermark.offset) > positions.log_start
+            let follows = !copy.mirrored.keeps_records && copy.mirrored.state != MirrorState::Promoting;
+            follows && copy.source_start.min(positions.high_watermark.offset) > positions.log_start
         };
         let starts: Vec<_> =
             self.copies.values().filter(is_behind).map(|copy| (copy.partition.clone(), copy.source_start)).collect();

@@ -5,13 +5,14 @@
 //! * the log starts again at a higher offset only if it is empty, or the source has deleted all its records.
 
 use crate::config::Mirrored;
-use crate::mirror::batches::{Batches, are_same};
-use crate::mirror::plan::{UNCOMPACTED_UNSYNCED_MS_MAX, milliseconds, unsynced_ms_max};
+
+use crate::mirror::batches::Batches;
+use crate::mirror::plan::{TOMBSTONE_TIME_MIN, UNCOMPACTED_UNSYNCED_MS_MAX, milliseconds, unsynced_ms_max};
 use crate::mirror::problem::{Problem, StopCause};
 use crate::mirror::report::Progress;
 use crate::mirror::source::SourceLeader;
 use crate::partition::{FetchedRecords, Partition};
-use crate::record::BatchInfo;
+use crate::record::{BatchInfo, BatchView};
 use crate::types::{LeaderEpoch, Offset, TimestampMs};
 use crate::wire::ErrorCode;
 use kafka_protocol::error::ParseResponseErrorCode;
@@ -47,7 +48,6 @@ pub(super) struct PartitionCopy {
     pub(super) problem: Option<(Problem, TimestampMs)>,
     pub(super) is_problem_logged: bool,
     pub(super) source_start: Offset,
-    pub(super) missed: i64,
     /// The highest leader epoch of the source so far.
     source_epoch: LeaderEpoch,
     /// The source's high watermark, and since when it has been that.
@@ -60,6 +60,8 @@ pub(super) struct PartitionCopy {
     target: Option<(Offset, TimestampMs)>,
     /// When the log was last empty or complete.
     synced_at: TimestampMs,
+    /// When the log has last continued.
+    appended_at: Option<TimestampMs>,
     /// The log has the records up to this time.
     complete_until: Option<TimestampMs>,
 }
@@ -99,6 +101,8 @@ pub(super) struct Append<'a> {
     pub(super) at: Offset,
     pub(super) batches: Batches<'a>,
     pub(super) has_gaps: bool,
+    /// The source's cleaner may have removed the markers of transactions that are open here.
+    pub(super) may_lack_markers: bool,
 }
 
 /// Why a copy cannot continue.
@@ -121,7 +125,7 @@ impl PartitionCopy {
             problem: None,
             is_problem_logged: false,
             source_start: Offset::ZERO,
-            missed: 0,
+            appended_at: None,
             source_epoch: partition.last_record_epoch().unwrap_or(LeaderEpoch::NONE),
             source_end: None,
             confirmed_at: TimestampMs(0),
@@ -221,9 +225,9 @@ impl PartitionCopy {
             return Err(Problem::from(code).into());
         }
         let from = if let Step::Skip(from) = self.step { from } else { end };
-        let batches = Batches::scan(found.records.as_deref().unwrap_or_default(), from)?;
+        let batches = Batches::read(found.records.as_deref().unwrap_or_default(), from, self.last_epoch())?;
         if let Step::Compare { last, .. } = self.step {
-            self.compare(last, batches.first)?;
+            self.compare(last, &batches)?;
             if self.step == Step::Copy {
                 self.record_offsets(found, now);
             }
@@ -241,11 +245,11 @@ impl PartitionCopy {
         }
     }
 
-    fn compare(&mut self, own: Option<BatchInfo>, of_source: Option<BatchInfo>) -> Result<(), StopCause> {
+    fn compare(&mut self, own: Option<BatchInfo>, batches: &Batches<'_>) -> Result<(), StopCause> {
         // Other partitions have filled the response.
-        let Some(of_source) = of_source else { return Ok(()) };
+        let Some(of_source) = batches.first else { return Ok(()) };
         let is_compacted = of_source.base_offset >= self.end();
-        if !is_compacted && own.is_some_and(|own| !are_same(&own, &of_source)) {
+        if !is_compacted && own.is_some_and(|own| !batches.begin_with(&own)) {
             return Err(StopCause::Diverged(self.end()));
         }
         self.step = Step::Copy;
@@ -277,8 +281,7 @@ impl PartitionCopy {
             return Err(StopCause::MissedMarker(end));
         }
         if is_kept && batches.first.is_none() {
-            let epoch = self.partition.last_record_epoch().unwrap_or(LeaderEpoch(0));
-            batches = Batches::empty_before(start, epoch, now);
+            batches = Batches::empty_before(start, self.last_epoch(), now);
         }
         let at = if is_kept { end } else { start };
         if at != end || self.is_empty() {
@@ -292,11 +295,28 @@ impl PartitionCopy {
         if has_gaps && is_compacted() && self.may_lack_deletions(now) {
             return Err(StopCause::MissedTombstones(end));
         }
-        Ok(Some(Append { at, batches, has_gaps }))
+        let compaction = self.partition.config().compaction;
+        let may_lack_markers = compaction
+            .is_some_and(|one| self.unsynced_ms(now) > milliseconds(one.tombstone_retention))
+            && (has_gaps || BatchView::parse_all(&batches.bytes).any(|batch| batch.info().record_count == 0))
+            && self.has_open_transaction();
+        Ok(Some(Append { at, batches, has_gaps, may_lack_markers }))
+    }
+
+    /// The leader epoch for a batch that the mirror builds.
+    pub(super) fn last_epoch(&self) -> LeaderEpoch {
+        self.partition.last_record_epoch().unwrap_or(LeaderEpoch(0))
+    }
+
+    /// The offsets that its next append skips, because the source has deleted them. A new topic misses none.
+    pub(super) fn missed(&self) -> Option<Range<i64>> {
+        let Step::Skip(next) = self.step else { return None };
+        (self.end() > Offset::ZERO || !self.mirrored.is_new()).then_some(self.end().0..next.0)
     }
 
     /// Records that the log has continued up to the batch `last`.
-    pub(super) fn record_append(&mut self, last: Option<BatchInfo>) {
+    pub(super) fn record_append(&mut self, last: Option<BatchInfo>, now: TimestampMs) {
+        self.appended_at = Some(now);
         self.step = Step::Copy;
         self.problem = None;
         self.complete_until = self.complete_until.max(last.map(|last| last.max_timestamp));
@@ -368,7 +388,6 @@ impl PartitionCopy {
             },
             unsynced_ms: self.unsynced_ms(now),
             quiet_ms: Some(source_end.map_or(0, |(_, since)| (self.confirmed_at.0 - since.0).max(0))),
-            missed: self.missed,
             is_throttled: throttled_until.is_some() && lag != Some(0),
             problem: self.lasting_problem(now).map(|problem| format!("partition {index}: {problem}")),
         }
@@ -388,8 +407,9 @@ impl PartitionCopy {
             return (behind_ms > UNCOMPACTED_UNSYNCED_MS_MAX && self.partition.config().tiering.is_enabled())
                 || (behind_ms > markers_ms && self.has_open_transaction());
         };
-        behind_ms > unsynced_ms_max(&compaction)
-            || (behind_ms > milliseconds(compaction.tombstone_retention) && self.has_open_transaction())
+        // No reader of a large topic could be faster than such a short time, so only a pause counts.
+        let appended_at = self.appended_at.filter(|_| compaction.tombstone_retention < TOMBSTONE_TIME_MIN);
+        appended_at.map_or(behind_ms, |at| behind_ms.min(now.0 - at.0)) > unsynced_ms_max(&compaction)
     }
 
     fn has_open_transaction(&self) -> bool {

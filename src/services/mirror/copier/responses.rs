@@ -4,14 +4,15 @@
 
 use super::partition_copy::{Append, Interruption, PartitionCopy, Step};
 use super::requests::{Ends, ListedEnds, Response};
-use super::{Copier, Exchange};
+use super::{Copier, Exchange, markers};
 use crate::config::BrokerConfig;
+use crate::mirror::link::Link;
 use crate::mirror::problem::{Problem, StopCause};
 use crate::partition::{FollowerTruncation, Truncation};
 use crate::replication::Key;
 use crate::runtime::logging::warn;
 use crate::runtime::on_blocking_pool;
-use crate::types::{Offset, PartitionIndex, TimestampMs, TopicPartition};
+use crate::types::{PartitionIndex, TimestampMs, TopicPartition};
 use crate::wire::ErrorCode;
 use kafka_protocol::error::ParseResponseErrorCode;
 use kafka_protocol::messages::FetchResponse;
@@ -102,6 +103,7 @@ impl Copier {
 
     async fn handle_fetch(&mut self, broker: i32, response: &FetchResponse, sent_at: TimestampMs) {
         let now = self.link.local.now();
+        let link = self.link.clone();
         let mut bytes = 0;
         let mut is_behind = false;
         let mut unprepared = Vec::new();
@@ -114,7 +116,13 @@ impl Copier {
                 let Some(copy) = self.find_requested(broker, key).filter(|copy| copy.step != Step::Locate) else {
                     continue;
                 };
-                match copy.receive(found, now) {
+                let received = match copy.receive(found, now) {
+                    Ok(Some(append)) if append.may_lack_markers || copy.missed().is_some() => {
+                        Box::pin(bridge_gaps(&link, copy, append)).await.map(Some)
+                    }
+                    other => other,
+                };
+                match received {
                     Ok(None) => {}
                     Ok(Some(append)) if append.has_gaps || append.at != copy.end() => unprepared.push((key, append)),
                     Ok(Some(append)) => self.append(key, &append, sent_at),
@@ -149,7 +157,6 @@ impl Copier {
         let mut restarts = Vec::new();
         for (key, append) in appends {
             let Some(copy) = self.copies.get_mut(key) else { continue };
-            count_missed(copy);
             if append.at != copy.end() {
                 let truncation = Truncation::FullyAndStartAt(append.at);
                 restarts.push(FollowerTruncation { partition: copy.partition.clone(), epoch: copy.epoch, truncation });
@@ -178,7 +185,7 @@ impl Copier {
         match partition.disk().run_append(|| partition.append_mirrored(copy.epoch, *at, &batches.bytes, now)) {
             Ok(true) => {
                 self.copied_bytes += batches.bytes.len() as u64;
-                copy.record_append(batches.last);
+                copy.record_append(batches.last, now);
                 copy.confirm(sent_at);
             }
             Ok(false) => self.interrupt(key, Problem::Storage("this broker is giving up the partition".into()).into()),
@@ -239,14 +246,22 @@ fn check_bucket(copy: &PartitionCopy, config: &BrokerConfig, now: TimestampMs) -
     }
 }
 
-/// Reports that a log skips records. A new topic has missed none.
-fn count_missed(copy: &mut PartitionCopy) {
-    let log_end = copy.end();
-    if let Step::Skip(offset) = copy.step
-        && (log_end > Offset::ZERO || !copy.mirrored.is_new())
-    {
-        copy.missed += offset.0 - log_end.0;
+/// Raises the alarm before a log skips records, and ends the transactions that the source has removed.
+async fn bridge_gaps<'a>(
+    link: &Link,
+    copy: &PartitionCopy,
+    mut append: Append<'a>,
+) -> Result<Append<'a>, Interruption> {
+    if let Some(missed) = copy.missed() {
+        link.report_gap(copy.partition.topic_partition(), missed.clone())?;
         let TopicPartition { topic, partition } = copy.partition.topic_partition();
-        warn!(%topic, %partition, %log_end, %offset, "the source has deleted records before they were mirrored; continuing after them");
+        warn!(
+            %topic, %partition, log_end = missed.start, offset = missed.end,
+            "the source has deleted records before they were mirrored; continuing after them. See `klamm mirror status`"
+        );
     }
+    if append.may_lack_markers {
+        append.batches.bytes = markers::restore(link, copy, &append.batches.bytes).await?.into();
+    }
+    Ok(append)
 }

@@ -4,16 +4,20 @@
 //! * it deletes nothing, and never changes a topic that its mirror has not created;
 //! * a round can be repeated, or continued by another broker, at any point.
 
+mod promotions;
+
 use super::link::{Duty, Link, Source, TopicFindings};
 use super::local::{CoordinatorKind, LocalTopic};
 use super::plan::{self, Configs};
 use super::problem::{Problem, StopCause};
+use super::replicas::{MIN_ISR, Safety};
 use super::source::SourceImage;
 use super::{access, stored_times, used_ids};
 use crate::client::admin::SettingChanges;
 use crate::client::{Destination, Error, Partition, check, topic_name};
 use crate::config::{MirrorState, Mirrored};
 use crate::kraft::controller::{Creator, NewTopic};
+use crate::metadata::MirrorNotes;
 use crate::runtime::logging::{info, warn};
 use crate::types::TopicId;
 use crate::wire::ErrorCode;
@@ -39,6 +43,7 @@ type Topics = BTreeMap<String, LocalTopic>;
 
 struct Planner {
     link: Arc<Link>,
+    since: Instant,
     findings: BTreeMap<String, TopicFindings>,
     /// The position of the next topic whose settings are compared.
     next_compared: usize,
@@ -70,6 +75,7 @@ impl Planner {
     fn new(link: &Arc<Link>) -> Planner {
         Planner {
             link: link.clone(),
+            since: Instant::now(),
             findings: BTreeMap::new(),
             next_compared: 0,
             waiting_since: None,
@@ -89,22 +95,73 @@ impl Planner {
             // Resuming a stopped topic must not make its old settings current.
             self.findings.entry(name.clone()).and_modify(|findings| findings.settings_copied_at = None);
         }
+        self.findings.values_mut().for_each(|findings| findings.completeness = None);
         let Some(source) = link.reachable_source() else { return };
         self.findings.retain(|name, _| source.image.topics.contains_key(name));
+        if let Err(error) = self.identify(&source.image, &topics).await {
+            return link.record_result(Duty::Topics, Err(error));
+        }
         let copied = self.copy_topics(&source, &topics).await;
+        let noted = self.note_awaited(&source.image).await;
+        let checked = Box::pin(self.check_completeness(&topics)).await;
         let stopped = self.stop_absent_topics(&source, &topics).await;
         let renewed = stored_times::renew_synced(&link, &topics, &self.findings).await;
         let begun = stored_times::remove_starts(&link, &topics).await;
         self.count_late_records(&source, &topics).await;
-        link.record_result(Duty::Topics, copied.and(stopped).and(renewed).and(begun));
-        // Afterwards, the rules of this cluster are the operator's.
-        let is_finished = !topics.is_empty() && topics.values().all(|local| !local.mirrored.is_read_only());
+        link.record_result(Duty::Topics, copied.and(noted).and(checked).and(stopped).and(renewed).and(begun));
+        if link.local.membership.image().mirror(&link.config.name).has_ended() {
+            return link.state.lock().problems.retain(|duty, _| !matches!(duty, Duty::Acls | Duty::Quotas));
+        }
         let from = source.cluster.router();
-        if link.config.copies_acls && !is_finished {
+        if link.config.copies_acls {
             link.record_result(Duty::Acls, access::copy_acls(&from, &link.local.router).await);
         }
-        if link.config.copies_quotas && !is_finished {
+        if link.config.copies_quotas {
             link.record_result(Duty::Quotas, access::copy_quotas(&from, &link.local.router).await);
+        }
+    }
+
+    /// Stores the id of the source before anything is taken from it. The copies of an earlier release identify it by their originals.
+    async fn identify(&self, source: &SourceImage, topics: &Topics) -> Result<(), Error> {
+        let has_original = || topics.iter().any(|(name, local)| source.original(name, &local.mirrored).is_some());
+        let id = &source.cluster_id;
+        let is_selected = |name: &String| self.link.config.selects_topic(name);
+        if !self
+            .link
+            .source_id()
+            .map_or_else(|| !topics.keys().any(is_selected) || has_original(), |known| known == *id)
+        {
+            return Err(Error::Usage(format!(
+                "the cluster {id} has none of the mirrored topics. If it is the source, set the mirror's `cluster_id` to that id"
+            )));
+        }
+        let takes_nothing =
+            source.topics.is_empty() && !self.link.config.copies_acls && !self.link.config.copies_quotas;
+        if takes_nothing || self.link.local.membership.image().mirror(&self.link.config.name).source() == Some(id) {
+            return Ok(());
+        }
+        self.note([(MirrorNotes::SOURCE.into(), Some(id.clone()))].into()).await
+    }
+
+    /// Stores which topics are still missing, so that the promotion of all others does not give them up.
+    async fn note_awaited(&self, source: &SourceImage) -> Result<(), Error> {
+        let image = self.link.local.membership.image();
+        let notes = image.mirror(&self.link.config.name);
+        let topics = self.link.topics();
+        let is_creatable = notes.creatable();
+        let names = source.topics.keys().map(String::as_str);
+        let missing: HashSet<&str> = names.filter(|name| !topics.contains_key(*name) && is_creatable(name)).collect();
+        let noted: HashSet<&str> = notes.awaited().collect();
+        let change = |name: &&str| (MirrorNotes::awaited_key(name), missing.contains(name).then(String::new));
+        let changes = missing.symmetric_difference(&noted).map(change).collect();
+        self.note(changes).await
+    }
+
+    async fn note(&self, changes: SettingChanges) -> Result<(), Error> {
+        match self.link.local.admin().alter_mirror_notes(&self.link.config.name, changes).await {
+            // The controller has not been upgraded yet.
+            Err(error) if error.error_code() == Some(ErrorCode::InvalidConfig) => Ok(()),
+            other => other,
         }
     }
 
@@ -120,20 +177,26 @@ impl Planner {
         let mut compared = Vec::new();
         for (name, settings) in described {
             let Some(original) = source.image.topics.get(&name) else { continue };
-            let mut wanted = match settings {
-                Ok(settings) => plan::wanted_settings(&link.config, &settings, &defaults),
+            let settings = match settings {
+                Ok(settings) => settings,
                 Err(code) => {
                     problems.insert(name, format!("could not read its settings: {}", Problem::from(code)));
                     continue;
                 }
             };
+            let mut wanted = plan::wanted_settings(&link.config, &settings, &defaults);
+            let safety = Safety::at_source(original, &settings);
             let findings = self.findings.entry(name.clone()).or_default();
+            findings.source_safety = safety;
             findings.skipped_settings = wanted.skipped;
             findings.is_source_compacted = wanted.is_source_compacted;
             let Some(local) = topics.get(&name) else {
                 wanted.configs.extend(plan::first_state(&link.config, &source.image, original, link.local.now()));
                 wanted.configs.extend([plan::start(wanted.since, began)]);
-                new.push(self.new_topic(&name, original.partitions.len(), wanted.configs));
+                match self.new_topic(&name, original.partitions.len(), safety, wanted.configs) {
+                    Ok(topic) => new.push(topic),
+                    Err(problem) => drop(problems.insert(name, problem)),
+                }
                 continue;
             };
             if original.partitions.len() > local.topic.partitions.len()
@@ -141,7 +204,9 @@ impl Planner {
             {
                 problems.insert(name.clone(), error.to_string());
             }
-            let changes = plan::changes(&link.config, &local.topic.configs, &wanted.configs, &defaults);
+            let mut changes = plan::changes(&link.config, &local.topic.configs, &wanted.configs, &defaults);
+            let min_isr = self.higher_min_isr(safety, local.replicas(), &local.topic.configs);
+            changes.extend(min_isr.map(|value| (MIN_ISR.to_owned(), Some(value))));
             compared.push(name.clone());
             changed.extend((!changes.is_empty()).then_some((name, changes)));
         }
@@ -159,10 +224,14 @@ impl Planner {
     /// The new topics, those with new partitions or a waiting promotion, and the next existing ones.
     fn topics_to_compare<'a>(&mut self, source: &'a SourceImage, topics: &Topics) -> Vec<&'a str> {
         let image = self.link.local.membership.image();
+        let mirror = self.link.config.name.clone();
+        let is_creatable = image.mirror(&mirror).creatable();
         let mut names = Vec::new();
         let mut existing = Vec::new();
         for (name, original) in &source.topics {
             match topics.get(name) {
+                None if image.mirror(&mirror).is_deleted(name) => {}
+                None if !is_creatable(name) => self.set_problem(name, Some(Problem::Ended.to_string())),
                 None if image.topic(name).is_some() => {
                     let owner = image.topic(name).and_then(|topic| topic.configs.get(Mirrored::NAME).cloned());
                     self.set_problem(name, Some(owner.map_or(Problem::LocalTopic, Problem::OtherMirror).to_string()));
@@ -181,13 +250,39 @@ impl Planner {
         names
     }
 
-    fn new_topic(&self, name: &str, partitions: usize, configs: Configs) -> NewTopic {
-        NewTopic {
+    /// It has at least the replicas of its original, and those of other topics here.
+    fn new_topic(
+        &self,
+        name: &str,
+        partitions: usize,
+        source: Safety,
+        mut configs: Configs,
+    ) -> Result<NewTopic, String> {
+        let config = self.link.local.partitions.config();
+        let brokers = self.link.local.membership.image().brokers.len();
+        if brokers < source.replicas && config.cluster.is_some() && self.since.elapsed() < BROKER_WAIT_MAX {
+            return Err(format!("it has {} replicas at the source; waiting for more brokers here", source.replicas));
+        }
+        let needed = source.needed_replicas(&self.link.config, brokers)?;
+        configs.extend(self.higher_min_isr(source, needed, &configs).map(|value| (MIN_ISR.to_owned(), value)));
+        let automatic = NewTopic::automatic(name, &config);
+        Ok(NewTopic {
             partitions: Some(i32::try_from(partitions).unwrap_or(i32::MAX)),
+            replication_factor: automatic.replication_factor.max(i16::try_from(needed).ok().filter(|count| *count > 1)),
             configs: configs.into_iter().map(|(name, value)| (name, Some(value))).collect(),
             creator: Creator::Broker,
-            ..NewTopic::automatic(name, &self.link.local.partitions.config())
-        }
+            ..automatic
+        })
+    }
+
+    /// The minimum ISR that a copy with these settings lacks. None is ever lowered.
+    fn higher_min_isr(&self, source: Safety, replicas: usize, configs: &Configs) -> Option<String> {
+        let needed = source.needed_min_isr(&self.link.config, replicas);
+        let is_lacking = match configs.get(MIN_ISR) {
+            Some(own) => own.trim().parse().is_ok_and(|own: usize| own < needed),
+            None => needed > 1 && needed >= self.link.local.partitions.config().log.insync_replicas_min as usize,
+        };
+        is_lacking.then(|| needed.to_string())
     }
 
     /// Lets new topics keep the ids of their originals where that is safe. Returns whether to create them now.
@@ -310,50 +405,6 @@ impl Planner {
             }
         }
         Ok(())
-    }
-
-    /// Finds the promoted topics to which somebody has written at the source.
-    async fn count_late_records(&mut self, source: &Source, topics: &Topics) {
-        let mut promoted = Vec::new();
-        let mut leaders = HashMap::new();
-        for (name, local) in topics {
-            match source.image.topics.get(name).filter(|_| !local.mirrored.is_read_only()) {
-                Some(original) => {
-                    promoted.push(local);
-                    leaders.extend(
-                        original.partitions.iter().map(|(index, leader)| ((name.clone(), *index), leader.broker)),
-                    );
-                }
-                None => self.findings.entry(name.clone()).or_default().late_records = 0,
-            }
-        }
-        self.promoted_ends.retain(|partition, _| leaders.contains_key(partition));
-        let copied_ends = self.link.local.copied_ends(&promoted).await;
-        let mut counts = BTreeMap::<String, i64>::new();
-        for (partition, offsets) in source.cluster.admin().offset_ranges(&leaders).await.found {
-            let Some(local) = topics.get(&partition.0) else { continue };
-            // A forgotten producer may also have created the topic again.
-            let is_new = partition.1 >= local.topic.partition_count()
-                || source.image.original(&partition.0, &local.mirrored).is_none();
-            let Some(copied) = is_new.then_some(0).or(copied_ends.get(&partition).copied()) else { continue };
-            // Once retention has deleted the copied records, their end is only known to be below the log start.
-            let lowest = self.promoted_ends.entry(partition.clone()).or_insert(copied);
-            let promoted_end = copied.min(offsets.end).min(*lowest);
-            *lowest = promoted_end;
-            let count = counts.entry(partition.0).or_default();
-            *count = count.saturating_add((offsets.end - promoted_end.max(offsets.start)).max(0));
-        }
-        for (topic, offsets) in counts {
-            let findings = self.findings.entry(topic.clone()).or_default();
-            if std::mem::replace(&mut findings.late_records, offsets) == 0 && offsets > 0 {
-                warn!(
-                    name = self.link.config.name,
-                    topic,
-                    offsets,
-                    "the source of a promoted topic has records that were not copied; move its producers to this cluster"
-                );
-            }
-        }
     }
 
     fn set_problem(&mut self, topic: &str, problem: Option<String>) {

@@ -1,22 +1,37 @@
 //! Tries what a mirror needs from its source, and changes nothing on either side.
 
+mod access;
+mod entries;
+
 use super::batches::Batches;
 use super::problem::Problem;
+use super::replicas::Safety;
+use super::report::{TopicState, invalid_setting};
 use super::source::{self, SourceImage, client_settings};
-use super::{access, plan};
+use super::status::MirrorStatus;
+use super::{plan, source_health};
 use crate::client::admin::fetch_request;
-use crate::client::{Cluster, Destination, Error, Isolation, Partition};
-use crate::config::MirrorConfig;
+use crate::client::{Cluster, Error, Isolation, Partition};
+use crate::config::{BrokerConfig, MirrorConfig};
 use crate::runtime::on_blocking_pool;
-use crate::types::{GroupKind, Offset, TopicName};
+use crate::types::{GroupKind, LeaderEpoch, Offset, TopicName};
 use kafka_protocol::error::ParseResponseErrorCode;
-use kafka_protocol::messages::DescribeUserScramCredentialsRequest;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, HashMap};
 
-/// How much is read from the start of each partition, to find old message formats.
+/// How much is read from the start of each partition, to try the permission and the format.
 const PROBE_BYTES: i32 = 16 << 10;
 const PROBES_PER_REQUEST: usize = 250;
+const OFFSET_RETENTION: &str = "offsets.retention.minutes";
+
+/// The cluster into which a mirror would copy.
+#[derive(Clone, Copy)]
+pub struct Target<'a> {
+    /// That of one of its brokers.
+    pub config: &'a BrokerConfig,
+    /// Their number; `None` if it is unknown.
+    pub brokers: Option<usize>,
+}
 
 /// The result of a check.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -44,10 +59,10 @@ pub struct CheckedTopic {
 }
 
 /// Checks the source of a mirror.
-pub async fn run(config: &MirrorConfig) -> Check {
+pub async fn run(config: &MirrorConfig, target: Target<'_>) -> Check {
     let mut check = Check::default();
-    if let Err(error) = check.read_source(config).await {
-        check.problems.push(Problem::Unreachable(error).to_string());
+    if let Err(error) = check.read_source(config, target).await {
+        check.problems.push(Problem::from(error).to_string());
     }
     check
 }
@@ -58,25 +73,39 @@ impl Check {
         self.problems.is_empty() && self.topics.values().all(|topic| topic.problem.is_none())
     }
 
-    /// Notes that the target has a topic of its own with this name.
-    pub fn add_local_topic(&mut self, name: &str) {
-        self.fail(name, &Problem::LocalTopic);
+    /// Adds what the running target reports, and the conflicts with its `local` topics.
+    pub fn add_target(&mut self, status: &MirrorStatus, local: &[&str]) {
+        for name in &status.deleted {
+            self.topics.remove(name);
+            self.notes.push(format!("{name} was deleted after its promotion, and is not copied again"));
+        }
+        for (name, topic) in &mut self.topics {
+            let Some(known) = status.topics.get(name) else { continue };
+            let lasting = known.problem.clone().filter(|_| !known.state.is_copying());
+            topic.problem = topic.problem.take().or(lasting).or_else(|| known.risk.clone());
+        }
+        for name in local {
+            if status.topics.get(*name).is_none_or(|known| known.state == TopicState::Missing) {
+                self.fail(name, &Problem::LocalTopic);
+            }
+        }
+        self.add_collisions(local.iter().copied());
     }
 
     /// Finds the topics that cannot be created beside these topics of the target.
-    pub fn add_collisions<'a>(&mut self, local: impl Iterator<Item = &'a str>) {
+    fn add_collisions<'a>(&mut self, local: impl Iterator<Item = &'a str>) {
         let key = |name: &str| TopicName::new(name).ok().map(|name| name.collision_key());
         let taken: HashMap<String, &str> = local.filter_map(|name| Some((key(name)?, name))).collect();
         for (name, topic) in &mut self.topics {
             if let Some(other) =
                 key(name).and_then(|key| taken.get(&key).copied()).filter(|other| *other != name.as_str())
             {
-                topic.problem.get_or_insert_with(|| Problem::Collision(other.into()).to_string());
+                topic.problem = Some(Problem::Collision(other.into()).to_string());
             }
         }
     }
 
-    async fn read_source(&mut self, config: &MirrorConfig) -> Result<(), Error> {
+    async fn read_source(&mut self, config: &MirrorConfig, target: Target<'_>) -> Result<(), Error> {
         let owned = config.clone();
         let cluster = Cluster::connect(on_blocking_pool(move || client_settings(&owned)).await?).await?;
         let image = SourceImage::read(&cluster, config).await?;
@@ -92,14 +121,21 @@ impl Check {
                 led.entry(leader.broker).or_default().insert((name.clone(), *index), leader.broker);
             }
         }
-        self.read_settings(&cluster, config, &image).await?;
+        self.account_for_entries(&cluster, config).await?;
+        self.read_settings(&cluster, config, &image, target).await?;
         for (broker, partitions) in led {
             if let Err(problem) = self.read_partitions(&cluster, broker, &partitions).await {
                 partitions.keys().for_each(|(topic, _)| self.fail(topic, &problem));
             }
         }
         self.read_groups(&cluster, config).await;
-        self.read_access(&cluster, config).await;
+        if image.coordinators.is_none() && !self.groups.is_empty() {
+            self.problems
+                .extend(source_health::probe_coordinators(&cluster).await.err().map(|error| error.to_string()));
+        }
+        self.problems.extend(source_health::check_coordinators(&image).err().map(|error| error.to_string()));
+        self.compare_offset_retention(&cluster, config, target).await;
+        self.read_access(&cluster, config, target).await;
         Ok(())
     }
 
@@ -108,12 +144,30 @@ impl Check {
         cluster: &Cluster,
         config: &MirrorConfig,
         image: &SourceImage,
+        target: Target<'_>,
     ) -> Result<(), Error> {
         let names: Vec<&str> = image.topics.keys().map(String::as_str).collect();
         for (name, settings) in cluster.admin().topic_settings(&names).await? {
             let settings = settings.inspect_err(|code| self.fail(&name, &(*code).into()));
             let Some((topic, settings)) = self.topics.get_mut(&name).zip(settings.ok()) else { continue };
             let skipped = plan::wanted_settings(config, &settings, &BTreeMap::new()).skipped;
+            let original = &image.topics[&name];
+            let safety = Safety::at_source(original, &settings);
+            match target.brokers.map(|brokers| safety.needed_replicas(config, brokers)) {
+                Some(Err(problem)) => topic.problem = Some(problem),
+                Some(Ok(count)) if count < safety.replicas => {
+                    topic.notes.push(format!("it has {} replicas at the source, and gets {count}", safety.replicas));
+                }
+                None if safety.replicas > 1 => {
+                    topic.notes.push(format!("its replicas need {} brokers", safety.replicas))
+                }
+                Some(Ok(_)) | None => {}
+            }
+            let limit =
+                skipped.iter().find(|name| plan::LIMITS.iter().chain(&plan::WITH_DEFAULTS).any(|one| one == name));
+            let limit = limit.map(|name| invalid_setting(name));
+            topic.problem =
+                topic.problem.take().or(limit).or(source_health::below_min_isr(&name, original, safety.min_isr));
             if !skipped.is_empty() {
                 topic.notes.push(format!("settings not copied: {}", skipped.join(", ")));
             }
@@ -149,8 +203,11 @@ impl Check {
                 connection.ask(|_| request).await.map_err(|error| Problem::BrokerUnreachable(broker, error))?;
             for topic in &response.responses {
                 for found in &topic.partitions {
-                    let batches =
-                        Batches::scan(found.records.as_deref().unwrap_or_default(), Offset(found.log_start_offset));
+                    let batches = Batches::read(
+                        found.records.as_deref().unwrap_or_default(),
+                        Offset(found.log_start_offset),
+                        LeaderEpoch(0),
+                    );
                     // A batch may be larger than the probe.
                     let unusable = batches.err().filter(|problem| !matches!(problem, Problem::Incomplete(_)));
                     if let Some(problem) = found.error_code.err().map(Problem::from).or(unusable) {
@@ -194,33 +251,19 @@ impl Check {
         }
     }
 
-    async fn read_access(&mut self, cluster: &Cluster, config: &MirrorConfig) {
-        let router = cluster.router();
-        match access::read_acls(&router, "could not read ACLs, which needs Describe on the cluster").await {
-            Ok(rules) if !config.copies_acls && !rules.is_empty() => {
-                self.notes.push("the source has ACLs. To copy them, set `acls = true`".into());
-            }
-            Err(error) if config.copies_acls => self.problems.push(error.to_string()),
-            Ok(_) | Err(_) => {}
-        }
-        match access::read_quotas(&router, "could not read quotas, which needs DescribeConfigs on the cluster").await {
-            Ok(quotas) if !config.copies_quotas && !quotas.is_empty() => {
-                self.notes.push("the source has quotas. To copy them, set `quotas = true`".into());
-            }
-            Err(error) if config.copies_quotas => self.problems.push(error.to_string()),
-            Ok(_) | Err(_) => {}
-        }
-        let request = DescribeUserScramCredentialsRequest::default().with_users(None);
-        let users =
-            router.ask(Destination::AnyBroker, |_| request).await.map(|response| response.results).unwrap_or_default();
-        let names: Vec<&str> = users.iter().map(|user| user.user.as_str()).collect();
-        if !names.is_empty() {
-            self.notes.push(format!(
-                "passwords cannot be copied. Create these users with `klamm user`: {}",
-                names.join(", ")
-            ));
-        } else if cluster.settings().protocol.has_login {
-            self.notes.push("passwords cannot be copied. Create the users of the source with `klamm user`".into());
+    /// It is a setting of the brokers, so no copy can have its own.
+    async fn compare_offset_retention(&mut self, cluster: &Cluster, config: &MirrorConfig, target: Target<'_>) {
+        let Some(broker) = cluster.brokers().pop().filter(|_| !config.excluded_settings.matches(OFFSET_RETENTION))
+        else {
+            return;
+        };
+        let here = target.config.groups.offset_retention.as_secs() / 60;
+        match cluster.admin().broker_setting(broker, OFFSET_RETENTION).await.and_then(|value| value.parse::<u64>().ok()) {
+            Some(there) if there > here => self.problems.push(format!(
+                "{OFFSET_RETENTION} is {there} at the source, and {here} here. Raise it here, or add it to `exclude_settings`"
+            )),
+            Some(_) => {}
+            None => self.notes.push(format!("could not read the source's {OFFSET_RETENTION}; it is {here} here")),
         }
     }
 
