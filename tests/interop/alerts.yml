@@ -172,6 +172,8 @@ tests:
       - {series: 'klamm_mirror_lag_seconds{mirror="slow", topic="a"}', values: "0+30x20"}
       - {series: 'klamm_mirror_lag_seconds{mirror="fine", topic="a"}', values: "1x20"}
       - {series: 'klamm_mirror_cleanup_paused{mirror="forced", topic="a"}', values: "1x20"}
+      - {series: 'klamm_mirror_missed_records{mirror="gap", topic="a"}', values: "4x20"}
+      - {series: 'klamm_mirror_groups_left_behind{mirror="promoted"}', values: "1x20"}
       - {series: 'klamm_mirror_late_records{mirror="promoted", topic="a"}', values: "0x18 3 3"}
     promql_expr_test:
       - expr: count by (alertname, mirror) (ALERTS{alertstate="firing"})
@@ -181,6 +183,8 @@ tests:
           - {labels: '{alertname="KlammMirrorFails", mirror="stopped"}', value: 1}
           - {labels: '{alertname="KlammMirrorLags", mirror="slow"}', value: 1}
           - {labels: '{alertname="KlammCleanupPaused", mirror="forced"}', value: 1}
+          - {labels: '{alertname="KlammMirrorMissedRecords", mirror="gap"}', value: 1}
+          - {labels: '{alertname="KlammSourceStillRead", mirror="promoted"}', value: 1}
           - {labels: '{alertname="KlammSourceStillWritten", mirror="promoted"}', value: 1}
 
   - name: buckets

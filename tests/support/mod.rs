@@ -23,6 +23,7 @@ pub mod random;
 pub mod raw;
 pub mod refusal;
 pub mod registry;
+pub mod relay;
 pub mod requests;
 pub mod secured;
 pub mod streams_member;

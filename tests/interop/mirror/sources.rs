@@ -37,18 +37,16 @@ const ZOOKEEPER_SESSION: &str = "zookeeper.session.timeout.ms=6000";
 const TRANSACTIONS: u64 = 15;
 
 #[test]
-fn kafka_2_8_is_mirrored_except_for_old_formats_and_recreated_topics() {
+fn kafka_2_8_is_mirrored_with_its_old_formats_but_not_its_recreated_topics() {
     let zookeeper = ZooKeeper::start("2.8.2");
     let settings = settings(&[ZOOKEEPER_SESSION]);
     let sources = concurrently([1, 2], |id| ApacheKafka::join_zookeeper(&zookeeper, id, &[], &settings));
     let section = section(&side_of(&sources).servers);
     let mut pair = Pair::start(sources, &section);
-    pair.create("old", "message.format.version=0.10.2");
-    // `klamm produce` is idempotent, which that format cannot store.
-    let mut leader = Client::connect(pair.sources[pair.there.leader("old")].address());
-    wait_for(|| produce(&mut leader, 8, &named("old"), 0, Batch::of(&["old"]).build()).error_code, |code| *code == 0);
-    pair.here.wait_for_topic("old", "copying", "offset 0 has a message format from before Kafka 0.11");
+    pair.check_old_formats();
     pair.check_recreated_topic();
+    // The targets have restarted, and compared their converted batches.
+    pair.here.wait_for_topic("old-0.9.0-lz4", "copying", "");
     pair.check_load_and_kills();
     pair.check_late_copy();
     pair.check_unclean_election();
@@ -134,6 +132,24 @@ impl Pair {
         self.there.shell.output(&format!("klamm topic create {topic} -r 2 {options}"));
         self.there.leader(topic);
         self.there.wait_for_brokers(2);
+    }
+
+    /// The source writes both old formats with each codec.
+    fn check_old_formats(&self) {
+        for version in ["0.9.0", "0.10.2"] {
+            for codec in ["uncompressed", "gzip", "snappy", "lz4"] {
+                let topic = format!("old-{version}-{codec}");
+                self.create(&topic, &format!("message.format.version={version} compression.type={codec}"));
+                // `klamm produce` is idempotent, which these formats cannot store.
+                let mut leader = Client::connect(self.sources[self.there.leader(&topic)].address());
+                for values in [["0", "1"], ["2", "3"]] {
+                    let write = || produce(&mut leader, 8, &named(&topic), 0, Batch::of(&values).build()).error_code;
+                    wait_for(write, |code| *code == 0);
+                }
+                self.here.wait_for_values(&topic, 0..4);
+                assert_eq!(self.here.shell.output(&format!("klamm consume {topic} --exit -f %o")), "0123");
+            }
+        }
     }
 
     /// Moves a group to the target, across the promotion of a topic that has the numbers 0 to 2.

@@ -3,11 +3,11 @@
 use kafka_protocol::messages::GroupId;
 
 use super::clients::{Clients, Library};
-use super::relay::Relay;
 use super::side::{SMALL, Side, named, read_log, section, wait_for};
 use crate::support::broker::Broker;
 use crate::support::cluster::{CONTROLLER, Cluster, Node, concurrently, reserve_address};
 use crate::support::nodes::partitions;
+use crate::support::relay::Relay;
 use crate::support::requests::{commit_request, new_group, set, text};
 
 /// Each is also the name of a transactional producer and of its topic.

@@ -2,7 +2,9 @@
 
 use super::pair::{SMALL, log, orders, section, source, start_with_file, wait_for, wait_for_output, wait_for_row};
 use crate::support::broker::Broker;
-use crate::support::cluster::{Cluster, concurrently};
+use crate::support::cluster::{CONTROLLER, Cluster, concurrently};
+use crate::support::files::directory::config;
+use crate::support::nodes::{partitions, quick_cluster};
 use crate::support::programs::shell::Shell;
 use crate::support::transactions::abort_commit_and_begin;
 use serde_json::json;
@@ -66,4 +68,25 @@ fn a_standby_is_promoted_without_its_source_and_without_one_node() {
         || targets.each_ref().map(|node| log(node, 0, 0)),
         |logs| logs.iter().all(|log| log.is_ok() && *log == logs[0]),
     );
+}
+
+#[test]
+fn a_copy_has_the_replicas_and_segments_of_its_original_or_is_refused() {
+    let sources = Cluster::combined().on_all(REPLICATED).on_all(["log.roll.ms=123456789"]).start([1, 2, 3]);
+    Shell::new(&addresses(&sources)).output("klamm topic create orders");
+    let cluster = quick_cluster().on_all(["default.replication.factor=1"]);
+    let _controller = cluster.node(CONTROLLER).start();
+    let start = |id| start_with_file(cluster.node(id), &section(&addresses(&sources), ""));
+    let targets = concurrently([1, 2], start);
+    let here = Shell::new(&addresses(&targets));
+    wait_for_output(&here, "klamm mirror check prod | grep fails", "fewer_replicas");
+    let _third = start(3);
+    wait_for_row(&here, "topics", &json!({"lag": 0}));
+    let mut client = targets[0].client();
+    assert_eq!(partitions(&mut client, &orders())[0].replica_nodes.len(), 3);
+    assert_eq!(
+        ["min.insync.replicas", "segment.ms"].map(|name| config(&mut client, &orders(), name).0.unwrap()),
+        ["2", "123456789"]
+    );
+    here.output("klamm mirror check prod");
 }

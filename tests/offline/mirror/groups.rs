@@ -1,6 +1,7 @@
 //! The offsets of groups follow until the group moves.
 
 use super::pair::{Pair, WITH_ACLS, orders, source, wait_for_output, wait_for_row};
+use crate::support::console::Console;
 use crate::support::requests::{commit_request, new_group};
 use serde_json::json;
 
@@ -71,8 +72,39 @@ fn a_lost_permission_for_a_group_is_reported_but_its_deletion_is_not() {
         klamm acl create --user other --group billing --operation read
         klamm acl create --user other --cluster --operation describe",
     );
-    wait_for_row(&pair.here, "groups", &json!({"group": "billing", "state": "behind"}));
+    wait_for_row(&pair.here, "groups", &json!({"group": "billing", "state": "unknown"}));
     wait_for_row(&pair.here, "problems", &json!({"problem": "denies access to group billing"}));
     pair.here.output("klamm group delete billing -y");
+    wait_for_output(&pair.here, "klamm mirror status && echo healthy", "healthy");
+}
+
+#[test]
+fn copied_means_now_and_in_all_topics() {
+    let seek = |offset| format!("klamm group seek billing -t orders -t bills --to {offset} -y");
+    let mut pair = Pair::start(&format!("for t in orders bills; do seq 9 | klamm produce $t; done; {}", seek(1)), "");
+    wait_for_row(&pair.here, "groups", &json!({"state": "copied"}));
+    pair.here.output("klamm mirror promote prod orders");
+    let state = || pair.here.run("klamm mirror status | grep billing").output;
+    assert!(state().contains("copied"));
+    pair.there.output(&seek(5));
+    assert!(state().contains("behind") && pair.here.output("klamm group export billing").contains("bills,0,5"));
+    pair.source.kill();
+    assert!(state().contains("unknown"));
+}
+
+#[test]
+fn consumers_that_stay_at_the_source_are_named_until_they_stop() {
+    let pair = Pair::start("echo 1 | klamm produce orders; klamm group seek billing -t orders --to end -y", "");
+    let forgotten = pair.there.start("exec klamm consume orders -g billing -X session.timeout.ms=6000");
+    wait_for_row(&pair.here, "groups", &json!({"state": "copied", "cause": "members at the source"}));
+    assert!(pair.here.output("klamm mirror promote prod 2>&1").contains("group billing still has members"));
+    wait_for_row(&pair.here, "groups", &json!({"cause": "still reads orders at the source"}));
+    pair.here.output("echo 2 | klamm produce orders; klamm consume orders -g billing --exit");
+    wait_for_row(&pair.here, "groups", &json!({"state": "moved", "cause": "in both clusters"}));
+    assert_eq!(pair.here.run("klamm mirror status").code, Some(1));
+    assert!(
+        Console::of(&pair.target).get("/metrics").1.contains(r#"klamm_mirror_groups_left_behind{mirror="prod"} 1"#)
+    );
+    drop(forgotten);
     wait_for_output(&pair.here, "klamm mirror status && echo healthy", "healthy");
 }

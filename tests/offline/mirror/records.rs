@@ -1,10 +1,13 @@
 //! The copy has the source's bytes at the source's offsets.
 
 use super::pair::{Pair, log, orders, source, wait_for, wait_for_output, wait_for_row};
-use crate::support::batch::Batch;
+use crate::support::batch::{Batch, TRANSACTIONAL};
+use crate::support::console::Console;
 use crate::support::programs::shell::Shell;
-use crate::support::requests::{fetch, produce, produce_at};
-use crate::support::transactions::abort_commit_and_begin;
+use crate::support::raw::Client;
+use crate::support::requests::{Topic, batches, fetch, produce, produce_at, produce_request};
+use crate::support::transactions::{abort_commit_and_begin, partitions};
+use crate::support::wait_until;
 use rustix::process::Signal;
 use serde_json::json;
 use std::time::{Duration, Instant};
@@ -73,6 +76,11 @@ fn records_that_the_source_has_deleted_meanwhile_are_reported_and_older_ones_kep
         wait_for_row(&pair.here, "topics", &json!({"lag": 0, "cause": "deleted 4 offsets"}));
         pair.while_target_is_down("true");
         assert_eq!(pair.here.output("klamm consume orders --exit"), expected);
+        wait_for_row(&pair.here, "topics", &json!({"lag": 0, "cause": "deleted 4 offsets"}));
+        assert_eq!(pair.here.run("klamm mirror status").code, Some(1));
+        let metrics = Console::of(&pair.target).get("/metrics").1;
+        assert!(metrics.contains(r#"klamm_mirror_missed_records{mirror="prod",topic="orders"} 4"#));
+        pair.here.output("klamm mirror approve prod -y; klamm mirror status");
     }
 }
 
@@ -113,7 +121,9 @@ fn an_archive_reaches_the_end_of_an_emptied_source() {
     let mut pair = Pair::start("echo 1 | klamm produce orders", "retention = -1");
     pair.wait_until_equal(0);
     pair.while_target_is_down("seq 4 | klamm produce orders; klamm topic trim orders --before end -y");
-    pair.here.output("klamm mirror promote prod; echo new | klamm produce orders");
+    pair.here.fails("klamm mirror promote prod", 2, "klamm mirror approve");
+    wait_for_row(&pair.here, "topics", &json!({"lag": 0}));
+    pair.here.output("klamm mirror approve prod -y; klamm mirror promote prod; echo new | klamm produce orders");
     pair.while_target_is_down("true");
     assert_eq!(pair.here.output("klamm consume orders --exit -f '%o:%s '"), "0:1 5:new ");
 }
@@ -224,4 +234,41 @@ fn a_temporary_broker_has_the_topics_when_it_prints_its_address() {
     let here = Shell::new(dev.next_line().trim().trim_start_matches("KLAMM_BROKERS="));
     assert_eq!(here.output("klamm consume orders-eu --exit"), "1\n2\n");
     assert!(!here.output("klamm topic list").contains("other"));
+}
+
+#[test]
+fn a_transaction_whose_marker_the_source_has_compacted_does_not_join_the_next_one() {
+    for is_committed in [true, false] {
+        let create = "klamm topic create orders cleanup.policy=compact delete.retention.ms=1 segment.ms=1 min.cleanable.dirty.ratio=0";
+        let mut pair = Pair::with_source(source(&["log.cleaner.backoff.ms=50"], create), "");
+        let mut client = pair.source.client();
+        let other = Topic::create(&mut client, 1, &[]);
+        let producer = abort_commit_and_begin(&mut client, &other);
+        let address = pair.source.address().to_owned();
+        let write = |sequence, value: &str, end: Option<bool>| {
+            let mut client = Client::connect(&address);
+            wait_until("the partition is added", || {
+                let added = client.call(&producer.add(3, vec![partitions(&orders(), &[0])]), 3);
+                added.results_by_topic_v3_and_below[0].results_by_partition[0].partition_error_code == 0
+            });
+            let batch = Batch::of(&[value]).with_key(value).by(producer.id.0, producer.epoch, sequence);
+            let mut request = produce_request(9, &orders(), &[(0, batch.with_attributes(TRANSACTIONAL).build())]);
+            request.transactional_id = Some(producer.name.clone());
+            assert_eq!(client.call(&request, 9).responses[0].partition_responses[0].error_code, 0);
+            end.inspect(|end| assert_eq!(client.call(&producer.end(*end), 3).error_code, 0));
+        };
+        write(0, "first", None);
+        pair.wait_until_equal(0);
+        pair.target.kill();
+        write(1, "second", Some(is_committed));
+        write(2, "second", Some(true));
+        wait_until("the source has compacted", || {
+            pair.there.output("echo k:filler | klamm produce orders -K :");
+            batches(&fetch(&mut client, 12, &orders(), 0, 1))[0].base_offset == if is_committed { 2 } else { 3 }
+        });
+        pair.target.restart();
+        wait_for_row(&pair.here, "topics", &json!({"state": "copying", "lag": 0}));
+        let expected = if is_committed { "first\nsecond\n" } else { "second\n" };
+        assert_eq!(pair.here.output("klamm consume orders --exit | grep -v filler"), expected);
+    }
 }

@@ -128,3 +128,23 @@ fn a_check_needs_no_target_and_names_an_unreachable_advertised_address() {
     let checked = shell.run("klamm mirror check prod --config klamm.toml");
     assert!(checked.code == Some(1) && checked.output.contains("advertises this address"), "{}", checked.output);
 }
+
+#[test]
+fn a_check_accounts_for_each_entry_and_acl_and_for_the_retention_of_offsets() {
+    let commands = "klamm topic create orders secret tmp; klamm acl create --user other --topic secret --operation all
+        klamm acl create --user '*' --cluster --operation all";
+    let source = source(&[WITH_ACLS[0], WITH_ACLS[1], "offsets.retention.minutes=99999"], commands);
+    let pair =
+        Pair::with_source(source, "topics = 'orders, secret, odrers.*, tmp'\nexclude_topics = 'tmp'\nacls = true");
+    let checked = pair.here.run("klamm mirror check prod");
+    for expected in [
+        "secret of `topics` is not copied: the source denies access",
+        "odrers.* of `topics` is not copied: the source has no such topic",
+        "tmp of `topics` has only topics in `exclude_topics`",
+        "User:* may All kafka-cluster",
+        "authorizer.class.name",
+        "offsets.retention.minutes is 99999",
+    ] {
+        assert!(checked.code == Some(1) && checked.output.contains(expected), "{expected}: {}", checked.output);
+    }
+}
