@@ -167,6 +167,17 @@ groups:
         annotations:
           summary: "Topics of mirror {{ $labels.mirror }} keep growing since their forced promotion"
           description: Check their retention and cleanup policy, then run `klamm mirror approve`.
+      - alert: KlammMirrorMissedRecords
+        expr: klamm_mirror_missed_records > 0
+        annotations:
+          summary: "The source of mirror {{ $labels.mirror }} has deleted records of {{ $labels.topic }} before they were copied"
+          description: Raise the retention there, or the mirror's rate. To accept the loss, run `klamm mirror approve`.
+      - alert: KlammSourceStillRead
+        expr: klamm_mirror_groups_left_behind > 0
+        for: 5m
+        annotations:
+          summary: "Consumers were left behind at the source of mirror {{ $labels.mirror }}"
+          description: Run `klamm mirror status` for their groups, and move them.
       - alert: KlammSourceStillWritten
         expr: klamm_mirror_late_records > 0
         annotations:
