@@ -39,6 +39,8 @@ pub(super) struct Link {
     /// The missed offsets that the metadata lacks, by their key there.
     gaps: Mutex<BTreeMap<String, Vec<Range<i64>>>>,
     has_gaps: Notify,
+    /// The last stored gap of each key. An operator can accept it before the copy has continued.
+    stored_gaps: Mutex<BTreeMap<String, Range<i64>>>,
     /// Keeps older metadata of the source from replacing newer.
     refreshing: tokio::sync::Mutex<()>,
     /// A command waits for a comparison of the groups.
@@ -114,6 +116,7 @@ impl Link {
             has_stops: Notify::new(),
             gaps: Mutex::default(),
             has_gaps: Notify::new(),
+            stored_gaps: Mutex::default(),
             refreshing: tokio::sync::Mutex::default(),
             needs_groups: Notify::new(),
             groups: watch::Sender::new(None),
@@ -236,6 +239,9 @@ impl Link {
     /// The metadata has no alarm for it yet, so the copy must not continue.
     pub(super) fn report_gap(&self, partition: &TopicPartition, offsets: Range<i64>) -> Result<(), Problem> {
         let key = MirrorNotes::gap_key(partition.topic.as_str(), partition.partition.0);
+        if self.stored_gaps.lock().remove(&key).as_ref() == Some(&offsets) {
+            return Ok(());
+        }
         let is_stored = self.local.membership.image().mirror(&self.config.name).has_gap(&key);
         self.gaps.lock().entry(key).or_default().push(offsets);
         self.has_gaps.notify_one();
@@ -251,14 +257,14 @@ impl Link {
             let gaps = std::mem::take(&mut *self.gaps.lock());
             let changes = gaps.iter().map(|(key, gaps)| (key.clone(), Some(notes.with_gaps(key, gaps))));
             let changes: SettingChanges = changes.collect();
-            loop {
-                let result = self.local.admin().alter_mirror_notes(&self.config.name, changes.clone()).await;
-                self.record_result(Duty::Gaps, result.clone());
-                sleep(if result.is_ok() { REFRESH_PAUSE } else { self.config.interval }).await;
-                if result.is_ok() {
-                    break;
-                }
+            while let Err(error) = self.local.admin().alter_mirror_notes(&self.config.name, changes.clone()).await {
+                self.record_result(Duty::Gaps, Err(error));
+                sleep(self.config.interval).await;
             }
+            self.record_result(Duty::Gaps, Ok::<_, Error>(()));
+            self.stored_gaps.lock().extend(gaps.into_iter().filter_map(|(key, mut gaps)| Some((key, gaps.pop()?))));
+            // The next count continues this one, which has yet to reach the metadata here.
+            sleep(REFRESH_PAUSE).await;
         }
     }
 

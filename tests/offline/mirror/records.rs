@@ -122,7 +122,6 @@ fn an_archive_reaches_the_end_of_an_emptied_source() {
     pair.wait_until_equal(0);
     pair.while_target_is_down("seq 4 | klamm produce orders; klamm topic trim orders --before end -y");
     pair.here.fails("klamm mirror promote prod", 2, "klamm mirror approve");
-    wait_for_row(&pair.here, "topics", &json!({"lag": 0}));
     pair.here.output("klamm mirror approve prod -y; klamm mirror promote prod; echo new | klamm produce orders");
     pair.while_target_is_down("true");
     assert_eq!(pair.here.output("klamm consume orders --exit -f '%o:%s '"), "0:1 5:new ");
