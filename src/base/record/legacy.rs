@@ -3,7 +3,7 @@
 //! A message has an offset, a length, a CRC-32, the magic, attributes, in v1 a timestamp, a key and a value. The value of a compressed
 //! one is a list of messages (KIP-31, KIP-32).
 //!
-//! Invariants: each record keeps its offset, and a message always gives the same batch.
+//! Invariants: each record keeps its offset. Uncompressed messages share a batch, so that the log does not outgrow its `retention.bytes`.
 
 use super::framing::descriptor_checksum;
 use super::{BatchBuilder, Compression, DECOMPRESSED_BYTES_MAX, HEADER_BYTES, stamp};
@@ -14,6 +14,7 @@ use std::io::Read;
 /// The same in all formats.
 const MAGIC_POSITION: usize = 16;
 const LENGTH_END: usize = 12;
+const BATCH_BYTES: usize = 16 << 10;
 const CODEC_BITS: u8 = 0b111;
 const LOG_APPEND_TIME: u8 = 0b1000;
 
@@ -32,14 +33,13 @@ pub fn message_size(bytes: &[u8]) -> Option<usize> {
     Some(LENGTH_END.saturating_add((&bytes[8..]).get_u32() as usize))
 }
 
-/// The batch with the records of the first message; `None` if that is damaged.
-pub fn convert(mut bytes: &[u8], epoch: LeaderEpoch) -> Option<Vec<u8>> {
-    let outer = Message::take(&mut bytes)?;
+/// Takes at least one message, and returns the batch with their records; `None` if the first is damaged.
+pub fn convert(bytes: &mut &[u8], epoch: LeaderEpoch) -> Option<Vec<u8>> {
+    let outer = Message::take(bytes)?;
     let codec = Compression::from_id(outer.attributes & CODEC_BITS)?;
-    let append_time = (outer.magic > 0 && outer.attributes & LOG_APPEND_TIME != 0).then_some(outer.timestamp);
     let mut builder = BatchBuilder::new(Offset::ZERO).compression(codec);
     let base_offset = if codec == Compression::None {
-        builder.append(outer.timestamp, outer.key, outer.value, &[]);
+        append_following(&mut builder, &outer, bytes);
         outer.offset
     } else {
         let (first, last) = append_all(&mut builder, &outer.decompress(codec)?)?;
@@ -48,9 +48,25 @@ pub fn convert(mut bytes: &[u8], epoch: LeaderEpoch) -> Option<Vec<u8>> {
     };
     let built = builder.build();
     let mut batch = Vec::with_capacity(built.len());
-    stamp(&mut batch, &built, Offset(base_offset), epoch, append_time);
+    stamp(&mut batch, &built, Offset(base_offset), epoch, outer.append_time());
     batch.extend_from_slice(&built[HEADER_BYTES..]);
     Some(batch)
+}
+
+/// Appends an uncompressed message, and takes those after it that fit its batch.
+fn append_following(builder: &mut BatchBuilder, first: &Message<'_>, bytes: &mut &[u8]) {
+    builder.append(first.timestamp, first.key, first.value, &[]);
+    let (mut rest, mut last_delta) = (*bytes, 0);
+    while message_size(rest).is_some_and(|size| builder.records_bytes() + size <= BATCH_BYTES)
+        && let Some(next) = Message::take(&mut rest)
+        && (next.magic, next.attributes, next.append_time()) == (first.magic, first.attributes, first.append_time())
+        && let Ok(delta) = i32::try_from(next.offset.saturating_sub(first.offset))
+        && delta > last_delta
+    {
+        builder.skip_to(delta);
+        builder.append(next.timestamp, next.key, next.value, &[]);
+        (*bytes, last_delta) = (rest, delta);
+    }
 }
 
 /// Returns the first and the last offset. Compaction may have left gaps between them.
@@ -85,6 +101,10 @@ impl<'a> Message<'a> {
         };
         let message = Message { offset, magic, attributes, timestamp, key: field()?, value: field()? };
         (crc.sum() == stored_crc).then_some(message)
+    }
+
+    fn append_time(&self) -> Option<TimestampMs> {
+        (self.magic > 0 && self.attributes & LOG_APPEND_TIME != 0).then_some(self.timestamp)
     }
 
     fn decompress(&self, codec: Compression) -> Option<Vec<u8>> {
@@ -122,19 +142,33 @@ mod tests {
                 expected.append(TimestampMs(time), None, Some(b"x"), &[]).skip_to(3);
                 expected.append(TimestampMs(time), None, Some(b"x"), &[]);
                 let outer = message(105, magic, codec, &codec.compress(&inner));
-                assert_eq!(convert(&outer, LeaderEpoch(0)).unwrap(), expected.build());
+                assert_eq!(convert(&mut &outer[..], LeaderEpoch(0)).unwrap(), expected.build());
             }
         }
     }
 
     #[test]
+    fn small_messages_do_not_grow() {
+        let old = Vec::from_iter((0..5000).flat_map(|offset| message(2 * offset, 0, Compression::None, b"x")));
+        let mut rest = &old[..];
+        let new = Vec::from_iter(std::iter::from_fn(|| convert(&mut rest, LeaderEpoch(0))).flatten());
+        let batches = Vec::from_iter(crate::record::BatchView::parse_all(&new).map(|batch| *batch.info()));
+        assert_eq!(batches.iter().map(|batch| batch.record_count).sum::<i32>(), 5000);
+        assert!(new.len() < old.len() && batches.last().unwrap().last_offset() == Offset(9998));
+    }
+
+    #[test]
     fn a_cut_or_changed_message_is_refused() {
         let whole = message(3, 1, Compression::None, b"value");
-        assert!(convert(&whole, LeaderEpoch(0)).is_some());
+        assert!(convert(&mut &whole[..], LeaderEpoch(0)).is_some());
         for at in 8..whole.len() {
             let mut changed = whole.clone();
             changed[at] ^= 1;
-            assert_eq!([&changed, &whole[..at]].map(|bytes| convert(bytes, LeaderEpoch(0))), [None, None], "{at}");
+            assert_eq!(
+                [&changed, &whole[..at]].map(|mut bytes| convert(&mut bytes, LeaderEpoch(0))),
+                [None, None],
+                "{at}"
+            );
         }
     }
 }

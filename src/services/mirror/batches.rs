@@ -44,11 +44,7 @@ impl Batches<'_> {
         if first_size > records.len() {
             return Err(Problem::Incomplete(from));
         }
-        let mut converted = Vec::new();
-        while let Some((size, batch)) = legacy::message_size(records).zip(legacy::convert(records, epoch)) {
-            converted.extend(batch);
-            records = &records[size..];
-        }
+        let converted = Vec::from_iter(std::iter::from_fn(|| legacy::convert(&mut records, epoch))).concat();
         let found = Some(Batches::scan(&converted, from)?).filter(|found| found.first.is_some());
         Ok(Batches { are_converted: true, ..found.ok_or(Problem::Damaged(from))?.into_owned() })
     }
@@ -56,6 +52,15 @@ impl Batches<'_> {
     fn into_owned(self) -> Batches<'static> {
         let Batches { bytes, first, last, highest_epoch, are_converted } = self;
         Batches { bytes: bytes.into_owned().into(), first, last, highest_epoch, are_converted }
+    }
+
+    /// Like [`read`](Batches::read), but an old message is not joined with later ones.
+    pub(super) fn read_first(records: &[u8], from: Offset, epoch: LeaderEpoch) -> Result<Batches<'_>, Problem> {
+        Batches::read(
+            legacy::message_size(records).and_then(|size| records.get(..size)).unwrap_or(records),
+            from,
+            epoch,
+        )
     }
 
     /// Whether the first one can be the last batch of the copy.

@@ -5,7 +5,7 @@ use crate::support::batch::{Batch, TRANSACTIONAL};
 use crate::support::console::Console;
 use crate::support::programs::shell::Shell;
 use crate::support::raw::Client;
-use crate::support::requests::{Topic, batches, fetch, produce, produce_at, produce_request};
+use crate::support::requests::{Topic, batches, fetch, produce, produce_at, produce_request, set};
 use crate::support::transactions::{abort_commit_and_begin, partitions};
 use crate::support::wait_until;
 use rustix::process::Signal;
@@ -237,7 +237,7 @@ fn a_temporary_broker_has_the_topics_when_it_prints_its_address() {
 
 #[test]
 fn a_transaction_whose_marker_the_source_has_compacted_does_not_join_the_next_one() {
-    for is_committed in [true, false] {
+    for (is_committed, is_resumed) in [(true, false), (false, false), (false, true)] {
         let create = "klamm topic create orders cleanup.policy=compact delete.retention.ms=1 segment.ms=1 min.cleanable.dirty.ratio=0";
         let mut pair = Pair::with_source(source(&["log.cleaner.backoff.ms=50"], create), "");
         let mut client = pair.source.client();
@@ -258,6 +258,10 @@ fn a_transaction_whose_marker_the_source_has_compacted_does_not_join_the_next_on
         };
         write(0, "first", None);
         pair.wait_until_equal(0);
+        if is_resumed {
+            // As after `klamm mirror resume`, the copy does not count as behind.
+            set(&mut pair.target.client(), &orders(), "mirror.synced.timestamp", Some(&i64::MAX.to_string()));
+        }
         pair.target.kill();
         write(1, "second", Some(is_committed));
         write(2, "second", Some(true));

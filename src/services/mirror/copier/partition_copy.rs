@@ -7,11 +7,11 @@
 use crate::config::Mirrored;
 
 use crate::mirror::batches::Batches;
-use crate::mirror::plan::{TOMBSTONE_TIME_MIN, UNCOMPACTED_UNSYNCED_MS_MAX, milliseconds, unsynced_ms_max};
+use crate::mirror::plan::{TOMBSTONE_TIME_MIN, UNCOMPACTED_UNSYNCED_MS_MAX, unsynced_ms_max};
 use crate::mirror::problem::{Problem, StopCause};
 use crate::mirror::report::Progress;
 use crate::mirror::source::SourceLeader;
-use crate::partition::{FetchedRecords, Partition};
+use crate::partition::{ActiveProducer, FetchedRecords, Partition};
 use crate::record::{BatchInfo, BatchView};
 use crate::types::{LeaderEpoch, Offset, TimestampMs};
 use crate::wire::ErrorCode;
@@ -225,7 +225,8 @@ impl PartitionCopy {
             return Err(Problem::from(code).into());
         }
         let from = if let Step::Skip(from) = self.step { from } else { end };
-        let batches = Batches::read(found.records.as_deref().unwrap_or_default(), from, self.last_epoch())?;
+        let read = if matches!(self.step, Step::Compare { .. }) { Batches::read_first } else { Batches::read };
+        let batches = read(found.records.as_deref().unwrap_or_default(), from, self.last_epoch())?;
         if let Step::Compare { last, .. } = self.step {
             self.compare(last, &batches)?;
             if self.step == Step::Copy {
@@ -295,12 +296,20 @@ impl PartitionCopy {
         if has_gaps && is_compacted() && self.may_lack_deletions(now) {
             return Err(StopCause::MissedTombstones(end));
         }
-        let compaction = self.partition.config().compaction;
-        let may_lack_markers = compaction
-            .is_some_and(|one| self.unsynced_ms(now) > milliseconds(one.tombstone_retention))
-            && (has_gaps || BatchView::parse_all(&batches.bytes).any(|batch| batch.info().record_count == 0))
-            && self.has_open_transaction();
+        let has_emptied = || BatchView::parse_all(&batches.bytes).any(|batch| batch.info().record_count == 0);
+        let may_lack_markers = at == end && (has_gaps || has_emptied()) && !self.old_transactions(now).is_empty();
         Ok(Some(Append { at, batches, has_gaps, may_lack_markers }))
+    }
+
+    /// The producers whose open transactions may have ended so long ago that the source's cleaner has removed their markers.
+    pub(super) fn old_transactions(&self, now: TimestampMs) -> Vec<ActiveProducer> {
+        // `klamm mirror resume` resets the time since the last sync, but not the age of the records.
+        let age_ms =
+            |producer: &ActiveProducer| self.unsynced_ms(now).max(now.0.saturating_sub(producer.last_timestamp.0));
+        let mut producers = self.partition.producers();
+        producers
+            .retain(|one| one.transaction_start.is_some() && Some(age_ms(one)) > self.mirrored.marker_retention_ms);
+        producers
     }
 
     /// The leader epoch for a batch that the mirror builds.
