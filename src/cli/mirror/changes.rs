@@ -185,6 +185,9 @@ fn refuse_promoted(topics: &[&TopicReport]) -> Result<(), Failure> {
 }
 
 fn preview(topics: &[&TopicReport], warning: &str) -> String {
-    let lines = topics.iter().map(|topic| format!("{}: {}\n", topic.name, topic.state.name()));
+    let lines = topics.iter().map(|topic| {
+        let missed = topic.loss().map(|_| format!(", {} offsets were never copied", topic.missed()));
+        format!("{}: {}{}\n", topic.name, topic.state.name(), missed.unwrap_or_default())
+    });
     lines.chain([warning.to_owned()]).collect()
 }

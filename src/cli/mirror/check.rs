@@ -24,6 +24,11 @@ pub(super) async fn at_broker(cluster: &Cluster, name: &str, output: Output) -> 
         return Err(usage(format!("the configuration of broker {broker} has no section [mirror.{name}]")));
     };
     add_target(&mut check, cluster, &status).await?;
+    if check.problems.is_empty() {
+        // Only one broker has checked.
+        let of_others = status.problems.iter().filter(|(_, brokers)| !brokers.contains(&broker));
+        check.problems.extend(of_others.map(|(problem, brokers)| format!("brokers {brokers:?}: {problem}")));
+    }
     print(&check, output)
 }
 
@@ -54,7 +59,14 @@ pub(super) async fn from_file(
 }
 
 async fn add_target(check: &mut Check, cluster: &Cluster, status: &MirrorStatus) -> Result<(), Error> {
-    let local = cluster.metadata(None).await?.topics;
+    let metadata = cluster.metadata(None).await?;
+    if status.section.is_none() && metadata.cluster_id.is_some_and(|id| id.as_str() == check.source_id) {
+        check.notes.push(
+            "did not look at the target, because the address leads to the source's cluster id. Set it with -b".into(),
+        );
+        return Ok(());
+    }
+    let local = metadata.topics;
     check.add_target(status, &Vec::from_iter(local.iter().filter_map(|topic| Some(topic.name.as_ref()?.as_str()))));
     Ok(())
 }

@@ -64,7 +64,8 @@ pub(super) async fn run(cluster: &Cluster, arguments: &Arguments, output: Output
         cluster.admin().alter_all_topics(&changes).await?;
         if !wait_until_complete(cluster, arguments, &pending).await? {
             eprintln!(
-                "klamm: nothing was promoted. Run the command again, add --force, or cancel it with `klamm mirror resume`"
+                "klamm: nothing was promoted. Run the command again, add --force, or cancel it with `klamm mirror resume {}`",
+                printable(&arguments.mirror)
             );
             return Ok(ExitCode::from(FAILED));
         }
@@ -118,20 +119,32 @@ async fn first_status(cluster: &Cluster, arguments: &Arguments) -> Result<Mirror
 
 /// Names the groups that still read these topics at the source, or that lack its offsets.
 fn name_groups(status: &MirrorStatus, topics: &[String]) {
+    let moved = status.groups.values().filter(|group| group.state == GroupState::Moved).map(|group| group.id.as_str());
+    if let moved @ [_, ..] = &Vec::from_iter(moved)[..] {
+        eprintln!(
+            "klamm: these groups keep their own offsets here, not those of the source: {}",
+            printable(moved.join(", "))
+        );
+    }
     for (id, group) in &status.groups {
         if group.reads.iter().any(|topic| topics.binary_search(topic).is_ok()) {
             eprintln!(
                 "klamm: group {} still has members at the source, which get no new records. Move them",
                 printable(id)
             );
-        } else if group.state == GroupState::Behind && !group.is_unknown {
-            eprintln!("klamm: group {} is behind: {}", printable(id), printable(group.remarks.join("; ")));
+        } else if group.is_left_behind || (group.state == GroupState::Behind && !group.is_unknown) {
+            eprintln!("klamm: group {}: {}", printable(id), printable(group.remarks.join("; ")));
         }
     }
 }
 
 /// Refuses topics that cannot become complete, and asks before a forced promotion. Returns whether to proceed.
 fn confirm(arguments: &Arguments, status: &MirrorStatus, pending: &[&TopicReport]) -> Result<bool, Failure> {
+    if let Some(name) = status.unmatched.as_ref().filter(|_| arguments.topics.is_empty() && !arguments.force) {
+        return Err(usage(format!(
+            "cannot promote {name}: the source lists no such topic. Correct `topics`, or name the other topics"
+        )));
+    }
     let missing =
         status.topics.values().filter(|topic| arguments.topics.is_empty() && topic.state == TopicState::Missing);
     let topics: Vec<&TopicReport> = pending.iter().copied().chain(missing).collect();

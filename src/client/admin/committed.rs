@@ -77,6 +77,31 @@ impl Admin {
         Ok(starts)
     }
 
+    /// The topics in which an open transaction may replace a committed offset of a group.
+    pub async fn unstable_topics(&self, coordinator: i32, group: &str) -> Result<Vec<String>, Error> {
+        let request = |version| {
+            let (request, id) = (OffsetFetchRequest::default().with_require_stable(true), text(group).into());
+            if version < VERSION_MANY_GROUPS {
+                return request.with_group_id(id).with_topics(None);
+            }
+            request.with_groups(vec![OffsetFetchRequestGroup::default().with_group_id(id).with_topics(None)])
+        };
+        let response = self.ask(Destination::Broker(coordinator), request).await?;
+        check(
+            response.groups.first().map_or(response.error_code, |one| one.error_code),
+            None,
+            format!("group {group}"),
+        )?;
+        let old =
+            response.topics.iter().flat_map(|topic| topic.partitions.iter().map(|one| (&topic.name, one.error_code)));
+        let new = response.groups.iter().flat_map(|one| &one.topics);
+        let all = old.chain(new.flat_map(|topic| topic.partitions.iter().map(|one| (&topic.name, one.error_code))));
+        Ok(all
+            .filter(|(_, code)| *code == ErrorCode::UnstableOffsetCommit.code())
+            .map(|(name, _)| name.to_string())
+            .collect())
+    }
+
     /// The committed offsets of many groups with one coordinator. A group that fails does not hide the others.
     pub async fn commits_of_each(&self, coordinator: i32, ids: &[GroupId]) -> Vec<(GroupId, Result<Commits, Error>)> {
         let to = Destination::Broker(coordinator);

@@ -12,6 +12,7 @@ use crate::metadata::MirrorNotes;
 use crate::runtime::logging::{error, info, warn};
 use crate::runtime::on_blocking_pool;
 use crate::types::{TimestampMs, TopicId, TopicPartition};
+use crate::wire::ErrorCode;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -43,6 +44,10 @@ pub(super) struct Link {
     stored_gaps: Mutex<BTreeMap<String, Range<i64>>>,
     /// Keeps older metadata of the source from replacing newer.
     refreshing: tokio::sync::Mutex<()>,
+    /// A command waits for a round of the planner.
+    pub(super) needs_planning: Notify,
+    /// When the last complete one began.
+    pub(super) planned_at: watch::Sender<Option<Instant>>,
     /// A command waits for a comparison of the groups.
     pub(super) needs_groups: Notify,
     /// The last one.
@@ -118,6 +123,8 @@ impl Link {
             has_gaps: Notify::new(),
             stored_gaps: Mutex::default(),
             refreshing: tokio::sync::Mutex::default(),
+            needs_planning: Notify::new(),
+            planned_at: watch::Sender::new(None),
             needs_groups: Notify::new(),
             groups: watch::Sender::new(None),
         }
@@ -135,15 +142,23 @@ impl Link {
         self.source.borrow().clone().filter(|_| !has_failed)
     }
 
+    /// Waits for the mirror's interval, or a short time if a command asks for the next round.
+    pub(super) async fn pause(&self, is_needed: &Notify) {
+        sleep(REFRESH_PAUSE).await;
+        let _ = timeout(self.config.interval.saturating_sub(REFRESH_PAUSE), is_needed.notified()).await;
+    }
+
     /// Waits for the first metadata of the source.
     pub(super) async fn wait_for_contact(&self) {
         let _ = self.source.subscribe().wait_for(Option::is_some).await;
     }
 
     pub(super) fn expects_topic(&self, name: &str) -> bool {
-        if self.state.lock().problems.contains_key(&Duty::Source) {
-            return false;
-        }
+        let has_failed = self.state.lock().problems.contains_key(&Duty::Source);
+        !has_failed && self.may_create(name)
+    }
+
+    pub(super) fn may_create(&self, name: &str) -> bool {
         let is_selected = match &*self.source.borrow() {
             Some(source) => source.image.topics.contains_key(name),
             None => self.config.selects_topic(name),
@@ -256,15 +271,30 @@ impl Link {
             let notes = image.mirror(&self.config.name);
             let gaps = std::mem::take(&mut *self.gaps.lock());
             let changes = gaps.iter().map(|(key, gaps)| (key.clone(), Some(notes.with_gaps(key, gaps))));
-            let changes: SettingChanges = changes.collect();
-            while let Err(error) = self.local.admin().alter_mirror_notes(&self.config.name, changes.clone()).await {
-                self.record_result(Duty::Gaps, Err(error));
-                sleep(self.config.interval).await;
+            let result = self.local.admin().alter_mirror_notes(&self.config.name, changes.collect()).await;
+            // Waiting for its upgrade would lose more.
+            let is_old = result.as_ref().is_err_and(|error| error.error_code() == Some(ErrorCode::InvalidConfig));
+            if result.is_ok() || is_old {
+                self.stored_gaps
+                    .lock()
+                    .extend(gaps.iter().filter_map(|(key, gaps)| Some((key.clone(), gaps.last()?.clone()))));
             }
-            self.record_result(Duty::Gaps, Ok::<_, Error>(()));
-            self.stored_gaps.lock().extend(gaps.into_iter().filter_map(|(key, mut gaps)| Some((key, gaps.pop()?))));
+            if result.is_err() {
+                let mut pending = self.gaps.lock();
+                for (key, mut earlier) in gaps {
+                    earlier.extend(pending.remove(&key).unwrap_or_default());
+                    earlier.dedup();
+                    pending.insert(key, earlier);
+                }
+                self.has_gaps.notify_one();
+            }
             // The next count continues this one, which has yet to reach the metadata here.
-            sleep(REFRESH_PAUSE).await;
+            let pause = if result.is_ok() { REFRESH_PAUSE } else { self.config.interval };
+            let explain = |error: Error| {
+                if is_old { "the controller has an earlier release. Upgrade it".into() } else { error.to_string() }
+            };
+            self.record_result(Duty::Gaps, result.map_err(explain));
+            sleep(pause).await;
         }
     }
 

@@ -6,6 +6,7 @@ use super::plan::milliseconds;
 use super::report::{GroupReport, MirrorReport, TopicReport, TopicState};
 use super::source_health;
 use crate::config::MirrorState;
+use crate::types::TopicName;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -36,6 +37,7 @@ fn configured(link: &Link, local_topics: &[LocalTopic], fresh_since: Option<Inst
     let source = link.source.borrow().clone();
     let image = link.local.membership.image();
     let notes = image.mirror(&link.config.name);
+    let has_ended = notes.has_ended();
     let state = link.state.lock();
     let mut deleted = Vec::new();
     let mut topics = BTreeMap::new();
@@ -86,13 +88,23 @@ fn configured(link: &Link, local_topics: &[LocalTopic], fresh_since: Option<Inst
     let mut problems: Vec<String> = state.problems.values().cloned().collect();
     if source.is_none() && !state.problems.contains_key(&Duty::Source) {
         problems.push("the source has not responded yet".into());
-    } else if source.is_some() && topics.is_empty() && !notes.has_ended() {
+    } else if source.is_some() && topics.is_empty() && !has_ended {
         problems.push("no topic of the source matches. Check the mirror's `brokers` and `topics`".into());
     }
+    let entries = link.config.topics.included.unmatched(topics.keys().chain(&deleted).map(String::as_str));
+    let is_expected = |entry: &&str| TopicName::new(entry).is_ok() && link.config.selects_topic(entry);
+    let unmatched = entries.into_iter().find(is_expected).filter(|_| source.is_some() && !has_ended).map(str::to_owned);
+    problems.extend(
+        unmatched
+            .iter()
+            .map(|name| format!("the source lists no topic {name}. Check `topics`, and the user's permissions")),
+    );
     let (groups, groups_age_ms) = groups(link, fresh_since);
     MirrorReport {
         source_id: link.source_id(),
         deleted,
+        has_ended,
+        unmatched,
         name: link.config.name.clone(),
         section: Some(link.config.checksum()),
         problems,
@@ -115,7 +127,9 @@ fn groups(link: &Link, fresh_since: Option<Instant>) -> (Vec<GroupReport>, Optio
 
 fn unconfigured(local: &LocalCluster, name: String, topics: &[LocalTopic]) -> MirrorReport {
     let is_needed = topics.iter().any(|topic| topic.mirrored.is_read_only());
-    let problem = format!("the configuration has no section [mirror.{name}]. Add it, or promote or delete the topics");
+    let problem = format!(
+        "the configuration has no section [mirror.{name}]. Add it, promote the topics with --force, or delete them"
+    );
     let topics = topics.iter().map(|topic| stored(local, topic)).collect();
     MirrorReport { name, problems: Vec::from_iter(is_needed.then_some(problem)), topics, ..MirrorReport::default() }
 }
@@ -138,15 +152,13 @@ fn stored(local: &LocalCluster, LocalTopic { topic, mirrored }: &LocalTopic) -> 
         MirrorState::Promoting => TopicState::Promoting,
         MirrorState::Promoted => TopicState::Promoted,
     };
+    let named = TopicReport { name: topic.name.to_string(), mirror: mirrored.mirror.clone(), ..TopicReport::default() };
     let problem = (state == TopicState::Stopped).then(|| {
         let cause = mirrored.stop_cause.as_deref().unwrap_or("it was stopped by hand");
-        format!(
-            "{cause}. Keep this copy with `klamm mirror promote --force`. Or discard it: with `klamm mirror reset` if the source has the \
-             topic, and otherwise with `klamm topic delete`"
-        )
+        let [keep, reset] = ["promote --force", "reset"].map(|words| named.command(words));
+        format!("{cause}. Keep this copy with {keep}. Or discard it: with {reset} if the source has the topic, else with `klamm topic delete`")
     });
     TopicReport {
-        name: topic.name.to_string(),
         state,
         partitions: topic.partitions.len(),
         local_partitions: topic.partitions.len(),
@@ -156,6 +168,6 @@ fn stored(local: &LocalCluster, LocalTopic { topic, mirrored }: &LocalTopic) -> 
         gaps: local.membership.image().mirror(&mirrored.mirror).gaps(topic.name.as_str()).collect(),
         is_forced: mirrored.is_forced,
         open_transactions: open_transactions.collect(),
-        ..TopicReport::default()
+        ..named
     }
 }

@@ -49,6 +49,7 @@ use query::{Query, Reply};
 use report::{MirrorReport, TopicReport};
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout_at};
 use used_ids::UsedIds;
 
@@ -98,6 +99,11 @@ impl Mirrors {
         self.links.iter().any(|link| link.expects_topic(name))
     }
 
+    /// The same, but also while the source of a mirror that selects the topic is unreachable.
+    pub fn may_create(&self, name: &str) -> bool {
+        self.links.iter().any(|link| link.may_create(name))
+    }
+
     /// Waits until the first records of each topic are copied, or have failed.
     pub async fn wait_for_topics(&self) {
         let is_pending = |topic: &TopicReport| topic.lag().is_none() && topic.cause().is_none();
@@ -117,11 +123,13 @@ impl Mirrors {
 
     async fn fresh_reports(&self) -> Vec<MirrorReport> {
         let now = Instant::now();
-        self.links.iter().for_each(|link| link.needs_groups.notify_one());
+        self.links.iter().flat_map(|link| [&link.needs_groups, &link.needs_planning]).for_each(Notify::notify_one);
         for link in &self.links {
             let mut rounds = link.groups.subscribe();
             let fresh = rounds.wait_for(|last| last.as_ref().is_some_and(|last| last.began >= now));
             let _ = timeout_at(now + COMPARISON_TIME_MAX, fresh).await;
+            let _ = timeout_at(now + COMPARISON_TIME_MAX, link.planned_at.subscribe().wait_for(|at| *at >= Some(now)))
+                .await;
         }
         local_report::build(&self.local, &self.links, Some(now))
     }

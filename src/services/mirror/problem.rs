@@ -49,7 +49,7 @@ pub(super) enum Problem {
     OldEpoch(LeaderEpoch),
     #[error("the mirror's `topics` no longer include it. Promote or delete the topic")]
     Deselected,
-    #[error("a topic with this name exists here. Delete it, or add it to `exclude_topics`")]
+    #[error("a topic with this name exists here. Add it to `exclude_topics`, or delete it if nobody needs its records")]
     LocalTopic,
     #[error(
         "its name collides with the topic {0} here, because '.' and '_' count as equal. Delete that topic, or add this one to \
@@ -88,7 +88,7 @@ pub(super) enum StopCause {
         "the copy was behind for longer than delete.retention.ms, so it may lack tombstones or markers after offset {0}"
     )]
     MissedTombstones(Offset),
-    #[error("the source has deleted the end of a transaction after offset {0} before it was copied")]
+    #[error("the source may have deleted the end of a transaction after offset {0} before it was copied")]
     MissedMarker(Offset),
     #[error(
         "the log here has lost the records from offset {0} on. The bucket has them: replace this cluster with \

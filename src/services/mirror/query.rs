@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 pub enum Query {
     /// The broker's part of each mirror.
     Reports,
-    /// The same after a new comparison of the groups.
+    /// The same after a new comparison of topics and groups.
     FreshReports,
     /// Checks the source of the mirror with this name.
     Check(String),

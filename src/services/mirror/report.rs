@@ -5,8 +5,6 @@
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-const CLEANUP_PAUSED: &str = "retention and compaction are paused. Check the settings, then run `klamm mirror approve`";
-
 /// The settings that decide which records a topic deletes.
 pub const LIMITS: [&str; 3] = ["cleanup.policy", "retention.bytes", "retention.ms"];
 
@@ -26,6 +24,10 @@ pub struct MirrorReport {
     pub source_id: Option<String>,
     /// The topics of the source that were deleted here after their promotion.
     pub deleted: Vec<String>,
+    /// All its topics were promoted.
+    pub has_ended: bool,
+    /// A plain name in its `topics` that the source does not list.
+    pub unmatched: Option<String>,
     /// What fails apart from single topics.
     pub problems: Vec<String>,
     /// The bytes of records that the broker has appended since its start.
@@ -43,6 +45,8 @@ pub struct MirrorReport {
 #[serde(default)]
 pub struct TopicReport {
     pub name: String,
+    /// The name of its mirror.
+    pub mirror: String,
     pub state: TopicState,
     /// The number of partitions here or at the source, whichever is higher.
     pub partitions: usize,
@@ -177,8 +181,9 @@ impl TopicReport {
     pub fn loss(&self) -> Option<String> {
         (!self.gaps.is_empty()).then(|| {
             format!(
-                "the source deleted {} offsets before they were copied. To accept that, run `klamm mirror approve`",
-                self.missed()
+                "the source deleted {} offsets before they were copied. To accept that, run {}",
+                self.missed(),
+                self.command("approve")
             )
         })
     }
@@ -187,7 +192,14 @@ impl TopicReport {
     pub fn remarks(&self) -> Vec<String> {
         let mut remarks = Vec::from_iter(self.cause());
         if self.is_forced {
-            remarks.push(CLEANUP_PAUSED.into());
+            remarks.push(format!(
+                "retention and compaction are paused. Check the settings, then run {}",
+                self.command("approve")
+            ));
+        }
+        if self.state == TopicState::Promoting {
+            remarks
+                .push(format!("its promotion is unfinished. Repeat it, or cancel it with {}", self.command("resume")));
         }
         remarks.extend(self.loss());
         if self.progress.is_throttled {
@@ -197,6 +209,16 @@ impl TopicReport {
             remarks.push(format!("settings not copied: {}", self.skipped_settings.join(", ")));
         }
         remarks
+    }
+
+    /// A subcommand of `klamm mirror` for only this topic, in quotes.
+    pub(super) fn command(&self, words: &str) -> String {
+        format!(
+            "`klamm mirror {words} {} {}{}`",
+            self.mirror,
+            if self.name.starts_with('-') { "-- " } else { "" },
+            self.name
+        )
     }
 
     /// Adds the report of another broker.

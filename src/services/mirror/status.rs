@@ -2,6 +2,8 @@
 //!
 //! Invariant: a partition that no broker has measured makes the lag of its topic unknown, not zero.
 
+use super::COMPARISON_TIME_MAX;
+use super::plan::milliseconds;
 use super::query::{self, Query, Reply};
 use super::report::{GroupReport, MirrorReport, TopicReport, TopicState};
 use crate::client::admin::{Partial, ask_each};
@@ -9,6 +11,7 @@ use crate::client::{Error, Router};
 use crate::wire::ErrorCode;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
+use tokio::time::{Instant, sleep};
 
 /// A mirror in the whole cluster.
 #[derive(Clone, Debug, Default)]
@@ -19,6 +22,10 @@ pub struct MirrorStatus {
     pub source_id: Option<String>,
     /// The topics of the source that were deleted here after their promotion.
     pub deleted: BTreeSet<String>,
+    /// All its topics were promoted.
+    pub has_ended: bool,
+    /// A plain name in its `topics` that the source does not list.
+    pub unmatched: Option<String>,
     /// What fails apart from single topics, with the brokers on which it does.
     pub problems: BTreeMap<String, Vec<i32>>,
     pub topics: BTreeMap<String, TopicReport>,
@@ -46,9 +53,8 @@ pub async fn gather_fresh(router: &Router) -> Result<BTreeMap<String, MirrorStat
 async fn gather_with(router: &Router, query: &Query) -> Result<BTreeMap<String, MirrorStatus>, Error> {
     let ask = |broker| async move {
         let reply = match query::ask(router, broker, query).await {
-            // The broker has an earlier release.
             Err(error) if error.error_code() == Some(ErrorCode::InvalidRequest) => {
-                query::ask(router, broker, &Query::Reports).await
+                await_next_round(router, broker).await
             }
             other => other,
         };
@@ -85,6 +91,26 @@ async fn gather_with(router: &Router, query: &Query) -> Result<BTreeMap<String, 
     Ok(mirrors)
 }
 
+/// The reports of a broker with an earlier release, which compares its groups only at its interval.
+async fn await_next_round(router: &Router, broker: i32) -> Result<Reply, Error> {
+    let began = Instant::now();
+    loop {
+        let waited_ms = milliseconds(began.elapsed());
+        let Reply::Reports(mut reports) = query::ask(router, broker, &Query::Reports).await? else {
+            return Ok(Reply::UnknownMirror);
+        };
+        let is_old = |report: &MirrorReport| {
+            !report.groups.is_empty() && report.groups_age_ms.is_none_or(|age| age >= waited_ms)
+        };
+        if !reports.iter().any(is_old) || began.elapsed() >= COMPARISON_TIME_MAX {
+            let outdated = reports.iter_mut().filter(|report| is_old(report)).flat_map(|report| &mut report.groups);
+            outdated.for_each(|group| *group = group.outdated());
+            return Ok(Reply::Reports(reports));
+        }
+        sleep(COMPARISON_TIME_MAX / 50).await;
+    }
+}
+
 impl MirrorStatus {
     /// Whether nothing fails, no promotion is unfinished, nothing was lost or left behind, and each lag and group is known.
     pub fn is_healthy(&self) -> bool {
@@ -107,11 +133,13 @@ impl MirrorStatus {
         self.groups.extend(report.groups.into_iter().map(|group| (group.id.clone(), group)));
         self.source_id = self.source_id.take().or(report.source_id);
         self.deleted.extend(report.deleted);
+        self.has_ended |= report.has_ended;
+        self.unmatched = self.unmatched.take().or(report.unmatched);
         self.groups_age_ms = self.groups_age_ms.zip(report.groups_age_ms).map(|(one, other)| one.max(other));
         for topic in report.topics {
             match self.topics.entry(topic.name.clone()) {
                 Entry::Occupied(known) => known.into_mut().merge(topic),
-                Entry::Vacant(place) => drop(place.insert(topic)),
+                Entry::Vacant(place) => drop(place.insert(TopicReport { mirror: report.name.clone(), ..topic })),
             }
         }
     }

@@ -108,3 +108,14 @@ fn consumers_that_stay_at_the_source_are_named_until_they_stop() {
     drop(forgotten);
     wait_for_output(&pair.here, "klamm mirror status && echo healthy", "healthy");
 }
+
+#[test]
+fn a_group_with_an_offset_that_the_source_has_dropped_is_not_copied() {
+    let pair =
+        Pair::start("klamm topic create orders bills; klamm group seek billing -t orders -t bills --to 0 -y", "");
+    wait_for_row(&pair.here, "groups", &json!({"state": "copied"}));
+    pair.there.output("klamm group delete billing -y; klamm group seek billing -t orders --to 0 -y");
+    wait_for_row(&pair.here, "groups", &json!({"state": "behind", "cause": "bills-0"}));
+    pair.here.output("klamm group delete billing -y");
+    wait_for_row(&pair.here, "groups", &json!({"state": "copied"}));
+}

@@ -30,7 +30,8 @@ fn a_retry_across_the_switch_is_stored_once_and_late_records_are_reported() {
     assert!(pair.here.output("klamm group export billing").contains("orders,0,1"));
     send(&pair.target, "a", 0);
     send(&pair.target, "b", 1);
-    pair.there.output("seq 2 | klamm produce orders");
+    pair.there.output("seq 2 | klamm produce orders; klamm topic trim orders --before end -y");
+    pair.here.fails("klamm mirror promote prod", 1, "has 2 offsets");
     wait_for_row(&pair.here, "topics", &json!({"state": "promoted", "cause": "has 2 offsets"}));
     let metrics = Console::of(&pair.target).get("/metrics").1;
     assert!(metrics.contains(r#"klamm_mirror_late_records{mirror="prod",topic="orders"} 2"#));
@@ -189,4 +190,13 @@ fn a_mirror_whose_address_leads_to_itself_is_not_promoted() {
     pair.while_target_is_down("echo 4 | klamm produce orders");
     wait_for_output(&pair.here, "klamm mirror status prod", "this cluster itself");
     pair.here.fails("klamm mirror promote prod --timeout 5s", 1, "nothing was promoted");
+}
+
+#[test]
+fn a_promotion_gives_up_neither_acls_nor_a_misspelled_topic() {
+    let pair =
+        Pair::with_source(source(&WITH_ACLS, "klamm topic create orders"), "acls = true\ntopics = 'orders,bils'");
+    wait_for_row(&pair.here, "topics", &json!({"lag": 0}));
+    pair.here.fails("klamm mirror promote prod", 2, "cannot promote bils");
+    wait_for_output(&pair.here, "klamm mirror promote prod orders --timeout 1s 2>&1", "ACLs or quotas are not copied");
 }

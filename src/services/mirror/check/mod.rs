@@ -37,6 +37,8 @@ pub struct Target<'a> {
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Check {
+    /// The cluster id of the source.
+    pub source_id: String,
     pub topics: BTreeMap<String, CheckedTopic>,
     /// The groups whose offsets would be copied.
     pub groups: Vec<String>,
@@ -75,14 +77,21 @@ impl Check {
 
     /// Adds what the running target reports, and the conflicts with its `local` topics.
     pub fn add_target(&mut self, status: &MirrorStatus, local: &[&str]) {
+        if status.has_ended {
+            self.notes =
+                vec!["the mirror has ended with its last promotion, and copies no more topics, ACLs or quotas".into()];
+        }
         for name in &status.deleted {
             self.topics.remove(name);
             self.notes.push(format!("{name} was deleted after its promotion, and is not copied again"));
         }
         for (name, topic) in &mut self.topics {
-            let Some(known) = status.topics.get(name) else { continue };
+            let Some(known) = status.topics.get(name) else {
+                topic.problem = status.has_ended.then(|| Problem::Ended.to_string()).or(topic.problem.take());
+                continue;
+            };
             let lasting = known.problem.clone().filter(|_| !known.state.is_copying());
-            topic.problem = topic.problem.take().or(lasting).or_else(|| known.risk.clone());
+            topic.problem = topic.problem.take().or(lasting).or_else(|| known.risk.clone()).or_else(|| known.loss());
         }
         for name in local {
             if status.topics.get(*name).is_none_or(|known| known.state == TopicState::Missing) {
@@ -109,6 +118,7 @@ impl Check {
         let owned = config.clone();
         let cluster = Cluster::connect(on_blocking_pool(move || client_settings(&owned)).await?).await?;
         let image = SourceImage::read(&cluster, config).await?;
+        self.source_id.clone_from(&image.cluster_id);
         if image.topics.is_empty() {
             self.problems
                 .push("no topic matches. Check the mirror's `topics`, and that its user may describe them".into());
@@ -244,6 +254,12 @@ impl Check {
             }
         }
         self.groups.sort();
+        let unmatched = config.groups.included.unmatched(self.groups.iter().map(String::as_str));
+        let unmatched = unmatched.into_iter().filter(|entry| *entry != ".*");
+        self.notes.extend(
+            unmatched
+                .map(|entry| format!("the entry {entry} of `groups` matches no group with offsets in these topics")),
+        );
         if let Some(broker) = cluster.brokers().pop()
             && admin.check_group_access(broker).await.is_err_and(|error| error.code().is_some())
         {

@@ -24,12 +24,10 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::Instant;
 
 /// Their records are replicated together.
 const GROUPS_AT_ONCE: usize = 64;
-/// The least time between two rounds, however often commands ask for one.
-const PAUSE_MIN: Duration = Duration::from_millis(100);
 /// For how long a commit at the source counts as a sign of a consumer there. One that assigns its own partitions leaves no other.
 const COMMIT_MEMORY: Duration = Duration::from_secs(10 * 60);
 
@@ -57,8 +55,7 @@ type Histories = HashMap<GroupId, History>;
 pub(super) async fn run(link: Arc<Link>) {
     let mut histories = Histories::new();
     loop {
-        sleep(PAUSE_MIN).await;
-        let _ = timeout(link.config.interval.saturating_sub(PAUSE_MIN), link.needs_groups.notified()).await;
+        link.pause(&link.needs_groups).await;
         let began = Instant::now();
         let coordinator_epochs = link.local.coordinator_epochs();
         let earlier = link.groups.borrow().clone();

@@ -50,6 +50,14 @@ impl Round<'_> {
             return Ok(compared);
         }
         let present = self.present_offsets(group, &offsets).await?;
+        let is_stale = |(partition, here): &(&Partition, &Present)| {
+            !here.is_own
+                && !offsets.contains_key(*partition)
+                && self.state(&partition.0).is_some_and(MirrorState::is_copying)
+        };
+        compared.behind = present.iter().find(is_stale).map(|((topic, index), _)| {
+            format!("the source no longer has its offset in {topic}-{index}. Delete the group here, so that it is copied again")
+        });
         let mut wanted = Commits::new();
         for (partition, (offset, metadata)) in offsets {
             let here = present.get(&partition).copied();
@@ -93,13 +101,15 @@ impl Round<'_> {
             None
         } else if self.state(topic) == Some(MirrorState::Promoted) {
             Some(format!(
-                "it is at {there} in {topic}-{index} of the source, and offsets are not copied after a promotion. Before it moves, use \
+                "it is at {there} in {topic}-{index} of the source, and offsets are not copied after a promotion. When it has stopped there, use \
                  `klamm group export` and `import`"
             ))
         } else if there > range.end {
             Some(format!("it is at {there} in {topic}-{index}, whose copy ends at {}", range.end))
         } else {
-            Some(format!("it would repeat finished records of {topic}-{index}. Let it drain the queue at the source"))
+            Some(format!(
+                "it would repeat finished records of {topic}-{index}. To avoid that, drain it at the source before the promotion"
+            ))
         }
     }
 

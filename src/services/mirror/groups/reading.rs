@@ -6,7 +6,7 @@ use crate::client::{Cluster, Destination, Error, Isolation, Partition, text};
 use crate::config::MirrorState;
 use crate::coordinator::{CommittedOffset, ListedGroup};
 use crate::mirror::link::{Link, Source};
-use crate::mirror::local::CoordinatorKind;
+use crate::mirror::local::{CoordinatorKind, LocalTopic};
 use crate::mirror::report::GroupReport;
 use crate::mirror::source_health;
 use crate::types::{GroupId, GroupKind};
@@ -83,6 +83,19 @@ impl SourceGroup {
         }
     }
 
+    /// Makes its offsets unknown while a transaction is about to change one in these topics.
+    async fn check_pending(&mut self, source: &Admin, broker: i32, topics: &BTreeMap<String, LocalTopic>) {
+        let has_offsets = self.offsets.iter().flat_map(Commits::keys).any(|(topic, _)| topics.contains_key(topic));
+        if self.is_share_group || !has_offsets {
+            return;
+        }
+        match source.unstable_topics(broker, self.id.as_str()).await {
+            Ok(unstable) if !unstable.iter().any(|topic| topics.contains_key(topic)) => {}
+            Ok(_) => self.offsets = Err(Error::Usage(format!("group {} has offsets in an open transaction", self.id))),
+            Err(error) => self.offsets = Err(error),
+        }
+    }
+
     /// A group has none while it rebalances.
     async fn read_assignment(&mut self, source: &Admin) {
         let members = source.describe_group(self.id.as_str()).await.map(|group| group.members).unwrap_or_default();
@@ -123,6 +136,7 @@ async fn read_groups(
 ) -> Result<Vec<SourceGroup>, Error> {
     let mut groups = Vec::new();
     let mut ids = Vec::new();
+    let mut share_groups = Vec::new();
     let mut active = HashSet::new();
     for listed in source.list_groups(broker).await? {
         has_groups.store(true, Ordering::Relaxed);
@@ -134,15 +148,23 @@ async fn read_groups(
         match link.local.router.find(Destination::Group(listed.id.as_str())).await {
             Err(error) => groups.push(SourceGroup::new(listed.id, Err(error))),
             Ok(coordinator) if coordinator != link.local.partitions.config().node_id.0 => {}
-            Ok(_) if listed.kind == Some(GroupKind::Share) => {
-                let read = SourceGroup::read_share_group(link, source, &listed.id).await;
-                groups.push(read.unwrap_or_else(|error| SourceGroup::new(listed.id, Err(error))));
-            }
+            Ok(_) if listed.kind == Some(GroupKind::Share) => share_groups.push(listed.id),
             Ok(_) => ids.push(listed.id),
         }
     }
+    for some in share_groups.chunks(GROUPS_AT_ONCE) {
+        let reads: Vec<_> = some.iter().map(|id| SourceGroup::read_share_group(link, source, id)).collect();
+        let read = some.iter().zip(join_all(reads).await);
+        groups.extend(read.map(|(id, group)| group.unwrap_or_else(|error| SourceGroup::new(id.clone(), Err(error)))));
+    }
     let committed = source.commits_of_each(broker, &ids).await;
     groups.extend(committed.into_iter().map(|(id, offsets)| SourceGroup::new(id, offsets)));
+    let mut promoting = link.topics();
+    promoting.retain(|_, local| local.mirrored.state == MirrorState::Promoting);
+    for some in groups.chunks_mut(GROUPS_AT_ONCE).filter(|_| !promoting.is_empty()) {
+        let checks: Vec<_> = some.iter_mut().map(|group| group.check_pending(source, broker, &promoting)).collect();
+        join_all(checks).await;
+    }
     groups.iter_mut().for_each(|group| group.has_members = active.contains(&group.id));
     Ok(groups)
 }

@@ -28,7 +28,7 @@ use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 /// The existing topics whose settings a round compares. The others follow in the next rounds.
 const COMPARED_TOPICS_MAX: usize = 500;
@@ -60,6 +60,7 @@ pub(super) async fn run(link: Arc<Link>) {
     let mut planner = Planner::new(&link);
     let _ = tokio::time::timeout(link.config.interval, link.wait_for_contact()).await;
     loop {
+        let began = Instant::now();
         if link.local.is_planner() {
             planner.run_round().await;
         } else {
@@ -67,7 +68,8 @@ pub(super) async fn run(link: Arc<Link>) {
             link.state.lock().problems.retain(|duty, _| !matches!(duty, Duty::Topics | Duty::Acls | Duty::Quotas));
         }
         link.state.lock().findings.clone_from(&planner.findings);
-        sleep(link.config.interval).await;
+        link.planned_at.send_replace(Some(began));
+        link.pause(&link.needs_planning).await;
     }
 }
 
@@ -118,6 +120,11 @@ impl Planner {
         }
         if link.config.copies_quotas {
             link.record_result(Duty::Quotas, access::copy_quotas(&from, &link.local.router).await);
+        }
+        // The last promotion would give them up.
+        if link.state.lock().problems.keys().any(|duty| matches!(duty, Duty::Acls | Duty::Quotas)) {
+            let waiting = self.findings.values_mut().filter_map(|findings| findings.completeness.as_mut());
+            waiting.for_each(|completeness| *completeness = Err("ACLs or quotas are not copied yet".into()));
         }
     }
 

@@ -57,7 +57,7 @@ impl Planner {
             let promoted_end = copied.min(offsets.end).min(*lowest);
             *lowest = promoted_end;
             let count = counts.entry(partition.0).or_default();
-            *count = count.saturating_add((offsets.end - promoted_end.max(offsets.start)).max(0));
+            *count = count.saturating_add(offsets.end - promoted_end);
         }
         for (topic, offsets) in counts {
             let findings = self.findings.entry(topic.clone()).or_default();
