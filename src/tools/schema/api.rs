@@ -10,10 +10,11 @@ use base64::prelude::BASE64_STANDARD;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
+use serde_json::Value;
 use std::collections::HashSet;
 use std::time::Duration;
-use ureq::Agent;
-use ureq::http::{StatusCode, Uri};
+use ureq::http::{Request, StatusCode, Uri, request};
+use ureq::{Agent, AsSendBody};
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// The pauses after which a request to a busy registry is repeated, unless it asks for others.
@@ -27,6 +28,7 @@ const TEXT_BYTES_MAX: usize = 8 << 20;
 /// The length to which an error truncates a message of the registry.
 const SHOWN_CHARACTERS: usize = 200;
 const ESCAPED_IN_PATH: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
+const SENT: &str = "application/vnd.schemaregistry.v1+json";
 const ACCEPTED: &str = "application/vnd.schemaregistry.v1+json, application/json";
 
 /// A schema as the registry returns it.
@@ -69,22 +71,73 @@ enum Failure {
 /// The client of one registry.
 #[derive(Debug)]
 pub(super) struct Api {
-    agent: Agent,
     servers: Vec<Server>,
+}
+
+/// Carries requests to the registry in a broker, without HTTP.
+pub trait Transport: std::fmt::Debug + Send + Sync {
+    /// Returns the status and the body of the response. Blocks.
+    ///
+    /// # Errors
+    /// Why there is none.
+    fn send(&self, method: &str, path: &str, body: &str) -> Result<(u16, String), String>;
 }
 
 #[derive(Debug)]
 struct Server {
     /// Without credentials and without a slash at the end.
     url: String,
-    authorization: Option<Password>,
+    route: Route,
+}
+
+#[derive(Debug)]
+enum Route {
+    Http { agent: Agent, authorization: Option<Password> },
+    BuiltIn(Box<dyn Transport>),
+}
+
+struct RawResponse {
+    status: StatusCode,
+    retry_after: Option<Duration>,
+    body: Vec<u8>,
 }
 
 impl Api {
     pub(super) fn new(config: &RegistryConfig) -> Result<Api, Error> {
-        let servers = config.url.split(',').map(|url| Server::parse(url.trim(), config)).collect::<Result<_, _>>()?;
         let agent = http_client(config.trusted.as_ref(), config.timeout.unwrap_or(TIMEOUT));
-        Ok(Api { agent: agent.map_err(|error| Error::Config(error.to_string()))?, servers })
+        let agent = agent.map_err(|error| Error::Config(error.to_string()))?;
+        let servers = config.url.split(',').map(|url| Server::parse(url.trim(), config, &agent));
+        Ok(Api { servers: servers.collect::<Result<_, _>>()? })
+    }
+
+    pub(super) fn built_in(transport: Box<dyn Transport>) -> Api {
+        Api { servers: vec![Server { url: "the broker".into(), route: Route::BuiltIn(transport) }] }
+    }
+
+    /// Sends any request to the first server that responds.
+    pub(super) fn call(&self, method: &str, path: &str, body: &str) -> Result<Value, Error> {
+        let mut failure = None;
+        for server in &self.servers {
+            let reason = match server.send(method, path, body) {
+                Ok(RawResponse { status, body, .. }) => match serde_json::from_slice::<Value>(&body) {
+                    Ok(json) if status.is_success() => return Ok(json),
+                    Ok(json) if status.is_client_error() && json["message"].is_string() => {
+                        let message = json["message"].as_str().unwrap_or_default().to_owned();
+                        return Err(Error::Refused(
+                            json["error_code"].as_u64().unwrap_or(status.as_u16().into()),
+                            message,
+                        ));
+                    }
+                    other => format!(
+                        "{status}: {}",
+                        other.unwrap_or_default()["message"].as_str().unwrap_or("check the URL")
+                    ),
+                },
+                Err(reason) => reason,
+            };
+            failure = Some(Error::Unavailable { url: server.url.clone(), reason });
+        }
+        Err(failure.expect("a registry has a server"))
     }
 
     /// Reads a schema with its references.
@@ -106,7 +159,7 @@ impl Api {
             Tag::Guid(guid) => format!("/schemas/guids/{guid}"),
         };
         if let (Tag::Id(_), Some(subject)) = (tag, subject) {
-            let query = format!("?subject={}", utf8_percent_encode(subject, ESCAPED_IN_PATH));
+            let query = format!("?subject={}", path_segment(subject));
             match self.get::<Response>(&format!("{path}{query}"), Some(tag)) {
                 Ok(Some(mut response)) => {
                     if response.subject.is_none() && response.references.as_ref().is_some_and(|all| !all.is_empty()) {
@@ -184,7 +237,7 @@ impl Api {
             let mut last = Ok(None);
             let mut busy = None;
             for server in &self.servers {
-                let reason = match server.get(&self.agent, path) {
+                let reason = match server.get(path) {
                     Ok(found) => return Ok(found),
                     Err(Failure::Forbidden) => {
                         let reason = "403 Forbidden: check the user's permissions at the registry".to_owned();
@@ -212,7 +265,7 @@ impl Api {
 }
 
 impl Server {
-    fn parse(url: &str, config: &RegistryConfig) -> Result<Server, Error> {
+    fn parse(url: &str, config: &RegistryConfig, agent: &Agent) -> Result<Server, Error> {
         let invalid =
             || Error::Config("invalid URL of the schema registry: expected http://HOST:PORT or https://…".into());
         let uri: Uri = url.parse().map_err(|_| invalid())?;
@@ -227,24 +280,43 @@ impl Server {
         let user_info = config.user_info.as_ref().map(|text| text.0.clone().into_bytes()).or(in_url);
         let basic = user_info.map(|user_info| format!("Basic {}", BASE64_STANDARD.encode(user_info)));
         let authorization = config.token.as_ref().map(|token| format!("Bearer {}", token.0)).or(basic).map(Password);
-        Ok(Server { url: format!("{scheme}://{host}{}", uri.path().trim_end_matches('/')), authorization })
+        Ok(Server {
+            url: format!("{scheme}://{host}{}", uri.path().trim_end_matches('/')),
+            route: Route::Http { agent: agent.clone(), authorization },
+        })
     }
 
-    fn get<T: DeserializeOwned>(&self, agent: &Agent, path: &str) -> Result<Option<T>, Failure> {
-        let mut request = agent.get(format!("{}{path}", self.url)).header("Accept", ACCEPTED);
-        if let Some(authorization) = &self.authorization {
+    fn send(&self, method: &str, path: &str, body: &str) -> Result<RawResponse, String> {
+        let (agent, authorization) = match &self.route {
+            Route::Http { agent, authorization } => (agent, authorization),
+            Route::BuiltIn(transport) => {
+                let (status, body) = transport.send(method, path, body)?;
+                let status = StatusCode::from_u16(status).map_err(|error| error.to_string())?;
+                return Ok(RawResponse { status, retry_after: None, body: body.into() });
+            }
+        };
+        let mut request =
+            Request::builder().method(method).uri(format!("{}{path}", self.url)).header("Accept", ACCEPTED);
+        if let Some(authorization) = authorization {
             request = request.header("Authorization", &authorization.0);
         }
-        let mut response = request.config().http_status_as_error(false).build().call().map_err(explain)?;
-        let body = response.body_mut().with_config().limit(RESPONSE_BYTES_MAX).read_to_vec().map_err(explain)?;
-        let status = response.status();
+        let sent = if body.is_empty() {
+            run(agent, request, ())
+        } else {
+            run(agent, request.header("Content-Type", SENT), body)
+        };
+        sent.map_err(explain)
+    }
+
+    fn get<T: DeserializeOwned>(&self, path: &str) -> Result<Option<T>, Failure> {
+        let RawResponse { status, retry_after, body } = self.send("GET", path, "").map_err(Failure::Other)?;
         if status.is_success() {
             let parsed = serde_json::from_slice(&body);
             return parsed
                 .map(Some)
                 .map_err(|_| Failure::Other("the response is not a schema: check the URL".to_owned()));
         }
-        let error: serde_json::Value = serde_json::from_slice(&body).unwrap_or_default();
+        let error: Value = serde_json::from_slice(&body).unwrap_or_default();
         let message: String = error["message"].as_str().unwrap_or_default().chars().take(SHOWN_CHARACTERS).collect();
         let reason = if message.is_empty() { status.to_string() } else { format!("{status}: {message}") };
         match status {
@@ -259,24 +331,28 @@ impl Server {
             ))),
             StatusCode::UNAUTHORIZED => Err(Failure::Other(format!("{status}: check the user and password"))),
             StatusCode::FORBIDDEN => Err(Failure::Forbidden),
-            StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE => {
-                let seconds = response.headers().get("retry-after").and_then(|value| value.to_str().ok()?.parse().ok());
-                Err(Failure::Busy(reason, seconds.map(Duration::from_secs)))
-            }
+            StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE => Err(Failure::Busy(reason, retry_after)),
             _ => Err(Failure::Other(reason)),
         }
     }
 }
 
-fn explain(error: ureq::Error) -> Failure {
-    Failure::Other(match error {
+fn run(agent: &Agent, request: request::Builder, body: impl AsSendBody) -> Result<RawResponse, ureq::Error> {
+    let mut response = agent.run(agent.configure_request(request.body(body)?).http_status_as_error(false).build())?;
+    let body = response.body_mut().with_config().limit(RESPONSE_BYTES_MAX).read_to_vec()?;
+    let seconds = response.headers().get("retry-after").and_then(|value| value.to_str().ok()?.parse().ok());
+    Ok(RawResponse { status: response.status(), retry_after: seconds.map(Duration::from_secs), body })
+}
+
+fn explain(error: ureq::Error) -> String {
+    match error {
         ureq::Error::Timeout(_) => "no response within the timeout".to_owned(),
         ureq::Error::Io(error) if error.to_string().contains("UnknownIssuer") => {
             format!("{error}: set the file with the certificate of the registry's CA")
         }
         ureq::Error::Io(error) => error.to_string(),
         other => other.to_string(),
-    })
+    }
 }
 
 /// The context of a subject, such as `:.test:` in `:.test:orders-value`. It is empty if the subject names none.
@@ -286,5 +362,10 @@ fn context_of(subject: &str) -> &str {
 }
 
 fn version_path(subject: &str, version: &str) -> String {
-    format!("/subjects/{}/versions/{version}", utf8_percent_encode(subject, ESCAPED_IN_PATH))
+    format!("/subjects/{}/versions/{version}", path_segment(subject))
+}
+
+/// A subject as a part of a path or a query.
+pub fn path_segment(subject: &str) -> String {
+    utf8_percent_encode(subject, ESCAPED_IN_PATH).to_string()
 }

@@ -2,6 +2,8 @@
 
 /// The text of such a file.
 pub(super) fn file_content(name: &str) -> Option<String> {
+    // Python's client has it under this path.
+    let name = if name == "confluent/types/decimal.proto" { "confluent/type/decimal.proto" } else { name };
     let google = name.strip_prefix("google/type/").and_then(|name| name.strip_suffix(".proto"));
     let (package, text) = match google {
         Some(name) => ("package google.type;", GOOGLE_TYPES.iter().find(|(known, _)| *known == name)?.1),

@@ -146,12 +146,12 @@ fn read_text(path: &Path) -> Result<String, String> {
 fn read_imports(path: &Path, text: &str) -> Result<Vec<(String, String)>, String> {
     let path = path.canonicalize().map_err(|error| error.to_string())?;
     let mut found: Vec<(String, String)> = Vec::new();
-    let mut wanted = protobuf::imports(text);
+    let mut wanted = super::proto_file::imports(text);
     while let Some(name) = wanted.pop() {
         let file = path.ancestors().skip(1).map(|directory| directory.join(&name)).find(|file| file.is_file());
         let Some(file) = file.filter(|_| found.iter().all(|(other, _)| *other != name)) else { continue };
         let text = read_text(&file).map_err(|reason| format!("import {name}: {reason}"))?;
-        wanted.extend(protobuf::imports(&text));
+        wanted.extend(super::proto_file::imports(&text));
         found.push((name, text));
     }
     Ok(found)

@@ -46,7 +46,8 @@ impl Json {
     }
 
     /// The same value with the fields of all objects in the order of their names.
-    pub(super) fn sorted(self) -> Json {
+    #[must_use]
+    pub fn sorted(self) -> Json {
         match self {
             Json::Array(items) => Json::Array(items.into_iter().map(Json::sorted).collect()),
             Json::Object(fields) => {
@@ -58,7 +59,8 @@ impl Json {
         }
     }
 
-    pub(super) fn as_str(&self) -> Option<&str> {
+    /// Its text, if it is a string.
+    pub fn as_str(&self) -> Option<&str> {
         if let Json::String(text) = self { Some(text) } else { None }
     }
 }

@@ -17,6 +17,7 @@ mod file;
 mod json;
 mod json_tree;
 mod number;
+mod proto_file;
 mod proto_limits;
 mod proto_numbers;
 mod proto_text;
@@ -29,10 +30,12 @@ mod tag;
 mod tests;
 
 pub use crate::config::RegistryConfig;
+pub use api::{Transport, path_segment};
 pub use codec::Encoder;
 pub use column::ColumnType;
 pub use file::{FileContent, SchemaFile};
 pub use json_tree::Json;
+pub use proto_file::ProtoFile;
 pub use registry::Registry;
 pub use supplement::Supplement;
 pub use tag::{Part, Tag, Tagged};
@@ -121,6 +124,9 @@ pub enum Error {
         /// The cause, and the next step if there is one.
         reason: String,
     },
+    /// The registry has refused a [call](Registry::call), with this code and message.
+    #[error("{1}")]
+    Refused(u64, String),
     /// The registry does not have the schema, which this text names.
     #[error("the schema registry has no {0}")]
     NotFound(String),

@@ -26,11 +26,10 @@ pub(super) struct Limits {
 }
 
 impl Limits {
-    /// Checks a file, and returns the parts of it that records need.
+    /// Checks a file, and returns it without its comments.
     pub(super) fn admit(&self, mut file: FileDescriptorProto) -> Result<FileDescriptorProto, Excess> {
         // The linker would search all locations for each error and each option.
         file.source_code_info = None;
-        file.service.clear();
         if file.package().split('.').count() > PARTS_MAX {
             return Err(Excess::Name);
         }
@@ -38,6 +37,13 @@ impl Limits {
         file.message_type.iter().try_for_each(|message| self.message(scope, message, 1))?;
         file.enum_type.iter().try_for_each(|enumeration| self.enumeration(scope, enumeration))?;
         file.extension.iter().try_for_each(|field| self.field(scope, field))?;
+        for service in &file.service {
+            let scope = self.declare(scope, service.name(), options!(service))?;
+            service
+                .method
+                .iter()
+                .try_for_each(|method| self.declare(scope, method.name(), options!(method)).map(drop))?;
+        }
         Ok(file)
     }
 

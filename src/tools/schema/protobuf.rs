@@ -9,24 +9,17 @@
 use super::column::ColumnType;
 use super::json::{DEPTH_MAX, JsonText, too_deep};
 use super::json_tree::Json;
-use super::proto_limits::Limits;
-use super::{built_in, proto_numbers, proto_text, proto_zeros};
-use base64::Engine;
-use base64::prelude::BASE64_STANDARD;
-use prost_reflect::prost::Message as _;
+use super::proto_file::{ProtoFile, Purpose};
+use super::{proto_numbers, proto_zeros};
 use prost_reflect::prost::encoding::{WireType, decode_key, decode_varint, encode_varint};
 use prost_reflect::prost_types::{DescriptorProto, FileDescriptorProto};
 use prost_reflect::{
     Cardinality, DescriptorPool, DynamicMessage, FieldDescriptor, FileDescriptor, Kind, MessageDescriptor,
     ReflectMessage, SerializeOptions, Value,
 };
-use protox::Compiler;
-use protox::file::{File, FileResolver, GoogleFileResolver};
-use std::collections::{HashMap, HashSet};
+use std::collections::HashSet;
 use std::sync::{Arc, OnceLock};
 
-/// The file name of the schema itself, which the registry does not store.
-const ROOT: &str = "schema-of-the-record.proto";
 /// Each takes up to a kilobyte in memory, however short it is in the record.
 const MESSAGES_MAX: usize = 50_000;
 /// Fields and the numbers of packed fields. Each takes about 60 bytes in memory.
@@ -105,21 +98,8 @@ fn make_opaque(message: &mut DescriptorProto) {
 impl Schema {
     /// Compiles a schema. Imports come from `references`, never from files.
     pub(super) fn parse(text: &str, references: &[(String, String)]) -> Result<Schema, String> {
-        let mut files: HashMap<String, String> = references.iter().cloned().collect();
-        files.insert(ROOT.to_owned(), text.to_owned());
-        files
-            .values()
-            .filter(|text| serialized(text).is_none())
-            .try_for_each(|text| proto_text::check(text))
-            .map_err(|excess| excess.to_string())?;
-        let mut compiler = Compiler::with_file_resolver(Imports { texts: files, limits: Limits::default() });
-        compiler.open_file(ROOT).map_err(|error| error.to_string())?;
-        let file = compiler.descriptor_pool().get_file_by_name(ROOT).ok_or("it is empty")?;
-        if let Some(entry) = file.parent_pool().all_messages().find(is_invalid_map_entry) {
-            return Err(format!("{} is not a valid entry of a map", entry.full_name()));
-        }
-        let has_option = text.match_indices("map_entry").any(|(at, _)| text[..at].trim_end().ends_with("option"));
-        let declares_map_entries = has_option || serialized(text).is_some();
+        let ProtoFile { descriptor: file, declares_map_entries } =
+            ProtoFile::compile_for(Purpose::Records, text, references)?;
         let schema = Schema { file, declares_map_entries, messages: Vec::new(), opaque: Arc::default() };
         let mut messages = Vec::new();
         schema.list_messages(schema.file.messages().collect(), &[], &mut messages);
@@ -242,22 +222,6 @@ impl Message {
     }
 }
 
-/// The files that a schema imports. There are none if it is invalid.
-pub(super) fn imports(text: &str) -> Vec<String> {
-    let file = proto_text::check(text).ok().and_then(|()| File::from_source(ROOT, text).ok());
-    file.map(|file| file.file_descriptor_proto().dependency.clone()).unwrap_or_default()
-}
-
-/// The linker accepts any fields in the entry of a map, and `prost-reflect` panics when it uses one that lacks a usable key or value.
-fn is_invalid_map_entry(message: &MessageDescriptor) -> bool {
-    let kind = |number| {
-        message.get_field(number).filter(|field| field.cardinality() != Cardinality::Repeated).map(|field| field.kind())
-    };
-    let is_key =
-        |kind: Kind| !matches!(kind, Kind::Float | Kind::Double | Kind::Bytes | Kind::Message(_) | Kind::Enum(_));
-    message.is_map_entry() && !(kind(1).is_some_and(is_key) && kind(2).is_some())
-}
-
 /// A required field of proto2 that is not set. Parsers in Java and C++ refuse such a message.
 fn missing_field(message: &DynamicMessage) -> Option<FieldDescriptor> {
     let is_missing =
@@ -271,38 +235,6 @@ fn missing_field(message: &DynamicMessage) -> Option<FieldDescriptor> {
             _ => within(value),
         })
     })
-}
-
-/// The texts of a schema and its references, by file name.
-struct Imports {
-    texts: HashMap<String, String>,
-    limits: Limits,
-}
-
-impl FileResolver for Imports {
-    fn open_file(&self, name: &str) -> Result<File, protox::Error> {
-        if let Ok(file) = GoogleFileResolver::new().open_file(name) {
-            return Ok(file);
-        }
-        let Some(text) = self.texts.get(name) else {
-            let text = built_in::file_content(name).ok_or_else(|| protox::Error::file_not_found(name))?;
-            return File::from_source(name, &text);
-        };
-        let file = match serialized(text) {
-            Some(file) => FileDescriptorProto { name: Some(name.into()), ..file },
-            None => File::from_source(name, text)?.file_descriptor_proto().clone(),
-        };
-        // prost-reflect panics when it reports this error itself.
-        if !matches!(file.syntax.as_deref(), None | Some("proto2" | "proto3")) {
-            return Err(protox::Error::new("the syntax must be proto2 or proto3"));
-        }
-        self.limits.admit(file).map(File::from_file_descriptor_proto).map_err(protox::Error::new)
-    }
-}
-
-/// Some clients register a serialized descriptor in base64 instead of text, and some registries return it unchanged.
-fn serialized(text: &str) -> Option<FileDescriptorProto> {
-    FileDescriptorProto::decode(&BASE64_STANDARD.decode(text).ok()?[..]).ok()
 }
 
 /// Counts what a record contains.

@@ -5,7 +5,7 @@
 //! * a failure is repeated from the cache for [`PAUSE`]: a registry that is down costs one timeout, not one for each record;
 //! * records with arbitrary ids cause at most [`FAILURES_MAX`] failed requests in each [`PAUSE`].
 
-use super::api::Api;
+use super::api::{Api, Transport};
 use super::codec::{Encoder, Schema};
 use super::{Decoded, Error, Selector, Supplement, Tag, Tagged};
 use crate::config::RegistryConfig;
@@ -44,6 +44,19 @@ impl Registry {
     /// The URL is invalid, or the trust store cannot be read.
     pub fn new(config: &RegistryConfig) -> Result<Registry, Error> {
         Ok(Registry { api: Api::new(config)?, cache: Mutex::default() })
+    }
+
+    /// Creates a client of the registry in a broker.
+    pub fn built_in(transport: impl Transport + 'static) -> Registry {
+        Registry { api: Api::built_in(Box::new(transport)), cache: Mutex::default() }
+    }
+
+    /// Sends a request of the REST API, and returns the JSON of its response.
+    ///
+    /// # Errors
+    /// The registry is unavailable, or refuses it.
+    pub fn call(&self, method: &str, path: &str, body: &str) -> Result<serde_json::Value, Error> {
+        self.api.call(method, path, body)
     }
 
     /// Decodes a key or value in Confluent's format.
