@@ -1,0 +1,97 @@
+//! Prints an Avro schema as Java does: without blanks, with plain names for primitive types, and without repeated namespaces.
+
+use super::{Attributes, Body, Field, Named, Schema, Type, split_name};
+use crate::formats::Form;
+use klamm_tools::schema::Json;
+
+/// Only the types of references can nest deeper than this.
+const DEPTH_MAX: usize = 200;
+/// The order of attributes. `*` stands for all others.
+const OF_TYPE: [&str; 12] =
+    ["type", "name", "namespace", "items", "values", "doc", "fields", "symbols", "size", "default", "*", "aliases"];
+const OF_FIELD: [&str; 7] = ["name", "type", "doc", "default", "order", "aliases", "*"];
+
+struct Printer<'a> {
+    schema: &'a Schema,
+    form: Form,
+    /// For each named type.
+    is_defined: Vec<bool>,
+}
+
+impl Schema {
+    pub(in crate::formats) fn print(&self, form: Form) -> String {
+        self.print_from(self.referenced_count, form).expect("the parser has limited the depth")
+    }
+
+    /// With the types of its references; `None` if they nest too deeply.
+    pub(in crate::formats) fn print_resolved(&self) -> Option<String> {
+        self.print_from(0, Form::Plain)
+    }
+
+    fn print_from(&self, first: usize, form: Form) -> Option<String> {
+        let is_defined = (0..self.named.len()).map(|index| index < first).collect();
+        Some(Printer { schema: self, form, is_defined }.print(&self.root, "", 0)?.to_string())
+    }
+}
+
+impl Printer<'_> {
+    fn print(&mut self, kind: &Type, namespace: &str, depth: usize) -> Option<Json> {
+        let depth = Some(depth + 1).filter(|depth| *depth < DEPTH_MAX)?;
+        let keyword = ("type", text(self.schema.name(kind)));
+        let (own, attributes) = match kind {
+            Type::Primitive(name, attributes) if attributes.is_empty() => return Some(text(name)),
+            Type::Primitive(_, attributes) => (vec![keyword], attributes),
+            Type::Array(inner, attributes) => {
+                (vec![keyword, ("items", self.print(inner, namespace, depth)?)], attributes)
+            }
+            Type::Map(inner, attributes) => {
+                (vec![keyword, ("values", self.print(inner, namespace, depth)?)], attributes)
+            }
+            Type::Union(branches) => {
+                return branches
+                    .iter()
+                    .map(|one| self.print(one, namespace, depth))
+                    .collect::<Option<_>>()
+                    .map(Json::Array);
+            }
+            Type::Named(index) => return self.print_named(*index, namespace, depth),
+        };
+        Some(self.object(own, attributes, &OF_TYPE))
+    }
+
+    fn print_named(&mut self, index: usize, outer: &str, depth: usize) -> Option<Json> {
+        let Named { name, keyword, body, attributes } = &self.schema.named[index];
+        let (namespace, short) = split_name(name);
+        if std::mem::replace(&mut self.is_defined[index], true) {
+            return Some(text(if namespace == outer { short } else { name }));
+        }
+        let mut own = vec![("type", text(keyword)), ("name", text(short))];
+        own.extend((namespace != outer).then(|| ("namespace", text(namespace))));
+        let print_field = |Field { name, kind, attributes }: &Field| {
+            let own = vec![("name", text(name)), ("type", self.print(kind, namespace, depth)?)];
+            Some(self.object(own, attributes, &OF_FIELD))
+        };
+        own.push(match body {
+            Body::Record(fields) => ("fields", Json::Array(fields.iter().map(print_field).collect::<Option<_>>()?)),
+            Body::Enum(symbols) => ("symbols", Json::Array(symbols.iter().map(|symbol| text(symbol)).collect())),
+            Body::Fixed(size) => ("size", Json::Number(size.to_string())),
+        });
+        Some(self.object(own, attributes, &OF_TYPE))
+    }
+
+    fn object(&self, own: Vec<(&str, Json)>, attributes: &Attributes, order: &[&str]) -> Json {
+        let mut members = attributes.clone();
+        if self.form == Form::Normalized {
+            members = members.into_iter().map(|(key, value)| (key, value.sorted())).collect();
+            members.sort_by(|(one, _), (other, _)| one.cmp(other));
+        }
+        members.extend(own.into_iter().map(|(key, value)| (key.to_owned(), value)));
+        let rank = |key: &str| order.iter().position(|known| *known == key);
+        members.sort_by_key(|(key, _)| rank(key).or(rank("*")));
+        Json::Object(members)
+    }
+}
+
+fn text(text: &str) -> Json {
+    Json::String(text.into())
+}
