@@ -1,0 +1,91 @@
+//! Collects the schemas that one refers to, and parses it with them.
+
+use super::{Call, Right};
+use crate::Error;
+use crate::formats::{Budget, Parsed};
+use crate::records::{Content, Reference};
+use crate::state::Version;
+use crate::subject::Subject;
+use std::collections::HashSet;
+
+/// For one schema, directly and indirectly. The decoder has the same limits.
+const REFERENCES_MAX: usize = 100;
+const TEXT_BYTES_MAX: usize = 8 << 20;
+
+#[derive(Default)]
+struct Collected<'a> {
+    names: HashSet<&'a str>,
+    /// Each name with its text, after those that it refers to.
+    texts: Vec<(String, String)>,
+    bytes: usize,
+}
+
+impl<'a> Call<'a> {
+    pub(super) fn parse_stored(&self, version: &Version, budget: &Budget) -> Result<Parsed, Error> {
+        self.parse(&version.value.content, &version.subject.context, budget)
+    }
+
+    /// Parses the schema of a request. A reference to the version −1 becomes one to the latest.
+    pub(super) fn parse_new(&self, content: &mut Content, context: &str, budget: &Budget) -> Result<Parsed, Error> {
+        if content.references.len() > REFERENCES_MAX {
+            return Err(too_many());
+        }
+        for reference in &mut content.references {
+            let subject = Subject::parse(&reference.subject, context);
+            self.authorize(Right::Describe, subject.topic())?;
+            if reference.version == -1 {
+                reference.version =
+                    self.state.live(&subject).next_back().ok_or_else(|| missing(reference))?.value.version;
+            }
+        }
+        self.parse(content, context, budget)
+    }
+
+    /// A new version may refer only to versions that are not deleted.
+    pub(super) fn check_references(&self, content: &Content, context: &str) -> Result<(), Error> {
+        content.references.iter().try_for_each(|reference| {
+            if self.target(reference, context)?.value.deleted { Err(missing(reference)) } else { Ok(()) }
+        })
+    }
+
+    fn parse(&self, content: &Content, context: &str, budget: &Budget) -> Result<Parsed, Error> {
+        let mut collected = Collected::default();
+        self.collect(content, context, &mut collected)?;
+        budget.read(content.schema.len() + collected.bytes)?;
+        Parsed::new(content.format(), &content.schema, &collected.texts).map_err(Error::InvalidSchema)
+    }
+
+    fn collect<'c>(&'c self, content: &'c Content, context: &str, all: &mut Collected<'c>) -> Result<(), Error> {
+        for reference in &content.references {
+            let Version { subject, value, .. } = self.target(reference, context)?;
+            if !all.names.insert(&reference.name) {
+                continue;
+            }
+            all.bytes += value.content.schema.len();
+            if all.names.len() > REFERENCES_MAX || all.bytes > TEXT_BYTES_MAX {
+                return Err(too_many());
+            }
+            self.collect(&value.content, &subject.context, all)?;
+            all.texts.push((reference.name.clone(), value.content.schema.clone()));
+        }
+        Ok(())
+    }
+
+    fn target(&self, reference: &Reference, context: &str) -> Result<&'a Version, Error> {
+        self.state
+            .version(&Subject::parse(&reference.subject, context), reference.version)
+            .ok_or_else(|| missing(reference))
+    }
+}
+
+fn missing(Reference { subject, version, .. }: &Reference) -> Error {
+    Error::InvalidSchema(format!(
+        "it refers to version {version} of subject '{subject}', which does not exist. Register that first"
+    ))
+}
+
+fn too_many() -> Error {
+    Error::TooLarge(format!(
+        "it has more than {REFERENCES_MAX} references, or more than {TEXT_BYTES_MAX} bytes of them"
+    ))
+}

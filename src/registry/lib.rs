@@ -1,0 +1,25 @@
+//! A schema registry with Confluent's REST API, as a state machine without I/O.
+//!
+//! [`State::apply`] takes the records of the topic `_schemas`. [`State::answer`] decides a request, and returns the records to append
+//! with its response. `http` appends them only if the log still ends where the state does, so brokers need no election.
+//!
+//! Invariants:
+//! * the id of a new schema is above all that its context has ever had;
+//! * a stored schema is never reformatted, and is served even if it cannot be parsed;
+//! * no request reads a file or opens a connection, and each has a limit of size, depth and steps.
+
+#![forbid(unsafe_code)]
+
+mod api;
+mod error;
+mod formats;
+mod records;
+mod state;
+mod subject;
+#[cfg(test)]
+mod tests;
+
+pub use api::{BODY_BYTES_MAX, Decision, Request, Right};
+pub use error::Error;
+pub use records::Record;
+pub use state::State;

@@ -1,0 +1,71 @@
+//! The stored form, the checks and the compatibility of Avro.
+
+use super::{Registry, assert_conflicts, assert_error, record};
+use serde_json::{Value, json};
+
+#[test]
+fn spellings_of_one_schema_have_one_id_and_the_text_of_java() {
+    let mut registry = Registry::default();
+    assert_eq!(registry.register("a", "AVRO", r#"{ "type": "string" }"#)["schema"], r#""string""#);
+    assert_eq!(registry.register("b", "AVRO", r#""string""#)["id"], 1);
+    let short = r#"{"type":"record","name":"R","namespace":"n","doc":"d","fields":[{"name":"f","type":{"type":"fixed","name":"F","size":1}},{"name":"g","type":"F"}]}"#;
+    let long = r#"{"fields":[{"type":{"type":"fixed","name":"F","namespace":"n","size":1},"name":"f"},{"name":"g","type":"n.F"}],"doc":"d","name":"n.R","type":"record"}"#;
+    assert_eq!(registry.register("c", "AVRO", long)["schema"], short);
+    assert_eq!(registry.register("c", "AVRO", short)["version"], 1);
+    assert_eq!(registry.register("c", "AVRO", short.replace(r#""d""#, r#""e""#))["version"], 2);
+}
+
+#[test]
+fn a_lookup_with_normalize_finds_a_schema_that_was_stored_without() {
+    let mut registry = Registry::default();
+    registry.register("s", "AVRO", r#"{"type":"int","b":1,"a":2}"#);
+    let other = json!({"schema": r#"{"type":"int","a":2,"b":1}"#});
+    assert_error(&registry.send("POST /subjects/s?normalize=False", &other), 40403, "not found");
+    assert_eq!(registry.send("POST /subjects/s?normalize=True", &other)["id"], 1);
+}
+
+#[test]
+fn what_java_cannot_parse_is_refused() {
+    for (fields, cause) in [
+        (r#"{"name":"a-b","type":"int"}"#, "no valid name"),
+        (r#"{"name":"a","type":"int"},{"name":"a","type":"int"}"#, "twice"),
+        (r#"{"name":"a","type":["int","int"]}"#, "int twice"),
+        (r#"{"name":"a","type":"int","default":"1"}"#, "field a: its default"),
+        (r#"{"name":"a","type":{"type":"fixed","name":"R","size":1}}"#, "defined twice"),
+        (r#"{"name":"a","type":"Other"}"#, "add a reference"),
+        (&"[".repeat(100_000), "recursion limit"),
+    ] {
+        assert_error(&Registry::default().register("s", "AVRO", record(fields)), 42201, cause);
+    }
+}
+
+#[test]
+fn a_refusal_names_the_field_and_the_remedy() {
+    let int = r#"{"name":"a","type":"int"}"#;
+    assert_conflicts(
+        "AVRO",
+        record,
+        &[
+            ("", int, "At /a: only the reader has this field. Give it a default"),
+            (int, r#"{"name":"b","aliases":["a"],"type":"long"}"#, ""),
+            (int, r#"{"name":"a","type":{"type":"int","logicalType":"date"}}"#, ""),
+            (r#"{"name":"a","type":["null","R"]}"#, r#"{"name":"a","type":["R","null"]}"#, ""),
+            (r#"{"name":"a","type":["null","int"]}"#, int, "At /a: int cannot read null"),
+        ],
+    );
+}
+
+#[test]
+fn a_long_chain_of_named_types_exceeds_the_limit_instead_of_the_stack() {
+    let chain = |unused: &str| {
+        let link = |at: usize| {
+            let inner = at.checked_sub(1).map_or("int".into(), |before| format!("T{before}"));
+            json!({"type": "record", "name": format!("T{at}"), "fields": [{"name": "f", "type": inner}]})
+        };
+        let all = Value::from_iter([json!("null")].into_iter().chain((0..3000).map(link)));
+        record(&format!(r#"{{"name":"{unused}","type":{all},"default":null}},{{"name":"last","type":"T2999"}}"#))
+    };
+    let mut registry = Registry::default();
+    registry.register("s", "AVRO", chain("a"));
+    assert_error(&registry.register("s", "AVRO", chain("b")), 42209, "200 levels");
+}

@@ -1,0 +1,75 @@
+//! The checks and the compatibility of JSON Schema.
+
+use super::{Registry, assert_conflicts, assert_error};
+use serde_json::json;
+
+#[test]
+fn the_reader_must_accept_all_that_the_writer_does() {
+    let tree =
+        r##""$ref":"#/$defs/n","$defs":{"n":{"properties":{"next":{"$ref":"#/$defs/n"},"v":{"type":"integer"}}}}"##;
+    let nullable = r#""oneOf":[{"type":"null"},{"type":"string"}]"#;
+    assert_conflicts(
+        "JSON",
+        |keywords| format!("{{{keywords}}}"),
+        &[
+            (r#""type":"integer","maximum":5"#, r#""type":"number","exclusiveMaximum":6"#, ""),
+            (r#""maximum":5"#, r#""exclusiveMaximum":5"#, "`maximum`"),
+            (r#""enum":["a"]"#, r#""type":"string","enum":["a","b"]"#, ""),
+            (r#""enum":["a","b"]"#, r#""enum":["a"]"#, "lacks the value \"b\""),
+            (r#""type":"string""#, nullable, ""),
+            (nullable, r#""type":["string","null"]"#, ""),
+            (nullable, r#""oneOf":[{"type":"string"},{"type":"array"},{"type":"null"}]"#, ""),
+            (nullable, r#""oneOf":[{"type":"string"}]"#, "branch"),
+            ("", r#""properties":{"a":{"type":"string"}}"#, "At /a: only the reader has this property"),
+            (
+                r#""additionalProperties":false"#,
+                r#""properties":{"a":{"type":"string"}},"additionalProperties":false"#,
+                "",
+            ),
+            (r#""properties":{"a":{}},"additionalProperties":false"#, r#""additionalProperties":false"#, "LENIENT"),
+            ("", r#""required":["a"]"#, "Give it a default"),
+            ("", r#""required":["a"],"properties":{"a":{"default":1}}"#, ""),
+            (r#""items":{"type":"number"}"#, r#""items":[{"type":"integer"}]"#, "At /items"),
+            (r#""not":{"type":"number"}"#, r#""not":{"type":"integer"}"#, ""),
+            (tree, &tree.replace("integer", "number"), ""),
+            (tree, &tree.replace("integer", "string"), "/v: only the writer allows the type integer"),
+        ],
+    );
+}
+
+#[test]
+fn the_lenient_policy_lets_optional_properties_come_and_go() {
+    let mut registry = Registry::default();
+    registry.send("PUT /config/s", &json!({"compatibility": "FULL", "compatibilityPolicy": "LENIENT"}));
+    for (version, name) in [(1, "a"), (2, "b")] {
+        assert_eq!(
+            registry.register("s", "JSON", json!({"properties": {name: {"type": "string"}}}))["version"],
+            version
+        );
+    }
+}
+
+#[test]
+fn a_ref_is_resolved_only_through_references() {
+    let mut registry = Registry::default();
+    let schema = json!({"$ref": "http://127.0.0.1:1/item.json"}).to_string();
+    assert_error(&registry.register("s", "JSON", &schema), 42201, "never fetched");
+    assert_error(&registry.register("s", "JSON", json!({"items": {"type": "text"}})), 42201, "`type`");
+    let responses = ["number", "string"].map(|kind| {
+        registry.register(kind, "JSON", json!({"type": kind}));
+        let references = json!([{"name": "item.json", "subject": kind, "version": 1}]);
+        registry.send(
+            "POST /subjects/s/versions",
+            &json!({"schemaType": "JSON", "schema": schema, "references": references}),
+        )
+    });
+    assert_error(&responses[1], 409, "the type integer");
+}
+
+#[test]
+fn a_check_with_too_many_steps_is_refused() {
+    let branches = |count| json!({"oneOf": Vec::from_iter((0..count).map(|value| json!({"const": value})))});
+    let mut registry = Registry::default();
+    registry.register("s", "JSON", branches(5000));
+    assert_error(&registry.register("s", "JSON", branches(5001)), 42209, "steps");
+}
