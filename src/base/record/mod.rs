@@ -50,7 +50,7 @@ pub use dating::with_max_timestamp;
 pub use header::{Attributes, BatchInfo, HEADER_BYTES, corrected, stamp};
 pub use malformed::Malformed;
 pub use marker::{EndMarker, TransactionEnd};
-pub use partitioner::partition_of;
+pub use partitioner::{Partitioner, partition_of};
 pub use recompress::{batch_codec, must_recompress, recompress};
 pub use records::{Headers, RecordHead, RecordView, Records};
 pub use salvage::{fillers, without_producer};
