@@ -31,6 +31,7 @@ mod failure;
 mod format;
 mod group;
 mod health;
+mod help;
 mod input;
 mod lag;
 mod log;
@@ -61,7 +62,7 @@ use klamm_protocol::{client_metrics, wire};
 use klamm_storage as storage;
 use klamm_tools as tools;
 
-use clap::error::{ContextKind, ContextValue};
+use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 use clients::{acl, metrics, quota, user};
 use connection::options::ConnectionOptions;
@@ -212,6 +213,11 @@ pub fn run(started: Instant, version: &'static str) -> ExitCode {
     let parsed = root.try_get_matches_from(&words).and_then(|matches| CommandLine::from_arg_matches(&matches));
     let CommandLine { command, serve } = match parsed {
         Ok(command_line) => command_line,
+        Err(error)
+            if matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand) =>
+        {
+            return explain(&help::lay_out(definition(), &words).try_get_matches_from(&words).err().unwrap_or(error));
+        }
         Err(error) => return explain(&mistakes::with_tip(error, &CommandLine::command(), &words)),
     };
     match command.unwrap_or(Command::Serve(serve)) {

@@ -33,6 +33,16 @@ fn tip(root: &Command, first: &str, unexpected: &str) -> Option<String> {
         root.find_subcommand("topic")?.find_subcommand(first)?;
         return Some(format!("name the kind of resource first, as in 'klamm topic {first}'"));
     }
+    let command = root.find_subcommand(first)?;
+    if let Some(action) = unexpected.strip_prefix("--").and_then(|name| command.find_subcommand(name)) {
+        return Some(format!("use 'klamm {first} {}'", action.get_name()));
+    }
+    if unexpected == "--topic" && ["topic", "config"].contains(&command.get_name()) {
+        return Some(
+            "write the name without --topic, as in 'klamm topic describe NAME' or 'klamm config show topic NAME'"
+                .into(),
+        );
+    }
     let (_, instead) = RESET_OPTIONS.iter().find(|(option, _)| *option == unexpected && first.starts_with("group"))?;
     Some(format!("use '{instead}'"))
 }

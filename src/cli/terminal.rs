@@ -3,6 +3,11 @@
 use std::fmt::Display;
 use std::io::{self, Write};
 
+/// The columns of standard output, if it is a terminal that has a size.
+pub(super) fn width() -> Option<usize> {
+    terminal_size::terminal_size_of(io::stdout()).map(|(width, _)| width.0.into())
+}
+
 /// The text on one line.
 pub(super) fn printable(message: impl Display) -> String {
     let text = message.to_string();

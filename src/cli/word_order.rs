@@ -2,7 +2,7 @@
 //!
 //! Invariants:
 //! * shared options that stand before or between the names of commands move behind the last name, in their order;
-//! * all words after the first one that is neither such an option nor a command stay as they are.
+//! * all words after the first one that is neither such an option nor a command stay as they are, except for `--topic NAME`.
 
 use clap::Command;
 use std::ffi::OsString;
@@ -58,7 +58,33 @@ pub(super) fn reorder(root: &Command, words: Vec<OsString>) -> Vec<OsString> {
     if is_plural && command.find_subcommand("list").is_some() && words.get(at).is_none_or(starts_with_option) {
         path.push("list".into());
     }
-    [path, shared, words[at..].to_vec()].concat()
+    [path, shared, topics_first(command, &words[at..])].concat()
+}
+
+/// Turns `--topic NAME` of Kafka's tools into the first argument, if the command expects a topic there.
+fn topics_first(command: &Command, words: &[OsString]) -> Vec<OsString> {
+    let takes_topic =
+        command.get_positionals().next().is_some_and(|first| first.get_id().as_str().starts_with("topic"));
+    if !takes_topic || command.get_arguments().any(|arg| arg.get_long() == Some("topic")) {
+        return words.to_vec();
+    }
+    let mut topics = Vec::new();
+    let mut others = Vec::new();
+    let mut words = words.iter().cloned();
+    while let Some(word) = words.next() {
+        let text = word.to_string_lossy();
+        if text == "--" {
+            others.push(word);
+            break;
+        } else if text == "--topic" {
+            topics.extend(words.next());
+        } else if let Some(name) = text.strip_prefix("--topic=") {
+            topics.push(name.into());
+        } else {
+            others.push(word);
+        }
+    }
+    topics.into_iter().chain(others).chain(words).collect()
 }
 
 /// The name of a shared option, and its value if that is part of the same word.

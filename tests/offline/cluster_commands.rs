@@ -225,9 +225,8 @@ fn examples(arguments: &[&str]) -> Vec<String> {
         let lines = examples.lines().skip(1).filter(|line| line.contains("klamm"));
         found.extend(lines.map(|line| line.trim().to_owned()));
     }
-    let commands =
-        help.split_once("\nCommands:\n").map_or("", |(_, rest)| rest.split("\n\n").next().unwrap_or_default());
-    for command in commands.lines().filter_map(|line| line.strip_prefix("  ")?.split(' ').next()) {
+    let lists = help.split("ommands:\n").skip(1).filter_map(|rest| rest.split("\n\n").next());
+    for command in lists.flat_map(str::lines).filter_map(|line| line.strip_prefix("  ")?.split(' ').next()) {
         if !command.is_empty() && command != "help" {
             found.extend(examples(&[arguments, &[command]].concat()));
         }

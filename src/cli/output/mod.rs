@@ -9,7 +9,7 @@ pub(super) mod share_group;
 
 use super::{Failure, printable, terminal, units};
 use clap::{Args, ValueEnum};
-use comfy_table::{CellAlignment, Table as Lines, presets};
+use comfy_table::{CellAlignment, ColumnConstraint, ContentArrangement, Table as Lines, Width, presets};
 use serde_json::{Map, Value};
 use std::io::{self, IsTerminal, Write};
 use std::time::Duration;
@@ -89,7 +89,7 @@ impl Table {
     }
 
     pub(super) fn to_text(&self) -> String {
-        self.layout(self.columns.iter().copied(), |cells, at| cell(&cells[at]))
+        self.layout(self.columns.iter().copied(), None, |cells, at| cell(&cells[at]))
     }
 
     /// Like [`to_text`](Table::to_text), with units. They follow from the names of the columns.
@@ -100,7 +100,9 @@ impl Table {
             "lag seconds" => "lag time",
             name => name.trim_end_matches(" bytes").trim_end_matches(" seconds"),
         });
-        self.layout(headings, |cells, at| self.readable(cells, at).unwrap_or_else(|| cell(&cells[at])))
+        self.layout(headings, terminal::width(), |cells, at| {
+            self.readable(cells, at).unwrap_or_else(|| cell(&cells[at]))
+        })
     }
 
     fn readable(&self, cells: &[Value], at: usize) -> Option<String> {
@@ -114,7 +116,12 @@ impl Table {
         }
     }
 
-    fn layout<'a>(&self, headings: impl Iterator<Item = &'a str>, text: impl Fn(&[Value], usize) -> String) -> String {
+    fn layout<'a>(
+        &self,
+        headings: impl Iterator<Item = &'a str>,
+        width: Option<usize>,
+        text: impl Fn(&[Value], usize) -> String,
+    ) -> String {
         let mut lines = Lines::new();
         lines.load_style(presets::NOTHING).set_header(headings.map(str::to_uppercase));
         lines.add_rows(self.rows.iter().map(|cells| (0..cells.len()).map(|at| text(cells, at)).collect::<Vec<_>>()));
@@ -123,7 +130,16 @@ impl Table {
             column.set_padding((u16::from(!is_first), 1));
             if self.rows.iter().any(|cells| cells[at].is_number()) {
                 column.set_cell_alignment(CellAlignment::Right);
+                // A number on two lines would look like two numbers.
+                let words = self.columns[at].split(' ').map(str::len);
+                let widest = self.rows.iter().map(|cells| text(cells, at).len()).chain(words).max().unwrap_or(0);
+                column.set_constraint(ColumnConstraint::LowerBoundary(Width::Fixed(
+                    u16::try_from(widest + 2).unwrap_or(u16::MAX) - u16::from(is_first),
+                )));
             }
+        }
+        if let Some(width) = width.and_then(|width| u16::try_from(width).ok()) {
+            lines.set_content_arrangement(ContentArrangement::Dynamic).set_width(width);
         }
         lines.lines().map(|line| line.trim_end().to_owned() + "\n").collect()
     }

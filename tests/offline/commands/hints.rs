@@ -2,6 +2,7 @@
 
 use crate::support::broker::Broker;
 use crate::support::programs::shell::Shell;
+use crate::support::programs::terminal::Terminal;
 
 #[test]
 fn words_of_other_tools_get_a_fitting_tip() {
@@ -91,4 +92,30 @@ fn a_condition_that_is_probably_a_mistake_gets_a_hint() {
     for command in ["consume t -e", "redrive t"] {
         shell.fails(&format!("klamm {command} --where 'key=a or key=b'"), 0, "write '(key=a or key=b)'");
     }
+}
+
+#[test]
+fn kafkas_option_for_a_topic_works_or_gets_a_tip() {
+    let broker = Broker::start_ours(&[]);
+    let shell = Shell::new(broker.address());
+    shell.output("klamm topic create -p 2 --topic a; klamm topic alter retention.ms=1d --topic a");
+    assert_eq!(shell.output("echo 1 | klamm produce --topic=a; klamm consume -e --topic a"), "1\n");
+    shell.fails("klamm topics --create --topic b", 2, "use 'klamm topics create'");
+    shell.fails("klamm config show --topic a", 2, "without --topic");
+}
+
+#[test]
+fn help_and_tables_fit_the_terminal() {
+    let broker = Broker::start_ours(&[]);
+    let shell = Shell::new(broker.address());
+    shell.output(&format!("klamm topic create {}", "x".repeat(100)));
+    for command in ["--help", "-h", "consume --help", "cluster -h", "topic list", "cluster info"] {
+        let terminal = Terminal::open();
+        shell.output(&format!("exec 3>&1 <>{} >&0; stty cols 70 rows 24; NO_COLOR=1 klamm {command}", terminal.path()));
+        let shown = terminal.shown();
+        assert!(shown.lines().count() > 2 && shown.lines().all(|line| line.chars().count() <= 70), "{shown}");
+    }
+    assert!(shell.output("klamm --help").contains("Everyday commands:\n  topic "));
+    let lines = |option| shell.output(&format!("klamm consume {option}")).lines().count();
+    assert!(lines("-h") * 2 < lines("--help"));
 }
