@@ -4,7 +4,7 @@ use super::secured::{Identity, Secured};
 use super::temporary::{self, Temporary};
 use super::threads::Threads;
 use super::{Broker, Error, users};
-use crate::config::{self, BrokerConfig, Flags, MirrorConfig, Password, TierConfig};
+use crate::config::{self, BrokerConfig, Flags, MirrorConfig, Password, StartTopic, TierConfig};
 use crate::kraft::controller::NewTopic;
 use crate::remote::Store;
 use crate::runtime::logging::warn;
@@ -85,7 +85,7 @@ pub enum BuildError {
 pub struct Builder {
     is_ephemeral: bool,
     pub(super) flags: Flags,
-    pub(super) topics: Vec<(String, Option<i32>)>,
+    pub(super) topics: Vec<StartTopic>,
     pub(super) secured: Secured,
     mirrors: Vec<MirrorConfig>,
     backup_url: Option<String>,
@@ -137,8 +137,13 @@ impl Builder {
     }
 
     /// Creates a topic at startup. Without a number of partitions, the broker's default applies.
-    pub fn topic(mut self, name: impl Into<String>, partitions: impl Into<Option<i32>>) -> Builder {
-        self.topics.push((name.into(), partitions.into()));
+    pub fn topic(self, name: impl Into<String>, partitions: impl Into<Option<i32>>) -> Builder {
+        self.topic_with(StartTopic { name: name.into(), partitions: partitions.into(), ..StartTopic::default() })
+    }
+
+    /// Creates a topic with settings at startup.
+    pub fn topic_with(mut self, topic: StartTopic) -> Builder {
+        self.topics.push(topic);
         self
     }
 
@@ -215,19 +220,24 @@ impl Builder {
         }
         let users = self.secured.users.iter().map(|(name, password)| (name.clone(), Password(password.clone())));
         users::create_on_broker(&broker.services, users.collect()).await?;
-        for (name, partitions) in &self.topics {
-            let created = broker.create_topic(name, *partitions).await;
-            created.map_err(|reason| BuildError::Topic { name: name.clone(), reason })?;
-        }
+        let topics = self.create_topics(broker).await?;
         if self.is_ephemeral {
-            let topics = self.topics.into_iter();
-            let topics = topics.map(|(name, partitions)| NewTopic { name, partitions, ..NewTopic::default() });
-            let _ = broker.services.first_topics.set(topics.collect());
+            let _ = broker.services.first_topics.set(topics);
         }
         if let Some(services) = &broker.services.broker {
             services.mirrors.wait_for_topics().await;
         }
         Ok(())
+    }
+
+    /// Returns the topics as they were created.
+    pub(super) async fn create_topics(&self, broker: &Broker) -> Result<Vec<NewTopic>, BuildError> {
+        let topics: Vec<_> = self.topics.iter().map(|topic| NewTopic::configured(topic, &broker.config)).collect();
+        for topic in &topics {
+            let created = broker.services.create_topic(topic.clone()).await;
+            created.map_err(|reason| BuildError::Topic { name: topic.name.clone(), reason })?;
+        }
+        Ok(topics)
     }
 
     /// Adds the settings for [`tls`](Builder::tls) and [`user`](Builder::user). Returns the certificate authority that clients must trust,

@@ -39,6 +39,7 @@ pub mod recovery;
 mod roles;
 mod secured;
 mod start;
+mod start_topics;
 mod supervisor;
 mod temporary;
 // The simulation needs the hooks of the lower crates.
@@ -82,9 +83,9 @@ use supervisor::Supervisor;
 use temporary::Temporary;
 use threads::Threads;
 
-pub use crate::config::BrokerConfig;
+pub use crate::config::{BrokerConfig, StartTopic};
 pub use crate::runtime::{Clock, Disk};
-pub use crate::server::api::Fault;
+pub use crate::server::api::{Fault, FaultRule};
 pub use crate::types::ClusterId;
 pub use crate::wire::{ApiKey, ErrorCode};
 pub use builder::{BuildError, Builder};
@@ -205,7 +206,17 @@ impl Broker {
     /// # }
     /// ```
     pub fn fail_next(&self, api: ApiKey, fault: Fault) {
-        self.services.faults.inject(api, fault);
+        self.inject(FaultRule::new(api, fault));
+    }
+
+    /// Like [`fail_next`](Broker::fail_next), for a fault that has an aim, lasts, or loses a response.
+    pub fn inject(&self, rule: FaultRule) {
+        self.services.faults.inject(rule);
+    }
+
+    /// Removes all injected faults.
+    pub fn clear_faults(&self) {
+        self.services.faults.clear();
     }
 
     /// Deletes all topics, groups, transactions and offsets, and recreates the topics of the [`Builder`]. When this returns, they accept

@@ -80,7 +80,14 @@ impl Broker {
             Ok::<_, Error>(broker)
         };
         let broker = disconnect_clients_during(closing, Box::pin(prepare)).await?;
-        broker.serve(listeners).await?;
+        // A single broker has its topics before its first client. One in a cluster gets replicas only when it serves.
+        if broker.config.cluster.is_none() {
+            broker.create_start_topics().await;
+            broker.serve(listeners).await?;
+        } else {
+            broker.serve(listeners).await?;
+            broker.create_start_topics().await;
+        }
         unless_started.disarm();
         Ok(broker)
     }

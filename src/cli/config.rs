@@ -64,6 +64,7 @@ fn check(file: &Path) -> ExitCode {
                     return refuse(&[format!("{}: mirror {}: {error}", file.display(), mirror.name)]);
                 }
             }
+            config.notes.iter().for_each(|note| eprintln!("note: {}", printable(note)));
             warn(&config.warnings);
             // Scripts may look for the second form.
             let verdict = if io::stdout().is_terminal() { "is valid" } else { "is taken" };

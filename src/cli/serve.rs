@@ -111,6 +111,9 @@ pub(super) fn run(arguments: &Arguments, started: Instant) -> ExitCode {
         Ok(config) => config,
         Err(error) => return refuse(&error),
     };
+    for note in &config.notes {
+        info!("{}", printable(note));
+    }
     for warning in &config.warnings {
         warn!("{}", printable(warning));
     }

@@ -290,6 +290,11 @@ impl Settings {
                 let store = Store::File { path: value.into(), key_path: None, password: None, key_password: None };
                 self.login.tokens.source.truststore = Some(store);
             }
+            "sasl.oauthbearer.header.urlencode" => {
+                let parsed = value.to_ascii_lowercase().parse();
+                self.login.tokens.source.encodes_header =
+                    parsed.map_err(|_| Error::Usage(format!("{name}={value}: expected true or false")))?;
+            }
             _ if self.login.tokens.set(&name, value) => {}
             _ if registry_settings::set(&mut self.registry, &name, value) => {}
             _ if WITHOUT_EFFECT.contains(&name.as_str()) || library_settings::contains(&name) => {
@@ -480,7 +485,6 @@ const WITHOUT_EFFECT: &[&str] = &[
     "sasl.oauthbearer.clock.skew.seconds",
     "sasl.oauthbearer.expected.audience",
     "sasl.oauthbearer.expected.issuer",
-    "sasl.oauthbearer.header.urlencode",
     "sasl.oauthbearer.jwks.endpoint.refresh.ms",
     "sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms",
     "sasl.oauthbearer.jwks.endpoint.retry.backoff.ms",

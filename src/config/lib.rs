@@ -3,7 +3,7 @@
 //! Invariants:
 //! * every setting is one row of a table ([`broker_settings`], [`TOPIC_SETTINGS`], [`GROUP_SETTINGS`]), which parsing, DescribeConfigs and
 //!   `docs/reference/configuration.md` follow;
-//! * the tables contain all of Kafka's settings. Those without effect are accepted with a warning if that is harmless, and otherwise
+//! * the tables contain all of Kafka's settings. Those without effect are accepted with a note if that is harmless, and otherwise
 //!   rejected unless the value is the default;
 //! * an unknown name in a TOML file or on the command line is an error that suggests the most similar one;
 //! * the command line takes precedence over the environment, the file and the defaults. Within one source, nothing is set to two
@@ -59,6 +59,7 @@ pub use model::share_settings::{
     DEAD_LETTER_TOPIC, DeadLetterFailure, DeadLetterSettings, RecordSelection, ShareGroupSettings,
 };
 pub use model::single_bootstrap::SingleBootstrap;
+pub use model::start_topics::StartTopic;
 pub use model::tier::{Threshold, TierConfig, Tiering};
 pub use model::topic::{check_topic_configs, topic_list_default};
 pub use model::voters::parse_voters;

@@ -12,7 +12,7 @@ use super::model::groups::GroupsConfig;
 use super::model::listeners::node_listeners::{ListenersFor, listeners};
 use super::model::listeners::security;
 use super::model::log::{self, LogConfig};
-use super::model::own_controller;
+use super::model::own_controller::{self, Remark};
 use super::model::single_bootstrap::SingleBootstrap;
 use super::model::{cluster, roles, voters};
 use super::sources::settings::Settings;
@@ -51,6 +51,7 @@ impl BrokerConfig {
             fast_failover,
             first_users,
             admin_speaks_tls,
+            start_topics: self.start_topics.clone(),
             mirrors: self.mirrors.clone(),
             tier: self.tier.clone(),
         }
@@ -149,9 +150,11 @@ impl BrokerConfig {
             compressed_batches: native.compressed_batches,
             fast_failover: native.fast_failover,
             first_users: native.first_users,
+            start_topics: native.start_topics,
             mirrors: native.mirrors,
             tier: native.tier,
             warnings: Vec::new(),
+            notes: Vec::new(),
             cluster,
             controller,
             single_bootstrap,
@@ -161,10 +164,13 @@ impl BrokerConfig {
             effective: settings.clone(),
             settings,
         };
-        config.warnings = config.settings.ignored(|setting| config.ignores(setting));
-        config.warnings.extend(warnings::about(&config));
-        if let (Some(message), Some(given)) = (about_listener, config.settings.assigned("controller.listener.names")) {
-            config.warnings.push(Warning { place: given.place.clone(), message });
+        (config.warnings, config.notes) = warnings::about(&config);
+        if let (Some(remark), Some(given)) = (about_listener, config.settings.assigned("controller.listener.names")) {
+            let place = given.place.clone();
+            match remark {
+                Remark::Warning(message) => config.warnings.push(Warning { place, message }),
+                Remark::Note(message) => config.notes.push(Warning { place, message }),
+            }
         }
         Ok(config)
     }

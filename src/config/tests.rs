@@ -53,6 +53,10 @@ pub(super) fn environment(variables: &[(&str, &str)]) -> Environment {
     variables.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect()
 }
 
+fn notes(config: &BrokerConfig) -> Vec<String> {
+    config.notes.iter().map(Warning::to_string).collect()
+}
+
 fn warnings(config: &BrokerConfig) -> Vec<String> {
     config.warnings.iter().map(Warning::to_string).collect()
 }

@@ -2,10 +2,11 @@
 //!
 //! Invariants:
 //! * nothing here keeps the broker from starting: Kafka accepts these values, and a cluster's files must work unchanged;
-//! * only values that were set cause warnings, never defaults. A warning says what happens instead and what to change.
+//! * only values that were set cause warnings, never defaults. A warning says what happens instead and what to change;
+//! * what needs no action is only a note.
 
 use super::BrokerConfig;
-use super::error::Warning;
+use super::error::{Place, Warning};
 use super::model::admin::ADMIN;
 use super::model::cluster::ClusterConfig;
 use super::model::listeners::listener::{self, Listener};
@@ -13,15 +14,22 @@ use super::model::listeners::sasl_config::SaslMechanism;
 use super::model::listeners::security::ignores_client_auth;
 use super::tables::broker_table::setting;
 use super::tables::names::LISTENER_PREFIX;
+use super::tables::setting::{Disposition, Setting};
 use std::time::Duration;
 
 /// The size of offset and length before a batch. Kafka's default of `message.max.bytes` is 1 MiB plus these bytes, so it exceeds a
 /// segment of 1 MiB.
 const LOG_OVERHEAD_BYTES: u32 = 12;
 
-/// The warnings about a configuration, each with the location of its setting.
-pub(super) fn about(config: &BrokerConfig) -> Vec<Warning> {
-    let mut warnings = Warnings { config, warnings: config.settings.quoted().collect() };
+/// Prefixes of the settings without effect on which an application may rely. The others only tune Apache Kafka.
+const RELIED_ON: [&str; 4] = ["delegation.", "log.message.timestamp.", "sasl.", "transaction.two.phase."];
+
+/// The warnings and the notes about a configuration, each with the location of its setting.
+pub(super) fn about(config: &BrokerConfig) -> (Vec<Warning>, Vec<Warning>) {
+    let ignored =
+        |needed| config.settings.ignored(|setting| config.ignores(setting) && needs_action(setting, config) == needed);
+    let mut warnings = Warnings { config, warnings: ignored(true), notes: ignored(false) };
+    warnings.warnings.extend(config.settings.quoted());
     warnings.about_replicas();
     warnings.about_ages_and_sizes();
     warnings.about_batches();
@@ -30,12 +38,23 @@ pub(super) fn about(config: &BrokerConfig) -> Vec<Warning> {
     warnings.about_single_listeners();
     warnings.about_security();
     warnings.about_acls();
-    warnings.warnings
+    (warnings.warnings, warnings.notes)
+}
+
+/// Whether the author of a setting without effect must do something.
+fn needs_action(ignored: &Setting, config: &BrokerConfig) -> bool {
+    if ignored.name == "zookeeper.connect" {
+        // Of several brokers that expect to form a cluster, at least one shows such a sign.
+        let is_replicated = |name| config.settings.assigned(name).is_some() && config.settings.number(name) > 1;
+        return config.node_id.0 != 1 || is_replicated("offsets.topic.replication.factor");
+    }
+    ignored.disposition == Disposition::Ignored && RELIED_ON.iter().any(|prefix| ignored.name.starts_with(prefix))
 }
 
 struct Warnings<'a> {
     config: &'a BrokerConfig,
     warnings: Vec<Warning>,
+    notes: Vec<Warning>,
 }
 
 impl Warnings<'_> {
@@ -153,7 +172,11 @@ impl Warnings<'_> {
             let message = format!(
                 "clients on other machines cannot connect, because the advertised address is {host}: set one that they can reach"
             );
-            self.add(&["advertised.listeners", "listeners"], message);
+            match self.config.settings.assigned("advertised.listeners").map(|given| given.place.clone()) {
+                // A container must listen on all its addresses, even if its clients run on its host.
+                Some(place @ Place::Variable(_)) => self.notes.push(Warning { place, message }),
+                _ => self.add(&["advertised.listeners", "listeners"], message),
+            }
         }
     }
 

@@ -1,7 +1,7 @@
 //! Access control for the console.
 //!
 //! Invariants:
-//! * without a login, the console is only available on this machine;
+//! * without a login, the console is only available on this machine, unless `open` is set;
 //! * another site cannot use the console through the browser of a permitted user: neither by pointing its own host name here (DNS
 //!   rebinding) nor by submitting a form.
 
@@ -107,10 +107,10 @@ impl Access {
     }
 
     fn check_local(&self, headers: &HeaderMap) -> Result<(), HttpError> {
-        if !self.is_local {
+        if !self.is_local && !self.config.is_open {
             return Err(HttpError::forbidden(
                 "Other machines can reach this address, so the console is closed until you protect it: set password, users or acls \
-                 under [admin] in the configuration. Metrics and health checks need no login.",
+                 under [admin] in the configuration. For tests, set KLAMM_ADMIN_OPEN=true. Metrics and health checks need no login.",
             ));
         }
         match is_local_name(headers.get(HOST).and_then(|host| host.to_str().ok()).unwrap_or_default()) {

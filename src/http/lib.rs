@@ -194,7 +194,7 @@ impl Admin {
         });
         let router = Router::new()
             .route("/api/v1/dev/reset", post(reset::reset))
-            .route("/api/v1/dev/fail-next", post(faults::fail_next))
+            .route("/api/v1/dev/fail-next", post(faults::fail_next).delete(faults::fail_next))
             .route_layer(from_fn(only_operators))
             .merge(console::routes())
             .layer(from_fn_with_state(state.clone(), guard))

@@ -103,7 +103,7 @@ fn config_check_reports_all_errors_with_their_lines() {
     assert_eq!(accepted.status.code(), Some(0));
     assert_eq!(String::from_utf8(accepted.stdout.clone()).unwrap(), format!("{} is taken\n", file.display()));
     assert!(
-        errors(&accepted).starts_with(&format!("warning: {}:2:20: num.io.threads", file.display())),
+        errors(&accepted).starts_with(&format!("note: {}:2:20: num.io.threads", file.display())),
         "{}",
         errors(&accepted)
     );
@@ -201,7 +201,7 @@ fn an_invalid_log_filter_exits_with_2() {
 
 /// Returns the log of a broker that cannot use its data directory, and that warns about a setting first.
 fn log_of_a_failed_start(program: &mut Command) -> String {
-    program.args(SERVE).args(["/dev/null/data", "--override", "num.io.threads=16"]);
+    program.args(SERVE).args(["/dev/null/data", "--override", "super.users=User:a"]);
     let output = program.output().unwrap();
     assert_eq!(output.status.code(), Some(1), "{}", errors(&output));
     errors(&output)
@@ -213,7 +213,7 @@ fn startup_warnings_are_logged_with_any_log_filter() {
         let mut program = Command::new(env!("CARGO_BIN_EXE_klamm"));
         program.env_remove("KLAMM_LOG").env_remove("RUST_LOG").env(name, filter);
         let log = log_of_a_failed_start(&mut program);
-        assert!(log.contains("WARN") && log.contains("num.io.threads=16: no effect"), "{name}={filter}: {log}");
+        assert!(log.contains("WARN") && log.contains("super.users=User:a: no effect"), "{name}={filter}: {log}");
         assert_eq!(log.contains("RUST_LOG=myapp: 'myapp' is not a log level"), filter == "myapp", "{log}");
     }
 }

@@ -18,6 +18,7 @@ use crate::config::Password;
 use crate::metadata::ClusterImage;
 use crate::partition::Partition;
 use crate::runtime::logging::info;
+use crate::server::api::{FaultRule, Faults};
 use crate::system;
 use crate::types::{BrokerId, Offset, PartitionIndex, TopicId};
 use futures_util::future::try_join_all;
@@ -59,6 +60,7 @@ pub struct Cluster {
     processes: Mutex<Processes>,
     nodes: Vec<ClusterNode>,
     cut_off: CutOff,
+    faults: Faults,
     failure: watch::Sender<Option<String>>,
     authority: Option<PathBuf>,
     ending: CancellationToken,
@@ -88,8 +90,9 @@ impl Builder {
         let path = data.directory.path().join("authority.pem");
         let authority = certificate.map(|text| std::fs::write(&path, text).map(|()| path));
         let authority = authority.transpose().map_err(BuildError::NoPlace)?;
-        let (processes, cut_off, failure, ending) = Default::default();
-        let cluster = Cluster { processes, nodes, cut_off, failure, authority, ending, _ports: ports, _data: data };
+        let (processes, cut_off, faults, failure, ending) = Default::default();
+        let cluster =
+            Cluster { processes, nodes, cut_off, faults, failure, authority, ending, _ports: ports, _data: data };
         if let Err(error) = cluster.found(self).await {
             cluster.shutdown().await;
             return Err(error);
@@ -204,6 +207,16 @@ impl Cluster {
         self.settle(&mut processes).await
     }
 
+    /// Makes requests of clients fail, whichever node gets them.
+    pub fn inject(&self, rule: FaultRule) {
+        self.faults.inject(rule);
+    }
+
+    /// Removes all injected faults.
+    pub fn clear_faults(&self) {
+        self.faults.clear();
+    }
+
     /// Waits until a node fails by itself, and returns the reason.
     pub async fn failed(&self) -> String {
         let mut failure = self.failure.subscribe();
@@ -226,11 +239,9 @@ impl Cluster {
         self.settle(&mut processes).await?;
         let active = self.poll("a controller is active", || self.active(&processes)).await?;
         let controller = active.controller.as_ref().expect("it is the active controller");
-        let users = builder.secured.users.into_iter().map(|(name, password)| (name, Password(password)));
+        let users = builder.secured.users.iter().cloned().map(|(name, password)| (name, Password(password)));
         users::create(controller, users.collect()).await.map_err(BuildError::from)?;
-        for (name, partitions) in builder.topics {
-            active.create_topic(&name, partitions).await.map_err(|reason| BuildError::Topic { name, reason })?;
-        }
+        builder.create_topics(active).await?;
         self.settle(&mut processes).await
     }
 
@@ -304,6 +315,7 @@ impl Cluster {
 
     async fn finish_start(&self, id: i32, process: &mut Process) -> Result<(), ClusterError> {
         if let Some(broker) = process.finish_start().await.map_err(|source| ClusterError::Node { id, source })? {
+            broker.services.faults.share(&self.faults);
             let (mut of_node, of_cluster) = (broker.supervisor.subscribe(), self.failure.clone());
             tokio::spawn(async move {
                 if let Ok(reason) = of_node.wait_for(Option::is_some).await {

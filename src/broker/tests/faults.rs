@@ -114,7 +114,7 @@ async fn only_an_ephemeral_broker_accepts_valid_faults_over_http() {
         ("UnknownServerError", Fault::Refuse(ErrorCode::UnknownServerError)),
     ] {
         assert_eq!(post(&broker, &format!("api=OFFSET_COMMIT&fault={text}"), header).await.0, 204);
-        assert_eq!(broker.services.faults.take(ApiKey::OffsetCommit), Some(fault));
+        assert_eq!(broker.services.faults.take(|_| true), Some(FaultRule::new(ApiKey::OffsetCommit, fault)));
     }
     broker.shutdown().await.unwrap();
 

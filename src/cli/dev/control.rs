@@ -2,17 +2,16 @@
 //!
 //! Invariant: a web page cannot send them. It needs a preflight for `X-Requested-By`, or else has its own name in `Host`.
 
-use crate::broker::{Cluster, ClusterError};
+use crate::broker::{Cluster, ClusterError, FaultRule};
 use axum::Router;
-use axum::extract::State;
+use axum::extract::{Query, State};
 use axum::http::{HeaderMap, Method, StatusCode, Uri, header};
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::{Arc, Weak};
 use tokio::net::TcpListener;
 
-const USAGE: &str =
-    "use POST /nodes/ID/ACTION with stop, kill, restart, cut-off or reconnect, or GET /leader/TOPIC/PARTITION\n";
+const USAGE: &str = "use POST /nodes/ID/ACTION with stop, kill, restart, cut-off or reconnect, POST or DELETE /fail-next, or GET /leader/TOPIC/PARTITION\n";
 
 type Response = (StatusCode, String);
 
@@ -51,6 +50,20 @@ async fn run(cluster: Arc<Cluster>, method: Method, uri: Uri) -> Option<Result<R
         (Method::GET, ["leader", topic, partition]) => {
             let leader = cluster.leader(topic, partition.parse().ok()?).await;
             return Some(leader.map(|id| (StatusCode::OK, format!("{id}\n"))));
+        }
+        (Method::POST, ["fail-next"]) => {
+            let Query(parameters) = Query::try_from_uri(&uri).ok()?;
+            match FaultRule::parse(parameters) {
+                Ok(rule) => cluster.inject(rule),
+                Err(reason) => {
+                    return Some(Ok((StatusCode::BAD_REQUEST, format!("could not inject the fault: {reason}\n"))));
+                }
+            }
+            Ok(())
+        }
+        (Method::DELETE, ["fail-next"]) => {
+            cluster.clear_faults();
+            Ok(())
         }
         (Method::POST, ["nodes", id, action]) => {
             let id = id.parse().ok()?;

@@ -12,7 +12,7 @@ use crate::broker::{Broker, BuildError, Builder, ClusterError};
 use crate::client::Cluster;
 use crate::types::parse_duration;
 use clap::Args;
-use klamm_config::{MirrorConfig, Password, Patterns};
+use klamm_config::{MirrorConfig, Password, Patterns, StartTopic};
 use klamm_services::mirror::client_settings;
 use serde_json::{Value, json};
 use std::io::{self, Read, Write};
@@ -29,9 +29,9 @@ use tokio::sync::oneshot;
 KLAMM_AUTHORITY=FILE, the CA certificate. The data is deleted when the command stops. A cluster (--nodes)
 also prints KLAMM_CONTROL=URL. Tests can send HTTP requests there to stop, kill, isolate and restart nodes.")]
 pub(super) struct Arguments {
-    /// Create these topics: NAME or NAME:PARTITIONS, separated by commas. With --mirror: copy topics that match these regular expressions.
-    #[arg(long, value_name = "TOPICS", value_delimiter = ',')]
-    topics: Vec<Topic>,
+    /// Create these topics: NAME, NAME:PARTITIONS or NAME:PARTITIONS:SETTING=VALUE, separated by commas. With --mirror: copy topics that match these regular expressions.
+    #[arg(long, value_name = "TOPICS", value_parser = |text: &str| StartTopic::parse_list(text).map(Topics))]
+    topics: Vec<Topics>,
     /// Start a cluster of this many nodes in this process.
     #[arg(long, value_name = "COUNT", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=9), conflicts_with_all = ["mirror", "from"])]
     nodes: u16,
@@ -73,12 +73,15 @@ pub(super) struct Arguments {
     exit_with_stdin: bool,
 }
 
-/// A topic to create.
-#[derive(Clone, Debug, PartialEq, Eq)]
-struct Topic {
-    name: String,
-    partitions: Option<i32>,
+impl Arguments {
+    fn topics(&self) -> impl Iterator<Item = &StartTopic> {
+        self.topics.iter().flat_map(|list| &list.0)
+    }
 }
+
+/// The value of one `--topics`.
+#[derive(Clone, Debug)]
+struct Topics(Vec<StartTopic>);
 
 /// A user that can log in.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -97,21 +100,6 @@ impl FromStr for User {
             }
             _ => Err("expected USER:PASSWORD, such as alice:alice-secret".into()),
         }
-    }
-}
-
-impl FromStr for Topic {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Topic, String> {
-        let (name, partitions) = match text.split_once(':') {
-            None => (text, None),
-            Some((name, count)) => {
-                let count = count.trim().parse().map_err(|_| "expected NAME:PARTITIONS, such as orders:3")?;
-                (name, Some(count))
-            }
-        };
-        Ok(Topic { name: name.trim().to_owned(), partitions })
     }
 }
 
@@ -153,11 +141,17 @@ fn mirror(source: &str, arguments: &Arguments) -> Result<MirrorConfig, String> {
         ..MirrorConfig::new("dev")
     };
     mirror.set_client("bootstrap.servers", source);
-    if arguments.topics.iter().any(|topic| topic.partitions.is_some()) {
-        return Err("with --mirror, topics have the partitions of the source: write --topics without numbers".into());
+    if arguments
+        .topics()
+        .any(|topic| topic.partitions.is_some() || topic.replication_factor.is_some() || !topic.settings.is_empty())
+    {
+        return Err(
+            "with --mirror, topics have the partitions of the source: write --topics without numbers and settings"
+                .into(),
+        );
     }
     if !arguments.topics.is_empty() {
-        mirror.topics.included = Patterns::new(&arguments.topics.iter().map(|topic| &topic.name).collect::<Vec<_>>())?;
+        mirror.topics.included = Patterns::new(&arguments.topics().map(|topic| &topic.name).collect::<Vec<_>>())?;
     }
     Ok(mirror)
 }
@@ -195,7 +189,7 @@ fn builder(arguments: &Arguments, mirror: Option<MirrorConfig>) -> Builder {
     }
     match mirror {
         Some(mirror) => builder.mirror(mirror),
-        None => arguments.topics.iter().fold(builder, |builder, topic| builder.topic(&topic.name, topic.partitions)),
+        None => arguments.topics().cloned().fold(builder, Builder::topic_with),
     }
 }
 
@@ -261,17 +255,5 @@ async fn wait_for_end(
         _ = stop_signal => None,
         _ = stdin_closed, if arguments.exit_with_stdin => None,
         reason = failed => Some(reason),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_topic_is_a_name_with_an_optional_partition_count() {
-        assert_eq!("orders:3".parse(), Ok(Topic { name: "orders".into(), partitions: Some(3) }));
-        assert_eq!("payments".parse(), Ok(Topic { name: "payments".into(), partitions: None }));
-        assert!("orders:many".parse::<Topic>().is_err());
     }
 }

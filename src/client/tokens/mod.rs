@@ -97,13 +97,14 @@ fn find_or_start(source: &TokenSource) -> Result<Arc<RenewedToken>, Failure> {
     Ok(token)
 }
 
-/// The names that [`Tokens::set`] knows.
+/// The names of the settings about tokens.
 pub(super) const NAMES: &[&str] = &[
     "sasl.oauthbearer.client.credentials.client.id",
     "sasl.oauthbearer.client.credentials.client.secret",
     "sasl.oauthbearer.client.id",
     "sasl.oauthbearer.client.secret",
     "sasl.oauthbearer.extensions",
+    "sasl.oauthbearer.header.urlencode",
     "sasl.oauthbearer.method",
     "sasl.oauthbearer.scope",
     "sasl.oauthbearer.token.command",

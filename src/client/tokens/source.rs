@@ -78,7 +78,9 @@ fn request(source: &TokenSource) -> Result<(String, Option<Duration>), Failure> 
     };
     let client =
         http_client(source.truststore.as_ref(), FETCH_TIME_MAX).map_err(|error| Failure::Lasting(error.to_string()))?;
-    let credentials = STANDARD.encode(format!("{}:{secret}", source.client_id));
+    let [sent_id, sent_secret] =
+        [&source.client_id, secret].map(|text| if source.encodes_header { url_encoded(text) } else { text.clone() });
+    let credentials = STANDARD.encode(format!("{sent_id}:{sent_secret}"));
     let login = format!("Basic {credentials}");
     let scope = Some(("scope", source.scope.as_str())).filter(|(_, scope)| !scope.is_empty());
     let request = client.post(&source.url).header("Authorization", login).header("Accept", "application/json");
@@ -88,7 +90,7 @@ fn request(source: &TokenSource) -> Result<(String, Option<Duration>), Failure> 
     let mut response = request.send_form(form).map_err(unavailable)?;
     let text = response.body_mut().with_config().limit(RESPONSE_BYTES_MAX).read_to_string();
     if let status @ 400.. = response.status().as_u16() {
-        return Err(provider_error(status, &text.unwrap_or_default(), [&credentials, secret]));
+        return Err(provider_error(status, &text.unwrap_or_default(), [&credentials, &sent_secret, secret]));
     }
     let text = text.map_err(unavailable)?;
     let response: Value = serde_json::from_str(&text).unwrap_or_default();
@@ -98,8 +100,18 @@ fn request(source: &TokenSource) -> Result<(String, Option<Duration>), Failure> 
     Ok((token.into(), response["expires_in"].as_u64().map(Duration::from_secs)))
 }
 
+/// As Java's `URLEncoder` does it (RFC 6749, section 2.3.1).
+fn url_encoded(text: &str) -> String {
+    let encode = |byte: u8| match byte {
+        b' ' => "+".to_owned(),
+        _ if byte.is_ascii_alphanumeric() || b".-*_".contains(&byte) => char::from(byte).into(),
+        _ => format!("%{byte:02X}"),
+    };
+    text.bytes().map(encode).collect()
+}
+
 /// Quotes the fields that explain an error (RFC 6749, section 5.2, and Okta's), without `secrets`. The rest of a body may repeat the request.
-fn provider_error(status: u16, body: &str, secrets: [&str; 2]) -> Failure {
+fn provider_error(status: u16, body: &str, secrets: [&str; 3]) -> Failure {
     let body: Value = serde_json::from_str(body).unwrap_or_default();
     let fields = ["error", "error_description", "errorCode", "errorSummary"];
     let mut explanation = Vec::from_iter(fields.iter().filter_map(|name| body[name].as_str())).join(": ");

@@ -136,7 +136,8 @@ pub fn group_entries(overrides: &BTreeMap<String, String>, broker: &BrokerConfig
         let default = group.default.map(|default| synonym(group, default, ConfigSource::Default));
         overridden(group, default.into_iter().collect(), overrides, ConfigSource::Group, broker)
     };
-    group_table::SETTINGS.iter().map(entry).collect()
+    let is_shown = |group: &&Setting| group.visibility == Visibility::Shown || overrides.contains_key(group.name);
+    group_table::SETTINGS.iter().filter(is_shown).map(entry).collect()
 }
 
 /// The settings of a client metrics subscription, sorted by name. The subscription need not exist.

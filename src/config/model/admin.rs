@@ -27,6 +27,8 @@ pub struct AdminConfig {
     pub users: Vec<String>,
     /// Whether all other SCRAM users can log in too, with the permissions of their ACLs.
     pub applies_acls: bool,
+    /// Whether a console without logins also works on other addresses than the loopback.
+    pub is_open: bool,
     /// The parts of records that the console does not show.
     pub masks: Vec<Mask>,
     /// The URL of a schema registry. It may contain a password.
@@ -66,6 +68,7 @@ impl Default for AdminConfig {
             password: None,
             users: Vec::new(),
             applies_acls: false,
+            is_open: false,
             masks: Vec::new(),
             schema_registry: None,
             tls: None,

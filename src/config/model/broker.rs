@@ -14,6 +14,7 @@ use super::log::LogConfig;
 use super::mirror::MirrorConfig;
 use super::roles::ControllerConfig;
 use super::single_bootstrap::SingleBootstrap;
+use super::start_topics::StartTopic;
 use super::tier::TierConfig;
 use crate::dynamic::stored::DynamicSettings;
 use crate::error::Warning;
@@ -64,6 +65,8 @@ pub struct BrokerConfig {
     pub fast_failover: bool,
     /// A file with SCRAM users to create at the first start. Not a setting of Kafka's.
     pub first_users: Option<PathBuf>,
+    /// The topics to create at the start. Not a setting of Kafka's.
+    pub start_topics: Vec<StartTopic>,
     /// The clusters whose topics this one copies. Not a setting of Kafka's.
     pub mirrors: Vec<MirrorConfig>,
     /// The bucket. Not a setting of Kafka's.
@@ -80,6 +83,8 @@ pub struct BrokerConfig {
     pub proposed_cluster_id: Option<ClusterId>,
     /// Problems that do not keep the broker from starting.
     pub warnings: Vec<Warning>,
+    /// Remarks that need no action, such as about harmless settings without effect.
+    pub notes: Vec<Warning>,
     /// Settings from the file, the environment and the command line.
     pub(crate) settings: Settings,
     /// Settings that were changed at run time.

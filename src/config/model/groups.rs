@@ -190,6 +190,8 @@ pub struct StreamsGroupSettings {
     pub assignment_interval: Duration,
     /// `streams.initial.rebalance.delay.ms`: how long the first member waits for others.
     pub initial_delay: Duration,
+    /// `streams.task.offset.interval.ms`: how often members report the offsets of their state.
+    pub task_offset_interval: Duration,
     /// `streams.num.standby.replicas`.
     pub standby_replicas: u32,
     /// `streams.rack.aware.assignment.tags`.
@@ -206,6 +208,7 @@ impl StreamsGroupSettings {
             heartbeat_interval: settings.duration("group.streams.heartbeat.interval.ms"),
             assignment_interval: settings.duration("group.streams.assignment.interval.ms"),
             initial_delay: settings.duration("group.streams.initial.rebalance.delay.ms"),
+            task_offset_interval: settings.duration("group.streams.task.offset.interval.ms"),
             standby_replicas: settings.count("group.streams.num.standby.replicas"),
             rack_aware_tags: settings.list("group.streams.rack.aware.assignment.tags").into(),
             size_max: settings.count("group.streams.max.size"),

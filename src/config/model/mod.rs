@@ -16,6 +16,7 @@ pub(super) mod roles;
 pub(super) mod schema_registry;
 pub(super) mod share_settings;
 pub(super) mod single_bootstrap;
+pub(super) mod start_topics;
 mod streams_settings;
 pub(super) mod throttles;
 pub(super) mod tier;

@@ -36,14 +36,22 @@ pub(crate) struct OwnController {
     pub(crate) is_open: bool,
 }
 
-/// The settings for other nodes, if there is a listener for them, and a warning about that listener.
+/// A message about the listener for other nodes.
+pub(crate) enum Remark {
+    /// The user must act.
+    Warning(String),
+    /// A single broker works as its settings suggest.
+    Note(String),
+}
+
+/// The settings for other nodes, if there is a listener for them, and a remark about that listener.
 ///
 /// # Errors
 /// This node is one of several controllers, and they cannot reach each other.
 pub(crate) fn read(
     settings: &Settings,
     for_clients: &[Listener],
-) -> Result<(Option<OwnController>, Option<String>), Error> {
+) -> Result<(Option<OwnController>, Option<Remark>), Error> {
     let read = read_listeners(settings, for_clients);
     let open = read.iter().flatten().flat_map(|own| &own.listeners).find(|listener| !is_protected(listener));
     let risk = open.map(|open| format!("everyone who reaches {} could control the cluster", open.bind));
@@ -52,21 +60,27 @@ pub(crate) fn read(
         let reason = "several controllers are set, so this one needs a listener: set controller.listener.names and listeners, or set \
                       process.roles=broker to join the cluster as a broker only";
         let own = read?.ok_or_else(|| settings.invalid("controller.quorum.bootstrap.servers", reason))?;
-        return Ok((Some(own), risk.map(|risk| format!("{risk}. Keep the port private, or {advice}"))));
+        return Ok((
+            Some(own),
+            risk.map(|risk| Remark::Warning(format!("{risk}. Keep the port private, or {advice}"))),
+        ));
     }
-    let closed = |reason: String| {
-        Some(format!("started without the controller's listener, so that no broker can join: {reason}"))
-    };
+    let closed =
+        |reason: String| format!("started without the controller's listener, so that no broker can join: {reason}");
     Ok(match (read, risk) {
         (Ok(own), None) => (own, None),
         (Ok(own), Some(risk)) if has_public_address(settings) && !for_clients.iter().all(is_protected) => {
-            (own, Some(format!("{risk}. Keep the port private, or {advice}. {WITHOUT_OTHERS}")))
+            // Without ACLs and logins, every client can already do everything.
+            let has_acls = settings.string("authorizer.class.name").is_some_and(|name| !name.trim().is_empty());
+            let remark = if has_acls || for_clients.iter().any(authenticates) { Remark::Warning } else { Remark::Note };
+            (own, Some(remark(format!("{risk}. Keep the port private, or {advice}. {WITHOUT_OTHERS}"))))
         }
         (Ok(own), Some(risk)) => {
             let reason = format!("{risk}. Listen on localhost, or {advice}. {IN_PRIVATE_NETWORK}");
-            (own.map(|own| OwnController { is_open: false, ..own }), closed(reason))
+            let remark = if has_public_address(settings) { Remark::Warning } else { Remark::Note };
+            (own.map(|own| OwnController { is_open: false, ..own }), Some(remark(closed(reason))))
         }
-        (Err(error), _) => (None, closed(error.to_string())),
+        (Err(error), _) => (None, Some(Remark::Warning(closed(error.to_string())))),
     })
 }
 
@@ -104,6 +118,10 @@ fn read_listeners(settings: &Settings, for_clients: &[Listener]) -> Result<Optio
 
 /// Whether strangers cannot use the listener.
 fn is_protected(listener: &Listener) -> bool {
+    listener.bind.is_loopback() || authenticates(listener)
+}
+
+fn authenticates(listener: &Listener) -> bool {
     let needs_certificate = listener.tls.as_ref().is_some_and(|tls| tls.client_auth == ClientAuth::Required);
-    listener.bind.is_loopback() || listener.sasl.is_some() || needs_certificate
+    listener.sasl.is_some() || needs_certificate
 }

@@ -19,6 +19,7 @@ impl BrokerConfig {
             heartbeat_interval: time("streams.heartbeat.interval.ms", defaults.heartbeat_interval),
             assignment_interval: time("streams.assignment.interval.ms", defaults.assignment_interval),
             initial_delay: time("streams.initial.rebalance.delay.ms", defaults.initial_delay),
+            task_offset_interval: time("streams.task.offset.interval.ms", defaults.task_offset_interval),
             standby_replicas: standbys.unwrap_or(defaults.standby_replicas),
             rack_aware_tags: own.get("streams.rack.aware.assignment.tags").map_or(defaults.rack_aware_tags, list),
             size_max: defaults.size_max,

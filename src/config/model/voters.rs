@@ -4,7 +4,7 @@
 //! `controller.quorum.bootstrap.servers` has several addresses, or one that it shall join. Kafka's own file names the node itself, and
 //! starts a single broker.
 
-use super::listeners::listener;
+use super::listeners::listener::{self, HostPort};
 use crate::error::Error;
 use crate::sources::assignment::Assignment;
 use crate::sources::settings::Settings;
@@ -70,7 +70,7 @@ pub(crate) fn check(settings: &Settings) -> Result<(), Error> {
     Err(settings.invalid(VOTERS, reason))
 }
 
-/// Completes the settings of one of several voters. Its own address gives it a listener. If there are three or more and they are also
+/// Completes the settings of a voter. Its own address gives it a listener, or one to advertise. If there are three or more and they are also
 /// brokers, new topics survive the loss of one.
 pub(crate) fn with_defaults(mut settings: Settings) -> Settings {
     let voters = voters(&settings).unwrap_or_default();
@@ -78,12 +78,15 @@ pub(crate) fn with_defaults(mut settings: Settings) -> Settings {
     let has_role = |role: &str| roles.iter().any(|given| given == role);
     let is_broker_by_default = settings.assigned("process.roles").is_none()
         && !settings.list("controller.quorum.bootstrap.servers").is_empty();
-    let is_voter = voters.len() > 1 && has_role("controller") && !is_broker_by_default;
+    let is_voter = has_role("controller") && !is_broker_by_default;
     let (Some(address), Some(given), true) =
         (voters.get(&node_id(&settings)), settings.assigned(VOTERS).cloned(), is_voter)
     else {
         return settings;
     };
+    if voters.len() == 1 && !needs_advertised_address(&settings, address) {
+        return settings;
+    }
     let set = |settings: &mut Settings, name, text: String| {
         let place = settings.assigned(name).unwrap_or(&given).place.clone();
         settings.set(name, Some(Assignment { setting: setting(name), scope: String::new(), text, place }));
@@ -105,4 +108,12 @@ pub(crate) fn with_defaults(mut settings: Settings) -> Settings {
         settings.imply("min.insync.replicas", "2", &given);
     }
     settings
+}
+
+/// Whether the controller listens on all addresses, and `address` is one that others can use.
+fn needs_advertised_address(settings: &Settings, address: &str) -> bool {
+    let is_any = |text: &str| HostPort::parse(text).ok().map(|parsed| parsed.host.is_empty() || parsed.is_wildcard());
+    let names = settings.list("controller.listener.names");
+    let (bound, _) = listener::split(settings.string("listeners").unwrap_or_default(), &names[..names.len().min(1)]);
+    bound.split_once("://").and_then(|(_, bound)| is_any(bound)) == Some(true) && is_any(address) == Some(false)
 }

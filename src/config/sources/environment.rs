@@ -2,6 +2,7 @@
 //!
 //! * `KAFKA_*` as in Apache Kafka's image: a name of server.properties in capitals, with `_` for `.`, `__` for `_` and `___` for `-`;
 //! * `KLAMM_*` for Klamm's own keys without a name in Kafka: `KLAMM_ADMIN_LISTEN` is `listen` in `[admin]`;
+//! * `KAFKA_CREATE_TOPICS` lists topics to create, as in wurstmeister's image;
 //! * `KAFKA_OPTS` may name a login configuration file;
 //! * `KAFKA_INITIAL_CONTROLLERS` lists the first controllers of a dynamic quorum, as in Bitnami's image;
 //! * `STORAGE_FORMAT_ARGS` has options of `kafka-storage.sh format` for such a quorum;
@@ -15,6 +16,7 @@ use super::assignment::{Assignment, Layer};
 use super::login_file::LoginFile;
 use super::{initial_controllers, text};
 use crate::error::{Error, Place, Warning};
+use crate::model::start_topics::StartTopic;
 use crate::tables::names::{self, unknown_kafka_name};
 use crate::tables::native_table::{KEYS, Native, NativeKey};
 use crate::types::ClusterId;
@@ -25,10 +27,13 @@ const CLUSTER_ID: &str = "CLUSTER_ID";
 /// Bitnami's variables for the cluster ID, the newer one first.
 const PROPOSED_CLUSTER_IDS: [&str; 2] = ["KAFKA_CLUSTER_ID", "KAFKA_KRAFT_CLUSTER_ID"];
 const JVM_OPTIONS: &str = "KAFKA_OPTS";
+const TOPICS: &str = "KAFKA_CREATE_TOPICS";
+const TOPICS_SEPARATOR: &str = "KAFKA_CREATE_TOPICS_SEPARATOR";
 
 /// Variables that Kafka's scripts and images use for a JVM or a shell.
 const SCRIPT_VARIABLES: &[&str] = &[
     "KAFKA_DEBUG",
+    "KAFKA_ENABLE_KRAFT",
     "KAFKA_GC_LOG_OPTS",
     "KAFKA_HEAP_OPTS",
     "KAFKA_HOME",
@@ -36,6 +41,7 @@ const SCRIPT_VARIABLES: &[&str] = &[
     "KAFKA_JMX_OPTS",
     "KAFKA_JMX_PORT",
     "KAFKA_JVM_PERFORMANCE_OPTS",
+    "KAFKA_KRAFT_MODE",
     "KAFKA_LOG4J_LOGGERS",
     "KAFKA_LOG4J_OPTS",
     "KAFKA_LOG4J_ROOT_LOGLEVEL",
@@ -60,6 +66,9 @@ pub struct Environment {
     pub(super) format_arguments: String,
     /// The JVM options in `KAFKA_OPTS`.
     jvm_options: String,
+    /// The values of [`TOPICS`] and [`TOPICS_SEPARATOR`].
+    topics: String,
+    topics_separator: Option<String>,
     /// The `KAFKA_*` and `KLAMM_*` variables whose values are not UTF-8.
     unreadable: Vec<String>,
 }
@@ -135,6 +144,22 @@ impl Environment {
         Ok(warnings)
     }
 
+    /// Adds the topics of `KAFKA_CREATE_TOPICS`. They replace those with the same names.
+    ///
+    /// # Errors
+    /// An invalid topic.
+    pub(super) fn add_topics(&self, topics: &mut Vec<StartTopic>) -> Result<(), Error> {
+        let invalid = |message| Error::At { place: Place::Variable(TOPICS.into()), message };
+        let text = self.topics.replace(self.topics_separator.as_deref().unwrap_or(","), ",");
+        // In Compose's list of variables, quotes become part of the value.
+        for topic in StartTopic::parse_list(text.trim().trim_matches(['"', '\''])).map_err(invalid)? {
+            topic.check().map_err(invalid)?;
+            topics.retain(|other| other.name != topic.name);
+            topics.push(topic);
+        }
+        Ok(())
+    }
+
     /// The login configuration file, or an empty one with the reason why it could not be read.
     pub(crate) fn login_file(&self) -> (LoginFile, Option<Warning>) {
         match LoginFile::from_options(&self.jvm_options) {
@@ -182,6 +207,10 @@ impl FromIterator<(String, String)> for Environment {
                 environment.proposed_cluster_ids[index] = value;
             } else if name == JVM_OPTIONS {
                 environment.jvm_options = value;
+            } else if name == TOPICS {
+                environment.topics = value;
+            } else if name == TOPICS_SEPARATOR {
+                environment.topics_separator = Some(value).filter(|text| !text.is_empty());
             } else if ours(&name) {
                 environment.settings.push((name, value));
             } else if name.starts_with(NATIVE_PREFIX) {
@@ -192,6 +221,12 @@ impl FromIterator<(String, String)> for Environment {
         environment.native.sort();
         environment
     }
+}
+
+/// Whether a warning is about a variable for ZooKeeper or for Confluent's additions. Many Compose files have these.
+pub(super) fn is_about_other_software(warning: &Warning) -> bool {
+    let prefixes = ["KAFKA_CONFLUENT_", "KAFKA_ZOOKEEPER_"];
+    matches!(&warning.place, Place::Variable(name) if prefixes.iter().any(|prefix| name.starts_with(prefix)))
 }
 
 /// The variable for one of Klamm's own keys.

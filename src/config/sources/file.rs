@@ -14,6 +14,7 @@ use super::{mirror_keys, properties};
 use crate::error::{Error, Place, Warning};
 use crate::model::listeners::listener;
 use crate::model::mirror::MirrorConfig;
+use crate::model::start_topics::StartTopic;
 use crate::tables::broker_table::setting;
 use crate::tables::names::{misplaced_name, unknown_kafka_name, unknown_name};
 use crate::tables::native_table::{KEYS, LISTENER_KEYS, Native, NativeKey, SECTIONS, whole_number};
@@ -47,6 +48,7 @@ pub(crate) fn parse(name: &str, text: &str) -> Result<File, Vec<Error>> {
         let read = match name {
             "listener" if value.get_ref().as_array().is_some() => Ok(()),
             "kafka" => table().map(|table| source.read_kafka("", table, &mut file.layer.verbatim, &mut wrong)),
+            "topic" => table().map(|table| source.read_topics(table, &mut file.native.start_topics, &mut wrong)),
             "mirror" => table().map(|table| source.read_mirrors(table, &mut file.native.mirrors, &mut wrong)),
             known if known != "listener" && SECTIONS.contains(&known) => {
                 table().map(|table| source.read_section(known, table, &mut file, &mut wrong))
@@ -208,6 +210,41 @@ impl TomlFile<'_> {
             wrong.extend(checked.map(|message| self.error(name.span(), "", message)));
             into.push(mirror);
         }
+    }
+
+    fn read_topics(&self, sections: &DeTable<'_>, into: &mut Vec<StartTopic>, wrong: &mut Vec<Error>) {
+        for (name, section) in sections {
+            let Some(table) = section.get_ref().as_table() else {
+                let message = "write [topic.NAME] for a topic to create, or [topics] for the defaults".into();
+                return wrong.push(self.error(name.span(), "", message));
+            };
+            let mut topic = StartTopic { name: name.get_ref().to_string(), ..StartTopic::default() };
+            wrong.extend(self.read_topic_keys("", table, &mut topic).err());
+            wrong.extend(topic.check().err().map(|message| self.error(name.span(), "", message)));
+            into.push(topic);
+        }
+    }
+
+    fn read_topic_keys(&self, prefix: &str, table: &DeTable<'_>, topic: &mut StartTopic) -> Result<(), Error> {
+        for (key, value) in table {
+            let name = format!("{prefix}{}", key.get_ref());
+            let text = match value.get_ref() {
+                DeValue::Table(nested) if nested.is_empty() || nested.get("partitions").is_some() => {
+                    Err(format!("a name with dots needs quotes: write [topic.\"{}.{name}\"]", topic.name))
+                }
+                DeValue::Table(nested) => {
+                    self.read_topic_keys(&format!("{name}."), nested, topic)?;
+                    continue;
+                }
+                DeValue::String(text) => Ok(text.to_string()),
+                DeValue::Float(number) => Ok(number.as_str().replace('_', "")),
+                DeValue::Boolean(boolean) => Ok(boolean.to_string()),
+                DeValue::Integer(integer) => whole_number(integer).map(|number| number.to_string()),
+                DeValue::Datetime(_) | DeValue::Array(_) => Err("write a string, a number, true or false".into()),
+            };
+            text.and_then(|text| topic.set(&name, &text)).map_err(|message| self.error(key.span(), &name, message))?;
+        }
+        Ok(())
     }
 
     fn read_kafka(&self, prefix: &str, table: &DeTable<'_>, into: &mut Vec<Assignment>, wrong: &mut Vec<Error>) {

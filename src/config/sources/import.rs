@@ -55,7 +55,7 @@ pub fn import_properties(file: &str, text: &str) -> Result<Imported, Vec<Error>>
     let config = resolve(known.clone()).map_err(|error| vec![error])?;
     let has_effect =
         |Assignment { setting, text, .. }: &Assignment| !config.ignores(setting) || setting.changes_nothing(text);
-    let mut warnings = config.warnings.clone();
+    let mut warnings = [&config.notes[..], &config.warnings].concat();
     warnings.extend(pairs.iter().filter_map(|pair| pair.as_ref().err().cloned()));
 
     let mut out = String::new();

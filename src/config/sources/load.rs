@@ -2,7 +2,7 @@
 //!
 //! Called by `cli`, by tests and by programs that embed a broker.
 
-use super::environment::Environment;
+use super::environment::{Environment, is_about_other_software};
 use super::file::{self, File};
 use super::flags::Flags;
 use super::references::Providers;
@@ -77,6 +77,7 @@ impl BrokerConfig {
             initial_controllers::apply_format_arguments(settings, &environment.format_arguments, &mut warnings)?;
         let mut native = file.native;
         warnings.extend(environment.set_native(&mut native)?);
+        environment.add_topics(&mut native.start_topics)?;
         flags.set_native(&mut native)?;
         // Missing users may be the reason: they are in the login configuration file.
         let with_cause = |error: Error| match &unread {
@@ -87,6 +88,7 @@ impl BrokerConfig {
         config.cluster_id = environment.cluster_id()?;
         config.proposed_cluster_id = environment.proposed_cluster_id();
         config.warnings.extend(file.warnings);
+        config.notes.extend(warnings.extract_if(.., |warning| is_about_other_software(warning)));
         config.warnings.extend(warnings);
         config.warnings.extend(unread);
         Ok(config)

@@ -17,6 +17,8 @@ const ASSIGNMENT_INTERVAL: &str = "consumer.assignment.interval.ms";
 const HEARTBEAT_INTERVAL: &str = "consumer.heartbeat.interval.ms";
 const SESSION_TIMEOUT: &str = "consumer.session.timeout.ms";
 const STANDBY_REPLICAS: &str = "streams.num.standby.replicas";
+const TASK_OFFSET_INTERVAL: &str = "streams.task.offset.interval.ms";
+const WARMUP_REPLICAS: &str = "streams.num.warmup.replicas";
 
 /// All settings of a group, sorted by name.
 pub static SETTINGS: LazyLock<Vec<Setting>> = LazyLock::new(|| {
@@ -36,6 +38,7 @@ pub static SETTINGS: LazyLock<Vec<Setting>> = LazyLock::new(|| {
         inherited(STANDBY_REPLICAS, "group.streams.num.standby.replicas"),
         inherited("streams.rack.aware.assignment.tags", "group.streams.rack.aware.assignment.tags"),
         inherited("streams.session.timeout.ms", "group.streams.session.timeout.ms"),
+        inherited(TASK_OFFSET_INTERVAL, "group.streams.task.offset.interval.ms"),
     ]);
 
     all.sort_by_key(|setting| setting.name);
@@ -54,6 +57,12 @@ fn bounds(name: &str, broker: &BrokerConfig) -> Option<(i64, i64)> {
     if name == STANDBY_REPLICAS {
         return Some((0, broker.effective.number("group.streams.max.standby.replicas")));
     }
+    if name == WARMUP_REPLICAS {
+        return Some((0, broker.effective.number("group.streams.max.warmup.replicas")));
+    }
+    if name == TASK_OFFSET_INTERVAL {
+        return Some((broker.effective.number("group.streams.min.task.offset.interval.ms"), i64::MAX));
+    }
     let (protocol, what) = name.split_once('.')?;
     let bound = |end| broker_table::find(&format!("group.{protocol}.{end}.{what}"));
     let least = bound("min")?;
@@ -70,7 +79,9 @@ pub fn check(configs: &BTreeMap<String, String>, broker: &BrokerConfig) -> Resul
         if let (Value::Number(number), Some((least, most))) = (parse(name, text)?, bounds(name, broker))
             && !(least..=most).contains(&number)
         {
-            return Err(if name == STANDBY_REPLICAS {
+            return Err(if name == TASK_OFFSET_INTERVAL {
+                format!("{name} must be greater than or equal to {least}")
+            } else if name == STANDBY_REPLICAS || name == WARMUP_REPLICAS {
                 format!("{name} must be less than or equal to {most}")
             } else {
                 format!("{name} must be in the range {least} to {most} inclusive.")

@@ -12,6 +12,7 @@ use crate::model::listeners::listener::HostPort;
 use crate::model::listeners::password::Password;
 use crate::model::mask::Mask;
 use crate::model::mirror::MirrorConfig;
+use crate::model::start_topics::StartTopic;
 use crate::model::tier::TierConfig;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -30,6 +31,7 @@ pub(crate) struct Native {
     pub(crate) fast_failover: bool,
     pub(crate) first_users: Option<PathBuf>,
     pub(crate) admin_speaks_tls: bool,
+    pub(crate) start_topics: Vec<StartTopic>,
     pub(crate) mirrors: Vec<MirrorConfig>,
     pub(crate) tier: TierConfig,
 }
@@ -47,6 +49,7 @@ impl Default for Native {
             fast_failover: true,
             first_users: None,
             admin_speaks_tls: false,
+            start_topics: Vec::new(),
             mirrors: Vec::new(),
             tier: TierConfig::default(),
         }
@@ -90,6 +93,7 @@ impl Native {
                 let names = text.split(',').map(str::trim).filter(|name| !name.is_empty());
                 self.admin.users = names.map(str::to_owned).collect();
             }
+            ("admin", "open") => self.admin.is_open = text == "true",
             ("admin", "acls") => self.admin.applies_acls = text == "true",
             ("admin", "mask") => self.admin.masks = Mask::parse_all(text)?,
             ("admin", "schema_registry") => {
@@ -233,7 +237,7 @@ pub(crate) fn whole_number(integer: &DeInteger<'_>) -> Result<i64, String> {
     i64::from_str_radix(integer.as_str(), integer.radix()).map_err(|_| format!("{integer} is too large"))
 }
 
-/// The keys outside `[[listener]]`, `[mirror.NAME]` and `[kafka]`.
+/// The keys outside `[[listener]]`, `[topic.NAME]`, `[mirror.NAME]` and `[kafka]`.
 pub static KEYS: &[NativeKey] = &[
     key("node", "id", Form::Number).sets("node.id"),
     key("node", "data_dir", Form::String).sets("log.dirs"),
@@ -258,6 +262,7 @@ pub static KEYS: &[NativeKey] = &[
     key("admin", "password", Form::String),
     key("admin", "users", Form::String),
     key("admin", "acls", Form::Truth),
+    key("admin", "open", Form::Truth),
     key("admin", "tls", Form::Truth),
     key("admin", "write", Form::Truth),
     key("admin", "records", Form::Truth),
@@ -272,5 +277,17 @@ pub static KEYS: &[NativeKey] = &[
 pub const LISTENER_KEYS: [&str; 4] = ["name", "protocol", "bind", "advertised"];
 
 /// All sections of a file.
-pub(crate) static SECTIONS: &[&str] =
-    &["node", "listener", "topics", "storage", "tier", "cluster", "admin", "security", "validation", "mirror", "kafka"];
+pub(crate) static SECTIONS: &[&str] = &[
+    "node",
+    "listener",
+    "topics",
+    "storage",
+    "tier",
+    "cluster",
+    "admin",
+    "security",
+    "validation",
+    "mirror",
+    "topic",
+    "kafka",
+];

@@ -2,8 +2,8 @@
 //!
 //! A heading is `DISPOSITION: DOCUMENTATION`, continues in indented lines, and applies to the rows below it:
 //! * `served`: they take effect;
-//! * `cluster`: they take effect in a cluster; a single broker accepts them with a warning;
-//! * `ignored`: they are accepted with a warning, as this is harmless;
+//! * `cluster`: they take effect in a cluster; a single broker accepts them with a note;
+//! * `ignored`: they are accepted with a note, as this is harmless;
 //! * `refused`: only the default is accepted.
 //!
 //! A row is `RESOURCE NAME TYPE DEFAULT [PROPERTY…]`. The resource is `broker`, `topic`, `group`, `client-metrics`, or `run-time` for

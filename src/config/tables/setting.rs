@@ -2,7 +2,7 @@
 //!
 //! Invariants:
 //! * types, limits and messages are those of `org.apache.kafka.common.config.ConfigDef`;
-//! * a value that Kafka knows and Klamm does not support is rejected with a message, or accepted with a warning.
+//! * a value that Kafka knows and Klamm does not support is rejected with a message, or accepted with a note.
 
 use super::check::Check;
 use super::value::{Kind, Value};
@@ -91,9 +91,9 @@ pub struct Setting {
 pub enum Disposition {
     /// The value takes effect.
     Served,
-    /// The value takes effect in a cluster. A single broker accepts it with a warning.
+    /// The value takes effect in a cluster. A single broker accepts it with a note.
     InCluster,
-    /// The value is accepted with a warning and has no effect. This is harmless; the documentation says why.
+    /// The value is accepted with a note and has no effect. This is harmless; the documentation says why.
     Ignored,
     /// Only Kafka's default is accepted, because any other value asks for something that would not happen. The documentation
     /// says what to do.

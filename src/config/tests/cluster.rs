@@ -150,7 +150,8 @@ fn a_standalone_broker_opens_its_controllers_listener_only_where_that_is_safe() 
             }
             Err(expected) => {
                 assert!(config.cluster.is_none() && config.controller.is_none() && names == ["PLAINTEXT"], "{more:?}");
-                let warnings: Vec<String> = config.warnings.iter().map(ToString::to_string).collect();
+                let warnings: Vec<String> =
+                    config.warnings.iter().chain(&config.notes).map(ToString::to_string).collect();
                 assert!(warnings.iter().any(|warning| warning.contains(expected)), "{expected}: {warnings:?}");
             }
         }
@@ -163,7 +164,13 @@ fn the_only_controller_opens_its_listener_for_a_public_address_unless_that_expos
         let listeners = format!("listeners=PLAINTEXT://{for_clients},CONTROL://:9093");
         let lines = ["process.roles=broker,controller", "controller.listener.names=CONTROL", &listeners, quorum];
         let config = from_overrides(&lines).unwrap();
-        assert!(config.warnings.iter().any(|warning| warning.message.contains("could control the cluster")));
+        assert!(
+            config
+                .warnings
+                .iter()
+                .chain(&config.notes)
+                .any(|warning| warning.message.contains("could control the cluster"))
+        );
         config.controller.is_some()
     };
     assert!(is_open(":9092", "controller.quorum.voters=1@kafka:9093"));
@@ -234,4 +241,19 @@ fn scram_between_controllers_causes_a_warning() {
     };
     assert!(warns("controller.quorum.voters=1@a:1,2@b:1,3@c:1"));
     assert!(!warns("controller.quorum.voters=1@a:1"));
+}
+
+#[test]
+fn the_only_controller_advertises_its_address_among_the_voters() {
+    for (roles, for_clients) in [("controller", ""), ("broker,controller", "PLAINTEXT://:9092,")] {
+        for host in ["", "0.0.0.0"] {
+            let roles = format!("process.roles={roles}");
+            let listeners = format!("listeners={for_clients}CONTROL://{host}:9093");
+            let lines =
+                [&roles, &listeners, "controller.listener.names=CONTROL", "controller.quorum.voters=1@kafka:19093"];
+            let config = from_overrides(&lines).unwrap();
+            assert_eq!(config.listeners.last().unwrap().advertised_address(9093, "here").to_string(), "kafka:19093");
+            assert_eq!(config.warnings, []);
+        }
+    }
 }

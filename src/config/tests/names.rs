@@ -1,6 +1,6 @@
 //! Checks that the tables contain all of Kafka's settings, and how Klamm treats their values.
 
-use super::{AFTER_KAFKA_4_3, environment, from_overrides, warnings};
+use super::{AFTER_KAFKA_4_3, environment, from_overrides, notes, warnings};
 use crate::sources::import::import_properties;
 use crate::*;
 
@@ -116,10 +116,10 @@ fn kafkas_defaults_are_accepted_without_a_warning() {
 }
 
 #[test]
-fn harmless_settings_without_effect_cause_a_warning() {
+fn harmless_settings_without_effect_cause_a_note() {
     let config = from_overrides(&["num.io.threads=16", "num.network.threads=3"]).unwrap();
     assert_eq!(
-        warnings(&config),
+        notes(&config),
         ["--override num.io.threads=16: no effect: The number of threads depends on the number of processors."]
     );
     let entries = broker_entries(&config);
@@ -211,7 +211,7 @@ fn kafkas_own_configuration_file_works() {
     let names: Vec<&str> = config.listeners.iter().map(|listener| listener.name.as_str()).collect();
     assert_eq!(names, ["PLAINTEXT"], "everyone could reach the controllers' listener");
     assert_eq!(config.listeners[0].advertised_address(9092, "here").to_string(), "localhost:9092");
-    assert_eq!(config.warnings.len(), 3, "{:#?}", warnings(&config));
+    assert_eq!((config.warnings.len(), config.notes.len()), (1, 2), "{:#?}", warnings(&config));
 
     let overrides =
         SHIPPED.iter().filter(|line| !line.starts_with("advertised")).map(|line| line.to_string()).collect();
@@ -227,11 +227,19 @@ fn an_imported_file_configures_the_same() {
     let imported = import_properties("server.properties", &text).unwrap();
     let ours = BrokerConfig::parse("klamm.toml", &imported.text, &Flags::default()).unwrap();
     let theirs = from_overrides(SHIPPED).unwrap();
-    assert_eq!(ours.warnings.len(), 2, "localhost is advertised, a listener not opened: {:#?}", warnings(&ours));
+    assert_eq!(
+        (ours.warnings.len(), ours.notes.len()),
+        (1, 1),
+        "localhost is advertised, a listener not opened: {:#?}",
+        warnings(&ours)
+    );
     let settings = theirs.settings.clone();
     let effective = theirs.effective.clone();
-    assert_eq!(BrokerConfig { settings, effective, warnings: theirs.warnings.clone(), ..ours }, theirs);
-    assert_eq!(imported.warnings.len(), theirs.warnings.len());
+    assert_eq!(
+        BrokerConfig { settings, effective, warnings: theirs.warnings.clone(), notes: theirs.notes.clone(), ..ours },
+        theirs
+    );
+    assert_eq!(imported.warnings.len(), theirs.warnings.len() + theirs.notes.len());
 }
 
 #[test]
@@ -418,9 +426,9 @@ fn variables_of_common_container_setups_work() {
     .unwrap();
     let names: Vec<&str> = config.listeners.iter().map(|listener| listener.name.as_str()).collect();
     assert_eq!(names, ["PLAINTEXT", "BROKER"]);
-    assert_eq!(config.warnings.len(), 3, "{:#?}", warnings(&config));
+    assert_eq!(config.warnings, []);
     let expected = "KAFKA_CONTROLLER_LISTENER_NAMES=CONTROLLER: started without the controller's listener";
-    assert!(warnings(&config).iter().any(|warning| warning.starts_with(expected)), "{:#?}", warnings(&config));
+    assert!(notes(&config).iter().any(|note| note.starts_with(expected)), "{:#?}", notes(&config));
 }
 
 #[test]
@@ -435,4 +443,11 @@ fn describe_configs_shows_topic_settings_without_effect() {
     assert_eq!(shown(&plain, "compression.lz4.level"), Some(("9".into(), ConfigSource::Default)));
     let set = from_overrides(&["compression.lz4.level=4"]).unwrap();
     assert_eq!(shown(&set, "compression.lz4.level"), Some(("4".into(), ConfigSource::StaticBroker)));
+}
+
+#[test]
+fn zookeeper_causes_a_warning_if_there_seem_to_be_several_brokers() {
+    for (other, count) in [("broker.id=1", 0), ("broker.id=2", 1), ("offsets.topic.replication.factor=3", 1)] {
+        assert_eq!(from_overrides(&["zookeeper.connect=zk:2181", other]).unwrap().warnings.len(), count, "{other}");
+    }
 }

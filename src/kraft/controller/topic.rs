@@ -6,6 +6,7 @@
 use super::error::quota_exceeded;
 use super::placement::{led, place};
 use super::{ConfigCheck, Decision, Defaults, TopicError, limits, mirrors};
+use crate::config::StartTopic;
 use crate::config::{BrokerConfig, Mirrored};
 use crate::metadata::records::RemoveTopicRecord;
 use crate::metadata::{ClusterImage, IGNORES_CASE, PartitionRegistration, Topic, topic_records};
@@ -52,10 +53,20 @@ pub enum Creator {
 impl NewTopic {
     /// A topic that a broker creates by itself: with that broker's defaults as far as it sets them, and otherwise the controller's.
     pub fn automatic(name: &str, broker: &BrokerConfig) -> NewTopic {
+        // A client may ask for one of these before the broker has created it.
+        match broker.start_topics.iter().find(|topic| topic.name == name) {
+            Some(topic) => NewTopic::configured(topic, broker),
+            None => NewTopic::configured(&StartTopic { name: name.to_owned(), ..StartTopic::default() }, broker),
+        }
+    }
+
+    /// The same for a topic that a configuration describes.
+    pub fn configured(topic: &StartTopic, broker: &BrokerConfig) -> NewTopic {
         NewTopic {
-            name: name.to_owned(),
-            partitions: broker.explicit_partitions(),
-            replication_factor: broker.explicit_replication_factor(),
+            name: topic.name.clone(),
+            partitions: topic.partitions.or(broker.explicit_partitions()),
+            replication_factor: topic.replication_factor.or(broker.explicit_replication_factor()),
+            configs: topic.settings.iter().map(|(name, value)| (name.clone(), Some(value.clone()))).collect(),
             ..NewTopic::default()
         }
     }

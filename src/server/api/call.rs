@@ -116,6 +116,8 @@ pub struct Call<'a> {
     pub bytes: usize,
     /// The error with which the request must fail. It is injected for tests of clients.
     pub fault: Option<ErrorCode>,
+    /// The only topic that gets this error.
+    pub fault_topic: Option<&'a str>,
 }
 
 impl Client {
@@ -139,12 +141,17 @@ impl<'a> Call<'a> {
     /// The request with this header, in a frame of so many bytes.
     pub fn new(client: &'a Client, header: &RequestHeader<'a>, received_at: Instant, bytes: usize) -> Call<'a> {
         let RequestHeader { api_key: api, api_version: version, correlation_id, client_id } = *header;
-        Call { client, api, version, correlation_id, client_id, received_at, bytes, fault: None }
+        Call { client, api, version, correlation_id, client_id, received_at, bytes, fault: None, fault_topic: None }
+    }
+
+    fn fault_for(&self, resource: Resource<'_>) -> Option<ErrorCode> {
+        self.fault
+            .filter(|_| self.fault_topic.is_none_or(|aim| matches!(resource, Resource::Topic(name) if name == aim)))
     }
 
     /// Whether the client has an optional permission: one that only adds to the response, or that replaces several narrower ones.
     pub fn allows(&self, operation: Operation, resource: Resource<'_>) -> bool {
-        self.fault.is_none()
+        self.fault_for(resource).is_none()
             && self.client.authorizer.allows(&self.client.principal, self.client.host(), operation, resource)
     }
 
@@ -153,7 +160,7 @@ impl<'a> Call<'a> {
     /// # Errors
     /// Kafka's authorization error for this type of resource.
     pub fn authorize(&self, operation: Operation, resource: Resource<'_>) -> Result<(), ErrorCode> {
-        if let Some(error) = self.fault {
+        if let Some(error) = self.fault_for(resource) {
             return Err(error);
         }
         if self.allows(operation, resource) {

@@ -28,7 +28,7 @@ const ADDRESS: &str = "this process";
 /// The size of the length field of a frame.
 const LENGTH_BYTES: usize = size_of::<i32>();
 /// The APIs that `server` handles itself.
-const NEED_CONNECTION: [ApiKey; 3] = [ApiKey::SaslHandshake, ApiKey::SaslAuthenticate, ApiKey::Envelope];
+pub(crate) const NEED_CONNECTION: [ApiKey; 3] = [ApiKey::SaslHandshake, ApiKey::SaslAuthenticate, ApiKey::Envelope];
 
 /// A client of this broker inside its process.
 #[derive(Debug)]
@@ -67,25 +67,34 @@ impl InProcess {
         let (header, body) = parse_header(&frame).map_err(|error| invalid(&error))?;
         let call = Call::new(&self.client, &header, Instant::now(), frame.len());
         let mut out = Outgoing::default();
-        let handled = if call.api == ApiKey::Produce {
-            Box::pin(append(handlers.services(), call, body, &mut out.bytes)).await
-        } else if call.api == ApiKey::Fetch
-            && let Some(services) = &handlers.broker
-        {
-            let request = fetch::parse(call.version, body).map_err(|error| invalid(&error))?;
-            Box::pin(fetch::handle(services, &call, request, &mut out)).await;
-            Ok(())
-        } else if is_forwarded(handlers, &call, body) {
-            Box::pin(forward(handlers, &call, frame.clone(), &mut out)).await.map(drop)
-        } else {
-            Box::pin(respond(handlers, &call, body, &mut out)).await.map(drop)
-        };
-        handled.map_err(|error| invalid(&error))?;
+        dispatch(handlers, call, &frame, body, &mut out).await.map_err(|error| invalid(&error))?;
         if out.is_empty() {
             return Err(invalid(&"a Produce request with acks=0 has no response"));
         }
         let response = collect(handlers, out).await.map_err(|error| unreachable(&error.to_string()))?;
         Ok(Bytes::from(response).slice(LENGTH_BYTES..))
+    }
+}
+
+/// Handles a request to its end, unless it is one of [`NEED_CONNECTION`]. `body` is part of `frame`.
+pub(crate) async fn dispatch(
+    handlers: &Handlers,
+    call: Call<'_>,
+    frame: &Bytes,
+    body: &[u8],
+    out: &mut Outgoing,
+) -> Result<(), RequestError> {
+    if call.api == ApiKey::Produce {
+        Box::pin(append(handlers.services(), call, body, &mut out.bytes)).await
+    } else if call.api == ApiKey::Fetch
+        && let Some(services) = &handlers.broker
+    {
+        Box::pin(fetch::handle(services, &call, fetch::parse(call.version, body)?, out)).await;
+        Ok(())
+    } else if call.fault.is_none() && is_forwarded(handlers, &call, body) {
+        Box::pin(forward(handlers, &call, frame.clone(), out)).await.map(drop)
+    } else {
+        Box::pin(respond(handlers, &call, body, out)).await.map(drop)
     }
 }
 

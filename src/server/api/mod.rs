@@ -18,7 +18,7 @@ mod failover;
 pub mod finish;
 pub mod forward;
 mod groups;
-mod in_process;
+pub(super) mod in_process;
 mod names;
 pub(super) mod nodes;
 mod presence;
@@ -42,7 +42,9 @@ use response::{AnyResponse, milliseconds, throttle_ms};
 use std::pin::pin;
 use std::time::{Duration, Instant};
 
-pub use super::context::{ClusterAccess, ControllerRoute, Fault, Forwarder, Handlers, NodeContext, Reporter, Services};
+pub use super::context::{
+    ClusterAccess, ControllerRoute, Fault, FaultRule, Faults, Forwarder, Handlers, NodeContext, Reporter, Services,
+};
 pub(super) use crate::kraft::liveness::Silence;
 pub use activity::{Activity, TopicAccess};
 pub use call::{Call, Client, Software};

@@ -434,7 +434,7 @@ impl Connection {
         if self.is_session_over() {
             return Err(CloseReason::SessionOver);
         }
-        if self.handlers.faults.are_any() && self.inject_fault().await? {
+        if self.handlers.faults.are_any() && Box::pin(self.inject_fault()).await? {
             return Ok(true);
         }
         let role = self.handlers.role;

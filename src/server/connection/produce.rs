@@ -70,7 +70,7 @@ impl Connection {
     }
 
     /// Handles the Produce requests at the front that do not have to wait. A request that counts against a quota is a run of its
-    /// own, because the pause of its client begins when it is appended.
+    /// own, because the pause of its client begins when it is appended. So is one that may get an injected fault.
     fn handle_produce_run(&mut self, clearance: &mut Clearance<'_>) -> Result<Handled, CloseReason> {
         let mut bytes = 0;
         // Most runs have one request, which needs no allocation.
@@ -87,7 +87,7 @@ impl Connection {
                 break;
             }
             let call = Call::new(&self.client, &header, self.last_activity, frame_bytes);
-            is_last = is_limited(&self.handlers, &call, QuotaKind::Produce);
+            is_last = is_limited(&self.handlers, &call, QuotaKind::Produce) || self.handlers.faults.are_any();
             if is_last && count > 0 {
                 break;
             }

@@ -1,60 +1,71 @@
 //! Errors and delays that can be injected to test clients.
 //!
 //! Invariants:
-//! * a fault applies to the next request of its API from any client, and only to that one; several faults of one API apply in order;
-//! * a request that fails this way changes nothing: it is handled like one of an unauthorized client, with another error code;
+//! * a request gets the oldest fault that matches it, and no other;
+//! * a request that is refused changes nothing: it is handled like one of an unauthorized client, with another error code;
 //! * without faults, a request costs one atomic load.
 
-use crate::wire::{ApiKey, ErrorCode};
+use super::fault_rule::FaultRule;
 use parking_lot::Mutex;
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
-use std::time::Duration;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
+use std::sync::{Arc, OnceLock};
 
-/// What happens to the next request of an API.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fault {
-    /// It fails with this error and changes nothing.
-    Refuse(ErrorCode),
-    /// It is handled after a delay.
-    Delay(Duration),
-    /// The connection is closed, and the request is not handled.
-    Disconnect,
-}
-
-/// The faults that have not occurred yet.
+/// The faults that have not occurred yet, or last.
 #[derive(Debug, Default)]
 pub struct Faults {
+    queue: OnceLock<Arc<Queue>>,
+    is_shared: AtomicBool,
+}
+
+#[derive(Debug, Default)]
+struct Queue {
     count: AtomicUsize,
-    waiting: Mutex<Vec<(ApiKey, Fault)>>,
+    rules: Mutex<Vec<FaultRule>>,
 }
 
 impl Faults {
-    /// Adds a fault for the next request of an API.
-    pub fn inject(&self, api: ApiKey, fault: Fault) {
-        let mut waiting = self.waiting.lock();
-        waiting.push((api, fault));
-        self.count.store(waiting.len(), Relaxed);
+    /// Lets a new node use the faults of its cluster for tests.
+    pub fn share(&self, of_cluster: &Faults) {
+        self.is_shared.store(self.queue.set(of_cluster.queue().clone()).is_ok(), Relaxed);
+    }
+
+    /// Whether this is a node of a cluster for tests.
+    pub fn is_shared(&self) -> bool {
+        self.is_shared.load(Relaxed)
+    }
+
+    /// Adds a fault.
+    pub fn inject(&self, rule: FaultRule) {
+        self.change(|rules| rules.push(rule));
     }
 
     /// Removes all faults.
     pub fn clear(&self) {
-        let mut waiting = self.waiting.lock();
-        waiting.clear();
-        self.count.store(0, Relaxed);
+        self.change(Vec::clear);
     }
 
     /// Whether there are faults for any API.
     #[inline]
     pub fn are_any(&self) -> bool {
-        self.count.load(Relaxed) > 0
+        self.queue.get().is_some_and(|queue| queue.count.load(Relaxed) > 0)
     }
 
-    /// Removes and returns the next fault of an API.
-    pub fn take(&self, api: ApiKey) -> Option<Fault> {
-        let mut waiting = self.waiting.lock();
-        let at = waiting.iter().position(|(wanted, _)| *wanted == api)?;
-        let (_, fault) = waiting.remove(at);
-        self.count.store(waiting.len(), Relaxed);
-        Some(fault)
+    /// Returns the first fault that matches, and removes it unless it lasts.
+    pub fn take(&self, matches: impl Fn(&FaultRule) -> bool) -> Option<FaultRule> {
+        self.change(|rules| {
+            let at = rules.iter().position(matches)?;
+            Some(if rules[at].is_lasting { rules[at].clone() } else { rules.remove(at) })
+        })
+    }
+
+    fn change<T>(&self, change: impl FnOnce(&mut Vec<FaultRule>) -> T) -> T {
+        let mut rules = self.queue().rules.lock();
+        let result = change(&mut rules);
+        self.queue().count.store(rules.len(), Relaxed);
+        result
+    }
+
+    fn queue(&self) -> &Arc<Queue> {
+        self.queue.get_or_init(Arc::default)
     }
 }

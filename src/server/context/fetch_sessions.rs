@@ -155,6 +155,13 @@ impl FetchSessions {
         FetchSessions { slots_max, slots: Mutex::default(), metadata_stalled_at: AtomicI64::new(-1) }
     }
 
+    /// The topics of a session, each once for each partition.
+    pub(crate) async fn topics(&self, id: i32) -> Vec<TopicKey> {
+        let session = self.slots.lock().get(&id).map(|slot| slot.session.clone());
+        let Some(session) = session else { return Vec::new() };
+        session.lock().await.partitions.keys().map(|(topic, _)| topic.clone()).collect()
+    }
+
     /// Opens, creates or ends the session that a request names.
     ///
     /// # Errors

@@ -4,6 +4,7 @@
 mod append_speed;
 pub(super) mod due_partitions;
 mod failures;
+pub(crate) mod fault_rule;
 mod faults;
 pub(super) mod fetch_sessions;
 mod observers;
@@ -32,8 +33,8 @@ use crate::wire::api::NodeRole;
 use append_speed::AppendSpeed;
 use bytes::Bytes;
 pub(super) use failures::Failures;
-pub use faults::Fault;
-use faults::Faults;
+pub use fault_rule::{Fault, FaultRule};
+pub use faults::Faults;
 use fetch_sessions::FetchSessions;
 use futures_util::future::BoxFuture;
 use klamm_protocol::peers::LinkFaults;

@@ -11,6 +11,7 @@ pub(crate) mod queues;
 mod records;
 mod registries;
 mod schemas;
+mod start_topics;
 mod streams_groups;
 mod tokens;
 mod transactions;

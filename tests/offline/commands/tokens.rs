@@ -32,7 +32,9 @@ fn provider(token: impl Fn() -> String + Send + 'static) -> (String, mpsc::Recei
                 head.iter().find_map(|line| line.to_lowercase().strip_prefix("content-length: ")?.parse().ok());
             let mut body = String::new();
             reader.by_ref().take(length.unwrap_or(0)).read_to_string(&mut body).unwrap();
-            let (status, text) = match head.iter().any(|line| line.ends_with("Basic YXBwOnNlc2FtZQ==")) {
+            // The second one is `a%3Ab:s+%2B*%7E%C3%B6`.
+            let logins = ["Basic YXBwOnNlc2FtZQ==", "Basic YSUzQWI6cyslMkIqJTdFJUMzJUI2"];
+            let (status, text) = match head.iter().any(|line| logins.iter().any(|login| line.ends_with(login))) {
                 true => (200, serde_json::json!({ "access_token": token(), "token_type": "Bearer" }).to_string()),
                 false => (401, r#"{"error":"invalid_client","error_description":"barley is\nwrong"}"#.into()),
             };
@@ -69,6 +71,16 @@ fn a_command_gets_its_token_from_a_file_a_command_or_a_provider() {
         refused.contains("status 401 (invalid_client: [hidden] is wrong)") && !refused.contains("barley"),
         "{refused}"
     );
+
+    let encoded = |choice: &str| {
+        let choice = format!("sasl.oauthbearer.header.urlencode={choice}");
+        list_topics(
+            &secured,
+            &[&url, "sasl.oauthbearer.client.id=a:b", "sasl.oauthbearer.client.secret=s +*~ö", &choice],
+        )
+    };
+    encoded("true").expect_success("with an encoded header");
+    assert!(encoded("false").errors.contains("status 401") && encoded("yes").errors.contains("true or false"));
 
     let foreign = Issuer::new().token("dora", "kafka", 60);
     let refused = list_topics(&secured, &[&format!("sasl.oauthbearer.token.command=echo {foreign}")]).errors;

@@ -119,6 +119,7 @@ fn token_login(settings: &Settings, listener: &str, name: &'static str) -> Resul
         url: text("sasl.oauthbearer.token.endpoint.url"),
         client_id: text("sasl.oauthbearer.client.credentials.client.id"),
         client_secret: security::password(&own, "sasl.oauthbearer.client.credentials.client.secret"),
+        encodes_header: own.boolean("sasl.oauthbearer.header.urlencode"),
         scope: text("sasl.oauthbearer.scope"),
         ..TokenSource::default()
     };

@@ -16,6 +16,8 @@ pub struct TokenSource {
     pub client_id: String,
     /// Its secret.
     pub client_secret: Option<Password>,
+    /// Whether the ID and the secret are URL-encoded in the header `Authorization`.
+    pub encodes_header: bool,
     /// The scope to ask for; empty for none.
     pub scope: String,
     /// What the client sends to the broker beside the token (KIP-342).

@@ -29,11 +29,10 @@ use crate::wire::messages::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 const VERSION_CLIENT_TAGS: i16 = 1;
-/// How often members report the offsets of their state. Like the next value, it is Kafka's default of an internal setting.
-const TASK_OFFSET_INTERVAL_MS: i32 = 60_000;
-/// The lag up to which a warm-up task has caught up.
+/// Kafka's default of the lag up to which a warm-up task has caught up. Klamm assigns no such tasks.
 const ACCEPTABLE_RECOVERY_LAG: i64 = 10_000;
 
 /// The maximum length of a status, which may quote the client's input. Clients reject strings above 32,767 bytes.
@@ -74,6 +73,7 @@ async fn respond(
     let refused = |DetailedGroupError { error, message }| (group_error(error), Some(message));
     let heartbeat = heartbeat(call, request, topology);
     let mut reply = services.groups.streams_group_heartbeat(&group, &heartbeat).await.map_err(refused)?;
+    let settings = services.settings().streams_group(services.image().group_configs.get(group.as_str()));
     if !reply.missing_topics.is_empty()
         && let Err(error) = Box::pin(internal_topics::create(services, call, &group, &reply.missing_topics)).await
     {
@@ -82,10 +82,9 @@ async fn respond(
         let missing = reply.statuses.iter_mut().filter(|status| status.code == StatusCode::MissingInternalTopics);
         missing.for_each(|status| status.detail = format!("{}; {error}", status.detail));
         // Each heartbeat is another attempt.
-        let image = services.image();
-        reply.interval = services.settings().streams_group(image.group_configs.get(group.as_str())).heartbeat_interval;
+        reply.interval = settings.heartbeat_interval;
     }
-    Ok(response(call.version, reply).with_member_id(request.member_id.clone()))
+    Ok(response(call.version, reply, settings.task_offset_interval).with_member_id(request.member_id.clone()))
 }
 
 fn heartbeat(call: &Call<'_>, request: &StreamsGroupHeartbeatRequest, topology: Option<Topology>) -> StreamsHeartbeat {
@@ -159,7 +158,7 @@ fn task_offsets(offsets: &[request::TaskOffset]) -> TaskOffsets {
     Arc::new(offsets.iter().map(entry).collect())
 }
 
-fn response(version: i16, reply: StreamsReply) -> StreamsGroupHeartbeatResponse {
+fn response(version: i16, reply: StreamsReply, task_offset_interval: Duration) -> StreamsGroupHeartbeatResponse {
     let statuses = reply.statuses.into_iter();
     let statuses =
         statuses.filter(|status| version >= VERSION_CLIENT_TAGS || status.code != StatusCode::MissingClientTags);
@@ -175,7 +174,7 @@ fn response(version: i16, reply: StreamsReply) -> StreamsGroupHeartbeatResponse 
     }
     response
         .with_heartbeat_interval_ms(i32::try_from(reply.interval.as_millis()).unwrap_or(i32::MAX).max(1))
-        .with_task_offset_interval_ms(TASK_OFFSET_INTERVAL_MS)
+        .with_task_offset_interval_ms(i32::try_from(task_offset_interval.as_millis()).unwrap_or(i32::MAX))
         .with_acceptable_recovery_lag(ACCEPTABLE_RECOVERY_LAG)
         .with_active_tasks(reply.tasks.as_ref().map(|tasks| task_lists(&tasks.active)))
         .with_standby_tasks(reply.tasks.as_ref().map(|tasks| task_lists(&tasks.standby)))

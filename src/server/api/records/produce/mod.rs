@@ -100,20 +100,6 @@ pub fn handle(
     permit.run_blocking(|| handle_run(services, frames, verified, allowance, out, waiting))
 }
 
-/// Handles one request at once, on the calling thread, which may block.
-///
-/// # Errors
-/// As [`handle`].
-pub fn handle_blocking(
-    services: &Services,
-    call: Call<'_>,
-    body: &[u8],
-    out: &mut Vec<u8>,
-    waiting: &mut VecDeque<DelayedProduce>,
-) -> Result<(), RequestError> {
-    handle_run(services, &[(call, body)], &mut None, Allowance::BlockingThread, out, waiting).map(drop)
-}
-
 fn handle_run(
     services: &Services,
     frames: &[(Call<'_>, &[u8])],
