@@ -66,8 +66,6 @@ class _Process:
             creationflags=getattr(subprocess, "CREATE_NEW_PROCESS_GROUP", 0),
         )
         _running.add(self)
-        for started in _observers:
-            started.append(self)
         assert self._process.stdout is not None
         limit = threading.Timer(START_SECONDS, self._process.kill)
         limit.start()
@@ -82,6 +80,8 @@ class _Process:
             raise BrokerError(f"the broker did not start:\n{self.log}")
         found = self._addresses = json.loads(line)
         self.bootstrap, self.console, self.authority = found["brokers"], found["console"], found["authority"]
+        for started in _observers:
+            started.append(self)
 
     @property
     def log(self) -> str:
@@ -105,6 +105,23 @@ class _Process:
         if response.status >= http.HTTPStatus.MULTIPLE_CHOICES:
             raise BrokerError(f"the broker refused the request: {answer}\n{self.log}")
         return answer
+
+    def fail_next(self, api: str, fault: str, *, topic: str | None = None, client: str | None = None, until_cleared: bool = False) -> None:
+        """Makes the next request of an API fail: `fail_next("Produce", "NOT_ENOUGH_REPLICAS")`.
+
+        `fault` is the name of an error, a delay such as "500ms", "disconnect", or "lose-response".
+        `topic` and `client`, a client id, select the request. With `until_cleared`, all such requests fail until `clear_faults`.
+        """
+        given = {"api": api, "fault": fault, "topic": topic, "client": client, "until": "cleared" if until_cleared else None}
+        self._change_faults("POST", "?" + urlencode({name: value for name, value in given.items() if value is not None}))
+
+    def clear_faults(self) -> None:
+        """Removes all faults of `fail_next`."""
+        self._change_faults("DELETE", "")
+
+    def _change_faults(self, method: str, query: str) -> None:
+        control = self._addresses.get("control")
+        self._request(method, control or self.console, ("/fail-next" if control else "/api/v1/dev/fail-next") + query)
 
     def stop(self) -> None:
         """Ends the broker; nothing stays of it."""
@@ -141,7 +158,7 @@ class Broker(_Process):
 
     def __init__(
         self,
-        topics: Mapping[str, int | None] | Iterable[str] | None = None,
+        topics: Mapping[str, int | Mapping[str, object] | None] | Iterable[str] | None = None,
         settings: Mapping[str, object] | None = None,
         *,
         tls: bool = False,
@@ -149,7 +166,8 @@ class Broker(_Process):
     ) -> None:
         """Starts a broker; when this returns, it serves clients.
 
-        `topics` names the topics to create. A mapping also has their partitions, or None for `num.partitions`.
+        `topics` names the topics to create. A mapping also has their partitions, or None for `num.partitions`,
+        or their settings, as in `{"users": {"partitions": 3, "cleanup.policy": "compact"}}`.
         `settings` have their names in server.properties. With `tls` its listener is encrypted; with `users`, names and
         their passwords, clients have to log in, by PLAIN or SCRAM.
         """
@@ -158,13 +176,6 @@ class Broker(_Process):
     def reset(self) -> None:
         """Deletes all topics, records, groups and transactions, and creates the initial topics again."""
         self._request("POST", self.console, "/api/v1/dev/reset")
-
-    def fail_next(self, api: str, fault: str) -> None:
-        """Makes the next request of an API fail, whichever client sends it: `fail_next("Produce", "NOT_ENOUGH_REPLICAS")`.
-
-        `fault` is the name of an error, a delay such as "500ms", or "disconnect".
-        """
-        self._request("POST", self.console, "/api/v1/dev/fail-next?" + urlencode({"api": api, "fault": fault}))
 
 
 class Cluster(_Process):
@@ -175,7 +186,7 @@ class Cluster(_Process):
 
     def __init__(
         self,
-        topics: Mapping[str, int | None] | Iterable[str] | None = None,
+        topics: Mapping[str, int | Mapping[str, object] | None] | Iterable[str] | None = None,
         settings: Mapping[str, object] | None = None,
         *,
         tls: bool = False,
@@ -227,7 +238,7 @@ class Node:
 
 
 def _options(
-    topics: Mapping[str, int | None] | Iterable[str] | None,
+    topics: Mapping[str, int | Mapping[str, object] | None] | Iterable[str] | None,
     settings: Mapping[str, object] | None,
     tls: bool,
     users: Mapping[str, str] | None,
@@ -235,10 +246,10 @@ def _options(
     options = []
     if not isinstance(topics, Mapping):
         topics = dict.fromkeys([topics] if isinstance(topics, str) and topics else topics or [])
-    for name, partitions in topics.items():
-        options.append(f"--topics={name}" if partitions is None else f"--topics={name}:{partitions}")
-    for name, value in (settings or {}).items():
-        options.append(f"--override={name}={str(value).lower() if isinstance(value, bool) else value}")
+    for name, wanted in topics.items():
+        keys = wanted if isinstance(wanted, Mapping) else {} if wanted is None else {"partitions": wanted}
+        options.append(":".join([f"--topics={name}", *_assignments(keys)]))
+    options += [f"--override={setting}" for setting in _assignments(settings or {})]
     options += ["--tls"] if tls else []
     for name, password in (users or {}).items():
         # The broker would take the rest of the name as a part of the password.
@@ -246,6 +257,10 @@ def _options(
             raise BrokerError(f"cannot create user {name!r}: its name must not contain a colon")
         options.append(f"--sasl={name}:{password}")
     return options
+
+
+def _assignments(settings: Mapping[str, object]) -> list[str]:
+    return [f"{name}={str(value).lower() if isinstance(value, bool) else value}" for name, value in settings.items()]
 
 
 _running: weakref.WeakSet[_Process] = weakref.WeakSet()

@@ -17,7 +17,7 @@ import pytest
 from aiokafka import AIOKafkaConsumer, AIOKafkaProducer
 from kafka import KafkaAdminClient, KafkaConsumer, KafkaProducer, TopicPartition
 from kafka.admin import NewTopic
-from kafka.errors import TopicAuthorizationFailedError
+from kafka.errors import MessageSizeTooLargeError, TopicAuthorizationFailedError
 
 # Clients wait that long before they ask for what they do not know yet.
 QUICK = {"retry_backoff_ms": 5}
@@ -120,6 +120,56 @@ def test_a_failed_test_shows_the_log_of_its_broker(tmp_path: Path) -> None:
     shown = ran.stdout.decode()
     assert shown.count("Captured log of klamm") == 4, shown
     assert shown.count("console at /") == 2, "the start of the session's broker is not part of a test"
+
+
+def test_a_broker_that_does_not_start_fails_one_test(tmp_path: Path) -> None:
+    options = "import pytest\n@pytest.fixture\ndef klamm_options(): return {'settings': {'num.partition': 3}}"
+    (tmp_path / "test_it.py").write_text(f"{options}\ndef test_a(klamm): pass\ndef test_b(): pass")
+    shown = subprocess.run([sys.executable, "-m", "pytest"], cwd=tmp_path, capture_output=True, timeout=60).stdout.decode()
+    assert "1 passed, 1 error" in shown and "did you mean 'num.partitions'" in shown, shown
+
+
+def test_topics_have_their_settings_also_after_a_reset() -> None:
+    with package.Broker({"small": {"partitions": 2, "max.message.bytes": "1KiB"}}) as broker:
+        for _ in range(2):
+            with pytest.raises(MessageSizeTooLargeError):
+                send(broker, "small", bytes(2000))
+            broker.reset()
+
+
+@pytest.mark.parametrize("fixture", ["klamm", "klamm_cluster"])
+def test_a_lost_response_causes_a_duplicate_unless_the_producer_is_idempotent(request: pytest.FixtureRequest, fixture: str) -> None:
+    broker = request.getfixturevalue(fixture)
+    for partition, is_idempotent, offset in [(0, False, 1), (1, True, 0)]:
+        producer = KafkaProducer(bootstrap_servers=broker.bootstrap, enable_idempotence=is_idempotent, acks="all", retries=9, **QUICK)
+        broker.fail_next("Produce", "lose-response")
+        assert producer.send("orders", b"one", partition=partition).get(60).offset == offset
+        producer.close()
+
+
+@pytest.mark.parametrize("fixture", ["klamm", "klamm_cluster"])
+def test_a_fault_hits_only_its_topic_or_client_until_it_is_cleared(request: pytest.FixtureRequest, fixture: str) -> None:
+    broker = request.getfixturevalue(fixture)
+    producer = KafkaProducer(bootstrap_servers=broker.bootstrap, client_id="shop", enable_idempotence=False, acks="all", linger_ms=50)
+    broker.fail_next("Produce", "TOPIC_AUTHORIZATION_FAILED", topic="orders", client="shop", until_cleared=True)
+    for offset in range(2):
+        refused, accepted = (producer.send(topic, b"one", partition=0) for topic in ["orders", "payments"])
+        with pytest.raises(TopicAuthorizationFailedError):
+            refused.get(60)
+        assert accepted.get(60).offset == send(broker, "orders", b"two") == offset
+    broker.clear_faults()
+    consumer = KafkaConsumer("orders", bootstrap_servers=broker.bootstrap, auto_offset_reset="earliest", consumer_timeout_ms=60_000)
+    assert next(consumer).value == b"two"
+    # The consumer has a fetch session now. Followers are not affected, so the write succeeds.
+    broker.fail_next("Fetch", "TOPIC_AUTHORIZATION_FAILED", topic="orders", until_cleared=True)
+    with pytest.raises(TopicAuthorizationFailedError):
+        list(consumer)
+    assert producer.send("orders", b"three", partition=0).get(60).offset == 2
+    assert read(broker, "payments") == b"one"
+    consumer.close()
+    producer.close()
+    with pytest.raises(package.BrokerError, match="only with Produce and Fetch"):
+        broker.fail_next("Heartbeat", "disconnect", topic="orders")
 
 
 def test_a_colon_in_the_name_of_a_user_is_refused() -> None:
