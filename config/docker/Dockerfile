@@ -22,6 +22,10 @@ COPY config/docker/volumes /etc/kafka/docker/volumes
 COPY config/docker/kafka-storage /opt/kafka/bin/kafka-storage
 RUN cd /opt/kafka/bin && ln -s kafka-storage kafka-storage.sh && ln -s /etc/kafka/docker/run kafka-server-start \
     && ln -s kafka-server-start kafka-server-start.sh
+COPY config/docker/tools /etc/kafka/docker/tools
+RUN for name in kafka-topics kafka-broker-api-versions cub nc; do ln -s /etc/kafka/docker/tools /usr/bin/$name; done \
+    && for name in kafka-topics kafka-broker-api-versions; do ln -s /etc/kafka/docker/tools /opt/kafka/bin/$name.sh; done \
+    && mkdir -p /opt/bitnami/kafka && ln -s /opt/kafka/bin /opt/bitnami/kafka/bin
 ENV PATH=$PATH:/opt/kafka/bin
 # A new volume gets the owner of the directory at which it is mounted. These are the usual ones of other images.
 # OpenShift runs containers as another user in group 0. Below /tmp, any user could have created the directories.

@@ -8,6 +8,7 @@ use tempfile::TempDir;
 
 use crate::support::broker::Broker;
 use crate::support::programs::image::{command, image, image_of, within, write_script};
+use crate::support::programs::shell::Shell;
 
 #[test]
 fn cargo_accepts_the_files_that_the_build_stage_copies() {
@@ -205,4 +206,86 @@ fn kafkas_scripts_format_and_start_a_container_with_the_same_settings() {
     }
     std::fs::write(within(root.path(), "/etc/own.toml"), "[kafka.log]\ndirs = 'a'").unwrap();
     assert_eq!(run_with_mounts(root.path(), &[start, "/etc/own.toml"], &[], &[]).0, "serve --config /etc/own.toml");
+}
+
+#[test]
+fn health_checks_and_set_up_scripts_find_their_tools() {
+    let root = image_of(&["production"]);
+    let mut broker = Broker::start_ours(&[]);
+    let address = broker.address().to_owned();
+    let shell = Shell::new("");
+    let line = |text: &str| within(root.path(), text).replace("@", &format!("--bootstrap-server={address}"));
+    let run = |text: &str| shell.output(&line(text));
+    let create =
+        "/usr/bin/kafka-topics @ --create --topic a --partitions 2 --replication-factor 1 --config retention.ms=5";
+    assert_eq!(run("/usr/bin/kafka-topics @ --list"), "");
+    assert_eq!(run(create), "Created topic a.\n");
+    assert_eq!(run(&format!("{create} --if-not-exists")), "");
+    shell.fails(&line(create), 1, "already exists");
+    assert_eq!(run("/opt/bitnami/kafka/bin/kafka-topics.sh --list @"), "a\n");
+    let described = run("/opt/kafka/bin/kafka-topics.sh @ --describe --topic a");
+    for part in ["PartitionCount: 2\tReplicationFactor: 1", "retention.ms=5", "Partition: 1\tLeader: 1\tReplicas: 1"] {
+        assert!(described.contains(part), "{described}");
+    }
+    shell.fails(&line("/usr/bin/kafka-topics @ --describe --topic b"), 1, "does not exist");
+    shell.fails(&line("/usr/bin/kafka-topics @ --delete --topic a"), 2, "Use: klamm topic delete");
+    assert_eq!(run("/opt/kafka/bin/kafka-broker-api-versions.sh @"), format!("{address} (id: 1 rack: null)\n"));
+    run(&format!("/usr/bin/cub kafka-ready -b {address} 1 30"));
+    shell.fails(&line(&format!("/usr/bin/cub kafka-ready 2 0 -b {address}")), 1, "found 1 of 2 brokers");
+    shell.fails(&line("/usr/bin/nc -l 1"), 2, "klamm health");
+    let probe = format!("/usr/bin/nc -zv -w 20 {}", address.replace(':', " "));
+    run(&probe);
+    broker.kill();
+    shell.fails(&line(&probe), 1, "refused");
+}
+
+#[test]
+fn old_addresses_and_an_open_console_become_settings() {
+    let root = image();
+    let script =
+        "#!/bin/sh\necho $KAFKA_LISTENERS $KAFKA_ADVERTISED_LISTENERS $KLAMM_ADMIN_LISTEN $KAFKA_ADVERTISED_PORT";
+    write_script(root.path().join("klamm").to_str().unwrap(), script);
+    let mut run = command(root.path(), &["/etc/kafka/docker/run"]);
+    run.env("PATH", format!("{}:{}", root.path().display(), std::env::var("PATH").unwrap()))
+        .env_remove("KLAMM_ADMIN_LISTEN");
+    run.envs([
+        ("KAFKA_ADVERTISED_HOST_NAME", "kafka"),
+        ("KAFKA_ADVERTISED_PORT", "19092"),
+        ("KLAMM_ADMIN_OPEN", "true"),
+    ]);
+    assert_eq!(
+        String::from_utf8(run.output().unwrap().stdout).unwrap(),
+        "PLAINTEXT://0.0.0.0:9092 PLAINTEXT://kafka:19092 :9644\n"
+    );
+}
+
+#[test]
+fn an_ordinary_compose_file_gets_its_topics_and_no_warning() {
+    let with_zookeeper = "BROKER_ID=1 ZOOKEEPER_CONNECT=zookeeper:2181 ADVERTISED_HOST_NAME=127.0.0.1 PORT=0 \
+        CONFLUENT_SUPPORT_METRICS_ENABLE=false NUM_IO_THREADS=2 OFFSETS_TOPIC_REPLICATION_FACTOR=1";
+    let with_kraft = "NODE_ID=1 PROCESS_ROLES=broker,controller LISTENERS=PLAINTEXT://0.0.0.0:0,CONTROLLER://0.0.0.0:0 \
+        ADVERTISED_LISTENERS=PLAINTEXT://127.0.0.1:0 CONTROLLER_LISTENER_NAMES=CONTROLLER ENABLE_KRAFT=yes \
+        CONTROLLER_QUORUM_VOTERS=1@localhost:9093 INTER_BROKER_LISTENER_NAME=PLAINTEXT";
+    for variables in [with_zookeeper, with_kraft] {
+        let root = image_of(&["production"]);
+        let mut run = command(root.path(), &["/etc/kafka/docker/run"]);
+        let variables = variables.split(' ').filter_map(|pair| pair.split_once('='));
+        run.envs(variables.map(|(name, value)| (format!("KAFKA_{name}"), value)));
+        run.env("KAFKA_CREATE_TOPICS", "orders:3:1:compact").env("KLAMM_ADMIN_LISTEN", "");
+        let (broker, _) = Broker::start_by(root, run);
+        let shell = Shell::new(&broker.address().replace("0.0.0.0", "127.0.0.1"));
+        assert!(shell.output("klamm topic describe orders").contains("compact"));
+        // The limit of descriptors depends on the machine.
+        assert!(
+            broker.log().lines().all(|line| !line.contains("WARN") || line.contains("descriptor")),
+            "{}",
+            broker.log()
+        );
+    }
+    let root = image_of(&["production"]);
+    for variables in [&[][..], &[("KAFKA_LOG_DIRS", "/tmp/kraft-combined-logs")]] {
+        let (_, remarks) =
+            run_with_mounts(root.path(), &["/etc/kafka/docker/run"], &["/var/lib/kafka/data:anonymous"], variables);
+        assert!(!remarks.contains("WARNING"), "{remarks}");
+    }
 }

@@ -13,7 +13,8 @@ use tempfile::TempDir;
 /// Moves the image's paths in a text to the directory `root`.
 pub fn within(root: &Path, text: &str) -> String {
     let paths =
-        Regex::new(r"/(bitnami|etc|mnt|opt|proc|tmp|usr/sbin|var|__cacert_entrypoint\.sh|tc-start\.sh)\b").unwrap();
+        Regex::new(r"/(bitnami|etc|mnt|opt/bitnami|opt|proc|tmp|usr/s?bin|var|__cacert_entrypoint\.sh|tc-start\.sh)\b")
+            .unwrap();
     paths.replace_all(text, format!("{}/$1", root.display())).into_owned()
 }
 
@@ -26,9 +27,10 @@ pub fn image_of(stages: &[&str]) -> TempDir {
     let source = Path::new(env!("CARGO_MANIFEST_DIR"));
     let dockerfile = std::fs::read_to_string(source.join("config/docker/Dockerfile")).unwrap().replace("\\\n", " ");
     let root = tempfile::tempdir().unwrap();
-    for folder in ["tmp", "usr/sbin"] {
+    for folder in ["tmp", "usr/bin", "usr/sbin"] {
         std::fs::create_dir_all(root.path().join(folder)).unwrap();
     }
+    std::os::unix::fs::symlink("/usr/bin/env", root.path().join("usr/bin/env")).unwrap();
     let stage = |name| dockerfile.split_once(&format!(" AS {name}\n")).unwrap().1.split("\nFROM ").next().unwrap();
     for step in stages.iter().flat_map(|name| stage(name).lines()) {
         match step.split(' ').collect::<Vec<_>>()[..] {
