@@ -38,6 +38,8 @@ tls:
   secretName: ""
   # Lets cert-manager create that Secret, such as { kind: ClusterIssuer, name: internal }.
   issuerRef: {}
+  # The DNS domain of Kubernetes, for the names in that certificate.
+  clusterDomain: cluster.local
 
 auth:
   # Clients log in with SCRAM.
@@ -82,6 +84,8 @@ networkPolicy:
   # Only the nodes can reach the ports for controllers and replication.
   enabled: true
 
+# Topics to create unless they exist, such as { orders: { partitions: 6, replication: 3, retention.ms: 30d } }.
+topics: {}
 # Broker settings by their names in server.properties, such as { num.partitions: 6 }.
 settings: {}
 # The content of a klamm.toml, for Klamm's own keys, such as those of mirrors. It is stored in a ConfigMap.

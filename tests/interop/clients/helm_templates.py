@@ -164,6 +164,29 @@ def the_pods_use_a_service_account() -> None:
 
 
 @case
+def the_hook_has_the_pod_settings_of_the_nodes_except_those_that_keep_them_apart() -> None:
+    affinity: Object = {"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": []}}
+    values = {**ALL_FEATURES, "podLabels": {"team": "shop", "mesh": "off"}, "affinity": {**ALL_FEATURES["affinity"], **affinity}}
+    pod = render(values)["Job/klamm-founding"]["spec"]["template"]
+    assert pod["metadata"] == {"labels": {"mesh": "off"}, "annotations": {"owner": "shop"}}
+    assert (pod["spec"]["affinity"], pod["spec"]["nodeSelector"]) == (affinity, {"disk": "ssd"})
+
+
+@case
+def the_certificate_has_all_names_of_the_service() -> None:
+    names = render(ALL_FEATURES)["Certificate/klamm"]["spec"]["dnsNames"]
+    assert {"klamm", "klamm.sales", "klamm.sales.svc", "klamm.sales.svc.cluster.local"} <= set(names)
+
+
+@case
+def topics_become_a_variable() -> None:
+    nodes = render({"topics": {"a": {"partitions": 6, "retention.ms": 1209600000}, "b": {}}})["StatefulSet/klamm"]
+    variable = {"name": "KAFKA_CREATE_TOPICS", "value": "a:partitions=6:retention.ms=1209600000\nb"}
+    assert variable in nodes["spec"]["template"]["spec"]["containers"][0]["env"]
+    expect_refusal("a/b", {"topics": {"a/b": {}}})
+
+
+@case
 def the_values_in_the_manual_are_valid() -> None:
     examples = [yaml.safe_load(block) for block in re.findall(r"```yaml\n(.*?)```", MANUAL.read_text(), re.DOTALL)]
     assert examples

@@ -44,6 +44,13 @@
   valueFrom:
     secretKeyRef: { name: {{ include "klamm.authSecret" . }}, key: node-password }
 {{- end }}
+{{- with .Values.topics }}
+- name: KAFKA_CREATE_TOPICS
+  value: |-
+    {{- range $topic, $keys := . }}
+    {{ $topic }}{{ range $key, $value := $keys }}:{{ $key }}={{ kindIs "string" $value | ternary $value (toJson $value) }}{{ end }}
+    {{- end }}
+{{- end }}
 {{- with .Values.extraEnv }}
 {{ toYaml . }}
 {{- end }}

@@ -14,6 +14,9 @@ spec:
   privateKey: { encoding: PKCS8 }
   {{- $domain := printf "%s.svc" .Release.Namespace }}
   {{- $hosts := list $name (printf "%s.%s" $name $domain) (printf "*.%s-nodes.%s" $name $domain) }}
+  {{- $fullDomain := printf "%s.%s" $domain (.Values.tls.clusterDomain | default "cluster.local") }}
+  {{- $hosts = concat $hosts (list (printf "%s.%s" $name .Release.Namespace) (printf "%s.%s" $name $fullDomain)) }}
+  {{- $hosts = append $hosts (printf "*.%s-nodes.%s" $name $fullDomain) }}
   {{- if and .Values.external.enabled (regexMatch `^[0-9.]+$` .Values.external.host) }}
   ipAddresses: [{{ quote .Values.external.host }}]
   {{- else if .Values.external.enabled }}

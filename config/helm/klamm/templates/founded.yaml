@@ -5,6 +5,12 @@ ConfigMap after the Job has succeeded, and `helm uninstall` does not delete the 
 {{- $name := include "klamm.name" . -}}
 {{- $recorded := lookup "v1" "ConfigMap" .Release.Namespace (printf "%s-founded" $name) -}}
 {{- if and .Values.foundOnce (not .Values.maintenance) (not $recorded) -}}
+{{- /* Without the labels by which the nodes avoid each other: they would also keep this pod off their machines. */ -}}
+{{- $labels := deepCopy (.Values.podLabels | default dict) -}}
+{{- range dig "podAntiAffinity" "requiredDuringSchedulingIgnoredDuringExecution" list (.Values.affinity | default dict) -}}
+  {{- range keys (dig "labelSelector" "matchLabels" dict .) }}{{ $_ := unset $labels . }}{{ end -}}
+  {{- range dig "labelSelector" "matchExpressions" list . }}{{ $_ := unset $labels .key }}{{ end -}}
+{{- end -}}
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -16,7 +22,17 @@ metadata:
 spec:
   activeDeadlineSeconds: 3600
   template:
+    metadata:
+      labels:
+        {{- toYaml $labels | nindent 8 }}
+      annotations:
+        {{- toYaml (.Values.podAnnotations | default dict) | nindent 8 }}
     spec:
+      {{- /* A rule that keeps the nodes apart could leave no machine for this pod. */}}
+      {{- with omit (.Values.affinity | default dict) "podAntiAffinity" }}
+      affinity:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
       {{- include "klamm.podDefaults" . | nindent 6 }}
       restartPolicy: Never
       containers:
