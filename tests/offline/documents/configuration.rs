@@ -38,7 +38,7 @@ the broker does not start.
 names are ignored with a warning.
 
 `klamm config import FILE` converts such a file to TOML. It comments out unknown names, and the
-[settings without effect](#settings-without-effect) that would cause a warning.
+[settings without effect](#settings-without-effect) that the broker would mention.
 
 ### Environment variables
 
@@ -48,6 +48,7 @@ names are ignored with a warning.
 | `KLAMM_ADMIN_LISTEN` | `listen` in `[admin]`. Each key [below](#klamms-own-keys) that has no name in Kafka has such a variable: `KLAMM_`, its section and its name |
 | `KAFKA_INITIAL_CONTROLLERS` | as in Bitnami's image, the first controllers as `ID@HOST:PORT:DIRECTORY` |
 | `STORAGE_FORMAT_ARGS` | `--initial-controllers LIST`, `--standalone` or `--no-initial-controllers`, as for [`klamm format`](../operations/cluster-setup.md#format-a-data-directory) |
+| `KAFKA_CREATE_TOPICS` | [topics to create](../operations/running.md#topics-at-the-start) |
 | `CLUSTER_ID` | the cluster ID of a new data directory. An existing directory keeps its ID |
 | `KAFKA_CLUSTER_ID`, `KAFKA_KRAFT_CLUSTER_ID` | as in Bitnami's image, the ID of a new cluster. A node that joins an existing cluster uses that cluster's ID instead |
 
@@ -211,7 +212,7 @@ explains the settings of share groups.
 const IGNORED_START: &str = "
 ## Settings without effect
 
-Klamm accepts and ignores the following settings of Kafka, so that existing files work. If you set one, the broker warns at startup, unless
+Klamm accepts and ignores the following settings of Kafka, so that existing files work. If you set one, the broker says so at startup, unless
 the value is the default or describes what Klamm does anyway. In DescribeConfigs, the documentation of each setting says why it is ignored.
 
 | settings | reason |
