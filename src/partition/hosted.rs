@@ -389,7 +389,7 @@ impl Partition {
     ///
     /// # Errors
     /// [`AppendError::NotLeader`] also if it ends elsewhere.
-    pub(super) fn append_at(
+    pub fn append_at(
         self: &Arc<Self>,
         end: Offset,
         batches: &mut [LeaderBatch<'_>],

@@ -79,13 +79,7 @@ impl Admin {
 
     /// The topics in which an open transaction may replace a committed offset of a group.
     pub async fn unstable_topics(&self, coordinator: i32, group: &str) -> Result<Vec<String>, Error> {
-        let request = |version| {
-            let (request, id) = (OffsetFetchRequest::default().with_require_stable(true), text(group).into());
-            if version < VERSION_MANY_GROUPS {
-                return request.with_group_id(id).with_topics(None);
-            }
-            request.with_groups(vec![OffsetFetchRequestGroup::default().with_group_id(id).with_topics(None)])
-        };
+        let request = |version| fetch_request(&[group.into()], version).with_require_stable(true);
         let response = self.ask(Destination::Broker(coordinator), request).await?;
         check(
             response.groups.first().map_or(response.error_code, |one| one.error_code),

@@ -265,11 +265,11 @@ impl Controller {
     ///
     /// # Errors
     /// The quorum could not commit the change. Errors of a single topic are in its result.
-    pub async fn replace_topics(&self, topics: &[NewTopic], kept: &str) -> Result<Decided<Created>, Error> {
+    pub async fn replace_topics(&self, topics: &[NewTopic], kept: &[&str]) -> Result<Decided<Created>, Error> {
         let now = self.clock.now();
         let rules = topic::TopicRules { defaults: self.defaults, config_check: &*self.config_rules.topic, now };
         let decide = |image: &ClusterImage| {
-            let replaced = image.topics().filter(|topic| topic.name.as_str() != kept);
+            let replaced = image.topics().filter(|topic| !kept.contains(&topic.name.as_str()));
             let mut records: Vec<MetadataRecord> =
                 replaced.map(|topic| RemoveTopicRecord { topic_id: topic.id }.into()).collect();
             let mut emptied = image.clone();

@@ -43,7 +43,8 @@ use std::pin::pin;
 use std::time::{Duration, Instant};
 
 pub use super::context::{
-    ClusterAccess, ControllerRoute, Fault, FaultRule, Faults, Forwarder, Handlers, NodeContext, Reporter, Services,
+    ClusterAccess, ControllerRoute, Fault, FaultRule, Faults, Forwarder, Handlers, NodeContext, Reporter,
+    SchemaRegistry, Services,
 };
 pub(super) use crate::kraft::liveness::Silence;
 pub use activity::{Activity, TopicAccess};

@@ -9,6 +9,7 @@ mod faults;
 pub(super) mod fetch_sessions;
 mod observers;
 mod producer_ids;
+mod schema_registry;
 
 use crate::client::Router;
 use crate::client_metrics::ClientMetrics;
@@ -30,6 +31,7 @@ use crate::tier::Tier;
 use crate::types::{BrokerId, Offset, TRANSACTIONS_TOPIC};
 use crate::wire::ErrorCode;
 use crate::wire::api::NodeRole;
+use crate::wire::extensions::schemas::SCHEMAS_TOPIC;
 use append_speed::AppendSpeed;
 use bytes::Bytes;
 pub(super) use failures::Failures;
@@ -40,6 +42,7 @@ use futures_util::future::BoxFuture;
 use klamm_protocol::peers::LinkFaults;
 use observers::Observers;
 use producer_ids::ProducerIds;
+pub use schema_registry::SchemaRegistry;
 use std::num::NonZeroUsize;
 use std::ops::Deref;
 use std::path::PathBuf;
@@ -147,6 +150,8 @@ pub struct Services {
     pub replication: Arc<ReplicationTraffic>,
     /// Builds the reports for other brokers; set only if this broker has a console.
     pub reporter: OnceLock<Weak<dyn Reporter>>,
+    /// Set if this broker runs a schema registry.
+    pub registry: OnceLock<Weak<dyn SchemaRegistry>>,
     pub(super) sessions: FetchSessions,
     pub(super) producer_ids: ProducerIds,
 }
@@ -194,6 +199,7 @@ impl Services {
             append_speed: AppendSpeed::new(),
             replication: Arc::new(ReplicationTraffic::new(replication_windows(config))),
             reporter: OnceLock::new(),
+            registry: OnceLock::new(),
             sessions,
             producer_ids: ProducerIds::default(),
             context,
@@ -251,7 +257,10 @@ impl Handlers {
         let controller = self.controller().map_err(|error| error.to_string())?;
         self.faults.clear();
         services.groups.let_unknown_members_rejoin();
-        let replaced = controller.replace_topics(topics, TRANSACTIONS_TOPIC).await;
+        // Connected serializers have cached the ids of their schemas.
+        let keeps_schemas = services.registry.get().is_some() && topics.iter().all(|topic| topic.name != SCHEMAS_TOPIC);
+        let kept = [TRANSACTIONS_TOPIC, SCHEMAS_TOPIC];
+        let replaced = controller.replace_topics(topics, if keeps_schemas { &kept } else { &kept[..1] }).await;
         let replaced = replaced.map_err(|error| error.to_string())?;
         self.partitions.wait_applied(replaced.end).await;
         services.transactions.remove_partitions();

@@ -13,6 +13,7 @@ pub mod founding;
 pub mod json;
 pub mod refused_leads;
 pub mod replica_logs;
+pub mod schemas;
 pub mod share_status;
 
 use super::ApiKey;
@@ -92,6 +93,10 @@ extensions! {
     TIER_TAG = 10_040, DescribeLogDirs, "Describe or ClusterAction for a report, ClusterAction to vouch, Alter to flush or claim", "0.3.0";
     /// Query about damage, records that were set aside, and other findings of a broker (`recovery::query`)
     RECOVERY_TAG = 10_050, DescribeLogDirs, "Describe for findings, ClusterAction for a check; otherwise Alter, and Read, Write or Delete on the topic", "unreleased";
+    /// A request to the schema registry (`RestRequest`)
+    REGISTRY_TAG = 10_060, DescribeLogDirs, "that of its subject", "unreleased";
+    /// Records for `_schemas`, if it ends at an offset (`ConditionalAppend`)
+    SCHEMA_APPEND_TAG = 10_061, DescribeLogDirs, "ClusterAction", "unreleased";
 }
 
 #[cfg(test)]

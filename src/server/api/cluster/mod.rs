@@ -11,6 +11,7 @@ pub(super) mod members;
 pub(super) mod metadata_log;
 mod queries;
 pub(super) mod raft_voters;
+mod schemas;
 pub(super) mod unregister_broker;
 pub(super) mod unregister_controller;
 pub(super) mod update_features;

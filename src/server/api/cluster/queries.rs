@@ -1,16 +1,18 @@
 //! Answers the queries of [`extensions`](crate::wire::extensions), which travel in DescribeLogDirs. Both directions are JSON.
 
+use super::schemas;
 use crate::api::{Call, Services};
 use crate::mirror::query as mirror;
 use crate::runtime::on_blocking_pool;
 use crate::security::{Operation, Resource};
 use crate::tier::{Tier, query as tier};
 use crate::wire::ErrorCode;
-use crate::wire::extensions::{MIRROR_TAG, RECOVERY_TAG, REPORT_TAG, TIER_TAG};
+use crate::wire::extensions::{MIRROR_TAG, RECOVERY_TAG, REGISTRY_TAG, REPORT_TAG, SCHEMA_APPEND_TAG, TIER_TAG};
 use crate::wire::messages::DescribeLogDirsResponse;
 use bytes::Bytes;
 use klamm_services::recovery::{LocalData, query as recovery};
 use std::collections::BTreeMap;
+use std::sync::Weak;
 
 /// The response to the query among the tagged fields of a request. `None` if the request is to be handled as Apache Kafka would.
 pub(super) async fn answer(
@@ -28,6 +30,11 @@ pub(super) async fn answer(
         (TIER_TAG, Box::pin(describe_bucket(bucket, call, query)).await)
     } else if let Some(query) = fields.get(&RECOVERY_TAG) {
         (RECOVERY_TAG, Box::pin(recover(services, call, query)).await)
+    } else if let Some(query) = fields.get(&REGISTRY_TAG) {
+        let Some(registry) = services.registry.get().and_then(Weak::upgrade) else { return Some(response) };
+        (REGISTRY_TAG, schemas::call(registry, call, query).await)
+    } else if let Some(query) = fields.get(&SCHEMA_APPEND_TAG) {
+        (SCHEMA_APPEND_TAG, Box::pin(schemas::append(services, call, query)).await)
     } else {
         (MIRROR_TAG, describe_mirrors(services, call, fields.get(&MIRROR_TAG)?).await)
     };
