@@ -11,6 +11,7 @@ use crate::runtime::logging::warn;
 use crate::runtime::{Clock, Disk, on_blocking_pool};
 use crate::tier::restore::{self, Restore};
 use std::io;
+use std::net::{Ipv4Addr, SocketAddr};
 
 /// Settings of an ephemeral broker. They avoid delays and large internal topics.
 pub(super) const EPHEMERAL: &str = r#"
@@ -26,6 +27,13 @@ write = true
 "offsets.topic.num.partitions" = 1
 "transaction.state.log.num.partitions" = 1
 "#;
+
+/// Turns the schema registry on if this build has it, and then returns the address.
+pub(super) fn add_registry(config: &mut BrokerConfig, address: SocketAddr) -> Option<SocketAddr> {
+    let address = Some(address).filter(|_| cfg!(feature = "console"))?;
+    config.admin.registry_listen = Some(config::HostPort { host: address.ip().to_string(), port: address.port() });
+    Some(address)
+}
 
 /// Why a broker could not be built and started.
 #[derive(Debug, thiserror::Error)]
@@ -195,6 +203,7 @@ impl Builder {
         if self.is_ephemeral {
             // Only a single broker can be reset.
             config.close_unprotected_controller();
+            add_registry(&mut config, (Ipv4Addr::LOCALHOST, 0).into());
         }
         if let Some(url) = self.backup_url.take() {
             config.tier = TierConfig { url: Some(url.clone()), is_read_only: true, ..TierConfig::default() };

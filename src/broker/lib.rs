@@ -110,6 +110,8 @@ pub struct Broker {
     server: Server,
     listener_security: Arc<[Arc<ListenerSecurity>]>,
     admin: Option<Admin>,
+    #[cfg(feature = "console")]
+    registry: Option<http::RegistryListener>,
     supervisor: Supervisor,
     /// The data directory of an ephemeral broker, removed on drop.
     temporary: Option<Temporary>,
@@ -170,6 +172,14 @@ impl Broker {
     /// The address of the console, metrics and health checks, if they are available.
     pub fn admin_address(&self) -> Option<SocketAddr> {
         self.admin.as_ref().map(Admin::address)
+    }
+
+    /// The address of the schema registry, if it is on.
+    pub fn registry_address(&self) -> Option<SocketAddr> {
+        #[cfg(feature = "console")]
+        return self.registry.as_ref().map(http::RegistryListener::address);
+        #[cfg(not(feature = "console"))]
+        None
     }
 
     /// The file with the certificate authority that clients must trust, if the broker was built with [`tls`](Builder::tls).
@@ -264,6 +274,10 @@ impl Broker {
         }
         if let Some(controller) = &self.controller {
             controller.quorum().shutdown().await;
+        }
+        #[cfg(feature = "console")]
+        if let Some(registry) = self.registry.take() {
+            registry.stop().await;
         }
         if let Some(admin) = self.admin.take() {
             admin.stop().await;

@@ -96,15 +96,18 @@ pub(super) async fn serve_admin(
     listener_security: &[Arc<ListenerSecurity>],
     stop: &CancellationToken,
 ) -> Result<Option<Admin>, Error> {
-    let Some(wanted) = &config.admin.listen else { return Ok(None) };
     let has_console = cfg!(feature = "console");
-    if !has_console && let Some(key) = config.admin.key_only_for_console() {
-        let reason = format!("[admin] {key} needs Klamm's feature `console`: turn it on, or remove the setting");
-        let source = io::Error::new(io::ErrorKind::Unsupported, reason);
-        return Err(Error::Listen { address: wanted.to_string(), source });
+    let of_admin = config.admin.listen.as_ref().zip(config.admin.key_only_for_console().map(|key| ("admin", key)));
+    let of_registry = config.admin.registry_listen.as_ref().zip(Some(("registry", "listen")));
+    if !has_console && let Some((address, (section, key))) = of_admin.or(of_registry) {
+        let reason = format!("[{section}] {key} needs Klamm's feature `console`: turn it on, or remove the setting");
+        return Err(Error::Listen {
+            address: address.to_string(),
+            source: io::Error::new(io::ErrorKind::Unsupported, reason),
+        });
     }
-    let host = if wanted.host.is_empty() { "0.0.0.0" } else { &wanted.host };
-    let listened = tokio::net::TcpListener::bind((host, wanted.port)).await;
+    let Some(wanted) = &config.admin.listen else { return Ok(None) };
+    let listened = bind_http(wanted).await;
     let security = listener_security.get(config.listeners.len()).cloned();
     match listened.and_then(|listener| Admin::serve(listener, config.admin.clone(), security, stop.clone())) {
         Ok(admin) => {
@@ -121,6 +124,27 @@ pub(super) async fn serve_admin(
         }
         Err(source) => Err(Error::Listen { address: wanted.to_string(), source }),
     }
+}
+
+/// Opens the listener of the schema registry. A node that is only a controller has none.
+#[cfg(feature = "console")]
+pub(super) async fn serve_registry(
+    config: &BrokerConfig,
+    listener_security: &[Arc<ListenerSecurity>],
+) -> Result<Option<crate::http::RegistryListener>, Error> {
+    let is_broker = config.listeners.iter().any(|listener| !listener.is_for_controllers);
+    let Some(wanted) = config.admin.registry_listen.as_ref().filter(|_| is_broker) else { return Ok(None) };
+    let security = listener_security.get(config.listeners.len()).cloned();
+    let served =
+        bind_http(wanted).await.and_then(|listener| crate::http::RegistryListener::serve(listener, config, security));
+    let registry = served.map_err(|source| Error::Listen { address: wanted.to_string(), source })?;
+    info!(address = %registry.address(), "schema registry ready");
+    Ok(Some(registry))
+}
+
+async fn bind_http(wanted: &HostPort) -> io::Result<tokio::net::TcpListener> {
+    let host = if wanted.host.is_empty() { "0.0.0.0" } else { &wanted.host };
+    tokio::net::TcpListener::bind((host, wanted.port)).await
 }
 
 /// Opens a listener. Without a host, it accepts connections on all IPv6 and IPv4 addresses, or on all IPv4 addresses without IPv6.

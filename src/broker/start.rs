@@ -34,6 +34,8 @@ impl Broker {
         let (listeners, for_nodes) = bind(&config, &listener_security).await?;
         let bound = listeners.iter().chain(&for_nodes).map(|opened| opened.bound.clone()).collect();
         let admin = serve_admin(&config, &listener_security, &supervisor.stop).await?;
+        #[cfg(feature = "console")]
+        let registry = super::listeners::serve_registry(&config, &listener_security).await?;
         let unless_started = supervisor.stop.clone().drop_guard();
         // The clients of a single broker have no other address, so they wait. The listeners of a controller are for nodes.
         let closing = if config.cluster.is_some() { &listeners[..] } else { &[] };
@@ -69,6 +71,8 @@ impl Broker {
                 services,
                 listener_security,
                 admin,
+                #[cfg(feature = "console")]
+                registry,
                 supervisor,
                 temporary: None,
                 authority: None,
@@ -154,11 +158,19 @@ impl Broker {
     }
 
     async fn serve(&self, listeners: Vec<Opened>) -> Result<(), Error> {
+        #[cfg(feature = "console")]
+        let registry = self
+            .registry
+            .as_ref()
+            .zip(self.services.broker.clone())
+            .map(|(listener, services)| listener.open(services));
         for opened in listeners {
             self.server.serve(opened.socket, opened.security);
         }
         if let Some(admin) = &self.admin {
             admin.open(AdminContext {
+                #[cfg(feature = "console")]
+                registry,
                 services: self.services.clone(),
                 controller: self.controller.clone(),
                 maintenance: self.maintenance.clone(),

@@ -65,22 +65,46 @@ impl Access {
         BASE64_URL_SAFE_NO_PAD.encode(&signature.as_ref()[..16])
     }
 
-    async fn check(&self, headers: &HeaderMap, state: &AdminState) -> Result<Login, HttpError> {
-        let has_users = self.config.applies_acls || !self.config.users.is_empty();
-        if self.config.password.is_none() && !has_users {
+    pub(super) fn has_logins(&self) -> bool {
+        self.config.password.is_some() || self.has_users()
+    }
+
+    /// Checks the credentials of a request, and delays a failure. There is no `image` before the broker has started.
+    pub(super) async fn log_in(
+        &self,
+        headers: &HeaderMap,
+        image: Option<Arc<ClusterImage>>,
+        peer: SocketAddr,
+    ) -> Result<Login, HttpError> {
+        let login = self.check(headers, image).await;
+        if login.as_ref().is_err_and(|error| error.status == StatusCode::UNAUTHORIZED)
+            && headers.contains_key(AUTHORIZATION)
+        {
+            self.log_failed_login(headers, peer);
+            tokio::time::sleep(PAUSE).await;
+        }
+        login
+    }
+
+    fn has_users(&self) -> bool {
+        self.config.applies_acls || !self.config.users.is_empty()
+    }
+
+    async fn check(&self, headers: &HeaderMap, image: Option<Arc<ClusterImage>>) -> Result<Login, HttpError> {
+        if !self.has_logins() {
             return self.check_local(headers).map(|()| Login::Operator);
         }
         let (user, given) = credentials(headers);
         if self.config.password.as_ref().is_some_and(|password| is_console_password(&given, &password.0)) {
             return Ok(Login::Operator);
         }
-        if !has_users {
+        if !self.has_users() {
             return Err(HttpError::new(
                 StatusCode::UNAUTHORIZED,
                 "Log in with the console's password and any user name.",
             ));
         }
-        let image = state.running.get().ok_or_else(HttpError::starting)?.context.services.image();
+        let image = image.ok_or_else(HttpError::starting)?;
         let (user, given) = (String::from_utf8_lossy(&user).into_owned(), String::from_utf8_lossy(&given).into_owned());
         if !user.is_empty() && self.is_password(image, user.clone(), given).await {
             if self.config.users.contains(&user) {
@@ -156,7 +180,8 @@ pub(super) async fn guard(
     mut request: Request,
     next: Next,
 ) -> Response {
-    match state.access.check(request.headers(), &state).await {
+    let image = state.running.get().map(|running| running.context.services.image());
+    match state.access.log_in(request.headers(), image, peer).await {
         Ok(login) => {
             let viewer = Viewer { login, peer };
             request.extensions_mut().insert(viewer.clone());
@@ -165,13 +190,7 @@ pub(super) async fn guard(
             response.extensions_mut().insert(viewer);
             response
         }
-        Err(error) => {
-            if error.status == StatusCode::UNAUTHORIZED && request.headers().contains_key(AUTHORIZATION) {
-                state.access.log_failed_login(request.headers(), peer);
-                tokio::time::sleep(PAUSE).await;
-            }
-            error.into_response()
-        }
+        Err(error) => error.into_response(),
     }
 }
 

@@ -70,9 +70,9 @@ impl Connections {
     }
 
     /// Adds a connection, and closes another one if there are too many.
-    pub(super) fn admit(&mut self, address: SocketAddr) -> Peer {
+    pub(super) fn admit(&mut self, address: SocketAddr, count_max: usize) -> Peer {
         self.close_overdue();
-        if self.0.len() >= CONNECTIONS_MAX {
+        if self.0.len() >= count_max {
             let mut counts: HashMap<IpAddr, usize> = HashMap::new();
             for peer in &self.0 {
                 *counts.entry(peer.address.ip()).or_default() += 1;
@@ -161,7 +161,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn idle_and_stalled_connections_are_closed_but_not_those_that_wait_for_the_broker() {
         let mut connections = Connections::default();
-        let peers = [1, 2, 3, 4].map(|host| connections.admit(address(host)));
+        let peers = [1, 2, 3, 4].map(|host| connections.admit(address(host), CONNECTIONS_MAX));
         let [_idle, searching, stalled, reading] = &peers;
         let _running = [RunningRequest::begin(searching), RunningRequest::begin(stalled)];
         stalled.record_blocked_write();
@@ -177,10 +177,10 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn the_address_with_the_most_connections_makes_room() {
         let mut connections = Connections::default();
-        let probe = connections.admit(address(1));
-        let many: Vec<Peer> = (1..CONNECTIONS_MAX).map(|_| connections.admit(address(2))).collect();
+        let probe = connections.admit(address(1), CONNECTIONS_MAX);
+        let many: Vec<Peer> = (1..CONNECTIONS_MAX).map(|_| connections.admit(address(2), CONNECTIONS_MAX)).collect();
         let _running = RunningRequest::begin(&many[0]);
-        connections.admit(address(2));
+        connections.admit(address(2), CONNECTIONS_MAX);
         assert_eq!([&probe, &many[0], &many[1]].map(|peer| peer.closed.is_cancelled()), [false, false, true]);
     }
 

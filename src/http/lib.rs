@@ -1,4 +1,4 @@
-//! The admin listener: an HTTP server for the console, Prometheus metrics and health checks.
+//! The admin listener: an HTTP server for the console, Prometheus metrics and health checks. `registry` has a listener of its own.
 //!
 //! Invariants:
 //! * except for changes, it takes no lock that an append takes;
@@ -29,6 +29,8 @@ mod history;
 mod lag;
 mod listener;
 mod metrics;
+#[cfg(feature = "console")]
+mod registry;
 mod reset;
 mod snapshot;
 mod summary;
@@ -36,6 +38,9 @@ mod traffic;
 mod viewer;
 #[cfg(not(feature = "console"))]
 mod without_console;
+
+#[cfg(feature = "console")]
+pub use registry::RegistryListener;
 
 use klamm_base::{record, runtime, system, types};
 use klamm_client as client;
@@ -109,6 +114,9 @@ pub struct AdminContext {
     pub maintenance: Arc<Maintenance>,
     /// The server that holds the client connections.
     pub server: Server,
+    /// The built-in schema registry.
+    #[cfg(feature = "console")]
+    pub registry: Option<Arc<registry::Registry>>,
     /// The security settings of each listener.
     pub listener_security: Arc<[Arc<ListenerSecurity>]>,
 }
@@ -211,7 +219,7 @@ impl Admin {
         let thread = runtime::start_side_thread("admin", thread_end.clone())?;
         let (_entered, thread_end) = (thread.enter(), thread_end.drop_guard());
         let listener = TcpListener::from_std(listener)?;
-        let served = axum::serve(LimitedListener::new(listener, security), router)
+        let served = axum::serve(LimitedListener::new(listener, security, connections::CONNECTIONS_MAX), router)
             .with_graceful_shutdown(end.clone().cancelled_owned());
         let served = tokio::spawn(served.into_future());
         Ok(Admin { address, state, served, end: end.drop_guard(), _thread: thread_end })
@@ -237,6 +245,9 @@ impl Admin {
             let registry = Registry::new(&RegistryConfig { url: url.0.clone(), ..RegistryConfig::default() });
             Arc::new(registry.inspect_err(|error| warn!(%error, "cannot use [admin] schema_registry")))
         });
+        #[cfg(feature = "console")]
+        let registry =
+            registry.or_else(|| Some(Arc::new(Ok(Registry::built_in(registry::InProcess(context.registry.clone()?))))));
         let running = Arc::new(RunningBroker {
             #[cfg(feature = "console")]
             registry,

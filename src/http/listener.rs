@@ -1,6 +1,6 @@
 //! Accepts connections to the console, metrics and health checks. Their number is limited, to leave file descriptors for Kafka clients.
 
-use super::connections::{CONNECTIONS_MAX, Connections, Peer};
+use super::connections::{Connections, Peer};
 use crate::runtime::logging::debug;
 use crate::security::{ListenerSecurity, Tls};
 use axum::extract::connect_info::Connected;
@@ -33,6 +33,7 @@ pub(super) struct LimitedListener {
     listener: TcpListener,
     permit: Arc<Semaphore>,
     connections: Connections,
+    count_max: usize,
     /// The TLS configuration; `None` for plain HTTP.
     security: Option<Arc<ListenerSecurity>>,
     /// TLS handshakes in progress. They do not delay other connections.
@@ -40,10 +41,15 @@ pub(super) struct LimitedListener {
 }
 
 impl LimitedListener {
-    pub(super) fn new(listener: TcpListener, security: Option<Arc<ListenerSecurity>>) -> LimitedListener {
+    pub(super) fn new(
+        listener: TcpListener,
+        security: Option<Arc<ListenerSecurity>>,
+        count_max: usize,
+    ) -> LimitedListener {
         LimitedListener {
             listener,
-            permit: Arc::new(Semaphore::new(CONNECTIONS_MAX + CLOSING_MAX)),
+            permit: Arc::new(Semaphore::new(count_max + CLOSING_MAX)),
+            count_max,
             connections: Connections::default(),
             security,
             handshakes: JoinSet::new(),
@@ -79,7 +85,7 @@ impl Listener for LimitedListener {
             };
             // Pages of records are sent in pieces, which must not wait for acknowledgements. A failure only slows them down.
             let _ = stream.set_nodelay(true);
-            let place = Place::new(self.connections.admit(address), permit);
+            let place = Place::new(self.connections.admit(address, self.count_max), permit);
             let Some(tls) = self.tls() else {
                 return (Connection { stream: Either::Left(stream), place }, address);
             };

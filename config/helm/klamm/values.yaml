@@ -65,6 +65,10 @@ external:
   # Allows access from outside without a login.
   allowAnonymous: false
 
+registry:
+  # Serves a schema registry on port 8081, with the logins and the TLS of the console.
+  enabled: false
+
 console:
   # A Secret with `password`. By default NAME-console. Without it, the console rejects all requests.
   secretName: ""

@@ -47,6 +47,8 @@ class _Process:
     """Where clients find it, as HOST:PORT, or several of these with commas."""
     console: str
     """Where people find it, as a URL."""
+    schema_registry: str
+    """The URL of its schema registry, or several of these with commas."""
     authority: str | None
     """The file with the certificate by which clients trust it, if it speaks TLS."""
 
@@ -80,6 +82,7 @@ class _Process:
             raise BrokerError(f"the broker did not start:\n{self.log}")
         found = self._addresses = json.loads(line)
         self.bootstrap, self.console, self.authority = found["brokers"], found["console"], found["authority"]
+        self.schema_registry = found["schema_registry"]
         for started in _observers:
             started.append(self)
 

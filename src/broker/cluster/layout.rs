@@ -10,8 +10,8 @@ use std::io;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::path::Path;
 
-/// Those of the listeners for clients, brokers and controllers, each after that of its relay, and the console's.
-const PORTS_PER_NODE: usize = 7;
+/// Those of the listeners for clients, brokers and controllers, each after that of its relay, the console's and the registry's.
+const PORTS_PER_NODE: usize = 8;
 /// Settings that differ between the nodes, or connect them.
 const OWN_SETTINGS: [&str; 14] = [
     "advertised.listeners",
@@ -39,6 +39,8 @@ pub struct ClusterNode {
     pub address: String,
     /// The address of its console, metrics and health checks.
     pub admin_address: SocketAddr,
+    /// The address of its schema registry; `None` without the feature `console`.
+    pub registry_address: Option<SocketAddr>,
     pub(super) config: BrokerConfig,
     pub(super) relays: Vec<Relay>,
 }
@@ -65,7 +67,7 @@ pub(super) fn lay_out(
     })?;
     let addresses: Vec<SocketAddr> = ports.iter().map(|port| port.address).collect();
     let by_node = || (1..=count).zip(addresses.as_chunks::<PORTS_PER_NODE>().0);
-    let voters: Vec<String> = by_node().map(|(id, [.., controller, _, _])| format!("{id}@{controller}")).collect();
+    let voters: Vec<String> = by_node().map(|(id, [.., controller, _, _, _])| format!("{id}@{controller}")).collect();
     let nodes = by_node().map(|(id, addresses)| describe(builder, data, id, addresses, &voters.join(",")));
     Ok((nodes.collect::<Result<_, _>>()?, ports))
 }
@@ -92,7 +94,7 @@ fn describe(
     addresses: &[SocketAddr; PORTS_PER_NODE],
     voters: &str,
 ) -> Result<ClusterNode, BuildError> {
-    let [to_clients, clients, to_brokers, brokers, to_controllers, controllers, admin_address] = *addresses;
+    let [to_clients, clients, to_brokers, brokers, to_controllers, controllers, admin_address, registry] = *addresses;
     let protocol = builder.secured.protocol();
     let address = advertised(builder.flags.advertise.first(), to_clients, id);
     let own = [
@@ -113,6 +115,7 @@ fn describe(
         ..Flags::default()
     };
     let mut config = BrokerConfig::parse("the cluster's own settings", EPHEMERAL, &flags)?;
+    let registry_address = crate::builder::add_registry(&mut config, registry);
     if let Some(authorizer) = &mut config.authorizer {
         // The nodes do not log in.
         authorizer.super_users.push(Principal::anonymous().name().into());
@@ -120,7 +123,7 @@ fn describe(
     let ways = [(to_clients, clients, false), (to_brokers, brokers, true), (to_controllers, controllers, true)];
     let relays =
         ways.map(|(advertised, listener, is_internal)| Relay { node: id.into(), advertised, listener, is_internal });
-    Ok(ClusterNode { id: id.into(), address, admin_address, config, relays: relays.into() })
+    Ok(ClusterNode { id: id.into(), address, admin_address, registry_address, config, relays: relays.into() })
 }
 
 /// The address for the clients of a node. `wanted` is HOST, or the HOST:PORT of the first node.

@@ -33,6 +33,8 @@ pub struct AdminConfig {
     pub masks: Vec<Mask>,
     /// The URL of a schema registry. It may contain a password.
     pub schema_registry: Option<Password>,
+    /// `[registry] listen`: the address of the built-in schema registry, which has these logins and this TLS. `None`: disabled.
+    pub registry_listen: Option<HostPort>,
     /// The TLS configuration. `None`: unencrypted.
     pub tls: Option<TlsConfig>,
 }
@@ -71,6 +73,7 @@ impl Default for AdminConfig {
             is_open: false,
             masks: Vec::new(),
             schema_registry: None,
+            registry_listen: None,
             tls: None,
         }
     }

@@ -102,6 +102,9 @@ impl Native {
                 }
                 self.admin.schema_registry = Some(text.to_owned()).filter(|text| !text.is_empty()).map(Password);
             }
+            ("registry", "listen") => {
+                self.admin.registry_listen = if text.is_empty() { None } else { Some(HostPort::parse(text)?) };
+            }
             ("admin", "tls") => self.admin_speaks_tls = text == "true",
             ("admin", "partition_metrics") => {
                 self.admin.partition_metrics = match text {
@@ -269,6 +272,7 @@ pub static KEYS: &[NativeKey] = &[
     key("admin", "mask", Form::String),
     key("admin", "schema_registry", Form::String),
     key("admin", "partition_metrics", Form::Word(&["auto", "always", "never"])),
+    key("registry", "listen", Form::String),
     key("security", "first_users", Form::String),
     key("validation", "compressed_batches", Form::Word(&["header", "strict"])),
 ];
@@ -285,6 +289,7 @@ pub(crate) static SECTIONS: &[&str] = &[
     "tier",
     "cluster",
     "admin",
+    "registry",
     "security",
     "validation",
     "mirror",

@@ -25,6 +25,7 @@ mod partition;
 mod records;
 mod reports;
 mod request;
+mod schemas;
 mod security;
 mod setting_form;
 mod settings;
@@ -56,6 +57,7 @@ pub(super) fn routes() -> Router<Arc<AdminState>> {
         .route("/transactions/abort", post(transactions::abort))
         .route("/cluster", get(cluster::show))
         .route("/bucket", page(bucket::build))
+        .route("/schemas", page(schemas::build))
         .route("/mirrors", page(mirrors::build))
         .route("/events", page(events::build))
         .route("/settings", page(settings::build))

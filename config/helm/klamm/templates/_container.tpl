@@ -16,6 +16,9 @@
 {{- if .Values.console.write }}
 - { name: KLAMM_ADMIN_WRITE, value: "true" }
 {{- end }}
+{{- if (.Values.registry).enabled }}
+- { name: KLAMM_REGISTRY_LISTEN, value: ":8081" }
+{{- end }}
 {{- if .Values.console.tls }}
 - { name: KLAMM_ADMIN_TLS, value: "true" }
 {{- end }}

@@ -9,6 +9,9 @@ spec:
   selector: { {{ $selector }} }
   ports:
     - { name: clients, port: 9092 }
+    {{- if (.Values.registry).enabled }}
+    - { name: registry, port: 8081 }
+    {{- end }}
 ---
 # A name for each node. The controllers need these names before any of them is ready.
 apiVersion: v1

@@ -75,6 +75,9 @@ spec:
             - { name: clients, containerPort: 9092 }
             - { name: controller, containerPort: 9093 }
             - { name: admin, containerPort: 9644 }
+            {{- if (.Values.registry).enabled }}
+            - { name: registry, containerPort: 8081 }
+            {{- end }}
             {{- if include "klamm.isSecured" . }}
             - { name: internal, containerPort: 9091 }
             {{- end }}

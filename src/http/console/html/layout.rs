@@ -21,6 +21,7 @@ pub(in crate::console) enum Section {
     Topics,
     Groups,
     Transactions,
+    Schemas,
     Clients,
     Brokers,
     Mirrors,
@@ -31,11 +32,12 @@ pub(in crate::console) enum Section {
 }
 
 /// The address and name of each section, and the permission on the cluster that it needs.
-const SECTIONS: [(Section, &str, &str, Option<Operation>); 11] = [
+const SECTIONS: [(Section, &str, &str, Option<Operation>); 12] = [
     (Section::Overview, "./", "Overview", None),
     (Section::Topics, "topics", "Topics", None),
     (Section::Groups, "groups", "Groups", None),
     (Section::Transactions, "transactions", "Transactions", None),
+    (Section::Schemas, "schemas", "Schemas", None),
     (Section::Clients, "clients", "Clients", Some(Operation::Describe)),
     (Section::Brokers, "cluster", "Brokers", Some(Operation::Describe)),
     (Section::Mirrors, "mirrors", "Mirrors", Some(Operation::Describe)),
@@ -153,8 +155,10 @@ impl Frame<'_> {
         };
         let has_mirrors = self.access.is_some_and(|(running, _)| !running.context.services.config.mirrors.is_empty());
         let has_bucket = self.access.is_some_and(|(running, _)| running.context.services.config.tier.url.is_some());
-        let is_configured =
-            |section| (section != Section::Mirrors || has_mirrors) && (section != Section::Bucket || has_bucket);
+        let has_schemas = self.access.is_some_and(|(running, _)| running.context.registry.is_some());
+        let optional =
+            [(Section::Mirrors, has_mirrors), (Section::Bucket, has_bucket), (Section::Schemas, has_schemas)];
+        let is_configured = |section| !optional.contains(&(section, false));
         html! {
             nav aria-label="Sections" {
                 @for (section, address, name, needed) in SECTIONS {

@@ -1,0 +1,196 @@
+//! Runs the schema registry of a broker: it catches up with `_schemas`, lets `klamm_registry` decide, and appends the result.
+//!
+//! Invariants:
+//! * a response reflects all that any broker had acknowledged before its request. Only while the topic is unavailable, the schema of an
+//!   id comes from the last known state;
+//! * records are appended only to the log from which they were decided;
+//! * there is no background work, so the first request reads the topic.
+
+mod listener;
+mod reading;
+mod writing;
+
+pub use listener::RegistryListener;
+
+use crate::runtime::logging::{info, warn};
+use crate::runtime::on_blocking_pool;
+use crate::security::{Operation, Principal, Resource};
+use crate::server::api::{SchemaRegistry, Services};
+use crate::tools::schema::Transport;
+use crate::viewer::{Login, Viewer};
+use crate::wire::extensions::schemas::{Appended, RestRequest};
+use futures_util::future::BoxFuture;
+use klamm_registry::{Decision, Error, Request, Right, State};
+use reading::{Reader, Snapshot};
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::runtime::Handle;
+use tokio::sync::{Mutex, Semaphore};
+use tokio::time::{Instant, sleep, timeout};
+
+/// How long a request waits for a leader, or for its turn among the writers.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long the lookup of a known id waits for the topic.
+const LOOKUP_TIMEOUT: Duration = Duration::from_millis(500);
+const RETRY_PAUSE_MIN: Duration = Duration::from_millis(2);
+const RETRY_PAUSE_MAX: Duration = Duration::from_millis(100);
+/// Limits the threads and the memory for parsing schemas.
+const DECISIONS_MAX: usize = 4;
+
+/// The registry of a running broker.
+pub struct Registry {
+    services: Arc<Services>,
+    reader: Arc<Reader>,
+    /// The writers of one broker take turns instead of outdating each other.
+    writing: Mutex<()>,
+    /// For requests without a body and with one, so that large schemas do not delay consumers.
+    decisions: [Arc<Semaphore>; 2],
+    runtime: Handle,
+}
+
+/// A request with its sender.
+struct Call {
+    request: RestRequest,
+    viewer: Viewer,
+}
+
+/// The registry as the console's decoder reaches it. The viewer's right to read the record covers its schema.
+pub(crate) struct InProcess(pub(crate) Arc<Registry>);
+
+impl Registry {
+    fn new(services: Arc<Services>) -> Arc<Registry> {
+        let registry = Arc::new(Registry {
+            reader: Arc::new(Reader::new(services.clone())),
+            services,
+            writing: Mutex::default(),
+            decisions: [(); 2].map(|()| Arc::new(Semaphore::new(DECISIONS_MAX))),
+            runtime: Handle::current(),
+        });
+        let _ = registry.services.registry.set(Arc::<Registry>::downgrade(&registry));
+        registry
+    }
+
+    /// The body of the response.
+    pub(crate) async fn answer(&self, request: RestRequest, viewer: Viewer) -> Result<String, Error> {
+        let is_lookup = request.method == "GET"
+            && ["/schemas/ids/", "/schemas/guids/"].iter().any(|path| request.target.contains(path));
+        let call = Arc::new(Call { request, viewer });
+        if is_lookup {
+            let is_current = matches!(timeout(LOOKUP_TIMEOUT, self.reader.catch_up()).await, Ok(Ok(_)));
+            let found = self.decide(&call, self.reader.last_state()).await;
+            if is_current || found.is_ok() {
+                return found.map(|decision| decision.body);
+            }
+        }
+        let deadline = Instant::now() + REQUEST_TIMEOUT;
+        let mut pause = RETRY_PAUSE_MIN;
+        loop {
+            match self.attempt(&call).await? {
+                Ok(body) => return Ok(body),
+                Err(cause) if Instant::now() >= deadline => {
+                    warn!(error = cause, "schema registry could not use its topic; see `klamm cluster health`");
+                    return Err(Error::Storage(format!("{cause}. Try again, or run `klamm cluster health`")));
+                }
+                Err(_) => sleep(pause).await,
+            }
+            pause = RETRY_PAUSE_MAX.min(2 * pause);
+        }
+    }
+
+    /// The inner error is a cause that may end by itself.
+    async fn attempt(&self, call: &Arc<Call>) -> Result<Result<String, String>, Error> {
+        let mut turn = None;
+        let mut decided: Option<(Snapshot, Decision)> = None;
+        let (snapshot, Decision { records, body }) = loop {
+            let snapshot = match self.reader.catch_up().await {
+                Ok(snapshot) => snapshot,
+                Err(error) => return Ok(Err(error.to_string())),
+            };
+            let decision = match decided.take().filter(|(earlier, _)| earlier.position == snapshot.position) {
+                Some((_, decision)) => decision,
+                None => self.decide(call, snapshot.state.clone()).await?,
+            };
+            if decision.records.is_empty() {
+                return Ok(Ok(decision.body));
+            }
+            if turn.is_some() {
+                break (snapshot, decision);
+            }
+            // A state that is still in use would have to be copied for each change.
+            decided = Some((Snapshot { state: Arc::default(), ..snapshot }, decision));
+            let Ok(guard) = timeout(REQUEST_TIMEOUT, self.writing.lock()).await else {
+                return Ok(Err("too many changes wait".into()));
+            };
+            turn = Some(guard);
+        };
+        drop(snapshot.state);
+        let Call { request: RestRequest { method, target, .. }, viewer } = &**call;
+        match writing::append(&self.services, snapshot.position, records).await? {
+            Appended::Committed => {
+                info!(principal = %viewer.principal(), peer = %viewer.peer, method, target, "changed the schema registry");
+                // So that this broker can serve the new id even if the leader fails next.
+                let _ = self.reader.catch_up().await;
+                Ok(Ok(body))
+            }
+            Appended::Outdated => Ok(Err("it has changed meanwhile, or has records that are not replicated".into())),
+            Appended::Refused(cause) => Ok(Err(cause)),
+            // A second deletion of the latest version would take another one.
+            Appended::Unknown if method == "DELETE" => {
+                Err(Error::Storage("the deletion may or may not have happened".into()))
+            }
+            Appended::Unknown => Ok(Err("its replicas have not confirmed the change".into())),
+        }
+    }
+
+    async fn decide(&self, call: &Arc<Call>, state: Arc<State>) -> Result<Decision, Error> {
+        let permit = self.decisions[usize::from(!call.request.body.is_empty())].clone().acquire_owned().await;
+        let (call, authorizer) = (call.clone(), self.services.authorizer.clone());
+        let decide = move || {
+            let _permit = permit;
+            let Call { request: RestRequest { method, target, body }, viewer } = &*call;
+            let allows = |right, topic: &str| viewer.allows(&authorizer, operation(right), Resource::Topic(topic));
+            state.answer(Request { method, target, body, allows: &allows })
+        };
+        on_blocking_pool(decide).await
+    }
+}
+
+impl SchemaRegistry for Registry {
+    fn answer_client(
+        self: Arc<Self>,
+        request: RestRequest,
+        principal: Principal,
+        peer: SocketAddr,
+    ) -> BoxFuture<'static, (u16, String)> {
+        Box::pin(async move { with_status(self.answer(request, Viewer { login: Login::User(principal), peer }).await) })
+    }
+}
+
+impl Transport for InProcess {
+    fn send(&self, method: &str, path: &str, body: &str) -> Result<(u16, String), String> {
+        let request = RestRequest { method: method.into(), target: path.into(), body: body.into() };
+        let viewer = Viewer { login: Login::Operator, peer: (Ipv4Addr::LOCALHOST, 0).into() };
+        let (registry, (sender, response)) = (self.0.clone(), std::sync::mpsc::sync_channel(1));
+        self.0.runtime.spawn(async move { sender.send(registry.answer(request, viewer).await) });
+        response.recv_timeout(2 * REQUEST_TIMEOUT).map(with_status).map_err(|_| "it is busy, or stops".into())
+    }
+}
+
+impl std::fmt::Debug for InProcess {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("InProcess")
+    }
+}
+
+fn with_status(result: Result<String, Error>) -> (u16, String) {
+    result.map_or_else(|error| (error.status(), error.to_json().to_string()), |body| (200, body))
+}
+
+fn operation(right: Right) -> Operation {
+    match right {
+        Right::Describe => Operation::Describe,
+        Right::Write => Operation::Write,
+        Right::Alter => Operation::Alter,
+    }
+}

@@ -1,0 +1,153 @@
+//! Reads `_schemas` from its leader, up to its present end.
+//!
+//! Invariant: the state continues only within one leader epoch, and without a gap. Otherwise the topic is read again, because an unclean
+//! election may have replaced records, or compaction removed a tombstone.
+
+use crate::client::admin::{Admin, BatchRead, ask_each};
+use crate::client::{Destination, Error, Isolation, topic_name};
+use crate::runtime::logging::warn;
+use crate::runtime::{on_blocking_pool, spawn};
+use crate::server::api::Services;
+use crate::types::{LeaderEpoch, Offset, TopicId};
+use crate::wire::extensions::schemas::SCHEMAS_TOPIC;
+use kafka_protocol::messages::MetadataRequest;
+use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
+use klamm_registry::State;
+use parking_lot::Mutex;
+use std::ops::ControlFlow;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
+
+const BROKER_TIMEOUT: Duration = Duration::from_secs(3);
+const FETCH_BYTES: i32 = 1 << 20;
+
+pub(super) struct Reader {
+    services: Arc<Services>,
+    last: Arc<Mutex<Snapshot>>,
+    /// When the last read began, and its result. Requests that came before it share it.
+    reading: tokio::sync::Mutex<Option<(Instant, Result<(), Error>)>>,
+}
+
+#[derive(Clone, Default)]
+pub(super) struct Snapshot {
+    pub(super) state: Arc<State>,
+    /// `None` without the topic.
+    pub(super) position: Option<Position>,
+}
+
+/// The end of the records in a state.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) struct Position {
+    pub(super) topic_id: TopicId,
+    pub(super) leader: i32,
+    epoch: LeaderEpoch,
+    pub(super) end: Offset,
+}
+
+impl Reader {
+    pub(super) fn new(services: Arc<Services>) -> Reader {
+        Reader { services, last: Arc::default(), reading: tokio::sync::Mutex::default() }
+    }
+
+    pub(super) fn last_state(&self) -> Arc<State> {
+        self.last.lock().state.clone()
+    }
+
+    /// A state with all records that were committed before the call. The read continues if the caller gives up.
+    pub(super) async fn catch_up(self: &Arc<Self>) -> Result<Snapshot, Error> {
+        let (reader, asked_at) = (self.clone(), Instant::now());
+        let read = spawn(async move {
+            let mut reading = reader.reading.lock().await;
+            match &*reading {
+                Some((began, result)) if *began > asked_at => result.clone(),
+                _ => reading.insert((Instant::now(), reader.read().await)).1.clone(),
+            }
+        });
+        read.await.map_err(|error| Error::Usage(error.to_string()))?.map(|()| self.last.lock().clone())
+    }
+
+    async fn read(&self) -> Result<(), Error> {
+        let Some(topic) = self.services.image().topic(SCHEMAS_TOPIC).cloned() else {
+            *self.last.lock() = Snapshot::default();
+            return self.check_absence().await;
+        };
+        let unavailable = || Error::Usage("it has no leader that responds".into());
+        let led = topic.partitions.first().and_then(|first| Some((first.leader?.0, first.leader_epoch)));
+        let (leader, epoch) = led.ok_or_else(unavailable)?;
+        let partition = (SCHEMAS_TOPIC.to_owned(), 0);
+        let ranges = self.admin().offset_ranges(&[(partition.clone(), leader)].into()).await.complete()?;
+        let offsets = ranges.get(&partition).ok_or_else(unavailable)?;
+        let at = |end| Position { topic_id: topic.id, leader, epoch, end };
+        let known = self.last.lock().position.filter(|known| *known == at(known.end));
+        if let Some(known) = known.filter(|known| (offsets.start..=offsets.end).contains(&known.end.0))
+            && self.apply(&self.last, known, Offset(offsets.end)).await?
+        {
+            return Ok(());
+        }
+        let start = at(Offset(offsets.start));
+        let new = Arc::new(Mutex::new(Snapshot { state: Arc::default(), position: Some(start) }));
+        self.apply(&new, start, Offset(offsets.end)).await?;
+        std::mem::swap(&mut *self.last.lock(), &mut *new.lock());
+        Ok(())
+    }
+
+    /// Applies the records from a position up to `end`. Returns `false` if the state that serves requests meets a gap.
+    async fn apply(&self, target: &Arc<Mutex<Snapshot>>, mut position: Position, end: Offset) -> Result<bool, Error> {
+        let (partition, accepts_gaps) = ((SCHEMAS_TOPIC.to_owned(), 0), !Arc::ptr_eq(target, &self.last));
+        while position.end < end {
+            let read = BatchRead {
+                partition: &partition,
+                offset: position.end.0,
+                bytes_max: FETCH_BYTES,
+                isolation: Isolation::ReadCommitted,
+            };
+            let chunk = self.admin().fetch_at(read).await?;
+            let chunk = chunk.ok_or_else(|| Error::Usage(format!("offset {} is not readable", position.end)))?;
+            let (from, target) = (std::mem::replace(&mut position.end, Offset(chunk.next_offset)), target.clone());
+            let apply = move || {
+                let mut count = 0;
+                chunk.each(|_, _, _| {
+                    count += 1;
+                    ControlFlow::Continue(())
+                })?;
+                if !accepts_gaps && from.plus(count) != position.end {
+                    return Ok(false);
+                }
+                let mut target = target.lock();
+                target.position = Some(position);
+                let state = Arc::make_mut(&mut target.state);
+                let applied = chunk.each(|offset, _, record| {
+                    if let Err(error) = state.apply(record.key.unwrap_or_default(), record.value) {
+                        warn!(topic = SCHEMAS_TOPIC, %offset, %error, "schema registry skips an invalid record; register its schema again");
+                    }
+                    ControlFlow::Continue(())
+                });
+                applied.map(|()| true)
+            };
+            if !on_blocking_pool(apply).await? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Another broker may have just created the topic, and acknowledged a schema.
+    async fn check_absence(&self) -> Result<(), Error> {
+        let router = &self.services.router.with_timeout(BROKER_TIMEOUT);
+        let ask = |broker| async move {
+            let topic = MetadataRequestTopic::default().with_name(Some(topic_name(SCHEMAS_TOPIC)));
+            let request =
+                MetadataRequest::default().with_topics(Some(vec![topic])).with_allow_auto_topic_creation(false);
+            Ok(router.ask(Destination::Broker(broker), |_| request).await?.topics)
+        };
+        let others = router.brokers().into_iter().filter(|broker| *broker != self.services.config.node_id.0);
+        let is_absent =
+            ask_each(others.collect(), ask).await.complete()?.iter().all(|topic| topic.partitions.is_empty());
+        if is_absent { Ok(()) } else { Err(Error::Usage("this broker has outdated metadata".into())) }
+    }
+
+    fn admin(&self) -> Admin {
+        Admin::new(self.services.router.with_timeout(BROKER_TIMEOUT))
+    }
+}

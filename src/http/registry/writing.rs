@@ -1,0 +1,105 @@
+//! Creates `_schemas`, and appends to it unless it belongs to somebody else or could lose records.
+
+use super::reading::Position;
+use crate::client;
+use crate::client::admin::Admin;
+use crate::config::LogConfig;
+use crate::kraft::controller::NewTopic;
+use crate::server::api::Services;
+use crate::types::OFFSETS_TOPIC;
+use crate::wire::ErrorCode;
+use crate::wire::extensions::SCHEMA_APPEND_TAG;
+use crate::wire::extensions::schemas::{Appended, ConditionalAppend, SCHEMAS_TOPIC};
+use klamm_registry::{Error, Record};
+use std::time::Duration;
+
+/// Confluent's server and Karapace elect their writer in it.
+const OTHER_REGISTRY: &str = "schema-registry";
+const BROKER_TIMEOUT: Duration = Duration::from_secs(5);
+/// Without a retention, even a mistaken `cleanup.policy` deletes nothing.
+const SETTINGS: [(&str, &str); 5] = [
+    ("cleanup.policy", "compact"),
+    ("flush.messages", "1"),
+    ("retention.ms", "-1"),
+    ("retention.bytes", "-1"),
+    ("unclean.leader.election.enable", "false"),
+];
+
+/// Appends records if the topic ends at this position.
+///
+/// # Errors
+/// The registry is read-only.
+pub(super) async fn append(
+    services: &Services,
+    position: Option<Position>,
+    records: Vec<Record>,
+) -> Result<Appended, Error> {
+    let read_only =
+        |cause: &str| Err(Error::NotPermitted(format!("The registry is in read-only mode, because {cause}")));
+    if let Some(cause) = obstacle(services) {
+        return read_only(cause);
+    }
+    let router = services.router.with_timeout(BROKER_TIMEOUT);
+    if services.image().topic(OFFSETS_TOPIC).is_some() {
+        match Admin::new(router.clone()).describe_group(OTHER_REGISTRY).await {
+            Ok(group) if !group.members.is_empty() => {
+                return read_only("another registry runs, in the group schema-registry. Stop it first");
+            }
+            Err(error) if error.error_code() != Some(ErrorCode::GroupIdNotFound) => {
+                return Ok(Appended::Refused(error.to_string()));
+            }
+            Ok(_) | Err(_) => {}
+        }
+    }
+    let Some(Position { topic_id, leader, end, .. }) = position else { return Ok(create_topic(services).await) };
+    match router
+        .query(leader, SCHEMA_APPEND_TAG, &ConditionalAppend { topic_id, end, records }, "could not append")
+        .await
+    {
+        Ok(Some(appended)) => Ok(appended),
+        Ok(None) => {
+            read_only("Apache Kafka or an older Klamm leads _schemas. Move its leadership, or finish the upgrade")
+        }
+        Err(error @ client::Error::Refused(_)) => Ok(Appended::Refused(error.to_string())),
+        Err(_) => Ok(Appended::Unknown),
+    }
+}
+
+fn obstacle(services: &Services) -> Option<&'static str> {
+    const MIRRORED: &str = "a mirror copies _schemas. Register at the source, or run `klamm mirror promote`";
+    let image = services.image();
+    let Some(topic) = image.topic(SCHEMAS_TOPIC) else {
+        return services.mirrors.may_create(SCHEMAS_TOPIC).then_some(MIRRORED);
+    };
+    let config = LogConfig::resolve(&topic.configs, &services.partitions.config())
+        .unwrap_or_default()
+        .with_mirror(&topic.configs);
+    if config.is_read_only() {
+        Some(MIRRORED)
+    } else if topic.partitions.len() > 1 {
+        Some("_schemas has several partitions. Copy its records to a new _schemas with one")
+    } else if config.compaction.is_none() || config.retention.is_some() || config.retention_bytes.is_some() {
+        Some("retention could delete schemas. Run `klamm topic alter _schemas cleanup.policy=compact`")
+    } else {
+        None
+    }
+}
+
+/// It has as many replicas as the offsets of groups.
+async fn create_topic(services: &Services) -> Appended {
+    let config = services.partitions.config();
+    let topic = NewTopic {
+        name: SCHEMAS_TOPIC.into(),
+        partitions: Some(1),
+        replication_factor: Some(config.cluster.as_ref().map_or(1, |_| config.groups.topic_replication_factor)),
+        configs: SETTINGS.map(|(name, value)| (name.to_owned(), Some(value.to_owned()))).into(),
+        ..NewTopic::default()
+    };
+    let failure = match services.membership.create_topics(vec![topic]).await {
+        Ok(created) => created.reply.into_iter().find_map(|(_, made)| Some(made.err()?.to_string())),
+        Err(error) => Some(error.to_string()),
+    };
+    failure.map_or(Appended::Outdated, |cause| {
+        Appended::Refused(format!("could not create it with offsets.topic.replication.factor: {cause}"))
+    })
+}
