@@ -6,7 +6,7 @@ use std::ffi::OsString;
 
 /// Every command is in one group.
 const GROUPS: [(&str, &[&str]); 6] = [
-    ("Everyday commands", &["topic", "produce", "consume", "group", "lag", "redrive", "profile"]),
+    ("Everyday commands", &["topic", "produce", "consume", "group", "lag", "schema", "redrive", "profile"]),
     ("Broker commands", &["dev", "serve", "health", "config", "format"]),
     ("Cluster commands", &["cluster", "user", "acl", "quota", "client", "txn", "bench"]),
     ("Storage commands", &["backup", "restore", "tier", "log"]),

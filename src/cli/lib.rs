@@ -44,6 +44,7 @@ mod produce;
 mod profile;
 mod redrive;
 mod release;
+mod schema;
 mod serve;
 mod settings;
 mod terminal;
@@ -129,6 +130,8 @@ enum Command {
     Group(ClusterCommand<group::Command>),
     /// Show how far consumer and share groups are behind.
     Lag(lag::Arguments),
+    /// List, show, register, check and delete schemas.
+    Schema(schema::Arguments),
     /// Send the dead letters of a share group back for another attempt.
     Redrive(redrive::Arguments),
     /// Subscribe to the metrics of clients.
@@ -228,6 +231,7 @@ pub fn run(started: Instant, version: &'static str) -> ExitCode {
         Command::Consume(arguments) => consume::run(&arguments),
         Command::Group(arguments) => group::run(&arguments),
         Command::Lag(arguments) => lag::run(&arguments),
+        Command::Schema(arguments) => schema::run(&arguments),
         Command::Redrive(arguments) => redrive::run(&arguments),
         Command::Client(arguments) => metrics::run(&arguments),
         Command::Quota(arguments) => quota::run(&arguments),

@@ -11,6 +11,7 @@ use super::{FAILED, units};
 use crate::broker::{Broker, BuildError, Builder, ClusterError};
 use crate::client::Cluster;
 use crate::types::parse_duration;
+use crate::wire::extensions::schemas::SCHEMAS_TOPIC;
 use clap::Args;
 use klamm_config::{MirrorConfig, Password, Patterns, StartTopic};
 use klamm_services::mirror::client_settings;
@@ -25,9 +26,11 @@ use tokio::sync::oneshot;
 
 /// Arguments of `klamm dev`.
 #[derive(Args, Clone, Debug)]
-#[command(after_help = "The broker prints KLAMM_BROKERS=HOST:PORT and KLAMM_CONSOLE=URL, and with --tls also
+#[command(
+    after_help = "The broker prints KLAMM_BROKERS=HOST:PORT, KLAMM_CONSOLE=URL and KLAMM_SCHEMA_REGISTRY=URL, and with --tls
 KLAMM_AUTHORITY=FILE, the CA certificate. The data is deleted when the command stops. A cluster (--nodes)
-also prints KLAMM_CONTROL=URL. Tests can send HTTP requests there to stop, kill, isolate and restart nodes.")]
+also prints KLAMM_CONTROL=URL. Tests can send HTTP requests there to stop, kill, isolate and restart nodes."
+)]
 pub(super) struct Arguments {
     /// Create these topics: NAME, NAME:PARTITIONS or NAME:PARTITIONS:SETTING=VALUE, separated by commas. With --mirror: copy topics that match these regular expressions.
     #[arg(long, value_name = "TOPICS", value_parser = |text: &str| StartTopic::parse_list(text).map(Topics))]
@@ -151,7 +154,10 @@ fn mirror(source: &str, arguments: &Arguments) -> Result<MirrorConfig, String> {
         );
     }
     if !arguments.topics.is_empty() {
-        mirror.topics.included = Patterns::new(&arguments.topics().map(|topic| &topic.name).collect::<Vec<_>>())?;
+        let patterns = Vec::from_iter(arguments.topics().map(|topic| topic.name.as_str()));
+        Patterns::new(&patterns)?;
+        // As one entry, so that the source need not have schemas.
+        mirror.topics.included = Patterns::new(&[format!("{}|{SCHEMAS_TOPIC}", patterns.join("|"))])?;
     }
     Ok(mirror)
 }
@@ -163,7 +169,11 @@ async fn reach_source(mirror: &MirrorConfig) -> Result<ExitCode, super::Failure>
         Err(error) => return Ok(explain_with_hint(&error.into(), "check --mirror and --client-config")),
     };
     let topics = cluster.metadata(None).await?.topics;
-    if !topics.iter().flat_map(|topic| &topic.name).any(|name| mirror.selects_topic(name)) {
+    if !topics
+        .iter()
+        .flat_map(|topic| &topic.name)
+        .any(|name| name.as_str() != SCHEMAS_TOPIC && mirror.selects_topic(name))
+    {
         eprintln!("klamm: no topic of the source matches yet; --topics takes regular expressions, such as 'orders.*'");
     }
     Ok(ExitCode::SUCCESS)
@@ -203,7 +213,9 @@ async fn serve(arguments: &Arguments, mirror: Option<MirrorConfig>) -> Result<()
     let brokers: Vec<String> = broker.bound().iter().map(|bound| bound.advertised.clone()).collect();
     let console = broker.admin_address().map(|address| format!("http://{address}"));
     let authority = broker.authority().map(|path| path.display().to_string());
-    print_addresses(arguments, &json!({ "brokers": brokers.join(","), "console": console, "authority": authority }));
+    let registry = broker.registry_address().map(|address| format!("http://{address}"));
+    let addresses = json!({ "brokers": brokers.join(","), "console": console, "authority": authority, "schema_registry": registry });
+    print_addresses(arguments, &addresses);
     let failed = wait_for_end(arguments, stop_signal, broker.failed()).await;
     stop(broker, failed).await
 }
@@ -213,7 +225,9 @@ async fn serve_cluster(arguments: &Arguments, builder: Builder, stop_signal: imp
     let control = control::serve(Arc::downgrade(&cluster)).await?;
     let nodes = cluster.nodes().iter();
     let nodes: Vec<Value> = nodes.map(|node| json!({ "id": node.id, "address": node.address, "console": format!("http://{}", node.admin_address) })).collect();
+    let registries = cluster.nodes().iter().filter_map(|node| Some(format!("http://{}", node.registry_address?)));
     let addresses = json!({
+        "schema_registry": registries.reduce(|all, next| format!("{all},{next}")),
         "brokers": cluster.address(),
         "console": nodes[0]["console"],
         "authority": cluster.authority().map(|path| path.display().to_string()),
@@ -231,7 +245,7 @@ fn print_addresses(arguments: &Arguments, addresses: &Value) {
     let lines = if arguments.json {
         format!("{addresses}\n")
     } else {
-        ["brokers", "console", "control", "authority"].into_iter().filter_map(variable).collect()
+        ["brokers", "console", "control", "authority", "schema_registry"].into_iter().filter_map(variable).collect()
     };
     // A closed pipe is no reason to stop.
     let _ = io::stdout().write_all(lines.as_bytes());

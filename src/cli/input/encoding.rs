@@ -26,6 +26,11 @@ pub struct RegistryOption {
 }
 
 impl RegistryOption {
+    /// The registry that the option or the settings name, or else that of the cluster.
+    pub(crate) fn open_any(&self, settings: &Settings) -> Result<Option<Registry>, Failure> {
+        self.open(settings)?.map_or_else(|| Ok(crate::schema::built_in_registry(settings)?), |named| Ok(Some(named)))
+    }
+
     /// `None` if neither the option nor the settings name a registry.
     pub(crate) fn open(&self, settings: &Settings) -> Result<Option<Registry>, Failure> {
         let url = self.registry.as_ref().unwrap_or(&settings.registry.url).clone();
@@ -115,7 +120,7 @@ impl EncodingOptions {
                 None => Ok(Encoders { by_part: [key_file, value_file], ..Encoders::default() }),
             };
         }
-        let registry = self.registry.open(settings)?;
+        let registry = self.registry.open_any(settings)?;
         let registry =
             registry.ok_or_else(|| usage("a schema needs a registry: add --registry URL, or use --schema-file"))?;
         let encoder = |schema: &Option<Option<String>>, message: &Option<String>, part| {
