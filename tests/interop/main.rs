@@ -17,6 +17,7 @@ mod differential;
 mod files;
 mod golden;
 mod mirror;
+mod registry;
 mod swap;
 mod tier;
 mod tools;

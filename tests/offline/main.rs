@@ -21,6 +21,7 @@ mod mirror;
 mod mutations;
 mod protocol;
 mod recorded_cluster;
+mod registry;
 mod release;
 mod released;
 mod source;

@@ -7,6 +7,7 @@
 pub mod acls;
 pub mod batch;
 pub mod broker;
+pub mod built_in_registry;
 pub mod certificates;
 pub mod cluster;
 pub mod console;

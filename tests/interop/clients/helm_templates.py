@@ -187,6 +187,15 @@ def topics_become_a_variable() -> None:
 
 
 @case
+def the_service_leads_to_the_registry() -> None:
+    objects = render({"registry": {"enabled": True}})
+    variables = objects["StatefulSet/klamm"]["spec"]["template"]["spec"]["containers"][0]["env"]
+    assert {"name": "KLAMM_REGISTRY_LISTEN", "value": ":8081"} in variables
+    assert {"name": "registry", "port": 8081} in objects["Service/klamm"]["spec"]["ports"]
+    assert {"port": 8081} in objects["NetworkPolicy/klamm"]["spec"]["ingress"][0]["ports"]
+
+
+@case
 def the_values_in_the_manual_are_valid() -> None:
     examples = [yaml.safe_load(block) for block in re.findall(r"```yaml\n(.*?)```", MANUAL.read_text(), re.DOTALL)]
     assert examples

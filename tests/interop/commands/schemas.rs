@@ -3,6 +3,8 @@
 use crate::external::apicurio::Apicurio;
 use crate::external::python::program_in;
 use crate::support::broker::Broker;
+use crate::support::built_in_registry::BuiltIn;
+use crate::support::cluster::Node;
 use crate::support::process::run;
 use crate::support::programs::shell::Shell;
 use std::time::Duration;
@@ -10,15 +12,23 @@ use std::time::Duration;
 #[test]
 fn records_of_confluents_serializers_go_through_apicurio_and_back() {
     let apicurio = Apicurio::start();
-    let broker = Broker::start_ours(&[]);
+    check_round_trips(&Broker::start_ours(&[]), apicurio.url());
+}
+
+#[test]
+fn they_do_the_same_with_the_built_in_registry() {
+    let registry = BuiltIn::reserve();
+    check_round_trips(&registry.on(Node::new(1)).start(), &registry.url);
+}
+
+fn check_round_trips(broker: &Broker, url: &str) {
     let client = |action: &str| {
         let mut command = program_in("schemas", "schemas");
-        run(command.args([apicurio.url(), broker.address(), action]), b"", Duration::from_secs(120))
-            .expect_success(action)
+        run(command.args([url, broker.address(), action]), b"", Duration::from_secs(120)).expect_success(action)
     };
     client("write");
     let shell = Shell::new(broker.address());
-    shell.output(&format!("klamm profile set default schema.registry.url={}", apicurio.url()));
+    shell.output(&format!("klamm profile set default schema.registry.url={url}"));
     let avro = concat!(
         r#"{"id":-9007199254740993,"customer":{"name":"Zoë"},"total":-120.50,"at":"2026-12-24T18:30:00.250Z","#,
         r#""day":"2026-12-24","state":"PAID","note":"gift","weights":[0.1,2.0],"flags":{"fast":true},"hash":"/wA="}"#
@@ -39,4 +49,8 @@ fn records_of_confluents_serializers_go_through_apicurio_and_back() {
     }
     assert_eq!(client("read"), "avro is equal\nprotobuf is equal\njson is equal\n");
     shell.fails("echo 1 | klamm produce other --schema", 1, "the schema registry has no subject 'other-value'");
+    shell
+        .output("klamm schema show avro-key > a.avsc; klamm schema register new a.avsc; klamm schema check new a.avsc");
+    assert_eq!(shell.json("klamm schema list new")[0]["format"], "AVRO");
+    shell.output("klamm schema delete new -y");
 }

@@ -72,6 +72,10 @@ func main() {
 		logIn(ctx)
 		return
 	}
+	if name == "schemas" {
+		manageSchemas(ctx, address)
+		return
+	}
 	if name == "members" {
 		share(ctx, address)
 		return

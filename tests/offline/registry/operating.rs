@@ -1,0 +1,85 @@
+//! The topic of the registry, its other owners, and its logins.
+
+use super::{labelled, start};
+use crate::support::built_in_registry::BuiltIn;
+use crate::support::cluster::Node;
+use crate::support::console::Console;
+use crate::support::programs::shell::Shell;
+use crate::support::wait_until;
+use serde_json::{Value, json};
+
+#[track_caller]
+fn assert_read_only(registry: &BuiltIn, cause: &str) {
+    let refusal = registry.register("new", labelled("new"));
+    assert!(refusal["error_code"] == 42205 && refusal["message"].as_str().unwrap().contains(cause), "{refusal}");
+}
+
+#[test]
+fn the_first_registration_creates_a_synced_topic() {
+    let (mut broker, registry, shell) = start(Node::new(1));
+    assert_eq!(registry.with_header("Host", "kafka:8081").get("/subjects"), json!([]));
+    assert_eq!(registry.with_header("Origin", "http://localhost").register("s", labelled(0))["error_code"], 40301);
+    shell.fails("klamm topic describe _schemas", 1, "_schemas");
+    assert_eq!(registry.register("s", labelled(1))["id"], 1);
+    assert!(shell.output("klamm topic describe _schemas").contains("flush.messages"));
+    broker.kill();
+    broker.restart();
+    assert_eq!(registry.get("/schemas/ids/1")["schema"], labelled(1));
+    shell.output("klamm topic alter _schemas cleanup.policy=delete");
+    assert_read_only(&registry, "cleanup.policy=compact");
+}
+
+#[test]
+fn it_only_reads_while_another_registry_runs_and_then_takes_over() {
+    let (_broker, registry, shell) = start(Node::new(1));
+    let value = json!({"subject": "s", "version": 1, "id": 41, "schema": labelled(1), "deleted": false});
+    shell.write(
+        "records",
+        format!("{{\"subject\":\"s\",\"version\":1,\"magic\":1,\"keytype\":\"SCHEMA\"}}|{value}\nno|JSON\n"),
+    );
+    shell.output("klamm topic create _schemas cleanup.policy=compact; klamm produce _schemas -K '|' < records");
+    let other = shell.start("exec klamm consume _schemas -g schema-registry -X session.timeout.ms=6000");
+    other.next_line();
+    assert_eq!(registry.register("s", labelled(1))["id"], 41);
+    assert_read_only(&registry, "another registry runs");
+    drop(other);
+    wait_until("the other registry has left", || registry.register("s", labelled(2))["id"] == 42);
+}
+
+#[test]
+fn a_temporary_mirror_has_the_schemas_and_takes_new_ones_after_its_promotion() {
+    let (_source, registry, there) = start(Node::new(1));
+    registry.register("orders-value", labelled(1));
+    there.output("echo 7 | klamm produce orders --schema");
+    let dev = there.start("exec klamm dev --mirror $KLAMM_BROKERS --topics orders --json --exit-with-stdin");
+    let addresses: Value = serde_json::from_str(&dev.next_line()).unwrap();
+    let [brokers, url, console] =
+        ["brokers", "schema_registry", "console"].map(|name| addresses[name].as_str().unwrap());
+    let (here, copy) = (Shell::new(brokers), BuiltIn::at(url));
+    wait_until("the record is decoded", || here.run("klamm consume orders --exit").output == "7\n");
+    assert_read_only(&copy, "mirror");
+    here.output("klamm mirror promote dev");
+    assert_eq!(copy.register("s", labelled(2))["id"], 2);
+    assert_eq!(Console::at(console.trim_start_matches("http://")).send("POST", "/api/v1/dev/reset", "", "").0, 204);
+    assert_eq!(copy.get("/schemas/ids/2")["schema"], labelled(2), "serializers cache their ids across a reset");
+}
+
+#[test]
+fn the_logins_of_the_console_and_the_acls_of_topics_apply() {
+    let acls = [
+        "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        "allow.everyone.if.no.acl.found=true",
+    ];
+    let (_broker, registry, shell) =
+        start(Node::new(1).set(acls).env("KLAMM_ADMIN_PASSWORD", "sesame").env("KLAMM_ADMIN_ACLS", "true"));
+    shell.output("echo secret | klamm user set ann; klamm acl create --user ann --topic orders --operation write");
+    assert_eq!(
+        [&registry, &registry.log_in("ann:wrong")].map(|one| one.get("/subjects")["error_code"].take()),
+        [401, 401]
+    );
+    let ann = registry.log_in("ann:secret");
+    assert_eq!(ann.register("orders-value", labelled(1))["id"], 1);
+    assert_eq!(ann.send("DELETE", "/subjects/orders-value", "")["error_code"], 40301);
+    shell.fails("klamm schema show orders-value", 1, "Describe on the topic orders");
+    assert_eq!(registry.log_in("any:sesame").send("DELETE", "/subjects/orders-value", ""), json!([1]));
+}
