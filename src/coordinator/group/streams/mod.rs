@@ -14,6 +14,7 @@
 mod assignment;
 mod assignor;
 mod commit;
+mod departures;
 mod describe;
 mod endpoints;
 mod heartbeat;
@@ -44,6 +45,7 @@ use super::modern::{GroupMetadata, ModernGroup, Variant};
 use crate::metadata::ClusterImage;
 use crate::types::{MemberEpoch, MemberId};
 use assignment::CurrentAssignment;
+use departures::Departures;
 use member::{MemberMetadata, StreamsMember};
 use record::{StreamsGroupMetadata, StreamsGroupRecord};
 use std::collections::HashMap;
@@ -77,6 +79,7 @@ pub struct Streams {
     shutdown_by: Option<MemberId>,
     /// Why the last attempt to create internal topics failed.
     creation_error: Option<String>,
+    departures: Departures,
 }
 
 impl Variant for Streams {
@@ -105,8 +108,10 @@ impl StreamsGroup {
             StreamsGroupRecord::Target(id, Some(target)) => self.member_or_insert(id, now).target = Some(target),
             StreamsGroupRecord::Current(id, Some(current)) => self.put_current(id, current, now),
             StreamsGroupRecord::Target(id, None) => {
-                if let Some(member) = self.members.get_mut(&id) {
-                    member.target = None;
+                if let Some(member) = self.members.get_mut(&id)
+                    && let Some(target) = member.target.take()
+                {
+                    self.variant.departures.record_leave(&member.metadata.process, &target.active, now);
                 }
             }
             StreamsGroupRecord::Current(id, None) => {
@@ -118,6 +123,7 @@ impl StreamsGroup {
     }
 
     fn put_metadata(&mut self, id: MemberId, metadata: Arc<MemberMetadata>, now: Instant) {
+        self.variant.departures.record_join(&metadata.process, now);
         if let Some(instance) = &metadata.instance {
             self.variant.static_members.insert(instance.clone(), id.clone());
         }

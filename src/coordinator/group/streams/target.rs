@@ -83,14 +83,24 @@ impl StreamsGroup {
         cx: &StreamsGroupContext<'_>,
         records: &mut Vec<StreamsGroupRecord>,
     ) -> Option<Arc<Tasks>> {
+        let former = |process: &str| self.variant.departures.tasks(process, cx.now.instant);
         let others = self.members.iter().filter(|(id, _)| !from.is(id)).map(|(id, member)| {
             let process = &member.metadata.process;
-            (id, Candidate { process, target: member.target.as_deref(), offsets: Some(&member.offsets) })
+            (
+                id,
+                Candidate {
+                    process,
+                    target: member.target.as_deref(),
+                    offsets: Some(&member.offsets),
+                    former: former(process),
+                },
+            )
         });
         let requester = Candidate {
             process: &from.metadata.process,
             target: from.known.and_then(|known| known.target.as_deref()),
             offsets: from.request.offsets.as_ref().or(from.known.map(|known| &known.offsets)),
+            former: former(&from.metadata.process),
         };
         let (ids, candidates): (Vec<&MemberId>, Vec<Candidate<'_>>) = others.chain([(from.id(), requester)]).unzip();
         let targets = assignor::assign(&configured.subtopologies, &candidates, cx.settings.standby_replicas);

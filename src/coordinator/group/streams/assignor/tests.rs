@@ -13,9 +13,14 @@ fn subtopologies(counts: &[i32]) -> BTreeMap<Arc<str>, ConfiguredSubtopology> {
     counts.iter().enumerate().map(one).collect()
 }
 
-/// Assigns to members with these processes and last targets.
+/// Assigns to members with these processes and last targets. Those without tasks are new.
 fn run(counts: &[i32], members: &[(String, Tasks)], standbys: u32) -> Vec<Tasks> {
-    let candidates = members.iter().map(|(process, last)| Candidate { process, target: Some(last), offsets: None });
+    let candidates = members.iter().map(|(process, last)| Candidate {
+        process,
+        target: Some(last).filter(|last| !last.is_empty()),
+        offsets: None,
+        former: None,
+    });
     assign(&subtopologies(counts), &candidates.collect::<Vec<_>>(), standbys)
 }
 
@@ -24,7 +29,17 @@ fn assert_invariants(counts: &[i32], members: &[(String, Tasks)], standbys: u32,
     let active: BTreeSet<&TaskId> = targets.iter().flat_map(|target| &target.active).collect();
     assert_eq!((active.len(), targets.iter().map(|target| target.active.len()).sum()), (total, total));
     let quota = total / members.len();
-    assert!(targets.iter().all(|target| (quota..=quota + 1).contains(&target.active.len())));
+    let has_new_member = members.iter().any(|(_, last)| last.is_empty());
+    for ((process, last), target) in members.iter().zip(targets).filter(|_| !has_new_member) {
+        assert!(last.active.is_subset(&target.active), "a task has moved");
+        for task in target.active.difference(&last.active) {
+            let warm = Vec::from_iter(
+                members.iter().filter(|(_, other)| other.standby.contains(task)).map(|(process, _)| process),
+            );
+            assert!(warm.is_empty() || warm.contains(&process), "a task has missed its standby");
+        }
+    }
+    assert!(!has_new_member || targets.iter().all(|target| (quota..=quota + 1).contains(&target.active.len())));
     let mut processes: BTreeMap<&str, Vec<&Tasks>> = BTreeMap::new();
     members.iter().zip(targets).for_each(|((process, _), target)| processes.entry(process).or_default().push(target));
     let mut copies: BTreeMap<&TaskId, usize> = BTreeMap::new();
@@ -33,7 +48,7 @@ fn assert_invariants(counts: &[i32], members: &[(String, Tasks)], standbys: u32,
         assert_eq!(distinct.len(), own.iter().map(|target| target.iter().count()).sum::<usize>(), "two copies");
         distinct.into_iter().for_each(|task| *copies.entry(task).or_default() += 1);
         let share = (total * own.len()).div_ceil(members.len());
-        assert!(own.iter().map(|target| target.active.len()).sum::<usize>() <= share);
+        assert!(!has_new_member || own.iter().map(|target| target.active.len()).sum::<usize>() <= share);
     }
     let wanted = processes.len().min(1 + standbys as usize);
     assert!(copies.iter().all(|(task, count)| *count == if &*task.subtopology == "0" { 1 } else { wanted }));
@@ -81,8 +96,8 @@ fn an_instance_that_starts_late_gets_the_tasks_whose_state_it_has() {
     let all = parse("1_0 1_1 1_2 1_3", "");
     let on_disk = parse("1_0 1_2", "").active.into_iter().map(|task| (task, 100)).collect();
     let members = [
-        Candidate { process: "a", target: Some(&all), offsets: None },
-        Candidate { process: "b", target: None, offsets: Some(&Arc::new(on_disk)) },
+        Candidate { process: "a", target: Some(&all), offsets: None, former: None },
+        Candidate { process: "b", target: None, offsets: Some(&Arc::new(on_disk)), former: None },
     ];
     assert_eq!(assign(&subtopologies(&[0, 4]), &members, 0), [parse("1_1 1_3", ""), parse("1_0 1_2", "")]);
 }
@@ -92,4 +107,26 @@ fn a_hundred_thousand_tasks_are_assigned_to_a_large_and_a_small_process() {
     let members: Vec<(String, Tasks)> = (0..10_000).map(|at| (at.min(1).to_string(), Tasks::default())).collect();
     let counts = [10_000; 10];
     assert_invariants(&counts, &members, 2, &run(&counts, &members, 2));
+}
+
+#[test]
+fn the_others_share_the_tasks_of_a_failed_instance_and_have_their_state() {
+    for (instances, threads, tasks) in [(3, 4, 12), (4, 4, 16), (6, 4, 24), (3, 1, 12), (4, 2, 48)] {
+        let reassign = |members: &mut Vec<(String, Tasks)>| {
+            let targets = run(&[0, tasks], members, 1);
+            assert_invariants(&[0, tasks], members, 1, &targets);
+            members.iter_mut().zip(targets).for_each(|(member, target)| member.1 = target);
+        };
+        let mut members = Vec::new();
+        for instance in 0..instances {
+            members.extend(vec![(instance.to_string(), Tasks::default()); threads]);
+            reassign(&mut members);
+        }
+        for _ in 0..threads {
+            members.remove(0);
+            reassign(&mut members);
+        }
+        let share = (tasks as usize).div_ceil(members.len());
+        assert!(members.iter().all(|(_, target)| target.active.len() <= share), "{members:?}");
+    }
 }

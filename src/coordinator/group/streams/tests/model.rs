@@ -93,3 +93,34 @@ fn tasks_stay_exclusive_and_every_history_ends_in_a_stable_group() {
         assert!(world.group.variant.holders.is_empty() && world.group.variant.endpoints_hash == 0);
     }
 }
+
+#[test]
+fn instances_that_restart_together_keep_their_tasks() {
+    for (standbys, delay) in [(0, Duration::ZERO), (1, Duration::ZERO), (1, SECOND)] {
+        let mut world = World::new(&[("in", 12), ("log", 12)]);
+        world.settings.standby_replicas = standbys;
+        world.settings.initial_delay = delay;
+        let [first, second, third] = ["a1 b1 c1 a2 b2 c2", "c3 c4 b3 b4 a3 a4", "b5 a5 b6 c5 c6 a6"].map(|ids| {
+            let new = |id: &str| Client {
+                id: id.into(),
+                instance: None,
+                epoch: 0,
+                tasks: Tasks::default(),
+                must_report: true,
+            };
+            let mut clients: Vec<Client> = ids.split(' ').map(new).collect();
+            for _ in 0..8 {
+                clients.iter_mut().for_each(|client| client.heartbeat(&mut world, false));
+                world.pass(SECOND);
+            }
+            let mut places = BTreeMap::new();
+            for client in clients {
+                world.step(&beat(&client.id, -1));
+                places
+                    .extend(client.tasks.active.into_iter().map(|task| (task.partition.0, client.id[..1].to_owned())));
+            }
+            places
+        });
+        assert_eq!((first.len(), &first, &first), (12, &second, &third), "{standbys} {delay:?}");
+    }
+}
