@@ -73,6 +73,13 @@ impl<'a> RawRequest<'a> {
         RawRequest { api_key: R::KEY, versions: <R as Message>::VERSIONS, encoder }
     }
 
+    /// The same request, which reports its size when it is encoded.
+    #[must_use]
+    pub fn measured(self, report: impl FnOnce(usize) + Send + 'a) -> RawRequest<'a> {
+        let encode = self.encoder;
+        RawRequest { encoder: Box::new(move |header| encode(header).inspect(|frame| report(frame.len()))), ..self }
+    }
+
     /// The frame of the request. It begins with room for its length.
     ///
     /// # Errors

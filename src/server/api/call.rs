@@ -9,10 +9,11 @@ use crate::metadata::Endpoint;
 use crate::partition::Partition;
 use crate::quota::ClientIdentity;
 use crate::record::Sampler;
-use crate::runtime::logging::debug;
+use crate::runtime::logging::{debug, info};
 use crate::security::{Authorizer, Operation, Principal, Resource};
-use crate::wire::{ApiKey, ErrorCode, RequestHeader};
+use crate::wire::{ApiKey, ErrorCode, NONE, RequestHeader};
 use parking_lot::Mutex;
+use std::fmt::Display;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -173,6 +174,21 @@ impl<'a> Call<'a> {
             Resource::TransactionalId(_) => ErrorCode::TransactionalIdAuthorizationFailed,
             Resource::Cluster => ErrorCode::ClusterAuthorizationFailed,
         })
+    }
+
+    /// Logs an administrative change that has succeeded. `change` completes "client …".
+    pub(super) fn log_change(&self, change: &str, resource: impl Display) {
+        let Client { principal, peer, .. } = self.client;
+        let resource = resource.to_string();
+        info!(resource, client_id = self.client_id, %peer, %principal, user = self.client.user(), "client {change}");
+    }
+
+    /// Logs such a change of a topic's partitions, each given with its error code.
+    pub(super) fn log_partition_changes(&self, change: &str, topic: &str, results: impl Iterator<Item = (i32, i16)>) {
+        let changed: Vec<i32> = results.filter(|(_, code)| *code == NONE).map(|(index, _)| index).collect();
+        if !changed.is_empty() {
+            self.log_change(change, format_args!("{topic} {changed:?}"));
+        }
     }
 
     /// Whether the client may write to any topic, existing or not.

@@ -2,7 +2,7 @@
 //!
 //! Invariants:
 //! * finding a destination sends no request, does not wait and creates no topic;
-//! * requests to other brokers have this broker's login, whichever client the router is for;
+//! * requests to other brokers have this broker's login, whichever client the router is for. So this broker applies its producer quota;
 //! * this broker stands for the controller, because it forwards requests to it.
 
 use super::in_process::InProcess;
@@ -12,11 +12,12 @@ use crate::config::BrokerConfig;
 use crate::kraft::controller::Membership;
 use crate::metadata::ClusterImage;
 use crate::partition::PartitionManager;
+use crate::quota::QuotaKind;
 use crate::runtime::Clock;
 use crate::security::Authorizer;
 use crate::types::{OFFSETS_TOPIC, PartitionIndex, TRANSACTIONS_TOPIC};
-use crate::wire::ErrorCode;
 use crate::wire::api::NodeRole;
+use crate::wire::{ApiKey, ErrorCode};
 use arc_swap::ArcSwap;
 use futures_util::future::{BoxFuture, ready};
 use std::net::{Ipv4Addr, SocketAddr};
@@ -152,6 +153,46 @@ impl Topology for Routes {
 
 impl Transport for Routes {
     fn send<'a>(
+        &'a self,
+        broker: i32,
+        timeout: Duration,
+        request: RawRequest<'a>,
+    ) -> BoxFuture<'a, Result<RawResponse, Error>> {
+        if request.api_key == ApiKey::Produce.code() && self.local.client.has_quotas {
+            return Box::pin(self.produce_within_quota(broker, timeout, request));
+        }
+        self.deliver(broker, timeout, request)
+    }
+}
+
+impl Routes {
+    /// Waits as a muted connection would.
+    async fn produce_within_quota(
+        &self,
+        broker: i32,
+        timeout: Duration,
+        request: RawRequest<'_>,
+    ) -> Result<RawResponse, Error> {
+        let charge = |bytes: usize| {
+            let context = self.local.context.upgrade()?;
+            let identity = self.local.client.identity(Some(&self.local.client_id));
+            context.quotas.record(QuotaKind::Produce, identity, bytes as u64, context.clock.now())
+        };
+        if let Some(pause) = charge(0) {
+            if pause > timeout {
+                return Err(Error::Usage(format!(
+                    "your producer_byte_rate is used up; try again in {} s",
+                    pause.as_secs()
+                )));
+            }
+            tokio::time::sleep(pause).await;
+        }
+        // This broker's handler charges its own requests.
+        let request = if broker == self.node_id { request } else { request.measured(|bytes| _ = charge(bytes)) };
+        self.deliver(broker, timeout, request).await
+    }
+
+    fn deliver<'a>(
         &'a self,
         broker: i32,
         timeout: Duration,

@@ -129,3 +129,22 @@ fn kip_412_changing_log_levels_requires_alter_configs_on_the_cluster() {
         assert_eq!(set_level(&mut client, "klamm.server", Some("INFO")), expected, "operation {operation}");
     }
 }
+
+#[test]
+fn administrative_changes_are_logged_with_principal_and_client_id() {
+    let broker = Broker::start_ours(acls::SETTINGS);
+    let shell = Shell::new(broker.address());
+    shell.output("klamm topic create t; klamm group seek g -t t --to end -y; klamm group seek h -t t --to end -y");
+    for (command, message, detail) in [
+        ("topic add-partitions t -p 2", "client added partitions", "partitions=2"),
+        ("group offset-delete g -t t -y", "client deleted offsets", "g: t [0"),
+        ("group delete h -y", "client deleted group", r#"resource="h""#),
+        ("quota set --user ada producer_byte_rate=5", "client changed quotas", "user=ada producer_byte_rate=5"),
+        ("acl create --user ada --topic x --operation read", "client created ACL", "User:ada"),
+        ("acl delete --topic x -y", "client deleted ACL", "Topic x"),
+    ] {
+        shell.output(&format!("klamm {command} -X client.id=job"));
+        let found = line(&broker, &[message, detail, "principal=User:ANONYMOUS", r#"client_id="job""#]);
+        assert!(found.is_some(), "{message}: {}", broker.log());
+    }
+}

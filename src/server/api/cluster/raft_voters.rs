@@ -26,10 +26,13 @@ pub(crate) async fn add(context: &NodeContext, call: &Call<'_>, request: AddRaft
     let added = async {
         let quorum = check(context, call, request.cluster_id.as_deref())?;
         if let Some(successors) = request.unknown_tagged_fields.get(&SUCCESSORS_TAG) {
-            return hand_over(context, quorum, successors).await.map_err(|reason| (ErrorCode::InvalidRequest, reason));
+            return hand_over(context, quorum, successors)
+                .await
+                .map_err(|reason| (ErrorCode::InvalidRequest, reason))
+                .inspect(|()| call.log_change("handed the cluster over", "controllers"));
         }
         check_voter(id, directory)?;
-        quorum.add_voter(id, directory).await.map_err(refusal)
+        quorum.add_voter(id, directory).await.map_err(refusal).inspect(|()| call.log_change("added controller", id))
     };
     let (code, message) = outcome(added.await);
     AddRaftVoterResponse::default().with_error_code(code).with_error_message(message)
@@ -44,7 +47,11 @@ pub(crate) async fn remove(
     let removed = async {
         let quorum = check(context, call, request.cluster_id.as_deref())?;
         check_voter(id, directory)?;
-        quorum.remove_voter(id, directory).await.map_err(refusal)
+        quorum
+            .remove_voter(id, directory)
+            .await
+            .map_err(refusal)
+            .inspect(|()| call.log_change("removed controller", id))
     };
     let (code, message) = outcome(removed.await);
     RemoveRaftVoterResponse::default().with_error_code(code).with_error_message(message)

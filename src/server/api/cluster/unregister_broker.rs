@@ -16,7 +16,14 @@ pub(crate) async fn handle(
     request: UnregisterBrokerRequest,
 ) -> UnregisterBrokerResponse {
     match authorized_controller(context, call, Operation::Alter) {
-        Ok(controller) => controller.unregister_broker(request).await,
+        Ok(controller) => {
+            let id = request.broker_id.0;
+            let response = controller.unregister_broker(request).await;
+            if response.error_code == 0 {
+                call.log_change("unregistered broker", id);
+            }
+            response
+        }
         Err(code) => UnregisterBrokerResponse::default()
             .with_error_code(code.code())
             .with_error_message(cluster_error_message(code)),

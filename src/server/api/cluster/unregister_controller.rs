@@ -15,7 +15,14 @@ pub(crate) async fn handle(
     request: UnregisterControllerRequest,
 ) -> UnregisterControllerResponse {
     match authorized_controller(context, call, Operation::Alter) {
-        Ok(controller) => controller.unregister_controller(request).await,
+        Ok(controller) => {
+            let id = request.controller_id;
+            let response = controller.unregister_controller(request).await;
+            if response.error_code == 0 {
+                call.log_change("unregistered controller", id);
+            }
+            response
+        }
         Err(code) => UnregisterControllerResponse::default()
             .with_error_code(code.code())
             .with_error_message(cluster_error_message(code)),

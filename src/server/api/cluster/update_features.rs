@@ -30,7 +30,13 @@ pub(crate) async fn handle(
     let mode = if request.validate_only { Mode::Validate } else { Mode::Apply };
     let updates = request.feature_updates.iter().map(wanted).collect();
     let decision = async { context.controller()?.update_features(updates, context.config.node_id, mode).await };
-    match decision.await {
+    let decided = decision.await;
+    if mode == Mode::Apply && decided.as_ref().is_ok_and(|decided| decided.reply.is_ok()) {
+        for update in &request.feature_updates {
+            call.log_change("changed feature", format_args!("{}={}", update.feature, update.max_version_level));
+        }
+    }
+    match decided {
         Ok(decided) => match decided.reply {
             Ok(()) if call.version < 2 => {
                 success().with_results(request.feature_updates.into_iter().map(done).collect())

@@ -14,6 +14,7 @@ use crate::api::errors::{
 use crate::api::response::AnyResponse;
 use crate::api::share::check_dead_letter_topic;
 use crate::api::{Call, Handlers, NodeContext};
+use crate::config::{Disposition, GROUP_SETTINGS};
 use crate::context::{NotThisBroker, this_broker};
 use crate::kraft::controller::{self, ConfigChanges, ConfigOperation, ConfiguredResource, Mode, OtherOverrides};
 use crate::metadata::ClusterImage;
@@ -276,7 +277,12 @@ fn log_change(call: &Call<'_>, named: &Named, settings: &str) {
         _ => "client metrics",
     };
     let (name, client_id, peer) = (named.name.as_str(), call.client_id, call.client.peer);
-    info!(resource, name, settings, client_id, %peer, user = call.client.user(), "client changed configuration");
+    info!(resource, name, settings, client_id, %peer, principal = %call.client.principal, user = call.client.user(), "client changed configuration");
+    for setting in GROUP_SETTINGS.iter().filter(|one| named.kind == GROUP && one.disposition == Disposition::Ignored) {
+        if settings.contains(setting.name) {
+            info!(group = name, name = setting.name, reason = setting.documentation, "group setting has no effect");
+        }
+    }
 }
 
 fn names(operations: &[(String, ConfigOperation)]) -> String {

@@ -172,11 +172,26 @@ async fn outcomes(
     match decision.await {
         Ok(altered) => {
             context.wait_for_effect(altered.end).await;
+            for (entry, done) in request.entries.iter().zip(&altered.reply) {
+                if done.is_ok() && mode == Mode::Apply {
+                    call.log_change("changed quotas", summary(entry));
+                }
+            }
             let decided = altered.reply.into_iter();
             decided.map(|done| done.map_err(|text| (ErrorCode::InvalidRequest, text))).collect()
         }
         Err(e) => all((controller_error(&e), e.to_string())),
     }
+}
+
+/// Such as `user=ada producer_byte_rate=1000`.
+fn summary(entry: &Wanted) -> String {
+    let QuotaChanges { entity, values } = changes(entry);
+    let entity = entity.into_iter().map(|(kind, name)| format!("{kind}={}", name.as_deref().unwrap_or("<default>")));
+    let values = values
+        .into_iter()
+        .map(|(key, value)| format!("{key}={}", value.map(|value| value.to_string()).unwrap_or_default()));
+    entity.chain(values).collect::<Vec<_>>().join(" ")
 }
 
 fn changes(entry: &Wanted) -> QuotaChanges {

@@ -25,6 +25,9 @@ pub(crate) async fn handle(services: &Services, call: &Call<'_>, request: Delete
             Ok(()) => services.groups.delete_group(&group, services.shares.states()).await.map_err(group_error),
             Err(code) => Err(code),
         };
+        if deleted.is_ok() {
+            call.log_change("deleted group", &group);
+        }
         results.push(DeletableGroupResult::default().with_group_id(name).with_error_code(code_of(&deleted)));
     }
     DeleteGroupsResponse::default().with_results(results)

@@ -48,5 +48,10 @@ pub(crate) async fn handle(services: &Services, call: &Call<'_>, request: Offset
         });
         OffsetDeleteResponseTopic::default().with_name(topic.name.clone()).with_partitions(partitions.collect())
     });
-    OffsetDeleteResponse::default().with_topics(topics.collect())
+    let topics: Vec<_> = topics.collect();
+    for topic in &topics {
+        let results = topic.partitions.iter().map(|one| (one.partition_index, one.error_code));
+        call.log_partition_changes("deleted offsets", &format!("{group}: {}", topic.name.0), results);
+    }
+    OffsetDeleteResponse::default().with_topics(topics)
 }

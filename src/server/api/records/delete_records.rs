@@ -49,7 +49,7 @@ pub(crate) async fn handle(
             };
             if let Ok(Deletion { log_start, .. }) = &deleted {
                 let (partition, client_id, peer) = (wanted.partition_index, call.client_id, call.client.peer);
-                info!(topic = name, partition, %log_start, client_id, %peer, user = call.client.user(), "client deleted records");
+                info!(topic = name, partition, %log_start, client_id, %peer, principal = %call.client.principal, user = call.client.user(), "client deleted records");
             }
             partitions.push((wanted.partition_index, deleted));
         }

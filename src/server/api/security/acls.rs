@@ -106,6 +106,9 @@ pub(crate) async fn create(
     } else {
         async { context.controller()?.create_acls(&valid).await.map(drop) }.await
     };
+    if created.is_ok() {
+        valid.iter().for_each(|acl| call.log_change("created ACL", summary(acl)));
+    }
     let created = created.map_err(|e| (controller_error(&e), Cow::from(e.to_string())));
     let results = parsed.into_iter().map(|parsed| match parsed.and_then(|_| created.clone()) {
         Ok(()) => AclCreationResult::default(),
@@ -133,6 +136,7 @@ pub(crate) async fn delete(
     } else {
         async { context.controller()?.delete_acls(&valid).await.map(|decided| decided.reply) }.await
     };
+    deleted.iter().flatten().flatten().for_each(|acl| call.log_change("deleted ACL", summary(acl)));
     let deleted = deleted.map_err(|e| (controller_error(&e), Cow::from(e.to_string())));
     let mut deleted = deleted.map(Vec::into_iter);
     let results = parsed.into_iter().map(|parsed| {
@@ -150,6 +154,13 @@ pub(crate) async fn delete(
         }
     });
     Ok(DeleteAclsResponse::default().with_filter_results(results.collect()))
+}
+
+fn summary(acl: &Acl) -> String {
+    let Acl { permission, principal, host, operation, pattern_type, resource_type, resource_name, .. } = acl;
+    format!(
+        "{permission:?} {principal} from {host} to {operation:?} {pattern_type:?} {resource_type:?} {resource_name}"
+    )
 }
 
 fn matching_acl(acl: &Arc<Acl>) -> DeleteAclsMatchingAcl {

@@ -108,7 +108,7 @@ pub(crate) async fn alter(
                 .map(|(user, outcome)| match outcome {
                     Ok(()) => {
                         let (client_id, peer) = (call.client_id, call.client.peer);
-                        info!(scram_user = user, client_id, %peer, user = call.client.user(), "client changed SCRAM credentials");
+                        info!(scram_user = user, client_id, %peer, principal = %call.client.principal, user = call.client.user(), "client changed SCRAM credentials");
                         result(user, NONE, None)
                     }
                     Err(invalid) => result(user, error_code(invalid).code(), Some(invalid.to_string())),

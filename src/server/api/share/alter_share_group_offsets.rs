@@ -59,7 +59,7 @@ async fn alter(
     create_share_state_topic(services, call).await.map_err(standard)?;
     let outcomes =
         services.groups.alter_share_offsets(&group, &starts, services.shares.states()).await.map_err(group_refusal)?;
-    info!(%group, partitions = starts.len(), client_id = call.client_id, user = call.client.user(), "client set start offsets of a share group");
+    info!(%group, partitions = starts.len(), client_id = call.client_id, principal = %call.client.principal, user = call.client.user(), "client set start offsets of a share group");
     let topics = request.topics.into_iter().map(|topic| {
         let partitions = topic.partitions.iter().map(|partition| {
             let outcome = find(call, &image, &topic.topic_name, partition.partition_index).and_then(|id| {

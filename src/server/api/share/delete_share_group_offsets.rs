@@ -57,6 +57,9 @@ async fn delete(
     };
     let topics = request.topics.into_iter().map(|topic| {
         let outcome = find(&topic.topic_name).and_then(outcome_of);
+        if outcome.is_ok() {
+            call.log_change("deleted offsets", format_args!("{group}: {}", topic.topic_name.0));
+        }
         let (code, message) = code_and_message(&outcome);
         let deleted = Topic::default()
             .with_topic_name(topic.topic_name)

@@ -39,7 +39,7 @@ pub(super) async fn create(
         match result {
             Ok(topic) => {
                 let partitions = topic.partitions.len();
-                info!(%group, topic = name, partitions, user = call.client.user(), "created internal topic of a streams group");
+                info!(%group, topic = name, partitions, client_id = call.client_id, principal = %call.client.principal, user = call.client.user(), "created internal topic of a streams group");
             }
             // Another member has created it at the same time.
             Err(TopicError::TopicAlreadyExists(_)) => {}

@@ -27,6 +27,13 @@ pub(crate) async fn handle(
         Err(code) => return error_response(request, code),
     };
     let response = controller.alter_partition_reassignments(request).await;
+    for topic in &response.responses {
+        call.log_partition_changes(
+            "changed reassignments",
+            &topic.name,
+            topic.partitions.iter().map(|one| (one.partition_index, one.error_code)),
+        );
+    }
     if response.error_code == NONE && response.responses.is_empty() {
         // As in Kafka, the response to an empty request has an empty message instead of none.
         return response.with_error_message(Some(StrBytes::default()));

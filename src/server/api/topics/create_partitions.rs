@@ -66,7 +66,7 @@ pub(crate) async fn handle(
 fn log_growth(context: &NodeContext, call: &Call<'_>, topic: &str) {
     let partitions = context.image().topic(topic).map(|topic| topic.partitions.len());
     let (client_id, peer) = (call.client_id, call.client.peer);
-    info!(topic, partitions, client_id, %peer, user = call.client.user(), "client added partitions");
+    info!(topic, partitions, client_id, %peer, principal = %call.client.principal, user = call.client.user(), "client added partitions");
     if topic == OFFSETS_TOPIC {
         warn!(
             topic,

@@ -53,7 +53,7 @@ pub(crate) async fn handle(
             for (name, topic) in created.reply.iter().filter_map(|(name, made)| Some((name, made.as_ref().ok()?))) {
                 if mode == Mode::Apply {
                     let (partitions, client_id, peer) = (topic.partitions.len(), call.client_id, call.client.peer);
-                    info!(topic = name, partitions, client_id, %peer, user = call.client.user(), "client created topic");
+                    info!(topic = name, partitions, client_id, %peer, principal = %call.client.principal, user = call.client.user(), "client created topic");
                 }
             }
             results.extend(created.reply.into_iter().map(|(name, made)| answer(context, call, name, made)));

@@ -50,7 +50,7 @@ pub(crate) async fn handle(
             context.wait_for_effect(deleted.end).await;
             for topic in deleted.reply.iter().filter_map(|(_, outcome)| outcome.as_ref().ok()) {
                 let (client_id, peer) = (call.client_id, call.client.peer);
-                info!(topic = %topic.name, client_id, %peer, user = call.client.user(), "client deleted topic");
+                info!(topic = %topic.name, client_id, %peer, principal = %call.client.principal, user = call.client.user(), "client deleted topic");
             }
             let outcomes = deleted.reply.into_iter();
             results.extend(outcomes.map(|(topic, outcome)| answer(context, &topic, outcome)));

@@ -23,6 +23,13 @@ pub(crate) async fn handle(
         Ok(controller) => controller.elect_leaders(request).await,
         Err(code) => error_response(request, code),
     };
+    for result in &response.replica_election_results {
+        call.log_partition_changes(
+            "elected leaders",
+            &result.topic,
+            result.partition_result.iter().map(|one| (one.partition_id, one.error_code)),
+        );
+    }
     if call.version == 0 { response.with_error_code(NONE) } else { response }
 }
 

@@ -235,7 +235,7 @@ async fn create(services: &Services, call: &Call<'_>, names: Vec<String>) {
         match result {
             Ok(topic) => {
                 let (partitions, client_id, peer) = (topic.partitions.len(), call.client_id, call.client.peer);
-                info!(topic = name, partitions, client_id, %peer, user = call.client.user(), "created topic automatically");
+                info!(topic = name, partitions, client_id, %peer, principal = %call.client.principal, user = call.client.user(), "created topic automatically");
             }
             // Another client may have created the topic at the same time.
             Err(TopicError::TopicAlreadyExists(_) | TopicError::ThrottlingQuotaExceeded) => {}

@@ -9,6 +9,7 @@
 //! Source: `KafkaApis.handleWriteTxnMarkersRequest`.
 
 use crate::api::errors::{append_error, lookup_error, producer_refusal, unacknowledged};
+use crate::api::nodes::is_node_client_id;
 use crate::api::{Call, Services};
 use crate::partition::{Acks, MarkerError, Partition};
 use crate::record::{EndMarker, TransactionEnd};
@@ -75,7 +76,15 @@ pub(crate) async fn handle(
                     .with_partition_index(index)
                     .with_error_code(code_of(&written))
             });
-            topics.push(WritableTxnMarkerTopicResult::default().with_name(name).with_partitions(partitions.collect()));
+            let partitions: Vec<_> = partitions.collect();
+            if !asked.transaction_result && !call.client_id.is_some_and(is_node_client_id) {
+                call.log_partition_changes(
+                    "aborted transaction",
+                    &name,
+                    partitions.iter().map(|one| (one.partition_index, one.error_code)),
+                );
+            }
+            topics.push(WritableTxnMarkerTopicResult::default().with_name(name).with_partitions(partitions));
         }
         results.push(WritableTxnMarkerResult::default().with_producer_id(asked.producer_id).with_topics(topics));
     }
