@@ -4,6 +4,9 @@
 
 use std::fmt::Arguments;
 use std::io::{self, ErrorKind, Write};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+
+static SHOWS_STATUS: AtomicBool = AtomicBool::new(false);
 
 macro_rules! print {
     ($($text:tt)*) => {{ $crate::print::to_output(format_args!($($text)*)); }};
@@ -35,5 +38,19 @@ pub(super) fn to_output(text: Arguments<'_>) {
 
 /// Writes to standard error. A failure cannot be reported anywhere.
 pub(super) fn to_errors(text: Arguments<'_>) {
+    clear_status();
     let _ = io::stderr().write_fmt(text);
+}
+
+/// Writes a line to the terminal that the next message replaces.
+pub(super) fn show_status(text: Arguments<'_>) {
+    to_errors(text);
+    SHOWS_STATUS.store(true, Relaxed);
+}
+
+/// Removes that line.
+pub(super) fn clear_status() {
+    if SHOWS_STATUS.swap(false, Relaxed) {
+        let _ = io::stderr().write_all(b"\r\x1b[K");
+    }
 }

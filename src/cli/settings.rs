@@ -280,6 +280,14 @@ pub(super) async fn alter(
         {
             eprintln!("klamm: the cluster has stored the {}", printable(suggestion));
         }
+        let known = klamm_config::GROUP_SETTINGS
+            .iter()
+            .find(|known| resource_type == ResourceType::Group && known.name == setting.trim());
+        if let Some(known) =
+            known.filter(|known| known.disposition == klamm_config::Disposition::Ignored && !value.is_empty())
+        {
+            eprintln!("klamm: {} has no effect in Klamm. {}", known.name, known.documentation);
+        }
         changes.push(match value {
             "" => format!("{setting} has its default"),
             _ if is_secret(setting) => format!("{setting}={HIDDEN}"),

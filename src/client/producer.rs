@@ -5,11 +5,11 @@
 //!   twice;
 //! * failed batches are retried until [`Settings::delivery_timeout`](super::Settings);
 //! * at most a few megabytes are buffered;
-//! * a record with a key goes to the same partition as with the Java clients. Records without a key go to one partition with a leader,
+//! * by default, a record with a key goes to the same partition as with the Java clients. Records without a key go to one partition with a leader,
 //!   which changes with each flush.
 
 use super::{Cluster, Connection, Destination, Error, IfMissing, Router, Settings, check, topic_name};
-use crate::record::{BatchBuilder, HEADER_BYTES, partition_of};
+use crate::record::{BatchBuilder, HEADER_BYTES, Partitioner};
 use crate::types::{Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
@@ -53,6 +53,7 @@ pub struct Producer {
     limit_bytes: Option<usize>,
     /// Determines the partition of records without a key.
     keyless: usize,
+    partitioner: Partitioner,
     sent: u64,
     on_wait: fn(&Error),
     /// The connections for `acks=0`, by broker. A broker reports an error only by closing one, which a pool would hide.
@@ -119,6 +120,7 @@ impl Producer {
             batch_bytes_max: BATCH_BYTES_MAX,
             limit_bytes: None,
             keyless: 0,
+            partitioner: Partitioner::default(),
             sent: 0,
             on_wait: |_| {},
             connections: BTreeMap::new(),
@@ -147,6 +149,13 @@ impl Producer {
     pub fn limit_batch_bytes(mut self, limit_bytes: Option<usize>) -> Producer {
         self.batch_bytes_max =
             limit_bytes.map_or(BATCH_BYTES_MAX, |limit| limit.saturating_sub(HEADER_BYTES).min(BATCH_BYTES_MAX));
+        self
+    }
+
+    /// Chooses the hash for keys.
+    #[must_use]
+    pub fn partitioner(mut self, partitioner: Partitioner) -> Producer {
+        self.partitioner = partitioner;
         self
     }
 
@@ -179,7 +188,7 @@ impl Producer {
     ) -> Result<(), Error> {
         let partition = match (message.partition, message.key) {
             (Some(partition), _) => partition,
-            (None, Some(key)) => partition_of(key, self.leaders.len()).0,
+            (None, Some(key)) => self.partitioner.partition_of(key, self.leaders.len()).0,
             (None, None) => self.keyless_partition(),
         };
         if usize::try_from(partition).ok().is_none_or(|at| at >= self.leaders.len()) {

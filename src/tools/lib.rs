@@ -16,6 +16,9 @@
 
 pub mod balance;
 pub mod filter;
+pub mod latest;
+pub mod placement;
+pub mod primitive;
 pub mod redrive;
 #[cfg(feature = "schemas")]
 pub mod schema;

@@ -2,6 +2,7 @@
 
 use crate::output::format::PrintedRecord;
 use crate::terminal::{printable, write_text};
+use crate::tools::primitive;
 use crate::types::IsoTime;
 use std::io::{self, Write};
 
@@ -38,9 +39,10 @@ pub(super) fn utc(timestamp: i64) -> String {
     time.map_or("-".into(), |time| time + "Z")
 }
 
-/// In binary data, all bytes but printable ASCII are escaped, also those that look like line breaks.
+/// In binary data that is no number or UUID, all bytes but printable ASCII are escaped, also those that look like line breaks.
 fn as_text(bytes: &[u8]) -> String {
-    let is_binary = |byte: u8| byte.is_ascii_control() && !b"\t\r\n\x1b".contains(&byte);
-    let text = std::str::from_utf8(bytes).ok().filter(|text| !text.bytes().any(is_binary));
-    text.map_or_else(|| bytes.escape_ascii().to_string(), str::to_owned)
+    primitive::as_text(bytes)
+        .map(str::to_owned)
+        .or_else(|| primitive::guess(bytes))
+        .unwrap_or_else(|| bytes.escape_ascii().to_string())
 }

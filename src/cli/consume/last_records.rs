@@ -9,6 +9,7 @@ use super::renderer::Renderer;
 use crate::client::{Cluster, OffsetSpec, Partition, Reader};
 use crate::input::position::{Position, offsets_at};
 use crate::output::format::PrintedRecord;
+use crate::output::progress::Progress;
 use crate::{Failure, report_wait};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap, HashMap, VecDeque};
@@ -61,6 +62,7 @@ async fn read_ranges(
     let starts = ranges.iter().map(|(partition, range)| (partition.clone(), range.start)).collect();
     let mut reader = Reader::new(cluster, starts).await?.on_wait(report_wait);
     let mut tails: HashMap<Partition, Tail> = HashMap::new();
+    let progress = Progress::new(None);
     while !ranges.is_empty() {
         let chunk = reader.next().await?;
         let Some(end) = ranges.get(&chunk.partition).map(|range| range.end) else { continue };
@@ -72,6 +74,7 @@ async fn read_ranges(
                 return ControlFlow::Break(());
             }
             let timestamp = record.timestamp(batch).0;
+            progress.add(1);
             let mut output = Vec::new();
             let shown = PrintedRecord { topic, partition: *partition, offset: offset.0, timestamp, record };
             match renderer.write(&mut output, &shown) {

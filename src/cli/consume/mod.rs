@@ -6,6 +6,7 @@
 
 mod bounds;
 mod columns;
+mod field_types;
 mod last_records;
 mod open_transactions;
 mod renderer;
@@ -13,16 +14,20 @@ mod starts;
 
 use super::connection::offline::{Offline, check_coordinator};
 use super::input::encoding::{RegistryOption, SchemaFileOptions};
+use super::input::keys::each_key;
 use super::input::position::{Position, offsets_at};
 use super::input::subscription::{Subscription, Syntax};
 use super::output::format::{Format, PrintedRecord};
+use super::output::progress::Progress;
 use super::{ConnectionOptions, FAILED, Failure, printable, report_wait, usage, with_cluster};
 use crate::client::{Chunk, Cluster, Error, Member, MemberState, OffsetSpec, Partition, Reader, Settings, check};
 use crate::tools::filter::{Filter, MissingFields};
+use crate::tools::latest::LatestOffsets;
 use crate::wire::ErrorCode;
 use bounds::Bounds;
 use clap::Args;
 use columns::Columns;
+use field_types::{FieldType, FieldTypes};
 use open_transactions::OpenTransactions;
 use renderer::{Renderer, Schemas};
 use starts::Starts;
@@ -48,7 +53,11 @@ const LEFT_OUT: &str = "the records there are left out";
 partitions without a committed offset.
 
 If the output is a pipe or file, the command by default prints only the values. On a terminal, it prints
-time, partition:offset, key and value.
+time, partition:offset, key and value, and guesses which binary data is a number or UUID. --as names the
+types, also for pipes and conditions: `--as key=int,value=double,header.trace=uuid`.
+
+--latest-per-key reads the records twice. As in compaction, each partition counts on its own. Tombstones
+and records without a key are printed too. Conditions apply to what remains.
 
 FORMAT has the syntax of kcat: %s value, %k key, %h headers, %T timestamp, %t topic, %p partition,
 %o offset, %S value length, %R value length (4 bytes), %K key length, %% percent sign.
@@ -140,6 +149,12 @@ pub(super) struct Arguments {
     /// Print only records that match this condition [repeatable]
     #[arg(long = "where", value_name = "CONDITION")]
     conditions: Vec<String>,
+    /// Print only the latest record of each key, and exit.
+    #[arg(long, conflicts_with_all = ["last", "group"])]
+    latest_per_key: bool,
+    /// Read the key, the value or header.NAME as Java's int, long, double or uuid [repeatable]
+    #[arg(long = "as", value_name = "FIELD=TYPE", value_delimiter = ',', conflicts_with = "raw")]
+    types: Vec<FieldType>,
     /// Print keys and values as they are stored, even if they have a schema.
     #[arg(long, conflicts_with_all = ["registry", "schema_file", "key_schema_file"])]
     raw: bool,
@@ -189,6 +204,12 @@ struct Printer {
     until: Position,
     transactions: OpenTransactions,
     notice_at: Instant,
+    /// Present with `--latest-per-key`.
+    latest: Option<LatestOffsets>,
+    /// Present if there is an end.
+    progress: Option<Progress>,
+    /// Other output may reach the terminal, even through a pipe.
+    writes_to_file: bool,
 }
 
 impl Printer {
@@ -213,6 +234,7 @@ impl Printer {
                 columns: (escapes && !is_json && arguments.format.is_none()).then(Columns::default),
                 missing_fields: MissingFields::new(&filters),
                 has_seen_invalid_json: false,
+                types: FieldTypes::new(&arguments.types),
                 filters,
                 files: arguments.files.open()?,
                 mismatches: 0,
@@ -221,7 +243,10 @@ impl Printer {
                 escapes,
                 warned: HashSet::new(),
             },
-            stops_at_end: arguments.exit || until.is_some(),
+            latest: arguments.latest_per_key.then(LatestOffsets::default),
+            progress: None,
+            writes_to_file: std::fs::metadata("/dev/stdout").is_ok_and(|output| output.is_file()),
+            stops_at_end: arguments.exit || arguments.latest_per_key || until.is_some(),
             out: BufWriter::with_capacity(256 << 10, io::stdout()),
             left: arguments.count,
             positions: BTreeMap::new(),
@@ -246,16 +271,27 @@ impl Printer {
                 next = offset.0;
                 return ControlFlow::Break(());
             }
+            self.progress.iter().for_each(|progress| progress.add(1));
+            if self.latest.as_ref().is_some_and(|latest| !latest.is_latest(&chunk.partition, record.key, offset.0)) {
+                return ControlFlow::Continue(());
+            }
             let timestamp = record.timestamp(batch).0;
             let shown = PrintedRecord { topic, partition: *partition, offset: offset.0, timestamp, record };
             match self.renderer.write(&mut self.out, &shown) {
-                Ok(is_match) => self.left = self.left.map(|left| left - u64::from(is_match)),
+                Ok(false) => {}
+                Ok(true) => {
+                    self.left = self.left.map(|left| left - 1);
+                    self.progress.iter().filter(|_| !self.writes_to_file).for_each(Progress::postpone);
+                }
                 Err(failure) => (written, next) = (Err(failure), offset.0),
             }
             if written.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         });
         if let Err(Failure::System(_)) = written {
             return written;
+        }
+        if !self.writes_to_file && !self.out.buffer().is_empty() {
+            self.progress.iter().for_each(Progress::postpone);
         }
         self.out.flush()?;
         if let Err(Error::Damaged(damaged)) = &read {
@@ -281,7 +317,18 @@ impl Printer {
         self.positions = starts.find(cluster, partitions, self.if_offline()).await?;
         if self.stops_at_end {
             let led: Vec<Partition> = self.positions.keys().cloned().collect();
-            self.ends = Some(offsets_at(cluster, &led, self.until).await?);
+            let ends = offsets_at(cluster, &led, self.until).await?;
+            let ranges = ends.iter().map(|(partition, end)| (partition.clone(), self.positions[partition]..*end));
+            if let Some(latest) = &mut self.latest {
+                each_key(cluster, ranges.clone().collect(), |partition, key, offset| {
+                    latest.add(partition, key, offset)
+                })
+                .await?;
+            }
+            self.progress = Some(Progress::new(Some(
+                ranges.filter_map(|(_, range)| u64::try_from(range.end - range.start).ok()).sum(),
+            )));
+            self.ends = Some(ends);
         }
         let mut reader = Reader::new(cluster, self.positions.clone().into_iter().collect()).await?.on_wait(report_wait);
         if !self.stops_at_end {

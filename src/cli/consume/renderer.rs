@@ -2,13 +2,15 @@
 //!
 //! Invariants:
 //! * conditions apply to decoded keys and values;
-//! * without a registry or a schema file, only a terminal gets anything but the original bytes;
+//! * without a registry, a schema file or `--as`, only a terminal gets anything but the original bytes;
 //! * a record that does not match its schema is printed as it is, with a warning. An unavailable registry is an error.
 
 use super::columns::Columns;
+use super::field_types::FieldTypes;
 use crate::output::format::{DecodedFields, Format, PrintedRecord};
 use crate::record::RecordView;
 use crate::tools::filter::{Filter, Mismatch, MissingFields};
+use crate::tools::primitive::guess;
 use crate::tools::schema::{
     self, Decoded, FileContent, Part, Registry, SchemaFile, Supplement, Tag, Tagged, schema_id,
 };
@@ -33,6 +35,7 @@ pub struct Renderer {
     pub format: Format,
     /// Replaces the format.
     pub(super) columns: Option<Columns>,
+    pub(super) types: FieldTypes,
     pub(crate) filters: Vec<Filter>,
     pub(super) missing_fields: MissingFields,
     pub(super) has_seen_invalid_json: bool,
@@ -51,6 +54,15 @@ pub struct Renderer {
 impl Renderer {
     /// Writes a record if it matches all conditions. Returns whether it does.
     pub(crate) fn write(&mut self, out: &mut impl Write, shown: &PrintedRecord<'_>) -> Result<bool, Failure> {
+        match self.types.convert(shown) {
+            Some(converted) => {
+                converted.with_record(|record| self.decode_and_write(out, &PrintedRecord { record, ..*shown }))
+            }
+            None => self.decode_and_write(out, shown),
+        }
+    }
+
+    fn decode_and_write(&mut self, out: &mut impl Write, shown: &PrintedRecord<'_>) -> Result<bool, Failure> {
         let original = shown.record;
         let mut decoded = DecodedFields {
             key: self.decode(shown, Part::Key, original.key.filter(|_| self.files[0].is_none()))?,
@@ -170,7 +182,9 @@ impl Renderer {
             self.warned.insert(Tag::Id(id));
             eprintln!("klamm: to decode records with a schema, add --registry URL; for their bytes, add --raw");
         }
-        schema::label(bytes).map(|label| format!("({label})"))
+        // Large longs, such as times, begin like that format.
+        let number = guess(bytes).map(|number| number + " or ").unwrap_or_default();
+        schema::label(bytes).map(|label| format!("{number}({label})"))
     }
 }
 

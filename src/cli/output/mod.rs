@@ -4,6 +4,7 @@
 
 pub(super) mod format;
 pub(super) mod group_lag;
+pub(super) mod progress;
 pub(super) mod secrets;
 pub(super) mod share_group;
 

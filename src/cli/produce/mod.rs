@@ -5,6 +5,7 @@
 //! * when the input pauses, buffered records are sent immediately, so that `tail -f` can be piped into the command;
 //! * while the broker is restarting, further input stays in the pipe.
 
+mod dates;
 mod delivery_time;
 mod quotes;
 mod table;
@@ -12,17 +13,23 @@ mod table;
 use super::connection::suggestions::similar_topic;
 use super::input::encoding::{Encoders, EncodingOptions};
 use super::input::json_input::{Decoding, JsonRecord};
+use super::input::keys::parse_partitioner;
 use super::input::position;
+use super::input::timestamps::TimestampCheck;
+use super::output::progress::Progress;
 use super::topic::create::check_name;
 use super::units::plural;
-use super::{ConnectionOptions, Failure, report_retries, usage, with_cluster};
+use super::{ConnectionOptions, Failure, printable, report_retries, usage, with_cluster};
 use crate::client::{Cluster, Error, Message, Producer, compression};
+use crate::record::Partitioner;
+use crate::tools::schema::Json;
 use crate::wire::ErrorCode;
 use clap::Args;
+use dates::DateCheck;
 use delivery_time::DeliveryOptions;
 use std::fs::File;
 use std::io::{self, IsTerminal, Read};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 use table::{TableError, TableOptions};
@@ -42,7 +49,7 @@ const SHOWN_CHARACTERS: usize = 80;
 #[derive(Args, Clone, Debug)]
 #[command(
     after_help = "By default, each line of standard input is a record. Without --partition, the key determines the
-partition, as in the Java clients.
+partition: choose the --partitioner that the other producers of the topic use.
 
 With --json, a line is an object such as {\"key\": \"a\", \"value\": \"b\"}. The output of
 `klamm consume -J` is accepted, too, as is that of `kcat -J` for records in UTF-8.
@@ -88,6 +95,9 @@ pub(super) struct Arguments {
     /// Write all records to this partition.
     #[arg(short, long, value_name = "PARTITION")]
     partition: Option<i32>,
+    /// Place keys with this hash: murmur2 (Java), crc32 (librdkafka) or fnv1a (Sarama) [default: murmur2]
+    #[arg(long, value_name = "NAME", value_parser = parse_partitioner, conflicts_with = "partition")]
+    partitioner: Option<Partitioner>,
     /// Compress records with gzip, snappy, lz4 or zstd.
     #[arg(short = 'z', long, value_name = "CODEC")]
     compression: Option<String>,
@@ -120,10 +130,16 @@ pub(super) fn run(arguments: &Arguments) -> ExitCode {
         let headers: Vec<(&str, &str)> = headers.collect::<Result<_, _>>()?;
         let headers: Vec<_> = headers.iter().map(|(name, value)| (*name, Some(value.as_bytes()))).collect();
         let encoders = arguments.schemas.encoders(cluster.settings(), &arguments.topic)?;
-        let producer = start_producer(cluster, &arguments.topic).await?.on_wait(report_retries);
+        let producer = start_producer(cluster, &arguments.topic)
+            .await?
+            .on_wait(report_retries)
+            .partitioner(arguments.partitioner.unwrap_or_default());
         let mut producer = producer.limit_batch_bytes(cluster.admin().message_bytes_max(&arguments.topic).await);
         arguments.delivery.check_retention(cluster, &arguments.topic).await;
-        let input = Input { arguments, headers, encoders };
+        let timestamps = if arguments.json { TimestampCheck::for_topic(cluster, &arguments.topic).await } else { None };
+        let is_typed = arguments.files.is_empty() && io::stdin().is_terminal();
+        let input =
+            Input { arguments, headers, encoders, timestamps, progress: (!is_typed).then(|| Progress::new(None)) };
         let produced = input.produce_all(&mut producer).await;
         if matches!(produced, Err(Failure::Client(Error::Usage(_)))) {
             // The records before the invalid one are written, so the user can continue from there.
@@ -158,6 +174,8 @@ struct Input<'a> {
     /// The headers of all records.
     headers: Vec<(&'a str, Option<&'a [u8]>)>,
     encoders: Encoders,
+    timestamps: Option<TimestampCheck>,
+    progress: Option<Progress>,
 }
 
 impl Input<'_> {
@@ -172,6 +190,12 @@ impl Input<'_> {
             if *lines || *json || self.arguments.table.csv {
                 self.produce_stream(producer, Box::new(file)).await?;
             } else {
+                if let Some(option) = option_that_splits(path) {
+                    eprintln!(
+                        "klamm: warning: {} becomes one record; for one per row, add {option}",
+                        printable(path.display())
+                    );
+                }
                 let mut value = Vec::new();
                 file.read_to_end(&mut value).map_err(named)?;
                 let text = value.strip_prefix(BOM).filter(|_| self.encoders.expects_json());
@@ -194,8 +218,11 @@ impl Input<'_> {
         let mut rows = self.arguments.table.read(source);
         let Some(first) = receive(&mut rows, producer).await? else { return Ok(()) };
         let header = self.arguments.table.header(&first?, &self.encoders)?;
+        let mut dates = DateCheck::default();
         while let Some(row) = receive(&mut rows, producer).await?.transpose()? {
-            let value = header.value(&row)?;
+            let fields = header.fields(&row)?;
+            dates.check(&fields, &self.encoders);
+            let value = Json::Object(fields).to_string();
             let message = Message {
                 key: header.key(&row).or(self.arguments.key.as_deref()).map(str::as_bytes),
                 value: Some(value.as_bytes()),
@@ -304,6 +331,8 @@ impl Input<'_> {
         message: Message<'_>,
         decodings: &[Option<Decoding>; 2],
     ) -> Result<(), Failure> {
+        self.timestamps.iter().for_each(|timestamps| timestamps.check(message.timestamp));
+        self.progress.iter().for_each(|progress| progress.add(1));
         self.encoders.check_headers(message.headers)?;
         let [key, value] = self.encoders.encode([message.key, message.value], decodings)?;
         let message = Message { key: key.as_deref(), value: value.as_deref(), ..message };
@@ -340,6 +369,15 @@ impl Input<'_> {
 impl From<TableError> for Failure {
     fn from(error: TableError) -> Failure {
         if let TableError::Read(error) = error { error.into() } else { usage(error.to_string()) }
+    }
+}
+
+/// The option for a file whose name suggests many records.
+fn option_that_splits(path: &Path) -> Option<&'static str> {
+    match path.extension()?.to_ascii_lowercase().to_str()? {
+        "csv" | "tsv" => Some("--csv"),
+        "jsonl" | "ndjson" => Some("--lines or --json"),
+        _ => None,
     }
 }
 

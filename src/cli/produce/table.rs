@@ -131,8 +131,8 @@ impl Header {
         row.cells.get(self.key?).filter(|cell| !cell.is_empty())
     }
 
-    /// The row as a JSON object.
-    pub(super) fn value(&self, row: &Row) -> Result<String, TableError> {
+    /// The row as the fields of a JSON object.
+    pub(super) fn fields(&self, row: &Row) -> Result<Vec<(String, Json)>, TableError> {
         if row.cells.len() < self.columns.len() {
             return Err(TableError::MissingCells(row.number, row.cells.len(), self.columns.len()));
         }
@@ -154,7 +154,7 @@ impl Header {
             }
             fields.push((column.name.clone(), json));
         }
-        Ok(Json::Object(fields).to_string())
+        Ok(fields)
     }
 }
 

@@ -7,16 +7,19 @@
 use super::create::{NewTopic, create};
 use crate::client::{Cluster, Isolation, Message, Partition, Producer, Reader};
 use crate::connection::offline::{Offline, partitions_of};
+use crate::input::keys::{each_key, parse_partitioner};
 use crate::input::position::starts_and_ends;
+use crate::input::timestamps::TimestampCheck;
+use crate::output::progress::Progress;
+use crate::record::Partitioner;
 use crate::settings::{ResourceType, Setting, settings_of};
+use crate::tools::placement::{KeySample, SAMPLED_OFFSETS};
 use crate::units::plural;
 use crate::wire::ErrorCode;
 use crate::{FAILED, Failure, report_retries, report_wait, usage};
 use std::collections::HashMap;
-use std::io::{IsTerminal, stderr};
 use std::ops::ControlFlow;
 use std::process::ExitCode;
-use std::time::{Duration, Instant};
 
 /// Arguments of `klamm topic copy`.
 #[derive(clap::Args, Clone, Debug)]
@@ -25,7 +28,8 @@ use std::time::{Duration, Instant};
 default, it skips aborted records, and reads each partition only up to its first open transaction. At a
 damaged record batch, it stops with exit code 1.
 
-The key determines the partition in the copy; records without a key can go to any partition. Records with
+If both topics have the same number of partitions, records keep their partitions. Otherwise the command
+finds the partitioner that fits the latest keys of the original, names it, and uses it. Records with
 the same key keep their order if they come from the same partition.
 
 A new copy gets the original's topic settings, but the cluster's default replication factor. If the copy
@@ -54,15 +58,19 @@ pub struct Arguments {
     /// Copy only these partitions of the original, separated by commas.
     #[arg(long, value_name = "PARTITIONS", value_delimiter = ',')]
     only: Vec<i32>,
+    /// Place keys with this hash: murmur2 (Java), crc32 (librdkafka) or fnv1a (Sarama).
+    #[arg(long, value_name = "NAME", value_parser = parse_partitioner)]
+    partitioner: Option<Partitioner>,
 }
 
 pub async fn run(cluster: &mut Cluster, arguments: &Arguments) -> Result<ExitCode, Failure> {
-    let Arguments { from, to, changes, partitions, only } = arguments;
+    let Arguments { from, to, changes, partitions, only, partitioner } = arguments;
     if from == to {
         return Err(usage("cannot copy a topic to itself"));
     }
     let mut sources = partitions_of(cluster, from).await?;
-    let count = partitions.unwrap_or(sources.len() as i32);
+    let source_count = sources.len();
+    let mut count = partitions.unwrap_or(source_count as i32);
     if let Some(missing) = only.iter().find(|index| !(0..sources.len() as i32).contains(index)) {
         return Err(usage(format!("topic {from} has no partition {missing}")));
     }
@@ -76,6 +84,7 @@ pub async fn run(cluster: &mut Cluster, arguments: &Arguments) -> Result<ExitCod
     match created {
         Err(Failure::Client(error)) if error.code() == Some(ErrorCode::TopicAlreadyExists.code()) => {
             let existing = cluster.current_topic(to).await?.partitions.len();
+            count = existing as i32;
             if !changes.is_empty() {
                 return Err(usage(format!("topic {to} already exists: change its settings with `klamm topic alter`")));
             }
@@ -98,7 +107,12 @@ pub async fn run(cluster: &mut Cluster, arguments: &Arguments) -> Result<ExitCod
     let offline = Offline::among(cluster, &sources).await?;
     let left_out: Vec<String> = offline.iter().map(|(_, index)| index.to_string()).collect();
     offline.report(&format!("copy the records there later, with --only {}", left_out.join(",")));
-    copy(cluster, &offline.others(&sources), to).await?;
+    let sources = offline.others(&sources);
+    let partitioner = match partitioner {
+        None if count as usize != source_count => Some(find_partitioner(cluster, &sources, source_count).await?),
+        chosen => *chosen,
+    };
+    copy(cluster, &sources, to, partitioner).await?;
     Ok(offline.exit_code())
 }
 
@@ -111,12 +125,33 @@ async fn warn_of_records(cluster: &mut Cluster, topic: &str, partitions: &[Parti
     Ok(())
 }
 
-async fn copy(cluster: &mut Cluster, sources: &[Partition], to: &str) -> Result<(), Failure> {
+async fn find_partitioner(cluster: &mut Cluster, sources: &[Partition], count: usize) -> Result<Partitioner, Failure> {
+    let (starts, ends) = starts_and_ends(cluster, sources, cluster.settings().isolation).await?;
+    let tails =
+        ends.iter().map(|(partition, end)| (partition.clone(), starts[partition].max(end - SAMPLED_OFFSETS)..*end));
+    let mut sample = KeySample::new(count);
+    each_key(cluster, tails.collect(), |(_, index), key, _| sample.add(*index, key)).await?;
+    let (partitioner, reason) = sample.choose();
+    if let Some(reason) = reason {
+        eprintln!("klamm: {reason}; --partitioner chooses another");
+    }
+    Ok(partitioner)
+}
+
+/// Without a partitioner, records keep their partitions.
+async fn copy(
+    cluster: &mut Cluster,
+    sources: &[Partition],
+    to: &str,
+    partitioner: Option<Partitioner>,
+) -> Result<(), Failure> {
     let (starts, mut ends) = starts_and_ends(cluster, sources, cluster.settings().isolation).await?;
     ends.retain(|partition, end| starts.get(partition).is_none_or(|start| start < end));
     let total: i64 = ends.iter().map(|(partition, end)| end - starts.get(partition).copied().unwrap_or(0)).sum();
-    let mut progress = CopyProgress::new(total as u64);
-    let producer = Producer::new(cluster, to).await?.on_wait(report_retries);
+    let progress = Progress::new(Some(total as u64));
+    let timestamps = TimestampCheck::for_topic(cluster, to).await;
+    let producer =
+        Producer::new(cluster, to).await?.on_wait(report_retries).partitioner(partitioner.unwrap_or_default());
     let mut producer = producer.limit_bytes(cluster.admin().message_bytes_max(to).await);
     let left: HashMap<Partition, i64> = ends.keys().map(|partition| (partition.clone(), starts[partition])).collect();
     let mut reader = if left.is_empty() { None } else { Some(Reader::new(cluster, left).await?.on_wait(report_wait)) };
@@ -138,7 +173,14 @@ async fn copy(cluster: &mut Cluster, sources: &[Partition], to: &str) -> Result<
             let headers: Vec<_> = headers.iter().map(|(name, value)| (name.as_slice(), value.as_deref())).collect();
             let key = key.as_deref();
             let value = value.as_deref();
-            let message = Message { key, value, headers: &[], timestamp: *timestamp, partition: None };
+            let message = Message {
+                key,
+                value,
+                headers: &[],
+                timestamp: *timestamp,
+                partition: partitioner.is_none().then_some(chunk.partition.1),
+            };
+            timestamps.iter().for_each(|timestamps| timestamps.check(*timestamp));
             producer.write_with_raw_headers(&message, &headers).await?;
         }
         progress.add(records.len() as u64);
@@ -147,47 +189,6 @@ async fn copy(cluster: &mut Cluster, sources: &[Partition], to: &str) -> Result<
         }
     }
     producer.flush().await?;
-    progress.clear();
     eprintln!("klamm: copied {} to {to}", plural(producer.sent(), "record"));
     Ok(())
-}
-
-/// A line on the terminal that shows how far the copy is. Without a terminal, nothing is shown.
-struct CopyProgress {
-    total: u64,
-    done: u64,
-    since: Instant,
-    shown_at: Option<Instant>,
-}
-
-impl CopyProgress {
-    const PAUSE: Duration = Duration::from_millis(200);
-    /// Moves to the start of the line and clears it.
-    const CLEAR: &str = "\r\x1b[K";
-
-    fn new(total: u64) -> CopyProgress {
-        CopyProgress { total, done: 0, since: Instant::now(), shown_at: None }
-    }
-
-    fn add(&mut self, records: u64) {
-        self.done += records;
-        if !stderr().is_terminal() || self.shown_at.is_some_and(|at| at.elapsed() < CopyProgress::PAUSE) {
-            return;
-        }
-        self.shown_at = Some(Instant::now());
-        let per_second = (self.done as f64 / self.since.elapsed().as_secs_f64().max(0.001)).max(1.0);
-        let seconds_left = self.total.saturating_sub(self.done) as f64 / per_second;
-        eprint!(
-            "{}{} of {} offsets, {per_second:.0}/s, {seconds_left:.0} s left",
-            CopyProgress::CLEAR,
-            self.done,
-            self.total
-        );
-    }
-
-    fn clear(&self) {
-        if self.shown_at.is_some() {
-            eprint!("{}", CopyProgress::CLEAR);
-        }
-    }
 }

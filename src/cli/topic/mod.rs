@@ -200,8 +200,14 @@ async fn describe(cluster: &mut Cluster, output: Output, name: &str, all: bool) 
     let mut code = ExitCode::SUCCESS;
     let topic = cluster.current_topic(name).await?;
     let leaders: BTreeSet<BrokerId> = topic.partitions.iter().map(|partition| partition.leader_id).collect();
-    if let offline @ 1.. = topic.partitions.iter().filter(|partition| partition.leader_id.0 < 0).count() {
-        eprintln!("klamm: no leader for {}; see klamm cluster health", counted(offline, "partition"));
+    let offline = topic.partitions.iter().filter(|partition| partition.leader_id.0 < 0);
+    let offline: Vec<String> = offline.map(|partition| partition.partition_index.to_string()).collect();
+    if !offline.is_empty() {
+        eprintln!(
+            "klamm: no leader for {} ({}); see klamm cluster health",
+            counted(offline.len(), "partition"),
+            offline.join(", ")
+        );
         code = ExitCode::from(FAILED);
     }
     let mut starts = HashMap::new();

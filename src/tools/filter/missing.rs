@@ -1,9 +1,9 @@
-//! Finds the fields and headers that conditions name and no record has.
+//! Finds the fields and headers that conditions name and no record has, and a field that the word `value` hides.
 //!
-//! Invariant: once each of them has appeared, records cost nothing.
+//! Invariant: once each of them has appeared, records after the first few cost nothing.
 
-use super::Filter;
 use super::condition::{Evaluation, Subject, Term, Test};
+use super::{Document, Filter};
 use crate::record::RecordView;
 use crate::types::most_similar;
 use serde_json::Value;
@@ -24,6 +24,9 @@ pub struct MissingFields {
     found_names: BTreeSet<String>,
     records: u64,
     has_json: bool,
+    /// Whether a condition compares the whole value, and the field that it may mean.
+    compares_value: bool,
+    hidden_field: Option<&'static str>,
 }
 
 impl MissingFields {
@@ -41,15 +44,25 @@ impl MissingFields {
                 missing.push((name, Term { subject: subject.clone(), test: Test::Exists, is_negated: false }));
             }
         }
-        MissingFields { missing, ..MissingFields::default() }
+        let mut terms = filters.iter().flat_map(|filter| filter.condition.terms());
+        let compares_value =
+            terms.any(|term| matches!(term.subject, Subject::Value) && !matches!(term.test, Test::Matches(_)));
+        MissingFields { missing, compares_value, ..MissingFields::default() }
     }
 
     /// Removes the fields that this record has.
     pub fn add_record(&mut self, record: &RecordView<'_>) {
+        self.records += 1;
+        if self.compares_value
+            && self.hidden_field.is_none()
+            && self.records <= SAMPLES_MAX
+            && let Ok(Some(document)) = Document::parse(record.value.unwrap_or_default())
+        {
+            self.hidden_field = ["value", "payload"].into_iter().find(|name| document.root.get(name).is_some());
+        }
         if self.missing.is_empty() {
             return;
         }
-        self.records += 1;
         let mut evaluation = Evaluation::new(record);
         self.missing.retain(|(_, term)| evaluation.term_holds(term) == Ok(false));
         self.has_json |= evaluation.json().is_some();
@@ -66,6 +79,7 @@ impl MissingFields {
         let missing = self.missing.iter().filter(|_| self.records > 0).take(LISTED_MAX);
         missing
             .map(|(name, term)| format!("no record so far has the field {name}{}", self.advice(name, term)))
+            .chain(self.hidden_field.map(|name| format!("{name} means the whole value; for the field, write $.{name}")))
             .collect()
     }
 

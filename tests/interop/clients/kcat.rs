@@ -5,6 +5,7 @@ use crate::external::audit::Audited;
 use crate::external::require;
 use crate::support::broker::Broker;
 use crate::support::process::run;
+use crate::support::programs::shell::Shell;
 use std::process::Command;
 use std::time::Duration;
 
@@ -119,4 +120,17 @@ fn kcat_continues_at_the_committed_offset_of_its_group() {
     assert_eq!(balanced("3"), "0\n1\n2\n");
     kcat(&broker, &["-P", "-t", &topic, "-p", "0"], "3\n4\n");
     assert_eq!(balanced("2"), "3\n4\n");
+}
+
+#[test]
+fn the_partitioners_place_keys_as_those_of_librdkafka() {
+    let broker = Broker::start_ours(&["num.partitions=7"]);
+    let shell = Shell::new(broker.address());
+    for name in ["consistent_random", "murmur2", "fnv1a"] {
+        let input = shell
+            .output(&format!("seq -f key-%g:v 100 >in; klamm produce {name} -K: --partitioner {name} <in; cat in"));
+        kcat(&broker, &["-P", "-t", name, "-K", ":", "-X", &format!("partitioner={name}")], &input);
+        let twice = shell.output(&format!("klamm consume {name} -e -f '%k %p\n' | sort | uniq -d"));
+        assert_eq!(twice.lines().count(), 100, "{name}");
+    }
 }

@@ -98,3 +98,22 @@ fn a_topology_cannot_multiply_its_tasks_by_reading_a_topic_many_times() {
     });
     assert_eq!(refused.active_count(), 0);
 }
+
+#[test]
+fn the_settings_for_warm_ups_are_accepted_and_those_without_effect_are_named() {
+    let (broker, _) = start("");
+    let shell = Shell::new(broker.address());
+    let mut client = broker.client();
+    let group = new_group(&mut client);
+    let set = |setting: &str| format!("klamm config set group {} streams.{setting}", group.as_str());
+    for (setting, is_ignored) in
+        [("num.warmup.replicas=5", true), ("acceptable.recovery.lag=7", true), ("task.offset.interval.ms=20000", false)]
+    {
+        assert_eq!(shell.output(&(set(setting) + " 2>&1")).contains("no effect"), is_ignored, "{setting}");
+    }
+    assert_eq!(broker.log().matches("group setting has no effect").count(), 2);
+    shell.fails(&set("num.warmup.replicas=21"), 1, "less than or equal to 20");
+    shell.fails(&set("task.offset.interval.ms=1"), 1, "greater than or equal to 15000");
+    let member = StreamsMember::new("a", &group, &[reading("0", &[&topic_name("in")])]);
+    assert_eq!(client.call(&member.heartbeat(), STREAMS_HEARTBEAT).task_offset_interval_ms, 20_000);
+}
