@@ -424,8 +424,9 @@ fn command_at(address: &str, data: &Path, overrides: &[&str]) -> Command {
     command
 }
 
-/// The first `127.0.0.1:<port>` in the line.
+/// The first `127.0.0.1:<port>` in the line, or else the first port on all addresses.
 fn listener_in(line: &str) -> Option<String> {
+    let line = if line.contains("127.0.0.1:") { line.to_owned() } else { line.replace("0.0.0.0:", "127.0.0.1:") };
     let from = line.find("127.0.0.1:")?;
     let host = "127.0.0.1:".len();
     let port: String = line[from + host..].chars().take_while(char::is_ascii_digit).collect();

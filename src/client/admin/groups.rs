@@ -32,6 +32,8 @@ pub struct Group {
     pub members: Vec<Member>,
     /// The tasks of a streams group.
     pub tasks: Vec<Task>,
+    /// The topics in its topology.
+    pub topics: Vec<String>,
     /// Why a streams group is not ready.
     pub obstacle: Option<String>,
 }
@@ -69,7 +71,16 @@ impl Group {
 
     /// A group without tasks.
     fn new(id: GroupId, kind: GroupKind, state: &str, assignor: &str, members: Vec<Member>) -> Group {
-        Group { id, kind, state: state.into(), assignor: assignor.into(), members, tasks: Vec::new(), obstacle: None }
+        Group {
+            id,
+            kind,
+            state: state.into(),
+            assignor: assignor.into(),
+            members,
+            tasks: Vec::new(),
+            topics: Vec::new(),
+            obstacle: None,
+        }
     }
 }
 

@@ -56,6 +56,7 @@ fn streams_group(found: &DescribedGroup, exists: &dyn Fn(&TopicPartition) -> boo
         assignor: found.assignor_name.as_deref().unwrap_or_default().to_owned(),
         members,
         tasks,
+        topics: topics(found),
         obstacle: reported.or_else(|| is_not_ready.then(|| UNKNOWN_OBSTACLE.to_owned())),
     })
 }
@@ -96,4 +97,14 @@ fn inputs(found: &DescribedGroup) -> HashMap<&str, Vec<&str>> {
         (subtopology.subtopology_id.as_str(), topics.collect())
     });
     entries.collect()
+}
+
+/// All topics that the topology reads or writes.
+fn topics(found: &DescribedGroup) -> Vec<String> {
+    let subtopologies = found.topology.iter().flat_map(|topology| topology.subtopologies.iter().flatten());
+    let names = subtopologies.flat_map(|one| {
+        let internal = one.repartition_source_topics.iter().chain(&one.state_changelog_topics).map(|topic| &topic.name);
+        one.source_topics.iter().chain(&one.repartition_sink_topics).chain(internal)
+    });
+    names.map(|name| name.as_str().to_owned()).collect()
 }

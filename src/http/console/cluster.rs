@@ -168,7 +168,7 @@ impl Cluster {
                 } @else {
                     (badge(if node.state == "down" { Tone::Bad } else { Tone::Good }, node.state))
                 } }
-                td { @for listener in listeners { div { code { (listener) } } } }
+                td.name { @for listener in listeners { div { code { (listener) } } } }
                 @for number in [node.replicas, node.leaders, node.out_of_sync] { td.number { (count(number)) } }
                 td.number { (size(node.lag_bytes)) }
                 td.number { (node.metadata_lag.map_or("–".into(), count)) }

@@ -27,7 +27,11 @@ const APPLIED_WITHIN: Duration = Duration::from_secs(2);
 pub(super) fn client(request: &PageRequest) -> Client {
     let authorizer =
         if request.viewer.is_limited() { request.services().authorizer.clone() } else { Arc::new(Authorizer::off()) };
-    Client { principal: request.viewer.principal(), ..Client::new("console", request.viewer.peer, authorizer) }
+    Client {
+        principal: request.viewer.principal(),
+        has_quotas: request.viewer.is_limited(),
+        ..Client::new("console", request.viewer.peer, authorizer)
+    }
 }
 
 /// Handles a request that may change metadata, and returns the response as soon as pages show the change.

@@ -11,6 +11,7 @@ use super::request::PageRequest;
 use super::submission::Submission;
 use crate::client::Destination;
 use crate::client::admin::{OPEN_STATES, Transaction};
+use crate::console::forward::CLIENT_ID;
 use crate::error::HttpError;
 use crate::runtime::logging::info;
 use crate::security::{Operation, Resource};
@@ -164,6 +165,6 @@ fn try_abort(submission: &Submission) -> Result<String, HttpError> {
     if !was_open {
         return Err(HttpError::conflict("This transaction has ended in the meantime. Nothing was aborted."));
     }
-    info!(transactional_id = %id, user = request.viewer.user(), "transaction aborted from the console");
+    info!(transactional_id = %id, client_id = CLIENT_ID, principal = %request.viewer.principal(), user = request.viewer.user(), "transaction aborted from the console");
     Ok("transactions".into())
 }

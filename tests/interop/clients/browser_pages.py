@@ -87,6 +87,7 @@ PREPARE = """
     document.querySelectorAll('details').forEach((box) => { box.open = true; });
     document.querySelectorAll('.table tbody tr:nth-child(n + 8):not(:last-child)').forEach((row) => row.remove());
 """
+CUT_OFF = "return [...document.querySelectorAll('.table')].filter((box) => box.scrollWidth > box.clientWidth).map((box) => box.scrollWidth)"
 CONTRAST = {"runOnly": ["color-contrast", "link-in-text-block"]}
 RUN_AXE = """
     const [options, done] = arguments;
@@ -101,6 +102,8 @@ def fits_and_is_accessible(name: str) -> None:
     PAGE.show(PAGES[name])
     assert (name in ["error", "rejected form"]) == bool(PAGE.texts("main > .problem:last-child, .error")), PAGE.texts("main")
     PAGE.driver.execute_script(PREPARE + AXE)
+    PAGE.look(1280, "light")
+    assert not PAGE.driver.execute_script(CUT_OFF), PAGE.driver.execute_script(CUT_OFF)
     # Only the contrast depends on the colours. The other rules run once for each width.
     for width, scheme, options in [(1400, "light", {}), (1400, "dark", CONTRAST), (360, "light", CONTRAST), (360, "dark", {})]:
         PAGE.look(width, scheme)
@@ -108,6 +111,18 @@ def fits_and_is_accessible(name: str) -> None:
         violations = PAGE.driver.execute_async_script(RUN_AXE, options)
         assert not violations, (width, scheme, violations)
     PAGE.check()
+
+
+@case
+def the_brokers_of_a_large_cluster_fit() -> None:
+    PAGE.show("/cluster")
+    PAGE.look(1280, "light")
+    PAGE.driver.execute_script("""
+        document.querySelector('td code').textContent = 'CONTROLLER://broker0.nodes.production.svc.cluster.local:9093';
+        document.querySelector('td .badge').textContent = 'unreachable from this broker';
+        document.querySelectorAll('td.number').forEach((cell, at) => { cell.textContent = at < 3 ? '10,000' : '999.9 GiB'; });
+    """)
+    assert not PAGE.driver.execute_script(CUT_OFF), PAGE.driver.execute_script(CUT_OFF)
 
 
 @case

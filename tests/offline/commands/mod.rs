@@ -5,6 +5,7 @@ mod everyday;
 mod files;
 mod hints;
 mod lag;
+mod other_clients;
 mod outages;
 mod profiles;
 pub(crate) mod queues;

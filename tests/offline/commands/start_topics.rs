@@ -1,7 +1,10 @@
 //! Topics that a broker creates at its start.
 
+use crate::console::cluster::new_cluster;
 use crate::support::broker::Broker;
+use crate::support::cluster::CONTROLLER;
 use crate::support::programs::shell::Shell;
+use crate::support::wait_until;
 
 #[test]
 fn missing_topics_are_created_and_existing_ones_stay_as_they_are() {
@@ -18,4 +21,15 @@ fn missing_topics_are_created_and_existing_ones_stay_as_they_are() {
         assert!(broker.stop().0.success());
         directory = broker.into_directory();
     }
+}
+
+#[test]
+fn a_cluster_creates_a_topic_when_it_has_enough_brokers() {
+    let cluster = new_cluster();
+    let _controller = cluster.node(CONTROLLER).start();
+    let one = cluster.node(1).env("KAFKA_CREATE_TOPICS", "early:1:1\nlate:partitions=3:replication=2").start();
+    let shell = Shell::new(one.address());
+    assert_eq!(shell.json("klamm topic list").as_array().unwrap().len(), 1);
+    let _two = cluster.node(2).start();
+    wait_until("the second topic exists", || shell.json("klamm topic list")[1]["partitions"] == 3);
 }

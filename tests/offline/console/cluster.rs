@@ -106,3 +106,14 @@ fn a_download_from_a_follower_has_all_committed_records_or_fails() {
     wait_until("the end is known", || follower.get(download).0 == 200);
     assert_eq!(follower.get(download).1.lines().count(), 3);
 }
+
+#[test]
+fn an_outage_names_its_partitions() {
+    let cluster = new_cluster();
+    let _controller = cluster.node(CONTROLLER).start();
+    let [(one, console), (mut two, _)] = [1, 2].map(|id| start_with_console(cluster.node(id)));
+    let request = create_request_on(&topic_name("t"), &[&[2], &[1], &[2]], &[]);
+    assert_eq!(one.client().call(&request, 7).topics[0].error_code, 0);
+    two.stop();
+    wait_until("the first page names them", || console.get("/").1.contains("no leader for 2 partitions (t-0, t-2)"));
+}

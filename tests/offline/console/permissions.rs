@@ -1,10 +1,12 @@
 //! Logins, and what ACLs allow in the console.
 
 use crate::console::{record, start, topic_with};
-use crate::support::broker::Broker;
+use crate::support::broker::{Broker, command};
 use crate::support::console::{Console, each};
+use crate::support::programs::shell::Shell;
 use crate::support::raw::Client;
-use crate::support::requests::{commit_request, new_group, text};
+use crate::support::requests::{commit_request, new_group, text, topic_name};
+use crate::support::streams_member::{STREAMS_HEARTBEAT, StreamsMember, reading};
 use kafka_protocol::messages::GroupId;
 use serde_json::json;
 
@@ -182,4 +184,46 @@ fn one_user_gets_half_of_the_searches() {
     assert_eq!(olga.get("/readyz").0, 200);
     drop(of_ada);
     crate::support::wait_until("the abandoned searches have ended", || ada.get("/topics/open/messages").0 == 200);
+}
+
+#[test]
+fn a_streams_group_does_not_reveal_a_hidden_topic() {
+    let (broker, operator) = start_secured("acls = true");
+    allow(&operator, "ada", "Describe", "Group", "");
+    let member = StreamsMember::new("a", &GroupId(text("open")), &[reading("0", &[&topic_name("confidential")])]);
+    assert_eq!(broker.client().call(&member.heartbeat(), STREAMS_HEARTBEAT).error_code, 0);
+    assert!(operator.get("/group?id=open").1.contains("confidential"));
+    let (status, page) = operator.log_in("ada:ada-secret").get("/group?id=open");
+    assert!(status == 403 && !page.contains("confidential"), "{status} {page}");
+}
+
+#[test]
+fn the_quotas_of_a_user_apply() {
+    let (broker, operator) = start_secured("acls = true");
+    allow(&operator, "ada", "All", "Topic", "");
+    Shell::new(broker.address()).output("klamm quota set --user ada producer_byte_rate=10 consumer_byte_rate=10");
+    let ada = operator.log_in("ada:ada-secret");
+    let fields = format!("value={}", "x".repeat(10_000));
+    ada.change("/topics/open/send", &fields);
+    assert!(ada.post("/topics/open/send", &fields).1.contains("producer_byte_rate is used up"));
+    assert_eq!(ada.get("/topics/open/download?format=jsonl").1.lines().count(), 2);
+    for path in ["messages", "0/1", "0/1/value", "download?format=csv"] {
+        let path = format!("/topics/open/{path}");
+        assert_eq!([ada.get(&path).0, operator.get(&path).0], [429, 200], "{path}");
+    }
+}
+
+#[test]
+fn an_open_console_needs_no_login_unless_it_has_a_password() {
+    for (open, password, status) in [("false", "", 403), ("true", "", 200), ("true", "a", 401)] {
+        let directory = tempfile::tempdir().unwrap();
+        let mut serve = command(&directory.path().join("data"), &[]);
+        serve.envs([
+            ("KLAMM_ADMIN_LISTEN", "0.0.0.0:0"),
+            ("KLAMM_ADMIN_OPEN", open),
+            ("KLAMM_ADMIN_PASSWORD", password),
+        ]);
+        let (broker, _) = Broker::start_by(directory, serve);
+        assert_eq!(Console::of(&broker).get("/").0, status, "{open} {password}");
+    }
 }

@@ -136,3 +136,15 @@ fn pages_say_when_the_brokers_user_lacks_permissions() {
     let (status, error) = operator.post("/topics/open/send", "value=v");
     assert!(status == 409 && error.contains("grant the brokers' user Write"), "{status} {error}");
 }
+
+#[test]
+fn the_producer_quota_of_a_user_covers_the_partitions_of_other_brokers() {
+    let fixture = Fixture::start();
+    allow(&fixture.operator, "ada", "All", "Topic", "");
+    fixture.operator.change("/quotas", "user=ada&quota=producer_byte_rate&value=10");
+    let (_broker, console) = fixture.join("node");
+    let ada = console.log_in("ada:secret");
+    let fields = format!("value={}", "x".repeat(10_000));
+    ada.change("/topics/open/send", &fields);
+    assert!(ada.post("/topics/open/send", &fields).1.contains("producer_byte_rate is used up"));
+}

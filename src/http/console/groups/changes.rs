@@ -8,6 +8,7 @@ use crate::client::admin::{Commits, Position, partition_key};
 use crate::client::{Destination, Isolation, OffsetSpec, Partition};
 use crate::console::address::{Address, group_address};
 use crate::console::brokers;
+use crate::console::forward::CLIENT_ID;
 use crate::console::html::form::{Form, hidden};
 use crate::console::html::layout::{Head, Section};
 use crate::console::html::table::{Column, first, table};
@@ -176,7 +177,7 @@ fn try_reset(submission: &Submission) -> Result<String, HttpError> {
             "Could not reset offsets: {error}. Stop the group's consumers, and wait until the group has no members."
         ))
     })?;
-    info!(group = %id, user = request.viewer.user(), "offsets reset from the console");
+    info!(group = %id, client_id = CLIENT_ID, principal = %request.viewer.principal(), user = request.viewer.user(), "offsets reset from the console");
     Ok(group_address(id))
 }
 
@@ -221,6 +222,6 @@ fn try_delete(submission: &Submission) -> Result<String, HttpError> {
     request.authorize(Operation::Delete, Resource::Group(id))?;
     submission.confirm(id)?;
     brokers::change(request, Destination::Group(id), async |admin| admin.delete_group(id).await)?;
-    info!(group = id, user = request.viewer.user(), "group deleted from the console");
+    info!(group = id, client_id = CLIENT_ID, principal = %request.viewer.principal(), user = request.viewer.user(), "group deleted from the console");
     Ok("groups".to_owned())
 }

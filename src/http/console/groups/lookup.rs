@@ -91,6 +91,13 @@ pub(super) fn find(request: &PageRequest) -> Result<FoundGroup, HttpError> {
             });
         }
     };
+    // As in StreamsGroupDescribe.
+    if !group.topics.iter().all(|topic| request.may_describe(Resource::Topic(topic))) {
+        let principal = request.viewer.principal();
+        return Err(HttpError::forbidden(format!(
+            "{principal} lacks the permission Describe on a topic of this group. Ask an administrator for an ACL."
+        )));
+    }
     let positions = request.admin.positions_at(coordinator, std::slice::from_ref(&group));
     let mut lags = brokers::ask(request, coordinator, positions)?;
     lags.iter_mut().for_each(|lag| add_local_state(request, lag));

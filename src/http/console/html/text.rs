@@ -36,9 +36,12 @@ pub(in crate::console) fn at_least(sum: String, is_partial: bool) -> String {
     if is_partial { format!("at least {sum}") } else { sum }
 }
 
-/// A number of partitions and the name of the first.
-pub(in crate::console) fn partitions(number: usize, first: &TopicPartition) -> String {
-    format!("{} ({first}{})", counted(number, "partition"), if number > 1 { ", …" } else { "" })
+/// A number of partitions and the first names. Those of internal topics come last.
+pub(in crate::console) fn partitions(all: &[TopicPartition]) -> String {
+    const NAMED_MAX: usize = 10;
+    let (internal, others): (Vec<_>, Vec<_>) = all.iter().partition(|name| name.topic.is_internal());
+    let named = list(others.iter().chain(&internal).take(NAMED_MAX));
+    format!("{} ({named}{})", counted(all.len(), "partition"), if all.len() > NAMED_MAX { ", …" } else { "" })
 }
 
 /// A name that a client chose. It may be empty, or contain invisible characters.

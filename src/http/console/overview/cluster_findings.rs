@@ -1,7 +1,7 @@
 //! The findings about the controllers, brokers and partitions of the whole cluster, from its metadata.
 
 use crate::console::brokers;
-use crate::console::html::text::{counted, list, partitions};
+use crate::console::html::text::{list, partitions};
 use crate::console::reports::{Finding, Harm};
 use crate::console::request::PageRequest;
 use crate::metadata::Topic;
@@ -37,7 +37,11 @@ pub(super) fn check_partitions(request: &PageRequest, snapshot: &Snapshot) -> Ve
     let explained =
         snapshot.replicas.offline.iter().filter(|name| !has_other_leader(&snapshot.image, name, snapshot.node_id));
     if leaderless > explained.count() {
-        let problem = format!("There is no leader for {}.", counted(leaderless, "partition"));
+        let names = snapshot.image.topics().flat_map(|topic| {
+            let without = (0..).zip(&topic.partitions).filter(|(_, partition)| partition.leader.is_none());
+            without.map(|(index, _)| TopicPartition { topic: topic.name.clone(), partition: PartitionIndex(index) })
+        });
+        let problem = format!("There is no leader for {}.", partitions(&Vec::from_iter(names)));
         let next_step = "Start the brokers that hold their replicas.";
         findings.push(Harm::Outage.finding("no_leader", problem, next_step).at("cluster"));
     }
@@ -53,13 +57,13 @@ pub(super) fn check_partitions(request: &PageRequest, snapshot: &Snapshot) -> Ve
         }
     }
     let next_step = "Start the brokers that are down, or check the disks and network of those that lag.";
-    if let Some(first) = too_few.first() {
-        let partitions = partitions(too_few.len(), first);
+    if !too_few.is_empty() {
+        let partitions = partitions(&too_few);
         let problem = format!("Writes with acks=all fail in {partitions}: fewer than min.insync.replicas are in sync.");
         findings.push(Harm::Outage.finding("under_min_isr", problem, next_step).at("cluster"));
     }
-    if let Some(first) = enough.first() {
-        let problem = format!("Replicas are out of sync in {}.", partitions(enough.len(), first));
+    if !enough.is_empty() {
+        let problem = format!("Replicas are out of sync in {}.", partitions(&enough));
         findings.push(Harm::Risk.finding("under_replicated", problem, next_step).at("cluster"));
     }
     findings

@@ -2,6 +2,8 @@
 
 use super::list;
 use super::query::whole_search;
+use super::quota::Quota;
+use super::read::each_record;
 use super::record::{Detail, Record};
 use super::search::{Search, SearchEvent};
 use super::searches::SearchSlot;
@@ -14,13 +16,15 @@ use crate::console::request::{Format, PageRequest};
 use crate::console::submission::Submission;
 use crate::console::topics;
 use crate::error::HttpError;
-use crate::record::partition_of;
+use crate::record::Partitioner;
 use crate::runtime::logging::info;
 use crate::security::Operation;
-use crate::types::PartitionIndex;
+use crate::tools::placement::{KeySample, SAMPLED_OFFSETS};
+use crate::types::{Offset, PartitionIndex};
 use axum::extract::Path;
 use axum::response::Response;
 use maud::{Markup, html};
+use std::ops::ControlFlow;
 use tokio_util::sync::CancellationToken;
 
 /// A copy in progress. The total is logged on drop, even if the browser has disconnected.
@@ -28,6 +32,8 @@ struct Copying {
     request: PageRequest,
     to: String,
     partitions: usize,
+    /// `None`: records keep their partitions.
+    partitioner: Option<Partitioner>,
     stop: CancellationToken,
     sent: u64,
     failure: Option<String>,
@@ -58,12 +64,17 @@ fn start(submission: &Submission, topic: &str, query: &Fields) -> Result<Respons
         topics::find(request, to, Operation::Write).map_err(|error| error.in_field("to"))?.partitions.len();
     let limit = submission.number("most", "the maximum number of copies")?;
     let limit = limit.ok_or_else(|| HttpError::invalid("most", "Enter the maximum number of copies."))?;
+    let source_partitions = topics::find(request, topic, Operation::Read)?.partitions.len();
+    let (partitioner, reason) =
+        (source_partitions != partitions).then(|| sample_keys(&search, source_partitions).choose()).unzip();
+    let note = html! { @if let Some(reason) = reason.flatten() { p.note { "The " (reason) "." } } };
     let head = Head::new(Section::Topics, format!("Copy records from {topic} to {to}"));
-    let (start, end) = split_page(request, &head, &html! { div.results { (RESULTS) } });
+    let (start, end) = split_page(request, &head, &html! { (note) div.results { (RESULTS) } });
     let mut copying = Copying {
         request: request.clone(),
         to: to.into(),
         partitions,
+        partitioner,
         stop: slot.stop.clone(),
         sent: 0,
         failure: None,
@@ -72,6 +83,19 @@ fn start(submission: &Submission, topic: &str, query: &Fields) -> Result<Respons
         let text = copying.handle(event).into_string();
         Ok(if matches!(event, SearchEvent::Ended { .. }) { text + &end } else { text })
     })
+}
+
+fn sample_keys(search: &Search, partitions: usize) -> KeySample {
+    let mut sample = KeySample::new(partitions);
+    for partition in &search.partitions {
+        let end = partition.offsets().end;
+        // The search reports what is unreadable.
+        let _ = each_record(partition, Offset(end.0 - SAMPLED_OFFSETS)..end, |_, _, record| {
+            sample.add(partition.index(), record.key);
+            Ok(ControlFlow::Continue(()))
+        });
+    }
+    sample
 }
 
 impl Copying {
@@ -96,10 +120,11 @@ impl Copying {
 
     fn send(&mut self, record: &Record) {
         let Some(content) = record.content.as_ref().filter(|_| self.failure.is_none()) else { return };
-        let partition = match &content.key {
-            Some(key) => partition_of(key, self.partitions),
+        let partition = match content.key.as_ref().zip(self.partitioner) {
+            Some((key, partitioner)) => partitioner.partition_of(key, self.partitions),
             None => PartitionIndex(record.partition % i32::try_from(self.partitions).unwrap_or(i32::MAX)),
         };
+        Quota::new(&self.request).wait_to_write(&self.stop);
         match append(&self.request, &self.to, content, partition, record.time) {
             Ok(_) => self.sent += 1,
             Err(error) => {

@@ -116,6 +116,7 @@ fn search_form(request: &PageRequest, topic: &str, partitions: usize) -> Markup 
                 @for (name, label) in PARTS { @if !query.get(name).is_empty() { (field(name, label).text()) } }
             }
             (field("from", "Show").select(BEGINNINGS))
+            @if shows_records { (field("keys", "Of each key").select([("", "all records"), ("latest", "only the latest")])) }
             (field("at", "Offset or time").value(at).hint("2026-12-24 18:30").class("time").text())
             (field("until", "Until").hint("18:45").class("time").text())
             (field("partition", "Partition").hint(&format!("all {partitions}")).class("narrow").text())
@@ -134,7 +135,7 @@ fn offered_columns(search: &Search) -> Vec<String> {
     let Some((partition, offsets)) = recent.filter(|_| !search.presenter.hides_records) else { return Vec::new() };
     // The last offset may be that of a transaction's marker.
     let read = |back: i64| {
-        with_record(partition, Offset(offsets.end.0 - back), |_, stored| {
+        with_record(&search.quota, partition, Offset(offsets.end.0 - back), |_, stored| {
             search.presenter.present(stored, |shown| columns::offered(shown.searched.value.unwrap_or_default()))
         })
     };
@@ -169,7 +170,7 @@ fn actions(request: &PageRequest, topic: &str, search: &Search) -> Markup {
             @if request.services().config.admin.may_write && !is_live && !search.presenter.has_masks() {
                 (copy.panel("Copy to a topic", copy.post(&format!("topics/{topic}/copy"), html! {
                     (hidden("question", address.to_string().split_once('?').map_or("", |(_, query)| query)))
-                    p.whole { "Copies all matching records, oldest first, without those of aborted transactions and up to the first open one. They keep their timestamps; those with a key go to the partition of that key." }
+                    p.whole { "Copies all matching records, oldest first, without those of aborted transactions and up to the first open one. They keep their timestamps, and their partitions if both topics have equally many." }
                     (copy.field("to", "Target topic").class("wide").required().text())
                     (copy.field("most", "Maximum number").value("1000").required().text())
                     button { "Copy records" }

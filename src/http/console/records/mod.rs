@@ -10,6 +10,7 @@ mod list;
 mod outcomes;
 mod presenter;
 mod query;
+mod quota;
 mod read;
 mod record;
 mod redrive;

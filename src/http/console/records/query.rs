@@ -3,6 +3,7 @@
 use super::columns;
 use super::conditions::Conditions;
 use super::presenter::Presenter;
+use super::quota::Quota;
 use super::read::find_partition;
 use super::record::Detail;
 use super::search::{Search, StartAt, Until};
@@ -44,6 +45,14 @@ fn parse_search(request: &PageRequest, topic: &str, query: &Fields, detail: Deta
         }
     };
     let start_at = start_at(query, request.now())?;
+    let latest_only = query.get("keys") == "latest";
+    if latest_only {
+        presenter.check_visible("compare keys")?;
+        if start_at == StartAt::Now {
+            return Err(HttpError::invalid("keys", "A live search shows every new record. Choose “all records”."));
+        }
+    }
+    let quota = Quota::for_read(request)?;
     let limit = match query.get("limit").trim() {
         "" if start_at == StartAt::Now => RECORDS_MAX,
         "" => RECORDS_DEFAULT,
@@ -55,7 +64,7 @@ fn parse_search(request: &PageRequest, topic: &str, query: &Fields, detail: Deta
     let partitions =
         if detail == Detail::Preview { partitions } else { AnyPartition::with_current_ends(request, partitions)? };
     let until = until(query.get("until").trim(), &start_at, &partitions, request.now())?;
-    Ok(Search { partitions, start_at, until, conditions, presenter, columns, limit, detail })
+    Ok(Search { partitions, start_at, until, conditions, presenter, columns, limit, detail, latest_only, quota })
 }
 
 /// The search for all matching records that a `read_committed` consumer gets, in the order in which they were written.

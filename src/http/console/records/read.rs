@@ -1,5 +1,6 @@
 //! Reads records from partitions.
 
+use super::quota::Quota;
 use crate::console::partition::{AnyPartition, ReadFailure};
 use crate::console::request::PageRequest;
 use crate::error::HttpError;
@@ -113,6 +114,7 @@ pub(super) fn each_record(
 
 /// Calls `work` with the record at `offset`, or the next one.
 pub(super) fn with_record<T>(
+    quota: &Quota,
     partition: &AnyPartition,
     offset: Offset,
     work: impl FnOnce(&BatchInfo, &RecordView<'_>) -> T,
@@ -120,6 +122,7 @@ pub(super) fn with_record<T>(
     let mut work = Some(work);
     let mut result = None;
     each_record(partition, offset..partition.offsets().end, |_, batch, record| {
+        quota.charge_read(batch.size_bytes.into());
         result = work.take().map(|work| work(batch, record));
         Ok(ControlFlow::Break(()))
     })?;

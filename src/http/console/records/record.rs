@@ -7,6 +7,7 @@ use crate::console::html::layout::{Tone, badge};
 use crate::console::html::text::{FormattedBytes, bytes, count, line};
 use crate::record::{BatchInfo, RecordView};
 use crate::tools::filter::{JsonPath, TooExpensive};
+use crate::tools::primitive::guess;
 use crate::tools::schema::Part;
 use crate::types::TimestampMs;
 use crate::wire::dead_letter_headers;
@@ -244,7 +245,7 @@ impl Record {
                     dt { "Headers" }
                     dd { dl.headers { @for (name, value) in &content.headers {
                         dt { (FormattedBytes::new(name).text()) }
-                        dd { @match value { Some(value) => (FormattedBytes::new(value).text()), None => span.note { "none" } } }
+                        dd { @match value { Some(value) => { @if let Some(meaning) = guess(value) { (meaning) br; } (formatted(value).text()) }, None => span.note { "none" } } }
                     } } }
                 }
             }
@@ -256,6 +257,9 @@ impl Record {
 }
 
 fn one_line(field: Option<&[u8]>, encoding: Option<&Encoding>, absent: &str) -> Markup {
+    if let Some(meaning) = field.and_then(guess) {
+        return html! { (meaning) @if let Some(encoding) = encoding { span.note { " or " (encoding.label()) } } };
+    }
     html! {
         @match (field, encoding) {
             (None, _) => span.note { (absent) },
@@ -269,7 +273,7 @@ fn one_line(field: Option<&[u8]>, encoding: Option<&Encoding>, absent: &str) -> 
 fn part(name: &str, field: Option<&[u8]>, encoding: Option<&Encoding>, absent: &str) -> Markup {
     let formatted = field.map(|bytes| match encoding {
         Some(encoding) if !encoding.is_decoded() => FormattedBytes::binary(bytes),
-        Some(_) | None => FormattedBytes::new(bytes),
+        Some(_) | None => formatted(bytes),
     });
     html! {
         dt { (name) @if let Some(encoding) = encoding { " " (badge(Tone::Neutral, &encoding.label())) } }
@@ -279,10 +283,16 @@ fn part(name: &str, field: Option<&[u8]>, encoding: Option<&Encoding>, absent: &
                 Some(None) => p.note { "To decode it, set schema_registry under [admin]." },
                 Some(Some(Ok(_))) | None => {}
             }
+            @if let Some(meaning) = field.and_then(guess) { p { (meaning) } }
             @match formatted {
                 Some(formatted) => pre.json[matches!(formatted, FormattedBytes::Json(_))] { (formatted.text()) },
                 None => p.note { (absent) },
             }
         }
     }
+}
+
+/// The bytes of a small number are valid UTF-8, but no text.
+fn formatted(bytes: &[u8]) -> FormattedBytes {
+    if guess(bytes).is_some() { FormattedBytes::binary(bytes) } else { FormattedBytes::new(bytes) }
 }

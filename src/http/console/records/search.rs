@@ -1,17 +1,19 @@
 //! Searches the records of a topic.
 //!
 //! Invariants:
-//! * the memory of a search is bounded by the number of records that it shows, not by the number that it reads;
+//! * the memory of a search is bounded by the number of records that it shows and by [`KEYS_MAX`], not by the number that it reads;
 //! * it ends when the browser disconnects, when the broker stops and after [`TIME_MAX`]; it can be continued from there.
 
 use super::conditions::Conditions;
 use super::outcomes::{Outcome, Outcomes};
 use super::presenter::Presenter;
+use super::quota::Quota;
 use super::read::{READ_BYTES, Unreadable, read, verified};
 use super::record::{Detail, Record};
 use crate::console::partition::AnyPartition;
 use crate::record::{BatchInfo, BatchView, DECOMPRESSED_BYTES_MAX, Malformed, RecordView};
 use crate::tools::filter::{Filter, JsonPath, MissingFields, TooExpensive};
+use crate::tools::latest::LatestOffsets;
 use crate::types::TimestampType;
 use crate::types::{Offset, TimestampMs};
 use std::collections::{BTreeMap, VecDeque};
@@ -32,6 +34,8 @@ const WINDOW_MIN: i64 = 100;
 const WINDOW_MAX: i64 = 100_000;
 /// The interval at which a live search looks for new records.
 const FOLLOW_PAUSE: Duration = Duration::from_millis(200);
+/// The keys among which a search finds the latest records, in about 13 MB.
+const KEYS_MAX: usize = 400_000;
 /// The interval of progress reports.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(300);
 
@@ -70,6 +74,9 @@ pub(super) struct Search {
     pub(super) columns: Vec<JsonPath>,
     pub(super) limit: usize,
     pub(super) detail: Detail,
+    /// Whether only the latest committed record of each key counts.
+    pub(super) latest_only: bool,
+    pub(super) quota: Quota,
 }
 
 /// How much a search has read.
@@ -138,9 +145,9 @@ impl Search {
         })
     }
 
-    /// Whether the records leave the console, where nothing would mark those of aborted transactions.
+    /// Whether the records leave the console, where nothing would mark those of aborted transactions, or replace others.
     fn reads_committed(&self) -> bool {
-        matches!(self.detail, Detail::Whole | Detail::Stored)
+        self.latest_only || matches!(self.detail, Detail::Whole | Detail::Stored)
     }
 }
 
@@ -219,6 +226,8 @@ enum Wanted {
     First(usize),
     /// Read everything and keep this many of the newest.
     Newest(usize),
+    /// None: only note the latest offset of each key.
+    Keys,
 }
 
 struct SearchRun<'a> {
@@ -230,6 +239,9 @@ struct SearchRun<'a> {
     progress: SearchProgress,
     found: usize,
     missing_fields: MissingFields,
+    latest: LatestOffsets,
+    /// The end of the pause that the quota demands.
+    paused_until: Instant,
 }
 
 impl<'a> SearchRun<'a> {
@@ -245,6 +257,8 @@ impl<'a> SearchRun<'a> {
             reported: SearchProgress::default(),
             progress: SearchProgress::default(),
             found: 0,
+            latest: LatestOffsets::default(),
+            paused_until: now,
             missing_fields: MissingFields::new(if search.detail == Detail::Preview {
                 &search.conditions.filters
             } else {
@@ -254,11 +268,33 @@ impl<'a> SearchRun<'a> {
     }
 
     fn run(mut self, emit: EventSink<'_>) -> Result<(), Disconnected> {
+        if self.search.latest_only && !self.find_latest(emit)? {
+            return self.end(None, emit);
+        }
         match &self.search.start_at {
             StartAt::Newest(before) => self.backwards(before, emit),
             StartAt::Now => self.follow(emit),
             StartAt::Oldest(_) | StartAt::Offset(_) | StartAt::Time(_) => self.forwards(emit),
         }
+    }
+
+    /// Reads all keys. Returns whether that was possible.
+    fn find_latest(&mut self, emit: EventSink<'_>) -> Result<bool, Disconnected> {
+        for partition in &self.search.partitions {
+            let mut part = PartitionRange::new(partition, partition.offsets().start.0, self.search.end_in(partition));
+            while part.next < part.end {
+                if self.is_stopped() || self.latest.key_count() >= KEYS_MAX {
+                    let reason =
+                        "not all keys could be compared. Choose one partition, or use klamm consume --latest-per-key";
+                    return emit(SearchEvent::Unreadable(Unreadable::new(partition, Offset(part.next), &reason)))
+                        .map(|()| false);
+                }
+                self.read_some(&mut part, Wanted::Keys, &mut Vec::new(), emit)?;
+                self.report_progress(emit)?;
+            }
+        }
+        self.progress = SearchProgress::default();
+        Ok(true)
     }
 
     fn is_stopped(&self) -> bool {
@@ -376,7 +412,7 @@ impl<'a> SearchRun<'a> {
                 emit(SearchEvent::Found(Box::new(record)))?;
             }
             self.progress.left = parts.iter().map(|part| u64::try_from(part.end - start(part)).unwrap_or(0)).sum();
-            if !self.search.conditions.matches_all() {
+            if self.search.latest_only || !self.search.conditions.matches_all() {
                 window = (window * 4).min(WINDOW_MAX);
             }
         }
@@ -421,8 +457,16 @@ impl<'a> SearchRun<'a> {
         found: &mut Vec<Record>,
         emit: EventSink<'_>,
     ) -> Result<Option<TimestampMs>, Disconnected> {
+        while Instant::now() < self.paused_until && !self.is_stopped() {
+            self.report_progress(emit)?;
+            std::thread::sleep(FOLLOW_PAUSE);
+        }
         let mut time = None;
-        if let Err(unreadable) = self.read_piece(part, wanted, found, &mut time)
+        let bytes_before = self.progress.bytes;
+        let read = self.read_piece(part, wanted, found, &mut time);
+        self.paused_until =
+            Instant::now() + self.search.quota.charge_read(self.progress.bytes - bytes_before).unwrap_or_default();
+        if let Err(unreadable) = read
             && part.unreadable.replace(unreadable.offset) != Some(unreadable.offset)
         {
             emit(SearchEvent::Unreadable(unreadable))?;
@@ -439,7 +483,7 @@ impl<'a> SearchRun<'a> {
     ) -> Result<(), Unreadable> {
         let enough = match wanted {
             Wanted::First(count) => found.len() + count,
-            Wanted::Newest(_) => usize::MAX,
+            Wanted::Newest(_) | Wanted::Keys => usize::MAX,
         };
         let bytes = read(part.partition, Offset(part.next), READ_BYTES).inspect_err(|_| part.next = part.end)?;
         if bytes.is_empty() {
@@ -470,11 +514,23 @@ impl<'a> SearchRun<'a> {
                         continue;
                     }
                     *time = Some(record.timestamp(info));
-                    if offset >= part.end || found.len() >= enough || self.is_stopped() {
+                    let is_full = if matches!(wanted, Wanted::Keys) {
+                        self.latest.key_count() >= KEYS_MAX
+                    } else {
+                        found.len() >= enough
+                    };
+                    if offset >= part.end || is_full || self.is_stopped() {
                         part.next = offset;
                         return Ok(());
                     }
                     self.progress.records += 1;
+                    if matches!(wanted, Wanted::Keys) {
+                        self.latest.add(index, record.key, offset);
+                        continue;
+                    }
+                    if self.search.latest_only && !self.latest.is_latest(index, record.key, offset) {
+                        continue;
+                    }
                     let kept = self.search.keep(index, info, &record, &mut self.missing_fields).map_err(|error| {
                         part.next = part.end;
                         Unreadable::new(part.partition, Offset(offset), &error)

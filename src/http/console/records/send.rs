@@ -1,6 +1,7 @@
 //! Sends a record: a new one, or an edited copy.
 
 use super::presenter::Presenter;
+use super::quota::Quota;
 use super::read::{find_partition, with_record};
 use super::record::RecordContent;
 use crate::client::ProduceError;
@@ -118,7 +119,9 @@ pub(super) fn build(request: &PageRequest, topic: &str) -> Result<Draft, HttpErr
     if let (Ok(partition), Ok(offset)) = (request.param("partition").parse(), request.param("offset").parse()) {
         Presenter::new(request, topic).check_unchanged("edit them")?;
         let partition = find_partition(request, topic, partition)?;
-        record = with_record(&partition, Offset(offset), |_, record| RecordContent::copy_from(record))?;
+        record = with_record(&Quota::for_read(request)?, &partition, Offset(offset), |_, record| {
+            RecordContent::copy_from(record)
+        })?;
     }
     if record.bytes() > EDITED_BYTES_MAX {
         let sentence =

@@ -2,6 +2,7 @@
 
 use super::outcomes::Outcomes;
 use super::presenter::Presenter;
+use super::quota::Quota;
 use super::read::{find_partition, with_record};
 use super::record::{Detail, Record};
 use crate::console::html::layout::{Head, Precision, moment, tile};
@@ -40,10 +41,11 @@ pub(super) async fn show(request: PageRequest, Path((topic, index, offset)): Pat
     let build = move |request: &PageRequest| {
         let partition = find_partition(request, &topic, index)?.reaching(request, Offset(offset));
         let presenter = Presenter::new(request, &topic);
-        let (mut record, outcome) = with_record(&partition, Offset(offset), |batch, stored| {
-            let record = presenter.present(stored, |shown| Record::new(index, batch, shown, Detail::Page));
-            (record, Outcomes::default().find(&partition, batch, batch.size_bytes as usize))
-        })?;
+        let (mut record, outcome) =
+            with_record(&Quota::for_read(request)?, &partition, Offset(offset), |batch, stored| {
+                let record = presenter.present(stored, |shown| Record::new(index, batch, shown, Detail::Page));
+                (record, Outcomes::default().find(&partition, batch, batch.size_bytes as usize))
+            })?;
         record.outcome = outcome?;
         let is_unchanged = !presenter.hides_records && !presenter.has_masks();
         Ok(RecordPage { topic, record, offsets: partition.offsets(), is_unchanged })
@@ -90,7 +92,9 @@ pub(super) async fn value(
     let read = move |request: &PageRequest| {
         let partition = find_partition(request, &topic, index)?;
         Presenter::new(request, &topic).check_unchanged("download the stored value")?;
-        let value = with_record(&partition, Offset(offset), |_, record| record.value.map(<[u8]>::to_vec))?;
+        let value = with_record(&Quota::for_read(request)?, &partition, Offset(offset), |_, record| {
+            record.value.map(<[u8]>::to_vec)
+        })?;
         value.ok_or_else(|| HttpError::not_found("value at this offset"))
     };
     // Sent as a download, because a browser might execute a value that contains HTML.

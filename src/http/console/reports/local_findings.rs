@@ -125,7 +125,7 @@ fn check_offline(services: &NodeContext, offline: &[TopicPartition]) -> Option<F
     let image = services.image();
     let is_outage = offline.iter().any(|name| !snapshot::has_other_leader(&image, name, services.config.node_id));
     let harm = if is_outage { Harm::Outage } else { Harm::Risk };
-    let problem = format!("This broker cannot open {}.", partitions(offline.len(), first));
+    let problem = format!("This broker cannot open {}.", partitions(offline));
     let next_step =
         "Find the failed disk or damaged file in the broker's log, and check the logs with klamm log verify.";
     Some(harm.finding("offline_partitions", problem, next_step).at(format!("topics/{}", first.topic)))

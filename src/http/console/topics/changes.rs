@@ -6,6 +6,7 @@ use crate::client::topic_name;
 use crate::config::{TOPIC_SETTINGS, check_topic_configs, unknown_name, without_unit};
 use crate::console::address::{Address, encoded};
 use crate::console::brokers::{self, CHANGE_TIMEOUT};
+use crate::console::forward::CLIENT_ID;
 use crate::console::forward::{TIMEOUT_MS, check, send};
 use crate::console::request::PageRequest;
 use crate::console::setting_form::{self, ResourceType};
@@ -60,7 +61,7 @@ async fn try_create(submission: &Submission) -> Result<String, HttpError> {
         let field = fields.into_iter().find(|(word, _)| error.contains(word)).map(|(_, field)| field);
         HttpError { field, ..HttpError::conflict(error) }
     })?;
-    info!(topic = name, user = request.viewer.user(), "topic created from the console");
+    info!(topic = name, client_id = CLIENT_ID, principal = %request.viewer.principal(), user = request.viewer.user(), "topic created from the console");
     Ok(format!("topics/{name}"))
 }
 
@@ -90,6 +91,8 @@ pub(super) async fn change(Path(topic): Path<String>, submission: Submission) ->
         info!(
             topic,
             change = submission.text("what"),
+            client_id = CLIENT_ID,
+            principal = %submission.request.viewer.principal(),
             user = submission.request.viewer.user(),
             "topic changed from the console"
         );

@@ -1,0 +1,46 @@
+//! The quotas of a viewer to whom ACLs apply. The broker's router charges what they write.
+
+use crate::console::forward::CLIENT_ID;
+use crate::console::request::PageRequest;
+use crate::error::HttpError;
+use axum::http::StatusCode;
+use klamm_protocol::quota::{ClientIdentity, QuotaKind};
+use std::time::Duration;
+use tokio_util::sync::CancellationToken;
+
+/// What a viewer may read and write.
+pub(super) struct Quota(PageRequest);
+
+impl Quota {
+    pub(super) fn new(request: &PageRequest) -> Quota {
+        Quota(request.clone())
+    }
+
+    /// Refuses a new read while the viewer must pause.
+    pub(super) fn for_read(request: &PageRequest) -> Result<Quota, HttpError> {
+        let quota = Quota::new(request);
+        let Some(pause) = quota.charge_read(0) else { return Ok(quota) };
+        let sentence = format!("Your consumer_byte_rate is used up. Try again in {} s.", pause.as_secs() + 1);
+        Err(HttpError::new(StatusCode::TOO_MANY_REQUESTS, sentence))
+    }
+
+    /// Returns how long the viewer must pause afterwards.
+    pub(super) fn charge_read(&self, bytes: u64) -> Option<Duration> {
+        self.charge(QuotaKind::Fetch, bytes)
+    }
+
+    /// Blocks the calling thread until the viewer may write again, or `stop` is cancelled.
+    pub(super) fn wait_to_write(&self, stop: &CancellationToken) {
+        while !stop.is_cancelled()
+            && let Some(pause) = self.charge(QuotaKind::Produce, 0)
+        {
+            self.0.wait(async { stop.run_until_cancelled(tokio::time::sleep(pause)).await });
+        }
+    }
+
+    fn charge(&self, kind: QuotaKind, bytes: u64) -> Option<Duration> {
+        let Quota(request) = self;
+        let user = request.viewer.user().filter(|_| request.viewer.is_limited())?;
+        request.services().quotas.record(kind, ClientIdentity { user, client_id: CLIENT_ID }, bytes, request.now())
+    }
+}
