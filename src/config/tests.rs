@@ -225,7 +225,8 @@ fn kafka_names_work_with_and_without_quotes() {
 fn errors_in_a_file_have_a_location() {
     let message = |text: &str| from_file(text).unwrap_err();
     assert_eq!(message("[node]\nidd = 1"), "klamm.toml:2:1: unknown key in [node] 'idd': did you mean 'id'?");
-    assert_eq!(message("[topic]"), "klamm.toml:1:2: unknown section 'topic': did you mean 'topics'?");
+    assert_eq!(message("[topicss]"), "klamm.toml:1:2: unknown section 'topicss': did you mean 'topics'?");
+    assert!(message("[topic]\npartitions = 3").ends_with("or [topics] for the defaults"));
     assert_eq!(
         message("[[listener]]\nbind = \"a:1\"\n  adverised = \"\""),
         "klamm.toml:3:3: unknown key in [[listener]] 'adverised': did you mean 'advertised'?"

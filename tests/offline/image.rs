@@ -273,7 +273,7 @@ fn an_ordinary_compose_file_gets_its_topics_and_no_warning() {
         run.envs(variables.map(|(name, value)| (format!("KAFKA_{name}"), value)));
         run.env("KAFKA_CREATE_TOPICS", "orders:3:1:compact").env("KLAMM_ADMIN_LISTEN", "");
         let (broker, _) = Broker::start_by(root, run);
-        let shell = Shell::new(&broker.address().replace("0.0.0.0", "127.0.0.1"));
+        let shell = Shell::new(broker.address());
         assert!(shell.output("klamm topic describe orders").contains("compact"));
         // The limit of descriptors depends on the machine.
         assert!(

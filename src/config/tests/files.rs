@@ -172,5 +172,5 @@ fn settings_that_do_not_fit_a_standalone_broker_cause_warnings() {
     assert_eq!(messages(&["log.retention.hours=24", "log.roll.hours=24"]), [] as [&str; 0]);
     assert_eq!(messages(&["log.segment.bytes=1048576"]), [] as [&str; 0], "Kafka's default fits but for twelve bytes");
     assert_eq!(messages(&["offsets.topic.replication.factor=1"]), [] as [&str; 0], "a single broker does this anyway");
-    assert_eq!(messages(&["offsets.topic.replication.factor=2"]).len(), 1);
+    assert_eq!(from_overrides(&["offsets.topic.replication.factor=2"]).unwrap().notes.len(), 1);
 }
