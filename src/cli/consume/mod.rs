@@ -226,6 +226,7 @@ impl Printer {
             None if format.is_plain() && io::stdout().is_terminal() => Schemas::Label,
             None => Schemas::NoRegistry,
         };
+        let cluster = matches!(schemas, Schemas::Label | Schemas::NoRegistry).then(|| Box::new(settings.clone()));
         let escapes = !arguments.raw && io::stdout().is_terminal();
         let null = if arguments.null { "NULL" } else { "" };
         Ok(Printer {
@@ -240,6 +241,7 @@ impl Printer {
                 mismatches: 0,
                 null,
                 schemas,
+                cluster,
                 escapes,
                 warned: HashSet::new(),
             },

@@ -7,8 +7,10 @@
 
 use super::columns::Columns;
 use super::field_types::FieldTypes;
+use crate::client::Settings;
 use crate::output::format::{DecodedFields, Format, PrintedRecord};
 use crate::record::RecordView;
+use crate::schema::built_in_registry;
 use crate::tools::filter::{Filter, Mismatch, MissingFields};
 use crate::tools::primitive::guess;
 use crate::tools::schema::{
@@ -45,6 +47,8 @@ pub struct Renderer {
     pub(super) mismatches: usize,
     pub(crate) null: &'static str,
     pub schemas: Schemas,
+    /// The cluster whose registry the first record with a schema looks for.
+    pub(super) cluster: Option<Box<Settings>>,
     /// Whether control characters in records are escaped.
     pub(super) escapes: bool,
     /// The schemas that a warning has named.
@@ -147,9 +151,16 @@ impl Renderer {
         part: Part,
         field: Option<&[u8]>,
     ) -> Result<Option<Decoded>, Failure> {
-        let Schemas::Decode(registry) = &self.schemas else { return Ok(None) };
         let tagged = field.and_then(|bytes| Tagged::find(part, bytes, shown.record.headers));
         let Some(tagged) = tagged else { return Ok(None) };
+        if let Some(settings) = self.cluster.take()
+            && let Some(registry) = built_in_registry(&settings)?
+            // Without subjects, the records are those of another registry, or only look as if they had a schema.
+            && registry.call("GET", "/subjects?deleted=true&limit=1", "")?.get(0).is_some()
+        {
+            self.schemas = Schemas::Decode(Box::new(registry));
+        }
+        let Schemas::Decode(registry) = &self.schemas else { return Ok(None) };
         match registry.decode_tagged(&tagged, Some(part.subject(shown.topic))) {
             Ok(decoded) => Ok(Some(decoded)),
             Err(error @ schema::Error::Unavailable { .. }) => Err(error.into()),
