@@ -128,7 +128,7 @@ impl Registry {
         let Call { request: RestRequest { method, target, .. }, viewer } = &**call;
         match writing::append(&self.services, snapshot.position, records).await? {
             Appended::Committed => {
-                info!(principal = %viewer.principal(), peer = %viewer.peer, method, target, "changed the schema registry");
+                info!(principal = %viewer.principal(), peer = %viewer.peer, operation = method, path = target, "changed the schema registry");
                 // So that this broker can serve the new id even if the leader fails next.
                 let _ = self.reader.catch_up().await;
                 Ok(Ok(body))

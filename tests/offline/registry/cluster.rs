@@ -3,9 +3,9 @@
 use super::labelled;
 use crate::support::built_in_registry::BuiltIn;
 use crate::support::cluster::{Cluster, concurrently};
-use crate::support::files::directory::topic;
 use crate::support::nodes::{COMBINED_SETTINGS, partitions, wait_until_in_sync};
 use crate::support::random::Random;
+use crate::support::requests::{Topic, topic_name};
 use crate::support::{rounds, wait_until};
 use parking_lot::Mutex;
 use rustix::process::Signal;
@@ -42,7 +42,7 @@ fn no_id_is_given_out_twice_and_no_schema_is_lost_under_kills_and_pauses() {
     let mut random = Random::seeded();
     let mut disturb = || {
         (0..10).for_each(|_| wait_for_more());
-        let schemas = topic(&mut nodes[0].client(), "_schemas");
+        let schemas = Topic { name: topic_name("_schemas"), id: Default::default() };
         wait_until_in_sync(&nodes[0], &schemas, 3);
         let leader = partitions(&mut nodes[0].client(), &schemas)[0].leader_id.0 as usize - 1;
         let kind = random.below(4);
