@@ -18,6 +18,12 @@ impl AbortedRecords {
         AbortedRecords(records)
     }
 
+    /// Whether fetches still list the transaction of this marker as aborted.
+    pub(super) fn end_at(&self, marker: &BatchInfo) -> bool {
+        let ranges = self.0.get(&marker.producer_id);
+        ranges.is_some_and(|ranges| ranges.binary_search_by_key(&marker.base_offset, |(_, last)| *last).is_ok())
+    }
+
     /// Whether the records of a batch were aborted.
     pub(super) fn contain(&self, batch: &BatchInfo) -> bool {
         if !batch.attributes.is_transactional() || batch.attributes.is_control() {

@@ -56,6 +56,8 @@ impl CleaningRules {
             // A transaction with remaining records keeps its marker, for `read_committed` consumers.
             return match scratch.in_transaction.remove(&info.producer_id) {
                 true => Ok(Compacted::Whole),
+                // A copied marker can have expired before its first round here.
+                false if is_expired && self.aborted.end_at(info) => Ok(Compacted::Whole),
                 false if loses_tombstones || info.record_count == 0 => Ok(Compacted::Nothing),
                 false => compact(batch, Some(self.delete_horizon), &[RecordAction::RetainTombstone]),
             };

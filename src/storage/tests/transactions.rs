@@ -3,12 +3,14 @@
 use super::compaction::{LIMITS, clean};
 use super::*;
 use crate::TransactionRole;
-use crate::record::{BatchView, EndMarker, TransactionEnd, emptied};
+use crate::record::{BatchView, Compacted, EndMarker, RecordAction, TransactionEnd, compact, emptied};
 use crate::verify::{Finding, Severity, Verifier, VerifierEvent};
 use proptest::prelude::*;
 use std::collections::{BTreeMap, HashSet};
 
 const EPOCH: ProducerEpoch = ProducerEpoch(0);
+/// The markers of this producer arrive expired, as those that a replica or a mirror copies from a cleaned log.
+const COPIED: i64 = 3;
 
 #[derive(Clone, Debug)]
 enum Step {
@@ -157,7 +159,13 @@ fn end(log: &Log, producer: i64, end: TransactionEnd) {
         coordinator_epoch: log.positions().log_end.offset.0 as i32,
         needs_new_epoch: false,
     };
-    put(log, &marker.build(NOW), TransactionRole::Marker(marker));
+    let mut bytes = marker.build(NOW);
+    if producer == COPIED && log.config().compaction.is_some() {
+        let cleaned = compact(&BatchView::parse(&bytes).unwrap(), Some(NOW), &[RecordAction::RetainTombstone]);
+        let Ok(Compacted::Part(expired, _)) = cleaned else { panic!("the marker got no delete horizon") };
+        bytes = Bytes::copy_from_slice(&expired);
+    }
+    put(log, &bytes, TransactionRole::Marker(marker));
 }
 
 /// The offsets at which `klamm log verify` reports problems in transaction indexes.
