@@ -63,6 +63,9 @@ pub(super) async fn run(cluster: &Cluster, arguments: &Arguments, output: Output
         let changes: Vec<_> = pending.iter().map(|topic| (topic.clone(), new_state(MirrorState::Promoting))).collect();
         cluster.admin().alter_all_topics(&changes).await?;
         if !wait_until_complete(cluster, arguments, &pending).await? {
+            if let Ok(status) = find(cluster, &arguments.mirror).await {
+                name_groups(&status, &[]);
+            }
             eprintln!(
                 "klamm: nothing was promoted. Run the command again, add --force, or cancel it with `klamm mirror resume {}`",
                 printable(&arguments.mirror)
@@ -132,7 +135,9 @@ fn name_groups(status: &MirrorStatus, topics: &[String]) {
                 "klamm: group {} still has members at the source, which get no new records. Move them",
                 printable(id)
             );
-        } else if group.is_left_behind || (group.state == GroupState::Behind && !group.is_unknown) {
+        } else if group.is_left_behind
+            || (group.state != GroupState::Copied && !group.is_unknown && !group.remarks.is_empty())
+        {
             eprintln!("klamm: group {}: {}", printable(id), printable(group.remarks.join("; ")));
         }
     }

@@ -3,11 +3,13 @@
 use super::{Admin, by_topic, follow_moves, is_transient};
 use crate::types::GroupId;
 use crate::wire::ErrorCode;
-use crate::{Destination, Error, Partition, Refused, check, text};
+use crate::{Destination, Error, Partition, Refused, check, text, topic_name};
 use futures_util::future::join_all;
 use kafka_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use kafka_protocol::messages::offset_delete_request::{OffsetDeleteRequestPartition, OffsetDeleteRequestTopic};
-use kafka_protocol::messages::offset_fetch_request::{OffsetFetchRequestGroup, OffsetFetchRequestTopic};
+use kafka_protocol::messages::offset_fetch_request::{
+    OffsetFetchRequestGroup, OffsetFetchRequestTopic, OffsetFetchRequestTopics,
+};
 use kafka_protocol::messages::{self, OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest};
 use kafka_protocol::protocol::StrBytes;
 use std::collections::{BTreeMap, HashMap};
@@ -78,8 +80,28 @@ impl Admin {
     }
 
     /// The topics in which an open transaction may replace a committed offset of a group.
-    pub async fn unstable_topics(&self, coordinator: i32, group: &str) -> Result<Vec<String>, Error> {
-        let request = |version| fetch_request(&[group.into()], version).with_require_stable(true);
+    ///
+    /// A first offset is found only if its topic is `named`, with its number of partitions.
+    pub async fn unstable_topics(
+        &self,
+        coordinator: i32,
+        group: &str,
+        named: Option<&[(&str, i32)]>,
+    ) -> Result<Vec<String>, Error> {
+        let request = |version| {
+            let mut request = fetch_request(&[group.into()], version).with_require_stable(true);
+            let named = named.map(|all| all.iter().map(|(name, count)| (topic_name(name), Vec::from_iter(0..*count))));
+            if let Some(group) = request.groups.first_mut() {
+                let topic =
+                    |(name, all)| OffsetFetchRequestTopics::default().with_name(name).with_partition_indexes(all);
+                group.topics = named.map(|all| all.map(topic).collect());
+            } else {
+                let topic =
+                    |(name, all)| OffsetFetchRequestTopic::default().with_name(name).with_partition_indexes(all);
+                request.topics = named.map(|all| all.map(topic).collect());
+            }
+            request
+        };
         let response = self.ask(Destination::Broker(coordinator), request).await?;
         check(
             response.groups.first().map_or(response.error_code, |one| one.error_code),

@@ -119,3 +119,15 @@ fn a_group_with_an_offset_that_the_source_has_dropped_is_not_copied() {
     pair.here.output("klamm group delete billing -y");
     wait_for_row(&pair.here, "groups", &json!({"state": "copied"}));
 }
+
+#[test]
+fn a_promotion_waits_for_an_offset_that_the_source_has_dropped() {
+    let commands = "for t in orders bills; do seq 3 | klamm produce $t; klamm group seek g -t $t --to 2 -y; done";
+    let mut pair = Pair::start(commands, "");
+    for offset in ["orders,0,2", "bills,0,2"] {
+        wait_for_output(&pair.here, "klamm group export g", offset);
+    }
+    pair.while_target_is_down("klamm group offset-delete g -t bills -y");
+    pair.here.fails("klamm mirror promote prod --timeout 8s", 1, "offset-delete");
+    pair.here.output("klamm group offset-delete g -t bills -y && klamm mirror promote prod");
+}

@@ -269,6 +269,9 @@ fn a_transaction_whose_marker_the_source_has_compacted_does_not_join_the_next_on
             pair.there.output("echo k:filler | klamm produce orders -K :");
             batches(&fetch(&mut client, 12, &orders(), 0, 1))[0].base_offset == if is_committed { 2 } else { 3 }
         });
+        if is_resumed {
+            pair.there.output(&format!("klamm topic alter orders delete.retention.ms={}", i64::MAX / 2));
+        }
         pair.target.restart();
         wait_for_row(&pair.here, "topics", &json!({"state": "copying", "lag": 0}));
         let expected = if is_committed { "first\nsecond\n" } else { "second\n" };

@@ -1,8 +1,8 @@
 //! Ends the transactions whose markers compaction has removed at the source before they were copied.
 //!
 //! A cleaner removes a marker only after all batches of its transaction. So if the source still has one of them after a fetch, that fetch
-//! has missed no marker. Otherwise, each value here was aborted or overwritten, and an abort gives readers the source's state. A tombstone
-//! may instead have been committed and have expired, so the topic stops.
+//! has missed no marker. Otherwise, each value here was aborted or overwritten, and an abort gives readers the source's state. An old
+//! tombstone may instead have been committed and have expired, so the topic stops.
 
 use super::partition_copy::{Interruption, PartitionCopy};
 use crate::client::admin::{BatchRead, fetch_request, partition_key};
@@ -22,11 +22,17 @@ const FETCH_BYTES: i32 = 256 << 10;
 pub(super) async fn restore(link: &Link, copy: &PartitionCopy, records: &[u8]) -> Result<Vec<u8>, Interruption> {
     let headers = Vec::from_iter(BatchView::parse_all(records).map(|batch| *batch.info()));
     let mut removed = Vec::new();
-    for producer in copy.old_transactions(link.local.now()) {
+    let (now, is_compacted) = (link.local.now(), copy.partition.config().compaction.is_some());
+    for producer in copy.partition.producers().into_iter().filter(|one| one.transaction_start.is_some()) {
+        // Where an abort does no harm, it depends on no clock and no setting of the source.
+        let is_old = copy.is_old(&producer, now);
+        if !is_old && (!is_compacted || copy.mirrored.keeps_records) {
+            continue;
+        }
         let Some(deadline) = deadline(records, copy.end(), producer.id) else { continue };
         if is_removed(link, copy, &producer).await? {
             // Without compaction, the copy is to keep overwritten values.
-            if copy.partition.config().compaction.is_none() || has_tombstone(link, copy, &producer).await? {
+            if !is_compacted || (is_old && has_tombstone(link, copy, &producer).await?) {
                 return Err(StopCause::MissedMarker(copy.end()).into());
             }
             removed.push((deadline, producer));
@@ -41,6 +47,9 @@ pub(super) async fn restore(link: &Link, copy: &PartitionCopy, records: &[u8]) -
             .find(|one| one.base_offset == *deadline && one.attributes.is_control() && one.record_count == 0);
         let offset =
             emptied.map(|marker| marker.base_offset).or_else(|| free.next().filter(|offset| offset < deadline));
+        if offset.is_none() && !copy.is_old(producer, now) {
+            continue;
+        }
         aborts.insert(offset.ok_or(StopCause::MissedMarker(copy.end()))?, abort_marker(producer));
     }
     Ok(merge(records, &aborts, copy))

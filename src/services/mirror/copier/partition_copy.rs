@@ -297,19 +297,15 @@ impl PartitionCopy {
             return Err(StopCause::MissedTombstones(end));
         }
         let has_emptied = || BatchView::parse_all(&batches.bytes).any(|batch| batch.info().record_count == 0);
-        let may_lack_markers = at == end && (has_gaps || has_emptied()) && !self.old_transactions(now).is_empty();
+        let may_lack_markers = at == end && (has_gaps || has_emptied()) && self.has_open_transaction();
         Ok(Some(Append { at, batches, has_gaps, may_lack_markers }))
     }
 
-    /// The producers whose open transactions may have ended so long ago that the source's cleaner has removed their markers.
-    pub(super) fn old_transactions(&self, now: TimestampMs) -> Vec<ActiveProducer> {
-        // `klamm mirror resume` resets the time since the last sync, but not the age of the records.
-        let age_ms =
-            |producer: &ActiveProducer| self.unsynced_ms(now).max(now.0.saturating_sub(producer.last_timestamp.0));
-        let mut producers = self.partition.producers();
-        producers
-            .retain(|one| one.transaction_start.is_some() && Some(age_ms(one)) > self.mirrored.marker_retention_ms);
-        producers
+    /// Whether a producer's transaction may have ended so long ago that its tombstones have expired at the source.
+    pub(super) fn is_old(&self, producer: &ActiveProducer, now: TimestampMs) -> bool {
+        // `klamm mirror resume` resets the time since the last sync, but not the age of the records. A wrong clock proves no youth.
+        let age_ms = now.0.saturating_sub(producer.last_timestamp.0).saturating_abs();
+        Some(age_ms.max(self.unsynced_ms(now))) > self.mirrored.marker_retention_ms
     }
 
     /// The leader epoch for a batch that the mirror builds.

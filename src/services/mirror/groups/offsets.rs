@@ -56,8 +56,10 @@ impl Round<'_> {
                 && self.state(&partition.0).is_some_and(MirrorState::is_copying)
         };
         compared.behind = present.iter().find(is_stale).map(|((topic, index), _)| {
-            format!("the source no longer has its offset in {topic}-{index}. Delete the group here, so that it is copied again")
+            format!("the source no longer has its offset in {topic}-{index}. Delete it here with `klamm group offset-delete`")
         });
+        compared.is_awaited =
+            present.iter().filter(is_stale).any(|((topic, _), _)| self.state(topic) == Some(MirrorState::Promoting));
         let mut wanted = Commits::new();
         for (partition, (offset, metadata)) in offsets {
             let here = present.get(&partition).copied();

@@ -86,10 +86,13 @@ impl SourceGroup {
     /// Makes its offsets unknown while a transaction is about to change one in these topics.
     async fn check_pending(&mut self, source: &Admin, broker: i32, topics: &BTreeMap<String, LocalTopic>) {
         let has_offsets = self.offsets.iter().flat_map(Commits::keys).any(|(topic, _)| topics.contains_key(topic));
-        if self.is_share_group || !has_offsets {
+        let is_new = self.offsets.as_ref().is_ok_and(Commits::is_empty);
+        if self.is_share_group || !(has_offsets || is_new) {
             return;
         }
-        match source.unstable_topics(broker, self.id.as_str()).await {
+        let sizes = topics.iter().map(|(name, local)| (name.as_str(), local.topic.partition_count()));
+        let named = is_new.then(|| Vec::from_iter(sizes));
+        match source.unstable_topics(broker, self.id.as_str(), named.as_deref()).await {
             Ok(unstable) if !unstable.iter().any(|topic| topics.contains_key(topic)) => {}
             Ok(_) => self.offsets = Err(Error::Usage(format!("group {} has offsets in an open transaction", self.id))),
             Err(error) => self.offsets = Err(error),
