@@ -6,7 +6,7 @@ use crate::formats::{Budget, Parsed};
 use crate::records::{Content, Reference};
 use crate::state::Version;
 use crate::subject::Subject;
-use std::collections::HashSet;
+use std::collections::HashMap;
 
 /// For one schema, directly and indirectly. The decoder has the same limits.
 const REFERENCES_MAX: usize = 100;
@@ -14,7 +14,8 @@ const TEXT_BYTES_MAX: usize = 8 << 20;
 
 #[derive(Default)]
 struct Collected<'a> {
-    names: HashSet<&'a str>,
+    /// Each with its subject.
+    names: HashMap<&'a str, &'a Subject>,
     /// Each name with its text, after those that it refers to.
     texts: Vec<(String, String)>,
     bytes: usize,
@@ -58,7 +59,14 @@ impl<'a> Call<'a> {
     fn collect<'c>(&'c self, content: &'c Content, context: &str, all: &mut Collected<'c>) -> Result<(), Error> {
         for reference in &content.references {
             let Version { subject, value, .. } = self.target(reference, context)?;
-            if !all.names.insert(&reference.name) {
+            if let Some(other) = all.names.insert(&reference.name, subject) {
+                // The names of Avro and Protobuf mean the same in each file.
+                if other != subject && content.format() == "JSON" {
+                    let name = &reference.name;
+                    return Err(Error::InvalidSchema(format!(
+                        "the reference {name} means both '{other}' and '{subject}'. Rename one"
+                    )));
+                }
                 continue;
             }
             all.bytes += value.content.schema.len();

@@ -12,6 +12,8 @@ const MODES: [&str; 4] = ["READWRITE", "READONLY", "READONLY_OVERRIDE", "IMPORT"
 const POLICIES: [&str; 2] = ["STRICT", "LENIENT"];
 /// They would add rules or metadata to new schemas.
 const UNSUPPORTED: [&str; 4] = ["defaultMetadata", "overrideMetadata", "defaultRuleSet", "overrideRuleSet"];
+/// Clients send them unasked.
+const IGNORED: [&str; 4] = ["validateFields", "validateRules", "validateNewSchemas", "aliasForDeks"];
 
 impl Call<'_> {
     pub(super) fn settings(&self, kind: Setting, scope: &Subject) -> Result<Decision, Error> {
@@ -89,7 +91,9 @@ impl Call<'_> {
                 name if UNSUPPORTED.contains(&name) => {
                     return Err(invalid("is not supported. Send it with each schema"));
                 }
-                _ => {}
+                "normalize" | "alias" | "compatibilityGroup" => {}
+                name if IGNORED.contains(&name) => {}
+                _ => return Err(invalid("is unknown. The level is called compatibility")),
             }
         }
         Ok(changes)

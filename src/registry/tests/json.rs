@@ -31,6 +31,29 @@ fn the_reader_must_accept_all_that_the_writer_does() {
             ("", r#""required":["a"],"properties":{"a":{"default":1}}"#, ""),
             (r#""items":{"type":"number"}"#, r#""items":[{"type":"integer"}]"#, "At /items"),
             (r#""not":{"type":"number"}"#, r#""not":{"type":"integer"}"#, ""),
+            (r#""maximum":9223372036854775807"#, r#""maximum":9223372036854775708"#, "`maximum`"),
+            (r#""anyOf":[{},{}]"#, r#""oneOf":[{},{}]"#, "`oneOf`"),
+            (r#""properties":{"a":{}},"unevaluatedProperties":false"#, r#""unevaluatedProperties":false"#, "At /a"),
+            (
+                r#""unevaluatedProperties":false"#,
+                r#""properties":{"a":{"type":"null"}},"unevaluatedProperties":false"#,
+                "",
+            ),
+            (
+                r#""properties":{"a":{}},"additionalProperties":false"#,
+                r#""properties":{"a":{}},"patternProperties":{"a":false}"#,
+                "At /a",
+            ),
+            (
+                r#""patternProperties":{"^(?!x)":{}},"additionalProperties":false"#,
+                r#""properties":{"a":false}"#,
+                "At /a",
+            ),
+            (
+                r#""patternProperties":{"\\w{1,32}":{}},"additionalProperties":false"#,
+                r#""properties":{"a":false}"#,
+                "At /a",
+            ),
             (tree, &tree.replace("integer", "number"), ""),
             (tree, &tree.replace("integer", "string"), "/v: only the writer allows the type integer"),
         ],
@@ -72,4 +95,21 @@ fn a_check_with_too_many_steps_is_refused() {
     let mut registry = Registry::default();
     registry.register("s", "JSON", branches(5000));
     assert_error(&registry.register("s", "JSON", branches(5001)), 42209, "steps");
+}
+
+#[test]
+fn references_with_the_same_file_name_are_told_apart() {
+    let mut registry = Registry::default();
+    let schema = json!({"$ref": "../a/t.json"}).to_string();
+    let responses = [("number", "b/t.json"), ("string", "b/t.json"), ("null", "a/t.json")].map(|(kind, other)| {
+        registry.register(kind, "JSON", json!({"type": kind}));
+        let references = [("a/t.json", kind), (other, "number")]
+            .map(|(name, subject)| json!({"name": name, "subject": subject, "version": 1}));
+        registry.send(
+            "POST /subjects/s/versions",
+            &json!({"schemaType": "JSON", "schema": schema, "references": references}),
+        )
+    });
+    assert_error(&responses[1], 409, "the type integer");
+    assert_error(&responses[2], 42201, "means both");
 }

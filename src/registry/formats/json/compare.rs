@@ -7,7 +7,7 @@ use super::limits::{self, can_have, stricter};
 use super::{ANYTHING, Node, Schema, Targets, one_or_many};
 use crate::formats::{Rules, Verdict, refuse, within};
 use indexmap::IndexSet;
-use regex::RegexBuilder;
+use regex::bytes::RegexBuilder;
 use serde_json::Value;
 use std::collections::HashSet;
 
@@ -42,6 +42,12 @@ pub(in crate::formats) fn can_read(reader: &Schema, writer: &Schema, rules: Rule
 
 impl<'a> Comparison<'a> {
     fn compare(&mut self, reader: Node<'a>, writer: Node<'a>) -> Verdict {
+        let choices = |node: Node<'_>| ["anyOf", "oneOf"].map(|keyword| node.value[keyword].get(1).is_some());
+        if choices(writer) == [true, false] && choices(reader) == [false, true] {
+            // It refuses a value that fits two branches.
+            self.rules.budget.spend(1);
+            return stricter("oneOf");
+        }
         let count = self.assumed.len();
         if !self.rules.budget.spend(1) || *reader.value == true || !self.assumed.insert((reader.value, writer.value)) {
             return Ok(());
@@ -68,8 +74,9 @@ impl<'a> Comparison<'a> {
                 let choices = ["anyOf", "oneOf"].into_iter().filter(|keyword| node.value[keyword].is_array());
                 all.extend(choices.map(|keyword| Condition::Choice(node, keyword)));
                 pending.extend(node.list("allOf"));
-                pending
-                    .extend(node.value["$ref"].as_str().and_then(|address| self.targets[side].resolve(node, address)));
+                let address =
+                    node.value["$ref"].as_str().filter(|address| self.rules.budget.read(address.len()).is_ok());
+                pending.extend(address.and_then(|address| self.targets[side].resolve(node, address)));
             }
         }
         if all.is_empty() {
@@ -141,22 +148,20 @@ impl<'a> Comparison<'a> {
             within(name, verdict)?;
         }
         for (name, written) in writer.members("properties") {
-            if self.rules.budget.spend(1) && reader.value["properties"].get(name).is_none() && !self.rules.is_lenient {
-                let verdict = self.compare(self.other_property(reader, name), written).or_else(|_| {
+            if self.rules.budget.spend(1) {
+                let verdict = self.compare_by_patterns(reader, writer, name, written).or_else(|_| {
                     refuse("the reader refuses this property. Keep it in both schemas, or set the subject's compatibilityPolicy to LENIENT")
                 });
                 within(name, verdict)?;
             }
         }
         let for_pattern = |node: Node<'a>, pattern: &str| {
-            node.value["patternProperties"]
-                .get(pattern)
-                .map_or(node.child("additionalProperties"), |value| node.with(value))
+            node.value["patternProperties"].get(pattern).map_or(node.others(), |value| node.with(value))
         };
         for (pattern, _) in reader.members("patternProperties").chain(writer.members("patternProperties")) {
             within(pattern, self.compare(for_pattern(reader, pattern), for_pattern(writer, pattern)))?;
         }
-        let others = self.compare(reader.child("additionalProperties"), writer.child("additionalProperties"));
+        let others = self.compare(reader.others(), writer.others());
         if reader.value["additionalProperties"] == false {
             others.or_else(|_| stricter("additionalProperties"))
         } else {
@@ -164,22 +169,46 @@ impl<'a> Comparison<'a> {
         }
     }
 
-    /// The schema of a property that is not in `properties`.
-    fn other_property(&self, schema: Node<'a>, name: &str) -> Node<'a> {
-        let mut patterns = schema
-            .members("patternProperties")
-            .take_while(|(pattern, _)| self.rules.budget.spend(STEPS_PER_REGEX + pattern.len()));
-        let matches = |pattern| {
-            RegexBuilder::new(pattern).size_limit(REGEX_BYTES_MAX).build().is_ok_and(|regex| regex.is_match(name))
-        };
-        patterns.find(|(pattern, _)| matches(pattern)).map_or(schema.child("additionalProperties"), |(_, found)| found)
+    /// What is known about a property that is not in the writer's `properties`.
+    fn other_property(&self, writer: Node<'a>, name: &str) -> Node<'a> {
+        let found =
+            writer.members("patternProperties").find_map(|(pattern, schema)| match self.matches(pattern, name) {
+                Some(is_match) => is_match.then_some(schema),
+                None => Some(writer.with(&ANYTHING)),
+            });
+        found.unwrap_or(writer.others())
+    }
+
+    /// Compares a property of the writer with all that the reader demands of it outside its `properties`.
+    fn compare_by_patterns(&mut self, reader: Node<'a>, writer: Node<'a>, name: &str, written: Node<'a>) -> Verdict {
+        let mut is_covered = self.rules.is_lenient || reader.value["properties"].get(name).is_some();
+        let budget = self.rules.budget;
+        for (pattern, read) in reader.members("patternProperties").take_while(|_| budget.spend(1)) {
+            let is_new = writer.value["patternProperties"].get(pattern).is_none();
+            let is_match = if is_new || !is_covered { self.matches(pattern, name) } else { None };
+            is_covered |= is_match == Some(true);
+            if is_new && is_match != Some(false) {
+                self.compare(read, written)?;
+            }
+        }
+        if is_covered { Ok(()) } else { self.compare(reader.others(), written) }
+    }
+
+    /// `None` if that is unknown, as with a lookahead.
+    fn matches(&self, pattern: &str, name: &str) -> Option<bool> {
+        self.rules.budget.spend(STEPS_PER_REGEX + pattern.len() + name.len()).then_some(())?;
+        // Classes of Unicode make a pattern much larger.
+        let regex = RegexBuilder::new(pattern).unicode(!name.is_ascii()).size_limit(REGEX_BYTES_MAX).build().ok()?;
+        Some(regex.is_match(name.as_bytes()))
     }
 
     fn compare_requirements(&mut self, reader: Node<'a>, writer: Node<'a>) -> Verdict {
         let budget = self.rules.budget;
         let missing = |needed: &'a Value, present: &Value| {
             let present: HashSet<_> = one_or_many(present).iter().filter_map(Value::as_str).collect();
+            let names = one_or_many(needed).iter().filter_map(Value::as_str).chain(present.iter().copied());
             budget.spend(present.len() + one_or_many(needed).len());
+            let _ = budget.read(names.map(str::len).sum());
             Vec::from_iter(one_or_many(needed).iter().filter_map(Value::as_str).filter(|name| !present.contains(name)))
         };
         let lacks_default = |name: &&str| reader.value["properties"][name].get("default").is_none();

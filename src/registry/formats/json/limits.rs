@@ -85,7 +85,7 @@ fn constants(schema: &Value) -> Option<&[Value]> {
 }
 
 /// A value that is higher for a stricter bound, with whether the bound is exclusive.
-fn tightness(schema: &Value, keyword: &str) -> Option<(f64, bool)> {
+fn tightness(schema: &Value, keyword: &str) -> Option<((f64, i128), bool)> {
     let sign = if keyword.starts_with("min") { 1.0 } else { -1.0 };
     let exclusive = match keyword {
         "minimum" => &schema["exclusiveMinimum"],
@@ -94,8 +94,13 @@ fn tightness(schema: &Value, keyword: &str) -> Option<(f64, bool)> {
         _ if sign > 0.0 && schema[keyword] == 0 => return None,
         _ => &Value::Null,
     };
+    // The integer tells apart what a double cannot.
+    let exact = |bound: &Value| {
+        let rounded = sign * bound.as_f64()?;
+        Some((rounded, bound.as_number()?.as_i128().map_or(rounded as i128, |whole| sign as i128 * whole)))
+    };
     // In draft 4, `exclusive` is a flag of the other bound.
-    let inclusive = schema[keyword].as_f64().map(|bound| (sign * bound, *exclusive == true));
-    let exclusive = exclusive.as_f64().map(|bound| (sign * bound, true));
+    let inclusive = exact(&schema[keyword]).map(|bound| (bound, *exclusive == true));
+    let exclusive = exact(exclusive).map(|bound| (bound, true));
     if exclusive > inclusive { exclusive } else { inclusive }
 }

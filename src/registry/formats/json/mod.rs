@@ -34,6 +34,7 @@ const WITH_SCHEMAS: [&str; 15] = [
 ];
 /// The keywords whose value has a schema for each name.
 const WITH_NAMES: [&str; 5] = ["properties", "patternProperties", "dependentSchemas", "definitions", "$defs"];
+const FOLDERS_MAX: usize = 8;
 static ANYTHING: Value = Value::Bool(true);
 
 pub(crate) struct Schema {
@@ -53,8 +54,8 @@ struct Node<'a> {
 /// What a `$ref` can name: documents, and schemas with an `$id` or an `$anchor`.
 struct Targets<'a> {
     by_name: HashMap<&'a str, Node<'a>>,
-    /// By the last part of each name, for relative addresses.
-    by_file: HashMap<&'a str, Node<'a>>,
+    /// By the last parts of each name, for relative addresses.
+    by_ending: HashMap<&'a str, Node<'a>>,
     /// By the address of their root.
     anchors: HashMap<(*const Value, &'a str), Node<'a>>,
 }
@@ -107,7 +108,7 @@ impl Schema {
         }
         named.extend(roots);
         Targets {
-            by_file: named.iter().map(|(name, node)| (file_name(name), *node)).collect(),
+            by_ending: named.iter().flat_map(|(name, node)| endings(name).map(|ending| (ending, *node))).collect(),
             by_name: named.into_iter().collect(),
             anchors,
         }
@@ -124,6 +125,13 @@ impl<'a> Node<'a> {
     /// The schema of a keyword. A missing one accepts anything.
     fn child(self, keyword: &str) -> Node<'a> {
         self.with(self.value.get(keyword).unwrap_or(&ANYTHING))
+    }
+
+    /// The schema of the properties that no name and no pattern covers.
+    fn others(self) -> Node<'a> {
+        let evaluating = ["additionalProperties", "$ref", "allOf", "anyOf", "oneOf", "if", "dependentSchemas"];
+        let evaluates_more = evaluating.iter().any(|keyword| self.value.get(keyword).is_some());
+        self.child(if evaluates_more { "additionalProperties" } else { "unevaluatedProperties" })
     }
 
     fn list(self, keyword: &str) -> impl Iterator<Item = Node<'a>> + use<'a> {
@@ -167,7 +175,11 @@ impl<'a> Targets<'a> {
         }
         let document = match name {
             "" => from.with(from.root),
-            name => *self.by_name.get(name).or(self.by_name.get(address)).or(self.by_file.get(file_name(name)))?,
+            name => {
+                let exact =
+                    [name, address, name.trim_start_matches("./")].into_iter().find_map(|one| self.by_name.get(one));
+                *exact.or_else(|| endings(name).filter_map(|ending| self.by_ending.get(ending)).last())?
+            }
         };
         let pointed = document.value.pointer(&percent_decode_str(fragment).decode_utf8_lossy());
         pointed
@@ -176,8 +188,10 @@ impl<'a> Targets<'a> {
     }
 }
 
-fn file_name(address: &str) -> &str {
-    address.trim_end_matches('/').rsplit('/').next().unwrap_or(address)
+/// The name of the file, and then with more and more of its folders.
+fn endings(address: &str) -> impl Iterator<Item = &str> {
+    let path = address.trim_end_matches('/');
+    path.rmatch_indices('/').take(FOLDERS_MAX).map(|(at, _)| &path[at + 1..]).chain([path])
 }
 
 /// The items of a list, or a single value.
