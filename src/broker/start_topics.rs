@@ -7,7 +7,7 @@
 use super::Broker;
 use crate::kraft::controller::NewTopic;
 use crate::runtime::logging::warn;
-use crate::server::api::NodeContext;
+use crate::server::api::Handlers;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -20,14 +20,14 @@ const PAUSE_MAX: Duration = Duration::from_secs(60);
 type Missing = (NewTopic, String);
 
 impl Broker {
-    /// Tries once. In a cluster, further attempts follow in the background.
+    /// Tries once. In a cluster and with a mirror, further attempts follow in the background.
     pub(super) async fn create_start_topics(&self) {
         if self.services.broker.is_none() {
             return;
         }
         let topics = self.config.start_topics.iter().map(|topic| NewTopic::configured(topic, &self.config));
         let mut missing = create(&self.services, topics.collect()).await;
-        if missing.is_empty() || self.config.cluster.is_none() {
+        if missing.is_empty() || (self.config.cluster.is_none() && self.config.mirrors.is_empty()) {
             return report(&missing);
         }
         let services = self.services.clone();
@@ -45,12 +45,15 @@ impl Broker {
     }
 }
 
-async fn create(context: &NodeContext, topics: Vec<NewTopic>) -> Vec<Missing> {
+async fn create(context: &Handlers, topics: Vec<NewTopic>) -> Vec<Missing> {
     let mut missing = Vec::new();
     for topic in topics {
-        if context.image().topic(&topic.name).is_none()
-            && let Err(error) = context.create_topic(topic.clone()).await
-        {
+        if context.image().topic(&topic.name).is_some() {
+            continue;
+        }
+        if context.broker.as_ref().is_some_and(|services| services.mirrors.may_create(&topic.name)) {
+            missing.push((topic, "a mirror may copy it from its source".into()));
+        } else if let Err(error) = context.create_topic(topic.clone()).await {
             missing.push((topic, error));
         }
     }

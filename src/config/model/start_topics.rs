@@ -72,7 +72,9 @@ impl StartTopic {
     /// Finds the mistakes for which every cluster would refuse the topic.
     pub(crate) fn check(&self) -> Result<(), String> {
         let invalid = |reason: String| format!("topic {}: {reason}", self.name);
-        TopicName::new(&self.name).map_err(|error| invalid(error.to_string()))?;
+        if TopicName::new(&self.name).map_err(|error| invalid(error.to_string()))?.is_internal() {
+            return Err(invalid("it is internal, and its coordinator creates it. Remove it from the list".into()));
+        }
         if self.partitions.into_iter().chain(self.replication_factor.map(i32::from)).any(|count| count < 1) {
             return Err(invalid("partitions and replication must be at least 1".into()));
         }
@@ -111,6 +113,7 @@ mod tests {
         for (text, cause) in [
             ("a:many", "whole number"),
             ("a:0", "at least 1"),
+            ("__consumer_offsets:1:1", "internal"),
             ("a/b", "topic a/b"),
             ("a:1:1:tidy", POLICY),
             ("a:1:1:compact:x", "SETTING=VALUE"),

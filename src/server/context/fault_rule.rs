@@ -49,12 +49,14 @@ impl FaultRule {
     /// Applies only to requests with this topic. An error leaves their other topics alone.
     ///
     /// # Errors
-    /// The API is neither Produce nor Fetch.
+    /// The API is neither Produce nor Fetch, or no topic can have this name.
     pub fn topic(self, name: impl Into<String>) -> Result<FaultRule, String> {
         if !matches!(self.api, ApiKey::Produce | ApiKey::Fetch) {
             return Err(format!("topic works only with Produce and Fetch; for {}, name a client", self.api));
         }
-        Ok(FaultRule { topic: Some(name.into()), ..self })
+        let name = name.into();
+        crate::types::TopicName::new(&name).map_err(|error| error.to_string())?;
+        Ok(FaultRule { topic: Some(name), ..self })
     }
 
     /// Applies only to requests with this client id.
