@@ -414,7 +414,7 @@ pub fn command(data: &Path, overrides: &[&str]) -> Command {
     command_at("127.0.0.1:0", data, overrides)
 }
 
-fn command_at(address: &str, data: &Path, overrides: &[&str]) -> Command {
+pub fn command_at(address: &str, data: &Path, overrides: &[&str]) -> Command {
     let mut command = program();
     command.args(["serve", "--listen", address, "--data-dir"]).arg(data);
     for setting in overrides {

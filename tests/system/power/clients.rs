@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use kafka_protocol::messages::{DeleteTopicsRequest, GroupId, OffsetFetchRequest, TransactionalId};
 
 use crate::support::batch::{Batch, TRANSACTIONAL};
+use crate::support::built_in_registry::BuiltIn;
 use crate::support::random::Random;
 use crate::support::raw::Client;
 use crate::support::requests::{
@@ -26,7 +27,7 @@ pub trait Workload: Send {
     fn check(&mut self, client: &mut Client);
 }
 
-pub fn all(client: &mut Client) -> Vec<Box<dyn Workload>> {
+pub fn all(client: &mut Client, registry: BuiltIn) -> Vec<Box<dyn Workload>> {
     let compacted = [("cleanup.policy", "compact"), ("segment.ms", "100"), ("min.cleanable.dirty.ratio", "0")];
     let name = TransactionalId(new_name().0);
     vec![
@@ -45,6 +46,7 @@ pub fn all(client: &mut Client) -> Vec<Box<dyn Workload>> {
         }),
         Box::new(Table { topic: Topic::create(client, 1, &compacted), acknowledged: 0 }),
         Box::new(Recreated { topic: Topic::unknown(), exists: Some(false), records: 0..0 }),
+        Box::new(Schemas { registry, acknowledged: BTreeMap::new() }),
     ]
 }
 
@@ -132,6 +134,30 @@ impl Workload for Transfers {
         for number in 1..=self.next {
             let is_visible = found.contains(&number);
             assert_eq!(*self.outcomes.entry(number).or_insert(is_visible), is_visible, "transaction {number}");
+        }
+    }
+}
+
+/// New versions of one subject.
+struct Schemas {
+    registry: BuiltIn,
+    /// By id.
+    acknowledged: BTreeMap<i64, serde_json::Value>,
+}
+
+impl Workload for Schemas {
+    fn step(&mut self, _: &mut Client, random: &mut Random) -> Option<()> {
+        let response =
+            self.registry.register("orders-value", format!(r#"{{"type":"int","label":"{}"}}"#, random.next()));
+        let response = Some(response).filter(|response| !response.is_null())?;
+        let id = response["id"].as_i64().unwrap_or_else(|| panic!("{response}"));
+        assert_eq!(self.acknowledged.insert(id, response["schema"].clone()), None);
+        Some(())
+    }
+
+    fn check(&mut self, _: &mut Client) {
+        for (id, schema) in &self.acknowledged {
+            assert_eq!(self.registry.get(&format!("/schemas/ids/{id}"))["schema"], *schema);
         }
     }
 }

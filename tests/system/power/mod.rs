@@ -1,5 +1,5 @@
-//! A single broker with default settings loses power on a real file system, under transactions, groups, a queue, compaction and deleted
-//! topics. Nothing that it has acknowledged is lost. `KLAMM_TEST_ROUNDS` sets the number of failures for each file system.
+//! A single broker with default settings loses power on a real file system, under transactions, groups, a queue, compaction, schemas and
+//! deleted topics. Nothing that it has acknowledged is lost. `KLAMM_TEST_ROUNDS` sets the number of failures for each file system.
 
 mod clients;
 
@@ -12,7 +12,9 @@ use std::time::{Duration, Instant};
 use rustix::process::Signal;
 
 use crate::loop_device::LoopDevice;
-use crate::support::broker::{Broker, DATA};
+use crate::support::broker::{Broker, DATA, command_at};
+use crate::support::built_in_registry::BuiltIn;
+use crate::support::cluster::reserve_address;
 use crate::support::process::run;
 use crate::support::queues::queue::{Queue, create_group, settings};
 use crate::support::random::{Random, seed};
@@ -58,8 +60,11 @@ fn lose_power_on(file_system: &str) {
 fn use_disk(device: &LoopDevice, failures: usize, random: &mut Random) -> String {
     let directory = tempfile::tempdir().unwrap();
     std::os::unix::fs::symlink(device.folder().keep(), directory.path().join(DATA)).unwrap();
-    let mut broker = Broker::start_in(directory, &SETTINGS);
-    let mut workloads = clients::all(&mut broker.client());
+    let registry = BuiltIn::reserve();
+    let mut command = command_at(&reserve_address(), &directory.path().join(DATA), &SETTINGS);
+    command.env("KLAMM_REGISTRY_LISTEN", registry.url.trim_start_matches("http://"));
+    let mut broker = Broker::start_by(directory, command).0;
+    let mut workloads = clients::all(&mut broker.client(), registry);
     let topic = &Topic::create(&mut broker.client(), 1, &[]);
     let takes_dead_letters = [("errors.deadletterqueue.group.enable", "true")];
     let dead_letters = &Topic::create_named(&mut broker.client(), topic_name("dlq.jobs"), 1, &takes_dead_letters);
@@ -70,7 +75,7 @@ fn use_disk(device: &LoopDevice, failures: usize, random: &mut Random) -> String
             lose_power_under_load(&mut broker, device, &mut workloads, random);
             mark_reboot(&broker.data());
             verify(&broker.data());
-            broker.start_again_in_place_with(&SETTINGS);
+            broker.restart();
             workloads.iter_mut().for_each(|workload| workload.check(&mut broker.client()));
         }
     });
