@@ -143,7 +143,7 @@ struct RunningBroker {
     summaries: Mutex<summary::Summaries>,
     #[cfg(feature = "console")]
     searches: Arc<Searches>,
-    /// The schema registry, or why its settings are invalid.
+    /// The registry of `[admin] schema_registry`, or why its settings are invalid.
     #[cfg(feature = "console")]
     registry: Option<Arc<Result<Registry, schema::Error>>>,
     /// Held while dead letters are sent back.
@@ -245,9 +245,6 @@ impl Admin {
             let registry = Registry::new(&RegistryConfig { url: url.0.clone(), ..RegistryConfig::default() });
             Arc::new(registry.inspect_err(|error| warn!(%error, "cannot use [admin] schema_registry")))
         });
-        #[cfg(feature = "console")]
-        let registry =
-            registry.or_else(|| Some(Arc::new(Ok(Registry::built_in(registry::InProcess(context.registry.clone()?))))));
         let running = Arc::new(RunningBroker {
             #[cfg(feature = "console")]
             registry,

@@ -135,3 +135,8 @@ impl Content {
 fn null_as_default<'de, D: serde::Deserializer<'de>, T: Deserialize<'de> + Default>(from: D) -> Result<T, D::Error> {
     Option::deserialize(from).map(Option::unwrap_or_default)
 }
+
+/// Deletes the versions of a subject softly, up to this one.
+pub(crate) fn subject_deletion(subject: &Subject, version: i32) -> Record {
+    Key::DeleteSubject(subject.clone()).with(&json!({"subject": subject.to_string(), "version": version}))
+}

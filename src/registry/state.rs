@@ -3,12 +3,15 @@
 //! Invariant: compaction of the topic does not change the state, so a deletion has a tombstone for each spelling of its key.
 
 use crate::formats::Forms;
-use crate::records::{Key, Record, SchemaValue, Setting};
+use crate::records::{Key, Record, SchemaValue, Setting, subject_deletion};
 use crate::subject::Subject;
 use serde_json::{Map, Value};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{Arc, OnceLock};
 use uuid::Uuid;
+
+const RANGES: u128 = 1000;
+const IDS_PER_RANGE: i32 = 1_000_000;
 
 /// A subject and the number of one of its versions.
 type Place = (Subject, i32);
@@ -21,6 +24,10 @@ pub struct State {
     by_guid: HashMap<Uuid, BTreeSet<Place>>,
     /// By context.
     highest_ids: HashMap<String, i32>,
+    /// Records may carry ids up to this one, although the topic lacks their schemas.
+    lost_ids: i32,
+    /// The same, for a context without any schema.
+    foreign_ids: i32,
     settings: HashMap<(Setting, Subject), Map<String, Value>>,
     /// The keys that other registries have written in another way than [`Key::encode`].
     spellings: HashMap<Key, BTreeSet<String>>,
@@ -37,6 +44,24 @@ pub(crate) struct Version {
 }
 
 impl State {
+    /// The state before the first record of a topic that begins at `start`. Each deleted record may have used an id.
+    ///
+    /// `seed` is given if the cluster may have records with the ids of another registry. It selects a range far from those.
+    pub fn new(start: i64, seed: Option<u128>) -> State {
+        let foreign_ids = seed.map_or(0, |seed| (1 + (seed % RANGES) as i32) * IDS_PER_RANGE);
+        State { lost_ids: start.try_into().unwrap_or(i32::MAX), foreign_ids, ..State::default() }
+    }
+
+    /// The records that delete each subject softly, and all settings.
+    pub fn delete_all_softly(&self) -> Vec<Record> {
+        let live = self.all().filter(|one| !one.value.deleted);
+        let latest = BTreeMap::from_iter(live.map(|one| (&one.subject, one.value.version)));
+        let subjects = latest.into_iter().map(|(subject, version)| subject_deletion(subject, version));
+        let settings =
+            self.settings.keys().flat_map(|(kind, scope)| self.tombstones(&Key::Setting(*kind, scope.clone())));
+        subjects.chain(settings).collect()
+    }
+
     /// Applies the next record of the topic.
     ///
     /// # Errors
@@ -141,6 +166,11 @@ impl State {
 
     pub(crate) fn highest_id(&self, context: &str) -> i32 {
         self.highest_ids.get(context).copied().unwrap_or(0)
+    }
+
+    /// The highest id that a record may carry.
+    pub(crate) fn used_ids(&self, context: &str) -> i32 {
+        self.highest_ids.get(context).copied().unwrap_or(self.foreign_ids).max(self.lost_ids)
     }
 
     pub(crate) fn own_settings(&self, kind: Setting, scope: &Subject) -> Option<&Map<String, Value>> {

@@ -22,7 +22,7 @@ use crate::wire::extensions::schemas::{Appended, RestRequest};
 use futures_util::future::BoxFuture;
 use klamm_registry::{Decision, Error, Request, Right, State};
 use reading::{Reader, Snapshot};
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::Handle;
@@ -55,8 +55,8 @@ struct Call {
     viewer: Viewer,
 }
 
-/// The registry as the console's decoder reaches it. The viewer's right to read the record covers its schema.
-pub(crate) struct InProcess(pub(crate) Arc<Registry>);
+/// The registry as the console's decoder reaches it.
+pub(crate) struct InProcess(pub(crate) Arc<Registry>, pub(crate) Viewer);
 
 impl Registry {
     fn new(services: Arc<Services>) -> Arc<Registry> {
@@ -165,12 +165,28 @@ impl SchemaRegistry for Registry {
     ) -> BoxFuture<'static, (u16, String)> {
         Box::pin(async move { with_status(self.answer(request, Viewer { login: Login::User(principal), peer }).await) })
     }
+
+    fn reset(&self) -> BoxFuture<'_, Result<(), String>> {
+        Box::pin(async move {
+            let _turn = self.writing.lock().await;
+            let Snapshot { state, position } = self.reader.catch_up().await.map_err(|error| error.to_string())?;
+            let records = state.delete_all_softly();
+            if records.is_empty() {
+                return Ok(());
+            }
+            match writing::append(&self.services, position, records).await {
+                // The subjects of a read-only registry belong to somebody else.
+                Ok(Appended::Committed) | Err(_) => Ok(()),
+                Ok(_) => Err("could not delete the subjects of the schema registry; try again".into()),
+            }
+        })
+    }
 }
 
 impl Transport for InProcess {
     fn send(&self, method: &str, path: &str, body: &str) -> Result<(u16, String), String> {
         let request = RestRequest { method: method.into(), target: path.into(), body: body.into() };
-        let viewer = Viewer { login: Login::Operator, peer: (Ipv4Addr::LOCALHOST, 0).into() };
+        let viewer = self.1.clone();
         let (registry, (sender, response)) = (self.0.clone(), std::sync::mpsc::sync_channel(1));
         self.0.runtime.spawn(async move { sender.send(registry.answer(request, viewer).await) });
         response.recv_timeout(2 * REQUEST_TIMEOUT).map(with_status).map_err(|_| "it is busy, or stops".into())

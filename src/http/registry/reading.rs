@@ -15,7 +15,7 @@ use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use klamm_registry::State;
 use parking_lot::Mutex;
 use std::ops::ControlFlow;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -25,6 +25,8 @@ const FETCH_BYTES: i32 = 1 << 20;
 pub(super) struct Reader {
     services: Arc<Services>,
     last: Arc<Mutex<Snapshot>>,
+    /// The first `_schemas` that this broker has read.
+    first_topic: OnceLock<TopicId>,
     /// When the last read began, and its result. Requests that came before it share it.
     reading: tokio::sync::Mutex<Option<(Instant, Result<(), Error>)>>,
 }
@@ -47,7 +49,7 @@ pub(super) struct Position {
 
 impl Reader {
     pub(super) fn new(services: Arc<Services>) -> Reader {
-        Reader { services, last: Arc::default(), reading: tokio::sync::Mutex::default() }
+        Reader { services, last: Arc::default(), first_topic: OnceLock::new(), reading: tokio::sync::Mutex::default() }
     }
 
     pub(super) fn last_state(&self) -> Arc<State> {
@@ -86,7 +88,10 @@ impl Reader {
             return Ok(());
         }
         let start = at(Offset(offsets.start));
-        let new = Arc::new(Mutex::new(Snapshot { state: Arc::default(), position: Some(start) }));
+        let is_successor = *self.first_topic.get_or_init(|| topic.id) != topic.id;
+        let has_foreign_ids = is_successor || !self.services.config.mirrors.is_empty();
+        let state = Arc::new(State::new(offsets.start, has_foreign_ids.then(|| topic.id.0.as_u128())));
+        let new = Arc::new(Mutex::new(Snapshot { state, position: Some(start) }));
         self.apply(&new, start, Offset(offsets.end)).await?;
         std::mem::swap(&mut *self.last.lock(), &mut *new.lock());
         Ok(())

@@ -16,10 +16,11 @@ use std::time::Duration;
 /// Confluent's server and Karapace elect their writer in it.
 const OTHER_REGISTRY: &str = "schema-registry";
 const BROKER_TIMEOUT: Duration = Duration::from_secs(5);
+const FLUSH: &str = "flush.messages";
 /// Without a retention, even a mistaken `cleanup.policy` deletes nothing.
 const SETTINGS: [(&str, &str); 5] = [
     ("cleanup.policy", "compact"),
-    ("flush.messages", "1"),
+    (FLUSH, "1"),
     ("retention.ms", "-1"),
     ("retention.bytes", "-1"),
     ("unclean.leader.election.enable", "false"),
@@ -52,6 +53,11 @@ pub(super) async fn append(
         }
     }
     let Some(Position { topic_id, leader, end, .. }) = position else { return Ok(create_topic(services).await) };
+    match adopt(services, Admin::new(router.clone())).await {
+        Ok(true) => {}
+        Ok(false) => return read_only("_schemas has records outside its partition 0. Move them there"),
+        Err(error) => return Ok(Appended::Refused(error.to_string())),
+    }
     match router
         .query(leader, SCHEMA_APPEND_TAG, &ConditionalAppend { topic_id, end, records }, "could not append")
         .await
@@ -76,8 +82,8 @@ fn obstacle(services: &Services) -> Option<&'static str> {
         .with_mirror(&topic.configs);
     if config.is_read_only() {
         Some(MIRRORED)
-    } else if topic.partitions.len() > 1 {
-        Some("_schemas has several partitions. Copy its records to a new _schemas with one")
+    } else if replicas(services) > 1 && topic.partitions.first().is_some_and(|first| first.replicas.len() == 1) {
+        Some("_schemas has only one replica. Give it as many as offsets.topic.replication.factor")
     } else if config.compaction.is_none() || config.retention.is_some() || config.retention_bytes.is_some() {
         Some("retention could delete schemas. Run `klamm topic alter _schemas cleanup.policy=compact`")
     } else {
@@ -85,13 +91,31 @@ fn obstacle(services: &Services) -> Option<&'static str> {
     }
 }
 
-/// It has as many replicas as the offsets of groups.
-async fn create_topic(services: &Services) -> Appended {
+/// Lets a topic that somebody else has created sync each record. Returns whether all its records are in the first partition.
+async fn adopt(services: &Services, admin: Admin) -> Result<bool, client::Error> {
+    let Some(topic) = services.image().topic(SCHEMAS_TOPIC).cloned() else { return Ok(true) };
+    if topic.configs.get(FLUSH).is_none_or(|count| count != "1") {
+        let changes = [(FLUSH.to_owned(), Some("1".to_owned()))].into();
+        admin.alter_all_topics(&[(SCHEMAS_TOPIC.into(), changes)]).await?;
+        return Err(client::Error::Usage(format!("its {FLUSH} is not yet 1")));
+    }
+    let others = (0..).zip(topic.partitions.iter()).skip(1);
+    let leaders =
+        others.map(|(index, one)| ((SCHEMAS_TOPIC.to_owned(), index), one.leader.map_or(-1, |id| id.0))).collect();
+    Ok(admin.offset_ranges(&leaders).await.complete()?.values().all(|offsets| offsets.is_empty()))
+}
+
+/// As many as the offsets of groups have.
+fn replicas(services: &Services) -> i16 {
     let config = services.partitions.config();
+    config.cluster.as_ref().map_or(1, |_| config.groups.topic_replication_factor)
+}
+
+async fn create_topic(services: &Services) -> Appended {
     let topic = NewTopic {
         name: SCHEMAS_TOPIC.into(),
         partitions: Some(1),
-        replication_factor: Some(config.cluster.as_ref().map_or(1, |_| config.groups.topic_replication_factor)),
+        replication_factor: Some(replicas(services)),
         configs: SETTINGS.map(|(name, value)| (name.to_owned(), Some(value.to_owned()))).into(),
         ..NewTopic::default()
     };

@@ -2,7 +2,7 @@
 
 use super::{Call, Decision};
 use crate::Error;
-use crate::records::{Content, Key, Record, SchemaValue, Setting};
+use crate::records::{Content, Key, Record, SchemaValue, Setting, subject_deletion};
 use crate::state::Version;
 use crate::subject::Subject;
 use serde_json::json;
@@ -17,7 +17,7 @@ impl Call<'_> {
             (true, false) => return Err(Error::SubjectNotDeleted(subject.to_string())),
             (false, true) => return Err(Error::SubjectDeleted(subject.to_string())),
         };
-        let soft = Key::DeleteSubject(subject.clone()).with(&json!({"subject": subject.to_string(), "version": last}));
+        let soft = subject_deletion(subject, last);
         let mut records = self.delete(subject, &versions, soft)?;
         for kind in [Setting::Config, Setting::Mode]
             .into_iter()

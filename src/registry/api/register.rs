@@ -99,7 +99,7 @@ impl<'a> Call<'a> {
 
     /// The id that the next new schema of a context gets.
     pub(super) fn next_id(&self, context: &str) -> Result<i32, Error> {
-        let next = self.state.highest_id(context).checked_add(1);
+        let next = self.state.used_ids(context).checked_add(1);
         next.ok_or_else(|| Error::NotPermitted("The context has used its last id. Use another context".into()))
     }
 

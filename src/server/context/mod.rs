@@ -256,6 +256,9 @@ impl Handlers {
         };
         let controller = self.controller().map_err(|error| error.to_string())?;
         self.faults.clear();
+        if let Some(registry) = services.registry.get().and_then(std::sync::Weak::upgrade) {
+            registry.reset().await?;
+        }
         services.groups.let_unknown_members_rejoin();
         // Connected serializers have cached the ids of their schemas.
         let keeps_schemas = services.registry.get().is_some() && topics.iter().all(|topic| topic.name != SCHEMAS_TOPIC);

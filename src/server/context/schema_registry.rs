@@ -15,4 +15,7 @@ pub trait SchemaRegistry: Send + Sync {
         principal: Principal,
         peer: SocketAddr,
     ) -> BoxFuture<'static, (u16, String)>;
+
+    /// Deletes all subjects and settings. The ids still decode records.
+    fn reset(&self) -> BoxFuture<'_, Result<(), String>>;
 }

@@ -124,7 +124,8 @@ impl Api {
                     Ok(json) if status.is_client_error() && json["message"].is_string() => {
                         let message = json["message"].as_str().unwrap_or_default().to_owned();
                         return Err(Error::Refused(
-                            json["error_code"].as_u64().unwrap_or(status.as_u16().into()),
+                            // Apicurio sends 0 for a route that it lacks.
+                            json["error_code"].as_u64().filter(|code| *code != 0).unwrap_or(status.as_u16().into()),
                             message,
                         ));
                     }

@@ -44,6 +44,36 @@ fn it_only_reads_while_another_registry_runs_and_then_takes_over() {
     assert_read_only(&registry, "another registry runs");
     drop(other);
     wait_until("the other registry has left", || registry.register("s", labelled(2))["id"] == 42);
+    assert!(shell.output("klamm topic describe _schemas").contains("flush.messages"));
+}
+
+#[test]
+fn mistakes_with_its_topic_do_not_repeat_an_id() {
+    let (mut broker, registry, shell) = start(Node::new(1));
+    registry.register("s", labelled(1));
+    shell.output("klamm topic add-partitions _schemas -p 2");
+    assert_eq!(registry.register("s", labelled(2))["id"], 2);
+    shell.output("klamm topic alter _schemas cleanup.policy=delete && klamm topic trim _schemas --before end -y");
+    shell.output("klamm topic alter _schemas cleanup.policy=compact");
+    broker.stop();
+    broker.restart();
+    assert_eq!(registry.get("/subjects"), json!([]));
+    assert_eq!(registry.register("s", labelled(3))["id"], 3);
+    shell.output("klamm topic delete _schemas -y");
+    assert!(registry.register("s", labelled(4))["id"].as_i64() > Some(1_000_000));
+}
+
+#[test]
+fn a_mirror_without_the_schemas_uses_other_ids_and_still_copies_a_topic_of_its_start() {
+    let (source, registry, there) = start(Node::new(1));
+    registry.register("orders-value", labelled(1));
+    there.output("echo 7 | klamm produce orders");
+    let toml =
+        format!("[mirror.m]\nbrokers = '{}'\ntopics = 'orders|own'\n[topic.orders]\n[topic.own]", source.address());
+    let (_target, own, here) = start(Node::new(1).with_toml(&toml));
+    wait_until("the record is copied", || here.run("klamm consume orders --exit").output == "7\n");
+    wait_until("the other topic is created", || here.output("klamm topic list").contains("own"));
+    assert!(own.register("s", labelled(2))["id"].as_i64() > Some(1_000_000));
 }
 
 #[test]
@@ -62,6 +92,7 @@ fn a_temporary_mirror_has_the_schemas_and_takes_new_ones_after_its_promotion() {
     assert_eq!(copy.register("s", labelled(2))["id"], 2);
     assert_eq!(Console::at(console.trim_start_matches("http://")).send("POST", "/api/v1/dev/reset", "", "").0, 204);
     assert_eq!(copy.get("/schemas/ids/2")["schema"], labelled(2), "serializers cache their ids across a reset");
+    assert_eq!(copy.get("/subjects"), json!([]));
 }
 
 #[test]

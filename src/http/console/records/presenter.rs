@@ -6,6 +6,7 @@ use crate::config::MaskedField;
 use crate::console::request::PageRequest;
 use crate::error::HttpError;
 use crate::record::{BatchBuilder, BatchView, DECOMPRESSED_BYTES_MAX, RecordView};
+use crate::registry::InProcess;
 use crate::tools::filter::Document;
 use crate::tools::schema::{self, Part, Registry, Supplement, Tag, Tagged};
 use crate::types::{Offset, TimestampMs, is_internal};
@@ -83,7 +84,7 @@ impl Presenter {
     pub(super) fn new(request: &PageRequest, topic: &str) -> Presenter {
         let admin = &request.services().config.admin;
         Presenter {
-            registry: request.running.registry.clone().filter(|_| admin.shows_records),
+            registry: registry_of(request).filter(|_| admin.shows_records),
             topic: topic.to_owned(),
             is_internal: is_internal(topic),
             masks: admin.masks.iter().filter(|mask| mask.applies_to(topic)).map(|mask| mask.field.clone()).collect(),
@@ -244,6 +245,14 @@ impl Presenter {
         let headers: Vec<(&str, Option<&[u8]>)> = masked.iter().map(|(name, value)| (&**name, *value)).collect();
         Some(BatchBuilder::new(Offset::ZERO).append(TimestampMs(0), None, None, &headers).build().to_vec())
     }
+}
+
+/// The configured registry, or else the built-in one with the viewer's rights.
+pub(super) fn registry_of(request: &PageRequest) -> Option<Arc<Result<Registry, schema::Error>>> {
+    request.running.registry.clone().or_else(|| {
+        let transport = InProcess(request.running.context.registry.clone()?, request.viewer.clone());
+        Some(Arc::new(Ok(Registry::built_in(transport))))
+    })
 }
 
 /// `None` if the bytes are not JSON, or if their tree would take too much memory.

@@ -1,6 +1,6 @@
 //! Sends a record: a new one, or an edited copy.
 
-use super::presenter::Presenter;
+use super::presenter::{Presenter, registry_of};
 use super::quota::Quota;
 use super::read::{find_partition, with_record};
 use super::record::RecordContent;
@@ -157,7 +157,8 @@ fn is_editable_name(name: &[u8]) -> bool {
 
 /// The schema of the value and the value as JSON, if the form can encode it again without a change.
 fn decode(request: &PageRequest, topic: &str, record: &RecordContent) -> Option<(SchemaId, String)> {
-    let registry = request.running.registry.as_deref()?.as_ref().ok()?;
+    let registry = registry_of(request);
+    let registry = registry.as_deref()?.as_ref().ok()?;
     let value = record.value.as_deref()?;
     let id = schema::schema_id(value)?;
     let headers = record.headers.iter().map(|(name, value)| (name.as_slice(), value.as_deref()));
@@ -194,7 +195,7 @@ impl Page for Draft {
             (form.field("headers", "Headers, one NAME: VALUE per line").value(&self.headers).class("whole code").area(3))
             (form.field("partition", "Partition").value(request.param("partition")).hint("chosen by key").text())
             (form.field("coding", "The fields contain").value(coding).select([("text", "text"), ("base64", "base64")]))
-            @if request.running.registry.is_some() {
+            @if registry_of(request).is_some() {
                 (form.field("schema", "Encode the JSON value with schema").value(&schema).hint("ID or subject").class("wide").text())
             }
             button { "Send record" }
@@ -230,11 +231,9 @@ fn parse(fields: &Fields) -> Result<RecordContent, HttpError> {
 
 /// Encodes JSON with the schema that has this id, or the latest one of this subject.
 fn encode(request: &PageRequest, schema: &str, json: &[u8]) -> Result<Vec<u8>, HttpError> {
-    let registry = request
-        .running
-        .registry
-        .as_deref()
-        .ok_or_else(|| HttpError::invalid("schema", "Set schema_registry under [admin] first."))?;
+    let registry = registry_of(request);
+    let registry =
+        registry.as_deref().ok_or_else(|| HttpError::invalid("schema", "Set schema_registry under [admin] first."))?;
     let selector = schema.parse().map_or_else(|_| Selector::Subject(schema.into()), |id| Selector::Id(SchemaId(id)));
     let encoder = registry.as_ref().map_err(Clone::clone).and_then(|registry| registry.encoder(&selector, None));
     let failed = |field| move |error| HttpError::invalid(field, format!("Could not encode the value: {error}."));
