@@ -46,6 +46,7 @@ const NAMES: &[&str] = &[
     "klamm.record",
     "klamm.recovery",
     "klamm.redrive",
+    "klamm.registry",
     "klamm.remote",
     "klamm.replication",
     "klamm.runtime",
