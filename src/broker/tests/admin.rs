@@ -113,6 +113,7 @@ async fn metrics_report_traffic_and_lag() {
             "klamm_mirror_lag_seconds",
             "klamm_mirror_late_records",
             "klamm_mirror_missed_records",
+            "klamm_mirror_groups_left_behind",
             "klamm_mirror_cleanup_paused",
             "klamm_tier_backup_age_seconds",
             "klamm_tier_problems",
