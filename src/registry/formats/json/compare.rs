@@ -53,12 +53,26 @@ impl<'a> Comparison<'a> {
             return Ok(());
         }
         let known = self.conditions(writer, 1);
-        let verdict =
-            self.conditions(reader, 0).into_iter().try_for_each(|needed| self.follows(needed, writer, &known));
+        let needed = self.conditions(reader, 0);
+        let verdict = needed.iter().try_for_each(|needed| self.follows(*needed, writer, &known));
+        let verdict = verdict.and_then(|()| self.compare_evaluated(&needed, &known));
         if verdict.is_err() {
             self.assumed.truncate(count);
         }
         verdict
+    }
+
+    /// `unevaluatedProperties` closes an object across all of its conditions.
+    fn compare_evaluated(&self, needed: &[Condition<'a>], known: &[Condition<'a>]) -> Verdict {
+        let node = |(Condition::Keywords(node) | Condition::Choice(node, _)): &Condition<'a>| *node;
+        if self.rules.is_lenient || !needed.iter().any(|one| node(one).value["unevaluatedProperties"] == false) {
+            return Ok(());
+        }
+        let [read, written] = [needed, known].map(|all| {
+            let names = all.iter().flat_map(|one| node(one).members("properties")).map(|(name, _)| name);
+            IndexSet::<_>::from_iter(names.take_while(|name| self.rules.budget.spend(1 + name.len())))
+        });
+        written.difference(&read).next().map_or(Ok(()), |name| within(name, stricter("unevaluatedProperties")))
     }
 
     /// The innermost come first. They give the best message.
@@ -120,7 +134,7 @@ impl<'a> Comparison<'a> {
         }
         for keyword in ["if", "not", "contains"].into_iter().filter(|keyword| reader.value.get(keyword).is_some()) {
             writer.value.get(keyword).map_or_else(|| stricter(keyword), |_| Ok(()))?;
-            if keyword != "contains" {
+            if keyword != "contains" || reader.value.get("maxContains").is_some() {
                 self.targets.swap(0, 1);
                 let reversed = self.compare(writer.child(keyword), reader.child(keyword));
                 self.targets.swap(0, 1);
@@ -160,6 +174,11 @@ impl<'a> Comparison<'a> {
         };
         for (pattern, _) in reader.members("patternProperties").chain(writer.members("patternProperties")) {
             within(pattern, self.compare(for_pattern(reader, pattern), for_pattern(writer, pattern)))?;
+            // A new pattern may overlap any other.
+            let (budget, is_new) = (self.rules.budget, writer.value["patternProperties"].get(pattern).is_none());
+            for (_, written) in writer.members("patternProperties").take_while(|_| is_new && budget.spend(1)) {
+                within(pattern, self.compare(for_pattern(reader, pattern), written))?;
+            }
         }
         let others = self.compare(reader.others(), writer.others());
         if reader.value["additionalProperties"] == false {
@@ -237,6 +256,9 @@ impl<'a> Comparison<'a> {
         let [read, written] = [reader, writer].map(|node| {
             let (first, rest) =
                 if node.value["items"].is_array() { ("items", "additionalItems") } else { ("prefixItems", "items") };
+            let is_unevaluated =
+                [rest, "contains", "$ref", "allOf", "anyOf", "oneOf", "if"].iter().all(|one| node.value[one].is_null());
+            let rest = if is_unevaluated { "unevaluatedItems" } else { rest };
             Vec::from_iter(node.list(first).chain([node.child(rest)]))
         });
         self.rules.budget.spend(read.len() + written.len());

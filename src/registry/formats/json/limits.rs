@@ -90,6 +90,9 @@ fn tightness(schema: &Value, keyword: &str) -> Option<((f64, i128), bool)> {
     let exclusive = match keyword {
         "minimum" => &schema["exclusiveMinimum"],
         "maximum" => &schema["exclusiveMaximum"],
+        "minContains" if schema.get("contains").is_some() && schema[keyword].is_null() => {
+            return Some(((1.0, 1), false));
+        }
         // A count is never below 0.
         _ if sign > 0.0 && schema[keyword] == 0 => return None,
         _ => &Value::Null,
