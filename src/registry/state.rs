@@ -24,10 +24,8 @@ pub struct State {
     by_guid: HashMap<Uuid, BTreeSet<Place>>,
     /// By context.
     highest_ids: HashMap<String, i32>,
-    /// Records may carry ids up to this one, although the topic lacks their schemas.
-    lost_ids: i32,
-    /// The same, for a context without any schema.
-    foreign_ids: i32,
+    /// New ids are above this one.
+    skipped_ids: i32,
     settings: HashMap<(Setting, Subject), Map<String, Value>>,
     /// The keys that other registries have written in another way than [`Key::encode`].
     spellings: HashMap<Key, BTreeSet<String>>,
@@ -44,12 +42,9 @@ pub(crate) struct Version {
 }
 
 impl State {
-    /// The state before the first record of a topic that begins at `start`. Each deleted record may have used an id.
-    ///
-    /// `seed` is given if the cluster may have records with the ids of another registry. It selects a range far from those.
-    pub fn new(start: i64, seed: Option<u128>) -> State {
-        let foreign_ids = seed.map_or(0, |seed| (1 + (seed % RANGES) as i32) * IDS_PER_RANGE);
-        State { lost_ids: start.try_into().unwrap_or(i32::MAX), foreign_ids, ..State::default() }
+    /// An empty state for a cluster whose records may carry ids that the topic lacks. `seed` selects a range of ids far from those.
+    pub fn beside_unknown_ids(seed: u128) -> State {
+        State { skipped_ids: (1 + (seed % RANGES) as i32) * IDS_PER_RANGE, ..State::default() }
     }
 
     /// The records that delete each subject softly, and all settings.
@@ -170,7 +165,7 @@ impl State {
 
     /// The highest id that a record may carry.
     pub(crate) fn used_ids(&self, context: &str) -> i32 {
-        self.highest_ids.get(context).copied().unwrap_or(self.foreign_ids).max(self.lost_ids)
+        self.highest_id(context).max(self.skipped_ids)
     }
 
     pub(crate) fn own_settings(&self, kind: Setting, scope: &Subject) -> Option<&Map<String, Value>> {

@@ -5,6 +5,7 @@
 
 use crate::client::admin::{Admin, BatchRead, ask_each};
 use crate::client::{Destination, Error, Isolation, topic_name};
+use crate::config::Mirrored;
 use crate::runtime::logging::warn;
 use crate::runtime::{on_blocking_pool, spawn};
 use crate::server::api::Services;
@@ -44,6 +45,8 @@ pub(super) struct Position {
     pub(super) topic_id: TopicId,
     pub(super) leader: i32,
     epoch: LeaderEpoch,
+    /// The log start. A state must not outlive its records.
+    start: Offset,
     pub(super) end: Offset,
 }
 
@@ -80,7 +83,7 @@ impl Reader {
         let partition = (SCHEMAS_TOPIC.to_owned(), 0);
         let ranges = self.admin().offset_ranges(&[(partition.clone(), leader)].into()).await.complete()?;
         let offsets = ranges.get(&partition).ok_or_else(unavailable)?;
-        let at = |end| Position { topic_id: topic.id, leader, epoch, end };
+        let at = |end| Position { topic_id: topic.id, leader, epoch, start: Offset(offsets.start), end };
         let known = self.last.lock().position.filter(|known| *known == at(known.end));
         if let Some(known) = known.filter(|known| (offsets.start..=offsets.end).contains(&known.end.0))
             && self.apply(&self.last, known, Offset(offsets.end)).await?
@@ -88,13 +91,25 @@ impl Reader {
             return Ok(());
         }
         let start = at(Offset(offsets.start));
-        let is_successor = *self.first_topic.get_or_init(|| topic.id) != topic.id;
-        let has_foreign_ids = is_successor || !self.services.config.mirrors.is_empty();
-        let state = Arc::new(State::new(offsets.start, has_foreign_ids.then(|| topic.id.0.as_u128())));
+        let state = Arc::new(self.empty_state(start));
         let new = Arc::new(Mutex::new(Snapshot { state, position: Some(start) }));
         self.apply(&new, start, Offset(offsets.end)).await?;
         std::mem::swap(&mut *self.last.lock(), &mut *new.lock());
         Ok(())
+    }
+
+    /// Records may carry unknown ids if the topic has lost its beginning or replaced another, or if a mirror has left it out.
+    fn empty_state(&self, Position { topic_id, start, .. }: Position) -> State {
+        let is_successor = *self.first_topic.get_or_init(|| topic_id) != topic_id;
+        let image = self.services.image();
+        let copies =
+            Vec::from_iter(image.topics().filter(|one| one.configs.contains_key(Mirrored::STATE)).map(|one| one.id));
+        let has_mirror = !copies.is_empty() || !self.services.config.mirrors.is_empty();
+        if is_successor || start > Offset::ZERO || (has_mirror && !copies.contains(&topic_id)) {
+            State::beside_unknown_ids(topic_id.0.as_u128().wrapping_add(start.0 as u128))
+        } else {
+            State::default()
+        }
     }
 
     /// Applies the records from a position up to `end`. Returns `false` if the state that serves requests meets a gap.

@@ -55,10 +55,11 @@ fn mistakes_with_its_topic_do_not_repeat_an_id() {
     assert_eq!(registry.register("s", labelled(2))["id"], 2);
     shell.output("klamm topic alter _schemas cleanup.policy=delete && klamm topic trim _schemas --before end -y");
     shell.output("klamm topic alter _schemas cleanup.policy=compact");
+    let id = registry.register("s", labelled(2))["id"].take();
+    assert!(id.as_i64() > Some(1_000_000));
     broker.stop();
     broker.restart();
-    assert_eq!(registry.get("/subjects"), json!([]));
-    assert_eq!(registry.register("s", labelled(3))["id"], 3);
+    assert_eq!(registry.get(&format!("/schemas/ids/{id}"))["schema"], labelled(2));
     shell.output("klamm topic delete _schemas -y");
     assert!(registry.register("s", labelled(4))["id"].as_i64() > Some(1_000_000));
 }
