@@ -219,7 +219,7 @@ impl Broker {
         self.inject(FaultRule::new(api, fault));
     }
 
-    /// Like [`fail_next`](Broker::fail_next), for a fault that has an aim, lasts, or loses a response.
+    /// Like [`fail_next`](Broker::fail_next), but the fault can target a topic or client, repeat, or drop a response.
     pub fn inject(&self, rule: FaultRule) {
         self.services.faults.inject(rule);
     }

@@ -27,7 +27,7 @@ pub enum Error {
         /// The name of the API.
         api: String,
     },
-    /// The broker lacks [`Settings::cluster_id`](crate::Settings::cluster_id).
+    /// The broker's cluster id differs from [`Settings::cluster_id`](crate::Settings::cluster_id).
     #[error("{address} leads to another cluster, with the id {found}")]
     OtherCluster {
         /// The address of the broker.

@@ -44,7 +44,7 @@ impl TimestampCheck {
         if LIKELY_SECONDS.contains(&timestamp) && self.about_seconds.set(()).is_ok() {
             eprintln!("klamm: warning: the timestamp {timestamp} is in 1970; if it is in seconds, multiply it by 1000");
         }
-        // A negative timestamp means that there is none.
+        // Negative values stand for "no timestamp".
         if let Some(kept) = self.retention
             && (0..self.started_at).contains(&timestamp)
             && Duration::from_millis(self.started_at.abs_diff(timestamp)) > kept

@@ -303,7 +303,7 @@ impl PartitionCopy {
 
     /// Whether a producer's transaction may have ended so long ago that its tombstones have expired at the source.
     pub(super) fn is_old(&self, producer: &ActiveProducer, now: TimestampMs) -> bool {
-        // `klamm mirror resume` resets the time since the last sync, but not the age of the records. A wrong clock proves no youth.
+        // `klamm mirror resume` resets the time since the last sync, but not the age of the records. Future timestamps count as old.
         let age_ms = now.0.saturating_sub(producer.last_timestamp.0).saturating_abs();
         Some(age_ms.max(self.unsynced_ms(now))) > self.mirrored.marker_retention_ms
     }
