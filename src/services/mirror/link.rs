@@ -272,14 +272,12 @@ impl Link {
             let gaps = std::mem::take(&mut *self.gaps.lock());
             let changes = gaps.iter().map(|(key, gaps)| (key.clone(), Some(notes.with_gaps(key, gaps))));
             let result = self.local.admin().alter_mirror_notes(&self.config.name, changes.collect()).await;
-            // Waiting for its upgrade would lose more.
             let is_old = result.as_ref().is_err_and(|error| error.error_code() == Some(ErrorCode::InvalidConfig));
-            if result.is_ok() || is_old {
+            if result.is_ok() {
                 self.stored_gaps
                     .lock()
                     .extend(gaps.iter().filter_map(|(key, gaps)| Some((key.clone(), gaps.last()?.clone()))));
-            }
-            if result.is_err() {
+            } else {
                 let mut pending = self.gaps.lock();
                 for (key, mut earlier) in gaps {
                     earlier.extend(pending.remove(&key).unwrap_or_default());

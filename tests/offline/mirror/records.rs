@@ -237,9 +237,10 @@ fn a_temporary_broker_has_the_topics_when_it_prints_its_address() {
 
 #[test]
 fn a_transaction_whose_marker_the_source_has_compacted_does_not_join_the_next_one() {
-    for (is_committed, is_resumed) in [(true, false), (false, false), (false, true)] {
+    let resumed = ["", "retention = '1000d'", "exclude_settings = 'cleanup.policy'"].map(|keys| (false, true, keys));
+    for (is_committed, is_resumed, keys) in [(true, false, ""), (false, false, "")].into_iter().chain(resumed) {
         let create = "klamm topic create orders cleanup.policy=compact delete.retention.ms=1 segment.ms=1 min.cleanable.dirty.ratio=0";
-        let mut pair = Pair::with_source(source(&["log.cleaner.backoff.ms=50"], create), "");
+        let mut pair = Pair::with_source(source(&["log.cleaner.backoff.ms=50"], create), keys);
         let mut client = pair.source.client();
         let other = Topic::create(&mut client, 1, &[]);
         let producer = abort_commit_and_begin(&mut client, &other);

@@ -24,15 +24,10 @@ pub(super) async fn restore(link: &Link, copy: &PartitionCopy, records: &[u8]) -
     let mut removed = Vec::new();
     let (now, is_compacted) = (link.local.now(), copy.partition.config().compaction.is_some());
     for producer in copy.partition.producers().into_iter().filter(|one| one.transaction_start.is_some()) {
-        // Where an abort does no harm, it depends on no clock and no setting of the source.
-        let is_old = copy.is_old(&producer, now);
-        if !is_old && (!is_compacted || copy.mirrored.keeps_records) {
-            continue;
-        }
         let Some(deadline) = deadline(records, copy.end(), producer.id) else { continue };
         if is_removed(link, copy, &producer).await? {
-            // Without compaction, the copy is to keep overwritten values.
-            if !is_compacted || (is_old && has_tombstone(link, copy, &producer).await?) {
+            // Only the stop depends on the source's settings, which may have changed. An uncompacted copy is to keep overwritten values.
+            if copy.is_old(&producer, now) && (!is_compacted || has_tombstone(link, copy, &producer).await?) {
                 return Err(StopCause::MissedMarker(copy.end()).into());
             }
             removed.push((deadline, producer));
