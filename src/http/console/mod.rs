@@ -22,6 +22,7 @@ mod mirrors;
 mod overview;
 mod page;
 mod partition;
+mod quota;
 mod records;
 mod reports;
 mod request;

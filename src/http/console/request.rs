@@ -1,5 +1,7 @@
 //! A request to the console: who sends it, for which page, and what they may do.
 
+use super::quota::Quota;
+use std::time::Duration;
 use super::address::{Address, Fields};
 use crate::client::admin::Admin;
 use crate::error::HttpError;
@@ -163,13 +165,18 @@ impl PageRequest {
         self.running.runtime.block_on(work)
     }
 
-    /// Runs `work` on a thread that may block.
+    /// Runs `work` on a thread that may block. The result waits if the viewer exceeds their `request_percentage`.
     pub(super) async fn blocking<T: Send + 'static>(&self, work: impl FnOnce(&PageRequest) -> T + Send + 'static) -> T {
         let request = self.clone();
         // With a box, tokio's code for tasks is compiled once for each type of result, and not for each caller.
-        let work: Box<dyn FnOnce() -> T + Send> = Box::new(move || work(&request));
+        let work: Box<dyn FnOnce() -> (T, Option<Duration>) + Send> =
+            Box::new(move || Quota::new(&request).charge_time(|| work(&request)));
         let done = tokio::task::spawn_blocking(work).await;
-        done.unwrap_or_else(|e| std::panic::resume_unwind(e.into_panic()))
+        let (result, pause) = done.unwrap_or_else(|e| std::panic::resume_unwind(e.into_panic()));
+        if let Some(pause) = pause {
+            tokio::time::sleep(pause).await;
+        }
+        result
     }
 }
 

@@ -214,6 +214,15 @@ fn the_quotas_of_a_user_apply() {
 }
 
 #[test]
+fn pages_wait_for_a_user_above_the_request_percentage() {
+    let (broker, operator) = start_secured("acls = true");
+    Shell::new(broker.address()).output("klamm quota set --user ada request_percentage=0.0001");
+    let (ada, since) = (operator.log_in("ada:ada-secret"), std::time::Instant::now());
+    assert_eq!(["/topics", "/groups"].map(|path| ada.get(path).0), [200, 200]);
+    assert!(since.elapsed().as_secs() >= 2, "each page waits for one window");
+}
+
+#[test]
 fn an_open_console_needs_no_login_unless_it_has_a_password() {
     for (open, password, status) in [("false", "", 403), ("true", "", 200), ("true", "a", 401)] {
         let directory = tempfile::tempdir().unwrap();

@@ -2,7 +2,7 @@
 
 use super::list;
 use super::query::whole_search;
-use super::quota::Quota;
+use crate::console::quota::Quota;
 use super::read::each_record;
 use super::record::{Detail, Record};
 use super::search::{Search, SearchEvent};

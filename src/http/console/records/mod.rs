@@ -10,7 +10,6 @@ mod list;
 mod outcomes;
 mod presenter;
 mod query;
-mod quota;
 mod read;
 mod record;
 mod redrive;

@@ -3,7 +3,7 @@
 use super::columns;
 use super::conditions::Conditions;
 use super::presenter::Presenter;
-use super::quota::Quota;
+use crate::console::quota::Quota;
 use super::read::find_partition;
 use super::record::Detail;
 use super::search::{Search, StartAt, Until};

@@ -1,6 +1,6 @@
 //! Reads records from partitions.
 
-use super::quota::Quota;
+use crate::console::quota::Quota;
 use crate::console::partition::{AnyPartition, ReadFailure};
 use crate::console::request::PageRequest;
 use crate::error::HttpError;

@@ -7,7 +7,7 @@
 use super::conditions::Conditions;
 use super::outcomes::{Outcome, Outcomes};
 use super::presenter::Presenter;
-use super::quota::Quota;
+use crate::console::quota::Quota;
 use super::read::{READ_BYTES, Unreadable, read, verified};
 use super::record::{Detail, Record};
 use crate::console::partition::AnyPartition;
@@ -463,9 +463,10 @@ impl<'a> SearchRun<'a> {
         }
         let mut time = None;
         let bytes_before = self.progress.bytes;
-        let read = self.read_piece(part, wanted, found, &mut time);
-        self.paused_until =
-            Instant::now() + self.search.quota.charge_read(self.progress.bytes - bytes_before).unwrap_or_default();
+        let quota = &self.search.quota;
+        let (read, pause) = quota.charge_time(|| self.read_piece(part, wanted, found, &mut time));
+        let pause = pause.max(quota.charge_read(self.progress.bytes - bytes_before));
+        self.paused_until = Instant::now() + pause.unwrap_or_default();
         if let Err(unreadable) = read
             && part.unreadable.replace(unreadable.offset) != Some(unreadable.offset)
         {

@@ -1,7 +1,7 @@
 //! Sends a record: a new one, or an edited copy.
 
 use super::presenter::{Presenter, registry_of};
-use super::quota::Quota;
+use crate::console::quota::Quota;
 use super::read::{find_partition, with_record};
 use super::record::RecordContent;
 use crate::client::ProduceError;

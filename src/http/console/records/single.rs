@@ -2,7 +2,7 @@
 
 use super::outcomes::Outcomes;
 use super::presenter::Presenter;
-use super::quota::Quota;
+use crate::console::quota::Quota;
 use super::read::{find_partition, with_record};
 use super::record::{Detail, Record};
 use crate::console::html::layout::{Head, Precision, moment, tile};

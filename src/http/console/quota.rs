@@ -1,5 +1,6 @@
 //! The quotas of a viewer to whom ACLs apply. The broker's router charges what they write.
 
+use crate::system::thread_time;
 use crate::console::forward::CLIENT_ID;
 use crate::console::request::PageRequest;
 use crate::error::HttpError;
@@ -8,7 +9,7 @@ use klamm_protocol::quota::{ClientIdentity, QuotaKind};
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
-/// What a viewer may read and write.
+/// What a viewer may read and write, and the time that their pages may take.
 pub(super) struct Quota(PageRequest);
 
 impl Quota {
@@ -38,9 +39,19 @@ impl Quota {
         }
     }
 
+    /// Charges the processor time of `work`. Also returns how long the viewer must pause afterwards.
+    pub(super) fn charge_time<T>(&self, work: impl FnOnce() -> T) -> (T, Option<Duration>) {
+        let Some(identity) = self.identity() else { return (work(), None) };
+        let (since, result) = (thread_time(), work());
+        (result, self.0.services().quotas.record_time(identity, thread_time().saturating_sub(since), self.0.now()))
+    }
+
     fn charge(&self, kind: QuotaKind, bytes: u64) -> Option<Duration> {
-        let Quota(request) = self;
-        let user = request.viewer.user().filter(|_| request.viewer.is_limited())?;
-        request.services().quotas.record(kind, ClientIdentity { user, client_id: CLIENT_ID }, bytes, request.now())
+        self.0.services().quotas.record(kind, self.identity()?, bytes, self.0.now())
+    }
+
+    fn identity(&self) -> Option<ClientIdentity<'_>> {
+        let viewer = &self.0.viewer;
+        viewer.user().filter(|_| viewer.is_limited()).map(|user| ClientIdentity { user, client_id: CLIENT_ID })
     }
 }
