@@ -11,7 +11,7 @@ use std::sync::{Arc, OnceLock};
 use uuid::Uuid;
 
 const RANGES: u128 = 1000;
-const IDS_PER_RANGE: i32 = 1_000_000;
+pub(crate) const IDS_PER_RANGE: i32 = 1_000_000;
 
 /// A subject and the number of one of its versions.
 type Place = (Subject, i32);

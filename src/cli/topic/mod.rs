@@ -340,7 +340,7 @@ async fn delete(
         let records = plural(offsets_between(&starts, &ends), "record");
         preview += &format!("  {name}: {}, up to {records}{unknown}\n", plural(topic.partitions.len(), "partition"));
         if name == crate::wire::extensions::schemas::SCHEMAS_TOPIC {
-            preview += "    These are all schemas. Records that need them become unreadable, or get a later schema with their id.\n";
+            preview += "    These are all schemas. Records that need them become unreadable.\n";
         }
     }
     if !confirmation.confirm(&preview, "Delete these topics?")? {

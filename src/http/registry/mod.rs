@@ -12,6 +12,8 @@ mod writing;
 
 pub use listener::RegistryListener;
 
+use crate::config::Mirrored;
+use crate::wire::extensions::schemas::SCHEMAS_TOPIC;
 use crate::runtime::logging::{info, warn};
 use crate::runtime::on_blocking_pool;
 use crate::security::{Operation, Principal, Resource};
@@ -145,12 +147,14 @@ impl Registry {
 
     async fn decide(&self, call: &Arc<Call>, state: Arc<State>) -> Result<Decision, Error> {
         let permit = self.decisions[usize::from(!call.request.body.is_empty())].clone().acquire_owned().await;
-        let (call, authorizer) = (call.clone(), self.services.authorizer.clone());
+        let (call, authorizer, image) = (call.clone(), self.services.authorizer.clone(), self.services.image());
         let decide = move || {
             let _permit = permit;
             let Call { request: RestRequest { method, target, body }, viewer } = &*call;
             let allows = |right, topic: &str| viewer.allows(&authorizer, operation(right), Resource::Topic(topic));
-            state.answer(Request { method, target, body, allows: &allows })
+            let is_copy = |topic: &str| image.topic(topic).is_some_and(|one| one.configs.contains_key(Mirrored::STATE));
+            let is_foreign = |topic: &str| is_copy(topic) && !is_copy(SCHEMAS_TOPIC);
+            state.answer(Request { method, target, body, allows: &allows, is_foreign: &is_foreign })
         };
         on_blocking_pool(decide).await
     }

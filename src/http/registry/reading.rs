@@ -3,6 +3,7 @@
 //! Invariant: the state continues only within one leader epoch, and without a gap. Otherwise the topic is read again, because an unclean
 //! election may have replaced records, or compaction removed a tombstone.
 
+use klamm_services::recovery::query::Query;
 use crate::client::admin::{Admin, BatchRead, ask_each};
 use crate::client::{Destination, Error, Isolation, topic_name};
 use crate::config::Mirrored;
@@ -26,7 +27,7 @@ const FETCH_BYTES: i32 = 1 << 20;
 pub(super) struct Reader {
     services: Arc<Services>,
     last: Arc<Mutex<Snapshot>>,
-    /// The first `_schemas` that this broker has read.
+    /// The first `_schemas` that this broker has read. Apache Kafka's controllers do not note a deletion.
     first_topic: OnceLock<TopicId>,
     /// When the last read began, and its result. Requests that came before it share it.
     reading: tokio::sync::Mutex<Option<(Instant, Result<(), Error>)>>,
@@ -100,8 +101,8 @@ impl Reader {
 
     /// Records may carry unknown ids if the topic has lost its beginning or replaced another, or if a mirror has left it out.
     fn empty_state(&self, Position { topic_id, start, .. }: Position) -> State {
-        let is_successor = *self.first_topic.get_or_init(|| topic_id) != topic_id;
         let image = self.services.image();
+        let is_successor = *self.first_topic.get_or_init(|| topic_id) != topic_id || image.has_deleted_schemas();
         let copies =
             Vec::from_iter(image.topics().filter(|one| one.configs.contains_key(Mirrored::STATE)).map(|one| one.id));
         let has_mirror = !copies.is_empty() || !self.services.config.mirrors.is_empty();
@@ -122,8 +123,10 @@ impl Reader {
                 bytes_max: FETCH_BYTES,
                 isolation: Isolation::ReadCommitted,
             };
-            let chunk = self.admin().fetch_at(read).await?;
-            let chunk = chunk.ok_or_else(|| Error::Usage(format!("offset {} is not readable", position.end)))?;
+            let chunk = self.check_after_failure(position, self.admin().fetch_at(read).await).await?;
+            let chunk = chunk.ok_or_else(|| {
+                Error::Usage(format!("offset {} is in an open transaction, or was just deleted", position.end))
+            })?;
             let (from, target) = (std::mem::replace(&mut position.end, Offset(chunk.next_offset)), target.clone());
             let apply = move || {
                 let mut count = 0;
@@ -145,11 +148,20 @@ impl Reader {
                 });
                 applied.map(|()| true)
             };
-            if !on_blocking_pool(apply).await? {
+            if !self.check_after_failure(Position { end: from, ..position }, on_blocking_pool(apply).await).await? {
                 return Ok(false);
             }
         }
         Ok(true)
+    }
+
+    /// The leader sends records without reading them, so it must be told to look for damage.
+    async fn check_after_failure<T>(&self, at: Position, read: Result<T, Error>) -> Result<T, Error> {
+        if read.as_ref().is_err_and(|error| !matches!(error, Error::Unreachable { .. } | Error::Refused(_))) {
+            let router = self.services.router.with_timeout(BROKER_TIMEOUT);
+            let _ = Query::Check((SCHEMAS_TOPIC.into(), 0), at.end).ask::<()>(&router, at.leader).await;
+        }
+        read
     }
 
     /// Another broker may have just created the topic, and acknowledged a schema.

@@ -43,7 +43,8 @@ impl ClusterImage {
 
     /// The records that go with the deletion of a topic.
     pub fn note_deletion(&self, topic: &Topic) -> Vec<MetadataRecord> {
-        let Some(mirrored) = Mirrored::from_configs(&topic.configs) else { return Vec::new() };
+        let of_registry = super::registry_note::note_deletion(topic);
+        let Some(mirrored) = Mirrored::from_configs(&topic.configs) else { return Vec::from_iter(of_registry) };
         let name = topic.name.as_str();
         let key = if mirrored.is_read_only() { MirrorNotes::awaited_key(name) } else { format!("deleted/{name}") };
         let record = |name, value| {
@@ -52,7 +53,7 @@ impl ClusterImage {
         };
         let gaps = self.mirror(&mirrored.mirror).gaps(name);
         let removals = gaps.map(|(partition, _)| record(MirrorNotes::gap_key(name, partition), None));
-        removals.chain([record(key, Some(String::new()))]).collect()
+        removals.chain([record(key, Some(String::new()))]).chain(of_registry).collect()
     }
 }
 

@@ -28,6 +28,8 @@ pub struct Request<'a> {
     pub body: &'a str,
     /// Whether its sender has a right on a topic.
     pub allows: &'a dyn Fn(Right, &str) -> bool,
+    /// Whether a topic has records that were written with another registry.
+    pub is_foreign: &'a dyn Fn(&str) -> bool,
 }
 
 /// The operation of an ACL that a request needs on the topic of its subject.

@@ -1,10 +1,10 @@
 //! The requests that read schemas and subjects. A list has only those that its sender may describe.
 
-use super::{Call, Decision};
+use super::{Call, Decision, Right};
 use crate::Error;
 use crate::formats::Budget;
 use crate::records::SchemaValue;
-use crate::state::Version;
+use crate::state::{IDS_PER_RANGE, Version};
 use crate::subject::Subject;
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -69,7 +69,15 @@ impl<'a> Call<'a> {
         let found = versions.iter().copied().find(|one| is_open && one.subject.name == hint.name);
         let context = found.map_or(&hint.context, |one| &one.subject.context);
         versions.retain(|one| one.subject.context == *context);
-        self.readable(id, versions)
+        // Every registry begins with the first range of ids.
+        let is_ambiguous = versions.iter().all(|one| one.subject.name != hint.name && one.value.id < IDS_PER_RANGE);
+        let readable = self.readable(id, versions)?;
+        if is_ambiguous && (self.request.allows)(Right::Describe, hint.topic()) && (self.request.is_foreign)(hint.topic()) {
+            return Err(Error::NotPermitted(format!(
+                "The topic was mirrored without _schemas, and id {id} belongs to another subject here. Use the source's registry"
+            )));
+        }
+        Ok(readable)
     }
 
     pub(super) fn with_guid(&self, guid: &str) -> Result<&'a Version, Error> {

@@ -35,7 +35,7 @@ impl Registry {
     /// `line` has the method and the target. Returns the body of the response, also that of an error.
     fn send_as(&mut self, allows: &dyn Fn(Right, &str) -> bool, line: &str, body: &Value) -> Value {
         let (method, target) = line.split_once(' ').unwrap();
-        match self.state.answer(Request { method, target, body: &body.to_string(), allows }) {
+        match self.state.answer(Request { method, target, body: &body.to_string(), allows, is_foreign: &|_| false }) {
             Ok(decision) => {
                 self.append(decision.records);
                 serde_json::from_str(&decision.body).unwrap_or(decision.body.into())

@@ -27,6 +27,7 @@ const REFERENCES_MAX: usize = 100;
 const TEXT_BYTES_MAX: usize = 8 << 20;
 /// The length to which an error truncates a message of the registry.
 const SHOWN_CHARACTERS: usize = 200;
+const NOT_PERMITTED: u64 = 42205;
 const ESCAPED_IN_PATH: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
 const SENT: &str = "application/vnd.schemaregistry.v1+json";
 const ACCEPTED: &str = "application/vnd.schemaregistry.v1+json, application/json";
@@ -61,6 +62,8 @@ struct Reference {
 enum Failure {
     /// The user may not read this schema, but perhaps others.
     Forbidden,
+    /// The id means another schema for this subject.
+    Refused(String),
     /// The server does not know the path.
     NoRoute(String),
     /// With the pause that the server asks for.
@@ -247,6 +250,7 @@ impl Api {
                         }
                         reason
                     }
+                    Err(Failure::Refused(message)) => return Err(Error::Refused(NOT_PERMITTED, message)),
                     Err(Failure::Busy(reason, asked)) => {
                         busy = Some(asked.unwrap_or_default().min(RETRY_PAUSE_MAX));
                         reason
@@ -332,6 +336,7 @@ impl Server {
             ))),
             StatusCode::UNAUTHORIZED => Err(Failure::Other(format!("{status}: check the user and password"))),
             StatusCode::FORBIDDEN => Err(Failure::Forbidden),
+            StatusCode::UNPROCESSABLE_ENTITY if error["error_code"] == NOT_PERMITTED => Err(Failure::Refused(message)),
             StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE => Err(Failure::Busy(reason, retry_after)),
             _ => Err(Failure::Other(reason)),
         }

@@ -1,5 +1,6 @@
 //! The topic of the registry, its other owners, and its logins.
 
+use std::os::unix::fs::FileExt;
 use super::{labelled, start};
 use crate::support::built_in_registry::BuiltIn;
 use crate::support::cluster::Node;
@@ -61,7 +62,42 @@ fn mistakes_with_its_topic_do_not_repeat_an_id() {
     broker.restart();
     assert_eq!(registry.get(&format!("/schemas/ids/{id}"))["schema"], labelled(2));
     shell.output("klamm topic delete _schemas -y");
+    broker.kill();
+    broker.restart();
     assert!(registry.register("s", labelled(4))["id"].as_i64() > Some(1_000_000));
+}
+
+#[test]
+fn damage_that_the_registry_meets_is_reported_at_once() {
+    let (mut broker, registry, shell) = start(Node::new(1));
+    for number in 1..=3 {
+        registry.register(&format!("subject-{number}"), labelled(number));
+    }
+    broker.stop();
+    broker.restart();
+    let path = broker.data().join(format!("_schemas-0/{:020}.log", 0));
+    let at = memchr::memmem::find(&std::fs::read(&path).unwrap(), b"subject-2").unwrap();
+    std::fs::File::options().write(true).open(path).unwrap().write_all_at(b"S", at as u64).unwrap();
+    let _list = shell.start("exec klamm schema list");
+    wait_until("the damage is found", || shell.run("klamm cluster health").output.contains("_schemas-0"));
+}
+
+#[test]
+fn mirrored_records_are_not_decoded_with_the_schema_that_has_their_id_here() {
+    let (source, registry, there) = start(Node::new(1));
+    registry.register("orders-value", labelled(1));
+    there.output("echo 7 | klamm produce orders --schema");
+    let toml = format!("[mirror.m]\nbrokers = '{}'\ntopics = 'orders'", source.address());
+    let (_target, own, here) = start(Node::new(1).with_toml(&toml));
+    own.send("PUT", "/mode", r#"{"mode": "IMPORT"}"#);
+    let import = |subject| {
+        let body = json!({"id": 1, "version": 1, "schema": labelled(1)}).to_string();
+        assert_eq!(own.send("POST", &format!("/subjects/{subject}/versions"), &body)["id"], 1);
+    };
+    import("ages-value");
+    wait_until("the id is refused", || here.run("klamm consume orders --exit").errors.contains("the source's registry"));
+    import("orders-value");
+    assert_eq!(here.output("klamm consume orders --exit"), "7\n");
 }
 
 #[test]
@@ -102,8 +138,8 @@ fn the_logins_of_the_console_and_the_acls_of_topics_apply() {
         "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
         "allow.everyone.if.no.acl.found=true",
     ];
-    let (_broker, registry, shell) =
-        start(Node::new(1).set(acls).env("KLAMM_ADMIN_PASSWORD", "sesame").env("KLAMM_ADMIN_ACLS", "true"));
+    let (broker, registry, shell) =
+        start(Node::new(1).with_console().set(acls).env("KLAMM_ADMIN_PASSWORD", "sesame").env("KLAMM_ADMIN_ACLS", "true"));
     shell.output("echo secret | klamm user set ann; klamm acl create --user ann --topic orders --operation write");
     assert_eq!(
         [&registry, &registry.log_in("ann:wrong")].map(|one| one.get("/subjects")["error_code"].take()),
@@ -113,5 +149,10 @@ fn the_logins_of_the_console_and_the_acls_of_topics_apply() {
     assert_eq!(ann.register("orders-value", labelled(1))["id"], 1);
     assert_eq!(ann.send("DELETE", "/subjects/orders-value", "")["error_code"], 40301);
     shell.fails("klamm schema show orders-value", 1, "Describe on the topic orders");
+    ann.register("orders-key", r#"{"type": "enum", "name": "E", "symbols": ["HIDDEN"]}"#);
+    shell.write("record", [0, 0, 0, 0, 2, 0]);
+    shell.output("echo secret | klamm user set bob; klamm produce open record");
+    let is_decoded = |login| Console::of(&broker).log_in(login).get("/topics/open/0/0").1.contains("HIDDEN");
+    assert_eq!(["ann:secret", "bob:secret"].map(is_decoded), [true, false]);
     assert_eq!(registry.log_in("any:sesame").send("DELETE", "/subjects/orders-value", ""), json!([1]));
 }

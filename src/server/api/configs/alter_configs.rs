@@ -18,7 +18,7 @@ use crate::config::{Disposition, GROUP_SETTINGS};
 use crate::context::{NotThisBroker, this_broker};
 use crate::kraft::controller::{self, ConfigChanges, ConfigOperation, ConfiguredResource, Mode, OtherOverrides};
 use crate::metadata::ClusterImage;
-use crate::metadata::MirrorNotes;
+use crate::metadata::is_note_resource;
 use crate::metadata::records::NoOpRecord;
 use crate::runtime::logging::info;
 use crate::security::{Operation, Resource};
@@ -316,7 +316,7 @@ fn may_change(
         }
         TOPIC if name.is_empty() => Err((ErrorCode::InvalidRequest, "Default topic resources are not allowed.".into())),
         TOPIC => Ok(Changeable::Settings(ConfiguredResource::Topic(name.to_owned()))),
-        GROUP if !allowed(if MirrorNotes::is_resource(name) { Resource::Cluster } else { Resource::Group(name) }) => {
+        GROUP if !allowed(if is_note_resource(name) { Resource::Cluster } else { Resource::Group(name) }) => {
             Err((ErrorCode::GroupAuthorizationFailed, GROUP_AUTHORIZATION_FAILED.into()))
         }
         GROUP => Ok(Changeable::Settings(ConfiguredResource::Group(name.to_owned()))),

@@ -10,7 +10,7 @@
 
 use super::alter_configs::{BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, TOPIC};
 use crate::api::{Call, Services};
-use crate::metadata::MirrorNotes;
+use crate::metadata::is_note_resource;
 use crate::security::{Operation, Resource};
 use crate::wire::ErrorCode;
 use kafka_protocol::messages::list_config_resources_response::ConfigResource;
@@ -43,7 +43,7 @@ pub(crate) fn handle(
             TOPIC => topics(),
             BROKER | BROKER_LOGGER => brokers(),
             CLIENT_METRICS => image.client_metrics.keys().cloned().collect(),
-            _ => image.group_configs.keys().filter(|id| !MirrorNotes::is_resource(id)).cloned().collect(),
+            _ => image.group_configs.keys().filter(|id| !is_note_resource(id)).cloned().collect(),
         };
         let resource = ConfigResource::default().with_resource_type(kind);
         names.into_iter().map(move |name| resource.clone().with_resource_name(StrBytes::from_string(name)))
