@@ -16,6 +16,7 @@ pub(crate) struct TimestampCheck {
     retention: Option<Duration>,
     started_at: i64,
     about_seconds: OnceCell<()>,
+    about_sign: OnceCell<()>,
     about_retention: OnceCell<()>,
 }
 
@@ -35,7 +36,7 @@ impl TimestampCheck {
             topic: topic.to_owned(),
             retention,
             started_at: now(),
-            about_seconds: OnceCell::new(),
+            about_seconds: OnceCell::new(), about_sign: OnceCell::new(),
             about_retention: OnceCell::new(),
         })
     }
@@ -44,7 +45,10 @@ impl TimestampCheck {
         if LIKELY_SECONDS.contains(&timestamp) && self.about_seconds.set(()).is_ok() {
             eprintln!("klamm: warning: the timestamp {timestamp} is in 1970; if it is in seconds, multiply it by 1000");
         }
-        // Negative values stand for "no timestamp".
+        // -1 stands for "no timestamp".
+        if timestamp < -1 && self.about_sign.set(()).is_ok() {
+            eprintln!("klamm: warning: the timestamp {timestamp} is before 1970, so no search by time finds its record");
+        }
         if let Some(kept) = self.retention
             && (0..self.started_at).contains(&timestamp)
             && Duration::from_millis(self.started_at.abs_diff(timestamp)) > kept

@@ -218,7 +218,7 @@ impl Input<'_> {
         let mut rows = self.arguments.table.read(source);
         let Some(first) = receive(&mut rows, producer).await? else { return Ok(()) };
         let header = self.arguments.table.header(&first?, &self.encoders)?;
-        let mut dates = DateCheck::default();
+        let (mut dates, mut has_rows) = (DateCheck::default(), false);
         while let Some(row) = receive(&mut rows, producer).await?.transpose()? {
             let fields = header.fields(&row)?;
             dates.check(&fields, &self.encoders);
@@ -231,6 +231,10 @@ impl Input<'_> {
                 partition: self.arguments.partition,
             };
             self.write(producer, message, &[None, None]).await.map_err(|failure| self.locate(failure, row.number))?;
+            has_rows = true;
+        }
+        if !has_rows {
+            eprintln!("klamm: warning: the table gives no record, because its only row is taken as the header");
         }
         Ok(())
     }
