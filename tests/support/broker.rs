@@ -317,6 +317,13 @@ impl Broker {
         log
     }
 
+    /// Checks that the log has an administrative change, with its principal and client id.
+    #[track_caller]
+    pub fn assert_logged_change(&self, change: &str) {
+        let (log, parts) = (self.log(), [&format!("client {change}"), "principal=User:", "client_id="]);
+        assert!(log.lines().any(|line| parts.iter().all(|part| line.contains(part))), "{change}: {log}");
+    }
+
     /// `host:port` of the console and the metrics, which changes with each start. Only for a process started here.
     pub fn console(&self) -> String {
         let log = self.log();
