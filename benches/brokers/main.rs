@@ -24,6 +24,7 @@ mod latency;
 mod link;
 mod members;
 mod memory;
+mod minimal;
 mod peer;
 mod process;
 mod produce;
@@ -44,7 +45,7 @@ mod wire;
 
 use clap::Parser;
 use peer::{Peer, Recipe};
-use recipes::{KAFKA, KLAMM, Role};
+use recipes::{EARLIER, KAFKA, KLAMM, Role};
 use report::Results;
 use rows::{Bench, Row};
 use std::collections::BTreeMap;
@@ -83,6 +84,9 @@ struct Arguments {
     /// Use this binary of Klamm
     #[arg(long, value_name = "FILE", default_value = env!("CARGO_BIN_EXE_klamm"), hide_default_value = true)]
     binary: PathBuf,
+    /// Add this other binary of Klamm as `earlier`, alone and as a cluster
+    #[arg(long, value_name = "FILE")]
+    earlier: Option<PathBuf>,
     /// Keep the brokers' data in this directory, which needs 25 GB
     #[arg(long, value_name = "DIRECTORY", default_value = "target/tmp")]
     directory: PathBuf,
@@ -97,9 +101,9 @@ struct Arguments {
     minio: Option<PathBuf>,
     #[command(flatten)]
     failover: failover::Options,
-    /// Be a node of the minimal cluster
+    /// Be the floor, or a node of the minimal cluster
     #[arg(long, hide = true)]
-    minimal: Option<cluster::minimal::Role>,
+    minimal: Option<minimal::Role>,
     /// List all rows
     #[arg(long)]
     list: bool,
@@ -113,7 +117,7 @@ const WARM_UP: Duration = Duration::from_secs(60);
 fn main() -> Result<()> {
     let arguments = Arguments::parse();
     if let Some(role) = arguments.minimal {
-        return cluster::minimal::serve(role, &arguments.directory);
+        return minimal::serve(role, &arguments.directory);
     }
     let is_named = |row: &Row| arguments.rows.is_empty() || arguments.rows.iter().any(|key| row.key.starts_with(key));
     let is_chosen = |row: &&Row| is_named(row) && !arguments.skipped.iter().any(|part| row.key.contains(part));
@@ -141,7 +145,8 @@ fn main() -> Result<()> {
     let mut bench = Bench::new(root.path(), binary, arguments.tools.clone());
     bench.controllers = recipes_for(&bench, Role::Controller, &arguments.controllers);
     let ours = arguments.klamm.clone().map(|command| Recipe { name: KLAMM.into(), command });
-    let given: Vec<Recipe> = ours.into_iter().chain(arguments.peers.clone()).collect();
+    let given: Vec<Recipe> = ours.into_iter().chain([minimal::floor()?]).chain(arguments.peers.clone()).collect();
+    bench.earlier = arguments.earlier.as_ref().map(std::fs::canonicalize).transpose()?;
     let start = |recipe: &Recipe| {
         let command = recipe.command.replace("{identity}", &identity.to_string_lossy());
         Peer::start(&Recipe { name: recipe.name.clone(), command }, &root.path().join(&recipe.name))
@@ -153,7 +158,9 @@ fn main() -> Result<()> {
     for (rows, role, load) in tables.into_iter().filter(|(rows, ..)| !rows.is_empty()) {
         let mut recipes = recipes_for(&bench, role, &given);
         recipes.retain(|recipe| !rows[0].needs_tls || recipe.speaks_tls());
-        recipes[0].command = recipes::unsynced(&recipes[0]).command;
+        for recipe in recipes.iter_mut().filter(|recipe| [KLAMM, EARLIER].contains(&&*recipe.name)) {
+            recipe.command = recipes::unsynced(recipe).command;
+        }
         let peers: Vec<Peer> = recipes.iter().map(start).collect::<Result<_>>()?;
         for peer in peers.iter().filter(|peer| peer.name == KAFKA || arguments.virtual_machines.contains(&peer.name)) {
             warm_up(&mut bench, peer, load)?;
@@ -174,8 +181,7 @@ fn main() -> Result<()> {
         print_table(&mut bench, &synced, &peers, &arguments);
     }
     if !replicated.is_empty() {
-        let mut peers = cluster::start_all(&bench)?;
-        peers.extend(given.iter().find(|recipe| recipe.name == report::FLOOR).map(start).transpose()?);
+        let peers = cluster::start_all(&bench)?;
         for peer in peers.iter().filter(|peer| peer.name == KAFKA) {
             warm_up(&mut bench, peer, cluster::warm_up)?;
         }
@@ -199,6 +205,7 @@ fn main() -> Result<()> {
 /// Klamm, Apache Kafka if its jars are known, and the `given` programs. These replace one of the same name.
 fn recipes_for(bench: &Bench, role: Role<'_>, given: &[Recipe]) -> Vec<Recipe> {
     let mut all = vec![recipes::klamm(bench.binary(), role)];
+    all.extend(bench.earlier.iter().map(|binary| Recipe { name: EARLIER.into(), ..recipes::klamm(binary, role) }));
     all.extend(bench.jars().ok().map(|jars| recipes::kafka(&jars, role)));
     for recipe in given {
         match all.iter_mut().find(|known| known.name == recipe.name) {
@@ -245,7 +252,8 @@ fn run(bench: &mut Bench, row: &Row, peers: &[Peer], runs: usize) -> Results {
     for _ in 0..if row.is_repeated { runs } else { 1 } {
         for peer in peers {
             let lacks_controller = row.needs_controller && bench.controller(&peer.name).is_none();
-            if results.failures.contains_key(&peer.name) || lacks_controller {
+            let is_beyond_floor = minimal::lacks_row(peer, row.key);
+            if results.failures.contains_key(&peer.name) || lacks_controller || is_beyond_floor {
                 continue;
             }
             match (row.measure)(bench, peer) {

@@ -60,7 +60,7 @@ pub const ROWS: &[Row] = &[
     once(
         "start-killed",
         "start after kill -9, right after 2 GB were written to 1,000 partitions",
-        &[start(&[])],
+        &[start(&[Value(1000.0)])],
         |b, p| start_after(b, p, Before::Killed(|peer| fill_partitions_with(peer, BATCH_64K, 2_000_000_000))),
     ),
     once(

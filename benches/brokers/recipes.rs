@@ -6,6 +6,8 @@ use std::path::Path;
 pub const KLAMM: &str = "klamm";
 /// Klamm with `sync = "background"`.
 pub const UNSYNCED: &str = "klamm-unsynced";
+/// Another binary of Klamm.
+pub const EARLIER: &str = "earlier";
 pub const KAFKA: &str = "kafka";
 
 /// The options of Apache Kafka's start script.

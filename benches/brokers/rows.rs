@@ -34,6 +34,8 @@ pub struct Bench {
     binary: PathBuf,
     tools: Option<PathBuf>,
     topics: u32,
+    /// Another binary of Klamm.
+    pub earlier: Option<PathBuf>,
     /// For the row `controller`.
     pub controllers: Vec<Recipe>,
     /// The directory with the jars of MirrorMaker 2.
@@ -89,7 +91,16 @@ pub const fn row(
 
 impl Bench {
     pub fn new(root: &Path, binary: PathBuf, tools: Option<PathBuf>) -> Bench {
-        Bench { root: root.into(), binary, tools, topics: 0, controllers: Vec::new(), mirror_maker: None, minio: None }
+        Bench {
+            root: root.into(),
+            binary,
+            tools,
+            topics: 0,
+            earlier: None,
+            controllers: Vec::new(),
+            mirror_maker: None,
+            minio: None,
+        }
     }
 
     /// How to start the controller with this name.

@@ -32,13 +32,13 @@ pub const ROWS: &[Row] = &[
     row(
         "produce-1m",
         "produce 1 MiB requests, 8 in flight",
-        &[cost(CPU_PER_GB, &[Ratio("floor", 1.3), Ratio("kafka", 0.5)])],
+        &[cost(CPU_PER_GB, &[Ratio("floor", 1.25), Ratio("kafka", 0.5)])],
         |b, p| b.produce_gb(p, &Load::single(BATCH_1M, 8)),
     ),
     row(
         "produce-64k",
         "produce 64 KiB requests, 8 in flight",
-        &[cost(CPU_PER_GB, &[Ratio("floor", 1.3), Ratio("kafka", 0.2)])],
+        &[cost(CPU_PER_GB, &[Ratio("floor", 1.25), Ratio("kafka", 0.2)])],
         |b, p| b.produce_gb(p, &Load::single(BATCH_64K, 8)),
     ),
     row(
@@ -74,13 +74,13 @@ pub const ROWS: &[Row] = &[
     row(
         "keyed-64",
         "64 partitions, 16 connections, 2 KB batches, depth 5",
-        &[cost(CPU_PER_REQUEST, &[Ratio("floor", 1.2), Ratio("kafka", 1.0 / 6.0)])],
+        &[cost(CPU_PER_REQUEST, &[Ratio("floor", 1.3), Ratio("kafka", 1.0 / 6.0)])],
         |b, p| b.produce_requests(p, &Load { partitions: 64, connections: 16, ..Load::single(BATCH_2K, 5) }),
     ),
     row(
         "keyed-1000",
         "1,000 partitions, 16 connections, 200 B batches, depth 5",
-        &[cost(CPU_PER_REQUEST, &[Ratio("floor", 1.5), Ratio("kafka", 1.0 / 6.0)])],
+        &[cost(CPU_PER_REQUEST, &[Ratio("floor", 1.3), Ratio("kafka", 1.0 / 6.0)])],
         |b, p| b.produce_requests(p, &Load { partitions: 1000, connections: 16, ..tiny(5) }),
     ),
     row("idempotent-64k", "64 KiB, idempotent", &[cost(CPU_PER_GB, &[OwnRatio("produce-64k", 1.1)])], |b, p| {

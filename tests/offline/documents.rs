@@ -124,6 +124,7 @@ const OTHER_PROGRAMS: &[&str] = &[
 const BENCHMARK_FLAGS: &[&str] = &[
     "--binary",
     "--directory",
+    "--earlier",
     "--jvm",
     "--klamm",
     "--long-runs",

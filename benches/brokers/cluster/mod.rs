@@ -1,9 +1,5 @@
 //! Rows for a cluster of three combined nodes, with three replicas and `acks=all`. Node 1 leads, and the cost is that of all nodes.
-//!
-//! The floor does not replicate. Its figure is the sum of the unavoidable steps: one append of the row's size, two appends of 64 KiB and
-//! two fetches. That leaves out the round trips of replication, which the [`minimal`] cluster has.
 
-pub mod minimal;
 pub mod mirror;
 mod nodes;
 mod partitions;
@@ -12,15 +8,15 @@ mod sizes;
 pub use nodes::start_all;
 
 use crate::Result;
+use crate::minimal::MINIMAL;
 use crate::peer::Peer;
 use crate::produce::Load;
 use crate::recipes::KAFKA;
 use crate::report::Bound::Ratio;
-use crate::report::{FLOOR, Figure};
+use crate::report::Figure;
 use crate::rows::{Bench, CPU_PER_GB, CPU_PER_REQUEST, Row, cost, latency, row};
 use crate::synced;
 use crate::wire::{BATCH_16K, BATCH_64K, RECORD_100B};
-use minimal::MINIMAL;
 use std::time::Duration;
 
 const DEPTH: usize = 5;
@@ -29,13 +25,13 @@ const LARGE: Load = Load { bytes_max: BYTES, ..Load::single(BATCH_64K, DEPTH) };
 const SMALL: Load = Load { bytes_max: BYTES, ..Load::single(BATCH_16K, DEPTH) };
 const SPREAD: Load = Load { partitions: 64, ..SMALL };
 
-const SMALL_COST: &[Figure] = &[cost(CPU_PER_GB, &[Ratio(FLOOR, 3.0), Ratio(MINIMAL, 1.3), Ratio(KAFKA, 1.0 / 8.0)])];
+const SMALL_COST: &[Figure] = &[cost(CPU_PER_GB, &[Ratio(MINIMAL, 1.6), Ratio(KAFKA, 1.0 / 8.0)])];
 
 const ROWS: &[Row] = &[
     row(
         "cluster-64k",
         "three replicas, 64 KiB requests, 5 in flight",
-        &[cost(CPU_PER_GB, &[Ratio(FLOOR, 2.0), Ratio(MINIMAL, 1.3)])],
+        &[cost(CPU_PER_GB, &[Ratio(MINIMAL, 1.5)])],
         |b, p| replicate(b, p, &LARGE),
     ),
     row("cluster-16k", "three replicas, 16 KiB requests, 5 in flight", SMALL_COST, |b, p| replicate(b, p, &SMALL)),
@@ -43,11 +39,11 @@ const ROWS: &[Row] = &[
     row(
         "cluster-single",
         "three replicas, acknowledgement at 1,000/s of 1 KB",
-        &[latency("p50", &[]), latency("p99", &[]), cost(CPU_PER_REQUEST, &[Ratio(KAFKA, 0.2)])],
-        |b, p| if p.name == FLOOR { Ok(Vec::new()) } else { b.acknowledgements(p, 1000) },
+        &[latency("p50", &[]), latency("p99", &[]), cost(CPU_PER_REQUEST, &[Ratio(MINIMAL, 1.8), Ratio(KAFKA, 0.2)])],
+        |b, p| b.acknowledgements(p, 1000),
     ),
     row("cluster-transactions", "three replicas, transactions of 16 producers", synced::TRANSACTIONS, |b, p| {
-        if [FLOOR, MINIMAL].contains(&&*p.name) { Ok(Vec::new()) } else { synced::transaction_rates(b, p) }
+        if p.name == MINIMAL { Ok(Vec::new()) } else { synced::transaction_rates(b, p) }
     }),
 ];
 
@@ -63,10 +59,5 @@ pub fn warm_up(bench: &mut Bench, peer: &Peer) -> Result<()> {
 }
 
 fn replicate(bench: &mut Bench, peer: &Peer, load: &Load) -> Result<Vec<f64>> {
-    let load = Load { time_max: Duration::from_secs(5), ..*load };
-    let mut cost = bench.produce_gb(peer, &load)?[0];
-    if peer.name == FLOOR {
-        cost += 2.0 * (bench.produce_gb(peer, &LARGE)?[0] + bench.fetch(peer, 1)?[0]);
-    }
-    Ok(vec![cost])
+    bench.produce_gb(peer, &Load { time_max: Duration::from_secs(5), ..*load })
 }

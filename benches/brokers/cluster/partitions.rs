@@ -69,10 +69,19 @@ impl Partitions {
 
     /// Writes a record to each partition, and checks that its offset follows the earlier ones.
     pub fn write(&mut self) -> Result<()> {
+        self.write_from(0, EACH_TOPIC)
+    }
+
+    /// The same for one partition of the last topic.
+    pub fn write_to_one(&mut self) -> Result<()> {
+        self.write_from(self.topics.len() - 1, 1)
+    }
+
+    fn write_from(&mut self, first_topic: usize, each_topic: usize) -> Result<()> {
         let mut admins = self.nodes.iter().map(|node| Admin::connect(*node)).collect::<Result<Vec<_>>>()?;
         let deadline = Instant::now() + DONE_WITHIN;
-        for name in &self.topics {
-            let mut open: BTreeSet<i32> = (0..).take(EACH_TOPIC).collect();
+        for name in &self.topics[first_topic..] {
+            let mut open: BTreeSet<i32> = (0..).take(each_topic).collect();
             while !open.is_empty() {
                 if Instant::now() > deadline {
                     return Err(format!("{} partitions of {} accept no record", open.len(), name.as_str()).into());

@@ -7,11 +7,12 @@ use crate::admin::Admin;
 use crate::frames::{ProduceFrame, produce_answer};
 use crate::latency::{self, AppendSpeed};
 use crate::link::{self, Link};
+use crate::minimal::MINIMAL;
 use crate::peer::Peer;
 use crate::process::{idle_time, once};
-use crate::recipes::{KAFKA, KLAMM};
+use crate::recipes::{EARLIER, KAFKA};
 use crate::report::Better::Lower;
-use crate::report::Bound::{OwnRatio, Value};
+use crate::report::Bound::{Ratio, Value};
 use crate::report::Compared::Median;
 use crate::report::{Bound, Figure};
 use crate::rows::{Bench, Row, figure, latency};
@@ -42,27 +43,39 @@ pub const ROWS: &[Row] = &[
         ],
         |b, p| in_new_cluster(b, p, 20_000, beside_idle),
     ),
-    once("cluster-small", "1,000 partitions with three replicas", &life(&[]), |b, p| in_new_cluster(b, p, 1000, live)),
-    once("cluster-medium", "10,000 of them", &life(&[OwnRatio("cluster-small", 10.0)]), |b, p| {
-        in_new_cluster(b, p, 10_000, live)
+    once("cluster-small", "1,000 partitions with three replicas and a record each", &life(&[], &[]), |b, p| {
+        in_new_cluster(b, p, 1000, live_with_records)
     }),
-    once("cluster-large", "100,000 of them", &life(&[OwnRatio("cluster-medium", 10.0)]), |b, p| {
-        in_new_cluster(b, p, 100_000, live)
+    once("cluster-medium-used", "10,000 of them", &life(THIRD, &[]), |b, p| {
+        in_new_cluster(b, p, 10_000, live_with_records)
+    }),
+    once("cluster-medium-empty", "the same without records", &life(SEVENTH, &[]), |b, p| {
+        in_new_cluster(b, p, 10_000, live_empty)
+    }),
+    once("cluster-large-used", "100,000 with a record each", &life(THIRD, &[]), |b, p| {
+        in_new_cluster(b, p, 100_000, live_with_records)
+    }),
+    once("cluster-large-empty", "the same without records", &life(SEVENTH, &[Value(500.0)]), |b, p| {
+        in_new_cluster(b, p, 100_000, live_empty)
     }),
 ];
 
-const fn life(bounds: &'static [Bound]) -> [Figure; 7] {
+/// The aims against release 0.3.0.
+const THIRD: &[Bound] = &[Ratio(EARLIER, 1.0 / 3.0)];
+const SEVENTH: &[Bound] = &[Ratio(EARLIER, 1.0 / 7.0)];
+
+const fn life(times: &'static [Bound], memory: &'static [Bound]) -> [Figure; 7] {
     const fn seconds(name: &'static str, bounds: &'static [Bound]) -> Figure {
         figure(name, "s", Lower, Median, bounds)
     }
     [
-        seconds("creation", bounds),
-        seconds("a first record in each", bounds),
-        figure("anonymous memory of all nodes", "MB", Lower, Median, bounds),
-        seconds("a start after kill -9, until in sync", bounds),
-        seconds("a clean restart, until in sync", bounds),
-        seconds("a rolling restart under load", bounds),
-        seconds("its longest pause of writes", &[]),
+        seconds("creation", times),
+        seconds("the first records", &[]),
+        figure("anonymous memory of all nodes", "MB", Lower, Median, memory),
+        seconds("a start after kill -9, until in sync", times),
+        seconds("a clean restart, until in sync", &[]),
+        seconds("a rolling restart under load", times),
+        seconds("its longest pause of writes", &[Value(1.0)]),
     ]
 }
 
@@ -72,7 +85,7 @@ fn in_new_cluster(
     count: usize,
     action: fn(&mut Peer, usize) -> Result<Vec<f64>>,
 ) -> Result<Vec<f64>> {
-    if of.name != KLAMM && (of.name != KAFKA || count > KAFKA_PARTITIONS_MAX) {
+    if of.name == MINIMAL || (of.name == KAFKA && count > KAFKA_PARTITIONS_MAX) {
         return Ok(Vec::new());
     }
     let folder = tempfile::tempdir_in(bench.root())?;
@@ -112,10 +125,19 @@ fn timed<T>(action: impl FnOnce() -> Result<T>) -> Result<(f64, T)> {
     Ok((begun.elapsed().as_secs_f64(), result))
 }
 
-fn live(first: &mut Peer, count: usize) -> Result<Vec<f64>> {
+fn live_with_records(first: &mut Peer, count: usize) -> Result<Vec<f64>> {
+    live(first, count, Partitions::write)
+}
+
+/// A record in the last topic shows that the nodes have opened all partitions.
+fn live_empty(first: &mut Peer, count: usize) -> Result<Vec<f64>> {
+    live(first, count, Partitions::write_to_one)
+}
+
+fn live(first: &mut Peer, count: usize, write: fn(&mut Partitions) -> Result<()>) -> Result<Vec<f64>> {
     let nodes = addresses(first);
     let (creation, mut partitions) = timed(|| Partitions::create(&nodes, count))?;
-    let (writing, ()) = timed(|| partitions.write())?;
+    let (writing, ()) = timed(|| write(&mut partitions))?;
     let memory = first.memory()?.anonymous as f64 / 1e6;
 
     node(first, 2).kill()?;
@@ -130,7 +152,7 @@ fn live(first: &mut Peer, count: usize) -> Result<Vec<f64>> {
         is_over.store(true, Relaxed);
         Ok::<_, Box<dyn std::error::Error>>((rolled?.0, writer.join().expect("the writer does not panic")?))
     })?;
-    partitions.write()?;
+    write(&mut partitions)?;
     Ok(vec![creation, writing, memory, recovery, restart, rolling, pause.as_secs_f64()])
 }
 
