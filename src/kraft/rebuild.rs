@@ -134,11 +134,11 @@ fn find_topics(
     }
     for partitions in topics.values_mut() {
         let mut previous = 0;
-        let far = partitions
-            .keys()
-            .copied()
-            .find(|index| index.0 - std::mem::replace(&mut previous, index.0) > INDEX_GAP_MAX);
-        partitions.retain(|index, _| far.is_none_or(|far| *index < far));
+        partitions.retain(|index, found| {
+            let is_real = index.0 - previous <= INDEX_GAP_MAX || directory.was_hosted(&found.topic_partition);
+            previous = if is_real { index.0 } else { previous };
+            is_real
+        });
     }
     let mut topics = Vec::from_iter(topics.into_iter().filter(|(_, partitions)| !partitions.is_empty()));
     topics.sort_by_cached_key(|(name, partitions)| {

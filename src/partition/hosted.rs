@@ -459,6 +459,10 @@ impl Partition {
         // Followers also read above the high watermark.
         if is_readable || after.log_end.bytes > before.log_end.bytes {
             self.mark_changed();
+            if before.log_end.bytes == 0 && !self.is_alone() {
+                // Its directory may be new.
+                self.background.recovery_points.notify_one();
+            }
             self.waits.moved(|bound| after.bound(bound).bytes - before.bound(bound).bytes);
         }
         if is_readable {

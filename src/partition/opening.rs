@@ -17,6 +17,8 @@ use std::time::{Duration, Instant};
 
 /// Opening fewer empty logs than this is faster than starting a thread for them.
 const LOGS_PER_THREAD_MIN: usize = 16;
+/// After a wider gap, `klamm cluster recover` could take the number of a partition for the date of a copy.
+const DIRECTORY_EVERY: usize = 1000;
 /// The interval of progress messages.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(3);
 
@@ -107,7 +109,8 @@ impl PartitionManager {
             return HostedPartition::NotHosted;
         }
         let topic_partition = topic_partition(topic, index);
-        let open_log = || directory.open_log(&topic_partition, topic.id, config.clone(), &self.clock);
+        let open = if needs_directory(topic, index) { DataDirectory::open_log } else { DataDirectory::open_log_lazily };
+        let open_log = || open(directory, &topic_partition, topic.id, config.clone(), &self.clock);
         let log = match open_log() {
             Err(error) if error.is_damage() && self.can_copy_again(metadata) => {
                 let kept = directory.keep_failed_as_stray(&topic_partition, topic.id, metadata.placement.unclean_epoch);
@@ -222,6 +225,12 @@ impl Partition {
         self.set_config(config);
         Ok(())
     }
+}
+
+/// Whether a partition gets its directory before its first record. Coordinators must work on a full disk, and `klamm cluster recover`
+/// takes the topics and their sizes from the directories.
+fn needs_directory(topic: &metadata::Topic, index: usize) -> bool {
+    topic.name.is_internal() || index + 1 == topic.partitions.len() || (index + 1).is_multiple_of(DIRECTORY_EVERY)
 }
 
 /// Syncs the recovered records of partitions without other replicas, so that the first reader finds all that were committed.

@@ -1,6 +1,7 @@
 //! State that all logs of a data directory share.
 
 use crate::Tuning;
+use crate::directory::created::CreatedDirectories;
 use crate::directory::disk_reserve::DiskReserve;
 use crate::file_system::FileSystemSync;
 use crate::journal::JournalState;
@@ -16,6 +17,7 @@ pub(super) struct Shared {
     pub(super) disk: Disk,
     pub(super) file_system: FileSystemSync,
     pub(super) journal: JournalState,
+    pub(super) created: CreatedDirectories,
     pub(super) tuning: Tuning,
     pub(super) files: FileCache,
     pub(super) own_files: OwnFiles,

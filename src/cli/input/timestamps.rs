@@ -36,7 +36,8 @@ impl TimestampCheck {
             topic: topic.to_owned(),
             retention,
             started_at: now(),
-            about_seconds: OnceCell::new(), about_sign: OnceCell::new(),
+            about_seconds: OnceCell::new(),
+            about_sign: OnceCell::new(),
             about_retention: OnceCell::new(),
         })
     }
@@ -47,7 +48,9 @@ impl TimestampCheck {
         }
         // -1 stands for "no timestamp".
         if timestamp < -1 && self.about_sign.set(()).is_ok() {
-            eprintln!("klamm: warning: the timestamp {timestamp} is before 1970, so no search by time finds its record");
+            eprintln!(
+                "klamm: warning: the timestamp {timestamp} is before 1970, so no search by time finds its record"
+            );
         }
         if let Some(kept) = self.retention
             && (0..self.started_at).contains(&timestamp)

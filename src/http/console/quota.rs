@@ -1,9 +1,9 @@
 //! The quotas of a viewer to whom ACLs apply. The broker's router charges what they write.
 
-use crate::system::thread_time;
 use crate::console::forward::CLIENT_ID;
 use crate::console::request::PageRequest;
 use crate::error::HttpError;
+use crate::system::thread_time;
 use axum::http::StatusCode;
 use klamm_protocol::quota::{ClientIdentity, QuotaKind};
 use std::time::Duration;

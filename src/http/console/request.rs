@@ -1,8 +1,7 @@
 //! A request to the console: who sends it, for which page, and what they may do.
 
-use super::quota::Quota;
-use std::time::Duration;
 use super::address::{Address, Fields};
+use super::quota::Quota;
 use crate::client::admin::Admin;
 use crate::error::HttpError;
 use crate::security::{Operation, Resource};
@@ -18,6 +17,7 @@ use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::time::Duration;
 
 /// The format of a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -13,13 +13,13 @@ mod writing;
 pub use listener::RegistryListener;
 
 use crate::config::Mirrored;
-use crate::wire::extensions::schemas::SCHEMAS_TOPIC;
 use crate::runtime::logging::{info, warn};
 use crate::runtime::on_blocking_pool;
 use crate::security::{Operation, Principal, Resource};
 use crate::server::api::{SchemaRegistry, Services};
 use crate::tools::schema::Transport;
 use crate::viewer::{Login, Viewer};
+use crate::wire::extensions::schemas::SCHEMAS_TOPIC;
 use crate::wire::extensions::schemas::{Appended, RestRequest};
 use futures_util::future::BoxFuture;
 use klamm_registry::{Decision, Error, Request, Right, State};

@@ -3,7 +3,6 @@
 //! Invariant: the state continues only within one leader epoch, and without a gap. Otherwise the topic is read again, because an unclean
 //! election may have replaced records, or compaction removed a tombstone.
 
-use klamm_services::recovery::query::Query;
 use crate::client::admin::{Admin, BatchRead, ask_each};
 use crate::client::{Destination, Error, Isolation, topic_name};
 use crate::config::Mirrored;
@@ -15,6 +14,7 @@ use crate::wire::extensions::schemas::SCHEMAS_TOPIC;
 use kafka_protocol::messages::MetadataRequest;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use klamm_registry::State;
+use klamm_services::recovery::query::Query;
 use parking_lot::Mutex;
 use std::ops::ControlFlow;
 use std::sync::{Arc, OnceLock};

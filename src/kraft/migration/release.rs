@@ -47,6 +47,11 @@ pub fn release(path: &Path, clock: &Clock) -> Result<Released, Error> {
     let (image, released) = inspect(&directory)?;
     match image {
         Some(image) => {
+            for topic in image.topics() {
+                for partition in (0..).map(PartitionIndex).take(topic.partitions.len()) {
+                    directory.create_partition(&TopicPartition { topic: topic.name.clone(), partition }, topic.id)?;
+                }
+            }
             let bootstrap = encode::bootstrap(&image, directory.node_id(), directory.directory_id(), clock.now());
             directory.release(&bootstrap)?;
         }
@@ -101,6 +106,7 @@ pub(super) fn inspect(directory: &StoppedDirectory) -> Result<(Option<ClusterIma
         return as_it_is(false);
     }
     let found: HashSet<_> = found.into_iter().map(|found| (found.topic_id, found.topic_partition)).collect();
+    let had_directory = directory.had_directory()?;
     let mut missing = Vec::new();
     let mut partitions = 0;
     for topic in image.topics() {
@@ -109,7 +115,7 @@ pub(super) fn inspect(directory: &StoppedDirectory) -> Result<(Option<ClusterIma
             let name = topic.name.clone();
             let partition = TopicPartition { topic: name, partition: index };
             partitions += 1;
-            if !found.contains(&(Some(topic.id), partition.clone())) {
+            if !found.contains(&(Some(topic.id), partition.clone())) && had_directory(&partition) {
                 missing.push(format!("{partition} has no directory here, or one of another topic"));
             }
         }

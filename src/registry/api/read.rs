@@ -72,7 +72,10 @@ impl<'a> Call<'a> {
         // Every registry begins with the first range of ids.
         let is_ambiguous = versions.iter().all(|one| one.subject.name != hint.name && one.value.id < IDS_PER_RANGE);
         let readable = self.readable(id, versions)?;
-        if is_ambiguous && (self.request.allows)(Right::Describe, hint.topic()) && (self.request.is_foreign)(hint.topic()) {
+        if is_ambiguous
+            && (self.request.allows)(Right::Describe, hint.topic())
+            && (self.request.is_foreign)(hint.topic())
+        {
             return Err(Error::NotPermitted(format!(
                 "The topic was mirrored without _schemas, and id {id} belongs to another subject here. Use the source's registry"
             )));

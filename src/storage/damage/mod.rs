@@ -125,6 +125,9 @@ impl Log {
     /// # Errors
     /// The log is offline, or the file cannot be read.
     pub fn check_segment(&self, offset: Offset) -> Result<Option<Offset>, Error> {
+        if !self.has_files() {
+            return Ok(None);
+        }
         let mut check = self.begin_check(offset)?;
         check.advance(self, u64::MAX).map(|_| check.next_segment)
     }

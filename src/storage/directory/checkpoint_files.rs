@@ -36,6 +36,9 @@ pub(super) struct Lines {
 
 impl Lines {
     pub(super) fn for_log(log: &Log) -> Lines {
+        if !log.has_files() {
+            return Lines { cleaned: log.cleaned(), ..Lines::default() };
+        }
         Lines {
             recovery_point: Some(log.recovery_point()),
             high_watermark: Some(log.high_watermark()),

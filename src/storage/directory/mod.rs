@@ -19,6 +19,7 @@ pub(super) mod checkpoint_files;
 mod checkpoints;
 pub(super) mod clean_shutdown;
 mod closing;
+pub(super) mod created;
 pub(super) mod disk_reserve;
 mod failed_partitions;
 mod journal;
@@ -42,6 +43,7 @@ pub use truncation::{Truncated, Truncation};
 use crate::deletions::PendingDeletions;
 use crate::directory::boot::{BootRecord, Origin};
 use crate::directory::checkpoint_files::{CheckpointFiles, HIGH_WATERMARKS, LogStartsFile};
+use crate::directory::created::CreatedDirectories;
 use crate::directory::disk_reserve::DiskReserve;
 use crate::directory::failed_partitions::FailedPartitions;
 use crate::directory::partition_directory::FoundPartition;
@@ -217,6 +219,7 @@ impl DataDirectory {
                 file_system: FileSystemSync::open(path).map_err(Error::io("open", path))?,
                 files: FileCache::new(tuning.open_segments_max),
                 own_files: OwnFiles::new(tuning.own_files_max),
+                created: CreatedDirectories::read(&system::literal_path(path))?,
                 slices: Arc::default(),
                 journal: JournalState::new(&system::literal_path(path)),
                 disk,
@@ -379,11 +382,12 @@ impl DataDirectory {
         is_changed
     }
 
-    /// Whether a partition of the last checkpoint has no directory, for example because somebody has deleted it. One that was empty then
+    /// Whether a partition has lost its directory, for example because somebody has deleted it. One that was empty at the last checkpoint
     /// counts too, because it may have got records since.
     pub(crate) fn lacks_directories(&self) -> bool {
         let checkpoints = self.checkpoints.lock();
         checkpoints.high_watermarks.keys().any(|partition| !self.path.join(partition.to_string()).exists())
+            || self.shared.created.is_any_missing()
     }
 
     /// The position up to which a process that did not store the controllers' metadata log has applied it. If none was saved, it is derived

@@ -11,6 +11,7 @@ use crate::runtime::Clock;
 use crate::runtime::logging::warn;
 use crate::types::{Offset, TopicId, TopicPartition};
 use crate::{Error, Journal, LogReadError, Provenance, checksums};
+use std::io::ErrorKind;
 use std::sync::Arc;
 
 /// Which process has last written the files of a log.
@@ -62,6 +63,34 @@ impl DataDirectory {
             Err(_) => self.mark_failed(topic_partition),
         }
         opened
+    }
+
+    /// As [`open_log`](DataDirectory::open_log), but a new log gets its directory with its first record.
+    ///
+    /// # Errors
+    /// As `open_log`.
+    pub fn open_log_lazily(
+        &self,
+        name: &TopicPartition,
+        topic_id: TopicId,
+        config: Arc<LogConfig>,
+        clock: &Clock,
+    ) -> Result<Log, Error> {
+        let directory = self.path.join(name.to_string());
+        let is_known = self.found.lock().topic_ids.contains_key(name);
+        if is_known || !directory.symlink_metadata().is_err_and(|error| error.kind() == ErrorKind::NotFound) {
+            return self.open_log(name, topic_id, config, clock);
+        }
+        let journal = Journal::new(&self.shared);
+        journal.expect_log((topic_id, name.partition));
+        self.warn_about_missing_directory(name);
+        self.release_from_journal(name, topic_id)
+            .and_then(|()| self.checkpoints.lock().remove_durably(self.disk(), name, &self.path))
+            .and_then(|()| journal.set_aside_unplaced(name, topic_id, Offset::ZERO))
+            .inspect_err(|_| self.mark_failed(name))?;
+        self.failed.lock().mark_opened(name);
+        let identity = LogIdentity { topic_partition: name.clone(), topic_id, directory };
+        Ok(Log::without_files(identity, config, clock.clone(), self.shared.clone()))
     }
 
     /// Marks a partition whose log cannot be used: its files and checkpoints stay as they are.

@@ -25,18 +25,24 @@ impl DataDirectory {
     pub fn remove_log(&self, log: &Log) -> Result<(), Error> {
         let renamed = self.rename_log(log, DELETE)?;
         Journal::new(&self.shared).abandon_log((log.topic_id(), log.topic_partition().partition));
-        self.removals.push(log.deletion_time(), renamed);
+        if log.lock().state().has_directory {
+            self.removals.push(log.deletion_time(), renamed);
+        }
         Ok(())
     }
 
     /// Takes a log offline, and gives its directory a name with this suffix. Returns the new path.
     pub(super) fn rename_log(&self, log: &Log, suffix: &str) -> Result<PathBuf, Error> {
         let _removals = log.segments.lock_removals();
-        let appender = log.lock();
+        let mut appender = log.lock();
         log.retire();
         // An open file keeps its disk space, and on Windows its folder.
         log.segments.load().iter().for_each(|segment| self.shared.files.remove(segment.key));
-        let renamed = self.rename(&log.directory(), log.topic_partition(), suffix)?;
+        let renamed = if appender.state().has_directory {
+            self.rename(&log.directory(), log.topic_partition(), suffix)?
+        } else {
+            self.unique_path(log.topic_partition(), suffix)
+        };
         log.set_directory(&renamed);
         drop(appender);
         self.checkpoints.lock().removed.insert(log.topic_partition().clone());

@@ -91,9 +91,9 @@ impl DataDirectory {
         if mark.exists() { self.sync_removals().and_then(|()| checkpoint::remove(self.disk(), &mark)) } else { Ok(()) }
     }
 
-    /// Whether the broker had a partition at its last checkpoint.
+    /// Whether the broker has created the directory of a partition itself, as far as that is known.
     pub fn was_hosted(&self, partition: &TopicPartition) -> bool {
-        self.checkpoints.lock().high_watermarks.contains_key(partition)
+        self.checkpoints.lock().high_watermarks.contains_key(partition) || self.shared.created.contains(partition)
     }
 
     /// Whether the log of a partition has ever been compacted.

@@ -105,6 +105,7 @@ impl DataDirectory {
             Truncation::FullyAndStartAt(start) => return self.delete_whole_log(log, start),
             Truncation::SetAsideAndStartAt(start) => return self.set_outdated_log_aside(log, start),
         };
+        log.lock().create_files()?;
         let keeps_offloaded = log.has_offloaded() && end >= log.local_start();
         let end = {
             let _removals = log.segments.lock_removals();

@@ -47,6 +47,9 @@ impl Log {
 
     /// When the log file of a segment was last written.
     pub(super) fn modified_time(&self, segment: &Segment) -> Result<TimestampMs, Error> {
+        if !self.has_files() {
+            return Ok(self.clock.now());
+        }
         let path = segment.path(&self.directory(), segment::LOG);
         let modified = path.metadata().and_then(|found| found.modified()).map_err(Error::io("inspect", &path))?;
         Ok(timestamp(modified))

@@ -34,6 +34,8 @@ pub(crate) struct AppendState {
     pub(super) jitter: u32,
     /// The checkpoint may lack the current leader epoch, which has no record yet.
     pub(super) has_unsaved_epoch: bool,
+    /// It comes before [the files](crate::Log::has_files), which may then fail.
+    pub(crate) has_directory: bool,
     /// No batch from this offset on belongs to a transaction.
     pub(super) transactional_end: Offset,
 }

@@ -75,6 +75,9 @@ impl<'a> Appender<'a> {
         if let Some(bytes) = sizes.find(|bytes| *bytes > segment_bytes) {
             return Err(AppendError::LargerThanSegment { bytes, segment_bytes });
         }
+        if !self.log.has_files() {
+            self.create_files_for_append(now)?;
+        }
         if self.state.has_unsaved_epoch {
             self.save_epoch()?;
         }
@@ -201,6 +204,18 @@ impl<'a> Appender<'a> {
         }
     }
 
+    /// As for a [roll](Appender::roll_for_append), a refusal counts as a shortage of space.
+    #[cold]
+    pub(super) fn create_files_for_append(&mut self, now: TimestampMs) -> Result<(), AppendError> {
+        self.check_disk_space(HEADER_BYTES as u64, now)?;
+        self.create_files().map_err(|error| {
+            if error.is_disk_full() {
+                self.log.shared.disk_reserve.record_rejection(0, now);
+            }
+            self.append_error(0, error)
+        })
+    }
+
     fn origin(&self) -> Origin {
         if self.log.topic_partition.topic.is_internal() { Origin::Internal } else { Origin::Users }
     }
@@ -213,9 +228,15 @@ impl<'a> Appender<'a> {
 
     #[cold]
     fn open_for_writing(&mut self) -> Result<Arc<File>, Error> {
+        self.create_files()?;
         let path = self.state.active.path(&self.log.directory(), segment::LOG);
         let file = self.log.shared.own_files.open(|| self.log.shared.disk.open(&path));
-        let file = Arc::new(file.map_err(Error::io("open", &path))?);
+        Ok(self.set_file(file.map_err(Error::io("open", &path))?))
+    }
+
+    /// Continues the active segment through this descriptor.
+    pub(super) fn set_file(&mut self, file: File) -> Arc<File> {
+        let file = Arc::new(file);
         self.log.shared.own_files.set(&self.state.active, file.clone());
         match &mut self.state.writer {
             Some(writer) => writer.set_file(&file),
@@ -223,7 +244,7 @@ impl<'a> Appender<'a> {
                 self.state.writer = Some(Writer::new(&file, self.state.active.end(), self.origin(), &self.log.shared))
             }
         }
-        Ok(file)
+        file
     }
 
     /// Updates indexes, producers and transactions for batches that were stored, then publishes the new log end.
@@ -406,6 +427,9 @@ impl<'a> Appender<'a> {
     /// # Errors
     /// The checkpoint cannot be written, which takes the log offline.
     pub fn assign_epoch(&mut self, epoch: LeaderEpoch) -> Result<(), Error> {
+        if !self.log.has_files() {
+            return self.assign_epoch_in_memory(epoch);
+        }
         self.log.check_online()?;
         let assigned = self.log.epochs.write().assign(epoch, self.state.positions.log_end.offset);
         assigned.inspect_err(|error| self.log.take_offline(error))?;
@@ -427,7 +451,12 @@ impl<'a> Appender<'a> {
         if is_emptied || Some(epoch) < self.log.latest_epoch() {
             return self.assign_epoch(epoch);
         }
+        self.assign_epoch_in_memory(epoch)
+    }
+
+    fn assign_epoch_in_memory(&mut self, epoch: LeaderEpoch) -> Result<(), Error> {
         self.log.check_online()?;
+        let log_end = self.state.positions.log_end;
         self.state.has_unsaved_epoch |= self.log.epochs.write().assign_in_memory(epoch, log_end.offset);
         self.state.positions.leader_epoch = epoch;
         self.log.published.store(&self.state.positions);

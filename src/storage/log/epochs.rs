@@ -54,12 +54,24 @@ impl LeaderEpochs {
     /// Reads the file; a missing file has no entries. As in Kafka, entries that do not rise are dropped.
     pub(crate) fn open(disk: &Disk, path: PathBuf) -> Result<LeaderEpochs, Error> {
         let saved = read_entries(&path)?;
-        let (disk, entries) = (disk.clone(), Vec::with_capacity(saved.len()));
-        let mut epochs = LeaderEpochs { disk, path, entries, saved, is_saved: true, is_synced: true };
+        let mut epochs =
+            LeaderEpochs { entries: Vec::with_capacity(saved.len()), saved, ..LeaderEpochs::empty(disk, path) };
         for at in 0..epochs.saved.len() {
             epochs.insert(epochs.saved[at]);
         }
         Ok(epochs)
+    }
+
+    /// For a log that has no such file.
+    pub(crate) fn empty(disk: &Disk, path: PathBuf) -> LeaderEpochs {
+        LeaderEpochs {
+            disk: disk.clone(),
+            path,
+            entries: Vec::new(),
+            saved: Vec::new(),
+            is_saved: true,
+            is_synced: true,
+        }
     }
 
     pub(crate) fn entries(&self) -> &[EpochStart] {

@@ -93,6 +93,9 @@ impl Appender<'_> {
         if self.log().is_offline() {
             return Err(AppendError::Offline.into());
         }
+        if !self.log().has_files() {
+            self.create_files_for_append(now)?;
+        }
         let first = &batches[0].info;
         let (epoch, base_offset) = (first.leader_epoch, first.base_offset);
         let log_end = self.positions().log_end.offset;

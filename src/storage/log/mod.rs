@@ -21,6 +21,7 @@ pub(super) mod cleanable;
 pub(super) mod cut;
 pub(super) mod durability;
 pub(super) mod epochs;
+mod first_files;
 pub(super) mod follower;
 pub(super) mod leader_batch;
 pub(super) mod positions;
@@ -83,6 +84,7 @@ pub struct Log {
     /// Files of segments that left the log.
     pub(super) deletions: PendingDeletions,
     pub(super) damage: KnownDamage,
+    has_files: AtomicBool,
     offline: AtomicBool,
     failed: AtomicBool,
     /// The log is compacted up to this offset.
@@ -175,6 +177,7 @@ impl Log {
             created: clock.now(),
             jitter: random_jitter(),
             has_unsaved_epoch: false,
+            has_directory: true,
             transactional_end: positions.log_end.offset,
         };
         Log {
@@ -193,6 +196,7 @@ impl Log {
             saved_checksums: AtomicU32::new(recovered.saved_checksums),
             deletions: PendingDeletions::default(),
             damage: KnownDamage::default(),
+            has_files: AtomicBool::new(true),
             offline: AtomicBool::new(false),
             failed: AtomicBool::new(false),
             cleaned: AtomicI64::new(NEVER_CLEANED),

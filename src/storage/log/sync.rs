@@ -70,7 +70,8 @@ impl Log {
     pub fn flush_and_move_recovery_point(&self) -> Result<Position, Error> {
         let mut saved = self.durability.lock();
         self.prepare_sync()?;
-        self.move_recovery_point(&mut saved)
+        let log_end = self.positions().log_end;
+        if self.has_files() { self.move_recovery_point(&mut saved) } else { Ok(log_end) }
     }
 
     /// Moves the recovery points of many logs of one directory with one sync of the file system, instead of four syncs for each. Returns
@@ -324,6 +325,10 @@ impl Log {
         if self.durability.has_unsynced_directory() {
             // Without its topic id, the directory could be taken for that of a later topic with the same name.
             checkpoint::sync_file(&self.shared.disk, &directory.join(partition_directory::METADATA))?;
+            if self.config().flush_records <= 1 {
+                // Such a replica counts as complete even after a power failure.
+                self.shared.created.sync(&self.shared.disk, &self.topic_partition)?;
+            }
             // A process that was killed may have written the file without a sync.
             if self.epochs.read().has_synced_entries() {
                 checkpoint::sync_file(&self.shared.disk, &directory.join(epochs::FILE_NAME))?;
@@ -380,6 +385,14 @@ impl Log {
         let mut appender = self.lock();
         self.check_online()?;
         let (disk, directory) = (&self.shared.disk, self.directory());
+        if !self.has_files() {
+            self.retire();
+            if appender.state().has_directory {
+                // After a clean stop, its name would count as synced.
+                disk.remove_folder(&directory).map_err(Error::io("remove", &directory))?;
+            }
+            return Ok(false);
+        }
         let log_end = appender.positions().log_end.offset;
         let snapshot_path = segment::file_path(&directory, log_end, segment::SNAPSHOT);
         let log_path = appender.state().active.path(&directory, segment::LOG);

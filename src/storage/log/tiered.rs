@@ -215,6 +215,7 @@ impl Log {
 
     fn mark_tiered(&self, start: Offset, last: Option<BatchInfo>) -> Result<(), Error> {
         self.check_online()?;
+        self.lock().create_files()?;
         write_start(&self.shared.disk, &self.directory(), start, last)?;
         self.tiered_start.store(start.0, Ordering::Release);
         Ok(())

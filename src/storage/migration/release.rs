@@ -9,6 +9,7 @@
 //!
 //! Source: Kafka's `LogManager`, `UnifiedLog.parseTopicPartitionName`, `BootstrapDirectory`.
 
+use crate::directory::checkpoint_files::CheckpointFiles;
 use crate::directory::partition_directory::{self, CLUSTER_METADATA, FoundPartition};
 use crate::directory::properties::{FILE_NAME, FormattedBy, MetaProperties};
 use crate::directory::{boot, clean_shutdown, lock, registration, startup_reserve};
@@ -17,7 +18,7 @@ use crate::metadata_log::{directory, position};
 use crate::migration::foreign::KEPT_METADATA_DIRECTORY;
 use crate::migration::new_controller::BOOTSTRAP;
 use crate::runtime::Disk;
-use crate::types::{BrokerEpoch, BrokerId, ClusterId, TopicId};
+use crate::types::{BrokerEpoch, BrokerId, ClusterId, TopicId, TopicPartition};
 use crate::{Error, checkpoint};
 use std::path::{Path, PathBuf};
 use uuid::Uuid;
@@ -90,6 +91,32 @@ impl StoppedDirectory {
     /// A directory cannot be read.
     pub fn partitions(&self) -> Result<Vec<FoundPartition>, Error> {
         partition_directory::partitions(&self.path)
+    }
+
+    /// Tests whether a partition has a directory, or may have had one at the stop.
+    ///
+    /// # Errors
+    /// The checkpoints cannot be read.
+    pub fn had_directory(&self) -> Result<impl Fn(&TopicPartition) -> bool, Error> {
+        let listed = CheckpointFiles::read(&self.path)?.high_watermarks;
+        Ok(move |name: &TopicPartition| {
+            listed.is_empty()
+                || listed.contains_key(name)
+                || self.path.join(name.to_string()).join(partition_directory::METADATA).exists()
+        })
+    }
+
+    /// Gives a partition that has never had a record the directory that it would have in Kafka.
+    ///
+    /// # Errors
+    /// It cannot be created.
+    pub fn create_partition(&self, name: &TopicPartition, topic_id: TopicId) -> Result<(), Error> {
+        let directory = self.path.join(name.to_string());
+        if directory.join(partition_directory::METADATA).exists() {
+            return Ok(());
+        }
+        self.disk.create_folders(&directory).map_err(Error::io("create", &directory))?;
+        partition_directory::write_topic_id(&self.disk, &directory, topic_id)
     }
 
     /// Hands the directory over to Kafka. Its controller will start with the records in `bootstrap`.

@@ -163,22 +163,8 @@ impl Recovery<'_> {
         self.directory.create_segment(log_start)?;
         // The next checkpoint may contain this recovery point before any records are synced.
         checkpoint::sync_directory(self.directory.disk, self.directory.path)?;
-        let progress = IndexProgress::new(log_start);
-        Ok(Recovered {
-            tiered_start: files.tiered_start,
-            requested_start: log_start,
-            segments: vec![Arc::new(Segment::active(log_start, 0, 0, Index::default(), &progress))],
-            progress,
-            first_timestamp: None,
-            producers: Producers::default(),
-            positions: initial_positions(log_start, Position { offset: log_start, bytes: 0 }, &epochs),
-            epochs,
-            recovery_point: Position { offset: log_start, bytes: 0 },
-            saved_index: SavedIndex { base_offset: log_start, offsets: 0, times: 0 },
-            snapshots: Vec::new(),
-            aborted: AbortedTransactions::new(Vec::new(), false),
-            saved_checksums: self.directory.checksums.fingerprint(),
-        })
+        let (tiered_start, saved_checksums) = (files.tiered_start, self.directory.checksums.fingerprint());
+        Ok(Recovered { tiered_start, saved_checksums, ..Recovered::empty(log_start, epochs) })
     }
 
     /// Removes snapshots, except those at the start of a segment and the one from which the next recovery would start. Returns the
@@ -210,6 +196,28 @@ impl Recovery<'_> {
             }
         }
         Ok(kept)
+    }
+}
+
+impl Recovered {
+    /// A log without records.
+    pub(crate) fn empty(log_start: Offset, epochs: LeaderEpochs) -> Recovered {
+        let progress = IndexProgress::new(log_start);
+        Recovered {
+            tiered_start: NOT_TIERED,
+            requested_start: log_start,
+            segments: vec![Arc::new(Segment::active(log_start, 0, 0, Index::default(), &progress))],
+            progress,
+            first_timestamp: None,
+            producers: Producers::default(),
+            positions: initial_positions(log_start, Position { offset: log_start, bytes: 0 }, &epochs),
+            epochs,
+            recovery_point: Position { offset: log_start, bytes: 0 },
+            saved_index: SavedIndex { base_offset: log_start, offsets: 0, times: 0 },
+            snapshots: Vec::new(),
+            aborted: AbortedTransactions::new(Vec::new(), false),
+            saved_checksums: Checksums::default().fingerprint(),
+        }
     }
 }
 

@@ -104,7 +104,7 @@ impl Disk {
     }
 
     pub(super) fn open_log(&self, directory: &DataDirectory) -> Result<Log, Error> {
-        directory.open_log(&partition(), self.id, self.config.clone(), &self.clock)
+        directory.open_log_lazily(&partition(), self.id, self.config.clone().into(), &self.clock)
     }
 
     pub(super) fn truncate(&self, directory: &DataDirectory, log: &Log, truncation: Truncation) -> Truncated {

@@ -2,7 +2,6 @@
 
 use super::list;
 use super::query::whole_search;
-use crate::console::quota::Quota;
 use super::read::each_record;
 use super::record::{Detail, Record};
 use super::search::{Search, SearchEvent};
@@ -12,6 +11,7 @@ use super::stream::{HTML, RESULTS, Stream, split_page};
 use crate::console::address::{Address, Fields, encoded};
 use crate::console::html::layout::{Head, Section};
 use crate::console::html::text::counted;
+use crate::console::quota::Quota;
 use crate::console::request::{Format, PageRequest};
 use crate::console::submission::Submission;
 use crate::console::topics;

@@ -3,13 +3,13 @@
 use super::columns;
 use super::conditions::Conditions;
 use super::presenter::Presenter;
-use crate::console::quota::Quota;
 use super::read::find_partition;
 use super::record::Detail;
 use super::search::{Search, StartAt, Until};
 use crate::console::address::{Address, Fields};
 use crate::console::html::text::count;
 use crate::console::partition::AnyPartition;
+use crate::console::quota::Quota;
 use crate::console::request::{PageRequest, parse_time};
 use crate::console::topics::find;
 use crate::error::HttpError;

@@ -1,7 +1,7 @@
 //! Reads records from partitions.
 
-use crate::console::quota::Quota;
 use crate::console::partition::{AnyPartition, ReadFailure};
+use crate::console::quota::Quota;
 use crate::console::request::PageRequest;
 use crate::error::HttpError;
 use crate::record::{BatchInfo, BatchView, DECOMPRESSED_BYTES_MAX, Malformed, RecordView};

@@ -7,10 +7,10 @@
 use super::conditions::Conditions;
 use super::outcomes::{Outcome, Outcomes};
 use super::presenter::Presenter;
-use crate::console::quota::Quota;
 use super::read::{READ_BYTES, Unreadable, read, verified};
 use super::record::{Detail, Record};
 use crate::console::partition::AnyPartition;
+use crate::console::quota::Quota;
 use crate::record::{BatchInfo, BatchView, DECOMPRESSED_BYTES_MAX, Malformed, RecordView};
 use crate::tools::filter::{Filter, JsonPath, MissingFields, TooExpensive};
 use crate::tools::latest::LatestOffsets;

@@ -1,7 +1,6 @@
 //! Sends a record: a new one, or an edited copy.
 
 use super::presenter::{Presenter, registry_of};
-use crate::console::quota::Quota;
 use super::read::{find_partition, with_record};
 use super::record::RecordContent;
 use crate::client::ProduceError;
@@ -12,6 +11,7 @@ use crate::console::forward::{CLIENT_ID, client};
 use crate::console::html::form::Form;
 use crate::console::html::layout::Head;
 use crate::console::page::Page;
+use crate::console::quota::Quota;
 use crate::console::request::PageRequest;
 use crate::console::submission::Submission;
 use crate::console::topics;

@@ -2,12 +2,12 @@
 
 use super::outcomes::Outcomes;
 use super::presenter::Presenter;
-use crate::console::quota::Quota;
 use super::read::{find_partition, with_record};
 use super::record::{Detail, Record};
 use crate::console::html::layout::{Head, Precision, moment, tile};
 use crate::console::html::text::bytes;
 use crate::console::page::{self, Page};
+use crate::console::quota::Quota;
 use crate::console::request::PageRequest;
 use crate::console::topics;
 use crate::error::HttpError;

@@ -1,0 +1,63 @@
+//! A log that gets its directory with its first record.
+//!
+//! Invariants:
+//! * until then it is empty at offset 0, has its leader epoch only in memory, and no recovery point or high watermark in the checkpoints;
+//! * it never writes into a directory that it has not created.
+
+use super::appender::Appender;
+use super::epochs::{self, LeaderEpochs};
+use super::{Log, LogIdentity, Recovered};
+use crate::config::LogConfig;
+use crate::directory::partition_directory;
+use crate::runtime::Clock;
+use crate::shared::Shared;
+use crate::types::Offset;
+use crate::{Error, segment};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+impl Log {
+    pub(crate) fn without_files(
+        identity: LogIdentity,
+        config: Arc<LogConfig>,
+        clock: Clock,
+        shared: Arc<Shared>,
+    ) -> Log {
+        let epochs = LeaderEpochs::empty(&shared.disk, identity.directory.join(epochs::FILE_NAME));
+        let log = Log::new(identity, config, clock, shared, Recovered::empty(Offset::ZERO, epochs));
+        log.state.lock().has_directory = false;
+        log.has_files.store(false, Ordering::Release);
+        log
+    }
+
+    /// `false` until its first record, if it was [opened so](crate::DataDirectory::open_log_lazily).
+    #[inline]
+    pub fn has_files(&self) -> bool {
+        self.has_files.load(Ordering::Acquire)
+    }
+}
+
+impl Appender<'_> {
+    /// Creates the directory and the first segment, unless they exist. It can be repeated after a failure.
+    #[cold]
+    pub(crate) fn create_files(&mut self) -> Result<(), Error> {
+        let log = self.log();
+        if log.has_files() {
+            return Ok(());
+        }
+        log.check_online()?;
+        let (shared, directory) = (&log.shared, log.directory());
+        if !self.state().has_directory {
+            shared.disk.create_folder(&directory).map_err(Error::io("create", &directory))?;
+            self.state().has_directory = true;
+        }
+        partition_directory::write_topic_id(&shared.disk, &directory, log.topic_id)?;
+        shared.created.add(&shared.disk, &log.topic_partition)?;
+        let path = segment::file_path(&directory, Offset::ZERO, segment::LOG);
+        let file = shared.own_files.open(|| shared.disk.create(&path)).map_err(Error::io("create", &path))?;
+        self.set_file(file);
+        log.durability.record_new_directory();
+        log.has_files.store(true, Ordering::Release);
+        Ok(())
+    }
+}
