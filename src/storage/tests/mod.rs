@@ -7,6 +7,7 @@ mod damage;
 mod descriptors;
 mod directories;
 mod disk_reserve;
+mod first_files;
 mod follower;
 mod kills;
 mod logs;

@@ -512,7 +512,7 @@ pub fn open_log(
     history: &PartitionHistory,
     clock: &Clock,
 ) -> Result<Log, klamm::internal::storage::Error> {
-    directory.open_log(&history.partition, history.id, config(), clock)
+    directory.open_log_lazily(&history.partition, history.id, config().into(), clock)
 }
 
 /// Starts a leader epoch and makes all records readable.

@@ -1,0 +1,58 @@
+//! Logs that get their files with their first record.
+
+use super::{Disk, NOW, batch, try_append};
+use crate::config::Threshold;
+use crate::types::{LeaderEpoch, Offset};
+use crate::{AppendError, Bound};
+use std::fs;
+use std::time::Duration;
+
+#[test]
+fn only_a_record_creates_the_directory() {
+    let disk = Disk::new(1000);
+    let (directory, log) = disk.open();
+    log.lock().assign_epoch(LeaderEpoch(3)).unwrap();
+    log.flush_and_move_recovery_point().unwrap();
+    assert_eq!(log.delete_old_segments(NOW).unwrap(), 0);
+    assert_eq!(log.advance_log_start(Offset::ZERO).unwrap(), Offset::ZERO);
+    assert_eq!(log.due_end(Threshold { age: Some(Duration::from_secs(1)), bytes: None }, NOW).unwrap(), Offset::ZERO);
+    assert!(log.offset_for_timestamp(NOW, Bound::LogEnd).unwrap().is_none());
+    assert_eq!(log.check_segment(Offset::ZERO).unwrap(), None);
+    directory.close(&[log]).unwrap();
+    assert!(!disk.directory().exists());
+
+    let (directory, log) = disk.open();
+    assert!(directory.provenance().is_clean() && !directory.lacks_directories());
+    log.lock().assign_epoch(LeaderEpoch(4)).unwrap();
+    try_append(&log, &[batch(1, 10)]).unwrap();
+    assert_eq!(fs::read(disk.directory().join("leader-epoch-checkpoint")).unwrap(), b"0\n1\n4 0\n");
+}
+
+#[test]
+fn a_directory_that_is_lost_right_after_its_first_record_is_noticed() {
+    for has_checkpoint in [false, true] {
+        let disk = Disk::new(1000);
+        let (directory, log) = disk.open();
+        try_append(&log, &[batch(1, 10)]).unwrap();
+        if has_checkpoint {
+            directory.checkpoint(&[log]).unwrap();
+        }
+        assert_eq!(disk.root.path().join("klamm.created").exists(), !has_checkpoint);
+        drop(directory);
+        assert!(!disk.open_directory().lacks_directories());
+        fs::remove_dir_all(disk.directory()).unwrap();
+        assert!(disk.open_directory().lacks_directories());
+    }
+}
+
+#[test]
+fn a_directory_that_somebody_has_put_there_meanwhile_stays_as_it_is() {
+    let disk = Disk::new(1000);
+    let (directory, log) = disk.open();
+    let segment = disk.directory().join(format!("{:020}.log", 0));
+    fs::create_dir(disk.directory()).unwrap();
+    fs::write(&segment, "records").unwrap();
+    assert!(matches!(try_append(&log, &[batch(1, 10)]), Err(AppendError::Offline)));
+    directory.remove_log(&log).unwrap();
+    assert_eq!(fs::read(segment).unwrap(), b"records");
+}
