@@ -16,6 +16,18 @@ pub(super) struct MissingBytes {
     bytes: AtomicI64,
     /// Notifies the fetch when no bytes are missing.
     enough: Notify,
+    /// While the fetch sleeps: the others that it must wake when it continues.
+    successors: Mutex<Option<Vec<Arc<MissingBytes>>>>,
+}
+
+/// Wakes the successors of a fetch, also if it is cancelled.
+struct Sleeping<'a>(&'a MissingBytes);
+
+impl Drop for Sleeping<'_> {
+    fn drop(&mut self) {
+        let successors = self.0.successors.lock().take();
+        successors.iter().flatten().for_each(|next| next.enough.notify_one());
+    }
 }
 
 impl MissingBytes {
@@ -26,6 +38,8 @@ impl MissingBytes {
     /// Subtracts the bytes that the fetch has found, and waits for the rest. Returns `false` at the deadline.
     pub(super) async fn wait_for_rest(&self, found_bytes: u64, deadline: Instant) -> bool {
         self.subtract(found_bytes);
+        *self.successors.lock() = Some(Vec::new());
+        let _sleeping = Sleeping(self);
         let enough = async {
             while self.are_missing() {
                 self.enough.notified().await;
@@ -39,13 +53,23 @@ impl MissingBytes {
     }
 
     fn subtract(&self, bytes: u64) {
-        if bytes == 0 {
-            return;
-        }
-        let bytes = i64::try_from(bytes).unwrap_or(i64::MAX);
-        let before = self.bytes.fetch_sub(bytes, Ordering::SeqCst);
-        if before > 0 && before <= bytes {
+        if self.reaches_zero(bytes) {
             self.enough.notify_one();
+        }
+    }
+
+    /// Subtracts bytes, and returns whether they were the last missing ones.
+    fn reaches_zero(&self, bytes: u64) -> bool {
+        let bytes = i64::try_from(bytes).unwrap_or(i64::MAX);
+        bytes > 0 && (1..=bytes).contains(&self.bytes.fetch_sub(bytes, Ordering::SeqCst))
+    }
+
+    /// Wakes another fetch when this one continues. tokio runs one woken task on the same thread, but wakes a thread for a second one.
+    fn wake_next(&self, next: &Arc<MissingBytes>) {
+        match &mut *self.successors.lock() {
+            // Otherwise it is in a later wait, which may last long.
+            Some(successors) if !self.are_missing() => successors.push(next.clone()),
+            Some(_) | None => next.enough.notify_one(),
         }
     }
 
@@ -58,7 +82,7 @@ impl MissingBytes {
 /// The part of a fetch session that its partitions change.
 #[derive(Debug, Default)]
 pub(super) struct SessionMarks {
-    pub(super) missing: MissingBytes,
+    pub(super) missing: Arc<MissingBytes>,
     /// The positions of the partitions that have changed.
     pub(super) changed: Mutex<Vec<usize>>,
 }
@@ -130,12 +154,20 @@ impl Waits {
         for (missing, bound) in &readers.fetches {
             missing.subtract(moved_by(*bound));
         }
+        let mut first_follower: Option<Arc<MissingBytes>> = None;
         readers.sessions.retain_mut(|watch| {
             // The mark comes first: a round that misses it has set its count by now.
             let Some(session) = watch.mark() else { return false };
-            session.missing.subtract(moved_by(watch.bound));
+            if session.missing.reaches_zero(moved_by(watch.bound)) {
+                match &first_follower {
+                    _ if watch.bound != Bound::LogEnd => session.missing.enough.notify_one(),
+                    Some(first) => first.wake_next(&session.missing),
+                    None => first_follower = Some(session.missing.clone()),
+                }
+            }
             session.missing.are_missing()
         });
+        first_follower.inspect(|first| first.enough.notify_one());
     }
 
     /// Wakes all fetches after a change other than an append: a new leader epoch, a deletion, a failed log.

@@ -104,6 +104,33 @@ mod tests {
         assert_eq!(session.begin_round(100), [7]);
     }
 
+    #[tokio::test(start_paused = true)]
+    async fn an_append_wakes_the_second_follower_whatever_the_first_one_does() {
+        for first_one in ["continues", "is cancelled", "still reads"] {
+            let (mut sessions, waits) = ([(); 2].map(|()| SessionWait::default()), Waits::default());
+            let deadline = Instant::now() + Duration::from_secs(5);
+            for session in &mut sessions {
+                waits.watch(&session.marks, 0, Bound::LogEnd);
+                session.begin_round(1);
+            }
+            let [first, second] = sessions;
+            let second = tokio::spawn(async move { second.wait_for_rest(0, deadline).await });
+            let first = tokio::spawn(async move {
+                if first_one == "still reads" {
+                    tokio::time::sleep_until(deadline).await;
+                }
+                first.wait_for_rest(0, deadline).await;
+            });
+            tokio::time::sleep(Duration::from_secs(1)).await;
+            waits.moved(|_| 1);
+            if first_one == "is cancelled" {
+                first.abort();
+            }
+            second.await.unwrap();
+            assert!(Instant::now() < deadline, "{first_one}");
+        }
+    }
+
     #[test]
     fn an_idle_partition_does_not_collect_sessions_that_have_ended() {
         let waits = Waits::default();
