@@ -21,6 +21,7 @@ use crate::recovery::query::Query;
 use crate::runtime::logging::{debug, warn};
 use crate::types::{LeaderEpoch, Offset, PartitionIndex, TimestampMs};
 use crate::wire::ErrorCode;
+use indexmap::{IndexMap, IndexSet};
 use kafka_protocol::error::ParseResponseErrorCode;
 use kafka_protocol::messages::fetch_request::{FetchPartition, ReplicaState};
 use kafka_protocol::messages::{self, FetchRequest, FetchResponse};
@@ -43,15 +44,15 @@ pub(super) struct Fetcher {
     id: FetcherId,
     session: FetchSession,
     /// The partitions to copy.
-    partitions: HashMap<Key, Arc<Partition>>,
+    partitions: IndexMap<Key, Arc<Partition>>,
     /// The topics from which they were taken.
     cursor: TopicCursor,
     /// Those of them that are throttled and outside the ISR.
     throttled: HashSet<Key>,
     /// Those of them that were left out of the session until new metadata.
     skipped: HashSet<Key>,
-    /// The partitions whose state may differ from the last request.
-    changed: HashSet<Key>,
+    /// The partitions whose state may differ from the last request. In the order of their topics, they are also neighbours in memory.
+    changed: IndexSet<Key>,
     /// The partitions that are not fetched before a point in time.
     delayed: HashMap<Key, Instant>,
     /// Whether the partitions must be looked up again.
@@ -78,11 +79,11 @@ impl Fetcher {
             replication,
             id,
             session: FetchSession::default(),
-            partitions: HashMap::new(),
+            partitions: IndexMap::new(),
             cursor: TopicCursor::default(),
             throttled: HashSet::new(),
             skipped: HashSet::new(),
-            changed: HashSet::new(),
+            changed: IndexSet::new(),
             delayed: HashMap::new(),
             is_stale: true,
             found_at: Instant::now(),
@@ -150,7 +151,7 @@ impl Fetcher {
         };
         for key in outdated {
             self.throttled.remove(&key);
-            if !copied.contains_key(&key) && self.partitions.remove(&key).is_some() {
+            if !copied.contains_key(&key) && self.partitions.swap_remove(&key).is_some() {
                 self.session.set(key, None);
             }
         }

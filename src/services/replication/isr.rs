@@ -83,7 +83,7 @@ impl Replication {
             topic.partitions.into_iter().map(move |found| ((id, PartitionIndex(found.partition_index)), found))
         });
         let results: HashMap<_, _> = results.collect();
-        let mut is_retried = false;
+        let (mut is_retried, mut changed) = (false, BTreeMap::<_, Vec<i32>>::new());
         for (partition, change) in changes {
             let found = results.get(&(change.topic, change.index));
             let result = change_result(change, found);
@@ -93,13 +93,19 @@ impl Replication {
                 // `links` logs one line for all partitions.
                 debug!(%topic, partition = %index, ?isr, "ISR changed");
             } else if result == IsrChangeResult::Changed {
-                info!(%topic, partition = %index, ?isr, "ISR changed");
+                changed.entry((topic, isr)).or_default().push(index.0);
             } else {
                 let error = found.map(|found| name_of(found.error_code));
                 debug!(%topic, partition = %index, ?isr, error, ?result, "the active controller did not change the ISR");
             }
             is_retried |= result == IsrChangeResult::Unknown;
             partition.complete_isr_change(change, result);
+        }
+        for ((topic, isr), partitions) in changed {
+            match partitions[..] {
+                [partition] => info!(%topic, partition, ?isr, "ISR changed"),
+                _ => info!(%topic, ?partitions, ?isr, "ISR changed"),
+            }
         }
         if is_retried {
             sleep(RETRY_PAUSE).await;

@@ -37,6 +37,7 @@ use crate::runtime::logging::warn;
 use crate::runtime::{Task, on_blocking_pool};
 use crate::types::{BrokerId, LeaderEpoch, Offset};
 use fetcher::Fetcher;
+use indexmap::IndexMap;
 use parking_lot::Mutex;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -150,7 +151,7 @@ impl Replication {
     }
 
     /// The partitions of these topics that a fetcher copies.
-    fn copied_partitions(&self, id: FetcherId, topics: &[Arc<HostedTopic>]) -> HashMap<Key, Arc<Partition>> {
+    fn copied_partitions(&self, id: FetcherId, topics: &[Arc<HostedTopic>]) -> IndexMap<Key, Arc<Partition>> {
         let all = topics.iter().flat_map(|topic| topic.online_partitions());
         all.filter(|one| self.fetcher_for(one) == Some(id)).map(|one| (key(one), one.clone())).collect()
     }
@@ -160,14 +161,17 @@ impl Replication {
     async fn wait_for_moved_partition(
         &self,
         id: FetcherId,
-        known: &HashMap<Key, Arc<Partition>>,
+        known: &IndexMap<Key, Arc<Partition>>,
         mut cursor: TopicCursor,
         mut applied: watch::Receiver<Offset>,
     ) {
         while applied.changed().await.is_ok() {
-            let copied = self.copied_partitions(id, &self.partitions.changed_topics(&mut cursor).topics);
-            let mut new = copied.into_iter().filter(|(key, _)| !known.contains_key(key));
-            if new.any(|(_, partition)| partition.leadership().epoch > LeaderEpoch(0)) {
+            let topics = self.partitions.changed_topics(&mut cursor).topics;
+            let mut copied = topics
+                .iter()
+                .flat_map(|topic| topic.online_partitions())
+                .filter(|one| self.fetcher_for(one) == Some(id));
+            if copied.any(|one| !known.contains_key(&key(one)) && one.leadership().epoch > LeaderEpoch(0)) {
                 return;
             }
         }

@@ -2,9 +2,10 @@
 
 use crate::client::topic_name;
 use crate::types::{LeaderEpoch, PartitionIndex, TopicId};
+use indexmap::{IndexMap, IndexSet};
 use kafka_protocol::messages::FetchRequest;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ForgottenTopic};
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::BTreeMap;
 
 /// The identity of a partition in a session.
 pub type Key = (TopicId, PartitionIndex);
@@ -15,9 +16,9 @@ pub struct FetchSession {
     id: i32,
     epoch: i32,
     /// The partitions of the session, as the next request would name them.
-    partitions: HashMap<Key, FetchPartition>,
+    partitions: IndexMap<Key, FetchPartition>,
     /// The partitions that were added, changed or removed since the last request.
-    changed: HashSet<Key>,
+    changed: IndexSet<Key>,
     /// The number of responses without a session.
     sessionless: usize,
 }
@@ -31,7 +32,7 @@ impl FetchSession {
                 self.partitions.insert(key, partition);
                 true
             }
-            None => self.partitions.remove(&key).is_some(),
+            None => self.partitions.swap_remove(&key).is_some(),
         };
         if is_news {
             self.changed.insert(key);
@@ -135,7 +136,7 @@ mod tests {
             session.complete(0);
             session.build_request(FetchRequest::default()).topics[0].partitions[0].partition
         });
-        assert_eq!(firsts.collect::<HashSet<_>>().len(), 4);
+        assert_eq!(firsts.collect::<IndexSet<_>>().len(), 4);
     }
 
     #[test]
