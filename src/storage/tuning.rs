@@ -9,7 +9,7 @@ pub struct Tuning {
     /// Appends of fewer bytes are stored through the memory map. Measured on two processors: 150 bytes take 0.1 µs through the
     /// map and 0.4 to 1.2 µs with `pwritev`, which wins above 2 to 4 KiB on one processor and above 8 to 16 KiB on the other.
     pub map_below_bytes: u64,
-    /// A segment is mapped once it has this many bytes: there are many small topics, and the number of maps is limited. The
+    /// A quiet segment is mapped once it has this many bytes: there are many small topics, and the number of maps is limited. The
     /// extra page cache is bounded by the preallocation, which at most doubles the file.
     pub map_from_bytes: u64,
     /// The map is used once a log gets this many small appends between two syncs. A store may make a sync write a page of 2 MiB,

@@ -26,6 +26,11 @@ use std::sync::{Arc, Weak};
 const CHUNK_BYTES_MIN: u64 = 64 << 10;
 const CHUNK_BYTES_MAX: u64 = 64 << 20;
 
+/// The largest page of the cache.
+const PAGE_BYTES_MAX: u64 = 2 << 20;
+/// After this many small appends without a sync, even a small segment is mapped.
+const BUSY_APPENDS: u32 = 32;
+
 /// If the pieces of a write are smaller than this on average, they are copied into one buffer first: the kernel spends 30 ns on each.
 const PIECE_BYTES_MIN: usize = 512;
 
@@ -178,7 +183,7 @@ impl Writer {
                 }
             }
         }
-        self.map_when_large(file, segment_bytes);
+        self.map_when_worthwhile(file, segment_bytes);
         Ok(())
     }
 
@@ -207,9 +212,11 @@ impl Writer {
     }
 
     /// Maps the file once, with the full length that it can reach. Readers hold slices of the map, so it is never replaced.
-    fn map_when_large(&mut self, file: &File, segment_bytes: u64) {
+    fn map_when_worthwhile(&mut self, file: &File, segment_bytes: u64) {
         let Some(allocated) = self.allocated else { return };
-        if matches!(self.map, MapState::NotYet) && self.end >= self.shared.tuning.map_from_bytes {
+        if matches!(self.map, MapState::NotYet)
+            && (self.end >= self.shared.tuning.map_from_bytes || self.pace.appends > BUSY_APPENDS)
+        {
             let length = segment_bytes.max(allocated);
             self.map = match MapWriter::new(file, length, self.end, allocated) {
                 Ok(Some(map)) => MapState::Mapped(map),
@@ -231,7 +238,7 @@ impl Writer {
         now: Moment,
     ) -> io::Result<()> {
         let end = self.end + bytes;
-        let is_frequent = self.is_small(bytes) && self.pace.record_append(now, self.shared.tuning.map_from_appends);
+        let is_frequent = self.is_small(bytes) && self.pace.record_append(now, self.appends_for_map());
         match &mut self.map {
             MapState::Mapped(map) if is_frequent && map.reaches(end) => {
                 self.disk.store_by_map(file, pieces, self.end, |position, piece| map.store(position, piece))?;
@@ -240,6 +247,13 @@ impl Writer {
         }
         self.end = end;
         Ok(())
+    }
+
+    /// How many small appends must share a sync. No page is larger than the file, so a small one needs fewer.
+    #[inline(always)]
+    fn appends_for_map(&self) -> u32 {
+        let page_bytes = self.allocated.unwrap_or(0).clamp(CHUNK_BYTES_MIN, PAGE_BYTES_MAX);
+        (u64::from(self.shared.tuning.map_from_appends) * page_bytes).div_ceil(PAGE_BYTES_MAX) as u32
     }
 
     fn is_small(&self, bytes: u64) -> bool {
