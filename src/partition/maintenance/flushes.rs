@@ -33,6 +33,11 @@ const BACKGROUND_WAIT_MAX: Duration = Duration::from_secs(5);
 /// A running thread also performs the syncs that are due within this time.
 const AHEAD: Duration = Duration::from_millis(50);
 
+/// If this many background syncs are due, one sync of the file system is cheaper.
+const BACKLOG_MIN: usize = 500;
+/// Lets the queue drop the partitions that such a sync has covered.
+const BACKLOG_PAUSE: Duration = Duration::from_secs(1);
+
 /// Longer than [`AHEAD`], so that a thread does not retry in a loop.
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
@@ -82,12 +87,20 @@ pub(crate) struct FlushQueue<P> {
     queue: Mutex<Queue<Arc<P>>>,
     requested: Notify,
     is_late: AtomicBool,
+    /// When the last backlog was synced. Locked meanwhile.
+    backlog_synced_at: Mutex<Option<Instant>>,
 }
 
 impl<P: Flushable> FlushQueue<P> {
     /// An empty queue. With a `delay`, records are synced that long after their append even if no request waits for it.
     pub(crate) fn new(delay: Option<Duration>) -> FlushQueue<P> {
-        FlushQueue { delay, queue: Mutex::default(), requested: Notify::new(), is_late: AtomicBool::new(false) }
+        FlushQueue {
+            delay,
+            queue: Mutex::default(),
+            requested: Notify::new(),
+            is_late: AtomicBool::new(false),
+            backlog_synced_at: Mutex::default(),
+        }
     }
 
     /// Requests a sync that acknowledgements or readers wait for.
@@ -152,6 +165,16 @@ impl<P: Flushable> FlushQueue<P> {
         queue.finish(due);
         // No notification is needed: the thread that has ended this sync checks the queue again.
         *state = again.map_or(FlushState::Idle, |again| FlushState::Queued(queue.push(again, partition.clone()).0));
+    }
+
+    /// Calls `sync` with the partitions whose background syncs are due, if they are many and no request waits. They stay in the queue.
+    pub(crate) fn sync_backlog(&self, sync: impl FnOnce(Vec<Arc<P>>)) {
+        let is_due = |at: &Option<Instant>| at.is_none_or(|at| at.elapsed() >= BACKLOG_PAUSE);
+        let Some(mut synced_at) = self.backlog_synced_at.try_lock().filter(|at| is_due(at)) else { return };
+        let Some(backlog) = self.queue.lock().take_backlog(Instant::now()) else { return };
+        sync(backlog);
+        self.queue.lock().finish(Due::At(Instant::now()));
+        *synced_at = Some(Instant::now());
     }
 
     /// How many threads are needed besides the `started` ones.
@@ -228,6 +251,19 @@ impl<T> Queue<T> {
         Some((due, first.remove()))
     }
 
+    /// The caller then counts as a background thread.
+    fn take_backlog(&mut self, now: Instant) -> Option<Vec<T>>
+    where
+        T: Clone,
+    {
+        let due = || self.waiting.iter().take_while(|((due, _), _)| matches!(due, Due::At(at) if *at <= now));
+        due().nth(BACKLOG_MIN - 1)?;
+        let backlog = due().map(|(_, item)| item.clone()).collect();
+        self.threads += 1;
+        self.background_threads += 1;
+        Some(backlog)
+    }
+
     fn finish(&mut self, due: Due) {
         self.threads -= 1;
         self.background_threads -= usize::from(due != Due::Now);
@@ -284,6 +320,18 @@ mod tests {
         }
         assert_eq!(queue.due(now, 2).threads, THREADS_MAX - 2);
         assert_eq!(queue.take(now), Some((Due::Now, 0)));
+    }
+
+    #[test]
+    fn many_overdue_syncs_are_a_backlog_which_never_delays_an_awaited_one() {
+        let (mut queue, now) = (Queue::default(), Instant::now());
+        (1..BACKLOG_MIN).for_each(|at| _ = queue.push(Due::At(now), at));
+        queue.push(Due::At(now + MS), 0);
+        assert_eq!(queue.take_backlog(now), None);
+        assert_eq!(queue.take_backlog(now + MS).unwrap().len(), BACKLOG_MIN);
+        queue.push(Due::Now, 0);
+        assert_eq!(queue.take_backlog(now + MS), None);
+        assert_eq!(queue.due(now, 1).threads, 2, "one for the awaited sync, and the second one for the background");
     }
 
     #[test]

@@ -192,6 +192,11 @@ impl Maintenance {
                 partition.wake_all();
             }
             since.map(|since| self.age(since)).into_iter().for_each(|age| flushes.check_age(age));
+            flushes.sync_backlog(|partitions| {
+                let logs = partitions.iter().map(|partition| &**partition.log());
+                // Each partition handles its result when it leaves the queue.
+                Log::flush_together(&Vec::from_iter(logs.filter(|log| log.synced() < log.positions().log_end.offset)));
+            });
         }
     }
 

@@ -8,7 +8,9 @@
 use super::{Maintenance, rounds};
 use crate::runtime::logging::warn;
 use crate::runtime::{Task, on_blocking_pool, spawn_blocking};
+use crate::storage::Log;
 use crate::system::lower_thread_priority;
+use crate::types::Offset;
 use futures_util::future::join;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
@@ -68,6 +70,7 @@ impl Maintenance {
             Box::pin(self.clone().check_suspects()),
             Box::pin(self.clone().check_all_repeatedly()),
             Box::pin(sync_old(self.clone())),
+            Box::pin(sync_recovered_directories(self.clone())),
             Box::pin(checkpoint_recovery_points(self.clone())),
         ]
     }
@@ -155,6 +158,19 @@ async fn delete_due(maintenance: Arc<Maintenance>) {
             () = maintenance.deletion_scheduled() => {}
         }
     }
+}
+
+/// A start does not wait for this, because it also writes all records that the killed process has left in the page cache.
+async fn sync_recovered_directories(maintenance: Arc<Maintenance>) {
+    if !maintenance.partitions.was_cleanly_stopped() {
+        maintenance.partitions.wait_applied(Offset(1)).await;
+        on_blocking_pool(move || {
+            let logs = maintenance.partitions.hosted().logs();
+            Log::sync_directories_together(&logs);
+        })
+        .await;
+    }
+    std::future::pending().await
 }
 
 /// Flushes records that are older than `flush.ms`. Checks when the next ones are due, or every `log.flush.scheduler.interval.ms`.

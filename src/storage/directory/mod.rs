@@ -113,19 +113,12 @@ pub struct DataDirectory {
     /// The size of the records that recovery has checked.
     checked_bytes: AtomicU64,
     checkpoints: Mutex<CheckpointFiles>,
-    found: Mutex<Found>,
+    /// The result of [`DataDirectory::partitions`], for the logs that have not been opened since.
+    found_ids: Mutex<BTreeMap<TopicPartition, TopicId>>,
     shared: Arc<Shared>,
     /// Directories of removed partitions.
     removals: PendingDeletions,
     startup_reserve: Mutex<StartupReserve>,
-}
-
-/// The result of [`DataDirectory::partitions`], for the logs that have not been opened since.
-#[derive(Debug, Default)]
-struct Found {
-    topic_ids: BTreeMap<TopicPartition, TopicId>,
-    /// The file system was synced after they were found.
-    is_synced: bool,
 }
 
 impl DataDirectory {
@@ -212,7 +205,7 @@ impl DataDirectory {
             broker_epoch: -1,
             checked_bytes: AtomicU64::new(0),
             checkpoints: Mutex::new(checkpoints),
-            found: Mutex::default(),
+            found_ids: Mutex::default(),
             startup_reserve: Mutex::new(StartupReserve::find(&disk, path)),
             shared: Arc::new(Shared {
                 disk_reserve: Arc::new(DiskReserve::new(disk.clone(), path, tuning.reserve_bytes)),
@@ -413,7 +406,7 @@ impl DataDirectory {
     pub fn partitions(&self) -> Result<Vec<FoundPartition>, Error> {
         let found = partition_directory::partitions(&self.path)?;
         let topic_ids = found.iter().filter_map(|one| Some((one.topic_partition.clone(), one.topic_id?))).collect();
-        *self.found.lock() = Found { topic_ids, is_synced: false };
+        *self.found_ids.lock() = topic_ids;
         Ok(found)
     }
 

@@ -25,17 +25,6 @@ pub(super) enum Source {
 }
 
 impl DataDirectory {
-    /// After a crash with many [`partitions`](DataDirectory::partitions), syncs their directories, topic ids and leader epochs together.
-    /// Otherwise the first sync of each log does that. To be called before they are opened.
-    pub fn sync_found_partitions(&self) {
-        let mut found = self.found.lock();
-        let file_system = &self.shared.file_system;
-        let are_many = found.topic_ids.len() >= self.shared.tuning.synced_together_min;
-        if are_many && !self.provenance.is_clean() && file_system.is_reliable() {
-            found.is_synced = file_system.sync(self.disk());
-        }
-    }
-
     /// Opens the log of a partition: recovers an existing one, or creates it.
     ///
     /// # Errors
@@ -77,7 +66,7 @@ impl DataDirectory {
         clock: &Clock,
     ) -> Result<Log, Error> {
         let directory = self.path.join(name.to_string());
-        let is_known = self.found.lock().topic_ids.contains_key(name);
+        let is_known = self.found_ids.lock().contains_key(name);
         if is_known || !directory.symlink_metadata().is_err_and(|error| error.kind() == ErrorKind::NotFound) {
             return self.open_log(name, topic_id, config, clock);
         }
@@ -150,9 +139,7 @@ impl DataDirectory {
             // A removal may have failed to rename the directory.
             self.checkpoints.lock().removed.remove(topic_partition);
         }
-        let found_id = self.found.lock().topic_ids.remove(topic_partition).filter(|_| !is_new);
-        let is_synced =
-            found_id.is_some() && self.found.lock().is_synced && self.shared.file_system.contains(&directory);
+        let found_id = self.found_ids.lock().remove(topic_partition).filter(|_| !is_new);
         let found_id = if found_id.is_some() { found_id } else { partition_directory::known_topic_id(&directory)? };
         match found_id {
             None => partition_directory::write_topic_id(disk, &directory, topic_id)?,
@@ -213,10 +200,7 @@ impl DataDirectory {
                 }
             }
         }
-        if is_synced {
-            // Recovery may have created or removed files.
-            log.durability.record_new_file();
-        } else if is_new || last_stop != LastStop::Clean {
+        if is_new || last_stop != LastStop::Clean {
             log.durability.record_new_directory();
         }
         // An empty segment can have a snapshot that no recovery point has covered.

@@ -177,7 +177,7 @@ impl DataDirectory {
 
     /// Renames a directory to a [unique name](Self::unique_path). Not synced, because that would take 3 ms for each partition of a topic.
     fn rename(&self, directory: &Path, topic_partition: &TopicPartition, suffix: &str) -> Result<PathBuf, Error> {
-        self.found.lock().topic_ids.remove(topic_partition);
+        self.found_ids.lock().remove(topic_partition);
         let renamed = self.unique_path(topic_partition, suffix);
         match self.disk().rename(directory, &renamed) {
             Err(error) if system::may_mean_open_files(&error) => {

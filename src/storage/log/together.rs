@@ -35,6 +35,22 @@ impl Log {
         })
     }
 
+    /// If many logs were recovered after a crash, syncs their directories, topic ids and leader epochs together. Otherwise the first sync of
+    /// each log does that. Blocks.
+    pub fn sync_directories_together(logs: &[Arc<Log>]) {
+        let unsynced = Vec::from_iter(logs.iter().filter(|log| log.durability.has_unsynced_directory()));
+        if let Some(shared) = unsynced.first().map(|log| &log.shared)
+            && unsynced.len() >= shared.tuning.synced_together_min
+            && shared.file_system.is_reliable()
+            && shared.file_system.sync(&shared.disk)
+        {
+            for log in unsynced.iter().filter(|log| shared.file_system.contains(&log.directory())) {
+                let _syncs = log.durability.lock();
+                log.durability.take_unsynced_directory();
+            }
+        }
+    }
+
     /// Whether so few bytes are not durable that writing them twice is cheaper than a sync of their own.
     pub fn has_little_to_sync(&self) -> bool {
         self.positions().log_end.bytes.saturating_sub(self.durability.durable_bytes())
@@ -64,6 +80,10 @@ impl Log {
     /// Records that a sync of the file system has covered the log up to `end`. Needs the lock of syncs.
     pub(super) fn complete_shared_sync(&self, end: Position, began: TimestampMs) -> Result<(), Error> {
         self.check_online()?;
+        if end.bytes > 0 {
+            // It is older than the records.
+            self.durability.take_unsynced_directory();
+        }
         let active = self.segments.load().last().expect("a log has an active segment").clone();
         if (active.base_offset..end.offset).contains(&self.synced()) {
             active.record_sync(active.end_below(end.bytes));

@@ -258,6 +258,6 @@ fn an_empty_lag_is_explained() {
     let shell = Shell::new(broker.address());
     shell.output("klamm topic create t -p 1; klamm group seek q -t t --to start --share -y");
     shell.output("klamm group offset-delete q -t t -y");
-broker.assert_logged_change("deleted offsets");
+    broker.assert_logged_change("deleted offsets");
     shell.fails("klamm lag q --max 1", 0, "only in topics that you may not describe");
 }

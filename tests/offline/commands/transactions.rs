@@ -25,7 +25,7 @@ fn a_hanging_transaction_is_found_and_aborted() {
     let health = shell.run("klamm cluster health");
     assert!(health.code == Some(1) && health.output.contains("`klamm txn abort "), "{}", health.output);
     shell.output(&format!("klamm txn abort {} 0 --producer-id 7 -y; klamm cluster health", topic.name.as_str()));
-broker.assert_logged_change("aborted transaction");
+    broker.assert_logged_change("aborted transaction");
     assert_eq!(shell.json("klamm txn hanging --older 0s"), json!([]));
 }
 

@@ -162,7 +162,7 @@ fn a_produce_request_whose_record_was_replaced_while_it_waited_gets_the_new_lead
         std::fs::read(&segment).is_ok_and(|bytes| memchr::memmem::find(&bytes, b"moves").is_some())
     });
     other.call(&ElectLeadersRequest::default().with_topic_partitions(None).with_timeout_ms(15_000), 2);
-controller.assert_logged_change("elected leaders");
+    controller.assert_logged_change("elected leaders");
     wait_until("broker 1 has stopped leading", || fetch(&mut other, 10, &topic, 1, 0).error_code == NOT_LEADER);
     two.signal(Signal::CONT);
     // The high watermark of broker 1 passes the offset of its truncated record, while the request waits for its first partition.

@@ -184,7 +184,8 @@ fn moves_to_a_dead_broker_are_named_and_cancelled_and_the_broker_is_unregistered
     expect_ill(one.address(), &["broker 2 is down", "klamm cluster unregister 2"]);
     assert_eq!(cluster(&one, "unregister 2").expect_success("unregister"), "broker 2 is no longer registered\n");
     assert_eq!(cluster(&one, "unregister 2").expect_success("unregister"), "broker 2 is not registered\n");
-controller.assert_logged_change("changed reassignments");controller.assert_logged_change("unregistered broker");
+    controller.assert_logged_change("changed reassignments");
+    controller.assert_logged_change("unregistered broker");
     expect_healthy(&one);
 }
 
@@ -225,9 +226,9 @@ fn add_controller_waits_for_a_broker_to_become_a_controller() {
     assert_eq!(running.next_line(), "waiting for controller 2 to catch up with the metadata log");
     let _two = restart_as_observer(two, &controller);
     assert_eq!(running.next_line(), "node 2 is a voter");
-controller.assert_logged_change("added controller");
-shell.output("klamm cluster remove-controller 2");
-controller.assert_logged_change("removed controller");
+    controller.assert_logged_change("added controller");
+    shell.output("klamm cluster remove-controller 2");
+    controller.assert_logged_change("removed controller");
 }
 
 #[test]

@@ -153,7 +153,7 @@ fn a_directory_for_kafka_4_3_keeps_its_metadata_version_until_it_is_raised() {
     let request = UpdateFeaturesRequest::default().with_feature_updates(vec![update]);
     assert_eq!(broker.client().call(&request, 2).error_code, 0);
     wait_until("the level is raised", || feature_levels(&mut broker.client(), [FEATURE]) == [33]);
-broker.assert_logged_change("changed feature");
+    broker.assert_logged_change("changed feature");
     broker.kill_and_restart(&[]);
     assert_eq!(feature_levels(&mut broker.client(), [FEATURE]), [33]);
 }

@@ -47,15 +47,12 @@ fn logs_that_were_synced_together_survive_a_power_failure_after_each_change() {
 #[test]
 fn a_leader_epoch_that_a_killed_process_has_not_synced_is_durable_below_the_recovery_point() {
     let alone = kill_sync_and_cut_power(|_| {});
-    let together = kill_sync_and_cut_power(|directory| {
-        directory.partitions().unwrap();
-        directory.sync_found_partitions();
-    });
+    let together = kill_sync_and_cut_power(Log::sync_directories_together);
     assert_eq!(alone - together, if is_old_kernel() { 0 } else { 3 * LOGS });
 }
 
 /// Returns the number of changes and syncs that move the recovery points after the kill.
-fn kill_sync_and_cut_power(before_logs: fn(&DataDirectory)) -> usize {
+fn kill_sync_and_cut_power(after_start: fn(&[Arc<Log>])) -> usize {
     let root = tempfile::tempdir_in(memory_directory()).unwrap();
     let recorder = Recorder::new(root.path());
     let (directory, logs) = open(root.path(), recorder.disk());
@@ -63,7 +60,8 @@ fn kill_sync_and_cut_power(before_logs: fn(&DataDirectory)) -> usize {
     append(&logs, 0);
     append(&logs, 1);
     drop((directory, logs));
-    let (directory, logs) = open_after(root.path(), recorder.disk(), before_logs);
+    let (directory, logs) = open(root.path(), recorder.disk());
+    after_start(&logs);
     let opened_at = recorder.count();
     logs.iter().for_each(|log| _ = log.flush_and_move_recovery_point().unwrap());
     let count = recorder.count() - opened_at;
@@ -115,17 +113,12 @@ fn logs_are_synced_one_by_one_only_after_a_sync_of_the_file_system_has_failed() 
 }
 
 fn open(path: &Path, disk: Disk) -> (DataDirectory, Vec<Arc<Log>>) {
-    open_after(path, disk, |_| {})
-}
-
-fn open_after(path: &Path, disk: Disk, before_logs: fn(&DataDirectory)) -> (DataDirectory, Vec<Arc<Log>>) {
     let tuning = Tuning { synced_together_min: LOGS, ..workload::tuning() };
     let directory = DataDirectory::open_on(disk, path, BrokerId(1), tuning).unwrap();
-    before_logs(&directory);
     let open_log = |index| {
         let name = TopicPartition { topic: TopicName::new("many").unwrap(), partition: PartitionIndex(index) };
         let id = TopicId(uuid::Uuid::from_u128(77));
-        Arc::new(directory.open_log(&name, id, workload::config(), &Clock::manual(BEGIN)).unwrap())
+        Arc::new(directory.open_log_lazily(&name, id, workload::config().into(), &Clock::manual(BEGIN)).unwrap())
     };
     let logs = (0..).take(LOGS).map(open_log).collect();
     (directory, logs)

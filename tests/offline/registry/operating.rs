@@ -1,6 +1,5 @@
 //! The topic of the registry, its other owners, and its logins.
 
-use std::os::unix::fs::FileExt;
 use super::{labelled, start};
 use crate::support::built_in_registry::BuiltIn;
 use crate::support::cluster::Node;
@@ -8,6 +7,7 @@ use crate::support::console::Console;
 use crate::support::programs::shell::Shell;
 use crate::support::wait_until;
 use serde_json::{Value, json};
+use std::os::unix::fs::FileExt;
 
 #[track_caller]
 fn assert_read_only(registry: &BuiltIn, cause: &str) {
@@ -95,7 +95,9 @@ fn mirrored_records_are_not_decoded_with_the_schema_that_has_their_id_here() {
         assert_eq!(own.send("POST", &format!("/subjects/{subject}/versions"), &body)["id"], 1);
     };
     import("ages-value");
-    wait_until("the id is refused", || here.run("klamm consume orders --exit").errors.contains("the source's registry"));
+    wait_until("the id is refused", || {
+        here.run("klamm consume orders --exit").errors.contains("the source's registry")
+    });
     import("orders-value");
     assert_eq!(here.output("klamm consume orders --exit"), "7\n");
 }
@@ -138,8 +140,9 @@ fn the_logins_of_the_console_and_the_acls_of_topics_apply() {
         "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
         "allow.everyone.if.no.acl.found=true",
     ];
-    let (broker, registry, shell) =
-        start(Node::new(1).with_console().set(acls).env("KLAMM_ADMIN_PASSWORD", "sesame").env("KLAMM_ADMIN_ACLS", "true"));
+    let (broker, registry, shell) = start(
+        Node::new(1).with_console().set(acls).env("KLAMM_ADMIN_PASSWORD", "sesame").env("KLAMM_ADMIN_ACLS", "true"),
+    );
     shell.output("echo secret | klamm user set ann; klamm acl create --user ann --topic orders --operation write");
     assert_eq!(
         [&registry, &registry.log_in("ann:wrong")].map(|one| one.get("/subjects")["error_code"].take()),
