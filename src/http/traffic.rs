@@ -84,7 +84,7 @@ impl Volume {
 struct Topic {
     name: TopicName,
     sum: Volume,
-    /// The last counters of each partition.
+    /// The last counters of each partition that has any.
     last: HashMap<i32, Volume>,
 }
 
@@ -128,8 +128,10 @@ impl Traffic {
             let (name, now) = (partition.topic_partition(), Volume::read(&partition));
             let new = || Topic { name: name.topic.clone(), sum: Volume::default(), last: HashMap::new() };
             let topic = self.topics.entry(partition.topic_id()).or_insert_with(new);
-            let before = topic.last.insert(name.partition.0, now).unwrap_or_default();
-            let more = now.since(&before, partition.role().is_elected());
+            let index = name.partition.0;
+            let before =
+                if now == Volume::default() { topic.last.remove(&index) } else { topic.last.insert(index, now) };
+            let more = now.since(&before.unwrap_or_default(), partition.role().is_elected());
             topic.sum.add(&more);
             self.sum.add(&more);
         }

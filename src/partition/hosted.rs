@@ -107,7 +107,7 @@ pub struct Partition {
     pub(super) compaction_end: AtomicI64,
     /// Held by the cleaner, or by an upload that needs the whole log unchanged.
     pub(super) compacting: tokio::sync::Mutex<()>,
-    pub(super) background: Background,
+    pub(super) background: Arc<Background>,
 }
 
 /// A high watermark of a mirrored partition that is old enough for its settings, and the next one with its time.
@@ -119,7 +119,7 @@ pub(super) struct AgedEnd {
 }
 
 /// Requests of partitions for work in the background.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub(super) struct Background {
     pub(super) flushes: Arc<FlushQueue<Partition>>,
     /// `None` if only `flush.messages` makes records wait for the disk.
@@ -146,7 +146,7 @@ impl Partition {
         topic_partition: TopicPartition,
         topic_id: TopicId,
         log: Log,
-        background: Background,
+        background: Arc<Background>,
         metadata: &metadata::PartitionRegistration,
         local: BrokerId,
     ) -> Result<Partition, storage::Error> {

@@ -59,7 +59,7 @@ pub struct PartitionManager {
     pub(super) applied: watch::Sender<Offset>,
     /// Changes when a log fails or works again.
     pub(super) log_health: watch::Sender<()>,
-    pub(super) background: Background,
+    pub(super) background: Arc<Background>,
     /// The offsets that were set aside at a truncation or a reassignment.
     pub(super) set_aside: Counter,
     /// Held during a query for the [space](PartitionManager::space). No other lock is taken meanwhile.
@@ -107,7 +107,7 @@ impl PartitionManager {
             versions: TopicVersions::default(),
             plans: Default::default(),
             applied: watch::Sender::new(Offset::ZERO),
-            background,
+            background: Arc::new(background),
             set_aside: Counter::default(),
             space_query: Mutex::default(),
             holds_retention: AtomicBool::new(false),
@@ -221,7 +221,6 @@ impl PartitionManager {
             };
             directory.rename_stray_partition(&found, unclean_epoch)?;
         }
-        directory.sync_found_partitions();
         Ok(directory.accept_metadata()?)
     }
 

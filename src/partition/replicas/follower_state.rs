@@ -125,7 +125,8 @@ impl Followers {
             },
         };
         let others = leadership.replicas.iter().filter(|id| Some(**id) != leadership.leader);
-        self.known = others.map(follower).collect();
+        self.known.reserve_exact(leadership.replicas.len().saturating_sub(1));
+        self.known.extend(others.map(follower));
         self.proposal = Proposal::None;
     }
 

@@ -24,7 +24,7 @@ pub(crate) struct AppendState {
     pub(crate) headers: Vec<u8>,
     pub(crate) active: Arc<Segment>,
     /// Opened by the first append.
-    pub(crate) writer: Option<Writer>,
+    pub(crate) writer: Option<Box<Writer>>,
     pub(crate) progress: IndexProgress,
     /// The largest timestamp of the active segment's first batch, from which the age of the segment counts.
     pub(crate) first_timestamp: Option<TimestampMs>,

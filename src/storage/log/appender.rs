@@ -223,7 +223,7 @@ impl<'a> Appender<'a> {
     /// The file of the active segment. The first call creates its writer.
     #[inline(always)]
     fn writable_file(&mut self) -> Result<Arc<File>, Error> {
-        self.state.writer.as_ref().and_then(Writer::file).map_or_else(|| self.open_for_writing(), Ok)
+        self.state.writer.as_deref().and_then(Writer::file).map_or_else(|| self.open_for_writing(), Ok)
     }
 
     #[cold]
@@ -241,7 +241,8 @@ impl<'a> Appender<'a> {
         match &mut self.state.writer {
             Some(writer) => writer.set_file(&file),
             None => {
-                self.state.writer = Some(Writer::new(&file, self.state.active.end(), self.origin(), &self.log.shared))
+                self.state.writer =
+                    Some(Writer::new(&file, self.state.active.end(), self.origin(), &self.log.shared).into())
             }
         }
         file
@@ -338,7 +339,7 @@ impl<'a> Appender<'a> {
         *closed.index().write() = None;
         let origin = self.origin();
         let state = &mut *self.state;
-        state.writer = Some(Writer::new(&file, 0, origin, &self.log.shared));
+        state.writer = Some(Writer::new(&file, 0, origin, &self.log.shared).into());
         state.active = active;
         state.progress = progress;
         state.first_timestamp = None;

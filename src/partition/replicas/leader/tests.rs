@@ -43,7 +43,7 @@ fn led(isr: &[i32]) -> (tempfile::TempDir, DataDirectory, Arc<Partition>) {
         chores: Arc::default(),
         damage: Arc::default(),
     };
-    let partition = Partition::new(name, id, log, background, &metadata(isr, 0), BrokerId(1)).unwrap();
+    let partition = Partition::new(name, id, log, background.into(), &metadata(isr, 0), BrokerId(1)).unwrap();
     allow(&partition, &[2, 3], Duration::from_secs(30));
     (root, directory, Arc::new(partition))
 }

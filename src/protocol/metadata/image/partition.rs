@@ -7,11 +7,19 @@ use crate::types::LeaderEpoch;
 use crate::types::PartitionIndex;
 use std::sync::Arc;
 
+/// Assignments repeat within a topic. A partition shares their memory with one of so many before it.
+const SHARED_AMONG: usize = 32;
+
 /// Creates or replaces a partition.
 pub(super) fn put_partition(topic: &mut Topic, record: &PartitionRecord) -> Result<(), Inconsistent> {
     let mut partition = PartitionRegistration::from(record);
-    if let Some(previous) = topic.partitions.last().filter(|previous| previous.placement == partition.placement) {
-        // Most partitions of a topic share it.
+    let mut neighbours = topic.partitions.iter().rev().take(SHARED_AMONG);
+    if let Some(same) =
+        neighbours.find(|one| one.placement == partition.placement && one.replicas == partition.replicas)
+    {
+        (partition.placement, partition.replicas) = (same.placement.clone(), same.replicas.clone());
+    } else if let Some(previous) = topic.partitions.last().filter(|previous| previous.placement == partition.placement)
+    {
         partition.placement = previous.placement.clone();
     }
     check_partition(topic, record.partition, &partition)?;
