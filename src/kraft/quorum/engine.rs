@@ -1,4 +1,10 @@
 //! The types and settings that openraft is used with.
+//!
+//! * An entry that cannot be applied stops the broker.
+//! * openraft stops at a failed write, so Klamm reserves disk space first. On a full disk, a single voter rejects the
+//!   change; a voter in a larger quorum waits for space.
+//! * Even when disabled, openraft's timer wakes the process, so Klamm sets its period to over a month to let an idle
+//!   broker sleep.
 
 use super::engine_runtime::EngineRuntime;
 use crate::metadata::Endpoint;
