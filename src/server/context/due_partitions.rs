@@ -2,6 +2,12 @@
 //!
 //! A partition is due until a read finds it idle, and again when it marks itself or a request names or moves it. All partitions are due when
 //! the [`Conditions`] change. Each second, a fixed number of them is also due in turn, which finds what changes with time alone.
+//!
+//! * While a follower is outside a partition's ISR, all its fetches read that partition, because only a read lets it
+//!   join.
+//! * The high watermark also waits for a follower that is about to join the ISR, and could stay stuck if that follower
+//!   stalls. So while a partition has uncommitted records and a replica outside its ISR, every follower's fetch reads
+//!   the partition and recomputes the high watermark.
 
 use crate::metadata::Acls;
 use crate::partition::{Bound, Fetcher, SessionWait};
