@@ -5,6 +5,10 @@
 //! * after one faulty batch, all are checked: the fault is in the client's code, and its next header may look plausible.
 //!
 //! Each connection has a [`Sampler`], which the produce path uses. The reasons are in `docs/internals/decisions/0007-lenient-and-strict.md`.
+//!
+//! An LZ4 frame is always checked for what Java rejects, such as linked blocks, a dictionary or a missing end mark. The
+//! header is always checked against `message.timestamp.after.max.ms`, so a later record that it hides cannot delay
+//! retention.
 
 use super::{BatchInfo, InvalidBatch, Strictness};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
