@@ -10,6 +10,18 @@
 //! * `streams.version` 1 enables streams groups (KIP-1071).
 //! * `metadata.version` determines the content of the metadata. The supported levels are those of Kafka 4.1 to 4.4.
 //!   `docs/internals/decisions/0008-features.md` has the reasons.
+//!
+//! At each start, a single broker also enables the features that are missing from its log, with these exceptions:
+//!
+//! * A feature that you have set to level 0 stays disabled.
+//! * `streams.version` stays disabled in an existing directory, because earlier releases of Klamm refuse to start if
+//!   this feature is enabled.
+//! * The broker enables nothing while its metadata still lists it as a cluster's controller, because in a cluster a
+//!   missing feature means "disabled".
+//!
+//! Dead letters normally need `share.version` 2. Klamm also writes them at level 1, if every registered broker supports
+//! level 2. In ApiVersions, the epoch of the finalized features is the offset up to which the node has applied the
+//! metadata log.
 
 use std::ops::RangeInclusive;
 
