@@ -15,6 +15,15 @@
 //! * a replica is elected only after it has seen the logs that start later than its own, because it may have missed a deletion.
 //!
 //! Source: KIP-966, "balanced" recovery.
+//!
+//! Each report includes the replica's *requested start*: the log start offset that DeleteRecords has set, or that the
+//! replica has copied from its leader. Before a replica is elected automatically, it deletes its records below the
+//! highest one. This deletion stops at the offset up to which leader epochs prove that the two replicas' logs match. It
+//! is skipped for internal topics, and for brokers that send no reports, such as Apache Kafka's.
+//!
+//! A replica's own retention does not move the requested start that it reports. Otherwise a follower with a small
+//! `retention.bytes` could report the highest start, and the new leader would delete up to it. To preserve this
+//! distinction across restarts, `log-start-offset-checkpoint` holds only requested starts.
 
 use super::changes::Changes;
 use super::heartbeat::check_epoch;
