@@ -3,6 +3,15 @@
 //! Invariants:
 //! * a refused connection counts only after this controller has responded at the same address, and while no connection is open;
 //! * a pause of this process does not count as silence of the controller.
+//!
+//! Choices:
+//! * The controller normally holds its response to a ping until the next ping is due. It can then reach the node at any
+//!   time without opening a connection: an early response asks the node to test a suspected broker's port (a *probe*).
+//! * Each node alternates between two connections. Three lost packets in a row stop one TCP connection for 1.4 s. At
+//!   1 % loss, that happens within hours.
+//! * A controller announces support for pings in its registration. A broker announces it by sending its first ping.
+//!   Apache Kafka and older versions of Klamm do not support pings. Their controllers must not be pinged, and their
+//!   brokers must not be fenced for missing pings.
 
 use super::messages::{Ping, Pong, decode, encode};
 use super::prober::Examinations;

@@ -6,6 +6,12 @@
 //!   therefore does not disturb a healthy leader;
 //! * a leader without a majority resigns;
 //! * a quorum of one node has no timers.
+//!
+//! Choices:
+//! * After detecting the loss of their leader, voters become candidates in a fixed order. They all detect the loss at
+//!   almost the same time, and random pauses would be longer than the election.
+//! * While pings report a controller's disk as slow, the quorum waits five times as long for that controller. That
+//!   controller is running, and only waits for its syncs. An election would need syncs too.
 
 use super::engine::{Membership, Vote, vote_for};
 use super::node::{Node, is_majority, is_voter};

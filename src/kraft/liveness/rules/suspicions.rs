@@ -10,6 +10,20 @@
 //! Invariants:
 //! * only a process that has contacted this controller is examined, so a copy of a cluster never probes the original;
 //! * every sign of life withdraws a verdict.
+//!
+//! When all brokers die within a moment, they are fenced one at a time, as after expired sessions. Any order is safe:
+//! the last replicas to leave the ISR held every committed record, and become eligible leader replicas. When brokers
+//! return, the controller compares their logs.
+//!
+//! If the failed node was the active controller, the controller that takes over was pinging that node, and can fence
+//! its broker without a probe.
+//!
+//! With `min.insync.replicas=1`, the controller waits for the session to expire if a partition has three or more
+//! replicas, but only the failed broker and one other are in sync. Fencing the failed broker would leave the other to
+//! acknowledge `acks=all` writes alone, although it may be failing too.
+//!
+//! The back-off after a false alarm is only in the active controller's memory, so a new active controller does not
+//! inherit it.
 
 use super::cause::FailoverCause;
 use crate::liveness::timings::{
