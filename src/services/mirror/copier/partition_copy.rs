@@ -3,6 +3,12 @@
 //! Invariants:
 //! * after a start, an error, or an election on either side, nothing is appended before the end of the log was compared with the source;
 //! * the log starts again at a higher offset only if it is empty, or the source has deleted all its records.
+//!
+//! Choices:
+//! * If the mirror sets `retention`, records that the source deleted before they were copied leave an offset gap.
+//!   Moving the log start past the gap would delete the copy's older records, also from its bucket.
+//! * At such a gap, even an empty copy keeps its log start, unless the copy is new. It may have lost its directory, but
+//!   still have records in the bucket.
 
 use crate::config::Mirrored;
 

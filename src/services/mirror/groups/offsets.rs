@@ -1,6 +1,15 @@
 //! Copies the offsets of one group, and compares those that cannot be copied.
 //!
 //! Invariants: the start offsets of a share group only advance, and no offset in a promoted topic changes.
+//!
+//! Choices:
+//! * The group coordinator copies group offsets, and marks them with a special expiry time. A copied offset must not
+//!   replace one that any client has committed. The coordinator tells them apart by the mark, under the group's lock.
+//! * A group offset beyond the copied records is lowered to the end of the copy, not held back. A busy group can stay
+//!   ahead of the mirror, and would then never get an offset. The lowered offset is also valid after a forced
+//!   promotion.
+//! * The mirror does not wait for group offsets that are pending in open transactions. The last committed offsets are
+//!   safe, and a busy application may always have a pending one.
 
 use super::Round;
 use super::reading::SourceGroup;
