@@ -12,6 +12,20 @@
 //! | upload, apply retention, sweep | the leader of each partition | `replica/` |
 //! | offload segments; start a new replica | each replica | `replica/` |
 //! | restore, verify | the command line | `restore/`, `verify.rs` |
+//!
+//! Choices:
+//! * An aborted transaction is listed with the part that contains its marker. A part can be uploaded before its
+//!   transactions end. A read checks later parts only if a transaction continues into them.
+//! * A file in a partition's directory marks the partition as tiered. Otherwise a broker with outdated settings would
+//!   report its first local offset as the log start, and followers would adopt it.
+//! * A broker without a current token can write once a broker with write access confirms it as a cluster member. A
+//!   repaired node can rejoin without a command.
+//! * If compaction removes records before their upload, the whole log is uploaded again. Otherwise the bucket could
+//!   miss a tombstone, and a restore would bring the deleted key back. Checking `delete.retention.ms` instead is
+//!   unsafe, because the setting may have changed while uploads were failing.
+//!
+//! Before a broker deletes a local segment, it checks only the sizes of the segment's objects. Checksums are verified
+//! at each download. After its first download, a restore retries each failed HTTP request for up to two minutes.
 
 mod context;
 mod custodian;
