@@ -1,4 +1,7 @@
 //! What a seed decides before a history begins: the settings of the topic, and what its operator does.
+//!
+//! The topic is with or without `flush.messages=1`, compaction and DeleteRecords. The operator changes the voters,
+//! wipes one node's disk, or restores one node from a backup (with or without its metadata log).
 
 use crate::coordinator::transaction::TransactionProtocol;
 use crate::runtime::simulation::PlantedFault;
