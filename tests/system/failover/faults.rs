@@ -1,4 +1,21 @@
 //! The faults of nodes, links, disks and clocks. Each one lasts for a random time, and is then repaired.
+//!
+//! There are four known reasons why a librdkafka 2.16 consumer can start below an acknowledged commit:
+//!
+//! 1. **Truncated commit.** A preferred leader election replaces the coordinator while a commit waits for replication.
+//!    The old coordinator becomes a follower and truncates the commit from `__consumer_offsets`. Other records then
+//!    move its high watermark past the commit's offset. If it has not unloaded its groups yet, it acknowledges the lost
+//!    commit.
+//! 2. **Timed-out commit.** A commit times out at a slow coordinator, and the client sends a newer one on a new
+//!    connection. The coordinator stores the older commit last.
+//! 3. **Former leader.** A broker is cut off from the other nodes and replaced as the leader. It returns
+//!    OFFSET_OUT_OF_RANGE, because the committed offset is beyond the end of its log. This was seen with `assign`, not
+//!    with `subscribe`.
+//! 4. **Former coordinator.** A broker is cut off and replaced as the coordinator. It still returns the last commit
+//!    that it has.
+//!
+//! Apache Kafka 4.3.0 has the first, so `migration.rs` can fail with it; 4.4.0 has the others. In Klamm, the first
+//! cannot occur, the second was not seen, and the last two occur only without leases.
 
 use std::thread::sleep;
 use std::time::Duration;
