@@ -6,6 +6,9 @@
 //! Invariant: a reply waits until everything that it depends on is replicated.
 //!
 //! Source: `ShareCoordinatorService`.
+//!
+//! Every five minutes by default, the broker prunes the partitions of `__share_group_state` that have changed: it
+//! writes a snapshot of each state, and deletes the records that precede those snapshots.
 
 mod error;
 mod extension;
