@@ -1,5 +1,9 @@
 //! Snapshots with which Kafka's controllers begin their log, and which contain the metadata of a single broker.
 //!
+//! A release lowers `metadata.version` to that of Kafka 4.1, or of 4.4 if an ACL has a range of addresses, and
+//! `share.version` to 1, which has no dead letters. `kraft.version` becomes 0, because Kafka starts with a static
+//! quorum.
+//!
 //! Source: `BootstrapDirectory`.
 
 use crate::metadata::SnapshotWriter;

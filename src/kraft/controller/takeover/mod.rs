@@ -3,6 +3,9 @@
 //! They first form a temporary quorum. Its leader follows Kafka's log under one fixed node id, so that Kafka can make the whole group one
 //! of its voters. When no other voter is left, the copy becomes the start of Klamm's metadata log.
 //!
+//! A forced takeover is refused if that node is not a voter yet, or if an active old controller has responded in the
+//! last five seconds.
+//!
 //! Invariants:
 //! * the group acknowledges but never votes. That can prevent an election of Kafka's controllers, but cannot produce a wrong one;
 //! * it takes over only if the newest voters record names nobody else, so that nothing can be committed without it, or if an operator
