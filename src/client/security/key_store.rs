@@ -1,5 +1,8 @@
 //! Certificates and private keys from files and settings: PEM and PKCS#12.
 //!
+//! A PEM file can hold several certificates and keys, but only one server key pair. A server certificate is preferred
+//! to a CA certificate. In a PKCS#12 file, the key with the alphabetically first alias is used.
+//!
 //! Invariants:
 //! * the content determines the format, regardless of the name and `ssl.keystore.type`: most `.jks` files are PKCS#12;
 //! * a key is only used with its own certificate;

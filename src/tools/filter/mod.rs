@@ -11,6 +11,9 @@
 //! `!=` and `!~` negate. The first four forms are *verbatim*: everything after the operator is the value, also blanks, `and` and `or`. Scripts
 //! and the stored progress of redrives depend on that, so a text is an expression only if it has none of these forms.
 //!
+//! `klamm consume` runs on the user's own machine, so it relaxes two limits. A condition without a JSONPath can be
+//! longer than 4,096 bytes, and a regular expression after `~` has only the limits of the `regex` crate.
+//!
 //! Invariant: no text causes a panic or deep recursion, and the memory and time that it takes are limited, unless it is trusted.
 
 mod compare;

@@ -1,5 +1,9 @@
 //! Regular expressions from users.
 //!
+//! Each literal byte and each character class counts as 1, and a capturing group adds 8. A repeated part is multiplied
+//! by its count, so `id-\d{100}` has a size of 103. A match is estimated at that size times the bytes to search. A list
+//! of plain words costs no more than its longest word, unless it ignores case or has a quantifier.
+//!
 //! Invariant: the size of an expression is estimated from its syntax, so a large one is refused before it is compiled.
 
 use super::error::{SyntaxError, TooExpensive};

@@ -3,6 +3,10 @@
 //! Such a key or value is a zero byte, the id of its schema in four bytes, and data in Avro, Protobuf or JSON. A header can name
 //! the schema instead. A [`SchemaFile`] converts data without an id.
 //!
+//! For a large or complex record, the decoder does not check whether the JSON encodes back to the same bytes. Instead,
+//! it names the branches of Avro unions, and above 4 MiB of JSON it adds the original bytes. These are never added for
+//! a key or value that the console masks, or whose schema is identified by a GUID.
+//!
 //! Invariants:
 //! * no record causes a panic, and `json` limits the size and depth of its JSON;
 //! * the JSON of a decoded record and its [`Supplement`] give the same bytes in the [`Encoder`] of the same schema;
