@@ -1,4 +1,10 @@
 //! The figures that clients push to this broker. Without any, there are no such metrics.
+//!
+//! A broker keeps the latest figures of up to 16,384 clients, and exports those of the first 500 in order of client ID.
+//! If a client dies, its figures disappear after a minute or three push intervals, whichever is longer.
+//!
+//! librdkafka does not report errors, retries or when a consumer last polled. Of its consumers, only share consumers
+//! report throttling and the time between polls.
 
 use super::super::RunningBroker;
 use super::Page;

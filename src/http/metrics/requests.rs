@@ -1,4 +1,7 @@
 //! Metrics of connections, clients and requests.
+//!
+//! Responses without an error are not counted among the errors. The quantiles of request times cover the last four to
+//! five minutes, and are accurate to about 12 %.
 
 use super::super::RunningBroker;
 use super::{NoLabels, Page};
