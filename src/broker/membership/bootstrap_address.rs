@@ -1,5 +1,9 @@
 //! Decides what a single address in `controller.quorum.bootstrap.servers` means for a node with the role controller.
 //!
+//! The node tries the address only once, and founds a cluster if no controller responds, in three cases: it is alone in
+//! `controller.quorum.voters`; it was formatted with `--standalone`; or the address is `localhost` with the port of its
+//! own listener on another host. In the last case, `controller.quorum.auto.join.enable=true` makes it wait.
+//!
 //! Invariant: a new node founds a cluster only if the address is its own, or if it is declared to be the only voter. An address that is
 //! silent, or has no IP address yet, may belong to an existing cluster.
 

@@ -1,5 +1,11 @@
 //! Asks the quorum and every broker how they are.
 //!
+//! A broker is down if it does not respond at its advertised address within five seconds (`request.timeout.ms`). A
+//! stopped broker is reported until it is unregistered. A controller is behind if it has not caught up with the
+//! metadata log in the last three seconds. A transaction hangs if it has been idle for ten seconds, and no coordinator
+//! has it open. A disk counts as full with less than 65 MiB free, or below 512 MiB with less than an eighth of its size
+//! plus 1 MiB.
+//!
 //! Invariants:
 //! * nodes are asked at the same time, and each question has a deadline, so that frozen nodes cost one timeout together;
 //! * partitions come from a broker that reaches the active controller, if any does.

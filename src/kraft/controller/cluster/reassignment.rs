@@ -3,6 +3,14 @@
 //! While one is in progress, the replicas are the new ones, followed by those that will be removed. It ends with the AlterPartition
 //! request that brings the last new replica into the ISR.
 //!
+//! Neither a move nor its cancellation removes a replica that the partition needs for `min.insync.replicas`. A move
+//! waits until enough target replicas are in sync.
+//!
+//! If no original replica is in sync, a cancellation is an unclean election, and running brokers set the removed
+//! replicas aside. The controller compares the logs of the running original replicas, if eligible leader replicas are
+//! enabled and all original replicas are on registered brokers that report their logs. Otherwise, it elects the first
+//! original replica that is eligible, or else the first in the list.
+//!
 //! Source: `ReplicationControlManager.alterPartitionReassignments`, `PartitionReassignmentRevert` (KIP-455).
 
 use super::ClusterSettings;
