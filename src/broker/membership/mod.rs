@@ -1,6 +1,14 @@
 //! A broker's membership in its cluster: by direct calls of its controller, or by Kafka's requests. To join with these, the broker assigns
 //! its data directory to the cluster and registers with the controllers.
 //!
+//! A broker whose advertised hosts have all changed does not serve without a controller: its data directory might be a
+//! copy, whose metadata would send clients to the original broker. After a crash, a broker can register again once the
+//! session of its previous process has ended.
+//!
+//! `klamm dev` and temporary brokers do not open an unprotected controller listener merely because its address expects
+//! other machines, so that they can be reset. With an open listener, a new data directory gets eligible leader
+//! replicas.
+//!
 //! Invariants:
 //! * the directory of another cluster or of a single broker is not changed, unless it has never had metadata of that cluster;
 //! * the directory is not marked as in use before the controllers know how the previous process ended.
