@@ -1,4 +1,12 @@
 //! The file descriptors of this process, and the reserve that connections and caches leave to logs.
+//!
+//! Active segments, and closed ones until they are synced, take at most half of the limit. Closed segments that
+//! consumers read take two descriptors each, up to a quarter of the limit or 2,048. Unsent Fetch responses take at most
+//! a 32nd, a cleaner's merge a 64th, and the requests to each other broker a 64th or 1,024. Connections get the rest.
+//!
+//! When only the reserve is left, the broker stops accepting clients, and closes the files of one segment whenever it
+//! opens those of another. Linux before 6.2 does not report how many descriptors are open, so the broker may react late
+//! there.
 
 use crate::system::{Descriptor, descriptor_limit, descriptors_before, open_descriptors_min};
 
