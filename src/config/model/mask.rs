@@ -1,4 +1,9 @@
 //! The rules of `[admin] mask`: which parts of which topics' records the console does not show.
+//!
+//! The console masks a whole value if it cannot apply a JSONPath: for invalid JSON, more than a million objects and
+//! arrays, data that it cannot decode with a schema, a Protobuf `Any` of an unknown type, or a path with the branch
+//! name of an Avro union. An invalid regular expression in `match()` or `search()` masks even plain text. A path has at
+//! most 16 levels. Masking a field sorts the value's fields, and rounds numbers that do not fit into 64 bits.
 
 use regex::Regex;
 use serde_json_path::JsonPath;
