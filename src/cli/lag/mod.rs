@@ -1,5 +1,9 @@
 //! `klamm lag`: shows how far consumer groups are behind. With `--max`, the exit code tells scripts whether a limit is exceeded.
 //!
+//! The lag as a time needs a fetch of each first unread record, which could take minutes under a low quota. So if a
+//! fetch is throttled for half a second or more, the time is `-`. With `--seconds`, `--trend`, or `--max` with a time,
+//! the command waits and retries instead, up to `request.timeout.ms` for one fetch.
+//!
 //! Invariant: without a terminal, only options add columns or waiting time.
 
 mod trend;

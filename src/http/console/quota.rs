@@ -1,4 +1,7 @@
 //! The quotas of a viewer to whom ACLs apply. The broker's router charges what they write.
+//!
+//! The console marks its Fetch requests to other brokers as exempt from quotas. Brokers accept this mark from any
+//! client with `ClusterAction`.
 
 use crate::console::forward::CLIENT_ID;
 use crate::console::request::PageRequest;

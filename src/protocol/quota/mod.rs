@@ -1,5 +1,8 @@
 //! Client quotas: measures what clients use and computes their throttle times.
 //!
+//! `request_percentage` counts the time to handle a request and send its response, including appends and reads that
+//! block on the disk. It excludes receiving the request, and waiting for records, replicas or a sync.
+//!
 //! Invariants:
 //! * callers pass the current time; this module has no clock and no tasks;
 //! * if no quota of a kind is configured, a check costs one atomic load;
