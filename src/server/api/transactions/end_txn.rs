@@ -7,6 +7,10 @@
 //! * 2: PRODUCER_FENCED
 //! * 5: every transaction has its own epoch, and the response contains the next one (KIP-890)
 //!
+//! Before version 5, only the closing of its connection shows that a request is outdated. The broker misses that if
+//! further requests have filled the socket's buffer, or if the client has sent some, ended TLS and left the
+//! socket open.
+//!
 //! Source: `KafkaApis.handleEndTxnRequest`.
 
 use super::{authorize_transactional_id, error_for_version, producer, with_producer_id};
