@@ -12,6 +12,9 @@
 //! * connections of share consumers stay, because their end releases records. Those to coordinators use no topic, and stay too;
 //! * brokers take turns, so that a client keeps a working connection for its request. A connection stays once it has carried the new
 //!   metadata: it may be the last one, and the transactions of librdkafka 2.16 can hang after it has lost all of them.
+//!
+//! librdkafka may need the second turn, because it can send its first metadata request to the silent broker. There is
+//! none if one broker leads all partitions of the topic. Records with `acks=0` in transit are lost.
 
 use super::Server;
 use crate::api::{Client, Silence, Software};

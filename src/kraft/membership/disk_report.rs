@@ -2,6 +2,9 @@
 //!
 //! A broker whose disk is stuck asks to be fenced. One whose disk is full names the ISRs that it wants to leave, in a tagged field that
 //! Klamm's controllers repeat, empty, in their response. Both keep it an eligible leader replica (KIP-966).
+//!
+//! If the disk is full and a heartbeat gets no response for three seconds, the broker may be unable to store metadata.
+//! So it asks all controllers to fence it, until one responds.
 
 use crate::runtime::DiskCondition;
 use crate::types::{PartitionEpoch, PartitionIndex, TopicId};
