@@ -37,6 +37,9 @@ pub(super) fn open_directory(config: &BrokerConfig, disk: &Disk) -> Result<(Data
             if known.is_some_and(|known| known != cluster_id) || node_id != config.node_id {
                 return Err(Error::OtherMetadata { path: path(), cluster_id, node_id });
             }
+            if config.cluster.is_none() && directory.is_empty_beside_metadata()? {
+                return Err(storage::Error::DataDirectoryEmpty { path: path() }.into());
+            }
             if directory.cluster_id().is_none() {
                 let damage = directory.meta_damage().unwrap_or("the file is missing");
                 warn!(%cluster_id, error = damage, "recreating meta.properties from the metadata log");

@@ -12,6 +12,16 @@ use std::path::{Path, PathBuf};
 /// A data directory or a log cannot be opened, read or written.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
+    /// A single broker has its separate metadata log, but none of its data.
+    #[error(
+        "{} is empty, but metadata.log.dir has this broker's metadata. Mount the data volume. If its records are lost, run \
+         `klamm cluster recover` with this broker's settings",
+        path.display()
+    )]
+    DataDirectoryEmpty {
+        /// The data directory.
+        path: PathBuf,
+    },
     /// The operating system reported an error.
     #[error("could not {operation} {}: {source}", path.display())]
     Io {

@@ -246,6 +246,14 @@ impl DataDirectory {
         self.begin_journal()
     }
 
+    /// Whether it has neither an owner nor a partition, and the metadata log belongs elsewhere.
+    ///
+    /// # Errors
+    /// The directory cannot be read.
+    pub fn is_empty_beside_metadata(&self) -> Result<bool, Error> {
+        Ok(self.metadata_directory.is_some() && self.meta.is_none() && self.meta_damage.is_none() && self.partitions()?.is_empty())
+    }
+
     /// What is wrong with `meta.properties`, if it is damaged.
     pub fn meta_damage(&self) -> Option<&str> {
         self.meta_damage.as_deref()

@@ -218,3 +218,20 @@ fn a_single_broker_stores_min_insync_replicas_with_eligible_leader_replicas() {
         assert_eq!(feature_levels(&mut broker.client(), [ELR]), [1]);
     }
 }
+
+#[test]
+fn a_single_broker_whose_data_volume_is_missing_starts_only_after_a_recovery() {
+    let directory = tempfile::tempdir().unwrap();
+    let setting = format!("metadata.log.dir={}", directory.path().join("metadata").display());
+    let mut broker = Broker::start_in(directory, &[&setting]);
+    klamm(&["topic", "create", "orders", "-b", broker.address()]).expect_success("create");
+    broker.stop();
+    let (data, file) = (broker.data(), broker.directory().join("server.properties"));
+    fs::remove_dir_all(&data).unwrap();
+    let (directory, log) = Broker::try_start_in(broker.into_directory(), &[&setting]).err().expect("it refuses");
+    assert!(log.contains("Mount the data volume"), "{log}");
+    fs::write(&file, format!("log.dirs={}\n{setting}", data.display())).unwrap();
+    klamm(&["cluster", "recover", "--yes", "--config", file.to_str().unwrap()]).expect_success("recover");
+    let broker = Broker::start_in(directory, &[&setting]);
+    klamm(&["topic", "describe", "orders", "-b", broker.address()]).expect_success("describe");
+}

@@ -34,9 +34,15 @@ pub struct Arguments {
 }
 
 pub async fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
-    let node = StoppedNode::open(&arguments.node)?;
+    let mut node = StoppedNode::open(&arguments.node)?;
     if node.is_only_broker() {
         return Err(refusal("this is not the data directory of a controller. Run the command on one"));
+    }
+    if let Ok(Found::Log(Some((cluster_id, id)))) = Quorum::find(&node.folder)
+        && id == node.id
+        && node.directory.is_empty_beside_metadata().map_err(refusal)?
+    {
+        return accept_empty_directory(&mut node, &cluster_id).map(|()| ExitCode::SUCCESS);
     }
     let backup = arguments.from.as_ref().map(|backup| backup.join(METADATA_FOLDER));
     let log = node.read_log(backup.as_ref().unwrap_or(&node.folder))?;
@@ -72,6 +78,15 @@ pub async fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
         println!("node {} is recovered. Start it, and run `klamm cluster health`", node.id);
     }
     Ok(ExitCode::SUCCESS)
+}
+
+fn accept_empty_directory(node: &mut StoppedNode<'_>, cluster_id: &ClusterId) -> Result<(), Failure> {
+    let preview = "The data directory is empty. This keeps the topics, and gives up the node's records; their number is unknown.";
+    if node.options.confirmation.confirm(preview, "Are its records lost for good?")? {
+        node.directory.format(cluster_id).map_err(refusal)?;
+        println!("node {} is recovered. Start it, and run `klamm cluster health`", node.id);
+    }
+    Ok(())
 }
 
 fn check_others(node: &StoppedNode<'_>, own: &History, others: &Others) -> Result<(), Failure> {
