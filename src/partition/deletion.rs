@@ -8,6 +8,9 @@
 //! * without a leader, a replica repeats the deletions of the others, because it may be elected for its longer log.
 //!
 //! Source: `DelayedDeleteRecords`, `Partition.lowWatermarkIfLeader` (KIP-107). Kafka does not wait for the disk.
+//!
+//! After an unclean election, deleted records return if no replica that has applied the deletion runs, or if the leader
+//! epochs of the elected replica cannot prove that its records are the deleted ones.
 
 use super::chores::Chore;
 use super::hosted::{Partition, Unacknowledged};

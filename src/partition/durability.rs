@@ -8,6 +8,10 @@
 //!
 //! Source: Kafka's `UnifiedLog.append` syncs within the append that reaches `flush.messages`. Here the append returns, and its
 //! acknowledgement and readers wait for a sync that several appends share.
+//!
+//! * If a batch is waiting for a sync, the response to a duplicate of that batch waits too.
+//! * After a crash, the page cache may hold records that are not on disk. If a partition has at least `flush.messages`
+//!   records above its recovery point, Klamm syncs it before serving reads.
 
 use crate::storage::Position;
 use crate::types::Offset;

@@ -7,6 +7,9 @@
 //! * internal topics continue on a full disk, in its reserve, because consumers need them.
 //!
 //! `replication` sets this state.
+//!
+//! The last member of an ISR stays the leader, and rejects records. A follower that the ISR needs for
+//! `min.insync.replicas` stays until it cannot store a record; such a leader hands over, and rejoins as a follower.
 
 use super::hosted::Partition;
 use super::leadership::Leadership;

@@ -4,6 +4,9 @@
 //! so it needs no sync.
 //!
 //! A refused log gets such a file in its own directory, and stays refused whatever happens to the other logs.
+//!
+//! Klamm removes the file at `klamm release`, or if it cannot save a log's trimmed epochs. The first start after a
+//! power failure skips the check, because the trimming may have been lost. Tiered logs are never checked.
 
 use crate::runtime::Disk;
 use crate::{Error, checkpoint};

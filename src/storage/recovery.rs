@@ -60,6 +60,13 @@
 //!
 //! Source: Kafka's `LogLoader`, `LogSegment.recover`, `UnifiedLog.rebuildProducerState`, `LogManager.loadLog`. Kafka always cuts a log at
 //! the first invalid batch, and deletes everything after it.
+//!
+//! After a clean stop, Klamm normally reads only a few batch headers, and verifies no CRCs of batches. If it finds a
+//! damaged header in the active segment, it checks that log as it would after a crash.
+//!
+//! Recovery treats a log as compacted if its topic is compacted, or if the log is listed in
+//! `cleaner-offset-checkpoint`. Before a follower copies offset gaps from its leader, it lists its log in that file.
+//! Otherwise, recovery could mistake the gaps for lost records.
 
 mod aborted;
 mod directory;

@@ -6,6 +6,18 @@
 //! * no damage on disk can cause a panic, or more memory use than one batch, the indexes of one segment and the open transactions.
 //!
 //! Called by the command line. The rules follow `docs/internals/on-disk-format.md` and the checks of Kafka's `DumpLogSegments`.
+//!
+//! The check misses:
+//! * missing first segments, unless a start has detected their absence;
+//! * damage to the contents of metadata snapshots;
+//! * a wrong first offset or last stable offset in a transaction index;
+//! * a wrong offset in a compacted log, if the offsets still ascend;
+//! * wrong leader epochs, if their checkpoint is lost too;
+//! * a wrong log start offset that still lies within the log;
+//! * a time index entry that points to another batch with the same timestamp.
+//!
+//! These findings need not be damage: missing offsets in a compacted log that was copied from another broker, an
+//! invalid compressed batch with a correct checksum, and an index entry for several batches (Apache Kafka before 4).
 
 mod client_faults;
 mod context;

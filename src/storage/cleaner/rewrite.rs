@@ -2,6 +2,10 @@
 //!
 //! Invariants: batches that lose nothing are copied byte for byte, unless they get a delete horizon. A new file gets its final name
 //! only when all of it is on disk.
+//!
+//! If memory allows, the first pass marks the offsets that stay. The second pass skips unmarked batches, but keeps the
+//! header of each producer's last batch. Before skipping to a position from the index, it checks that position against
+//! the log. If the cleaner finds a wrong checksum, the round ends.
 
 use super::aborted_records::AbortedRecords;
 use super::batch_reader::{BatchReader, unreadable};

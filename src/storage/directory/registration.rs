@@ -12,6 +12,9 @@
 //! | 2 | number of lines that follow |
 //! | 3 | the incarnation id of the process, the inode number, and the ctime of `meta.properties` |
 //! | 4– | a topic id |
+//!
+//! The proof can fail without a loss: after a kill within about a second of the removal of a partition, after a second
+//! crash before the partitions were open, and after a power failure before a new topic was listed.
 
 use crate::directory::checkpoint_files::HIGH_WATERMARKS;
 use crate::directory::{partition_directory, properties};

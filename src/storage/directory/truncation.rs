@@ -8,6 +8,11 @@
 //! * the checkpoint files are written a fixed number of times, however many logs are truncated.
 //!
 //! Source: `UnifiedLog.truncateTo`, `UnifiedLog.truncateFullyAndStartAt`. Kafka deletes what it truncates.
+//!
+//! Records may be committed if they are below the high watermark, if the follower had them before a crash, or if it
+//! fetched them and has since restarted or left the ISR. The whole log is set aside if it must be truncated below its
+//! start, or below the high watermark after compaction, which may have removed older values of the truncated keys.
+//! Setting records aside needs up to one segment of free space, for the end of the segment that is split.
 
 use super::removals::complete_files;
 use super::{DataDirectory, PROGRESS_INTERVAL};

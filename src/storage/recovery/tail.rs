@@ -3,6 +3,9 @@
 //! A batch is written from its header on, over zeros or at the end of the file. The next one is written only after it is complete. So a
 //! process that dies during a write leaves a part of one batch and nothing after it. A copy through a memory map may store the first and
 //! last bytes of a piece out of order. Missing bytes are therefore recognized by their zeros, wherever they are.
+//!
+//! So a damaged last batch can pass for an incomplete one if it has 16 consecutive zero bytes, or ends in zeros, as gzip
+//! and lz4 batches do. So can an earlier batch whose length and contents are both damaged.
 
 use super::scan::{CRC_START, CrcReader};
 use crate::record::{BatchInfo, BatchView, DECOMPRESSED_BYTES_MAX, HEADER_BYTES, Malformed};

@@ -1,6 +1,14 @@
 //! The files of a segment's index: `.index` with the offsets and `.timeindex` with the timestamps.
 //!
 //! Invariant: files are not trusted. Reading stops at the first invalid entry, and the caller completes the index from the log.
+//!
+//! Klamm keeps both indexes of the active segment in memory. Their files have the entries up to the recovery point, but
+//! may lack later ones. Klamm writes the remaining entries when the segment is rolled and when the log is closed.
+//!
+//! When Klamm opens a segment, it reads the batch headers after the last entry of `.index`, and adds any missing
+//! entries. If `.index` is missing, it reads all headers. It rebuilds both indexes from the segment's start if one of
+//! them does not match its checksum, if `.timeindex` is missing or malformed, or if the last entry of `.index` does not
+//! match the log.
 
 use crate::runtime::Disk;
 use crate::runtime::logging::warn;

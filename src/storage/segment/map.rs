@@ -9,6 +9,11 @@
 //! 5. Nothing beyond the allocated end of the file is accessed, although the map is longer than the file.
 //!
 //! The number of maps per process is limited (`vm.max_map_count`). If there are too many, the caller uses positioned reads and writes.
+//!
+//! Each map takes `segment.bytes` of address space, not of memory.
+//!
+//! The map has no read-ahead (`MADV_RANDOM`), so its faults create pages of 4 KiB. Readers lose nothing: they use the
+//! map only for bytes that are in memory.
 
 #![allow(unsafe_code)]
 

@@ -8,6 +8,9 @@
 //!   [`FileCache`](file_cache::FileCache);
 //! * the files of a closed segment are opened by name, under the lock of its index. Before the names refer to another segment, the old one
 //!   opens its file and loads its index ([`Segment::keep_readable`]).
+//!
+//! Deleting segments takes about half a second per GiB in the page cache. Their pages are freed in steps of 2 MiB, to
+//! avoid delaying clients.
 
 pub(super) mod age;
 mod closed_index;

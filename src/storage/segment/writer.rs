@@ -9,6 +9,9 @@
 //! * a small append makes only its own blocks dirty, unless many others share its sync: see [`Pace`].
 //!
 //! On file systems without preallocation there is no memory map, and positioned writes extend the file.
+//!
+//! Appends allocate disk space in steps of up to 64 MiB. Other producers to the same partition wait during an
+//! allocation, which takes longer while the file system is busy writing.
 
 use crate::Allocation;
 use crate::directory::disk_reserve::Grant;
