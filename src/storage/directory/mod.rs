@@ -251,7 +251,10 @@ impl DataDirectory {
     /// # Errors
     /// The directory cannot be read.
     pub fn is_empty_beside_metadata(&self) -> Result<bool, Error> {
-        Ok(self.metadata_directory.is_some() && self.meta.is_none() && self.meta_damage.is_none() && self.partitions()?.is_empty())
+        Ok(self.metadata_directory.is_some()
+            && self.meta.is_none()
+            && self.meta_damage.is_none()
+            && self.partitions()?.is_empty())
     }
 
     /// What is wrong with `meta.properties`, if it is damaged.

@@ -97,7 +97,7 @@ fn the_first_metadata_after_a_death_has_the_new_leader_and_for_librdkafka_the_de
 #[test]
 fn after_a_fence_for_silence_only_clients_that_benefit_are_disconnected() {
     let cluster = quick_cluster();
-    let [controller, two, three] = cluster.start([CONTROLLER, 2, 3]);
+    let [_controller, two, three] = cluster.start([CONTROLLER, 2, 3]);
     let one = cluster.node(1).env(TURNED_OFF.0, TURNED_OFF.1).start();
     let affected = create(&[&one, &two, &three], &[&[1, 2, 3], &[2, 3, 1]]);
     let unaffected = create(&[&one, &two], &[&[1, 2], &[2, 1]]);
@@ -162,7 +162,6 @@ fn a_produce_request_whose_record_was_replaced_while_it_waited_gets_the_new_lead
         std::fs::read(&segment).is_ok_and(|bytes| memchr::memmem::find(&bytes, b"moves").is_some())
     });
     other.call(&ElectLeadersRequest::default().with_topic_partitions(None).with_timeout_ms(15_000), 2);
-    controller.assert_logged_change("elected leaders");
     wait_until("broker 1 has stopped leading", || fetch(&mut other, 10, &topic, 1, 0).error_code == NOT_LEADER);
     two.signal(Signal::CONT);
     // The high watermark of broker 1 passes the offset of its truncated record, while the request waits for its first partition.

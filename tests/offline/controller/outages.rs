@@ -94,6 +94,9 @@ impl Cluster {
         let mut command = Command::new(env!("CARGO_BIN_EXE_klamm"));
         command.args(["cluster", "elect", option, "-o", "json", "-b", self.broker(1).address()]);
         let ended = run(&mut command, b"", Duration::from_secs(20));
+        if ended.succeeded && option == "--yes" {
+            self.controller.assert_logged_change("elected leaders");
+        }
         (ended.code, serde_json::from_str(&ended.output).expect(&ended.errors), ended.errors)
     }
 }

@@ -81,7 +81,8 @@ pub async fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
 }
 
 fn accept_empty_directory(node: &mut StoppedNode<'_>, cluster_id: &ClusterId) -> Result<(), Failure> {
-    let preview = "The data directory is empty. This keeps the topics, and gives up the node's records; their number is unknown.";
+    let preview =
+        "The data directory is empty. This keeps the topics, and gives up the node's records; their number is unknown.";
     if node.options.confirmation.confirm(preview, "Are its records lost for good?")? {
         node.directory.format(cluster_id).map_err(refusal)?;
         println!("node {} is recovered. Start it, and run `klamm cluster health`", node.id);
