@@ -37,6 +37,7 @@
 mod checkpoint;
 mod checksums;
 mod cleaner;
+mod created_directories;
 mod damage;
 mod deletions;
 mod directory;

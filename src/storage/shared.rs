@@ -1,7 +1,7 @@
 //! State that all logs of a data directory share.
 
 use crate::Tuning;
-use crate::directory::created::CreatedDirectories;
+use crate::created_directories::CreatedDirectories;
 use crate::directory::disk_reserve::DiskReserve;
 use crate::file_system::FileSystemSync;
 use crate::journal::JournalState;

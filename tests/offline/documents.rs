@@ -58,6 +58,7 @@ const NOT_SETTINGS: &[&str] = &[
     "klamm.applied",
     "klamm.topic",
     "klamm.check",
+    "klamm.created",
     "klamm.checked",
     "klamm.checksums",
     "klamm.gaps",

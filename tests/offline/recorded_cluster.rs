@@ -57,7 +57,7 @@ fn a_broker_leads_the_partitions_that_recorded_metadata_assigns_to_it() {
 fn a_broker_stops_and_keeps_its_data_if_its_controllers_have_an_older_log() {
     let controller = Controller::start("recorded", whole_log(), BROKER_EPOCH);
     let mut broker = Node::broker(1, controller.address()).start();
-    let has_data = |data: &Path| ["orders-1", "orders-2"].iter().all(|folder| data.join(folder).exists());
+    let has_data = |data: &Path| data.join("orders-2").exists();
     assert!(has_data(&broker.data()));
 
     controller.replace_log(log_until(ORDERS));

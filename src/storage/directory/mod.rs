@@ -19,7 +19,6 @@ pub(super) mod checkpoint_files;
 mod checkpoints;
 pub(super) mod clean_shutdown;
 mod closing;
-pub(super) mod created;
 pub(super) mod disk_reserve;
 mod failed_partitions;
 mod journal;
@@ -40,10 +39,10 @@ pub(crate) mod unreplayed;
 
 pub use truncation::{Truncated, Truncation};
 
+use crate::created_directories::CreatedDirectories;
 use crate::deletions::PendingDeletions;
 use crate::directory::boot::{BootRecord, Origin};
 use crate::directory::checkpoint_files::{CheckpointFiles, HIGH_WATERMARKS, LogStartsFile};
-use crate::directory::created::CreatedDirectories;
 use crate::directory::disk_reserve::DiskReserve;
 use crate::directory::failed_partitions::FailedPartitions;
 use crate::directory::partition_directory::FoundPartition;

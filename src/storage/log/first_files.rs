@@ -13,6 +13,8 @@ use crate::runtime::Clock;
 use crate::shared::Shared;
 use crate::types::Offset;
 use crate::{Error, segment};
+use std::fs::File;
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -35,6 +37,15 @@ impl Log {
     pub fn has_files(&self) -> bool {
         self.has_files.load(Ordering::Acquire)
     }
+
+    /// Returns the first segment.
+    fn fill_directory(&self, directory: &Path) -> Result<File, Error> {
+        let Shared { disk, own_files, created, .. } = &*self.shared;
+        partition_directory::write_topic_id(disk, directory, self.topic_id)?;
+        let path = segment::file_path(directory, Offset::ZERO, segment::LOG);
+        let file = own_files.open(|| disk.create(&path)).map_err(Error::io("create", &path))?;
+        created.add(disk, &self.topic_partition).map(|()| file)
+    }
 }
 
 impl Appender<'_> {
@@ -51,10 +62,10 @@ impl Appender<'_> {
             shared.disk.create_folder(&directory).map_err(Error::io("create", &directory))?;
             self.state().has_directory = true;
         }
-        partition_directory::write_topic_id(&shared.disk, &directory, log.topic_id)?;
-        shared.created.add(&shared.disk, &log.topic_partition)?;
-        let path = segment::file_path(&directory, Offset::ZERO, segment::LOG);
-        let file = shared.own_files.open(|| shared.disk.create(&path)).map_err(Error::io("create", &path))?;
+        let file = log.fill_directory(&directory).inspect_err(|_| {
+            // A start on a full disk could not complete it.
+            self.state().has_directory = shared.disk.remove_folder(&directory).is_err();
+        })?;
         self.set_file(file);
         log.durability.record_new_directory();
         log.has_files.store(true, Ordering::Release);

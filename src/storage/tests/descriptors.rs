@@ -36,6 +36,20 @@ fn a_roll_without_descriptors_can_be_repeated() {
 }
 
 #[test]
+fn a_first_append_without_descriptors_can_be_repeated() {
+    for ending in [".tmp", "klamm.created", ".log"] {
+        let disk = Disk::new(500);
+        let watcher = Arc::new(NoDescriptors::default());
+        let directory = disk.open_watched(watcher.clone()).unwrap();
+        let log = disk.open_log(&directory).unwrap();
+        *watcher.0.lock() = Some(ending);
+        assert!(matches!(try_append(&log, &[batch(1, 10)]), Err(AppendError::NoDescriptors)), "{ending}");
+        *watcher.0.lock() = None;
+        assert_eq!(append(&log, &[batch(1, 10)]), [appended(0)]);
+    }
+}
+
+#[test]
 fn a_sync_without_descriptors_can_be_repeated() {
     let disk = Disk::new(500);
     let watcher = Arc::new(NoDescriptors::default());
@@ -60,7 +74,7 @@ fn leader_epochs_are_saved_once_there_are_descriptors() {
     let watcher = Arc::new(NoDescriptors::default());
     let directory = disk.open_watched(watcher.clone()).unwrap();
     let log = disk.open_log(&directory).unwrap();
-    *watcher.0.lock() = Some(".tmp");
+    *watcher.0.lock() = Some("leader-epoch-checkpoint.tmp");
     log.lock().assign_epoch(LeaderEpoch(7)).unwrap();
     append(&log, &[batch(1, 300)]);
     let has_epoch = || {

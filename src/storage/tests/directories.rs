@@ -37,7 +37,7 @@ fn a_directory_belongs_to_one_node_of_one_cluster() {
 #[test]
 fn partitions_are_found_by_their_directories() {
     let disk = Disk::new(1 << 20);
-    let (directory, log) = disk.open();
+    let (directory, log) = disk.open_with_files();
     fs::create_dir(disk.root.path().join("half-made-3")).unwrap();
     for ignored in ["no_partition", "b-007", "__cluster_metadata-0", "c-0.stray"] {
         fs::create_dir(disk.root.path().join(ignored)).unwrap();
@@ -50,7 +50,7 @@ fn partitions_are_found_by_their_directories() {
 #[test]
 fn the_directory_of_an_earlier_topic_with_the_same_name_is_refused() {
     let disk = Disk::new(1 << 20);
-    let (directory, log) = disk.open();
+    let (directory, log) = disk.open_with_files();
     drop(log);
     let other = directory.open_log(&partition(), TopicId::random(), disk.config.clone(), &disk.clock);
     assert!(matches!(other, Err(Error::OtherTopic { .. })));
@@ -79,7 +79,7 @@ fn a_removed_log_is_offline_and_its_slices_stay_readable() {
 #[test]
 fn the_directory_of_a_removed_log_is_deleted_when_the_directory_is_opened() {
     let disk = Disk::new(1 << 20);
-    let (directory, log) = disk.open();
+    let (directory, log) = disk.open_with_files();
     directory.remove_log(&log).unwrap();
     drop((directory, log));
     let directories =

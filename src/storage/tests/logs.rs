@@ -233,7 +233,7 @@ fn a_repeated_batch_gets_its_old_offset_and_a_gap_is_refused() {
 #[test]
 fn nothing_is_mapped_and_no_file_is_open_before_the_first_append() {
     let disk = Disk::new(1 << 20);
-    let (_directory, log) = disk.open();
+    let (_directory, log) = disk.open_with_files();
     assert_eq!(logical_bytes(&disk.files(".log")[0]), 0);
     assert!(log.state.lock().writer.is_none());
     append(&log, &[batch(1, 10)]);

@@ -104,6 +104,13 @@ impl Disk {
         (directory, Arc::new(log))
     }
 
+    /// Even an empty log gets its files.
+    pub(super) fn open_with_files(&self) -> (DataDirectory, Arc<Log>) {
+        let directory = self.open_directory();
+        let log = directory.open_log(&partition(), self.id, self.config.clone(), &self.clock).unwrap();
+        (directory, Arc::new(log))
+    }
+
     pub(super) fn open_log(&self, directory: &DataDirectory) -> Result<Log, Error> {
         directory.open_log_lazily(&partition(), self.id, self.config.clone().into(), &self.clock)
     }

@@ -56,10 +56,10 @@ fn a_log_is_complete_after_a_clean_and_an_unclean_stop() {
 #[test]
 fn closing_an_unchanged_log_writes_nothing() {
     let disk = Disk::new(1 << 20);
-    stop(disk.open());
+    stop(disk.open_with_files());
     let modified = |path: &PathBuf| path.metadata().unwrap().modified().unwrap();
     let before: Vec<_> = disk.files("").iter().map(modified).collect();
-    stop(disk.open());
+    stop(disk.open_with_files());
     assert_eq!(disk.files("").iter().map(modified).collect::<Vec<_>>(), before);
 }
 

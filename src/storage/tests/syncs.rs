@@ -124,13 +124,13 @@ fn a_new_partition_has_its_topic_id_and_all_names_on_disk_before_its_first_recor
 #[test]
 fn the_directory_of_a_new_log_is_synced_with_its_first_records() {
     let disk = Disk::new(1 << 20);
-    let (directory, log) = disk.open();
+    let (directory, log) = disk.open_with_files();
     assert!(!log.has_synced_names());
     append(&log, &[batch(1, 10)]);
     log.flush().unwrap();
     assert!(log.has_synced_names());
     directory.close(&[log]).unwrap();
-    let (_directory, log) = disk.open();
+    let (_directory, log) = disk.open_with_files();
     assert!(log.has_synced_names(), "after a clean stop");
 }
 

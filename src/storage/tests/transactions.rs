@@ -173,6 +173,9 @@ fn index_problems(disk: &Disk) -> Vec<Option<Offset>> {
     disk.format();
     let verifier = Verifier::open(disk.root.path()).unwrap();
     let mut offsets = Vec::new();
+    if !disk.directory().exists() {
+        return offsets;
+    }
     verifier.verify(verifier.partitions().next().unwrap(), &mut |event| {
         if let VerifierEvent::Found(Finding { severity: Severity::Problem, path, offset, .. }) = event
             && path.extension().is_some_and(|ending| ending == "txnindex")

@@ -84,7 +84,7 @@ fn a_useless_result_comes_with_a_warning() {
         ("klamm produce kept -J seconds", "in 1970"),
         ("klamm consume kept -e --where 'value > 20'", "write $.value"),
         ("klamm consume kept -e --where '$.value > 20'", ""),
-        (r#"echo '{"payload": "a", "ts": -5}' | klamm produce kept -J"#, "before 1970"),
+        (r#"echo '{"key": "k", "payload": "a", "ts": -5}' | klamm produce kept -J"#, "before 1970"),
         ("echo a,b | klamm produce t --csv", "its only row"),
         ("klamm produce t a.csv", "add --csv"),
         ("klamm produce t --csv a.csv", ""),

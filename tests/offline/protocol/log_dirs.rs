@@ -146,7 +146,9 @@ fn an_offline_partition_is_omitted_and_its_directory_stays_online() {
     let mut broker = Broker::start_ours(&[]);
     let mut client = Client::connect(broker.address());
     let topic = Topic::create(&mut client, 2, &[]);
-    produce(&mut client, 9, &topic, 1, Batch::of(&["a"]).build());
+    for partition in 0..2 {
+        produce(&mut client, 9, &topic, partition, Batch::of(&["a"]).build());
+    }
     broker.stop();
     let segment = broker.data().join(format!("{}-0", topic.name.as_str())).join("00000000000000000000.log");
     std::fs::remove_file(&segment).expect("the segment exists");

@@ -65,7 +65,7 @@ fn a_wrong_checksum_in_the_middle_is_a_problem_unless_a_power_failure_explains_i
 #[test]
 fn an_empty_segment_needs_no_index() {
     let disk = Disk::new(500);
-    let (directory, log) = disk.open();
+    let (directory, log) = disk.open_with_files();
     log.lock().assign_epoch(epoch(0)).unwrap();
     directory.close(&[log]).unwrap();
     disk.files("index").into_iter().for_each(|path| fs::remove_file(path).unwrap());

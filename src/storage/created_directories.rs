@@ -3,7 +3,7 @@
 //! Invariant: such a partition is in this file or in the checkpoint of high watermarks before it has a record. So a directory that is
 //! missing after a crash is not taken for one that never existed. A surplus line only keeps the replicas from counting as complete.
 
-use super::partition_directory::parse_directory_name;
+use crate::directory::partition_directory::parse_directory_name;
 use crate::runtime::{Disk, DiskMutex};
 use crate::types::TopicPartition;
 use crate::{Error, checkpoint};
@@ -25,7 +25,7 @@ struct Contents {
 }
 
 impl CreatedDirectories {
-    pub(super) fn read(directory: &Path) -> Result<CreatedDirectories, Error> {
+    pub(crate) fn read(directory: &Path) -> Result<CreatedDirectories, Error> {
         let path = directory.join(FILE_NAME);
         let bytes = checkpoint::read_or_empty(&path)?;
         let names = String::from_utf8_lossy(&bytes).split(['\n', '\0']).filter_map(parse_directory_name).collect();
@@ -51,16 +51,16 @@ impl CreatedDirectories {
         }
     }
 
-    pub(super) fn contains(&self, name: &TopicPartition) -> bool {
+    pub(crate) fn contains(&self, name: &TopicPartition) -> bool {
         self.contents.lock().names.contains(name)
     }
 
-    pub(super) fn is_any_missing(&self) -> bool {
+    pub(crate) fn is_any_missing(&self) -> bool {
         !self.contents.lock().names.iter().all(|name| self.exists(name))
     }
 
     /// Removes the file after a checkpoint, unless a partition still needs it.
-    pub(super) fn remove_if_listed(
+    pub(crate) fn remove_if_listed(
         &self,
         disk: &Disk,
         is_listed: impl Fn(&TopicPartition) -> bool,
