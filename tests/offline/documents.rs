@@ -104,7 +104,7 @@ const NOT_SETTINGS: &[&str] = &[
 ];
 
 /// Extensions of file names.
-const FILE_ENDINGS: &[&str] = &["crt", "log", "md", "py", "rs", "toml", "txt", "xml", "yaml"];
+const FILE_ENDINGS: &[&str] = &["crt", "log", "md", "pem", "py", "rs", "toml", "txt", "xml", "yaml"];
 
 /// Programs of other projects, whose flags are not checked.
 const OTHER_PROGRAMS: &[&str] = &[
