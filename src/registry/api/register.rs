@@ -132,8 +132,10 @@ impl<'a> Call<'a> {
         let mut equal = Vec::new();
         for version in versions {
             let old = &version.value.content;
+            // Java's serializer sends the types of references in their place.
+            let may_be_inlined = old.format() == "AVRO" && references.is_empty() && !version.value.deleted;
             let has_same_parts = old.format() == new.content.format()
-                && BTreeSet::from_iter(&old.references) == references
+                && (may_be_inlined || BTreeSet::from_iter(&old.references) == references)
                 && (new.content.metadata.is_none() || new.content.metadata == old.metadata)
                 && (new.content.rule_set.is_none() || new.content.rule_set == old.rule_set);
             // Each version is parsed for this only once, so it does not count for the request.

@@ -85,8 +85,12 @@ impl Parsed {
 
     pub(crate) fn forms(&self) -> Forms {
         Forms([Form::Plain, Form::Normalized].map(|form| {
-            Md5::digest(if let Parsed::Protobuf(schema) = self { schema.identity(form) } else { self.print(form) })
-                .into()
+            let identity = match self {
+                Parsed::Avro(schema) => schema.identity(form),
+                Parsed::Protobuf(schema) => schema.identity(form),
+                Parsed::Edition(_) | Parsed::Json(_) => self.print(form),
+            };
+            Md5::digest(identity).into()
         }))
     }
 

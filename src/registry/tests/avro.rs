@@ -69,3 +69,22 @@ fn a_long_chain_of_named_types_exceeds_the_limit_instead_of_the_stack() {
     registry.register("s", "AVRO", chain("a"));
     assert_error(&registry.register("s", "AVRO", chain("b")), 42209, "200 levels");
 }
+
+#[test]
+fn a_schema_is_found_as_javas_serializer_spells_it() {
+    let kind = |alias| format!(r#"{{"type":"enum","name":"b.E","aliases":["{alias}"],"symbols":["A"]}}"#);
+    let outer = |kind: &str, price| {
+        record(&format!(r#"{{"name":"e","type":{kind}}},{{"name":"p","type":"double","default":{price}}}"#))
+    };
+    let mut registry = Registry::default();
+    registry.register("kind", "AVRO", kind("b.F"));
+    let references = json!([{"name": "b.E", "subject": "kind", "version": 1}]);
+    registry.send("POST /subjects/s/versions", &json!({"schema": outer(r#""b.E""#, "1.50"), "references": references}));
+    for (alias, price, id) in [("F", "1.5", json!(2)), ("c.F", "1.5", Value::Null), ("F", "1.6", Value::Null)] {
+        assert_eq!(
+            registry.send("POST /subjects/s", &json!({"schema": outer(&kind(alias), price)}))["id"],
+            id,
+            "{alias} {price}"
+        );
+    }
+}

@@ -20,17 +20,24 @@ struct Printer<'a> {
 
 impl Schema {
     pub(in crate::formats) fn print(&self, form: Form) -> String {
-        self.print_from(self.referenced_count, form).expect("the parser has limited the depth")
+        self.print_from(self.referenced_count, form).expect("the parser has limited the depth").to_string()
     }
 
     /// With the types of its references; `None` if they nest too deeply.
     pub(in crate::formats) fn print_resolved(&self) -> Option<String> {
-        self.print_from(0, Form::Plain)
+        Some(self.print_from(0, Form::Plain)?.to_string())
     }
 
-    fn print_from(&self, first: usize, form: Form) -> Option<String> {
+    /// A text that does not depend on what Java changes: it includes the types of references, and spells fractions in its own way.
+    pub(in crate::formats) fn identity(&self, form: Form) -> String {
+        let Some(mut json) = self.print_from(0, form) else { return self.print(form) };
+        respell_fractions(&mut json);
+        json.to_string()
+    }
+
+    fn print_from(&self, first: usize, form: Form) -> Option<Json> {
         let is_defined = (0..self.named.len()).map(|index| index < first).collect();
-        Some(Printer { schema: self, form, is_defined }.print(&self.root, "", 0)?.to_string())
+        Printer { schema: self, form, is_defined }.print(&self.root, "", 0)
     }
 }
 
@@ -76,7 +83,15 @@ impl Printer<'_> {
             Body::Enum(symbols) => ("symbols", Json::Array(symbols.iter().map(|symbol| text(symbol)).collect())),
             Body::Fixed(size) => ("size", Json::Number(size.to_string())),
         });
-        Some(self.object(own, attributes, &OF_TYPE))
+        let mut attributes = attributes.clone();
+        if let Some((_, Json::Array(aliases))) = attributes.iter_mut().find(|(key, _)| key == "aliases") {
+            for alias in aliases {
+                if let Some((_, short)) = alias.as_str().map(split_name).filter(|(own, _)| *own == namespace) {
+                    *alias = text(short);
+                }
+            }
+        }
+        Some(self.object(own, &attributes, &OF_TYPE))
     }
 
     fn object(&self, own: Vec<(&str, Json)>, attributes: &Attributes, order: &[&str]) -> Json {
@@ -89,6 +104,19 @@ impl Printer<'_> {
         let rank = |key: &str| order.iter().position(|known| *known == key);
         members.sort_by_key(|(key, _)| rank(key).or(rank("*")));
         Json::Object(members)
+    }
+}
+
+fn respell_fractions(json: &mut Json) {
+    match json {
+        Json::Number(digits) if digits.contains(['.', 'e', 'E']) => {
+            if let Ok(number) = digits.parse::<f64>() {
+                *digits = format!("{number:e}");
+            }
+        }
+        Json::Array(items) => items.iter_mut().for_each(respell_fractions),
+        Json::Object(members) => members.iter_mut().for_each(|(_, value)| respell_fractions(value)),
+        _ => {}
     }
 }
 
