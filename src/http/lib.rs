@@ -17,6 +17,7 @@
 //! *Deliberately absent*: a framework or a build step for the console, whose pages work without its one script (decision 0014).
 
 #![forbid(unsafe_code)]
+#![cfg_attr(not(feature = "console"), allow(dead_code, reason = "only pages read all of the history and the logins"))]
 
 mod access;
 mod connections;
@@ -53,12 +54,14 @@ use klamm_protocol::{client_metrics, metadata, wire};
 use klamm_server as server;
 use klamm_services::{mirror, share_partition, tier};
 use klamm_storage as storage;
+#[cfg(feature = "console")]
 use klamm_tools as tools;
 
 use crate::config::AdminConfig;
 use crate::kraft::controller::{Controller, QuorumState};
 use crate::kraft::membership::BrokerState;
 use crate::partition::Maintenance;
+#[cfg(feature = "console")]
 use crate::runtime::logging::warn;
 use crate::security::ListenerSecurity;
 use crate::server::Server;

@@ -25,6 +25,8 @@ pub mod schema;
 
 use klamm_base::{record, types};
 use klamm_client as client;
+#[cfg(feature = "schemas")]
 use klamm_client::security;
+#[cfg(feature = "schemas")]
 use klamm_config as config;
 use klamm_protocol::wire;

@@ -2,11 +2,13 @@
 
 #![allow(unsafe_code)]
 
-use super::values::{ServiceState, Usage};
+#[cfg(feature = "cli")]
+use super::values::ServiceState;
+use super::values::Usage;
 use procfs::process::{LimitValue, Process};
 use procfs::{ProcResult, boot_time_secs, page_size, ticks_per_second};
+use std::fs;
 use std::time::Duration;
-use std::{fs, io};
 
 /// A file system in memory.
 pub const MEMORY_DIRECTORY: Option<&str> = Some("/dev/shm");
@@ -53,7 +55,7 @@ fn read_usage() -> ProcResult<Usage> {
 
 /// Tells systemd, if it has asked for that.
 #[cfg(feature = "cli")]
-pub fn notify_service_manager(state: ServiceState<'_>) -> io::Result<()> {
+pub fn notify_service_manager(state: ServiceState<'_>) -> std::io::Result<()> {
     use sd_notify::{NotifyState, notify};
     match state {
         ServiceState::Ready(status) => notify(&[NotifyState::Ready, NotifyState::Status(status)]),

@@ -75,6 +75,7 @@ pub fn restrict_like(copy: &Path, original: &Path) -> io::Result<()> {
 }
 
 /// The ID of the user who owns `path`, if this process is root and that user is not.
+#[cfg(feature = "cli")]
 pub fn owner_if_run_by_root(path: &Path) -> Option<u32> {
     Some(path.metadata().ok()?.uid()).filter(|owner| *owner != 0 && geteuid().is_root())
 }
