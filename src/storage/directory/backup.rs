@@ -27,6 +27,7 @@ use crate::segment::headers::{Fault, Headers};
 use crate::system::{self, FileStatus};
 use crate::types::{BrokerId, ClusterId, IsoTime, TopicPartition};
 use crate::{Error, segment};
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{self, Read, Seek};
 use std::path::Path;
@@ -92,15 +93,14 @@ pub fn back_up(from: &Path, to: &Path, now: SystemTime) -> Result<Backup, Error>
         copied: CheckpointFiles::default(),
         bytes: 0,
     };
-    let mut partitions: Vec<TopicPartition> = partition_directory::directories(from)?
-        .iter()
-        .filter_map(|name| partition_directory::parse_directory_name(name))
-        .collect();
-    partitions.retain(|partition| partition.to_string() != CLUSTER_METADATA);
-    partitions.sort_by_key(|partition| (!partition.topic.is_internal(), partition.clone()));
     let mut count = 0;
-    for partition in &partitions {
-        count += usize::from(copying.partition(partition)?);
+    for is_internal in [true, false] {
+        // Each time anew: the copied offsets and transactions may refer to the first records of a partition.
+        let names = partition_directory::directories(from)?.into_iter().filter(|name| name != CLUSTER_METADATA);
+        let partitions = BTreeSet::from_iter(names.filter_map(|name| partition_directory::parse_directory_name(&name)));
+        for partition in partitions.iter().filter(|partition| partition.topic.is_internal() == is_internal) {
+            count += usize::from(copying.partition(partition)?);
+        }
     }
     // A journal without this mark shows the next start that an earlier version has changed the segments.
     let may_have_journal = journal?.write_to_backup(&disk, to)? && meta.may_have_journal;
