@@ -14,7 +14,7 @@ use crate::metadata::{
 use crate::storage::{self, DataDirectory, FoundPartition, QuorumStateFile, StoredMetadata};
 use crate::types::{
     BrokerId, ClusterId, LeaderEpoch, OFFSETS_TOPIC, Offset, OffsetAndEpoch, PartitionEpoch, PartitionIndex,
-    TRANSACTIONS_TOPIC, TimestampMs, TopicId, TopicName,
+    TRANSACTIONS_TOPIC, TimestampMs, TopicId, TopicName, TopicPartition,
 };
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -38,7 +38,7 @@ pub struct Rebuilt {
     pub image: ClusterImage,
     /// The users' topics that had been compacted.
     pub compacted: Vec<TopicName>,
-    /// The partitions that have no directory, as TOPIC-INDEX.
+    /// The partitions that have no directory and may have had records, as TOPIC-INDEX.
     pub missing: Vec<String>,
 }
 
@@ -55,7 +55,10 @@ pub fn rebuild(
     let mut records = Vec::from_iter(closing_acls());
     for (name, partitions) in &find_topics(directory)? {
         records.extend(topic_records(name, partitions, brokers)?);
-        let missing = indexes(partitions).filter(|index| !partitions.contains_key(index));
+        let was_hosted = |partition| directory.was_hosted(&TopicPartition { topic: name.clone(), partition });
+        let are_all_known = brokers.len() == 1 && partitions.keys().copied().all(was_hosted);
+        let missing = indexes(partitions)
+            .filter(|index| !partitions.contains_key(index) && (!are_all_known || was_hosted(*index)));
         rebuilt.missing.extend(missing.map(|index| format!("{name}-{index}")));
         if !name.is_internal() && partitions.values().any(|found| directory.was_compacted(&found.topic_partition)) {
             rebuilt.compacted.push(name.clone());

@@ -55,6 +55,10 @@ impl PartitionManager {
                     self.open(directory, topics[i], index, &configs[i])
                 }
                 Some(HostedPartition::Online(partition)) => {
+                    if !partition.log().has_files() && needs_directory(topics[i], index, self.local) {
+                        // A later partition has moved away. The next change or start tries again.
+                        let _ = partition.log().lock().create_files();
+                    }
                     self.update(partition, configs[i].clone(), &topics[i].partitions[index])
                 }
                 _ => self.open(directory, topics[i], index, &configs[i]),
@@ -109,7 +113,11 @@ impl PartitionManager {
             return HostedPartition::NotHosted;
         }
         let topic_partition = topic_partition(topic, index);
-        let open = if needs_directory(topic, index) { DataDirectory::open_log } else { DataDirectory::open_log_lazily };
+        let open = if needs_directory(topic, index, self.local) {
+            DataDirectory::open_log
+        } else {
+            DataDirectory::open_log_lazily
+        };
         let open_log = || open(directory, &topic_partition, topic.id, config.clone(), &self.clock);
         let log = match open_log() {
             Err(error) if error.is_damage() && self.can_copy_again(metadata) => {
@@ -229,8 +237,9 @@ impl Partition {
 
 /// Whether a partition gets its directory before its first record. Coordinators must work on a full disk, and `klamm cluster recover`
 /// takes the topics and their sizes from the directories.
-fn needs_directory(topic: &metadata::Topic, index: usize) -> bool {
-    topic.name.is_internal() || index + 1 == topic.partitions.len() || (index + 1).is_multiple_of(DIRECTORY_EVERY)
+fn needs_directory(topic: &metadata::Topic, index: usize, local: BrokerId) -> bool {
+    let is_last_here = || !topic.partitions[index + 1..].iter().any(|later| later.replicas.contains(&local));
+    topic.name.is_internal() || (index + 1).is_multiple_of(DIRECTORY_EVERY) || is_last_here()
 }
 
 /// Syncs the recovered records of partitions without other replicas, so that the first reader finds all that were committed.

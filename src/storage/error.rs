@@ -15,7 +15,7 @@ pub enum Error {
     /// A single broker has its separate metadata log, but none of its data.
     #[error(
         "{} is empty, but metadata.log.dir has this broker's metadata. Mount the data volume. If its records are lost, run \
-         `klamm cluster recover` with this broker's settings",
+         `klamm cluster recover --config FILE`, with a file that has both directories",
         path.display()
     )]
     DataDirectoryEmpty {

@@ -49,9 +49,12 @@ impl Log {
 }
 
 impl Appender<'_> {
-    /// Creates the directory and the first segment, unless they exist. It can be repeated after a failure.
+    /// Creates the directory and the first segment, unless they exist.
+    ///
+    /// # Errors
+    /// They cannot be created. The call can be repeated.
     #[cold]
-    pub(crate) fn create_files(&mut self) -> Result<(), Error> {
+    pub fn create_files(&mut self) -> Result<(), Error> {
         let log = self.log();
         if log.has_files() {
             return Ok(());

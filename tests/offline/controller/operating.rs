@@ -376,3 +376,12 @@ fn a_cancellation_that_may_lose_records_says_so_and_is_no_part_of_a_drain() {
     let confirmed = cluster(&two, "cancel-moves --yes");
     assert!(confirmed.code == Some(0) && confirmed.errors.contains("cancelled 1 move"), "{}", confirmed.errors);
 }
+
+#[test]
+fn each_broker_has_a_directory_for_its_last_partition_of_an_empty_topic() {
+    let [_controller, one, two] = quick_cluster().start([CONTROLLER, 1, 2]);
+    create(&one, "t", &[&[1], &[1], &[2], &[2]], &[]);
+    let directories =
+        |broker: &Broker| Vec::from_iter((0..4).filter(|index| broker.data().join(format!("t-{index}")).exists()));
+    wait_until("they are created", || [&one, &two].map(directories) == [[1], [3]]);
+}
