@@ -1,13 +1,16 @@
-//! `klamm.created`: the partitions that have got their directory with a first record since the last checkpoint, one in each line.
+//! `klamm.created`: the partitions that have got their directory with a first record since the last checkpoint, one in each line. A line
+//! that begins with `!` takes a partition back.
 //!
 //! Invariant: such a partition is in this file or in the checkpoint of high watermarks before it has a record. So a directory that is
-//! missing after a crash is not taken for one that never existed. A surplus line only keeps the replicas from counting as complete.
+//! missing after a crash is not taken for one that never existed.
 
+use crate::checkpoint::Offsets;
 use crate::directory::partition_directory::parse_directory_name;
 use crate::runtime::{Disk, DiskMutex};
-use crate::types::TopicPartition;
+use crate::types::{Offset, TopicPartition};
 use crate::{Error, checkpoint};
 use std::collections::BTreeSet;
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 const FILE_NAME: &str = "klamm.created";
@@ -18,7 +21,7 @@ pub(crate) struct CreatedDirectories {
     contents: DiskMutex<Contents>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Contents {
     names: BTreeSet<TopicPartition>,
     bytes: usize,
@@ -28,19 +31,41 @@ impl CreatedDirectories {
     pub(crate) fn read(directory: &Path) -> Result<CreatedDirectories, Error> {
         let path = directory.join(FILE_NAME);
         let bytes = checkpoint::read_or_empty(&path)?;
-        let names = String::from_utf8_lossy(&bytes).split(['\n', '\0']).filter_map(parse_directory_name).collect();
+        let mut names = BTreeSet::new();
+        for line in String::from_utf8_lossy(&bytes).split(['\n', '\0']) {
+            match line.strip_prefix('!').and_then(parse_directory_name) {
+                Some(removed) => _ = names.remove(&removed),
+                None => names.extend(parse_directory_name(line)),
+            }
+        }
         Ok(CreatedDirectories { path, contents: DiskMutex::new(Contents { names, bytes: bytes.len() }) })
     }
 
-    /// Appends a line, without a sync.
     pub(crate) fn add(&self, disk: &Disk, name: &TopicPartition) -> Result<(), Error> {
-        let (mut contents, line) = (self.contents.lock(), line(name));
-        let file = if contents.bytes == 0 { disk.create(&self.path) } else { disk.open(&self.path) };
-        let written = file.and_then(|file| disk.write_at(&file, line.as_bytes(), contents.bytes as u64));
-        written.map_err(Error::io("write", &self.path))?;
-        contents.bytes += line.len();
+        let mut contents = self.contents.lock();
+        self.append(disk, &mut contents, &format!("\n{name}"))?;
         contents.names.insert(name.clone());
         Ok(())
+    }
+
+    /// To be called before a log begins without a directory. The line may be from an earlier topic with its name.
+    pub(crate) fn remove(&self, disk: &Disk, name: &TopicPartition) -> Result<(), Error> {
+        let mut contents = self.contents.lock();
+        if contents.names.contains(name) {
+            self.append(disk, &mut contents, &format!("\n!{name}"))?;
+            contents.names.remove(name);
+        }
+        Ok(())
+    }
+
+    /// Without a sync. The line break comes first, because a crash may have cut the last line.
+    fn append(&self, disk: &Disk, contents: &mut Contents, line: &str) -> Result<(), Error> {
+        let file = match disk.open(&self.path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => disk.create(&self.path),
+            other => other,
+        };
+        let written = file.and_then(|file| disk.write_at(&file, line.as_bytes(), contents.bytes as u64));
+        written.map(|()| contents.bytes += line.len()).map_err(Error::io("write", &self.path))
     }
 
     /// Makes the line of a partition durable, if it has one, but not the name of the file.
@@ -55,21 +80,18 @@ impl CreatedDirectories {
         self.contents.lock().names.contains(name)
     }
 
-    pub(crate) fn is_any_missing(&self) -> bool {
-        !self.contents.lock().names.iter().all(|name| self.exists(name))
+    /// Those whose directory is gone.
+    pub(crate) fn missing(&self) -> Vec<TopicPartition> {
+        self.contents.lock().names.iter().filter(|name| !self.exists(name)).cloned().collect()
     }
 
-    /// Removes the file after a checkpoint, unless a partition still needs it.
-    pub(crate) fn remove_if_listed(
-        &self,
-        disk: &Disk,
-        is_listed: impl Fn(&TopicPartition) -> bool,
-    ) -> Result<(), Error> {
+    /// Removes the file after a checkpoint, if that shows records for all its partitions.
+    pub(crate) fn remove_if_listed(&self, disk: &Disk, high_watermarks: &Offsets) -> Result<(), Error> {
         let mut contents = self.contents.lock();
-        contents.names.retain(|name| !is_listed(name) && self.exists(name));
-        if contents.names.is_empty() && contents.bytes > 0 {
+        let is_listed = |name| high_watermarks.get(name) > Some(&Offset::ZERO);
+        if contents.bytes > 0 && contents.names.iter().all(|name| is_listed(name) || !self.exists(name)) {
             checkpoint::remove(disk, &self.path)?;
-            contents.bytes = 0;
+            *contents = Contents::default();
         }
         Ok(())
     }
@@ -77,9 +99,4 @@ impl CreatedDirectories {
     fn exists(&self, name: &TopicPartition) -> bool {
         self.path.with_file_name(name.to_string()).exists()
     }
-}
-
-/// It does not continue a line that a crash has cut.
-fn line(name: &TopicPartition) -> String {
-    format!("\n{name}")
 }

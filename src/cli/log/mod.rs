@@ -106,7 +106,7 @@ fn directory_and_names(arguments: &Verify) -> Result<(PathBuf, &[String]), Strin
 fn select<'a>(verifier: &'a Verifier, names: &[String]) -> Result<Vec<&'a TopicPartition>, String> {
     let matches = |name: &String, p: &TopicPartition| p.topic.as_str() == name || p.to_string() == *name;
     if let Some(unknown) = names.iter().find(|name| !verifier.partitions().any(|p| matches(name, p))) {
-        return Err(format!("the data directory has no topic or partition '{unknown}'"));
+        return Err(format!("the data directory has no topic or partition '{unknown}', or it has never had a record"));
     }
     let is_selected = |p: &&TopicPartition| names.is_empty() || names.iter().any(|name| matches(name, p));
     Ok(verifier.partitions().filter(is_selected).collect())

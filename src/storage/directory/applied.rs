@@ -3,6 +3,7 @@
 //! Invariant: it never names a position that is not on disk. It is not synced, so it may be behind, or damaged.
 
 use super::DataDirectory;
+use super::checkpoint_files::Lines;
 use crate::runtime::logging::{debug, error};
 use crate::types::{Offset, OffsetAndEpoch, TopicPartition};
 use crate::{Error, Provenance, checkpoint};
@@ -40,7 +41,17 @@ impl DataDirectory {
         if !self.provenance.is_clean() && !self.has_applied_all {
             return Ok(());
         }
-        for (name, offset) in &self.checkpoints.lock().high_watermarks {
+        let mut checkpoints = self.checkpoints.lock();
+        // A power failure may itself have taken a new directory.
+        if self.provenance == Provenance::Killed {
+            let missing = self.shared.created.missing();
+            let unlisted =
+                missing.iter().filter(|name| is_selected(name) && !checkpoints.high_watermarks.contains_key(name));
+            let first_record = Lines { high_watermark: Some(Offset(1)), ..Lines::default() };
+            let lines = Vec::from_iter(unlisted.map(|name| (name, first_record)));
+            checkpoints.change(self.disk(), &self.path, &lines)?;
+        }
+        for (name, offset) in &checkpoints.high_watermarks {
             let path = self.path.join(name.to_string());
             if *offset > Offset::ZERO && path.symlink_metadata().is_err() && is_selected(name) {
                 let TopicPartition { topic, partition } = name;

@@ -390,7 +390,7 @@ impl DataDirectory {
     pub(crate) fn lacks_directories(&self) -> bool {
         let checkpoints = self.checkpoints.lock();
         checkpoints.high_watermarks.keys().any(|partition| !self.path.join(partition.to_string()).exists())
-            || self.shared.created.is_any_missing()
+            || !self.shared.created.missing().is_empty()
     }
 
     /// The position up to which a process that did not store the controllers' metadata log has applied it. If none was saved, it is derived

@@ -75,6 +75,7 @@ impl DataDirectory {
         self.warn_about_missing_directory(name);
         self.release_from_journal(name, topic_id)
             .and_then(|()| self.checkpoints.lock().remove_durably(self.disk(), name, &self.path))
+            .and_then(|()| self.shared.created.remove(self.disk(), name))
             .and_then(|()| journal.set_aside_unplaced(name, topic_id, Offset::ZERO))
             .inspect_err(|_| self.mark_failed(name))?;
         self.failed.lock().mark_opened(name);

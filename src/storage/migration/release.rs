@@ -18,8 +18,8 @@ use crate::metadata_log::{directory, position};
 use crate::migration::foreign::KEPT_METADATA_DIRECTORY;
 use crate::migration::new_controller::BOOTSTRAP;
 use crate::runtime::Disk;
-use crate::types::{BrokerEpoch, BrokerId, ClusterId, TopicId, TopicPartition};
-use crate::{Error, checkpoint};
+use crate::types::{BrokerEpoch, BrokerId, ClusterId, Offset, TopicId, TopicPartition};
+use crate::{Error, checkpoint, segment};
 use std::path::{Path, PathBuf};
 use uuid::Uuid;
 
@@ -98,11 +98,10 @@ impl StoppedDirectory {
     /// # Errors
     /// The checkpoints cannot be read.
     pub fn had_directory(&self) -> Result<impl Fn(&TopicPartition) -> bool, Error> {
-        let listed = CheckpointFiles::read(&self.path)?.high_watermarks;
+        // Unlike the high watermarks, they have a checksum.
+        let listed = CheckpointFiles::read(&self.path)?.recovery_points;
         Ok(move |name: &TopicPartition| {
-            listed.is_empty()
-                || listed.contains_key(name)
-                || self.path.join(name.to_string()).join(partition_directory::METADATA).exists()
+            listed.as_ref().is_none_or(|listed| listed.contains_key(name)) || self.path.join(name.to_string()).exists()
         })
     }
 
@@ -112,11 +111,20 @@ impl StoppedDirectory {
     /// It cannot be created.
     pub fn create_partition(&self, name: &TopicPartition, topic_id: TopicId) -> Result<(), Error> {
         let directory = self.path.join(name.to_string());
-        if directory.join(partition_directory::METADATA).exists() {
+        if directory.exists() {
             return Ok(());
         }
-        self.disk.create_folders(&directory).map_err(Error::io("create", &directory))?;
-        partition_directory::write_topic_id(&self.disk, &directory, topic_id)
+        // Kafka does not start with half of it.
+        let new = self.path.join(partition_directory::unique_name(name, partition_directory::DELETE));
+        let segment = segment::file_path(&new, Offset::ZERO, segment::LOG);
+        self.disk
+            .create_folder(&new)
+            .and_then(|()| self.disk.create(&segment))
+            .map_err(Error::io("create", &segment))?;
+        partition_directory::write_topic_id(&self.disk, &new, topic_id)?;
+        checkpoint::sync_file(&self.disk, &new.join(partition_directory::METADATA))?;
+        checkpoint::sync_directory(&self.disk, &new)?;
+        self.disk.rename(&new, &directory).map_err(Error::io("rename", &new))
     }
 
     /// Hands the directory over to Kafka. Its controller will start with the records in `bootstrap`.

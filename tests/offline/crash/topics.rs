@@ -1,6 +1,7 @@
 //! `kill -9` while topics are created and deleted. Each topic is complete or gone, the cluster ID stays the same, and no producer ID is
 //! issued twice.
 
+use crate::support::programs::shell::Shell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::Stdio;
 
@@ -247,4 +248,22 @@ fn a_topic_with_many_partitions_is_complete_or_gone_after_a_kill() {
         assert!(response.responses[0].partition_responses.iter().all(|answer| answer.error_code == 0), "{response:?}");
     }
     println!("error codes of Metadata: {outcomes:?}");
+}
+
+#[test]
+fn a_directory_that_is_lost_after_its_first_record_is_damage_unless_its_topic_was_deleted() {
+    let mut broker = Broker::start_ours(&[]);
+    let shell = Shell::new(broker.address());
+    shell.output("for t in lost again; do klamm topic create $t -p 3; echo a | klamm produce $t -p 0; done");
+    shell.output("klamm topic delete again -y; klamm topic create again -p 3");
+    broker.kill();
+    std::fs::remove_dir_all(broker.data().join("lost-0")).unwrap();
+    broker.start_again(&[]);
+    let shell = Shell::new(broker.address());
+    let health = shell.run("klamm cluster health").output;
+    assert!(health.contains("lost-0") && !health.contains("again-0") && !health.contains("lost-1"), "{health}");
+    shell.output("klamm topic delete lost -y");
+    broker.stop();
+    shell.output(&format!("klamm release {0} && klamm log verify {0}", broker.data().display()));
+    assert!(broker.data().join("again-0/partition.metadata").exists());
 }

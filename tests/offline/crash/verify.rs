@@ -236,7 +236,10 @@ fn verify_rejects_unusable_arguments_with_a_message() {
     let folder = tempfile::tempdir().expect("a temporary directory can be made");
     let empty = folder.path().to_str().expect("a path is text").to_owned();
     for (arguments, message) in [
-        (vec![directory.as_str(), "none"], "klamm: the data directory has no topic or partition 'none'\n".to_owned()),
+        (
+            vec![directory.as_str(), "none"],
+            "klamm: the data directory has no topic or partition 'none', or it has never had a record\n".to_owned(),
+        ),
         (
             vec![&empty],
             format!("klamm: {empty}/meta.properties is corrupt: the file is missing: this is not a data directory\n"),
