@@ -85,14 +85,22 @@ impl CreatedDirectories {
         self.contents.lock().names.iter().filter(|name| !self.exists(name)).cloned().collect()
     }
 
-    /// Removes the file after a checkpoint, if that shows records for all its partitions.
-    pub(crate) fn remove_if_listed(&self, disk: &Disk, high_watermarks: &Offsets) -> Result<(), Error> {
+    /// Drops the partitions that were removed, and those whose records a checkpoint shows.
+    pub(crate) fn prune(&self, disk: &Disk, high_watermarks: &Offsets) -> Result<(), Error> {
         let mut contents = self.contents.lock();
-        let is_listed = |name| high_watermarks.get(name) > Some(&Offset::ZERO);
-        if contents.bytes > 0 && contents.names.iter().all(|name| is_listed(name) || !self.exists(name)) {
-            checkpoint::remove(disk, &self.path)?;
-            *contents = Contents::default();
+        let is_needed = |name: &&TopicPartition| high_watermarks.get(*name) <= Some(&Offset::ZERO) && self.exists(name);
+        let names = BTreeSet::from_iter(contents.names.iter().filter(is_needed).cloned());
+        let text = String::from_iter(names.iter().map(|name| format!("\n{name}")));
+        if text.len() == contents.bytes {
+            return Ok(());
         }
+        if names.is_empty() {
+            checkpoint::remove(disk, &self.path)?;
+        } else if checkpoint::replace(disk, &self.path, text.as_bytes()).is_err() {
+            // Either file is right, and the next checkpoint tries again.
+            return Ok(());
+        }
+        *contents = Contents { names, bytes: text.len() };
         Ok(())
     }
 

@@ -1,8 +1,8 @@
 //! Logs that get their files with their first record.
 
-use super::{Disk, NOW, batch, try_append};
+use super::{Disk, NOW, batch, partition, try_append};
 use crate::config::Threshold;
-use crate::types::{LeaderEpoch, Offset};
+use crate::types::{LeaderEpoch, Offset, PartitionIndex, TopicPartition};
 use crate::{AppendError, Bound};
 use std::fs;
 use std::time::Duration;
@@ -55,4 +55,17 @@ fn a_directory_that_somebody_has_put_there_meanwhile_stays_as_it_is() {
     assert!(matches!(try_append(&log, &[batch(1, 10)]), Err(AppendError::Offline)));
     directory.remove_log(&log).unwrap();
     assert_eq!(fs::read(segment).unwrap(), b"records");
+}
+
+#[test]
+fn a_removed_log_is_not_missed_beside_a_directory_that_still_has_no_record() {
+    let disk = Disk::new(1000);
+    let (directory, removed) = disk.open();
+    let name = TopicPartition { partition: PartitionIndex(1), ..partition() };
+    let empty = directory.open_log_lazily(&name, disk.id, disk.config.clone().into(), &disk.clock).unwrap();
+    empty.lock().create_files().unwrap();
+    try_append(&removed, &[batch(1, 10)]).unwrap();
+    directory.remove_log(&removed).unwrap();
+    directory.close(&[empty.into()]).unwrap();
+    assert!(!disk.open_directory().lacks_directories());
 }
