@@ -111,36 +111,42 @@ fn produce_delivers_its_input_once_despite_a_restart_of_the_broker() {
     assert_eq!(output(broker.address(), &["consume", "log", "-e"], ""), expected, "all lines arrive once and in order");
 }
 
-#[test]
-fn damaged_records_are_neither_printed_nor_copied() {
+/// The second of three records is damaged. The broker knows that only after a command has met it.
+fn with_unknown_damage() -> Broker {
     let mut broker = Broker::start_ours(&["group.initial.rebalance.delay.ms=0"]);
     // Each line is a separate batch.
     ["first\n", "second\n", "third\n"]
         .iter()
         .for_each(|line| drop(output(broker.address(), &["produce", "orders"], line)));
     broker.stop();
-    let folder = broker.data().join("orders-0");
-    let segment = folder.join("00000000000000000000.log");
+    let segment = broker.data().join("orders-0/00000000000000000000.log");
     let mut bytes = std::fs::read(&segment).unwrap();
     let at = memchr::memmem::find(&bytes, b"second").unwrap();
     bytes[at] = b'S';
     std::fs::write(&segment, bytes).unwrap();
     broker.start_again_in_place();
+    broker
+}
 
-    for arguments in [&["consume", "orders", "-e"][..], &["consume", "orders", "-g", "billing"]] {
+#[test]
+fn damaged_records_are_neither_printed_nor_copied() {
+    let [_, broker] = [&["consume", "orders", "-e"][..], &["consume", "orders", "-g", "billing"]].map(|arguments| {
+        let broker = with_unknown_damage();
         let ended = klamm(broker.address(), arguments, "");
         assert_eq!((ended.code, ended.output.as_str()), (Some(1), "first\n"), "{}", ended.errors);
         assert!(ended.errors.contains("orders-0 at offset 1: the checksum"), "{}", ended.errors);
-    }
+        broker
+    });
     assert_eq!(
         json(broker.address(), &["lag", "billing"])[0]["committed"],
         1,
         "the offset after the first record is committed"
     );
+    let broker = with_unknown_damage();
     assert_eq!(klamm(broker.address(), &["topic", "copy", "orders", "copy"], "").code, Some(1));
     assert!(!output(broker.address(), &["consume", "copy", "-e"], "").to_lowercase().contains("second"));
     assert_eq!(output(broker.address(), &["consume", "orders", "-e", "-o", "2"], ""), "third\n");
-    let written = klamm("", &["log", "cat", folder.to_str().unwrap()], "");
+    let written = klamm("", &["log", "cat", broker.data().join("orders-0").to_str().unwrap()], "");
     assert_eq!((written.code, written.output.as_str()), (Some(1), "first\nthird\n"), "{}", written.errors);
 }
 

@@ -6,7 +6,9 @@ pub(super) mod profile_files;
 pub(super) mod suggestions;
 
 use super::failure::{Failure, HINT_WITH_CLUSTER, explain, explain_with_hint};
-use crate::client::Cluster;
+use crate::client::{Cluster, DamagedBatch, Destination, Error};
+use crate::types::Offset;
+use klamm_services::recovery::query::Query;
 use options::ConnectionOptions;
 use std::pin::{Pin, pin};
 use std::process::ExitCode;
@@ -21,11 +23,23 @@ pub(super) fn with_cluster(
         connection.report(&settings);
         let mut cluster = Cluster::connect(settings).await?;
         let mut done = work(&mut cluster).await;
+        if let Err(Failure::Client(Error::Damaged(damaged))) = &done
+            && let Ok(Some(())) = request_check(&cluster, damaged).await
+        {
+            eprintln!("klamm: the broker now checks the segment; `klamm cluster health` names the next step");
+        }
         if let Err(failure) = &mut done {
             suggestions::add_suggestion(&cluster, failure).await;
         }
         Ok(done.unwrap_or_else(|failure| explain_with_hint(&failure, HINT_WITH_CLUSTER)))
     })
+}
+
+/// Tells the leader of a damaged batch, which it has sent without reading it. That needs ClusterAction.
+async fn request_check(cluster: &Cluster, damaged: &DamagedBatch) -> Result<Option<()>, Error> {
+    let (router, (topic, index)) = (cluster.router(), &damaged.partition);
+    let leader = router.find(Destination::Leader(topic, *index)).await?;
+    Query::Check(damaged.partition.clone(), Offset(damaged.offset)).ask(&router, leader).await
 }
 
 /// Runs a command, and reports an error. Returns the exit code.

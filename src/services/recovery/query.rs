@@ -19,7 +19,7 @@ pub type PartitionName = (String, i32);
 pub enum Query {
     /// [`Findings`].
     Findings,
-    /// Another replica has got a damaged batch at this offset. `()`.
+    /// Another replica, or a command, has got a damaged batch at this offset. `()`.
     Check(PartitionName, Offset),
     /// The ranges of offsets that were given up.
     SkipDamage(PartitionName),

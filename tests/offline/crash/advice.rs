@@ -103,6 +103,15 @@ fn the_broker_finds_damage_and_one_command_skips_it() {
 }
 
 #[test]
+fn damage_that_a_command_meets_becomes_known_to_health() {
+    let (broker, shell) = with_orders();
+    overwrite(&broker, "orders-0", "two");
+    shell.fails(READ, 1, "`klamm cluster health` names the next step");
+    follow(&shell, &wait_for_finding(&shell, "orders-0 is damaged")).expect_success("skip-damage");
+    assert_eq!(shell.output(READ), "one\nthree\n");
+}
+
+#[test]
 fn an_older_metadata_log_is_refused_and_its_recovery_keeps_newer_topics_with_their_offsets() {
     let (mut broker, shell) = with_orders();
     let data = broker.data().display().to_string();
