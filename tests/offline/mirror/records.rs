@@ -274,8 +274,14 @@ fn a_transaction_whose_marker_the_source_has_compacted_does_not_join_the_next_on
             pair.there.output(&format!("klamm topic alter orders delete.retention.ms={}", i64::MAX / 2));
         }
         pair.target.restart();
-        wait_for_row(&pair.here, "topics", &json!({"state": "copying", "lag": 0}));
+        let read = || pair.here.output("klamm consume orders --exit | sed /filler/d");
+        // An uncompacted copy stops if its first fetch comes before the raised setting.
+        let has_stopped = || {
+            keys.contains("cleanup.policy")
+                && pair.here.run("klamm mirror status prod -o json").output.contains("deleted the end of a transaction")
+        };
+        wait_until("the copy continues or stops", || read().contains("second") || has_stopped());
         let expected = if is_committed { "first\nsecond\n" } else { "second\n" };
-        assert_eq!(pair.here.output("klamm consume orders --exit | grep -v filler"), expected);
+        assert_eq!(read(), if has_stopped() { "" } else { expected });
     }
 }
