@@ -157,7 +157,7 @@ fn the_files_do_not_depend_on_how_often_the_recovery_point_moved() {
 #[test]
 fn a_snapshot_matches_its_offset_while_batches_are_appended() {
     let disk = Disk::mapped(200_000);
-    let (_directory, log) = disk.open();
+    let (_directory, log) = disk.open_with_files();
     std::thread::scope(|scope| {
         let appender = scope.spawn(|| (0..4000).for_each(|i| drop(append(&log, &[produced(9, 0, i, 1)]))));
         while !appender.is_finished() {

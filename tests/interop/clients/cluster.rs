@@ -175,6 +175,7 @@ fn kafka_log_dirs_and_reassignments_find_the_only_directory() {
         }
     }
     if broker.is_klamm() {
+        produce_at(&mut client, &topic, 0, batch.clone(), 0);
         broker.stop();
         let segment = broker.data().join(format!("{name}-0/00000000000000000000.log"));
         std::fs::remove_file(&segment).expect("the segment exists");
