@@ -2,9 +2,10 @@
 
 use super::{TOPIC_COMMAND, new_topic};
 use crate::external::java::Tools;
+use crate::support::batch::Batch;
 use crate::support::broker::Broker;
 use crate::support::raw::Client;
-use crate::support::requests::Topic;
+use crate::support::requests::{Topic, produce_at};
 use klamm::internal::types::TopicId;
 
 #[test]
@@ -64,6 +65,7 @@ fn kafka_topics_lists_and_describes_by_pattern_id_and_condition() {
     let mut broker = Broker::start();
     let mut client = Client::connect(broker.address());
     let odd = Topic::create(&mut client, 2, &[("retention.ms", "54321")]);
+    produce_at(&mut client, &odd, 0, Batch::of(&["a"]).build(), 0);
     let plain = Topic::create(&mut client, 2, &[]).name.to_string();
     let (odd, id) = (odd.name.to_string(), TopicId(odd.id).to_string());
     let headline = format!("Topic: {odd}\tTopicId: ");
