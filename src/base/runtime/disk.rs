@@ -467,10 +467,13 @@ impl Disk {
     pub fn remove_folder(&self, path: &Path) -> io::Result<()> {
         for entry in fs::read_dir(path)? {
             let entry = entry?;
-            if entry.file_type()?.is_dir() {
-                self.remove_folder(&entry.path())?;
-            } else {
-                self.remove_file(&entry.path())?;
+            let remove = |kind: fs::FileType| {
+                if kind.is_dir() { self.remove_folder(&entry.path()) } else { self.remove_file(&entry.path()) }
+            };
+            match entry.file_type().and_then(remove) {
+                // Another thread, such as the cleaner, has removed or renamed its file since the listing.
+                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+                other => other?,
             }
         }
         self.change(Change::RemoveFolder(path), || fs::remove_dir(path))

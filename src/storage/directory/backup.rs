@@ -95,7 +95,7 @@ pub fn back_up(from: &Path, to: &Path, now: SystemTime) -> Result<Backup, Error>
     };
     let mut count = 0;
     for is_internal in [true, false] {
-        // Each time anew: the copied offsets and transactions may refer to the first records of a partition.
+        // List the directories again: the copied offsets and transactions may refer to the first records of a partition.
         let names = partition_directory::directories(from)?.into_iter().filter(|name| name != CLUSTER_METADATA);
         let partitions = BTreeSet::from_iter(names.filter_map(|name| partition_directory::parse_directory_name(&name)));
         for partition in partitions.iter().filter(|partition| partition.topic.is_internal() == is_internal) {

@@ -196,3 +196,18 @@ fn a_lack_of_file_descriptors_is_no_failure_of_the_directory() {
     let check = |code| DataDirectory::check(&runtime::Disk::watched(Arc::new(Failing(code))), directory.path());
     assert_eq!([libc::EMFILE, libc::ENFILE, libc::EIO].map(|code| check(code).is_ok()), [true, true, false]);
 }
+
+#[test]
+fn a_directory_is_deleted_although_another_thread_removes_its_files() {
+    #[derive(Debug)]
+    struct Faster;
+    impl DiskWatcher for Faster {
+        fn before(&self, change: &Change<'_>) -> io::Result<()> {
+            if let Change::RemoveFile(path) = change { fs::remove_file(path) } else { Ok(()) }
+        }
+    }
+    let directory = tempfile::tempdir().unwrap();
+    fs::write(directory.path().join("0.log.cleaned"), "").unwrap();
+    runtime::Disk::watched(Arc::new(Faster)).remove_folder(directory.path()).unwrap();
+    assert!(!directory.path().exists());
+}
