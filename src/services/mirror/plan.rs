@@ -2,9 +2,7 @@
 
 use super::source::{SourceImage, SourceTopic};
 use crate::client::admin::{SettingChanges, TopicSetting};
-use crate::config::{
-    BrokerConfig, Compaction, MirrorConfig, MirrorState, Mirrored, check_topic_configs, topic_entries,
-};
+use crate::config::{BrokerConfig, MirrorConfig, MirrorState, Mirrored, check_topic_configs, topic_entries};
 use crate::types::TimestampMs;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -155,8 +153,15 @@ pub(super) fn start(since: Option<Duration>, now: TimestampMs) -> (String, Strin
 }
 
 /// For how long the copy of a compacted topic may be behind without missing a tombstone.
-pub(super) fn unsynced_ms_max(compaction: &Compaction) -> i64 {
-    milliseconds(compaction.tombstone_retention.max(TOMBSTONE_TIME_MIN))
+pub(super) fn unsynced_ms_max(tombstone_retention: Duration) -> i64 {
+    milliseconds(tombstone_retention.max(TOMBSTONE_TIME_MIN))
+}
+
+/// For how long a topic of the source keeps tombstones; `None` unless its copy is to be compacted.
+pub(super) fn tombstone_retention(mirror: &MirrorConfig, source: &[TopicSetting]) -> Option<Duration> {
+    let wanted = wanted_settings(mirror, source, &Configs::new()).configs;
+    wanted.get("cleanup.policy").filter(|policy| policy.contains("compact"))?;
+    wanted.get("delete.retention.ms")?.parse().ok().map(Duration::from_millis)
 }
 
 /// Replaces the [`OLD_TIMESTAMP_LIMIT`] by its successors.

@@ -26,7 +26,7 @@ pub(super) async fn renew_synced(
         // Not for all tiered copies: with a backup, each change uploads a snapshot of the metadata.
         let is_source_compacted = findings.get(name).is_some_and(|found| found.is_source_compacted);
         let unsynced_ms_max = match &config.compaction {
-            Some(compaction) => plan::unsynced_ms_max(compaction),
+            Some(compaction) => plan::unsynced_ms_max(compaction.tombstone_retention),
             None if is_source_compacted && config.tiering.is_enabled() => plan::UNCOMPACTED_UNSYNCED_MS_MAX,
             None => continue,
         };

@@ -159,13 +159,52 @@ fn an_uncompacted_copy_stops_at_a_gap_that_may_hide_a_marker() {
     pair.wait_until_equal(0);
     pair.target.kill();
     pair.there.output("klamm topic alter orders cleanup.policy=compact");
+    restart_with_gap(&mut pair, 9);
+    wait_for_row(&pair.here, "topics", &json!({"state": "stopped", "cause": "tombstones or markers"}));
+}
+
+#[test]
+fn a_copy_that_was_behind_obeys_the_shorter_of_two_tombstone_times() {
+    let [short, long] =
+        ["600000", "9000000000000"].map(|time| format!("cleanup.policy=compact delete.retention.ms={time}"));
+    let uncompacted = "cleanup.policy=delete";
+    for (before, after) in [(&*short, &*long), (&short, uncompacted), (&long, &short), (uncompacted, &short)] {
+        let create = format!("klamm topic create orders segment.ms=1 {before}; echo k:1 | klamm produce orders -K :");
+        let mut pair = Pair::start(&create, "rate = '1MB'");
+        pair.wait_until_equal(0);
+        pair.source.stop();
+        wait_for_row(&pair.here, "topics", &json!({"topic": "orders", "lag": null}));
+        set(&mut pair.target.client(), &orders(), "mirror.synced.timestamp", Some("1"));
+        pair.target.kill();
+        pair.source.restart();
+        if before == short {
+            // With these records before the gap, the new settings are known first.
+            pair.there.output("seq -f %01000g:x 3000 | klamm produce orders -K : -X compression.type=none");
+        }
+        pair.there.output(&format!("klamm topic alter orders {after}"));
+        restart_with_gap(&mut pair, 9000);
+        wait_for_row(&pair.here, "topics", &json!({"state": "stopped", "cause": "tombstones or markers"}));
+    }
+}
+
+#[test]
+fn a_copy_that_has_caught_up_takes_a_longer_tombstone_time() {
+    let pair =
+        Pair::start("klamm topic create orders cleanup.policy=compact; echo k:1 | klamm produce orders -K :", "");
+    pair.wait_until_equal(0);
+    pair.there.output("klamm topic alter orders delete.retention.ms=123456789");
+    pair.here.output("klamm mirror promote prod");
+    assert!(pair.here.output("klamm topic describe orders -o json").contains("123456789"));
+}
+
+/// Starts both brokers, as if the source's cleaner had removed the records from its log end to `offset`.
+fn restart_with_gap(pair: &mut Pair, offset: i64) {
     pair.source.stop();
     let mut batch = Batch::of(&["x"]).with_key("k").build().to_vec();
-    batch[..8].copy_from_slice(&9_i64.to_be_bytes());
+    batch[..8].copy_from_slice(&offset.to_be_bytes());
     batch[12..16].fill(0);
-    std::fs::write(pair.source.data().join(format!("orders-0/{:020}.log", 9)), batch).unwrap();
-    std::fs::write(pair.source.data().join("cleaner-offset-checkpoint"), "0\n1\norders 0 9\n").unwrap();
+    std::fs::write(pair.source.data().join(format!("orders-0/{offset:020}.log")), batch).unwrap();
+    std::fs::write(pair.source.data().join("cleaner-offset-checkpoint"), format!("0\n1\norders 0 {offset}\n")).unwrap();
     pair.source.restart();
     pair.target.restart();
-    wait_for_row(&pair.here, "topics", &json!({"state": "stopped", "cause": "tombstones or markers"}));
 }

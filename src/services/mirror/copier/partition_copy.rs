@@ -11,6 +11,7 @@
 //!   still have records in the bucket.
 
 use crate::config::Mirrored;
+use std::time::Duration;
 
 use crate::mirror::batches::Batches;
 use crate::mirror::plan::{TOMBSTONE_TIME_MIN, UNCOMPACTED_UNSYNCED_MS_MAX, unsynced_ms_max};
@@ -53,6 +54,8 @@ pub(super) struct PartitionCopy {
     /// The last problem, and since when the copy has had one.
     pub(super) problem: Option<(Problem, TimestampMs)>,
     pub(super) is_problem_logged: bool,
+    /// Since the last interruption, the source's own settings have shown that no tombstone was missed.
+    pub(super) has_checked_tombstones: bool,
     pub(super) source_start: Offset,
     /// The highest leader epoch of the source so far.
     source_epoch: LeaderEpoch,
@@ -130,6 +133,7 @@ impl PartitionCopy {
             is_requested: false,
             problem: None,
             is_problem_logged: false,
+            has_checked_tombstones: false,
             source_start: Offset::ZERO,
             appended_at: None,
             source_epoch: partition.last_record_epoch().unwrap_or(LeaderEpoch::NONE),
@@ -365,6 +369,7 @@ impl PartitionCopy {
     pub(super) fn reset(&mut self) {
         self.step = Step::Locate;
         self.is_requested = false;
+        self.has_checked_tombstones = false;
         self.source_end = None;
         self.listed_end = None;
     }
@@ -418,9 +423,15 @@ impl PartitionCopy {
             return (behind_ms > UNCOMPACTED_UNSYNCED_MS_MAX && self.partition.config().tiering.is_enabled())
                 || (behind_ms > markers_ms && self.has_open_transaction());
         };
+        self.may_lack_tombstones(compaction.tombstone_retention, now)
+    }
+
+    /// Whether it was behind for longer than a source with this `delete.retention.ms` keeps tombstones.
+    pub(super) fn may_lack_tombstones(&self, retention: Duration, now: TimestampMs) -> bool {
+        let behind_ms = self.unsynced_ms(now);
         // No reader of a large topic could be faster than such a short time, so only a pause counts.
-        let appended_at = self.appended_at.filter(|_| compaction.tombstone_retention < TOMBSTONE_TIME_MIN);
-        appended_at.map_or(behind_ms, |at| behind_ms.min(now.0 - at.0)) > unsynced_ms_max(&compaction)
+        let appended_at = self.appended_at.filter(|_| retention < TOMBSTONE_TIME_MIN);
+        appended_at.map_or(behind_ms, |at| behind_ms.min(now.0 - at.0)) > unsynced_ms_max(retention)
     }
 
     fn has_open_transaction(&self) -> bool {

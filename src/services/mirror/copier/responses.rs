@@ -7,6 +7,7 @@ use super::requests::{Ends, ListedEnds, Response};
 use super::{Copier, Exchange, markers};
 use crate::config::BrokerConfig;
 use crate::mirror::link::Link;
+use crate::mirror::plan::{TOMBSTONE_TIME_MIN, tombstone_retention};
 use crate::mirror::problem::{Problem, StopCause};
 use crate::partition::{FollowerTruncation, Truncation};
 use crate::replication::Key;
@@ -117,7 +118,7 @@ impl Copier {
                     continue;
                 };
                 let received = match copy.receive(found, now) {
-                    Ok(Some(append)) if append.may_lack_markers || copy.missed().is_some() => {
+                    Ok(Some(append)) if append.has_gaps || append.may_lack_markers || copy.missed().is_some() => {
                         Box::pin(bridge_gaps(&link, copy, append)).await.map(Some)
                     }
                     other => other,
@@ -249,9 +250,14 @@ fn check_bucket(copy: &PartitionCopy, config: &BrokerConfig, now: TimestampMs) -
 /// Raises the alarm before a log skips records, and ends the transactions that the source has removed.
 async fn bridge_gaps<'a>(
     link: &Link,
-    copy: &PartitionCopy,
+    copy: &mut PartitionCopy,
     mut append: Append<'a>,
 ) -> Result<Append<'a>, Interruption> {
+    if append.has_gaps && !copy.has_checked_tombstones && copy.may_lack_tombstones(TOMBSTONE_TIME_MIN, link.local.now())
+    {
+        check_tombstones(link, copy).await?;
+        copy.has_checked_tombstones = true;
+    }
     if let Some(missed) = copy.missed() {
         link.report_gap(copy.partition.topic_partition(), missed.clone())?;
         let TopicPartition { topic, partition } = copy.partition.topic_partition();
@@ -264,4 +270,17 @@ async fn bridge_gaps<'a>(
         append.batches.bytes = markers::restore(link, copy, &append.batches.bytes).await?.into();
     }
     Ok(append)
+}
+
+/// After an outage, records arrive sooner than settings, and the source may have shortened the life of its tombstones meanwhile.
+async fn check_tombstones(link: &Link, copy: &PartitionCopy) -> Result<(), Interruption> {
+    let source = link.reachable_source().ok_or(Problem::NoLeader)?;
+    let topic = copy.partition.topic_partition().topic.as_str();
+    let described = source.cluster.admin().topic_settings(&[topic]).await.map_err(Problem::from)?;
+    let settings = described.into_iter().next().ok_or(Problem::Missing)?.1.map_err(Problem::from)?;
+    if tombstone_retention(&link.config, &settings).is_some_and(|time| copy.may_lack_tombstones(time, link.local.now()))
+    {
+        return Err(StopCause::MissedTombstones(copy.end()).into());
+    }
+    Ok(())
 }

@@ -4,6 +4,7 @@
 //! * it deletes nothing, and never changes a topic that its mirror has not created;
 //! * a round can be repeated, or continued by another broker, at any point.
 
+mod postponed;
 mod promotions;
 
 use super::link::{Duty, Link, Source, TopicFindings};
@@ -19,7 +20,7 @@ use crate::config::{MirrorState, Mirrored};
 use crate::kraft::controller::{Creator, NewTopic};
 use crate::metadata::MirrorNotes;
 use crate::runtime::logging::{info, warn};
-use crate::types::TopicId;
+use crate::types::{TimestampMs, TopicId};
 use crate::wire::ErrorCode;
 use crate::wire::extensions::FROM_MIRROR_TAG;
 use bytes::Bytes;
@@ -53,6 +54,8 @@ struct Planner {
     absences: HashMap<TopicId, u32>,
     /// The source's end offsets that the promoted partitions have, as far as this broker can tell.
     promoted_ends: HashMap<Partition, i64>,
+    /// The changes that wait for a topic to catch up, and when they were first seen.
+    postponed: HashMap<String, (SettingChanges, TimestampMs)>,
 }
 
 /// Never returns.
@@ -83,6 +86,7 @@ impl Planner {
             waiting_since: None,
             absences: HashMap::new(),
             promoted_ends: HashMap::new(),
+            postponed: HashMap::new(),
         }
     }
 
@@ -181,7 +185,6 @@ impl Planner {
         let mut problems = BTreeMap::new();
         let mut new = Vec::new();
         let mut changed = Vec::new();
-        let mut compared = Vec::new();
         for (name, settings) in described {
             let Some(original) = source.image.topics.get(&name) else { continue };
             let settings = match settings {
@@ -214,12 +217,15 @@ impl Planner {
             let mut changes = plan::changes(&link.config, &local.topic.configs, &wanted.configs, &defaults);
             let min_isr = self.higher_min_isr(safety, local.replicas(), &local.topic.configs);
             changes.extend(min_isr.map(|value| (MIN_ISR.to_owned(), Some(value))));
-            compared.push(name.clone());
-            changed.extend((!changes.is_empty()).then_some((name, changes)));
+            changed.push((name, changes));
         }
         if self.choose_ids(&source.image, &mut new).await {
             problems.extend(self.create(new).await);
         }
+        let waiting = self.postpone(&mut changed, topics).await?;
+        let compared =
+            Vec::from_iter(changed.iter().map(|(name, _)| name.clone()).filter(|name| !waiting.contains(name)));
+        changed.retain(|(_, changes)| !changes.is_empty());
         problems.extend(self.alter(source, changed).await?);
         for name in compared.into_iter().filter(|name| !problems.contains_key(name)) {
             self.findings.entry(name).or_default().settings_copied_at = Some(began);
