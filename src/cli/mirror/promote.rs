@@ -48,6 +48,7 @@ pub(crate) struct Arguments {
 }
 
 pub(super) async fn run(cluster: &Cluster, arguments: &Arguments, output: Output) -> Result<ExitCode, Failure> {
+    let began = Instant::now();
     let mut status = first_status(cluster, arguments).await?;
     let selected = select(&status, &arguments.topics, &EXISTING)?;
     if selected.is_empty() {
@@ -98,12 +99,36 @@ pub(super) async fn run(cluster: &Cluster, arguments: &Arguments, output: Output
         let waiting = all.iter().find(|name| !status.topics.get(*name).is_some_and(TopicReport::is_writable))?;
         Some(format!("{waiting} is promoted, but a partition has no leader or too few replicas yet"))
     });
-    let late =
-        all.iter().filter_map(|name| status.topics.get(name)).find(|topic| !arguments.force && topic.late_records > 0);
-    if let Some(topic) = late {
+    let earlier = Vec::from_iter(all.iter().filter(|name| !arguments.force && pending.binary_search(name).is_err()));
+    let is_fine = is_done.await && lack_nothing(cluster, arguments, &earlier, began).await;
+    Ok(if is_fine { ExitCode::SUCCESS } else { ExitCode::from(FAILED) })
+}
+
+/// Whether the source has confirmed, after `began`, that it has no further records of these topics, which were promoted earlier.
+async fn lack_nothing(cluster: &Cluster, arguments: &Arguments, topics: &[&String], began: Instant) -> bool {
+    let mut late = Vec::new();
+    let has_ended = wait(cluster, arguments, |status| {
+        let mut reports = topics.iter().filter_map(|name| status.topics.get(*name));
+        late = reports.clone().filter(|topic| topic.late_records > 0).cloned().collect();
+        // The section was removed, or the brokers run 0.3.0, which reports no age.
+        if status.source_id.is_none() && status.problems.is_empty() {
+            return None;
+        }
+        let name =
+            &reports.find(|topic| !topic.late_records_age_ms.is_some_and(|age_ms| is_after(age_ms, began)))?.name;
+        let reason =
+            format!("{name} was promoted earlier, but the source has not confirmed that it has no further records");
+        Some(with_problems(reason, status))
+    })
+    .await;
+    for topic in &late {
         eprintln!("klamm: {} was promoted earlier, and {}", topic.name, topic.cause().unwrap_or_default());
     }
-    Ok(if is_done.await && late.is_none() { ExitCode::SUCCESS } else { ExitCode::from(FAILED) })
+    has_ended && late.is_empty()
+}
+
+fn is_after(age_ms: i64, moment: Instant) -> bool {
+    u128::from(age_ms.unsigned_abs()) < moment.elapsed().as_millis()
 }
 
 /// The status once the mirror has tried to create all that the source has now.
@@ -198,7 +223,6 @@ fn lasting_obstacle(topic: &TopicReport) -> Option<String> {
 async fn wait_until_complete(cluster: &Cluster, arguments: &Arguments, topics: &[String]) -> Result<bool, Failure> {
     let began = Instant::now();
     let mut complete_since = None;
-    let is_after = |age_ms: i64, moment: Instant| u128::from(age_ms.unsigned_abs()) < moment.elapsed().as_millis();
     let mut stopped = None;
     let has_ended = wait(cluster, arguments, |status| {
         let mut reports = topics.iter().filter_map(|name| status.topics.get(name));

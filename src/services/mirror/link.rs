@@ -103,6 +103,8 @@ pub(super) struct TopicFindings {
     /// When the last round began that has copied the settings.
     pub(super) settings_copied_at: Option<TimestampMs>,
     pub(super) late_records: i64,
+    /// When they were last counted in all partitions.
+    pub(super) late_records_at: Option<TimestampMs>,
     pub(super) source_safety: Safety,
     /// While it is being promoted: whether it had the source's whole log in the last round, or why not.
     pub(super) completeness: Option<Result<(), String>>,

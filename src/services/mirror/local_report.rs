@@ -84,6 +84,7 @@ fn configured(link: &Link, local_topics: &[LocalTopic], fresh_since: Option<Inst
         report.incomplete = findings.completeness.clone().and_then(Result::err);
         report.skipped_settings.clone_from(&findings.skipped_settings);
         report.late_records = findings.late_records;
+        report.late_records_age_ms = findings.late_records_at.map(|at| now.0 - at.0);
     }
     let mut problems: Vec<String> = state.problems.values().cloned().collect();
     if source.is_none() && !state.problems.contains_key(&Duty::Source) {

@@ -75,6 +75,8 @@ pub struct TopicReport {
     pub settings_age_ms: Option<i64>,
     /// After a promotion: the number of offsets at the source that were not copied.
     pub late_records: i64,
+    /// The age of their last count in all partitions.
+    pub late_records_age_ms: Option<i64>,
     /// Whether retention and compaction are paused since a forced promotion.
     pub is_forced: bool,
 }
@@ -239,6 +241,7 @@ impl TopicReport {
         self.skipped_settings.extend(other.skipped_settings);
         self.settings_age_ms = self.settings_age_ms.into_iter().chain(other.settings_age_ms).min();
         self.late_records = self.late_records.max(other.late_records);
+        self.late_records_age_ms = self.late_records_age_ms.into_iter().chain(other.late_records_age_ms).min();
     }
 }
 

@@ -59,6 +59,7 @@ fn a_promotion_that_succeeds_has_all_records_and_offsets() {
         round.check_records();
         round.check_groups(|_| true);
         assert!(!round.here.output("klamm topic list").contains("strange"));
+        round.check_repetition();
     }
 }
 
@@ -192,6 +193,16 @@ impl Round {
             self.repair(at);
         }
         promotion.succeeded
+    }
+
+    /// The same command must not succeed again while the source may have further records.
+    fn check_repetition(&mut self) {
+        (0..self.faults.len()).rev().for_each(|at| self.repair(at));
+        self.here.output("klamm mirror promote prod");
+        let fault = *self.random.pick(&[Fault::LinkSilent, Fault::LinkToStranger]);
+        self.inject(fault);
+        self.work();
+        self.here.fails("klamm mirror promote prod --timeout 500ms", 1, "was promoted earlier");
     }
 
     fn check_records(&self) {

@@ -104,7 +104,9 @@ impl Round<'_> {
     fn difference(&self, group: &SourceGroup, partition: &Partition, there: i64, here: Option<i64>) -> Option<String> {
         let (topic, index) = partition;
         let Some(range) = self.ranges.get(partition) else {
-            return Some(format!("its offset in {topic}-{index} cannot be compared now; see the state of that topic"));
+            return Some(format!(
+                "its offset in {topic}-{index} cannot be compared now; if that lasts, see the state of that topic"
+            ));
         };
         let here = here.map(|here| here.max(range.start));
         let finished = group.finished.get(partition).map_or(there, |bounds| there.max(*bounds.start()));

@@ -6,7 +6,7 @@ use crate::config::MirrorState;
 use crate::mirror::link::Source;
 use crate::mirror::source_health;
 use crate::runtime::logging::warn;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 impl Planner {
     /// Finds out whether the topics that await their promotion have the whole logs of the source.
@@ -30,6 +30,7 @@ impl Planner {
 
     /// Finds the promoted topics to which somebody has written at the source.
     pub(super) async fn count_late_records(&mut self, source: &Source, topics: &Topics) {
+        let began = self.link.local.now();
         let mut promoted = Vec::new();
         let mut leaders = HashMap::new();
         for (name, local) in topics {
@@ -46,7 +47,8 @@ impl Planner {
         self.promoted_ends.retain(|partition, _| leaders.contains_key(partition));
         let copied_ends = self.link.local.copied_ends(&promoted).await;
         let mut counts = BTreeMap::<String, i64>::new();
-        for (partition, offsets) in source.cluster.admin().offset_ranges(&leaders).await.found {
+        let ranges = source.cluster.admin().offset_ranges(&leaders).await.found;
+        for (partition, offsets) in ranges {
             let Some(local) = topics.get(&partition.0) else { continue };
             // A forgotten producer may also have created the topic again.
             let is_new = partition.1 >= local.topic.partition_count()
@@ -56,8 +58,15 @@ impl Planner {
             let lowest = self.promoted_ends.entry(partition.clone()).or_insert(copied);
             let promoted_end = copied.min(offsets.end).min(*lowest);
             *lowest = promoted_end;
+            leaders.remove(&partition);
             let count = counts.entry(partition.0).or_default();
             *count = count.saturating_add(offsets.end - promoted_end);
+        }
+        let uncounted = HashSet::<&String>::from_iter(leaders.keys().map(|(topic, _)| topic));
+        for (name, _) in
+            topics.iter().filter(|(name, local)| !local.mirrored.is_read_only() && !uncounted.contains(name))
+        {
+            self.findings.entry(name.clone()).or_default().late_records_at = Some(began);
         }
         for (topic, offsets) in counts {
             let findings = self.findings.entry(topic.clone()).or_default();
