@@ -38,7 +38,13 @@ struct Candidate<'s> {
 impl<'a> Call<'a> {
     pub(super) fn look_up(&self, subject: &Subject) -> Result<&'a Version, Error> {
         self.version(subject, "latest", self.flag("deleted"))?;
-        let equal = self.equal_versions(&self.candidate(subject)?);
+        let mut candidate = self.candidate(subject)?;
+        let mut equal = self.equal_versions(&candidate);
+        if candidate.content.format() == "PROTOBUF" && !spells_map_entries(&candidate.content) {
+            // Python sends a descriptor, and has no other way to find a schema that was registered from its file.
+            candidate.parsed.hide_map_entries();
+            equal.extend(self.equal_versions(&candidate));
+        }
         equal.into_iter().find(|one| self.flag("deleted") || !one.value.deleted).ok_or(Error::NoSchema)
     }
 
@@ -115,13 +121,17 @@ impl<'a> Call<'a> {
         let config = Value::from(self.state.settings(Setting::Config, subject));
         let form = if self.flag("normalize") || config["normalize"] == true { Form::Normalized } else { Form::Plain };
         let budget = Budget::default();
-        let parsed = self.parse_new(&mut content, &subject.context, &budget)?;
+        let mut parsed = self.parse_new(&mut content, &subject.context, &budget)?;
+        if self.flag("normalize") && spells_map_entries(&content) {
+            // Java's serializer spells the entries out, but takes its indexes from the normalized schema.
+            parsed.hide_map_entries();
+        }
         // Clients send 0 or −1 for none.
         let [id, version] = [id, version].map(|number| number.filter(|number| *number > 0));
         Ok(Candidate { subject, content, id, version, parsed, form, config, budget })
     }
 
-    /// Newest first, with the deleted ones.
+    /// Exact matches first, then the newest, with the deleted ones.
     fn equal_versions(&self, candidate: &Candidate<'_>) -> Vec<&'a Version> {
         self.select_equal(candidate, self.state.versions(candidate.subject).rev())
     }
@@ -130,6 +140,7 @@ impl<'a> Call<'a> {
         let forms = new.parsed.forms();
         let references = BTreeSet::from_iter(&new.content.references);
         let mut equal = Vec::new();
+        let mut sorted = Vec::new();
         for version in versions {
             let old = &version.value.content;
             // Java's serializer sends the types of references in their place.
@@ -140,11 +151,13 @@ impl<'a> Call<'a> {
                 && (new.content.rule_set.is_none() || new.content.rule_set == old.rule_set);
             // Each version is parsed for this only once, so it does not count for the request.
             let parse = || self.parse_stored(version, &Budget::default()).ok().map(|parsed| parsed.forms());
-            if has_same_parts && version.forms.get_or_init(parse).is_some_and(|old| old.equal(&forms, new.form)) {
-                equal.push(version);
+            match has_same_parts.then(|| version.forms.get_or_init(parse)) {
+                Some(Some(old)) if old.equal(&forms, new.form) => equal.push(version),
+                Some(Some(old)) if old.is_normalized_from(&forms) => sorted.push(version),
+                _ => {}
             }
         }
-        equal
+        [equal, sorted].concat()
     }
 
     /// Checks a new version, and chooses its id and stored form. `earlier` is an equal one in its subject.
@@ -224,4 +237,9 @@ impl<'a> Call<'a> {
         }
         Ok(None)
     }
+}
+
+/// A descriptor has the entries too, but in base64.
+fn spells_map_entries(content: &Content) -> bool {
+    content.schema.contains("map_entry")
 }

@@ -8,6 +8,7 @@ mod protobuf;
 pub(crate) use budget::Budget;
 
 use crate::Error;
+use klamm_tools::schema::Json;
 use md5::{Digest, Md5};
 
 pub(crate) enum Parsed {
@@ -83,12 +84,20 @@ impl Parsed {
         }
     }
 
+    /// Takes the entries of Protobuf maps out of the indexes by which records name their message.
+    pub(crate) fn hide_map_entries(&mut self) {
+        if let Parsed::Protobuf(schema) = self {
+            schema.hide_map_entries();
+        }
+    }
+
     pub(crate) fn forms(&self) -> Forms {
         Forms([Form::Plain, Form::Normalized].map(|form| {
             let identity = match self {
                 Parsed::Avro(schema) => schema.identity(form),
                 Parsed::Protobuf(schema) => schema.identity(form),
-                Parsed::Edition(_) | Parsed::Json(_) => self.print(form),
+                Parsed::Json(schema) => schema.identity(form),
+                Parsed::Edition(text) => text.clone(),
             };
             Md5::digest(identity).into()
         }))
@@ -122,6 +131,25 @@ impl Parsed {
 impl Forms {
     pub(crate) fn equal(&self, other: &Forms, form: Form) -> bool {
         self.0[form as usize] == other.0[form as usize]
+    }
+
+    /// Whether normalizing `other` yields this schema. Karapace stores all schemas with sorted keys.
+    pub(crate) fn is_normalized_from(&self, other: &Forms) -> bool {
+        self.0[Form::Plain as usize] == other.0[Form::Normalized as usize]
+    }
+}
+
+/// Gives equal fractions one spelling, because Java changes it.
+fn respell_fractions(json: &mut Json) {
+    match json {
+        Json::Number(digits) if digits.contains(['.', 'e', 'E']) => {
+            if let Ok(number) = digits.parse::<f64>() {
+                *digits = format!("{number:e}");
+            }
+        }
+        Json::Array(items) => items.iter_mut().for_each(respell_fractions),
+        Json::Object(members) => members.iter_mut().for_each(|(_, value)| respell_fractions(value)),
+        _ => {}
     }
 }
 

@@ -126,3 +126,15 @@ fn references_with_the_same_file_name_are_told_apart() {
     assert_error(&responses[1], 409, "the type integer");
     assert_error(&responses[2], 42201, "means both");
 }
+
+#[test]
+fn a_schema_is_found_after_its_keys_were_sorted_or_its_fractions_respelled() {
+    let mut registry = Registry::default();
+    for (text, id) in [
+        (r#"{"maximum":1e3,"type":"number"}"#, 1),
+        (r#"{"type":"number","maximum":1E+3}"#, 1),
+        (r#"{"type":"number","maximum":1E+4}"#, 2),
+    ] {
+        assert_eq!(registry.register("s", "JSON", text)["id"], id, "{text}");
+    }
+}

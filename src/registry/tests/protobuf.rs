@@ -23,12 +23,13 @@ const OLD: &str = r#"syntax = "proto2"; message M { required bytes b = 1 [defaul
 #[test]
 fn text_and_descriptor_are_one_schema_and_lose_nothing() {
     let descriptor = |text: &str| ProtoFile::compile(text, &[]).unwrap().descriptor.encode_to_vec();
-    for text in [RICH, OLD] {
+    // Only the descriptor counts the entry of a map in the index of `After`.
+    for (text, version) in [(RICH, 2), (&RICH.replace("message After", "// "), 1), (OLD, 1)] {
         let mut registry = Registry::default();
         let stored = registry.register("s", "PROTOBUF", text);
         assert_eq!(stored["schemaType"], "PROTOBUF", "{stored}");
         let serialized = registry.ask("GET /schemas/ids/1/schema?format=serialized");
-        assert_eq!(registry.register("s", "PROTOBUF", serialized.as_str().unwrap())["version"], 1);
+        assert_eq!(registry.register("s", "PROTOBUF", serialized.as_str().unwrap())["version"], version);
         let from_descriptor = registry.register("t", "PROTOBUF", serialized.as_str().unwrap());
         for response in [stored, from_descriptor] {
             assert!(descriptor(response["schema"].as_str().unwrap()) == descriptor(text), "{response}");
@@ -45,6 +46,41 @@ fn normalize_sorts_fields_but_not_messages() {
     };
     assert_eq!(find("message A { int32 a = 1; int32 b = 2; } message B {}")["id"], 1);
     assert_eq!(find("message B {} message A { int32 a = 1; int32 b = 2; }")["error_code"], 40403);
+}
+
+#[test]
+fn the_stored_schema_has_the_indexes_that_its_client_writes() {
+    let short = proto3("message M { map<string, string> m = 1; message In {} }");
+    let spelled = proto3(
+        "message M { repeated MEntry m = 1; message MEntry { option map_entry = true; string key = 1; string value = 2; } message In {} }",
+    );
+    let mut registry = Registry::default();
+    registry.register("s", "PROTOBUF", &short);
+    let descriptor = registry.ask("GET /schemas/ids/1/schema?format=serialized").as_str().unwrap().to_owned();
+    for (route, text, id) in [
+        ("s", &spelled, None),
+        ("s", &descriptor, Some(1)),
+        ("s?normalize=true", &spelled, Some(1)),
+        ("s?normalize=true", &descriptor, Some(1)),
+        ("t/versions?normalize=true", &spelled, Some(1)),
+        ("u/versions", &spelled, Some(2)),
+        ("u?normalize=true", &spelled, None),
+        ("t/versions?normalize=true", &descriptor, Some(2)),
+    ] {
+        let found =
+            registry.send(&format!("POST /subjects/{route}"), &json!({"schemaType": "PROTOBUF", "schema": text}));
+        assert_eq!(found["id"].as_i64(), id, "{route} {text}");
+    }
+}
+
+#[test]
+fn a_schema_is_found_in_each_order_of_fields_oneof_and_messages() {
+    let parts = ["map<string, string> m = 3; int32 b = 2;", "oneof o { int32 a = 1; }", "message In {}"];
+    let mut registry = Registry::default();
+    for order in [[2, 1, 0], [2, 0, 1], [1, 2, 0], [1, 0, 2], [0, 2, 1], [0, 1, 2]] {
+        let text = proto3(&format!("message M {{ {} }}", order.map(|at| parts[at]).concat()));
+        assert_eq!(registry.register("s", "PROTOBUF", text)["version"], 1, "{order:?}");
+    }
 }
 
 #[test]

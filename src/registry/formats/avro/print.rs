@@ -2,6 +2,7 @@
 
 use super::{Attributes, Body, Field, Named, Schema, Type, split_name};
 use crate::formats::Form;
+use crate::formats::respell_fractions;
 use klamm_tools::schema::Json;
 
 /// Only the types of references can nest deeper than this.
@@ -104,19 +105,6 @@ impl Printer<'_> {
         let rank = |key: &str| order.iter().position(|known| *known == key);
         members.sort_by_key(|(key, _)| rank(key).or(rank("*")));
         Json::Object(members)
-    }
-}
-
-fn respell_fractions(json: &mut Json) {
-    match json {
-        Json::Number(digits) if digits.contains(['.', 'e', 'E']) => {
-            if let Ok(number) = digits.parse::<f64>() {
-                *digits = format!("{number:e}");
-            }
-        }
-        Json::Array(items) => items.iter_mut().for_each(respell_fractions),
-        Json::Object(members) => members.iter_mut().for_each(|(_, value)| respell_fractions(value)),
-        _ => {}
     }
 }
 

@@ -77,6 +77,12 @@ impl Schema {
         if form == Form::Normalized { self.text.clone().sorted().to_string() } else { self.text.to_string() }
     }
 
+    pub(super) fn identity(&self, form: Form) -> String {
+        let mut json = if form == Form::Normalized { self.text.clone().sorted() } else { self.text.clone() };
+        super::respell_fractions(&mut json);
+        json.to_string()
+    }
+
     pub(super) fn check(&self) -> Result<(), String> {
         let targets = self.targets();
         self.root().descendants().into_iter().try_for_each(|node| {

@@ -10,7 +10,7 @@ use super::Form;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use klamm_tools::schema::ProtoFile;
-use print::{Maps, print};
+use print::{Maps, Purpose, print};
 use prost_reflect::prost::Message;
 use prost_reflect::prost_types::FileDescriptorProto;
 
@@ -22,12 +22,20 @@ impl Schema {
     }
 
     pub(super) fn print(&self, form: Form) -> String {
-        print(&self.0.descriptor, form, if self.0.declares_map_entries { Maps::KeepingIndexes } else { Maps::Short })
+        print(&self.0.descriptor, form, self.maps(), Purpose::Storage)
     }
 
-    /// The same for its text and for its descriptor.
+    /// The same for its text and for its descriptor, unless records would give a message different indexes.
     pub(super) fn identity(&self, form: Form) -> String {
-        print(&self.0.descriptor, form, Maps::Short)
+        print(&self.0.descriptor, form, self.maps(), Purpose::Comparison)
+    }
+
+    pub(super) fn hide_map_entries(&mut self) {
+        self.0.declares_map_entries = false;
+    }
+
+    fn maps(&self) -> Maps {
+        if self.0.declares_map_entries { Maps::KeepingIndexes } else { Maps::Short }
     }
 
     pub(super) fn serialize(&self) -> String {

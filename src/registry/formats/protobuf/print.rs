@@ -24,7 +24,16 @@ pub(super) enum Maps {
     KeepingIndexes,
 }
 
+/// What the text is for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Purpose {
+    Storage,
+    /// Fields precede `oneof` and nested messages, because Java's client prints them so.
+    Comparison,
+}
+
 struct Printer {
+    purpose: Purpose,
     text: String,
     depth: usize,
     syntax: Syntax,
@@ -33,9 +42,16 @@ struct Printer {
     declared_groups: HashSet<String>,
 }
 
-pub(super) fn print(file: &FileDescriptor, form: Form, maps: Maps) -> String {
-    let mut out =
-        Printer { text: String::new(), depth: 0, syntax: file.syntax(), form, maps, declared_groups: HashSet::new() };
+pub(super) fn print(file: &FileDescriptor, form: Form, maps: Maps, purpose: Purpose) -> String {
+    let mut out = Printer {
+        purpose,
+        text: String::new(),
+        depth: 0,
+        syntax: file.syntax(),
+        form,
+        maps,
+        declared_groups: HashSet::new(),
+    };
     out.line(if file.syntax() == Syntax::Proto3 { "syntax = \"proto3\";" } else { "syntax = \"proto2\";" });
     if !file.package_name().is_empty() {
         out.line(&format!("package {};", file.package_name()));
@@ -91,12 +107,19 @@ impl Printer {
         let positions: HashMap<_, _> = (0..).zip(&nested).map(|(at, one)| (one.full_name().to_owned(), at)).collect();
         let declared = proto.field.iter().filter_map(|field| message.get_field(field.number().unsigned_abs()));
         let mut printed_oneofs = HashSet::new();
-        for field in self.ordered(declared, FieldDescriptor::number) {
+        let oneof_of = |field: &FieldDescriptor| {
+            field.containing_oneof().filter(|_| !field.field_descriptor_proto().proto3_optional())
+        };
+        let mut fields = self.ordered(declared, FieldDescriptor::number);
+        fields.sort_by_key(|field| self.purpose == Purpose::Comparison && oneof_of(field).is_some());
+        for field in fields {
             let implied =
                 field.kind().as_message().filter(|one| is_implied(one)).and_then(|one| positions.get(one.full_name()));
-            let count = implied.map_or(0, |at: &usize| (at + nested.len()).saturating_sub(positions.len()));
+            let count = implied
+                .filter(|_| self.purpose == Purpose::Storage)
+                .map_or(0, |at: &usize| (at + nested.len()).saturating_sub(positions.len()));
             nested.drain(..count).filter(|one| !is_implied(one)).for_each(|one| self.message(&one));
-            match field.containing_oneof().filter(|_| !field.field_descriptor_proto().proto3_optional()) {
+            match oneof_of(&field) {
                 None if field.is_map() && has_short_maps => self.map(&field),
                 None => self.field(field.field_descriptor_proto(), &field.kind(), &field.options()),
                 Some(oneof) if printed_oneofs.insert(oneof.name().to_owned()) => {
