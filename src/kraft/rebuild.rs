@@ -11,7 +11,7 @@ use crate::metadata::{
     Acl, ClusterImage, Operation, PartitionRegistration, PatternType, Permission, Placement, Replay, ResourceType,
     directory_id,
 };
-use crate::storage::{self, DataDirectory, FoundPartition, QuorumStateFile, StoredMetadata};
+use crate::storage::{self, DataDirectory, FoundPartition, StoredMetadata};
 use crate::types::{
     BrokerId, ClusterId, LeaderEpoch, OFFSETS_TOPIC, Offset, OffsetAndEpoch, PartitionEpoch, PartitionIndex,
     TRANSACTIONS_TOPIC, TimestampMs, TopicId, TopicName, TopicPartition,
@@ -73,15 +73,9 @@ pub fn rebuild(
 /// The metadata in the log of a broker that is no controller.
 ///
 /// # Errors
-/// The log is damaged, or belongs to another cluster.
+/// The log is damaged.
 pub fn read_copy(folder: &Path, cluster_id: ClusterId) -> Result<ClusterImage, storage::Error> {
     let corrupt = |what| storage::Error::Corrupt { path: folder.into(), what };
-    let owner = QuorumStateFile::read(folder)?.and_then(|state| state.klamm);
-    if let Some(other) = owner.map(|owner| owner.cluster_id).filter(|other| *other != cluster_id) {
-        return Err(corrupt(format!(
-            "it belongs to cluster {other}. Format an empty directory with that ID, and recover that"
-        )));
-    }
     let (stored, mut replay) = (StoredMetadata::read(folder)?, Replay::new(cluster_id));
     let read = stored.snapshot.iter().try_for_each(|(end, snapshot)| replay.snapshot(*end, snapshot));
     read.and_then(|()| replay.batches(&stored.batches)).map_err(|error| corrupt(error.to_string()))?;

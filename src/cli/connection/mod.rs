@@ -26,7 +26,10 @@ pub(super) fn with_cluster(
         if let Err(Failure::Client(Error::Damaged(damaged))) = &done
             && let Ok(Some(())) = request_check(&cluster, damaged).await
         {
-            eprintln!("klamm: the broker now checks the segment; `klamm cluster health` names the next step");
+            eprintln!(
+                "klamm: the broker now checks the segment, and repairs it if there is a good copy. Before you skip records, read \
+                 again, and run `klamm cluster health`"
+            );
         }
         if let Err(failure) = &mut done {
             suggestions::add_suggestion(&cluster, failure).await;

@@ -329,6 +329,32 @@ fn a_new_node_with_both_roles_waits_for_a_silent_bootstrap_server() {
 }
 
 #[test]
+fn the_only_controller_takes_the_metadata_of_a_broker_after_the_loss_of_its_disk() {
+    let address = reserve_address();
+    let mut lost = start_controller(empty(), &address, &[]);
+    let mut broker = Broker::start_in(empty(), &Vec::from_iter(membership(1, &address).iter().map(String::as_str)));
+    let shell = Shell::new(broker.address());
+    shell.output("seq 3 | klamm produce orders");
+    broker.stop();
+    lost.kill();
+    let mut mistaken = start_controller(empty(), &address, &[]);
+    mistaken.stop();
+    let new = empty();
+    let data = new.path().join(DATA);
+    std::fs::create_dir(&data).unwrap();
+    let recover =
+        |data: &Path| format!("klamm cluster recover -y --data-dir {} --from {}", text(data), text(&broker.data()));
+    shell.fails(&recover(&mistaken.data()), 1, "with an empty data directory");
+    shell.fails(&recover(&data), 1, "--node-id");
+    shell.output(&format!("{} --node-id {CONTROLLER}", recover(&data)));
+    let _controller = start_controller(new, &address, &[]);
+    shell.output(&format!("klamm cluster rejoin -y --data-dir {} --controllers {address}", text(&broker.data())));
+    broker.restart();
+    let shell = Shell::new(broker.address());
+    wait_until("the records are back", || shell.run("klamm consume orders --exit").output == "1\n2\n3\n");
+}
+
+#[test]
 fn the_only_controller_advertises_its_address_in_the_voters() {
     let voters = "controller.quorum.voters=100@controller.invalid:9093";
     let controller = start_controller(empty(), "127.0.0.1:0", &[voters]);

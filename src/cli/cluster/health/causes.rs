@@ -62,7 +62,7 @@ pub(super) fn advice(cause: &Cause, survey: &Survey) -> String {
         ),
         Cause::SecondCluster(_) => {
             "Clients may write to either cluster. Stop the nodes of the one that you give up, and run `klamm cluster rejoin` on each of \
-             them, with its --config or --data-dir. Their records are set aside."
+             them, with its --config, or --data-dir and --controllers. Their records are set aside."
                 .into()
         }
         Cause::OlderMetadata => {

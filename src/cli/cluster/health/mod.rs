@@ -157,7 +157,9 @@ fn report(examined: &Examination, diagnosis: &Diagnosis, findings: &[Finding]) -
         (Impact::LeaderRefuses, "offline, because the leader refuses to lead"),
         (Impact::NoWrites, "taking no writes with acks=all"),
     ] {
-        let affected = with(impact);
+        let mut affected = with(impact);
+        // The many internal partitions would fill the list.
+        affected.sort_by_key(|(topic, _)| topic.starts_with("__"));
         if !affected.is_empty() {
             lines.push(format!("{} {heading}: {}", plural(affected.len(), "partition"), names(affected.clone())));
         }

@@ -104,7 +104,9 @@ fn table(found: &[Found]) -> Table {
     let mut table = Table::new(&["topic", "partition", "start", "end", "bytes", "kind", "broker", "name"]);
     for Found { broker, listed: Listed { name, partition: (topic, index), kind, offsets, bytes, .. } } in found {
         let kind = format!("{kind:?}").to_lowercase();
-        table.row(cells![topic.clone(), *index, offsets.start.0, offsets.end.0, *bytes, kind, *broker, name.clone()]);
+        // Damaged bytes have no readable offsets.
+        let [start, end] = [offsets.start, offsets.end].map(|offset| (!offsets.is_empty()).then_some(offset.0));
+        table.row(cells![topic.clone(), *index, start, end, *bytes, kind, *broker, name.clone()]);
     }
     table
 }

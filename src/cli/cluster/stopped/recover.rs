@@ -8,7 +8,7 @@ use crate::broker::recovery::quoted;
 use crate::kraft::quorum::{Found, History, Losses, Quorum, Recovery};
 use crate::kraft::rebuild::{KEEPS_ALL, NOBODY, Rebuilt, read_copy, rebuild};
 use crate::runtime::Clock;
-use crate::storage::DataDirectory;
+use crate::storage::{DataDirectory, QuorumStateFile};
 use crate::types::{BrokerId, ClusterId, METADATA_FOLDER};
 use crate::units::plural;
 use clap::Args;
@@ -48,24 +48,29 @@ pub async fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     let log = node.read_log(backup.as_ref().unwrap_or(&node.folder))?;
     let others = node.find_others(log.as_ref()).await?;
     check_others(&node, &log.as_ref().map(Recovery::history).unwrap_or_default(), &others)?;
-    if node.directory.cluster_id().is_none()
+    let brokers_copy = backup.as_ref().filter(|copy| matches!(Quorum::find(copy), Ok(Found::ClusterLog)));
+    let copied_id = brokers_copy.map(|copy| cluster_of_copy(&node, copy)).transpose()?.flatten();
+    if node.directory.cluster_id().or(copied_id.as_ref()).is_none()
         && (matches!(Quorum::find(&node.folder), Ok(Found::Log(_)))
             || node.directory.partitions().map_err(refusal)?.is_empty())
     {
         return Err(refusal(
-            "meta.properties is missing or damaged. If this is not the node's data directory, name that with --data-dir. Otherwise, start \
-             the node once, which restores the file",
+            "meta.properties is missing or damaged. If this is not the node's data directory, name that with --data-dir. If its disk \
+             is lost, name the data directory of a separate broker with --from. Otherwise, start the node once, which restores the file",
         ));
     }
-    let cluster_id =
-        node.directory.cluster_id().or(node.config.cluster_id.as_ref()).cloned().unwrap_or_else(ClusterId::random);
+    let cluster_id = node
+        .directory
+        .cluster_id()
+        .or(copied_id.as_ref())
+        .or(node.config.cluster_id.as_ref())
+        .cloned()
+        .unwrap_or_else(ClusterId::random);
     let has_others = log.as_ref().is_some_and(|log| log.image().brokers.len() > 1) || node.controllers().len() > 1;
     let is_done = match (log, &backup) {
         (Some(log), _) => continue_log(&node, log, backup.as_deref(), &others)?,
         (None, None) => rebuild_log(&node, cluster_id, &others)?,
-        (None, Some(copy)) if matches!(Quorum::find(copy), Ok(Found::ClusterLog)) => {
-            continue_copy(&node, copy, cluster_id)?
-        }
+        (None, Some(copy)) if brokers_copy.is_some() => continue_copy(&mut node, copy, cluster_id)?,
         (None, Some(backup)) => return Err(refusal(format!("{} is missing or damaged", backup.display()))),
     };
     if is_done && has_others {
@@ -149,7 +154,22 @@ fn continue_log(
     Ok(true)
 }
 
-fn continue_copy(node: &StoppedNode<'_>, folder: &Path, cluster_id: ClusterId) -> Result<bool, Failure> {
+/// The cluster of a broker's metadata log, if this node can continue it.
+fn cluster_of_copy(node: &StoppedNode<'_>, folder: &Path) -> Result<Option<ClusterId>, Failure> {
+    let owner = QuorumStateFile::read(folder).map_err(refusal)?.and_then(|state| state.klamm);
+    match (node.directory.cluster_id(), owner.map(|owner| owner.cluster_id)) {
+        (Some(own), Some(other)) if *own != other => Err(refusal(format!(
+            "the broker belongs to cluster {other}, and this node to {own}. If it has founded that after the loss of its disk, repeat the \
+             command with an empty data directory"
+        ))),
+        (None, _) if node.options.node_id.is_none() && node.options.config.is_none() => {
+            Err(refusal("the data directory has no node ID. Add the controller's --node-id or --config"))
+        }
+        (_, other) => Ok(other),
+    }
+}
+
+fn continue_copy(node: &mut StoppedNode<'_>, folder: &Path, cluster_id: ClusterId) -> Result<bool, Failure> {
     let image = read_copy(folder, cluster_id).map_err(refusal)?;
     let heading = format!(
         "This continues from offset {} of the broker's metadata; later changes are unknown.",
@@ -158,6 +178,9 @@ fn continue_copy(node: &StoppedNode<'_>, folder: &Path, cluster_id: ClusterId) -
     let lines = Vec::from_iter(std::iter::once(heading).chain(suspended_settings(&image)));
     if !node.options.confirmation.confirm(&lines.join("\n"), "Is all newer metadata lost for good?")? {
         return Ok(false);
+    }
+    if node.directory.cluster_id().is_none() {
+        node.directory.format(&image.cluster_id).map_err(refusal)?;
     }
     install_image(node, &image).map(|()| true)
 }
@@ -227,7 +250,7 @@ fn suspended_settings(image: &ClusterImage) -> impl Iterator<Item = String> {
         (!settings.is_empty()).then(|| format!("  klamm config set topic {}{settings}", topic.name))
     });
     let heading = "All topics keep all records until you set retention.ms, retention.bytes and cleanup.policy again. They had the \
-                   defaults, except as follows.";
+                   defaults, except as follows. An empty value, as in retention.ms=, restores a default.";
     std::iter::once(heading.to_owned()).chain(commands)
 }
 

@@ -13,7 +13,8 @@ pub enum ObserverError {
     /// The controllers belong to another cluster.
     #[error(
         "the controllers at {controllers} belong to another cluster; the data directory belongs to cluster {cluster_id}. Check \
-         controller.quorum.bootstrap.servers"
+         controller.quorum.bootstrap.servers. If the only controller has lost its disk, stop it, give it an empty data directory, and run \
+         `klamm cluster recover` there, with this broker's data directory as --from"
     )]
     OtherCluster {
         /// The addresses of the controllers.
@@ -31,7 +32,8 @@ pub enum ObserverError {
     #[error(
         "the controllers at {controllers} have an older metadata log than this broker. The broker has applied offset {} of epoch {}, but \
          {found}. It stopped because it would otherwise delete the topics that the older log lacks. Start the controllers with their \
-         newest log, then the broker. If that log is lost, run `klamm cluster rejoin`",
+         newest log, then the broker. If that log is lost, run `klamm cluster recover` on a stopped controller. After that, run \
+         `klamm cluster rejoin`",
         applied.offset, applied.epoch
     )]
     OlderLog {
