@@ -1,5 +1,6 @@
 //! The clean stop of a data directory.
 
+use super::parallel_reads::DESCRIPTORS_PER_THREAD;
 use super::{DataDirectory, PROGRESS_INTERVAL, clean_shutdown, registration};
 use crate::runtime::logging::{info, warn};
 use crate::runtime::{Parallel, in_parallel};
@@ -10,8 +11,6 @@ use std::sync::Arc;
 const SYNC_ONE_BY_ONE_MAX: usize = 8;
 /// The number of logs that are synced in parallel if that is not enough: the disk flushes its cache once for all that wait for it.
 const SYNCS_AT_ONCE: usize = 64;
-/// A thread opens a few files, and only an eighth of the descriptors is certain to be free.
-const DESCRIPTORS_PER_THREAD: usize = 32;
 
 impl DataDirectory {
     /// Closes all logs and the directory, so that the next start needs no recovery.

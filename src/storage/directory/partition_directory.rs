@@ -4,6 +4,7 @@
 //! first sync.
 //! Source: Kafka's `UnifiedLog.parseTopicPartitionName`, `PartitionMetadataFile`.
 
+use super::parallel_reads::read_each;
 use crate::runtime::Disk;
 use crate::runtime::logging::warn;
 use crate::types::{METADATA_FOLDER, PartitionIndex, TopicId, TopicName, TopicPartition};
@@ -50,18 +51,12 @@ impl FoundPartition {
 
 /// The partitions in a data directory.
 pub(crate) fn partitions(directory: &Path) -> Result<Vec<FoundPartition>, Error> {
-    let mut found = Vec::new();
-    for name in directories(directory)? {
-        if name == CLUSTER_METADATA {
-            continue;
-        }
-        if let Some(topic_partition) = parse_directory_name(&name) {
-            let path = directory.join(&name);
-            let topic_id = known_topic_id(&path)?;
-            found.push(FoundPartition { topic_partition, topic_id, path });
-        }
-    }
-    Ok(found)
+    let find = |name: &String| {
+        let topic_partition = parse_directory_name(name).filter(|_| name != CLUSTER_METADATA)?;
+        let path = directory.join(name);
+        Some(known_topic_id(&path).map(|topic_id| FoundPartition { topic_partition, topic_id, path }))
+    };
+    read_each(&directories(directory)?, find).into_iter().flatten().collect()
 }
 
 /// The names of the subdirectories, sorted.

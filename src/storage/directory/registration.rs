@@ -16,6 +16,7 @@
 //! The proof can fail without a loss: after a kill within about a second of the removal of a partition, after a second
 //! crash before the partitions were open, and after a power failure before a new topic was listed.
 
+use super::parallel_reads::read_each;
 use crate::directory::checkpoint_files::HIGH_WATERMARKS;
 use crate::directory::{partition_directory, properties};
 use crate::original;
@@ -42,7 +43,10 @@ pub struct Registration {
 
 impl Registration {
     /// Reads the file of a data directory; `None` if it proves nothing.
-    pub(crate) fn read(directory: &Path, is_in_checkpoint: impl Fn(&TopicPartition) -> bool) -> Option<Registration> {
+    pub(crate) fn read(
+        directory: &Path,
+        is_in_checkpoint: impl Fn(&TopicPartition) -> bool + Sync,
+    ) -> Option<Registration> {
         let path = directory.join(FILE_NAME);
         let lines = checkpoint::read_lines(&path).ok()?;
         let (first, topics) = lines.split_first()?;
@@ -116,7 +120,7 @@ fn directory_stamp(directory: &Path) -> io::Result<String> {
 fn has_copied_directory(
     directory: &Path,
     since: i128,
-    is_in_checkpoint: impl Fn(&TopicPartition) -> bool,
+    is_in_checkpoint: impl Fn(&TopicPartition) -> bool + Sync,
 ) -> Option<bool> {
     // A partition enters the checkpoint after its directory was created.
     let listed_at = FileStatus::at(&directory.join(HIGH_WATERMARKS)).map_or(since, |file| file.changed_at);
@@ -127,7 +131,7 @@ fn has_copied_directory(
             || (is_in_checkpoint(&partition) && original::was_created(&path, listed_at.max(since)))
     };
     let names = partition_directory::directories(directory).ok()?;
-    Some(names.iter().filter(|name| *name != partition_directory::CLUSTER_METADATA).any(is_copied))
+    Some(read_each(&names, |name| name != partition_directory::CLUSTER_METADATA && is_copied(name)).contains(&true))
 }
 
 #[cfg(test)]
