@@ -184,7 +184,7 @@ impl<'a> Appender<'a> {
         let pieces = pieces.flat_map(|(header, batch)| [header, &batch.bytes[HEADER_BYTES..]]);
         match writer.store(&file, pieces, bytes, Moment { time: now, syncs: self.log.syncs() }) {
             Ok(()) => Ok(()),
-            // Only without preallocation. None of these bytes was published, and `trim` cuts them off.
+            // Only on file systems without preallocation. None of these bytes was published, and `trim` cuts them off.
             Err(source) if is_disk_full(&source) && writer.trim(&file).is_ok() => {
                 self.log.shared.disk_reserve.record_rejection(bytes, now);
                 Err(AppendError::DiskFull { bytes, source })

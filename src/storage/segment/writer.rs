@@ -1,7 +1,7 @@
 //! Writes to the end of the active segment: frequent small appends through its memory map, all others with `pwritev`.
 //!
 //! Invariants:
-//! * space in the file is allocated before it is mapped, so that a full disk is an error here and not a signal during a store;
+//! * space in the file is allocated before it is used, so that a full disk is an error here and not a signal during a store;
 //! * users' records only take disk space that the [`DiskReserve`](crate::directory::disk_reserve::DiskReserve) has granted;
 //! * `end` moves only after all bytes of a write are in the file. After a failed write, the file is cut there if the disk was full;
 //!   otherwise the caller takes the log offline;
@@ -25,8 +25,7 @@ use std::fs::File;
 use std::io::{self, IoSlice};
 use std::sync::{Arc, Weak};
 
-const BLOCK_BYTES: u64 = 4 << 10;
-/// The first preallocation; later ones double the file.
+/// The first preallocation; later ones double the file. On a full disk, a stop needs its rest for the indexes and the snapshot.
 const CHUNK_BYTES_MIN: u64 = 64 << 10;
 const CHUNK_BYTES_MAX: u64 = 64 << 20;
 
@@ -63,7 +62,7 @@ pub(crate) struct Writer {
     file: Weak<File>,
     /// The position after the last stored byte.
     end: u64,
-    /// The length of the file, once it exceeds its first block; `None` if the file system cannot preallocate.
+    /// The length of the file; `None` if the file system cannot preallocate.
     allocated: Option<u64>,
     /// The position after the last written byte, including padding.
     filled: u64,
@@ -168,14 +167,7 @@ impl Writer {
             return Ok(());
         };
         if needed > allocated {
-            if self.fits_first_block(needed) {
-                // A new log also needs space for its other files.
-                let grant = self.request(bytes, if self.end == 0 { CHUNK_BYTES_MIN } else { bytes }, now)?;
-                grant.inspect(|grant| self.shared.disk_reserve.record_allocation(*grant));
-                return Ok(());
-            }
             let ahead = allocated + allocated.clamp(CHUNK_BYTES_MIN, CHUNK_BYTES_MAX);
-            let allocated = allocated.max(self.end);
             let target = ahead.min(segment_bytes).max(needed);
             let grant = self.request(needed - allocated, target - allocated, now)?;
             let target = grant.map_or(target, |grant| allocated + grant.bytes);
@@ -196,12 +188,6 @@ impl Writer {
         }
         self.map_when_worthwhile(file, segment_bytes);
         Ok(())
-    }
-
-    /// Such a segment is neither preallocated nor mapped. 100,000 of them would take 6 GB, and a stop would have to shorten each.
-    fn fits_first_block(&self, length: u64) -> bool {
-        let is_unmapped = matches!(self.map, MapState::NotYet) && length < self.shared.tuning.map_from_bytes;
-        length <= BLOCK_BYTES && is_unmapped && self.origin == Origin::Users
     }
 
     fn request(&self, needed: u64, wanted: u64, now: TimestampMs) -> io::Result<Option<Grant>> {

@@ -29,18 +29,6 @@ fn only_a_record_creates_the_directory() {
 }
 
 #[test]
-fn a_segment_is_preallocated_only_beyond_its_first_block() {
-    let mut disk = Disk::new(1 << 20);
-    disk.tuning = crate::Tuning::default();
-    let (_directory, log) = disk.open();
-    let length = || disk.directory().join("00000000000000000000.log").metadata().unwrap().len();
-    for _ in 0..100 {
-        try_append(&log, &[batch(1, 10)]).unwrap();
-        assert_eq!(length(), if log.size_bytes() <= 4096 { log.size_bytes() } else { 64 << 10 });
-    }
-}
-
-#[test]
 fn a_directory_that_is_lost_right_after_its_first_record_is_noticed() {
     for has_checkpoint in [false, true] {
         let disk = Disk::new(1000);

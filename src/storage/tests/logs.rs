@@ -237,7 +237,7 @@ fn nothing_is_mapped_and_no_file_is_open_before_the_first_append() {
     assert_eq!(logical_bytes(&disk.files(".log")[0]), 0);
     assert!(log.state.lock().writer.is_none());
     append(&log, &[batch(1, 10)]);
-    assert_eq!(logical_bytes(&disk.files(".log")[0]), log.size_bytes());
+    assert_eq!(logical_bytes(&disk.files(".log")[0]), 64 << 10, "a small chunk first");
     assert!(log.state.lock().active.map().is_none());
 }
 
