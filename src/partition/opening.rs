@@ -85,7 +85,7 @@ impl PartitionManager {
     ) -> Vec<HostedPartition> {
         let is_start = *self.applied.borrow() == Offset::ZERO;
         let recovers = count > 0 && is_start && directory.needs_recovery();
-        let threads_min = DataDirectory::reading_threads(if is_start { count } else { 0 });
+        let threads_min = storage::reading_threads(if is_start { count } else { 0 });
         let threads = threads_min.max(self.config().storage.recovery_threads as usize);
         let threads = threads.min(if recovers { count } else { count / LOGS_PER_THREAD_MIN });
         if threads == 0 || (threads == 1 && !recovers) {

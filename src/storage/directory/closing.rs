@@ -1,7 +1,7 @@
 //! The clean stop of a data directory.
 
-use super::parallel_reads::DESCRIPTORS_PER_THREAD;
 use super::{DataDirectory, PROGRESS_INTERVAL, clean_shutdown, registration};
+use crate::parallel_reads::DESCRIPTORS_PER_THREAD;
 use crate::runtime::logging::{info, warn};
 use crate::runtime::{Parallel, in_parallel};
 use crate::{Error, Journal, Log, checkpoint, system};

@@ -25,7 +25,6 @@ mod journal;
 pub(super) mod lock;
 mod metadata;
 mod opening;
-mod parallel_reads;
 pub(super) mod partition_directory;
 pub(super) mod properties;
 pub(super) mod provenance;

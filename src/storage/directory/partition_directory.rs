@@ -4,7 +4,7 @@
 //! first sync.
 //! Source: Kafka's `UnifiedLog.parseTopicPartitionName`, `PartitionMetadataFile`.
 
-use super::parallel_reads::read_each;
+use crate::parallel_reads::read_each;
 use crate::runtime::Disk;
 use crate::runtime::logging::warn;
 use crate::types::{METADATA_FOLDER, PartitionIndex, TopicId, TopicName, TopicPartition};

@@ -16,10 +16,10 @@
 //! The proof can fail without a loss: after a kill within about a second of the removal of a partition, after a second
 //! crash before the partitions were open, and after a power failure before a new topic was listed.
 
-use super::parallel_reads::read_each;
 use crate::directory::checkpoint_files::HIGH_WATERMARKS;
 use crate::directory::{partition_directory, properties};
 use crate::original;
+use crate::parallel_reads::read_each;
 use crate::runtime::Disk;
 use crate::system::FileStatus;
 use crate::types::{TopicId, TopicPartition};
