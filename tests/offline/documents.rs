@@ -49,6 +49,7 @@ const NOT_SETTINGS: &[&str] = &[
     "group.protocol",
     "group.version",
     "java.properties",
+    "normalize.schemas",
     "klamm.boot",
     "klamm.epochs",
     "klamm.deleted",

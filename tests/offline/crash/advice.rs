@@ -106,7 +106,7 @@ fn the_broker_finds_damage_and_one_command_skips_it() {
 fn damage_that_a_command_meets_becomes_known_to_health() {
     let (broker, shell) = with_orders();
     overwrite(&broker, "orders-0", "two");
-    shell.fails(READ, 1, "`klamm cluster health` names the next step");
+    shell.fails(READ, 1, "read again, and run `klamm cluster health`");
     follow(&shell, &wait_for_finding(&shell, "orders-0 is damaged")).expect_success("skip-damage");
     assert_eq!(shell.output(READ), "one\nthree\n");
 }

@@ -32,7 +32,7 @@ pub enum ObserverError {
     #[error(
         "the controllers at {controllers} have an older metadata log than this broker. The broker has applied offset {} of epoch {}, but \
          {found}. It stopped because it would otherwise delete the topics that the older log lacks. Start the controllers with their \
-         newest log, then the broker. If that log is lost, run `klamm cluster recover` on a stopped controller. After that, run \
+         newest log, then the broker. If that log is lost, a stopped controller needs `klamm cluster recover`. After that, run \
          `klamm cluster rejoin`",
         applied.offset, applied.epoch
     )]
