@@ -2,7 +2,7 @@
 
 use super::values::{FileStatus, Space};
 use rustix::io::Errno;
-use rustix::process::{Resource, Rlimit, geteuid, getrlimit, setrlimit};
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use rustix::time::{ClockId, clock_gettime};
 use std::fs::{File, Metadata, OpenOptions, Permissions};
 use std::io;
@@ -77,7 +77,7 @@ pub fn restrict_like(copy: &Path, original: &Path) -> io::Result<()> {
 /// The ID of the user who owns `path`, if this process is root and that user is not.
 #[cfg(feature = "cli")]
 pub fn owner_if_run_by_root(path: &Path) -> Option<u32> {
-    Some(path.metadata().ok()?.uid()).filter(|owner| *owner != 0 && geteuid().is_root())
+    Some(path.metadata().ok()?.uid()).filter(|owner| *owner != 0 && rustix::process::geteuid().is_root())
 }
 
 /// The path of an existing directory, in a form under which its entries can have any name.
