@@ -2,7 +2,7 @@
 
 use crate::config::{BrokerConfig, TlsConfig};
 use crate::runtime::logging::{error, info, warn};
-use crate::runtime::on_blocking_pool;
+use crate::runtime::{on_blocking_pool, take_current};
 use crate::security::{ListenerSecurity, Tls, TlsError};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -25,7 +25,7 @@ pub(super) async fn watch(listener_security: Arc<[Arc<ListenerSecurity>]>, mut c
             tokio::select! {
                 () = tokio::time::sleep(CHECK_INTERVAL) => reload_by(&listener_security, Tls::reload_if_changed).await,
                 Ok(()) = configs.changed() => {
-                    let config = configs.borrow_and_update().clone();
+                    let config = take_current(&mut configs);
                     if configure(&listener_security, &config) {
                         reload_by(&listener_security, Tls::reload_if_changed).await;
                     }

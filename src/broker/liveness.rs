@@ -8,7 +8,7 @@ use crate::kraft::liveness::timings::CLOSED_AFTER_CRASH;
 use crate::kraft::liveness::{Grantor, Liveness, Loss, Pinger, Target, Witness};
 use crate::kraft::membership::{ActiveController, ClusterMembership, MembershipConfig};
 use crate::kraft::quorum::Leader;
-use crate::runtime::{Disk, DiskCondition};
+use crate::runtime::{Disk, DiskCondition, Watched};
 use std::sync::Arc;
 
 /// Delays the listeners if the previous process has crashed, so that the other nodes fail over as from a dead one. Otherwise this process
@@ -40,7 +40,7 @@ pub(super) fn start_for_controller(
     let listener = Box::new(move |leader: &Target, loss: Option<Loss>, disk: DiskCondition| match loss {
         Some(Loss::Died | Loss::Restarted) => quorum.report_dead_leader(leader.id),
         Some(Loss::Silent) => quorum.report_silent_leader(leader.id),
-        None if [disk, *own_disk.borrow()].contains(&DiskCondition::Slow) => quorum.report_slow_disk(leader.id),
+        None if [disk, own_disk.current()].contains(&DiskCondition::Slow) => quorum.report_slow_disk(leader.id),
         None => {}
     });
     let pinger = Pinger::new(config.node_id, connection_settings(config.node_id, settings), sources, listener);

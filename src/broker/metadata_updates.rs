@@ -5,7 +5,7 @@ use crate::kraft::liveness::Leases;
 use crate::metadata::ClusterImage;
 use crate::partition::PartitionManager;
 use crate::quota::ClientQuotas;
-use crate::runtime::on_blocking_pool;
+use crate::runtime::{on_blocking_pool, take_current};
 use std::net::{IpAddr, ToSocketAddrs};
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -19,7 +19,7 @@ pub(super) async fn follow_metadata(
 ) {
     let mut images = membership.published().subscribe();
     loop {
-        let image = images.borrow_and_update().clone();
+        let image = take_current(&mut images);
         if let Some(leases) = membership.leases().filter(|_| partitions.takes_over(&image)) {
             leases.wait_for_former_leaders(image.position.offset).await;
         }
@@ -47,7 +47,7 @@ pub(super) async fn resign_lost_partitions(
 ) {
     images.mark_changed();
     while images.changed().await.is_ok() {
-        let image = images.borrow_and_update().clone();
+        let image = take_current(&mut images);
         partitions.resign(&image);
         leases.record_resignation(image.position.offset);
     }

@@ -22,7 +22,7 @@ use crate::config::{BrokerConfig, DynamicSettings, LogConfig};
 use crate::metadata::{self, ClusterImage};
 use crate::runtime::logging::{error, warn};
 use crate::runtime::metrics::Counter;
-use crate::runtime::{Clock, Disk, Space};
+use crate::runtime::{Clock, Disk, Space, Watched};
 use crate::storage::{self, DataDirectory, FoundPartition, RegistrationFile};
 use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionIndex, TimestampMs, TopicId};
 use arc_swap::{ArcSwap, Guard};
@@ -118,7 +118,7 @@ impl PartitionManager {
 
     /// The broker's configuration, with the dynamic settings of the applied image.
     pub fn config(&self) -> Arc<BrokerConfig> {
-        self.config.borrow().clone()
+        self.config.current()
     }
 
     /// Subscribes to the broker's configuration.

@@ -8,7 +8,7 @@ use super::manager::PartitionManager;
 use crate::config::LogConfig;
 use crate::metadata;
 use crate::runtime::logging::{error, info, warn};
-use crate::runtime::{Parallel, in_parallel};
+use crate::runtime::{Parallel, Watched, in_parallel};
 use crate::storage::{self, DataDirectory};
 use crate::types::{BrokerId, Offset, PartitionIndex, TopicId, TopicPartition};
 use std::path::{Path, PathBuf};
@@ -65,7 +65,7 @@ impl PartitionManager {
             }
         };
         let opened = self.open_all(directory, jobs.len(), open);
-        if *self.applied.borrow() == Offset::ZERO {
+        if self.applied.current() == Offset::ZERO {
             sync_recovered(&opened);
         }
         let mut opened = opened.into_iter();
@@ -83,7 +83,7 @@ impl PartitionManager {
         count: usize,
         open: impl Fn(usize) -> HostedPartition + Sync,
     ) -> Vec<HostedPartition> {
-        let is_start = *self.applied.borrow() == Offset::ZERO;
+        let is_start = self.applied.current() == Offset::ZERO;
         let recovers = count > 0 && is_start && directory.needs_recovery();
         let threads_min = storage::reading_threads(if is_start { count } else { 0 });
         let threads = threads_min.max(self.config().storage.recovery_threads as usize);

@@ -34,7 +34,9 @@ impl PartitionManager {
     }
 
     fn advance_plan(&self, chore: Chore, plan: &mut Plan) -> Visits {
-        if plan.log_health.get_or_insert_with(|| self.subscribe_log_health()).borrow_and_update().has_changed() {
+        let log_health = plan.log_health.get_or_insert_with(|| self.subscribe_log_health());
+        if log_health.has_changed().expect("the manager holds the sender") {
+            log_health.mark_unchanged();
             plan.topics = TopicCursor::default();
         }
         let changed = self.changed_topics(&mut plan.topics);

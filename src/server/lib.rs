@@ -46,7 +46,7 @@ use crate::api::{Client, Handlers};
 use crate::config::BrokerConfig;
 use crate::net::{Budget, Listener, Stream, connected_pair};
 use crate::runtime::logging::{debug, error, warn};
-use crate::runtime::{DiskCondition, in_process};
+use crate::runtime::{DiskCondition, in_process, take_current};
 use crate::security::{Authorizer, ListenerSecurity};
 use admission::{Accepted, Acceptor, Admission, Limits};
 use clients::Clients;
@@ -144,7 +144,7 @@ impl Server {
     pub async fn disconnect_stuck_producers(self) {
         let mut conditions = self.handlers.partitions.disk().subscribe_condition();
         while conditions.changed().await.is_ok() {
-            if *conditions.borrow_and_update() == DiskCondition::Stuck {
+            if take_current(&mut conditions) == DiskCondition::Stuck {
                 self.clients.disconnect_appending();
             }
         }

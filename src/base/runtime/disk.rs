@@ -14,6 +14,7 @@
 use super::blocking::leave_worker;
 use super::disk_monitor::{DiskCondition, DiskMonitor, Operation, Operations};
 use super::pinned_directory::PinnedDirectory;
+use crate::runtime::Watched;
 use crate::system::{self, FileExt, Space};
 use parking_lot::Mutex;
 use std::fmt::Debug;
@@ -202,7 +203,7 @@ impl Disk {
 
     /// How the disk responds. Without a monitor, it always does in time.
     pub fn condition(&self) -> DiskCondition {
-        *self.subscribe_condition().borrow()
+        self.subscribe_condition().current()
     }
 
     /// Subscribes to the [condition](Disk::condition). Without a monitor, the channel is closed.

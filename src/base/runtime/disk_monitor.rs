@@ -255,7 +255,7 @@ mod tests {
 
     fn after(monitor: &DiskMonitor, timers: &mut Timers, ticks: u32) -> DiskCondition {
         (0..ticks).for_each(|_| monitor.tick(timers));
-        *monitor.condition.borrow()
+        crate::runtime::Watched::current(&monitor.condition)
     }
 
     #[test]

@@ -22,6 +22,7 @@ mod side_thread;
 #[cfg(debug_assertions)]
 pub mod simulation;
 mod task;
+mod watched;
 
 pub use crate::system::Space;
 pub use blocking::{BlockingPermit, BlockingPermits, on_blocking_pool, spawn_blocking};
@@ -39,3 +40,4 @@ pub use parallel::{Parallel, in_parallel};
 pub use polled::polled;
 pub use side_thread::start_side_thread;
 pub use task::{Task, in_process, spawn};
+pub use watched::{Watched, take_current};

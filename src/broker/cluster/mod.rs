@@ -17,6 +17,7 @@ use super::{Broker, BuildError, Builder, users};
 use crate::config::Password;
 use crate::metadata::ClusterImage;
 use crate::partition::Partition;
+use crate::runtime::Watched;
 use crate::runtime::logging::info;
 use crate::server::api::{FaultRule, Faults};
 use crate::system;
@@ -347,7 +348,7 @@ impl Cluster {
     }
 
     fn is_connected(&self, id: i32) -> bool {
-        !self.cut_off.borrow().contains(&id)
+        !self.cut_off.current().contains(&id)
     }
 
     fn has_majority(&self, processes: &Processes) -> bool {

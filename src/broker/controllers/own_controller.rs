@@ -7,7 +7,7 @@ use crate::kraft::quorum::Quorum;
 use crate::membership::direct::DirectMembership;
 use crate::partition::PartitionManager;
 use crate::quota::ClientQuotas;
-use crate::runtime::Clock;
+use crate::runtime::{Clock, take_current};
 use crate::server::Server;
 use crate::server::api::Handlers;
 use crate::supervisor::Supervisor;
@@ -51,7 +51,7 @@ impl OwnController {
         leaders.mark_changed();
         supervisor.run(async move {
             while leaders.changed().await.is_ok() {
-                let leader = leaders.borrow_and_update().clone();
+                let leader = take_current(&mut leaders);
                 active.send_replace(leader.map(|leader| ActiveController {
                     id: leader.id,
                     epoch: leader.epoch.0,

@@ -3,6 +3,7 @@
 use crate::config::BrokerConfig;
 use crate::metadata::{ClusterImage, Endpoint};
 use crate::runtime::logging::warn;
+use crate::runtime::take_current;
 use crate::types::BrokerId;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -20,7 +21,7 @@ pub(crate) fn warn_about_min_insync_replicas(config: &BrokerConfig, image: &Clus
 pub(crate) async fn watch_addresses(id: BrokerId, mut images: watch::Receiver<Arc<ClusterImage>>) {
     let mut reported = BTreeSet::new();
     loop {
-        let shared = shared_addresses(id, &images.borrow_and_update());
+        let shared = shared_addresses(id, take_current(&mut images).as_ref());
         for (broker, address) in shared.difference(&reported) {
             warn!(
                 %broker, address,

@@ -8,6 +8,7 @@
 //! Source: `ExpiringCredentialRefreshingLogin`.
 
 use super::source::Failure;
+use crate::runtime::Watched;
 use crate::runtime::logging::{info, warn};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
 use std::time::{Duration, Instant};
@@ -54,6 +55,7 @@ impl RenewedToken {
     pub(super) async fn get(&self) -> Result<String, Failure> {
         let mut states = self.state.clone();
         {
+            #[expect(clippy::disallowed_methods, reason = "the request is sent under the lock")]
             let state = states.borrow_and_update();
             if !state.time_left().is_zero() {
                 return Ok(state.token.clone());
@@ -61,8 +63,7 @@ impl RenewedToken {
             self.renew();
         }
         states.changed().await.expect("the thread runs until the token is dropped");
-        let state = states.borrow();
-        state.failure.clone().map_or_else(|| Ok(state.token.clone()), Err)
+        states.peek(|state| state.failure.clone().map_or_else(|| Ok(state.token.clone()), Err))
     }
 
     /// Starts a fetch, unless one is running.
@@ -101,7 +102,7 @@ fn run(mut fetch: impl FnMut() -> Fetched, state: &watch::Sender<State>, request
         let fetched = fetch();
         if let Err(Failure::Lasting(error) | Failure::Passing(error)) = &fetched {
             if warned_at.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
-                let seconds = state.borrow().time_left().as_secs();
+                let seconds = state.peek(State::time_left).as_secs();
                 warn!(error, seconds, "could not fetch a token; logins fail once the last one has expired");
                 warned_at = Some(Instant::now());
             }
@@ -160,7 +161,7 @@ mod tests {
         drop(hanging);
         token.state.clone().wait_for(|state| state.failure.is_some()).await.unwrap();
         assert_eq!(token.get().now_or_never(), Some(Ok("first".into())));
-        assert_eq!(token.state.borrow().pause(), RETRY_PAUSE);
+        assert_eq!(token.state.peek(State::pause), RETRY_PAUSE);
     }
 
     #[tokio::test]

@@ -9,6 +9,7 @@ use crate::types::{Offset, TopicId, TopicName, TopicPartition};
 use crate::{GroupCoordinator, Unavailable};
 use klamm_base::runtime::Task;
 use klamm_base::runtime::logging::warn;
+use klamm_base::runtime::{Watched, take_current};
 use std::collections::HashMap;
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -30,10 +31,10 @@ impl GroupCoordinator {
     /// Follows the metadata: hosts the partitions that this broker leads, and deletes the offsets of deleted topics. Runs until the
     /// sender of `images` is dropped.
     async fn follow(self: Arc<Self>, mut images: watch::Receiver<Arc<ClusterImage>>) {
-        let mut known = topics(&images.borrow_and_update());
-        let mut group_configs = images.borrow().group_configs.clone();
+        let mut known = topics(take_current(&mut images).as_ref());
+        let mut group_configs = images.current().group_configs.clone();
         loop {
-            let image = images.borrow_and_update().clone();
+            let image = take_current(&mut images);
             self.runtime.partitions().wait_applied(image.position.offset).await;
             self.host();
             let now = topics(&image);

@@ -33,6 +33,7 @@ use crate::partition::{PartitionManager, ReadError};
 use crate::types::{LeaderEpoch, Offset, PartitionIndex, TopicPartition};
 use arc_swap::ArcSwap;
 use klamm_base::runtime::logging::warn;
+use klamm_base::runtime::take_current;
 use klamm_base::runtime::{Clock, Task, spawn_blocking};
 use shard::ShareStates;
 use std::sync::Arc;
@@ -128,7 +129,7 @@ impl ShareCoordinator {
     /// Hosts the partitions that this broker leads. Runs until the sender of `images` is dropped.
     async fn follow(self: Arc<Self>, mut images: watch::Receiver<Arc<ClusterImage>>) {
         loop {
-            let end = images.borrow_and_update().position.offset;
+            let end = take_current(&mut images).position.offset;
             self.runtime.partitions().wait_applied(end).await;
             self.host();
             if images.changed().await.is_err() {

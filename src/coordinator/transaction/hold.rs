@@ -4,6 +4,7 @@
 
 use super::TransactionCoordinator;
 use crate::types::{LeaderEpoch, PartitionIndex};
+use klamm_base::runtime::Watched;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
@@ -38,7 +39,7 @@ impl TransactionCoordinator {
     }
 
     pub(super) fn current_hold(&self) -> Option<Hold> {
-        self.hold.borrow().filter(|hold| Instant::now() < hold.until)
+        self.hold.current().filter(|hold| Instant::now() < hold.until)
     }
 
     pub(super) async fn wait_for_release(&self) {

@@ -49,6 +49,7 @@ use batches::Batches;
 use futures_util::future::BoxFuture;
 use kafka_protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTransaction;
 use klamm_base::runtime::logging::warn;
+use klamm_base::runtime::take_current;
 use klamm_base::runtime::{Clock, Task, spawn};
 use schema::TransactionRecord;
 use shard::Transactions;
@@ -328,7 +329,7 @@ impl TransactionCoordinator {
     /// Follows the metadata: hosts the partitions that this broker leads. Runs until the sender of `images` is dropped.
     async fn follow(self: Arc<Self>, mut images: watch::Receiver<Arc<ClusterImage>>) {
         loop {
-            let end = images.borrow_and_update().position.offset;
+            let end = take_current(&mut images).position.offset;
             self.runtime.partitions().wait_applied(end).await;
             self.host().await;
             if images.changed().await.is_err() {

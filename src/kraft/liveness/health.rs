@@ -6,6 +6,7 @@ use super::rules::newer_leaders::NewerLeaders;
 use crate::liveness::timings::VERDICT_WAIT_MAX;
 use crate::metadata::{Broker, ClusterImage, Published};
 use crate::peers::LinkFaults;
+use crate::runtime::Watched;
 use crate::types::{BrokerEpoch, BrokerId, Offset};
 use arc_swap::ArcSwap;
 use std::collections::BTreeMap;
@@ -106,7 +107,7 @@ impl PeerHealth {
 
     /// When a connection to this broker broke, unless it has responded since.
     pub fn suspected_since(&self, broker: BrokerId) -> Option<Instant> {
-        self.suspicions.borrow().get(&broker).map(|suspicion| suspicion.since)
+        self.suspicions.current().get(&broker).map(|suspicion| suspicion.since)
     }
 
     /// Subscribes to the suspicions.
@@ -120,7 +121,7 @@ impl PeerHealth {
             let broker = image.brokers.get(id);
             broker.is_some_and(|broker| broker.epoch == epoch && !broker.fenced && !broker.in_controlled_shutdown)
         };
-        let suspicions = self.suspicions.borrow();
+        let suspicions = self.suspicions.current();
         let recent = suspicions.iter().filter(|(_, suspicion)| suspicion.since.elapsed() < VERDICT_WAIT_MAX);
         let open = recent.filter(|(id, suspicion)| is_active(*id, suspicion.epoch) && image.is_a_leader(**id));
         open.map(|(_, suspicion)| suspicion.since + VERDICT_WAIT_MAX).max()

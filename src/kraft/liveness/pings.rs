@@ -22,7 +22,7 @@ use crate::liveness::timings::{
     QUICK_ATTEMPTS, QUICK_PAUSE, SILENCE_MAX, SUSPICIOUS_SILENCE,
 };
 use crate::metadata::Published;
-use crate::runtime::DiskCondition;
+use crate::runtime::{DiskCondition, Watched, take_current};
 use crate::types::{BrokerId, TopicId};
 use crate::wire::api::PING_MESSAGE;
 use futures_util::future::{BoxFuture, join, join_all};
@@ -138,7 +138,7 @@ impl Pinger {
 
     /// Whether the disk of this node is slow, but not stuck.
     pub fn has_slow_disk(&self) -> bool {
-        *self.disk.borrow() == DiskCondition::Slow
+        self.disk.current() == DiskCondition::Slow
     }
 
     /// Returns, once, the broker of the previous controller if that was lost a moment ago.
@@ -157,7 +157,7 @@ impl Pinger {
     }
 
     /// Pings each active controller until another one is elected. Never returns.
-    pub async fn run<T: Send + Sync>(
+    pub async fn run<T: Clone + Send + Sync>(
         self: Arc<Self>,
         liveness: Arc<Liveness>,
         mut active: watch::Receiver<Option<T>>,
@@ -165,7 +165,7 @@ impl Pinger {
     ) {
         let mut current: Option<(Target, Option<OwnedTask>)> = None;
         loop {
-            let target = active.borrow_and_update().as_ref().map(target_of);
+            let target = take_current(&mut active).as_ref().map(target_of);
             if let Some(target) = target
                 && current.as_ref().is_none_or(|(known, _)| *known != target)
             {
@@ -194,7 +194,7 @@ impl Pinger {
         Box::pin(async move {
             let _examining = Examining(&contact);
             let mut images = self.published.subscribe();
-            while !images.borrow_and_update().answers_pings(contact.target.id) {
+            while !take_current(&mut images).answers_pings(contact.target.id) {
                 if images.changed().await.is_err() {
                     return;
                 }

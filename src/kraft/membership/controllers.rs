@@ -10,6 +10,7 @@
 use super::OwnController;
 use super::active_controller::ActiveController;
 use crate::client::{Connection, Connections, Error, Settings};
+use crate::runtime::{Watched, take_current};
 use crate::wire::ErrorCode;
 use futures_util::FutureExt;
 use kafka_protocol::messages::{DescribeClusterRequest, DescribeClusterResponse};
@@ -105,7 +106,7 @@ impl ControllerChannel {
 
     /// The active controller, if it is known.
     pub(super) fn active(&self) -> Option<ActiveController> {
-        self.active.borrow().clone()
+        self.active.current()
     }
 
     /// Subscribes to the active controller.
@@ -142,7 +143,7 @@ impl ControllerChannel {
         let silence = async {
             let mut reports = self.silent.subscribe();
             loop {
-                let report = reports.borrow_and_update().clone().filter(|(_, since)| since.elapsed() < SEARCH_TIME);
+                let report = take_current(&mut reports).filter(|(_, since)| since.elapsed() < SEARCH_TIME);
                 match report {
                     Some((silent, _)) if silent == address => return,
                     // The settings may have another name for it.

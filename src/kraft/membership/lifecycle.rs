@@ -15,6 +15,7 @@ use crate::client::text;
 use crate::metadata::{BUCKET, CLUSTER_FEATURES, IGNORES_CASE, LINK_PROBES, LOG_REPORTS, MIRRORS, RECORD_SELECTION};
 use crate::metadata::{Broker, LEASES, MARKER_BATCHES, Published};
 use crate::runtime::logging::{debug, info, warn};
+use crate::runtime::{Watched, take_current};
 use crate::types::{BrokerEpoch, Offset};
 use crate::wire::extensions::RETAINED_RECORDS_TAG;
 use crate::wire::{ErrorCode, name_of};
@@ -111,8 +112,8 @@ impl Lifecycle {
         let mut reports = self.disk.clone();
         loop {
             controllers.mark_unchanged();
-            let reported = *applied.borrow_and_update();
-            let disk = reports.borrow_and_update().clone();
+            let reported = take_current(&mut applied);
+            let disk = take_current(&mut reports);
             self.desired_state.mark_unchanged();
             let desired = self.desired(&heartbeats, &disk);
             let response = tokio::select! {
@@ -121,7 +122,7 @@ impl Lifecycle {
                 true = async { reports.wait_for(|report| report.condition != disk.condition).await.is_ok() } => continue,
             };
             // The wait has marked the report as seen.
-            if *reports.borrow() != disk {
+            if reports.current() != disk {
                 reports.mark_changed();
             }
             match response.map(|response| state_in(&response)) {
@@ -134,7 +135,7 @@ impl Lifecycle {
                     }
                 }
                 Ok(Err(code)) if code == ErrorCode::StaleBrokerEpoch.code() && self.is_replaced(epoch) => {
-                    if self.contact.borrow().is_some() {
+                    if self.contact.current().is_some() {
                         return Some(join_errors::stale_epoch_error(self.membership.node_id));
                     }
                     // Before the first heartbeat, no session protects a registration from a late request of the previous process.
@@ -159,7 +160,7 @@ impl Lifecycle {
             }
             let next = self.desired(&heartbeats, &disk);
             let is_settled = matches!(
-                (*self.state.borrow(), next),
+                (self.state.current(), next),
                 (BrokerState::Serving, DesiredState::Unfenced) | (BrokerState::Fenced, DesiredState::Fenced)
             );
             let pause = if is_settled { self.membership.heartbeat_interval } else { TRANSITION_INTERVAL };
@@ -180,7 +181,7 @@ impl Lifecycle {
 
     /// The state to ask for in the next heartbeat.
     fn desired(&self, heartbeats: &Heartbeats, disk: &DiskReport) -> DesiredState {
-        let desired = *self.desired_state.borrow();
+        let desired = self.desired_state.current();
         let gives_way = desired == DesiredState::Unfenced && heartbeats.wants_fence(disk, &self.published.image());
         if gives_way { DesiredState::Fenced } else { desired }
     }
@@ -189,7 +190,7 @@ impl Lifecycle {
     /// observer detects that.
     fn is_replaced(&self, epoch: BrokerEpoch) -> bool {
         let registered = self.published.image().brokers.get(&self.membership.node_id).map(|broker| broker.epoch);
-        self.applied.borrow().0 >= epoch.0 && registered != Some(epoch)
+        self.applied.current().0 >= epoch.0 && registered != Some(epoch)
     }
 
     fn set_state(&self, state: BrokerState, desired: DesiredState) {
@@ -299,7 +300,7 @@ impl Lifecycle {
         BrokerHeartbeatRequest::default()
             .with_broker_id(messages::BrokerId(self.membership.node_id.0))
             .with_broker_epoch(epoch.0)
-            .with_current_metadata_offset(self.applied.borrow().0)
+            .with_current_metadata_offset(self.applied.current().0)
             .with_want_fence(desired == DesiredState::Fenced)
             .with_want_shut_down(matches!(desired, DesiredState::Shutdown | DesiredState::ShutdownAfterFailure))
             .with_offline_log_dirs(offline)

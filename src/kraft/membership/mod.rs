@@ -40,6 +40,7 @@ pub use stored_log::StoredLog;
 
 use crate::client::{Connections, Settings};
 use crate::metadata::{ClusterImage, Endpoint, Published, Replay};
+use crate::runtime::Watched;
 use crate::runtime::logging::warn;
 use crate::types::{BrokerEpoch, BrokerId, ClusterId, Offset, OffsetAndEpoch};
 use crate::wire::replica_logs::{RetainedRecords, RetainedTopics};
@@ -306,7 +307,7 @@ impl ClusterMembership {
 
     /// The time since a controller has accepted a heartbeat; `None` if none has since the start.
     pub fn time_since_heartbeat(&self) -> Option<Duration> {
-        self.0.contact.borrow().map(|at| at.elapsed())
+        self.0.contact.current().map(|at| at.elapsed())
     }
 
     /// Whether a controller has accepted the last heartbeat that was due.
@@ -332,7 +333,7 @@ impl ClusterMembership {
             reached = state.wait_for(|state| is_wanted(*state)) => reached.is_ok(),
         };
         if is_reached {
-            return self.0.failure.borrow().clone().map_or(Ok(()), Err);
+            return self.0.failure.current().map_or(Ok(()), Err);
         }
         // A task that fails closes the channel first, and reports the reason afterwards.
         Err(timeout(SHUTDOWN_TIMEOUT, self.failed()).await.unwrap_or_else(|_| "the heartbeats have ended".into()))
@@ -382,17 +383,17 @@ impl ClusterMembership {
 
     /// The offset after the last applied record of the metadata log.
     pub fn metadata_end(&self) -> Offset {
-        Offset(self.0.applied.borrow().0 + 1)
+        Offset(self.0.applied.current().0 + 1)
     }
 
     /// The state in which the controllers see this broker.
     pub fn state(&self) -> BrokerState {
-        *self.0.state.borrow()
+        self.0.state.current()
     }
 
     /// The epoch of this registration.
     pub fn epoch(&self) -> BrokerEpoch {
-        self.0.epoch.borrow().expect("`join` returns after the registration")
+        self.0.epoch.current().expect("`join` returns after the registration")
     }
 
     /// The epoch with which the next process proves that nothing was lost, if this one stops cleanly. A broker that serves alone only has

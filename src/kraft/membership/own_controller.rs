@@ -4,6 +4,7 @@
 use super::active_controller::ActiveController;
 use crate::client::Connect;
 use crate::metadata::Published;
+use crate::runtime::{Watched, take_current};
 use crate::types::Offset;
 use std::fmt;
 use std::sync::Arc;
@@ -34,10 +35,10 @@ impl OwnController {
     /// Reports the offset of the last applied record.
     pub(super) fn follow(&self) -> (watch::Receiver<Offset>, AbortHandle) {
         let mut images = self.published.subscribe();
-        let (applied, seen) = watch::channel(images.borrow().position.offset.plus(-1));
+        let (applied, seen) = watch::channel(images.current().position.offset.plus(-1));
         let task = crate::runtime::spawn(async move {
             while images.changed().await.is_ok() {
-                applied.send_replace(images.borrow_and_update().position.offset.plus(-1));
+                applied.send_replace(take_current(&mut images).position.offset.plus(-1));
             }
         });
         (seen, task.abort_handle())

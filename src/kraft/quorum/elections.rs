@@ -16,6 +16,7 @@
 use super::engine::{Membership, Vote, vote_for};
 use super::node::{Node, is_majority, is_voter};
 use super::peers::messages::{Request, Status};
+use crate::runtime::take_current;
 use futures_util::StreamExt;
 use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
@@ -40,7 +41,7 @@ impl Node {
         let mut changes = self.raft.server_metrics();
         let (mut previous, mut failed_elections) = (self.vote(), 0);
         loop {
-            let vote = changes.borrow_and_update().vote;
+            let vote = take_current(&mut changes).vote;
             if std::mem::replace(&mut previous, vote) != vote {
                 failed_elections = if vote.committed { 0 } else { failed_elections + 1 };
                 *self.role.elected_at.lock() = self.has_won(vote).then(Instant::now);

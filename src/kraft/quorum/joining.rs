@@ -11,8 +11,8 @@ use super::node::Node;
 use super::peers::discovery::{NO_FOUNDER, SILENT_BOOTSTRAP, Waiting, ask_all, check_node_id};
 use super::peers::messages::{Joined, Request, Status};
 use super::settings::FailureKind;
-use crate::runtime::Clock;
 use crate::runtime::logging::{info, warn};
+use crate::runtime::{Clock, Watched};
 use crate::storage::LogOrigin;
 use crate::types::BrokerId;
 use futures_util::StreamExt;
@@ -56,7 +56,7 @@ impl Node {
         };
         let Some(leader) = found.filter(|_| !self.is_active()) else { return self.is_active() };
         let has_log = self.peers.log.state().last.is_some();
-        let wants_vote = settings.joins_as_voter && !*self.role.has_joined.borrow();
+        let wants_vote = settings.joins_as_voter && !self.role.has_joined.current();
         let stored = self.members().membership().get_node(&self.id).map(|stored| stored.directory_id);
         let was_member = Some(stored == Some(self.voter.directory_id));
         let request =

@@ -12,6 +12,7 @@ use super::peers::network::Peers;
 use super::store::committed_log::CommittedLog;
 use super::supervision::Failure;
 use crate::metadata::Published;
+use crate::runtime::Watched;
 use crate::runtime::logging::{info, warn};
 use crate::storage::MetadataSnapshots;
 use crate::types::{BrokerId, LeaderEpoch, Offset};
@@ -112,12 +113,12 @@ pub(super) fn is_voter(members: &Membership, id: u64) -> bool {
 
 impl Node {
     pub(super) fn vote(&self) -> Vote {
-        self.raft.server_metrics().borrow().vote
+        self.raft.server_metrics().peek(|metrics| metrics.vote)
     }
 
     /// The newest members in the log, committed or not.
     pub(super) fn members(&self) -> Arc<StoredMembership> {
-        self.raft.server_metrics().borrow().membership_config.clone()
+        self.raft.server_metrics().peek(|metrics| metrics.membership_config.clone())
     }
 
     /// Whether this node is a voter. After the loss of a disk, the log may name an earlier directory with the same node id.
@@ -195,7 +196,7 @@ impl Node {
     /// Notifies the subscribers if the active controller has changed.
     pub(super) fn publish_leader(&self) {
         let leader = self.leader();
-        if *self.role.leader.borrow() == leader {
+        if self.role.leader.current() == leader {
             return;
         }
         match &leader {

@@ -12,7 +12,7 @@ use super::settings::PeerSettings;
 use super::store::files::open_files;
 use super::store::json_log;
 use super::supervision::Failure;
-use crate::runtime::{timeout_at, with_awaited_syncs};
+use crate::runtime::{Watched, timeout_at, with_awaited_syncs};
 use futures_util::future::join4;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -169,6 +169,6 @@ async fn end_of(raft: &Raft) -> String {
     // These change far less often than all metrics.
     let mut changes = raft.server_metrics();
     while changes.changed().await.is_ok() {}
-    let ended = raft.metrics().borrow().running_state.clone();
+    let ended = raft.metrics().current().running_state;
     ended.err().map_or_else(|| "openraft ended".into(), |reason| reason.to_string())
 }

@@ -4,6 +4,7 @@
 //! * only the first failure is kept, and none after [`Failure::expect_end`];
 //! * each part that must live as long as openraft has a [`Lifeline`], because openraft continues after a panic in its state machine.
 
+use crate::runtime::Watched;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::watch;
@@ -39,7 +40,7 @@ impl Failure {
     }
 
     pub(super) fn has_failed(&self) -> bool {
-        self.reason.borrow().is_some()
+        self.reason.current().is_some()
     }
 
     /// Waits for the first failure.

@@ -13,7 +13,7 @@ use super::store::state_machine::StateMachine;
 use super::supervision::Failure;
 use super::*;
 use crate::metadata::records::{ConfigRecord, RemoveTopicRecord, TopicRecord, resource_type};
-use crate::runtime::{self, DiskWatcher};
+use crate::runtime::{self, DiskWatcher, take_current};
 use crate::types::{OffsetAndEpoch, TopicId, TopicName};
 use openraft::AnyError;
 use openraft::testing::{StoreBuilder, Suite};
@@ -119,7 +119,7 @@ async fn a_change_is_published_before_its_proposal_is_answered() {
     let end = propose(&quorum, vec![topic(1)]).await.unwrap();
     assert_eq!(quorum.image().position.offset, end);
     assert!(images.has_changed().unwrap());
-    assert_eq!(images.borrow_and_update().position.offset, end);
+    assert_eq!(take_current(&mut images).position.offset, end);
 }
 
 #[tokio::test]

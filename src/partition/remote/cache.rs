@@ -10,7 +10,7 @@ use super::folder::Folder;
 use super::manifest::{PART_BYTES, Part};
 use super::throttle::Throttle;
 use crate::config::BrokerConfig;
-use crate::runtime::{Disk, on_blocking_pool};
+use crate::runtime::{Disk, Watched, on_blocking_pool};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::io;
@@ -129,7 +129,7 @@ impl Cache {
     }
 
     fn limits(&self) -> (usize, u64) {
-        let bytes_max = self.config.borrow().tier.cache_bytes;
+        let bytes_max = self.config.current().tier.cache_bytes;
         (PARTS_MAX.max((bytes_max / (PART_BYTES / 2)) as usize), bytes_max)
     }
 
@@ -176,9 +176,9 @@ impl Cache {
     }
 
     async fn download(&self, folder: &Folder, part: &Part) -> Result<CachedPart, Error> {
-        self.throttle.admit(part.bytes, || self.config.borrow().tier_limits().download_bytes_per_second).await;
+        self.throttle.admit(part.bytes, || self.config.current().tier_limits().download_bytes_per_second).await;
         let _memory = self.memory.acquire_many(part.bytes.min(DOWNLOAD_BYTES_MAX) as u32).await;
-        let config = self.config.borrow().clone();
+        let config = self.config.current();
         let directory = config.data_dir.clone();
         let free_bytes = on_blocking_pool(move || Disk::system().space(&directory)).await?.free_bytes;
         let spare_bytes = free_bytes.saturating_sub(config.storage.reserve_bytes);

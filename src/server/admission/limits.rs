@@ -5,6 +5,7 @@
 //! Source: `kafka.network.ConnectionQuotas`.
 
 use crate::config::BrokerConfig;
+use crate::runtime::Watched;
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -52,7 +53,7 @@ impl Limits {
 
     /// Reserves a connection, unless the overall limit is reached.
     pub(super) fn try_reserve(&self) -> Option<Reservation> {
-        let max = self.config.borrow().network.connections_max;
+        let max = self.config.current().network.connections_max;
         let is_taken = self.open.send_if_modified(|open| {
             let is_free = *open < max;
             *open += u32::from(is_free);
@@ -82,7 +83,7 @@ impl Limits {
     /// How long a new connection must wait for the rate; `None` if too many wait already. Those of one second may come at once.
     pub(super) fn pace(&self) -> Option<Duration> {
         const SECOND: Duration = Duration::from_secs(1);
-        let rate = self.config.borrow().network.connections_per_second_max;
+        let rate = self.config.current().network.connections_per_second_max;
         if rate == i32::MAX.unsigned_abs() {
             return Some(Duration::ZERO);
         }
@@ -96,7 +97,7 @@ impl Limits {
 
     /// The number of connections that an address may have.
     pub(super) fn address_max(&self, address: IpAddr) -> u32 {
-        let network = &self.config.borrow().network;
+        let network = &self.config.current().network;
         network.connections_per_address_overrides.get(&address).copied().unwrap_or(network.connections_per_address_max)
     }
 

@@ -10,7 +10,7 @@ use crate::client::{Cluster, Error};
 use crate::config::{MirrorConfig, MirrorState, Mirrored};
 use crate::metadata::MirrorNotes;
 use crate::runtime::logging::{error, info, warn};
-use crate::runtime::on_blocking_pool;
+use crate::runtime::{Watched, on_blocking_pool};
 use crate::types::{TimestampMs, TopicId, TopicPartition};
 use crate::wire::ErrorCode;
 use parking_lot::Mutex;
@@ -141,7 +141,7 @@ impl Link {
     /// The source, unless the last request for its metadata has failed.
     pub(super) fn reachable_source(&self) -> Option<Arc<Source>> {
         let has_failed = self.state.lock().problems.contains_key(&Duty::Source);
-        self.source.borrow().clone().filter(|_| !has_failed)
+        self.source.current().filter(|_| !has_failed)
     }
 
     /// Waits for the mirror's interval, or a short time if a command asks for the next round.
@@ -161,7 +161,7 @@ impl Link {
     }
 
     pub(super) fn may_create(&self, name: &str) -> bool {
-        let is_selected = match &*self.source.borrow() {
+        let is_selected = match self.source.current() {
             Some(source) => source.image.topics.contains_key(name),
             None => self.config.selects_topic(name),
         };
@@ -221,7 +221,7 @@ impl Link {
 
     async fn read_source(&self) -> Result<(), Problem> {
         let local = self.local.membership.image();
-        let known = self.source.borrow().clone();
+        let known = self.source.current();
         let read = async {
             // The file may have a new password.
             let config = self.config.clone();

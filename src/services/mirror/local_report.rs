@@ -6,6 +6,7 @@ use super::plan::milliseconds;
 use super::report::{GroupReport, MirrorReport, TopicReport, TopicState};
 use super::source_health;
 use crate::config::MirrorState;
+use crate::runtime::Watched;
 use crate::types::TopicName;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -34,7 +35,7 @@ pub(super) fn build(local: &LocalCluster, links: &[Arc<Link>], fresh_since: Opti
 
 fn configured(link: &Link, local_topics: &[LocalTopic], fresh_since: Option<Instant>) -> MirrorReport {
     let now = link.local.now();
-    let source = link.source.borrow().clone();
+    let source = link.source.current();
     let image = link.local.membership.image();
     let notes = image.mirror(&link.config.name);
     let has_ended = notes.has_ended();
@@ -118,7 +119,7 @@ fn configured(link: &Link, local_topics: &[LocalTopic], fresh_since: Option<Inst
 
 /// The groups, and the age of their last comparison if that was complete.
 fn groups(link: &Link, fresh_since: Option<Instant>) -> (Vec<GroupReport>, Option<i64>) {
-    let Some(last) = link.groups.borrow().clone() else { return (Vec::new(), None) };
+    let Some(last) = link.groups.current() else { return (Vec::new(), None) };
     let is_overdue = last.ended.elapsed() > link.config.interval + (last.ended - last.began) + GROUPS_DELAY_MAX;
     if is_overdue || Some(last.began) < fresh_since || last.coordinator_epochs != link.local.coordinator_epochs() {
         return (last.reports.iter().map(GroupReport::outdated).collect(), None);

@@ -43,7 +43,7 @@ pub use local::LocalCluster;
 pub use source::client_settings;
 
 use crate::config::MirrorConfig;
-use crate::runtime::Task;
+use crate::runtime::{Task, Watched};
 use link::Link;
 use query::{Query, Reply};
 use report::{MirrorReport, TopicReport};
@@ -108,7 +108,7 @@ impl Mirrors {
     pub async fn wait_for_topics(&self) {
         let is_pending = |topic: &TopicReport| topic.lag().is_none() && topic.cause().is_none();
         let is_starting = |link: &Arc<Link>| {
-            link.source.borrow().is_none() || self.reports().iter().flat_map(|report| &report.topics).any(is_pending)
+            link.source.current().is_none() || self.reports().iter().flat_map(|report| &report.topics).any(is_pending)
         };
         let deadline = Instant::now() + START_TIME_MAX;
         while self.links.iter().any(is_starting) && Instant::now() < deadline {

@@ -20,7 +20,7 @@ pub(super) async fn abort_transactions(local: Arc<LocalCluster>) {
     let mut applied = local.partitions.subscribe_applied();
     let mut cursor = TopicCursor::default();
     loop {
-        applied.borrow_and_update();
+        applied.mark_unchanged();
         let mut has_failed = false;
         for topic in local.partitions.changed_topics(&mut cursor).topics {
             let mirrored = topic.online_partitions().next().and_then(|partition| partition.config().mirrored.clone());

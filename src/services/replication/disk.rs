@@ -8,7 +8,7 @@ use super::{Replication, key};
 use crate::kraft::membership::{DiskReport, IsrExit};
 use crate::partition::LogHealth;
 use crate::runtime::logging::warn;
-use crate::runtime::on_blocking_pool;
+use crate::runtime::{on_blocking_pool, take_current};
 use crate::types::{LeaderEpoch, PartitionIndex};
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -55,7 +55,7 @@ impl Replication {
         let mut conditions = self.partitions.disk().subscribe_condition();
         conditions.mark_changed();
         while conditions.changed().await.is_ok() {
-            let condition = *conditions.borrow_and_update();
+            let condition = take_current(&mut conditions);
             self.member.report_disk(|report| report.condition = condition);
         }
     }

@@ -18,6 +18,7 @@ use crate::client::{Connection, Error, check};
 use crate::kraft::membership::RepeatedErrors;
 use crate::partition::{FetchState, HostedTopic, Partition, TopicCursor};
 use crate::recovery::query::Query;
+use crate::runtime::Watched;
 use crate::runtime::logging::{debug, warn};
 use crate::types::{LeaderEpoch, Offset, PartitionIndex, TimestampMs};
 use crate::wire::ErrorCode;
@@ -102,7 +103,7 @@ impl Fetcher {
         let mut connection = None;
         loop {
             if self.is_stale || applied.has_changed().unwrap_or(true) {
-                applied.borrow_and_update();
+                applied.mark_unchanged();
                 self.find_partitions();
             }
             if self.partitions.is_empty() {
@@ -177,7 +178,7 @@ impl Fetcher {
         self.throttle();
         self.check_log_starts();
         self.end_due_delays();
-        let applied_end = *applied.borrow();
+        let applied_end = applied.current();
         self.delay_empty_logs(applied_end);
         let uncompared = self.uncompared_logs();
         if !uncompared.is_empty() {

@@ -5,6 +5,7 @@ use crate::kraft::membership::{ControllerUnavailable, RepeatedErrors};
 use crate::metadata::ClusterImage;
 use crate::partition::{IsrChange, IsrChangeResult, IsrCriteria, Partition};
 use crate::runtime::logging::{debug, info, warn};
+use crate::runtime::take_current;
 use crate::types::{PartitionIndex, TopicId, TopicPartition};
 use crate::wire::{ErrorCode, name_of};
 use kafka_protocol::error::ParseResponseErrorCode;
@@ -24,13 +25,13 @@ impl Replication {
     /// Maintains the ISRs of the partitions led here until the broker stops.
     pub(super) async fn keep_in_sync(self: Arc<Self>) {
         let mut images = self.member.subscribe();
-        self.partitions.set_isr_criteria(criteria(&images.borrow_and_update(), self.cluster.replicas.lag_max));
+        self.partitions.set_isr_criteria(criteria(take_current(&mut images).as_ref(), self.cluster.replicas.lag_max));
         tokio::join!(self.follow_brokers(images), self.propose_changes());
     }
 
     async fn follow_brokers(&self, mut images: watch::Receiver<Arc<ClusterImage>>) {
         while images.changed().await.is_ok() {
-            let image = images.borrow_and_update().clone();
+            let image = take_current(&mut images);
             self.partitions.set_isr_criteria(criteria(&image, self.cluster.replicas.lag_max));
         }
     }

@@ -133,7 +133,7 @@ impl Replication {
         let mut applied = self.partitions.subscribe_applied();
         let (mut fetchers, mut cursor) = (Fetchers::default(), TopicCursor::default());
         loop {
-            applied.borrow_and_update();
+            applied.mark_unchanged();
             for id in self.needed_fetchers(&mut cursor) {
                 let begin = || crate::runtime::spawn(Fetcher::new(self.clone(), id).run());
                 fetchers.0.entry(id).or_insert_with(begin);

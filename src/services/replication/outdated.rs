@@ -9,8 +9,8 @@ use super::Replication;
 use crate::kraft::liveness::NewerLeaders;
 use crate::kraft::membership::{BrokerState, ClusterMembership};
 use crate::partition::PartitionManager;
-use crate::runtime::DiskCondition;
 use crate::runtime::logging::{debug, info, warn};
+use crate::runtime::{DiskCondition, Watched};
 use crate::types::{Offset, TopicPartition};
 use futures_util::StreamExt;
 use std::sync::Arc;
@@ -29,7 +29,7 @@ pub fn await_confirmation(
     member: &ClusterMembership,
     partitions: &Arc<PartitionManager>,
 ) -> impl Future<Output = ()> + Send + use<> {
-    if member.state() == BrokerState::Alone || partitions.subscribe_applied().borrow().0 <= member.epoch().0 {
+    if member.state() == BrokerState::Alone || partitions.subscribe_applied().current().0 <= member.epoch().0 {
         partitions.distrust_metadata();
     }
     let member = member.clone();

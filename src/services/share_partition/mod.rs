@@ -33,7 +33,7 @@ use crate::coordinator::share::{ShareKey, StateStore};
 use crate::kraft::controller::Membership;
 use crate::metadata::{ClusterImage, SHARE_VERSION, SHARE_VERSION_DEAD_LETTERS};
 use crate::partition::{Partition, PartitionManager, ReadError};
-use crate::runtime::{BlockingPermits, Clock, Task};
+use crate::runtime::{BlockingPermits, Clock, Task, take_current};
 use crate::types::{GroupId, Offset, TopicPartition};
 use crate::wire::share_status::{ShareStatus, ShareTotals};
 use batch_cache::BatchCache;
@@ -263,7 +263,7 @@ impl SharePartitions {
     async fn follow(self: Arc<Self>, mut images: watch::Receiver<Arc<ClusterImage>>) {
         let _stop = self.stopped.clone().drop_guard();
         loop {
-            let end = images.borrow_and_update().position.offset;
+            let end = take_current(&mut images).position.offset;
             self.cx.partitions.wait_applied(end).await;
             let image = self.cx.membership.image();
             self.groups.lock().retain(|id, group| {

@@ -11,8 +11,8 @@ use crate::kraft::controller::Membership;
 use crate::kraft::membership::BrokerState;
 use crate::partition::{Bound, Partition, PartitionManager, Replica};
 use crate::remote::{Cache, Cut, Store, Throttle};
-use crate::runtime::Clock;
 use crate::runtime::logging::warn;
+use crate::runtime::{Clock, Watched};
 use crate::types::{
     BrokerId, LeaderEpoch, Offset, PartitionIndex, TRANSACTIONS_TOPIC, TimestampMs, TopicId, TopicName,
 };
@@ -178,7 +178,7 @@ impl Context {
     }
 
     pub(super) fn access(&self) -> Access {
-        *self.access.borrow()
+        self.access.current()
     }
 
     pub(super) fn tick(&self) -> Duration {
@@ -187,7 +187,7 @@ impl Context {
 
     /// A number that changes with each interval. It follows the wall clock, so that all brokers back up at about the same moment.
     pub(super) fn round(&self) -> i64 {
-        self.interval_at(self.now()) + *self.flushes.borrow()
+        self.interval_at(self.now()) + self.flushes.current()
     }
 
     pub(super) fn interval_at(&self, time: TimestampMs) -> i64 {

@@ -8,7 +8,7 @@ use super::history::Kind;
 use super::{portable, query};
 use crate::metadata::{ControlRecord, SnapshotWriter};
 use crate::remote::{Backup, ClusterRecord, Condition, Folder, intact};
-use crate::runtime::on_blocking_pool;
+use crate::runtime::{Watched, on_blocking_pool};
 use crate::types::{BrokerId, LeaderEpoch, Offset, TimestampMs, TopicId};
 use bytes::Bytes;
 use std::collections::HashSet;
@@ -42,7 +42,7 @@ impl Custodian {
             return true;
         }
         self.seen = Some((position, crc));
-        cx.cut.borrow().as_ref().is_some_and(|(_, cut)| Some(cut.at) != self.seen_cut)
+        cx.cut.peek(|cut| cut.as_ref().map(|(_, cut)| cut.at)).is_some_and(|at| Some(at) != self.seen_cut)
     }
 
     /// Brings the next `cluster.json` up to date.
@@ -80,7 +80,7 @@ impl Custodian {
 
     async fn back_up(&mut self, cx: &Context, record: &mut ClusterRecord) -> Result<(), Failure> {
         // The metadata must be at least as new.
-        let cut = cx.cut.borrow().clone();
+        let cut = cx.cut.current();
         self.seen_cut = cut.as_ref().map(|(_, cut)| cut.at);
         let (bytes, mut backup) = snapshot(cx).await;
         backup.generation = record.generation;

@@ -15,7 +15,7 @@ use super::query::{self, Query, Reply};
 use super::removals::Removals;
 use crate::remote::{self, ClusterRecord, Condition, Folder};
 use crate::runtime::logging::{info, warn};
-use crate::runtime::on_blocking_pool;
+use crate::runtime::{on_blocking_pool, take_current};
 use crate::types::{BrokerId, TimestampMs, TopicId};
 use futures_util::future::{join_all, select};
 use parking_lot::Mutex;
@@ -72,7 +72,7 @@ impl Ownership {
         let mut failing_since: Option<Instant> = None;
         loop {
             let mut custodian = self.custodian.lock().await;
-            let flush_count = *flushes.borrow_and_update();
+            let flush_count = take_current(&mut flushes);
             let is_flushed = std::mem::replace(&mut seen_flushes, flush_count) != flush_count;
             let mut pause_max = RETRY_PAUSE_MAX.min(cx.config.interval);
             if renewed_at.is_none_or(|at| self.is_due(at))

@@ -8,8 +8,8 @@ use super::records::{self, Records};
 use super::world::{BLOCKING_DELAY_MAX, NODES, SOURCE, TIMEOUT, World};
 use crate::Broker;
 use crate::config::{BrokerConfig, Flags, MirrorConfig};
-use crate::runtime::Disk;
 use crate::runtime::simulation::InProcess;
+use crate::runtime::{Disk, Watched};
 use crate::storage;
 use crate::types::{BrokerId, ClusterId, TimestampMs};
 use std::collections::BTreeMap;
@@ -336,7 +336,7 @@ impl Life {
         applied.mark_changed();
         while applied.changed().await.is_ok() {
             let Some(partition) = self.process.partition() else { continue };
-            let (offset, leadership) = (*applied.borrow(), partition.leadership());
+            let (offset, leadership) = (applied.current(), partition.leadership());
             self.world.record(format_args!(
                 "node {id} applied {offset}: leader {:?}, ISR {:?}",
                 leadership.leader, leadership.isr

@@ -6,6 +6,7 @@ use super::plan::Plan;
 use super::process::Process;
 use crate::kraft::quorum::Quorum;
 use crate::runtime::simulation::{PlantedFault, Simulation};
+use crate::runtime::take_current;
 use crate::types::BrokerId;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
@@ -123,7 +124,7 @@ impl World {
     async fn check_quorum(self: Arc<Self>, quorum: Quorum) {
         let (mut images, mut leaders) = (quorum.subscribe(), quorum.subscribe_leader());
         loop {
-            let image = images.borrow_and_update().clone();
+            let image = take_current(&mut images);
             self.ledger.lock().check_image(&image);
             if let Some(leader) = quorum.leader() {
                 self.ledger.lock().check_only_leader("quorum", leader.epoch, leader.id);

@@ -17,6 +17,7 @@ use crate::liveness::{
 };
 use crate::metadata::{Broker, ClusterImage, Endpoint};
 use crate::runtime::logging::warn;
+use crate::runtime::take_current;
 use crate::types::BrokerId;
 use kafka_protocol::messages::{BrokerHeartbeatRequest, BrokerRegistrationRequest};
 use parking_lot::Mutex;
@@ -182,7 +183,7 @@ impl Controller {
             let mut examinations = Examinations::by_probes(format!("controller-{}", self.config_rules.local));
             let mut active_in = None;
             loop {
-                let leads = leaders.borrow_and_update().as_ref().is_some_and(|one| one.id == self.config_rules.local);
+                let leads = take_current(&mut leaders).as_ref().is_some_and(|one| one.id == self.config_rules.local);
                 let next = if self.quorum.is_active() {
                     let epoch = Some(self.image().position.epoch);
                     if std::mem::replace(&mut active_in, epoch) != epoch {

@@ -7,6 +7,7 @@ use super::Prober;
 use crate::liveness::Silence;
 use crate::liveness::timings::{FENCED_SILENCE, VERDICT_WAIT_MAX};
 use crate::metadata::ClusterImage;
+use crate::runtime::take_current;
 use crate::types::BrokerId;
 use futures_util::future::join_all;
 use std::collections::BTreeMap;
@@ -33,7 +34,7 @@ impl Prober {
         let mut suspicions = self.health.subscribe();
         let mut checked = BTreeMap::new();
         while suspicions.changed().await.is_ok() {
-            let current = suspicions.borrow_and_update().clone();
+            let current = take_current(&mut suspicions);
             let new = current.iter().filter(|(id, suspicion)| checked.get(*id) != Some(*suspicion));
             let checks: Vec<_> = new.map(|(id, _)| self.clear_if_alive(*id)).collect();
             join_all(checks).await;
@@ -50,9 +51,9 @@ impl Prober {
     async fn report_silent(&self) {
         let local = self.member.membership().node_id;
         let mut images = self.member.subscribe();
-        let mut active = active_brokers(&images.borrow_and_update());
+        let mut active = active_brokers(take_current(&mut images).as_ref());
         while images.changed().await.is_ok() {
-            let image = images.borrow_and_update().clone();
+            let image = take_current(&mut images);
             let mut fenced = std::mem::replace(&mut active, active_brokers(&image));
             fenced.retain(|id| image.brokers.get(id).is_some_and(|now| now.fenced && !now.in_controlled_shutdown));
             let position = image.position.offset;

@@ -7,6 +7,7 @@
 //!   the original. The first leader of a cluster that has moved removes them ([`Addresses::relocated`]).
 
 use crate::quorum::engine::{Membership, StoredMembership, Voter, node_id};
+use crate::runtime::Watched;
 use crate::types::BrokerId;
 use openraft::metrics::RaftServerMetrics;
 use parking_lot::Mutex;
@@ -112,7 +113,7 @@ impl Addresses {
     }
 
     fn members(&self) -> Arc<StoredMembership> {
-        self.metrics.get().map(|metrics| metrics.borrow().membership_config.clone()).unwrap_or_default()
+        self.metrics.get().map(|metrics| metrics.peek(|metrics| metrics.membership_config.clone())).unwrap_or_default()
     }
 
     fn stored<'a>(&self, members: &'a Membership, id: u64) -> Option<&'a Voter> {

@@ -4,7 +4,7 @@
 //! be idle, and then nothing else would show that the next decision cannot be written.
 
 use crate::quorum::Quorum;
-use crate::runtime::DiskCondition;
+use crate::runtime::{DiskCondition, Watched};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -22,7 +22,7 @@ impl Quorum {
             self.on_own_thread(|node| async move { node.transfer_leadership().await }).await;
             let recovery = conditions.wait_for(|condition| *condition != DiskCondition::Stuck);
             drop(timeout(RETRY_PAUSE, recovery).await);
-            has_stuck_disk.store(*conditions.borrow() == DiskCondition::Stuck, Ordering::Relaxed);
+            has_stuck_disk.store(conditions.current() == DiskCondition::Stuck, Ordering::Relaxed);
         }
     }
 }

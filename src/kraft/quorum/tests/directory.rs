@@ -1,6 +1,7 @@
 //! The directory of a quorum: with snapshots, after damage, and that of another node or version.
 
 use super::*;
+use crate::runtime::Watched;
 
 #[tokio::test]
 async fn snapshots_limit_the_log_and_a_restart_begins_with_the_newest_one() {
@@ -11,7 +12,7 @@ async fn snapshots_limit_the_log_and_a_restart_begins_with_the_newest_one() {
         assert_eq!(names(&quorum), created);
         let metrics = quorum.0.node.raft.metrics();
         let entries = || {
-            let metrics = metrics.borrow();
+            let metrics = metrics.current();
             metrics.last_log_index.unwrap() - metrics.purged.map_or(0, |purged| purged.index)
         };
         // A snapshot is written while proposals continue, and only a further entry triggers the next one.
@@ -42,7 +43,7 @@ async fn a_few_large_entries_trigger_a_snapshot_too() {
     let mut metrics = quorum.0.node.raft.metrics();
     for round in 1..=3 {
         propose(&quorum, large(round)).await.unwrap();
-        let purged = metrics.borrow().purged;
+        let purged = metrics.peek(|metrics| metrics.purged);
         propose(&quorum, large(round)).await.unwrap();
         let shortened = metrics.wait_for(|metrics| metrics.purged > purged);
         tokio::time::timeout(Duration::from_secs(10), shortened).await.unwrap().unwrap();

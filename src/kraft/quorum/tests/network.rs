@@ -1,6 +1,7 @@
 //! Controllers on the test's thread and clock, which reach each other by address.
 
 use super::*;
+use crate::runtime::Watched;
 use std::collections::{BTreeMap, BTreeSet};
 use tokio::time::sleep;
 
@@ -144,7 +145,7 @@ impl Network {
             let stored = |name: &str| members.membership().get_node(&(id_of(name).0 as u64)).map(Voter::address);
             let is_settled = |name: &&str| {
                 let joined = self.node(name);
-                stored(name) == Some(address(name)) && *joined.0.node.role.has_joined.borrow()
+                stored(name) == Some(address(name)) && joined.0.node.role.has_joined.current()
             };
             names.iter().all(is_settled)
         };

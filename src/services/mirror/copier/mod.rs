@@ -18,7 +18,7 @@ use crate::client::Connection;
 use crate::config::MirrorState;
 use crate::replication::Key;
 use crate::runtime::logging::warn;
-use crate::runtime::on_blocking_pool;
+use crate::runtime::{Watched, on_blocking_pool};
 use crate::types::{TimestampMs, TopicId, TopicPartition};
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
@@ -108,7 +108,7 @@ impl Copier {
 
     /// Finds the partitions to copy, and their leaders at the source.
     fn assign(&mut self) {
-        self.source.clone_from(&self.link.source.borrow());
+        self.source = self.link.source.current();
         let hosted = Arc::clone(&self.link.local.partitions.hosted());
         let now = self.link.local.now();
         let mut before = std::mem::take(&mut self.copies);

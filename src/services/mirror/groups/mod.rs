@@ -16,6 +16,7 @@ use super::{source_health, status};
 use crate::client::admin::Commits;
 use crate::client::{Error, Partition};
 use crate::config::MirrorState;
+use crate::runtime::Watched;
 use crate::types::GroupId;
 use futures_util::future::join_all;
 use offsets::Comparison;
@@ -58,7 +59,7 @@ pub(super) async fn run(link: Arc<Link>) {
         link.pause(&link.needs_groups).await;
         let began = Instant::now();
         let coordinator_epochs = link.local.coordinator_epochs();
-        let earlier = link.groups.borrow().clone();
+        let earlier = link.groups.current();
         let mut reports = Vec::from_iter(earlier.iter().flat_map(|all| &all.reports).map(GroupReport::outdated));
         let result = Box::pin(compare_all(&link, &mut histories, &mut reports)).await;
         let is_complete = result == Ok(true);

@@ -4,6 +4,7 @@ use super::{Led, Progress, Step, Uploaded};
 use crate::coordinator::transaction::HOLD_MAX;
 use crate::metadata::ClusterImage;
 use crate::remote::{Condition, Cut, Ends};
+use crate::runtime::Watched;
 use crate::tier::context::{Context, Key, Work};
 use crate::tier::failure::Failure;
 use crate::tier::history::Kind;
@@ -202,7 +203,7 @@ impl Rounds {
         cut.ends.iter().for_each(|((id, _), led)| ends.entry(*id).or_default().push((led.start, led.end)));
         let (store, bytes) = (&self.cx.store, Cut::encode(&ends));
         let crc = crc32c::crc32c(&bytes);
-        let earlier = self.cx.cut.borrow().clone().map(|(_, earlier)| earlier.key);
+        let earlier = self.cx.cut.current().map(|(_, earlier)| earlier.key);
         let key = match earlier.filter(|key| Kind::Cut.parse(key).is_some_and(|found| found.crc32c == crc)) {
             Some(key) if store.get(&key).await?.is_some_and(|(found, _)| found == bytes) => key,
             Some(_) | None => {

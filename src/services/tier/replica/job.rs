@@ -4,6 +4,7 @@ use super::scan::RunningSweep;
 use super::session::{CHECK_ROUNDS, Occasion, Session};
 use crate::config::Tiering;
 use crate::remote::{Condition, Folder, Manifest};
+use crate::runtime::Watched;
 use crate::runtime::logging::warn;
 use crate::tier::context::Compared;
 use crate::tier::failure::Failure;
@@ -157,7 +158,7 @@ impl Session {
 
     /// Notices a manifest that somebody has deleted or replaced, even if nothing is uploaded.
     async fn check_manifest(&mut self) -> Result<(), Failure> {
-        let now = (*self.cx.flushes.borrow(), self.cx.round());
+        let now = (self.cx.flushes.current(), self.cx.round());
         if now.0 != self.checked.0 || now.1.abs_diff(self.checked.1) >= CHECK_ROUNDS {
             if let Some((own, _)) = self.claimed.take() {
                 let found = self.folder().manifest().await?.filter(|(found, _)| *found == *own);

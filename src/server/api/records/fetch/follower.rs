@@ -10,6 +10,7 @@ use super::wait::read_enough;
 use crate::api::{Call, Services};
 use crate::context::fetch_sessions::Context;
 use crate::partition::Partition;
+use crate::runtime::Watched;
 use crate::types::{BrokerId, LeaderEpoch};
 use crate::wire::ErrorCode;
 use std::sync::Arc;
@@ -68,14 +69,14 @@ fn unknown_epochs(context: &Context, found: &[FetchedPartition]) -> Vec<(Arc<Par
 async fn wait_for_epochs(services: &Services, ahead: &[(Arc<Partition>, LeaderEpoch)], deadline: Instant) -> bool {
     let mut applied = services.partitions.subscribe_applied();
     let stalled_at = &services.sessions.metadata_stalled_at;
-    if stalled_at.load(Ordering::Relaxed) == applied.borrow().0 {
+    if stalled_at.load(Ordering::Relaxed) == applied.current().0 {
         return false;
     }
     let has_epochs = || ahead.iter().all(|(partition, epoch)| partition.leadership().epoch >= *epoch);
     let limit = Instant::now() + METADATA_WAIT_MAX;
     let has_arrived = timeout_at(limit.min(deadline), applied.wait_for(|_| has_epochs())).await.is_ok();
     if !has_arrived && limit <= deadline {
-        stalled_at.store(applied.borrow().0, Ordering::Relaxed);
+        stalled_at.store(applied.current().0, Ordering::Relaxed);
     }
     has_arrived
 }
