@@ -1,7 +1,7 @@
 //! Reads a watch channel without handing out its lock.
 //!
 //! The guard of tokio's `borrow` lives until the end of the statement. If that statement reads the channel again, and a sender arrives in
-//! between, both threads wait for ever. `.clippy.toml` therefore forbids `borrow` elsewhere.
+//! between, the two threads deadlock. `.clippy.toml` therefore forbids `borrow` elsewhere.
 #![expect(clippy::disallowed_methods, reason = "no guard leaves this module")]
 
 use tokio::sync::watch::{Receiver, Sender};
