@@ -2,10 +2,11 @@
 //!
 //! Invariants:
 //! * the exit code is 0 only if the copy is complete and was synced to disk; otherwise it is 1;
-//! * the command does not contact the broker or change the source.
+//! * the command does not connect to the broker or change the source.
 
 use super::{FAILED, fail};
-use crate::storage::{self, Backup};
+use crate::kraft::rebuild::read_copy;
+use crate::storage::{self, Backup, BackupTransactions};
 use clap::Args;
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -17,11 +18,19 @@ pub(super) struct Arguments {
     directory: PathBuf,
     /// Directory for the copy, which must be empty or not exist.
     target: PathBuf,
+    /// Accept a copy that may have only a part of a transaction. The broker then pauses none.
+    #[arg(long)]
+    force: bool,
 }
 
 /// Copies the directory and prints a summary.
-pub(super) fn run(Arguments { directory, target }: &Arguments) -> ExitCode {
-    match storage::back_up(directory, target, SystemTime::now()) {
+pub(super) fn run(Arguments { directory, target, force }: &Arguments) -> ExitCode {
+    let guarantee = if *force {
+        BackupTransactions::MayBeSplit
+    } else {
+        BackupTransactions::Whole { count_brokers: |log, cluster_id| Ok(read_copy(log, cluster_id)?.brokers.len()) }
+    };
+    match storage::back_up(directory, target, SystemTime::now(), guarantee) {
         Err(error) => fail(FAILED, error),
         Ok(Backup { cluster_id, node_id, partitions, bytes }) => {
             println!(

@@ -21,6 +21,7 @@
 //! | what happens after a crash | `recovery.rs` |
 //! | retention and compaction | `log/retention.rs`, `cleaner/` |
 //! | damage inside segments | `damage/mod.rs` |
+//! | copying a running broker | `backup/mod.rs` |
 //! | what concerns all logs together | `directory/mod.rs` |
 //!
 //! `OwnFiles` limits how many segments keep their file open.
@@ -34,6 +35,7 @@
 
 #![deny(unsafe_code)]
 
+mod backup;
 mod checkpoint;
 mod checksums;
 mod cleaner;
@@ -66,9 +68,10 @@ mod verify;
 use klamm_base::{record, runtime, system, types};
 use klamm_config as config;
 
+pub use backup::transactions::is_backup_waiting;
+pub use backup::{Backup, BackupTransactions, back_up};
 pub use cleaner::CompactionBacklog;
 pub use damage::{Damage, SegmentCheck};
-pub use directory::backup::{Backup, back_up};
 pub use directory::disk_reserve::DiskReserve;
 pub use directory::partition_directory::FoundPartition;
 pub use directory::provenance::{Completeness, Provenance};

@@ -23,6 +23,7 @@ mod expiry;
 mod hold;
 mod markers;
 mod other_brokers;
+mod pause;
 mod recovery;
 mod schema;
 mod shard;
@@ -75,6 +76,7 @@ pub struct TransactionCoordinator {
     admissions: Batches<AddPartitionsToTxnTransaction>,
     markers: Batches<WritableTxnMarker>,
     hold: watch::Sender<Option<hold::Hold>>,
+    pause: pause::Pause,
 }
 
 impl TransactionCoordinator {
@@ -89,7 +91,16 @@ impl TransactionCoordinator {
         let runtime = Arc::new(Runtime::new(clock, partitions, groups.images.clone(), config.log_timeout));
         let admissions = Batches::new(router.clone());
         let markers = Batches::new(router.clone());
-        TransactionCoordinator { config, runtime, groups, router, admissions, markers, hold: watch::Sender::new(None) }
+        TransactionCoordinator {
+            config,
+            runtime,
+            groups,
+            router,
+            admissions,
+            markers,
+            hold: watch::Sender::new(None),
+            pause: pause::Pause::default(),
+        }
     }
 
     /// Loads all transactions, and aborts those that are open in partitions but not in the log. Call it once, before any client is served.
@@ -195,6 +206,7 @@ impl TransactionCoordinator {
         partitions: &[TopicPartition],
         protocol: TransactionProtocol,
     ) -> Result<(), TransactionError> {
+        self.pause.wait_for_end().await;
         let slot = self.runtime.loaded_slot(id).await?;
         let Done { end, .. } = self.runtime.update(&slot, Some(id), |shard, now| {
             let known = shard.get(id).ok_or(TransactionError::InvalidProducerIdMapping)?;
@@ -254,6 +266,10 @@ impl TransactionCoordinator {
         self.wait_for_release().await;
         self.update_and_end(id, |shard, now| {
             let known = shard.get(id).ok_or(TransactionError::InvalidProducerIdMapping)?;
+            if end == TransactionEnd::Commit && self.has_outlived_restore(producer.id) {
+                warn!(transactional_id = %id, "fencing a producer from before the restore; restart it");
+                return Err(TransactionError::ProducerFenced);
+            }
             let may_be_late = protocol == TransactionProtocol::V1 && shard.may_have_begun_after(id, sent_after);
             match known.ended(producer, end, protocol, new_id, now.time)? {
                 EndOutcome::Already(producer) => Ok((None, producer)),
@@ -266,6 +282,15 @@ impl TransactionCoordinator {
             }
         })
         .await
+    }
+
+    /// Whether a producer began before this broker was restored. The backup may lack a part of its transaction, or have one open that it
+    /// has aborted since.
+    fn has_outlived_restore(&self, id: ProducerId) -> bool {
+        let image = self.groups.images.load();
+        self.runtime.partitions().has_started_from_backup()
+            && image.may_precede_restore(id)
+            && image.is_own_producer_id(id)
     }
 
     /// Like [`update`](TransactionCoordinator::update), but also waits a moment for the markers.
@@ -288,6 +313,7 @@ impl TransactionCoordinator {
         id: &TransactionalId,
         decide: impl FnOnce(&Transactions, Now) -> Result<(Option<Transaction>, T), TransactionError>,
     ) -> Result<(T, Option<JoinHandle<()>>), TransactionError> {
+        self.pause.wait_for_end().await;
         let slot = self.runtime.loaded_slot(id).await?;
         let decide = |shard: &mut Transactions, now| {
             let (next, reply) = decide(shard, now)?;
@@ -316,12 +342,13 @@ impl TransactionCoordinator {
         Ok(self.runtime.list(Transactions::list)?)
     }
 
-    /// The background tasks, which follow the metadata and expire transactions and their ids.
+    /// The background tasks, which follow the metadata, expire transactions and their ids, and pause for backups.
     pub fn tasks(self: &Arc<Self>, images: watch::Receiver<Arc<ClusterImage>>) -> Vec<Task> {
         vec![
             Box::pin(self.clone().follow(images)),
             Box::pin(self.clone().expire()),
             Box::pin(self.clone().expire_unused_ids()),
+            Box::pin(self.clone().pause_for_backups()),
             self.runtime.standby_task(),
         ]
     }

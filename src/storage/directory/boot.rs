@@ -84,7 +84,7 @@ impl BootRecord {
         Ok(failed.map(|failed| BootRecord { boot_id, origin, failed }))
     }
 
-    pub(super) fn for_backup(time: String, failed: BTreeMap<TopicPartition, LastStop>) -> BootRecord {
+    pub(crate) fn for_backup(time: String, failed: BTreeMap<TopicPartition, LastStop>) -> BootRecord {
         BootRecord { boot_id: BACKUP.into(), origin: Origin::Backup(time), failed }
     }
 

@@ -214,7 +214,7 @@ impl CheckpointFiles {
     }
 
     /// Copies the lines of a partition from `before`, because its log is not open.
-    pub(super) fn copy_lines(&mut self, topic_partition: &TopicPartition, before: &CheckpointFiles) {
+    pub(crate) fn copy_lines(&mut self, topic_partition: &TopicPartition, before: &CheckpointFiles) {
         let copy = |now: &mut Offsets, before: &Offsets| {
             now.extend(before.get(topic_partition).map(|offset| (topic_partition.clone(), *offset)));
         };

@@ -13,7 +13,6 @@
 //! Source: Kafka's `LogManager`, `LogDirUtils`, `PartitionMetadataFile`, `CleanShutdownFileHandler`.
 
 pub(super) mod applied;
-pub(super) mod backup;
 pub(super) mod boot;
 pub(super) mod checkpoint_files;
 mod checkpoints;

@@ -32,7 +32,7 @@ impl UnreplayedJournals {
 }
 
 /// The journal, unless the page cache has all its records in the segments.
-pub(super) fn needed_journal(directory: &Path) -> Result<JournalContents, Error> {
+pub(crate) fn needed_journal(directory: &Path) -> Result<JournalContents, Error> {
     let boot = BootRecord::read(&directory.join(boot::FILE_NAME))?;
     let this_boot = boot.as_ref().filter(|boot| boot.is_from_boot(system::boot_id().as_deref()));
     // Without a running broker, the volume may have been mounted again since its crash.

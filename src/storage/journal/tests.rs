@@ -117,7 +117,7 @@ fn write_boot(disk: &Disk, line: &str) {
 fn replace_by_backup(disk: &mut Disk) {
     fs::create_dir_all(disk.root.path().join("__cluster_metadata-0")).unwrap();
     let original = std::mem::replace(&mut disk.root, tempfile::tempdir().unwrap());
-    back_up(original.path(), disk.root.path(), std::time::UNIX_EPOCH).unwrap();
+    back_up(original.path(), disk.root.path(), std::time::UNIX_EPOCH, crate::BackupTransactions::MayBeSplit).unwrap();
 }
 
 fn keeps_earlier_versions_out(disk: &Disk) -> bool {

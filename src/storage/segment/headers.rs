@@ -127,7 +127,7 @@ impl<'a> Headers<'a> {
     }
 
     /// Whether a batch that [`next`](Headers::next) has returned is intact.
-    pub(super) fn is_intact(&self, position: u64, batch: &BatchInfo) -> bool {
+    pub(crate) fn is_intact(&self, position: u64, batch: &BatchInfo) -> bool {
         self.whole(position, batch).is_ok_and(|bytes| BatchView::parse(&bytes).is_ok_and(|whole| whole.verify_crc()))
     }
 

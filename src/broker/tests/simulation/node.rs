@@ -183,12 +183,18 @@ impl Node {
         self.backup().exists()
     }
 
-    /// Does what `klamm backup` does, if the node serves.
+    /// Does what `klamm backup --force` does, if the node serves.
     pub(super) fn back_up(&self) {
         if self.run.as_ref().is_some_and(|run| run.process.serving().is_some()) {
             self.world.record(format_args!("node {} is backed up", self.config.node_id));
             remove(&self.backup());
-            storage::back_up(&self.config.data_dir, &self.backup(), SystemTime::UNIX_EPOCH).unwrap();
+            storage::back_up(
+                &self.config.data_dir,
+                &self.backup(),
+                SystemTime::UNIX_EPOCH,
+                storage::BackupTransactions::MayBeSplit,
+            )
+            .unwrap();
         }
     }
 

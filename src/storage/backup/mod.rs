@@ -1,0 +1,184 @@
+//! Copies a data directory while a broker may be using it. A broker that starts with the copy recovers it as after a machine failure.
+//!
+//! Invariants:
+//! * the original directory is not changed;
+//! * the copy of each partition has the state of one moment ([`files`]), and no group is ahead of its topics ([`partitions`]);
+//! * each transaction is whole or absent ([`transactions`]), unless the caller gives that up;
+//! * the copy has all records that were acknowledged when it began, because these are in the page cache or in the journal;
+//! * the copy has a journal only for entries whose segments are missing;
+//! * the metadata is copied last, so no partition is unknown;
+//! * an incomplete copy has neither `meta.properties` nor a metadata log, from which a broker would recreate that file.
+//!
+//! Called by the command line. A plain file copy guarantees none of this: the cleaner may move a record from a segment that was not copied
+//! yet to one that was.
+
+mod files;
+mod partitions;
+mod segment_end;
+pub(super) mod transactions;
+
+use crate::directory::boot::{self, BootRecord};
+use crate::directory::checkpoint_files::CheckpointFiles;
+use crate::directory::lock;
+use crate::directory::partition_directory::{self, CLUSTER_METADATA};
+use crate::directory::properties::{FILE_NAME, FormattedBy, MetaProperties};
+use crate::directory::unreplayed::needed_journal;
+use crate::metadata_log::directory;
+use crate::runtime::Disk;
+use crate::types::{BrokerId, ClusterId, IsoTime, TopicPartition};
+use crate::{Error, system};
+use files::{CopiedFiles, OpenFiles};
+use partitions::CopiedPartitions;
+use std::fs;
+use std::path::Path;
+use std::time::{Duration, SystemTime};
+
+/// Between two attempts.
+const PAUSE: Duration = Duration::from_millis(5);
+
+const IN_CLUSTER: &str = "this cluster uses transactions, and backups of its running nodes can split one. Back it up to a \
+    bucket (backup = true in [tier]), or stop all nodes first. To accept the risk, add --force";
+const NO_PAUSE: &str = "transactions continued during every pass, so the copy could split one. Delete the copy, and try again \
+    under less load, or take a snapshot of the disk. To accept the risk, add --force";
+
+/// The directory of the metadata log until the copy is complete.
+const UNFINISHED_METADATA: &str = "unfinished-backup";
+
+/// What a backup of a running broker guarantees for transactions.
+#[derive(Clone, Copy, Debug)]
+pub enum BackupTransactions {
+    /// Each is whole or absent, or the backup is refused.
+    Whole {
+        /// Reads the metadata log in this directory.
+        count_brokers: fn(&Path, ClusterId) -> Result<usize, Error>,
+    },
+    /// Nothing.
+    MayBeSplit,
+}
+
+/// The result of a backup.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Backup {
+    /// The cluster that the directory belongs to.
+    pub cluster_id: ClusterId,
+    /// The node that the directory belongs to.
+    pub node_id: BrokerId,
+    /// The number of partitions.
+    pub partitions: usize,
+    /// The total size of all files.
+    pub bytes: u64,
+}
+
+/// Copies the data directory `from` to `to`, which must be new or empty. The copy records the time `now`.
+///
+/// # Errors
+/// `from` does not belong to Klamm, `to` is not empty, a transaction could be split, or a file cannot be read or written. The incomplete
+/// copy then stays.
+pub fn back_up(from: &Path, to: &Path, now: SystemTime, guarantee: BackupTransactions) -> Result<Backup, Error> {
+    let refuse = |why: &str| Error::NoBackup { from: from.into(), to: to.into(), why: why.into() };
+    let meta = MetaProperties::read(&from.join(FILE_NAME))?;
+    let meta = meta.filter(|meta| meta.formatted_by == FormattedBy::Us);
+    let meta = meta.ok_or_else(|| refuse("the source is not a data directory of Klamm"))?;
+    if let Some(name) = broken_link(from) {
+        return Err(refuse(&format!("the directory of {name} is a link whose target is missing")));
+    }
+    let metadata = directory::find(from)?.join(CLUSTER_METADATA);
+    let needs_catching_up = || match guarantee {
+        BackupTransactions::Whole { count_brokers } if lock::shared(from).is_err() => {
+            // A new snapshot can replace the files during the read.
+            let count = || count_brokers(&metadata, meta.cluster_id.clone());
+            let is_refused = transactions::are_in_use(from, now)? && count().or_else(|_| count())? > 1;
+            if is_refused { Err(refuse(IN_CLUSTER)) } else { Ok(true) }
+        }
+        BackupTransactions::Whole { .. } | BackupTransactions::MayBeSplit => Ok(false),
+    };
+    let was_running = needs_catching_up()?;
+    let disk = Disk::system();
+    create_target(&disk, from, to, refuse)?;
+    let (from, to) = (&system::literal_path(from), &system::literal_path(to));
+    // Read first, because a broker that starts removes it. An error comes later: a broker would accept an empty copy.
+    let journal = needed_journal(from);
+    let mut copy = CopiedPartitions::new(&disk, from, to);
+    copy.make_pass()?;
+    if !copy.has_current_transactions()?
+        && (needs_catching_up()? || was_running)
+        && !transactions::catch_up(&mut copy, from)?
+    {
+        return Err(refuse(NO_PAUSE));
+    }
+    // A journal without this mark shows the next start that an earlier version has changed the segments.
+    let may_have_journal = journal?.write_to_backup(&disk, to)? && meta.may_have_journal;
+    let unfinished = to.join(UNFINISHED_METADATA);
+    let files = OpenFiles::open(&metadata, || Ok(()))?.ok_or_else(|| refuse("the source has no metadata log"))?;
+    disk.create_folder(&unfinished).map_err(Error::io("create", &unfinished))?;
+    let metadata_copy = files.copy(&disk, &unfinished, &CopiedFiles::default())?;
+    let bytes = copy.logs.values().chain([&metadata_copy]).map(CopiedFiles::bytes).sum();
+    CheckpointFiles::default().replace(&disk, copy.checkpoints, to)?;
+    let failed = BootRecord::read(&from.join(boot::FILE_NAME))?.map(|boot| boot.failed).unwrap_or_default();
+    let time = IsoTime::format_utc(now, 0);
+    BootRecord::for_backup(time, failed).write(&disk, &to.join(boot::FILE_NAME))?;
+    system::sync_tree(to).map_err(Error::io("sync", to))?;
+    disk.rename(&unfinished, &to.join(CLUSTER_METADATA)).map_err(Error::io("rename", &unfinished))?;
+    let (cluster_id, node_id) = (meta.cluster_id.clone(), meta.node_id);
+    MetaProperties { may_have_journal, ..meta }.write(&disk, &to.join(FILE_NAME))?;
+    Ok(Backup { cluster_id, node_id, partitions: copy.logs.len(), bytes })
+}
+
+fn create_target(disk: &Disk, from: &Path, to: &Path, refuse: impl Fn(&str) -> Error) -> Result<(), Error> {
+    // If a directory does not exist yet, its nearest existing parent counts.
+    let resolved = |path: &Path| path.ancestors().find_map(|path| path.canonicalize().ok()).unwrap_or_default();
+    if resolved(&std::path::absolute(to).map_err(Error::io("find", to))?).starts_with(resolved(from)) {
+        return Err(refuse("the target is inside the source"));
+    }
+    if !to.exists() {
+        disk.create_folders(to).map_err(Error::io("create", to))?;
+        // The owner of a directory can change its mode, unless the file system has no modes.
+        let _ = system::restrict_like(to, from);
+    }
+    if fs::read_dir(to).map_err(Error::io("list", to))?.next().is_some() {
+        return Err(refuse("the target is not empty"));
+    }
+    Ok(())
+}
+
+/// A partition whose directory is a link that leads nowhere, as when its disk is not mounted.
+fn broken_link(directory: &Path) -> Option<TopicPartition> {
+    let links =
+        fs::read_dir(directory).ok()?.flatten().filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_symlink()));
+    let mut broken = links.filter(|link| !link.path().exists());
+    broken.find_map(|link| partition_directory::parse_directory_name(link.file_name().to_str()?))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::DataDirectory;
+
+    #[test]
+    fn a_backup_needs_a_directory_of_its_own_and_a_refused_one_changes_nothing() {
+        let root = tempfile::tempdir().unwrap();
+        let (data, full) = (root.path().join("data"), root.path().join("full"));
+        let mut directory = DataDirectory::open(&data, BrokerId(1)).unwrap();
+        directory.format(&ClusterId::random()).unwrap();
+        fs::create_dir(data.join(CLUSTER_METADATA)).unwrap();
+        fs::write(data.join(CLUSTER_METADATA).join("log"), b"entries").unwrap();
+        fs::create_dir(&full).unwrap();
+        fs::write(full.join("x"), b"mine").unwrap();
+        let back_up = |to: &Path| {
+            back_up(&data, to, SystemTime::UNIX_EPOCH, BackupTransactions::MayBeSplit)
+                .map_err(|error| error.to_string())
+        };
+        let names = || fs::read_dir(&data).unwrap().count();
+        let before = names();
+        for (to, why) in
+            [(data.join("a/b"), "is inside the source"), (data.clone(), "is inside the source"), (full, "is not empty")]
+        {
+            assert!(back_up(&to).unwrap_err().ends_with(why), "{}", to.display());
+        }
+        assert_eq!(names(), before);
+        let copy = root.path().join("new/copy");
+        assert_eq!(back_up(&copy).unwrap().cluster_id, *directory.cluster_id().unwrap());
+        assert_eq!(fs::read(copy.join(CLUSTER_METADATA).join("log")).unwrap(), b"entries");
+        assert!(fs::read_to_string(copy.join("klamm.boot")).unwrap().contains("backup 1970-01-01T00:00:00Z"));
+    }
+}
