@@ -8,7 +8,7 @@
 //!
 //! | line | contents |
 //! |---|---|
-//! | `end OFFSET` | the leader epochs are complete below this offset |
+//! | `end OFFSET` | the leader epochs are complete below this offset. Spaces follow, so that the file rarely changes its length |
 //! | `epoch EPOCH OFFSET` | the start of a leader epoch. A checksum would not survive the removal of old epochs |
 //! | `segment OFFSET` and three times `BYTES:CRC` | the beginnings of `.index`, `.timeindex` and `.txnindex` |
 //! | `crc32c CRC` | the checksum of the other lines |
@@ -21,10 +21,16 @@ use crate::types::{LeaderEpoch, Offset};
 use crate::{Error, checkpoint};
 use std::collections::BTreeMap;
 use std::fmt::Write;
+use std::fs::File;
+use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;
 
 pub(super) const FILE_NAME: &str = "klamm.checksums";
+/// The length of the file is a multiple of this.
+const STEP_BYTES: usize = 128;
+/// A disk writes this much as a whole.
+const SECTOR_BYTES: usize = 512;
 
 /// The contents of the file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -45,9 +51,12 @@ impl Checksums {
         }
     }
 
-    /// Reads the file; `None` if it is missing or damaged.
+    /// Reads the file; `None` if it is damaged. One that is missing, or empty after an interrupted creation, has no checksums.
     pub(super) fn read(directory: &Path) -> Result<Option<Checksums>, Error> {
         let bytes = checkpoint::read_or_empty(&directory.join(FILE_NAME))?;
+        if bytes.is_empty() {
+            return Ok(Some(Checksums::default()));
+        }
         Ok(checkpoint::without_checksum(&bytes).and_then(Checksums::parse))
     }
 
@@ -60,7 +69,8 @@ impl Checksums {
         crc32c::crc32c(self.format().as_bytes())
     }
 
-    fn format(&self) -> String {
+    /// The lines, without padding and checksum.
+    pub(super) fn format(&self) -> String {
         let mut text = format!("end {}\n", self.end);
         for EpochStart { epoch, start } in &self.epochs {
             writeln!(text, "epoch {epoch} {start}").expect("a string accepts all text");
@@ -68,18 +78,31 @@ impl Checksums {
         for (base, IndexChecksums { offsets, times, aborted }) in &self.segments {
             writeln!(text, "segment {base} {offsets} {times} {aborted}").expect("a string accepts all text");
         }
-        checkpoint::with_checksum(text)
+        text
     }
 
+    /// Overwrites the file if a crash cannot tear that write. Replacing it took almost half of the time to close a log.
     pub(super) fn write(&self, disk: &Disk, directory: &Path) -> Result<(), Error> {
-        checkpoint::replace_unsynced(disk, &directory.join(FILE_NAME), self.format().as_bytes())
+        let (path, lines) = (directory.join(FILE_NAME), self.format());
+        let length = checkpoint::with_checksum(lines.clone()).len();
+        let padding = " ".repeat(length.next_multiple_of(STEP_BYTES) - length);
+        let text = checkpoint::with_checksum(lines.replacen('\n', &format!("{padding}\n"), 1));
+        let has_length = |file: &File| file.metadata().is_ok_and(|found| found.len() == text.len() as u64);
+        let written = match disk.open(&path) {
+            Ok(file) if text.len() <= SECTOR_BYTES && has_length(&file) => disk.write_at(&file, text.as_bytes(), 0),
+            Err(error) if error.kind() == ErrorKind::NotFound && text.len() <= SECTOR_BYTES => {
+                disk.write_file(&path, text.as_bytes()).map(drop)
+            }
+            Ok(_) | Err(_) => return checkpoint::replace_unsynced(disk, &path, text.as_bytes()),
+        };
+        written.map_err(Error::io("write", &path))
     }
 
-    fn parse(text: &str) -> Option<Checksums> {
+    pub(super) fn parse(text: &str) -> Option<Checksums> {
         let offset = |word: &str| word.parse().ok().map(Offset);
         let mut checksums = Checksums::default();
         for line in text.lines() {
-            match line.split(' ').collect::<Vec<_>>()[..] {
+            match line.trim_end().split(' ').collect::<Vec<_>>()[..] {
                 ["end", end] => checksums.end = offset(end)?,
                 ["epoch", epoch, start] => {
                     checksums

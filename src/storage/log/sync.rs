@@ -14,8 +14,10 @@ use crate::checksums::Checksums;
 use crate::directory::partition_directory;
 use crate::log::segment_list::index_of;
 use crate::log::{Log, epochs};
+use crate::producer::aborted_transactions::AbortedTransaction;
 use crate::producer::snapshot;
 use crate::runtime::logging::warn;
+use crate::segment::index_checksums::{IndexChecksums, Prefix};
 use crate::segment::index_files::{SavedIndex, Unsaved};
 use crate::segment::{self, Segment};
 use crate::types::{Offset, TimestampMs, TopicPartition};
@@ -200,6 +202,21 @@ impl Log {
         let (directory, segments) = (self.directory(), self.segments.load_full());
         let first = index_of(&segments, self.recovery_point().plus(-1));
         segments[first..].iter().try_for_each(|segment| segment.extend_checksums(&directory))
+    }
+
+    /// The same after the whole index of the active segment was written. Usually no other file has changed, and none is read.
+    fn complete_checksums(&self) -> Result<(), Error> {
+        let segments = self.segments.load_full();
+        let is_recent = |aborted: &AbortedTransaction| aborted.last >= self.recovery_point();
+        if let [active] = &segments[index_of(&segments, self.recovery_point().plus(-1))..]
+            && !self.aborted.entries().last().is_some_and(is_recent)
+            && let Some(index) = &*active.index().read()
+        {
+            let [offsets, times] = index.to_bytes().map(|bytes| Prefix::of(&bytes));
+            active.set_checksums(IndexChecksums { offsets, times, ..active.checksums() });
+            return Ok(());
+        }
+        self.extend_checksums()
     }
 
     /// Writes `klamm.checksums` if it has changed, with the leader epochs below `end`. Needs the lock of syncs, or a closed log.
@@ -406,17 +423,19 @@ impl Log {
             .read()
             .as_ref()
             .is_none_or(|index| saved.has_all(index) && index.covers(largest));
-        let is_written = length == appender.state().active.end() && is_indexed && snapshot_path.exists();
-        let changed = appender.state().writer.is_some() || self.recovery_point() < log_end || !is_written;
+        let has_snapshot = self.recovery_point() >= log_end && snapshot_path.exists();
+        let is_written = length == appender.state().active.end() && is_indexed && has_snapshot;
+        let changed = appender.state().writer.is_some() || !is_written;
         if changed {
-            let closed = appender.close_active();
-            closed
-                .and_then(|()| self.aborted.save(disk, &directory, &self.segments))
-                .and_then(|()| snapshot::write(disk, &snapshot_path, &appender.state().producers))
-                .inspect_err(|error| self.take_offline(error))?;
+            let keeps_snapshot = has_snapshot && !self.durability.is_recovery_point_stuck();
+            let mut closed = appender.close_active().and_then(|()| self.aborted.save(disk, &directory, &self.segments));
+            if !keeps_snapshot {
+                closed = closed.and_then(|()| snapshot::write(disk, &snapshot_path, &appender.state().producers));
+            }
+            closed.inspect_err(|error| self.take_offline(error))?;
         }
         self.retire();
-        let extended = if changed { self.extend_checksums() } else { Ok(()) };
+        let extended = if changed { self.complete_checksums() } else { Ok(()) };
         let needs_sync = changed || !self.epochs.read().is_synced();
         match extended.and_then(|()| self.save_checksums(log_end)) {
             // The older checksums are still right.

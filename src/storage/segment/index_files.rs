@@ -22,10 +22,15 @@ use std::io;
 use std::path::Path;
 
 impl Index {
+    /// The contents of `.index` and `.timeindex`.
+    pub(crate) fn to_bytes(&self) -> [Vec<u8>; 2] {
+        [offset_bytes(&self.offsets), time_bytes(&self.times)]
+    }
+
     /// Writes both files in place, so that entries that are already on disk stay there. Does not sync them. They must be synced before the
     /// recovery point passes these entries: after a power cut, the files may contain data that only looks like entries.
     pub(crate) fn write(&self, disk: &Disk, offsets: &Path, times: &Path) -> Result<(), Error> {
-        for (path, bytes) in [(offsets, offset_bytes(&self.offsets)), (times, time_bytes(&self.times))] {
+        for (path, bytes) in [offsets, times].into_iter().zip(self.to_bytes()) {
             write_at(disk, path, &bytes, 0)?;
             cut(disk, path, bytes.len() as u64)?;
         }
