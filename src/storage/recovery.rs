@@ -62,7 +62,7 @@
 //! the first invalid batch, and deletes everything after it.
 //!
 //! After a clean stop, Klamm normally reads only a few batch headers, and verifies no CRCs of batches. If it finds a
-//! damaged header in the active segment, it checks that log as it would after a crash.
+//! damaged header in the active segment, it checks that log as it would after a crash. With a [`Summary`], it reads none.
 //!
 //! Recovery treats a log as compacted if its topic is compacted, or if the log is listed in
 //! `cleaner-offset-checkpoint`. Before a follower copies offset gaps from its leader, it lists its log in that file.
@@ -75,6 +75,7 @@ mod finish;
 pub(super) mod scan;
 pub(super) mod set_aside;
 mod state;
+mod summary;
 mod synced_part;
 pub(super) mod tail;
 
@@ -92,6 +93,7 @@ use crate::segment::headers::Headers;
 use crate::segment::index::relative;
 use crate::segment::index_files::IndexFiles;
 use crate::segment::{self, Segment};
+use crate::summary::Summary;
 use crate::types::{Offset, TopicPartition};
 use crate::{Error, checkpoint, epochs_mark};
 use aborted::Aborted;
@@ -132,6 +134,8 @@ pub(super) struct Opening<'a> {
     /// The last process has kept the leader epochs at the log start.
     pub(super) has_current_epochs: bool,
     pub(super) checkpoints: LogCheckpoints,
+    /// Stands for files that have not changed since a clean stop.
+    pub(super) summary: Option<&'a Summary>,
     /// Counts the bytes that were checked.
     pub(super) checked_bytes: &'a AtomicU64,
 }
@@ -165,7 +169,11 @@ pub(super) fn recover(opening: Opening<'_>) -> Result<Recovered, Error> {
         checkpoints.log_start = epochs::oldest_start(directory)?.filter(|start| *start > oldest_record);
     }
     let has_checksums = names.iter().any(|name| name == checksums::FILE_NAME);
-    let checksums = if has_checksums { Checksums::read(directory)? } else { None };
+    let checksums = match opening.summary {
+        Some(summary) => Some(summary.checksums.clone()),
+        None if has_checksums => Checksums::read(directory)?,
+        None => None,
+    };
     if has_checksums && checksums.is_none() && last_stop != LastStop::Lost {
         warn!(path = %directory.join(checksums::FILE_NAME).display(), "ignoring damaged checksums; the indexes are taken as they are");
     }
@@ -183,7 +191,7 @@ pub(super) fn recover(opening: Opening<'_>) -> Result<Recovered, Error> {
         recovery.directory.create_segment(base)?;
         files.bases.push(base);
     }
-    let recovered = recovery.run(&files);
+    let recovered = recovery.run(&files, opening.summary);
     match &recovered {
         Err(Error::SegmentsMissing { .. }) if !was_refused => epochs_mark::create(disk, directory)?,
         Ok(_) if was_refused => epochs_mark::remove(disk, directory)?,
@@ -216,7 +224,7 @@ struct LogContents {
 }
 
 impl Recovery<'_> {
-    fn run(&self, files: &Files) -> Result<Recovered, Error> {
+    fn run(&self, files: &Files, summary: Option<&Summary>) -> Result<Recovered, Error> {
         let mut segments: Vec<Arc<Segment>> = Vec::new();
         for base in &files.bases {
             let path = segment::file_path(self.directory.path, *base, segment::LOG);
@@ -225,15 +233,9 @@ impl Recovery<'_> {
             segment.set_checksums(self.directory.checksums.of_segment(*base));
             segments.push(Arc::new(segment));
         }
-        let clean = match self.last_stop {
-            LastStop::Clean => self.read_clean_segment(segments.last().expect("there is at least one"))?,
-            LastStop::Killed | LastStop::Lost => None,
-        };
-        // No checksum was verified yet, so an end beyond the recovery point may be a damaged header.
-        let is_expected = |end| self.checkpoints.recovery_point.is_none_or(|point| end <= point);
-        let contents = match clean.filter(|(active, _)| is_expected(active.progress.next_offset)) {
-            Some(active) => self.read_clean_log(segments, active, files)?,
-            None => self.check_log(segments, files)?,
+        let contents = match summary.filter(|summary| self.has_ends_of(summary, files)) {
+            Some(summary) => self.use_summary(segments, summary, files)?,
+            None => self.read_log(segments, files)?,
         };
         let log_end = contents.active.progress.next_offset;
         match self.checkpoints.log_start.filter(|log_start| *log_start > log_end) {
@@ -245,6 +247,19 @@ impl Recovery<'_> {
             }
             Some(log_start) => self.start_over(log_start, contents, files),
             None => self.finish(self.checkpoints.log_start.unwrap_or(Offset::ZERO), contents, files),
+        }
+    }
+
+    fn read_log(&self, segments: Vec<Arc<Segment>>, files: &Files) -> Result<LogContents, Error> {
+        let clean = match self.last_stop {
+            LastStop::Clean => self.read_clean_segment(segments.last().expect("there is at least one"))?,
+            LastStop::Killed | LastStop::Lost => None,
+        };
+        // No checksum was verified yet, so an end beyond the recovery point may be a damaged header.
+        let is_expected = |end| self.checkpoints.recovery_point.is_none_or(|point| end <= point);
+        match clean.filter(|(active, _)| is_expected(active.progress.next_offset)) {
+            Some(active) => self.read_clean_log(segments, active, files),
+            None => self.check_log(segments, files),
         }
     }
 

@@ -60,6 +60,7 @@ const NOT_SETTINGS: &[&str] = &[
     "klamm.topic",
     "klamm.check",
     "klamm.created",
+    "klamm.summary",
     "klamm.checked",
     "klamm.checksums",
     "klamm.gaps",

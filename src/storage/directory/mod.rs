@@ -61,6 +61,7 @@ use crate::runtime::logging::warn;
 use crate::segment::file_cache::FileCache;
 use crate::segment::own_files::OwnFiles;
 use crate::shared::Shared;
+use crate::summary::{self, Summaries};
 use crate::system;
 use crate::types::{
     BrokerEpoch, BrokerId, ClusterId, LeaderEpoch, Offset, OffsetAndEpoch, TimestampMs, TopicId, TopicPartition,
@@ -113,6 +114,7 @@ pub struct DataDirectory {
     checkpoints: Mutex<CheckpointFiles>,
     /// The result of [`DataDirectory::partitions`], for the logs that have not been opened since.
     found_ids: Mutex<BTreeMap<TopicPartition, TopicId>>,
+    summaries: Summaries,
     shared: Arc<Shared>,
     /// Directories of removed partitions.
     removals: PendingDeletions,
@@ -204,6 +206,7 @@ impl DataDirectory {
             checked_bytes: AtomicU64::new(0),
             checkpoints: Mutex::new(checkpoints),
             found_ids: Mutex::default(),
+            summaries: (provenance == Provenance::Clean).then(|| Summaries::read(path)).flatten().unwrap_or_default(),
             startup_reserve: Mutex::new(StartupReserve::find(&disk, path)),
             shared: Arc::new(Shared {
                 disk_reserve: Arc::new(DiskReserve::new(disk.clone(), path, tuning.reserve_bytes)),
@@ -238,6 +241,9 @@ impl DataDirectory {
         if self.provenance.is_clean() {
             checkpoint::remove(&self.shared.disk, &self.path.join(clean_shutdown::FILE_NAME))?;
             checkpoint::sync_directory(&self.shared.disk, &self.path)?;
+        }
+        if self.path.join(summary::FILE_NAME).is_file() {
+            checkpoint::remove(self.disk(), &self.path.join(summary::FILE_NAME))?;
         }
         self.remove_leftovers()?;
         self.replay_journal()?;
@@ -413,7 +419,7 @@ impl DataDirectory {
     /// # Errors
     /// A directory cannot be read.
     pub fn partitions(&self) -> Result<Vec<FoundPartition>, Error> {
-        let found = partition_directory::partitions(&self.path)?;
+        let found = partition_directory::partitions_with(&self.path, |name, path| self.summaries.topic_id(name, path))?;
         let topic_ids = found.iter().filter_map(|one| Some((one.topic_partition.clone(), one.topic_id?))).collect();
         *self.found_ids.lock() = topic_ids;
         Ok(found)
@@ -430,6 +436,7 @@ impl DataDirectory {
     /// # Errors
     /// The file cannot be replaced. After a kill, the next start then assumes that the machine restarted.
     pub fn save_boot_record(&self, logs: impl Fn() -> Vec<Arc<Log>>) -> Result<(), Error> {
+        self.summaries.clear();
         self.prune_journal(&logs)?;
         let Some(boot_id) = self.boot_id.clone() else { return Ok(()) };
         let failed = self.failed.lock().failed_in_this_process().map(|(name, stop)| (name.clone(), stop)).collect();

@@ -157,6 +157,7 @@ impl DataDirectory {
         }
         let names = listed.unwrap_or_default();
         let (directory_path, checked_bytes) = (&*directory, &self.checked_bytes);
+        let summary = self.summaries.take(topic_partition, &directory, &names).filter(|_| last_stop == LastStop::Clean);
         let opening = Opening {
             disk,
             topic_partition,
@@ -166,6 +167,7 @@ impl DataDirectory {
             last_stop,
             has_current_epochs: self.has_current_epochs,
             checkpoints,
+            summary: summary.as_ref(),
             checked_bytes,
         };
         let TopicPartition { topic, partition } = topic_partition;

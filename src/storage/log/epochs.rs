@@ -53,13 +53,17 @@ pub(crate) fn read_entries(path: &Path) -> Result<Vec<EpochStart>, Error> {
 impl LeaderEpochs {
     /// Reads the file; a missing file has no entries. As in Kafka, entries that do not rise are dropped.
     pub(crate) fn open(disk: &Disk, path: PathBuf) -> Result<LeaderEpochs, Error> {
-        let saved = read_entries(&path)?;
+        read_entries(&path).map(|saved| LeaderEpochs::with_saved(disk, path, saved))
+    }
+
+    /// The same for a file whose entries are known.
+    pub(crate) fn with_saved(disk: &Disk, path: PathBuf, saved: Vec<EpochStart>) -> LeaderEpochs {
         let mut epochs =
             LeaderEpochs { entries: Vec::with_capacity(saved.len()), saved, ..LeaderEpochs::empty(disk, path) };
         for at in 0..epochs.saved.len() {
             epochs.insert(epochs.saved[at]);
         }
-        Ok(epochs)
+        epochs
     }
 
     /// For a log that has no such file.
@@ -76,6 +80,11 @@ impl LeaderEpochs {
 
     pub(crate) fn entries(&self) -> &[EpochStart] {
         &self.entries
+    }
+
+    /// The entries in the file.
+    pub(crate) fn saved(&self) -> &[EpochStart] {
+        &self.saved
     }
 
     /// The latest epoch.

@@ -80,7 +80,9 @@ pub struct Log {
     pub(super) durability: Durability,
     pub(super) aborted: AbortedTransactions,
     /// The [fingerprint](crate::checksums::Checksums::fingerprint) of `klamm.checksums`.
-    saved_checksums: AtomicU32,
+    pub(super) saved_checksums: AtomicU32,
+    /// The next start must read the files instead of a [summary](crate::summary).
+    pub(super) has_suspect_files: AtomicBool,
     /// Files of segments that left the log.
     pub(super) deletions: PendingDeletions,
     pub(super) damage: KnownDamage,
@@ -194,6 +196,7 @@ impl Log {
             durability,
             aborted: recovered.aborted,
             saved_checksums: AtomicU32::new(recovered.saved_checksums),
+            has_suspect_files: AtomicBool::new(false),
             deletions: PendingDeletions::default(),
             damage: KnownDamage::default(),
             has_files: AtomicBool::new(true),
