@@ -23,7 +23,7 @@ use crate::metadata::{self, ClusterImage};
 use crate::runtime::logging::{error, warn};
 use crate::runtime::metrics::Counter;
 use crate::runtime::{Clock, Disk, Space, Watched};
-use crate::storage::{self, DataDirectory, FoundPartition, Provenance, RegistrationFile};
+use crate::storage::{self, DataDirectory, FoundPartition, RegistrationFile};
 use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionIndex, TimestampMs, TopicId};
 use arc_swap::{ArcSwap, Guard};
 use parking_lot::Mutex;
@@ -45,7 +45,7 @@ pub struct PartitionManager {
     pub(super) clock: Clock,
     pub(super) disk: Disk,
     may_have_lost_records: bool,
-    provenance: Provenance,
+    was_cleanly_stopped: bool,
     /// `None` after [`close`](PartitionManager::close).
     pub(super) directory: Mutex<Option<DataDirectory>>,
     /// `None` on a single broker.
@@ -97,7 +97,7 @@ impl PartitionManager {
             config: watch::Sender::new(config),
             clock,
             disk: directory.disk().clone(),
-            provenance: directory.provenance(),
+            was_cleanly_stopped: directory.provenance().is_clean(),
             may_have_lost_records: directory.provenance().may_lack_records() && directory.last_written().is_some(),
             log_health: directory.log_failures(),
             directory: Mutex::new(Some(directory)),
@@ -172,12 +172,7 @@ impl PartitionManager {
 
     /// Whether the previous process stopped cleanly, with all logs online and synced.
     pub fn was_cleanly_stopped(&self) -> bool {
-        self.provenance.is_clean()
-    }
-
-    /// Whether this process has started from a backup, or from another copy of a running broker.
-    pub fn has_started_from_backup(&self) -> bool {
-        self.provenance == Provenance::Copy
+        self.was_cleanly_stopped
     }
 
     /// Whether `klamm backup` waits for a pause in the transactions. Blocks on the disk.

@@ -96,21 +96,29 @@ impl ClusterController {
     /// Registers this controller with a new leader. If that is this node, it first writes what a new cluster begins with.
     async fn register(&mut self, controller: &Controller, leader: &Leader) -> Result<(), Error> {
         let response = if leader.id == self.registration.id {
-            controller.activate().await?;
-            if let Some(mark) = self.restored.clone() {
+            // First, because the other controllers remove their marks once they have registered.
+            if self.restored.is_some() && !controller.image().features.is_empty() {
                 controller.skip_producer_ids(leader.id).await?;
-                self.restored = None;
-                drop(spawn_blocking(move || mark.remove()));
             }
+            self.remove_restore_mark();
+            controller.activate().await?;
             users::create(controller, self.first_users.clone()).await?;
             controller.controller_registration(self.request(controller)).await
         } else {
             self.others.ask(&leader.voter.address(), self.request(controller)).await.map_err(Error::Cluster)?
         };
         self.drop_created_users(controller);
-        match response.error_code {
-            0 => Ok(()),
-            code => Err(Error::Cluster(format!("the active controller returned {}", name_of(code)))),
+        if response.error_code != 0 {
+            return Err(Error::Cluster(format!("the active controller returned {}", name_of(response.error_code))));
+        }
+        // The leader has skipped the ids, or was not restored. A later gap would fence the transactional producers for nothing.
+        self.remove_restore_mark();
+        Ok(())
+    }
+
+    fn remove_restore_mark(&mut self) {
+        if let Some(mark) = self.restored.take() {
+            drop(spawn_blocking(move || mark.remove()));
         }
     }
 

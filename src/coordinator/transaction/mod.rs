@@ -164,7 +164,7 @@ impl TransactionCoordinator {
         self.update_and_end(id, |shard, now| {
             let known = shard.get(id);
             // After a restore, partitions may have later epochs of this producer id, and would drop new batches as duplicates.
-            let outdated = known.filter(|known| expected.is_none() && image.may_precede_restore(known.producer.id));
+            let outdated = known.filter(|known| expected.is_none() && image.precedes_gap(known.producer.id));
             let exhausted = outdated.and_then(Transaction::exhausted);
             match state::begin(exhausted.as_ref().or(known), timeout_ms, expected, new_id, now.time)? {
                 BeginOutcome::Ready(next) => Ok((Some(next.clone()), Ok(next.producer))),
@@ -266,8 +266,9 @@ impl TransactionCoordinator {
         self.wait_for_release().await;
         self.update_and_end(id, |shard, now| {
             let known = shard.get(id).ok_or(TransactionError::InvalidProducerIdMapping)?;
-            if end == TransactionEnd::Commit && self.has_outlived_restore(producer.id) {
-                warn!(transactional_id = %id, "fencing a producer from before the restore; restart it");
+            // The backup may lack a part of the transaction, or have one open that the producer has aborted since.
+            if end == TransactionEnd::Commit && self.groups.images.load().precedes_restore(producer.id) {
+                warn!(transactional_id = %id, "fencing a producer from before a restore or a move of the data; restart it");
                 return Err(TransactionError::ProducerFenced);
             }
             let may_be_late = protocol == TransactionProtocol::V1 && shard.may_have_begun_after(id, sent_after);
@@ -282,15 +283,6 @@ impl TransactionCoordinator {
             }
         })
         .await
-    }
-
-    /// Whether a producer began before this broker was restored. The backup may lack a part of its transaction, or have one open that it
-    /// has aborted since.
-    fn has_outlived_restore(&self, id: ProducerId) -> bool {
-        let image = self.groups.images.load();
-        self.runtime.partitions().has_started_from_backup()
-            && image.may_precede_restore(id)
-            && image.is_own_producer_id(id)
     }
 
     /// Like [`update`](TransactionCoordinator::update), but also waits a moment for the markers.

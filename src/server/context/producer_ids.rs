@@ -22,8 +22,9 @@ impl ProducerIds {
     /// The controller could not assign a block.
     pub(crate) async fn next(&self, membership: &dyn Membership) -> Result<ProducerId, Error> {
         let mut block = self.block.lock().await;
-        // The source of a mirror may use the ids of an older block.
-        if block.is_empty() || !membership.image().is_own_producer_id(ProducerId(block.start)) {
+        // The source of a mirror may use the ids of an older block, and those from before a restore cannot commit.
+        let (image, next) = (membership.image(), ProducerId(block.start));
+        if block.is_empty() || !image.is_own_producer_id(next) || image.precedes_restore(next) {
             *block = membership.allocate_producer_ids().await?;
         }
         let id = block.start;

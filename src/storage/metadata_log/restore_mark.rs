@@ -1,4 +1,4 @@
-//! `klamm.restored`: an empty file that shows that a controller has started from a copy, and has not been active since.
+//! `klamm.restored`: an empty file that shows that a controller has started from a copy, and has not been in a working quorum since.
 //!
 //! `klamm.boot` shows a copy only at its first start, which may end before the first election.
 

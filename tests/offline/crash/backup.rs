@@ -127,7 +127,7 @@ fn expect_whole(directory: TempDir, writers: &[(Writer, GroupId, i64)]) -> Strin
 }
 
 /// Copies like `cp -r`: files that disappear meanwhile are left out.
-fn copy(from: &Path, to: &Path) {
+pub(super) fn copy(from: &Path, to: &Path) {
     fs::create_dir(to).expect("a folder can be made");
     for entry in entries_of(from) {
         let target = to.join(entry.file_name().expect("an entry has a name"));

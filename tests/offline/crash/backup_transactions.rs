@@ -120,15 +120,33 @@ fn a_backup_splits_no_transaction_while_segments_are_rolled_and_compacted() {
 
 #[test]
 fn a_producer_from_before_a_restore_cannot_commit_what_the_backup_has_of_its_transaction() {
-    let broker = Broker::start_ours(&SETTINGS[..1]);
-    let topic = Topic::create(&mut broker.client(), 4, &[]);
-    let producer = abort_commit_and_begin(&mut broker.client(), &topic);
-    let restored = Broker::start_in(back_up(&broker), &[]);
-    let mut client = restored.client();
-    assert_eq!(client.call(&producer.end(true), 3).error_code, ResponseError::ProducerFenced.code());
-    let restarted = begin(&mut client, "pay");
-    write(&mut client, &restarted, &topic, 0);
-    assert_eq!(client.call(&restarted.end(true), 3).error_code, 0);
+    let copy_stopped = |broker: &mut Broker| {
+        let directory = tempfile::tempdir().unwrap();
+        broker.stop();
+        super::backup::copy(&broker.data(), &directory.path().join("data"));
+        directory
+    };
+    let recover = |broker: &mut Broker| {
+        let directory = back_up(broker);
+        let data = directory.path().join("data");
+        let output = broker::program().args(["cluster", "recover", "--yes", "--data-dir"]).arg(data).output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+        directory
+    };
+    for copy in [|broker: &mut Broker| back_up(broker), copy_stopped, recover] {
+        let mut broker = Broker::start_ours(&SETTINGS[..1]);
+        let topic = Topic::create(&mut broker.client(), 4, &[]);
+        let producer = abort_commit_and_begin(&mut broker.client(), &topic);
+        let mut restored = Broker::start_in(copy(&mut broker), &[]);
+        for _ in 0..2 {
+            assert_eq!(restored.client().call(&producer.end(true), 3).error_code, ResponseError::ProducerFenced.code());
+            restored.kill_and_restart(&[]);
+        }
+        let mut client = restored.client();
+        let restarted = begin(&mut client, "pay");
+        write(&mut client, &restarted, &topic, 0);
+        assert_eq!(client.call(&restarted.end(true), 3).error_code, 0);
+    }
 }
 
 #[test]
