@@ -51,12 +51,9 @@ impl Checksums {
         }
     }
 
-    /// Reads the file; `None` if it is damaged. One that is missing, or empty after an interrupted creation, has no checksums.
+    /// Reads the file; `None` if it is missing or damaged.
     pub(super) fn read(directory: &Path) -> Result<Option<Checksums>, Error> {
         let bytes = checkpoint::read_or_empty(&directory.join(FILE_NAME))?;
-        if bytes.is_empty() {
-            return Ok(Some(Checksums::default()));
-        }
         Ok(checkpoint::without_checksum(&bytes).and_then(Checksums::parse))
     }
 
@@ -91,7 +88,7 @@ impl Checksums {
         let written = match disk.open(&path) {
             Ok(file) if text.len() <= SECTOR_BYTES && has_length(&file) => disk.write_at(&file, text.as_bytes(), 0),
             Err(error) if error.kind() == ErrorKind::NotFound && text.len() <= SECTOR_BYTES => {
-                disk.write_file(&path, text.as_bytes()).map(drop)
+                disk.write_file(&path, text.as_bytes()).map(drop).inspect_err(|_| _ = disk.remove_file(&path))
             }
             Ok(_) | Err(_) => return checkpoint::replace_unsynced(disk, &path, text.as_bytes()),
         };

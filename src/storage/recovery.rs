@@ -174,7 +174,9 @@ pub(super) fn recover(opening: Opening<'_>) -> Result<Recovered, Error> {
         None if has_checksums => Checksums::read(directory)?,
         None => None,
     };
-    if has_checksums && checksums.is_none() && last_stop != LastStop::Lost {
+    let is_empty = || directory.join(checksums::FILE_NAME).metadata().is_ok_and(|file| file.len() == 0);
+    let was_interrupted = || last_stop == LastStop::Lost || (last_stop == LastStop::Killed && is_empty());
+    if has_checksums && checksums.is_none() && !was_interrupted() {
         warn!(path = %directory.join(checksums::FILE_NAME).display(), "ignoring damaged checksums; the indexes are taken as they are");
     }
     let checksums = checksums.unwrap_or_default();

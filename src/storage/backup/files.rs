@@ -7,7 +7,7 @@ use super::PAUSE;
 use super::segment_end::SegmentEnd;
 use crate::directory::partition_directory;
 use crate::metadata_log::synced_end;
-use crate::runtime::Disk;
+use crate::runtime::{Disk, is_disk_full};
 use crate::system::FileStatus;
 use crate::types::TimestampMs;
 use crate::{Error, checkpoint, segment};
@@ -98,7 +98,9 @@ impl OpenFiles {
             } else {
                 copy_range(&one.file, &target, start, u64::MAX)
             };
-            let bytes = bytes.map_err(Error::io("copy", &path))?;
+            let bytes = bytes.map_err(|error| {
+                if is_disk_full(&error) { Error::io("write", &target)(error) } else { Error::io("copy", &path)(error) }
+            })?;
             copy.files.push(CopiedFile { name: one.name, original: one.status, bytes });
         }
         Ok(copy)

@@ -38,8 +38,8 @@ const PAUSE: Duration = Duration::from_millis(5);
 
 const IN_CLUSTER: &str = "this cluster uses transactions, and backups of its running nodes can split one. Back it up to a \
     bucket (backup = true in [tier]), or stop all nodes first. To accept the risk, add --force";
-const NO_PAUSE: &str = "transactions continued during every pass, so the copy could split one. Delete the copy, and try again \
-    under less load, or take a snapshot of the disk. To accept the risk, add --force";
+const NO_PAUSE: &str = "the copy could split a transaction: the broker is too busy for a short pause, or runs Klamm 0.3.0, \
+    which does not pause. Delete the copy, and try again under less load. To accept the risk, add --force";
 
 /// The directory of the metadata log until the copy is complete.
 const UNFINISHED_METADATA: &str = "unfinished-backup";
@@ -98,6 +98,7 @@ pub fn back_up(from: &Path, to: &Path, now: SystemTime, guarantee: BackupTransac
     let (from, to) = (&system::literal_path(from), &system::literal_path(to));
     // Read first, because a broker that starts removes it. An error comes later: a broker would accept an empty copy.
     let journal = needed_journal(from);
+    let was_stopped = lock::shared(from).is_ok();
     let mut copy = CopiedPartitions::new(&disk, from, to);
     copy.make_pass()?;
     if !copy.has_current_transactions()?
@@ -108,6 +109,11 @@ pub fn back_up(from: &Path, to: &Path, now: SystemTime, guarantee: BackupTransac
     }
     // A journal without this mark shows the next start that an earlier version has changed the segments.
     let may_have_journal = journal?.write_to_backup(&disk, to)? && meta.may_have_journal;
+    if may_have_journal && was_stopped && lock::shared(from).is_err() {
+        return Err(refuse(
+            "a broker has started meanwhile, so the journal is outdated. Delete the copy, and try again",
+        ));
+    }
     let unfinished = to.join(UNFINISHED_METADATA);
     let files = OpenFiles::open(&metadata, || Ok(()))?.ok_or_else(|| refuse("the source has no metadata log"))?;
     disk.create_folder(&unfinished).map_err(Error::io("create", &unfinished))?;

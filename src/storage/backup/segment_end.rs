@@ -14,7 +14,8 @@ pub(super) struct SegmentEnd {
     last: Option<(u64, BatchInfo)>,
     /// Its records may still be on their way.
     is_intact: bool,
-    is_followed_by_damage: bool,
+    /// Where the contents of the file end, if damage follows the batch.
+    damaged_end: Option<u64>,
 }
 
 impl SegmentEnd {
@@ -25,7 +26,7 @@ impl SegmentEnd {
 
     /// How much of the file a copy needs: all of it if it is damaged.
     pub(super) fn bytes(&self) -> u64 {
-        if self.is_followed_by_damage { u64::MAX } else { end_of(self.last) }
+        if self.damaged_end.is_some() { u64::MAX } else { end_of(self.last) }
     }
 
     pub(super) fn timestamp(&self) -> Option<TimestampMs> {
@@ -48,7 +49,8 @@ impl SegmentEnd {
         {
             return false;
         }
-        !self.is_followed_by_damage && matches!(headers.next(), Ok(None) | Err(Fault::Broken { .. }))
+        let ends_at = |end| end <= length && tail::inspect(file, end, length).is_ok_and(|tail| tail == Tail::Zeros);
+        self.damaged_end.is_none_or(ends_at) && matches!(headers.next(), Ok(None) | Err(Fault::Broken { .. }))
     }
 
     fn find_from_length(file: &File, path: &Path, start: u64, mut length: u64) -> Result<SegmentEnd, Error> {
@@ -80,7 +82,10 @@ impl SegmentEnd {
             last,
             is_intact: last.is_none_or(|(position, batch)| headers_from(position).is_intact(position, &batch)),
             // Batches appended during the scan look like damage. Leave them out, so that the backup does not chase a busy producer.
-            is_followed_by_damage: matches!(tail, Tail::Damaged { .. }) && last_batch_from(last_start)? == last,
+            damaged_end: match tail {
+                Tail::Damaged { end } if last_batch_from(last_start)? == last => Some(end),
+                Tail::Damaged { .. } | Tail::Incomplete | Tail::Zeros => None,
+            },
         })
     }
 }
@@ -119,6 +124,10 @@ mod tests {
             file.write_all_at(&batch, position).unwrap();
             assert_eq!(SegmentEnd::find(&file, path, 0).unwrap().bytes(), u64::MAX);
         }
+        let end = SegmentEnd::find(&file, path, 0).unwrap();
+        assert!(end.is_current(&file, 1 << 20));
+        file.write_all_at(&batch, 4096 + batch.len() as u64).unwrap();
+        assert!(!end.is_current(&file, 1 << 20), "an append after the damage");
     }
 
     #[test]

@@ -185,6 +185,8 @@ impl DataDirectory {
             boot.log_origin(path);
         }
         let failed = boot.as_ref().map(|boot| FailedPartitions::from_boot_record(&boot.failed));
+        let summaries =
+            (provenance == Provenance::Clean).then(|| Summaries::read(path, checkpoints.high_watermarks.len()));
         let tuning = Tuning { allocation: allocation_for(path, tuning.allocation), ..tuning };
         Ok(DataDirectory {
             path: system::literal_path(path),
@@ -206,7 +208,7 @@ impl DataDirectory {
             checked_bytes: AtomicU64::new(0),
             checkpoints: Mutex::new(checkpoints),
             found_ids: Mutex::default(),
-            summaries: (provenance == Provenance::Clean).then(|| Summaries::read(path)).flatten().unwrap_or_default(),
+            summaries: summaries.flatten().unwrap_or_default(),
             startup_reserve: Mutex::new(StartupReserve::find(&disk, path)),
             shared: Arc::new(Shared {
                 disk_reserve: Arc::new(DiskReserve::new(disk.clone(), path, tuning.reserve_bytes)),

@@ -63,9 +63,11 @@ pub(crate) struct Summary {
 }
 
 impl Summaries {
-    /// To be called while the clean-shutdown marker exists.
-    pub(crate) fn read(directory: &Path) -> Option<Summaries> {
-        let whole = Bytes::from(std::fs::read(directory.join(FILE_NAME)).ok()?);
+    /// To be called while the clean-shutdown marker exists. A file that is too long for so many `logs` is not read.
+    pub(crate) fn read(directory: &Path, logs: usize) -> Option<Summaries> {
+        let path = directory.join(FILE_NAME);
+        FileStatus::at(&path).ok().filter(|file| file.bytes <= (2 * STATE_BYTES_MAX * logs) as u64)?;
+        let whole = Bytes::from(std::fs::read(path).ok()?);
         let (mut rest, crc) = whole.split_last_chunk()?;
         let stopped_at = time_of_stop(directory)?;
         let is_intact = crc32c::crc32c(rest) == u32::from_be_bytes(*crc);
@@ -147,7 +149,7 @@ impl Log {
         let epochs = epochs::read_entries(&directory.join(epochs::FILE_NAME));
         let are_intact = epochs.is_ok_and(|found| found == self.epochs.read().saved())
             && partition_directory::read_topic_id(&directory).is_ok_and(|found| found == Some(self.topic_id()))
-            && Checksums::read(&directory).is_ok_and(|found| found.is_some())
+            && Checksums::read(&directory).is_ok_and(|found| found.is_some() || self.recovery_point() == Offset::ZERO)
             && segments[segments.len() - 1].index_files(&directory, u64::MAX).is_ok_and(|files| !files.is_damaged)
             && snapshot::read(&segment::file_path(&directory, self.recovery_point(), segment::SNAPSHOT))
                 .map_or_else(|error| error.is_not_found(), |_| true);

@@ -21,7 +21,7 @@ fn stop(disk: &Disk, (directory, log): (DataDirectory, Arc<Log>)) {
 }
 
 fn is_summarized(disk: &Disk) -> bool {
-    Summaries::read(disk.root.path()).is_some_and(|all| all.take(&partition(), &disk.directory(), &[]).is_some())
+    Summaries::read(disk.root.path(), 1).is_some_and(|all| all.take(&partition(), &disk.directory(), &[]).is_some())
 }
 
 fn state(log: &Log) -> impl PartialEq + std::fmt::Debug + use<> {
@@ -95,7 +95,10 @@ fn a_file_that_is_changed_or_removed_after_the_stop_is_read() {
             files.extend([FILE_NAME, clean_shutdown::FILE_NAME].map(|name| disk.root.path().join(name)));
             change(&files[place]);
             if files[place].ends_with(partition_directory::METADATA) {
-                assert_eq!(Summaries::read(disk.root.path()).unwrap().topic_id(&partition(), &disk.directory()), None);
+                assert_eq!(
+                    Summaries::read(disk.root.path(), 1).unwrap().topic_id(&partition(), &disk.directory()),
+                    None
+                );
             } else {
                 assert!(!is_summarized(&disk), "{}", files[place].display());
             }
