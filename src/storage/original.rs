@@ -21,6 +21,12 @@ pub(crate) fn has_identity(file: &FileStatus, written: &str) -> bool {
     identity(file) == written
 }
 
+/// Whether a file was modified before it was created, as after `cp -a`, `rsync -a` or `tar`. `chown` changes neither time.
+pub(crate) fn is_backdated(path: &Path) -> bool {
+    let lead = path.metadata().ok().and_then(|file| file.created().ok()?.duration_since(file.modified().ok()?).ok());
+    lead.is_some_and(|lead| lead.as_nanos() as i128 > CHANGE_NANOS_MAX)
+}
+
 /// Whether a partition's directory or its last segment got an earlier time of modification after `since`, as from `cp -a`, `rsync -a` or
 /// `tar`. A broker sets that time only for older segments.
 pub(crate) fn was_restored(directory: &Path, since: i128) -> bool {

@@ -49,6 +49,7 @@ const NOT_SETTINGS: &[&str] = &[
     "group.protocol",
     "group.version",
     "java.properties",
+    "metadata.recovery.strategy",
     "normalize.schemas",
     "klamm.boot",
     "klamm.epochs",

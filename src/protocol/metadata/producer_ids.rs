@@ -18,7 +18,9 @@ const FIRST_RANDOM_RANGE: i64 = 1 << 13;
 impl ClusterImage {
     /// The record that moves the ids away from those of other clusters; `None` if that has happened.
     pub fn leave_common_producer_ids(&self, random: u128) -> Option<MetadataRecord> {
-        let next_producer_id = ProducerId(RANGE * (FIRST_RANDOM_RANGE + (random % RANGES) as i64));
+        // The place within the range stays, because it shows earlier restores.
+        let range = FIRST_RANDOM_RANGE + (random % RANGES) as i64;
+        let next_producer_id = ProducerId(RANGE * range + self.next_producer_id.0 % RANGE);
         let record = ProducerIdsRecord { broker_id: BrokerId(-1), broker_epoch: BrokerEpoch(-1), next_producer_id };
         (self.next_producer_id.0 < RANGE).then(|| record.into())
     }
@@ -42,7 +44,11 @@ impl ClusterImage {
     /// The same, apart from the gap before the first mirrored topic, at which nothing is lost.
     pub fn precedes_restore(&self, id: ProducerId) -> bool {
         let next = self.next_producer_id.0;
-        if id.0 < RANGE && next / RANGE >= FIRST_RANDOM_RANGE { next % RANGE >= GAP } else { self.precedes_gap(id) }
+        if id.0 < RANGE && next / RANGE >= FIRST_RANDOM_RANGE {
+            id.0 < next % RANGE - GAP
+        } else {
+            self.precedes_gap(id)
+        }
     }
 }
 
@@ -52,15 +58,24 @@ mod tests {
     use crate::types::{ClusterId, TimestampMs};
 
     #[test]
-    fn an_id_precedes_a_restore_whether_or_not_the_cluster_has_got_a_mirror_since() {
-        for random in [None, Some(0), Some(u128::MAX)] {
+    fn an_id_precedes_exactly_the_later_restores_in_any_order_with_the_first_mirror() {
+        for (mirror_at, random) in (0..4).flat_map(|step| [(step, 0), (step, u128::MAX)]) {
             let mut image = ClusterImage::new(ClusterId::random());
-            image.next_producer_id = ProducerId(1000);
-            let mirrored = random.and_then(|random| image.leave_common_producer_ids(random));
-            image.apply(TimestampMs(0), mirrored.as_slice()).unwrap();
-            assert!(!image.precedes_restore(ProducerId(999)));
-            image.apply(TimestampMs(0), &[image.skip_producer_ids(BrokerId(1), 1)]).unwrap();
-            assert!(image.precedes_restore(ProducerId(999)) && !image.precedes_restore(image.next_producer_id));
+            let (mut ids, mut outdated) = (Vec::new(), 0);
+            for step in 0..3 {
+                ids.push(image.next_producer_id);
+                image.next_producer_id.0 += 1;
+                let record = if step == mirror_at {
+                    image.leave_common_producer_ids(random).unwrap()
+                } else {
+                    outdated = ids.len();
+                    image.skip_producer_ids(BrokerId(1), 1)
+                };
+                image.apply(TimestampMs(0), &[record]).unwrap();
+                for (place, id) in ids.iter().chain([&image.next_producer_id]).enumerate() {
+                    assert_eq!(image.precedes_restore(*id), place < outdated, "{id} in step {step}");
+                }
+            }
         }
     }
 }

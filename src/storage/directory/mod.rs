@@ -66,7 +66,7 @@ use crate::system;
 use crate::types::{
     BrokerEpoch, BrokerId, ClusterId, LeaderEpoch, Offset, OffsetAndEpoch, TimestampMs, TopicId, TopicPartition,
 };
-use crate::{Error, Tuning, checkpoint};
+use crate::{Error, Tuning, checkpoint, original};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::io;
@@ -178,9 +178,12 @@ impl DataDirectory {
             warn!(path = %path.display(), "log start offsets are missing or damaged; taking them from the leader epochs");
         }
         let (boot_id, boot) = (system::boot_id(), BootRecord::read(&path.join(boot::FILE_NAME))?);
-        let has_clean_marker = clean_shutdown::exists(path);
-        let provenance =
-            Provenance::from_evidence(Evidence { has_clean_marker, boot: boot.as_ref(), boot_id: boot_id.as_deref() });
+        let provenance = Provenance::from_evidence(Evidence {
+            has_clean_marker: clean_shutdown::exists(path),
+            is_marker_backdated: original::is_backdated(&path.join(clean_shutdown::FILE_NAME)),
+            boot: boot.as_ref(),
+            boot_id: boot_id.as_deref(),
+        });
         if let Some(boot) = boot.as_ref().filter(|_| provenance == Provenance::Copy) {
             boot.log_origin(path);
         }

@@ -5,6 +5,8 @@
 //! | is the original, of this boot | `Clean` | `Killed` |
 //! | is of another boot, damaged or missing | `Clean` | `PowerLoss` |
 //! | is a copy, or names a backup | `CleanCopy` | `Copy` |
+//!
+//! A copy over the original can leave `klamm.boot` as it was. But each stop creates a new marker, and a backdated one means `CleanCopy` too.
 
 use crate::directory::boot::{BootRecord, Origin};
 use crate::directory::registration::Registration;
@@ -51,14 +53,17 @@ pub struct Completeness {
 #[derive(Clone, Copy)]
 pub(super) struct Evidence<'a> {
     pub(super) has_clean_marker: bool,
+    pub(super) is_marker_backdated: bool,
     pub(super) boot: Option<&'a BootRecord>,
     pub(super) boot_id: Option<&'a str>,
 }
 
 impl Provenance {
-    pub(super) fn from_evidence(Evidence { has_clean_marker, boot, boot_id }: Evidence<'_>) -> Provenance {
+    pub(super) fn from_evidence(
+        Evidence { has_clean_marker, is_marker_backdated, boot, boot_id }: Evidence<'_>,
+    ) -> Provenance {
         let is_copy = boot.is_some_and(|boot| matches!(boot.origin, Origin::Copied | Origin::Backup(_)));
-        match (has_clean_marker, is_copy) {
+        match (has_clean_marker, is_copy || is_marker_backdated) {
             (true, false) => Provenance::Clean,
             (true, true) => Provenance::CleanCopy,
             (false, true) => Provenance::Copy,
@@ -107,7 +112,12 @@ mod tests {
             (Some(("backup", Origin::Backup("monday".into()))), [CleanCopy, Copy]),
         ] {
             let boot = boot.map(|(id, origin)| BootRecord { boot_id: id.into(), origin, failed: Default::default() });
-            let evidence = |has_clean_marker| Evidence { has_clean_marker, boot: boot.as_ref(), boot_id: Some("this") };
+            let evidence = |has_clean_marker| Evidence {
+                has_clean_marker,
+                is_marker_backdated: false,
+                boot: boot.as_ref(),
+                boot_id: Some("this"),
+            };
             assert_eq!([true, false].map(evidence).map(Provenance::from_evidence), expected, "{boot:?}");
         }
     }

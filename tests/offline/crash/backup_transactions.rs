@@ -1,6 +1,7 @@
 //! Backups of a broker under transactions: each is whole or absent after a restore.
 
 use std::collections::BTreeMap;
+use std::process::Command;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use kafka_protocol::ResponseError;
@@ -146,6 +147,27 @@ fn a_producer_from_before_a_restore_cannot_commit_what_the_backup_has_of_its_tra
         let restarted = begin(&mut client, "pay");
         write(&mut client, &restarted, &topic, 0);
         assert_eq!(client.call(&restarted.end(true), 3).error_code, 0);
+    }
+}
+
+#[test]
+fn a_copy_over_the_original_fences_its_producers_and_a_change_of_mode_does_not() {
+    for (command, error) in
+        [(&["chmod", "-R", "g+w", "data"], 0), (&["cp", "-a", "copy/.", "data"], ResponseError::ProducerFenced.code())]
+    {
+        let mut broker = Broker::start_ours(&SETTINGS[..1]);
+        let topic = Topic::create(&mut broker.client(), 1, &[]);
+        let producer = abort_commit_and_begin(&mut broker.client(), &topic);
+        let root = broker.directory().to_owned();
+        let run = |words: &[&str]| {
+            assert!(Command::new(words[0]).args(&words[1..]).current_dir(&root).status().unwrap().success())
+        };
+        broker.stop();
+        run(&["cp", "-a", "data", "copy"]);
+        run(&["touch", "-d", "1 minute ago", "copy/.kafka_cleanshutdown"]);
+        run(command);
+        broker.restart();
+        assert_eq!(broker.client().call(&producer.end(true), 3).error_code, error, "{command:?}");
     }
 }
 
