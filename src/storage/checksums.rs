@@ -3,8 +3,8 @@
 //! Kafka's indexes and leader epochs have no checksums, and a missing `.txnindex` looks like a segment without aborted transactions.
 //!
 //! Invariants:
-//! * a file that does not match is rebuilt from the batches. So an outdated checksum only costs time, and this file needs no sync;
-//! * if this file is missing or damaged, nothing is checked until it has been written again.
+//! * a file that does not match is rebuilt from the batches. So an outdated checksum only costs time;
+//! * if this file is lost or damaged, no index below the recovery point matches. Only files from before it existed are taken as they are.
 //!
 //! | line | contents |
 //! |---|---|
@@ -38,9 +38,18 @@ pub(super) struct Checksums {
     pub(super) end: Offset,
     pub(super) epochs: Vec<EpochStart>,
     pub(super) segments: BTreeMap<Offset, IndexChecksums>,
+    /// The file could not be read, so there is no copy of the epochs.
+    pub(super) are_lost: bool,
 }
 
 impl Checksums {
+    /// Stands for a lost file that has covered these segments.
+    pub(super) fn lost(bases: &[Offset]) -> Checksums {
+        let unknown = IndexChecksums { offsets: Prefix::LOST, times: Prefix::LOST, aborted: Prefix::LOST };
+        let segments = bases.iter().map(|base| (*base, unknown)).collect();
+        Checksums { segments, are_lost: !bases.is_empty(), ..Checksums::default() }
+    }
+
     /// The checksums that the segments of a log have in memory, and its leader epochs below `end`.
     pub(super) fn for_log(segments: &[Arc<Segment>], epochs: &[EpochStart], end: Offset) -> Checksums {
         let known = segments.iter().map(|segment| (segment.base_offset, segment.checksums()));
@@ -48,6 +57,7 @@ impl Checksums {
             end,
             epochs: epochs.iter().copied().filter(|entry| entry.start < end).collect(),
             segments: known.filter(|(_, checksums)| *checksums != IndexChecksums::default()).collect(),
+            are_lost: false,
         }
     }
 
@@ -123,6 +133,6 @@ impl Checksums {
 
 impl Default for Checksums {
     fn default() -> Checksums {
-        Checksums { end: Offset::ZERO, epochs: Vec::new(), segments: BTreeMap::new() }
+        Checksums { end: Offset::ZERO, epochs: Vec::new(), segments: BTreeMap::new(), are_lost: false }
     }
 }

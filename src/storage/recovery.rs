@@ -117,6 +117,8 @@ pub(super) struct LogCheckpoints {
     pub(super) log_start: Option<Offset>,
     /// The file of log starts is missing or damaged.
     pub(super) lacks_log_start: bool,
+    /// Their writer kept no `klamm.checksums`.
+    pub(super) predates_checksums: bool,
     pub(super) high_watermark: Option<Offset>,
     pub(super) cleaned: Option<Offset>,
 }
@@ -147,6 +149,28 @@ impl Opening<'_> {
         let recovery_point = if is_compacted { None } else { Some(Offset::ZERO) };
         Opening { checkpoints: LogCheckpoints { recovery_point, high_watermark: None, ..self.checkpoints }, ..self }
     }
+
+    /// The checksums for the segments with these base offsets.
+    fn checksums(&self, bases: &[Offset]) -> Result<Checksums, Error> {
+        if let Some(summary) = self.summary {
+            return Ok(summary.checksums.clone());
+        }
+        let has_file = self.names.iter().any(|name| name == checksums::FILE_NAME);
+        if has_file && let Some(found) = Checksums::read(self.directory)? {
+            return Ok(found);
+        }
+        let covered_end = match self.checkpoints.recovery_point {
+            _ if self.checkpoints.predates_checksums && !has_file => Offset::ZERO,
+            None if self.last_stop == LastStop::Clean => Offset(i64::MAX),
+            point => point.unwrap_or(Offset::ZERO),
+        };
+        let checksums = Checksums::lost(&bases[..bases.partition_point(|base| *base < covered_end)]);
+        if checksums.are_lost {
+            let path = self.directory.join(checksums::FILE_NAME);
+            warn!(path = %path.display(), "checksums are missing or damaged; rebuilding the indexes from the log");
+        }
+        Ok(checksums)
+    }
 }
 
 /// Recovers the log in a partition's directory.
@@ -168,18 +192,7 @@ pub(super) fn recover(opening: Opening<'_>) -> Result<Recovered, Error> {
         let oldest_record = files.bases.first().map_or(Offset::ZERO, |base| files.tiered_start.min(*base));
         checkpoints.log_start = epochs::oldest_start(directory)?.filter(|start| *start > oldest_record);
     }
-    let has_checksums = names.iter().any(|name| name == checksums::FILE_NAME);
-    let checksums = match opening.summary {
-        Some(summary) => Some(summary.checksums.clone()),
-        None if has_checksums => Checksums::read(directory)?,
-        None => None,
-    };
-    let is_empty = || directory.join(checksums::FILE_NAME).metadata().is_ok_and(|file| file.len() == 0);
-    let was_interrupted = || last_stop == LastStop::Lost || (last_stop == LastStop::Killed && is_empty());
-    if has_checksums && checksums.is_none() && !was_interrupted() {
-        warn!(path = %directory.join(checksums::FILE_NAME).display(), "ignoring damaged checksums; the indexes are taken as they are");
-    }
-    let checksums = checksums.unwrap_or_default();
+    let checksums = opening.checksums(&files.bases)?;
     let recovery = Recovery {
         topic_partition,
         directory: Directory { disk, path: directory, interval_bytes, checksums: &checksums },

@@ -116,7 +116,8 @@ impl Log {
             self.segments.replace(replaced, segment);
         }
         let extended = self.segments.load()[at].extend_checksums(&directory);
-        if let Err(error) = extended.and_then(|()| self.save_checksums(self.recovery_point())) {
+        let saved = extended.and_then(|()| self.save_checksums(self.recovery_point()));
+        if let Err(error) = saved.and_then(|()| self.sync_checksums()) {
             warn!(%error, "could not save the checksums of a compacted segment; its indexes may be rebuilt after a crash");
         }
         drop((syncs, removals));

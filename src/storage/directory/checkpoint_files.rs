@@ -82,6 +82,8 @@ pub(crate) struct CheckpointFiles {
     pub(crate) log_starts_file: LogStartsFile,
     /// A file has no checksum yet, or is damaged, so all of them are written at the next checkpoint.
     is_outdated: bool,
+    /// This process has found the recovery points of an earlier version or of Kafka.
+    predates_checksums: bool,
     pub(crate) high_watermarks: Offsets,
     /// Only compacted logs have a line.
     pub(crate) cleaned: Offsets,
@@ -116,6 +118,7 @@ impl CheckpointFiles {
             None => LogStartsFile::Unwritten,
         };
         Ok(CheckpointFiles {
+            predates_checksums: matches!(recovery_points, Some((_, Protection::None))),
             recovery_points: offsets(recovery_points),
             log_starts: log_starts.unwrap_or_default(),
             log_starts_file,
@@ -196,6 +199,7 @@ impl CheckpointFiles {
         LogCheckpoints {
             recovery_point: self.recovery_points.as_ref().map(|points| of(points).unwrap_or(Offset::ZERO)),
             log_start: of(&self.log_starts),
+            predates_checksums: self.predates_checksums,
             lacks_log_start: self.log_starts_file == LogStartsFile::Lost,
             high_watermark: of(&self.high_watermarks),
             cleaned: of(&self.cleaned),

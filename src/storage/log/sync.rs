@@ -10,7 +10,7 @@
 //! The state to write with the recovery point is copied under the append lock, and written without it. Everything here blocks.
 //! Source: Kafka's `UnifiedLog.flush`. Kafka moves the recovery point with each sync, and recovery reads its segment from the start.
 
-use crate::checksums::Checksums;
+use crate::checksums::{self, Checksums};
 use crate::directory::partition_directory;
 use crate::log::segment_list::index_of;
 use crate::log::{Log, epochs};
@@ -24,6 +24,7 @@ use crate::types::{Offset, TimestampMs, TopicPartition};
 use crate::{Error, Position, checkpoint};
 use std::fs::File;
 use std::io;
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -76,7 +77,7 @@ impl Log {
         if self.has_files() { self.move_recovery_point(&mut saved) } else { Ok(log_end) }
     }
 
-    /// Moves the recovery points of many logs of one directory with one sync of the file system, instead of four syncs for each. Returns
+    /// Moves the recovery points of many logs of one directory with one sync of the file system, instead of five syncs for each. Returns
     /// for each log the position up to which it was synced, or `None` if it still needs
     /// [`flush_and_move_recovery_point`](Log::flush_and_move_recovery_point), which also reports its errors.
     pub fn move_recovery_points_together(logs: &[&Log]) -> Vec<Option<Position>> {
@@ -240,7 +241,13 @@ impl Log {
         for path in [path(segment::INDEX), path(segment::TIME_INDEX), snapshot_path] {
             checkpoint::sync_file(&self.shared.disk, &path)?;
         }
+        self.sync_checksums()?;
         self.sync_if_present(state.active.base_offset, segment::TRANSACTION_INDEX)
+    }
+
+    /// If a power failure emptied the file, the next start would read the headers of the whole log.
+    pub(crate) fn sync_checksums(&self) -> Result<(), Error> {
+        self.sync_file_if_present(&self.directory().join(checksums::FILE_NAME))
     }
 
     pub(super) fn sync_to(&self, position: Position, began: TimestampMs) -> Result<(), Error> {
@@ -322,6 +329,7 @@ impl Log {
     fn sync_final_state(&self) -> Result<(), Error> {
         // The close may have created these files.
         self.durability.record_new_file();
+        self.sync_checksums()?;
         self.sync_if_present(self.positions().log_end.offset, segment::SNAPSHOT)?;
         segment::INDEX_ENDINGS.iter().try_for_each(|ending| self.sync_if_present(self.active_start(), ending))
     }
@@ -329,8 +337,11 @@ impl Log {
     /// Syncs a file that a segment need not have. Its aborted transactions are needed below the log start, too: a power cut may bring
     /// those records back.
     fn sync_if_present(&self, offset: Offset, ending: &str) -> Result<(), Error> {
-        let path = segment::file_path(&self.directory(), offset, ending);
-        match checkpoint::sync_file(&self.shared.disk, &path) {
+        self.sync_file_if_present(&segment::file_path(&self.directory(), offset, ending))
+    }
+
+    fn sync_file_if_present(&self, path: &Path) -> Result<(), Error> {
+        match checkpoint::sync_file(&self.shared.disk, path) {
             Err(error) if error.is_not_found() => Ok(()),
             other => other,
         }

@@ -6,12 +6,13 @@
 use super::directory::{Directory, Files};
 use super::state::{BatchPlace, LogPart, restore_coordinator_epoch};
 use crate::producer::aborted_transactions::{AbortedTransaction, parse_index, write_index};
-use crate::producer::producers::Producers;
+use crate::producer::producers::{ProducerState, Producers};
+use crate::producer::snapshot;
 use crate::record::{BatchInfo, BatchView, EndMarker, TransactionEnd};
 use crate::runtime::logging::warn;
 use crate::segment::index_checksums::{IndexChecksums, Prefix};
 use crate::segment::{self, Segment};
-use crate::types::Offset;
+use crate::types::{Offset, ProducerEpoch};
 use crate::{Error, checkpoint};
 use std::ops::Range;
 use std::sync::Arc;
@@ -29,6 +30,8 @@ impl LogPart<'_> {
     /// The transactions whose markers lie in this part.
     pub(super) fn aborted(&self, files: &Files) -> Result<Aborted, Error> {
         let mut aborted = Aborted::default();
+        // Neighbours are read in one pass, because their snapshots may be lost too.
+        let mut damaged: Vec<Range<Offset>> = Vec::new();
         for (place, segment) in self.segments.iter().enumerate() {
             let base = segment.base_offset;
             let path = || segment.path(self.directory.path, segment::TRANSACTION_INDEX);
@@ -41,10 +44,16 @@ impl LogPart<'_> {
                 // An earlier version may have added entries.
                 segment.set_checksums(IndexChecksums { aborted: Prefix::of(&contents), ..checksums });
             } else {
-                warn!(path = %path().display(), "rebuilding a missing or damaged index of aborted transactions");
+                if !self.directory.checksums.are_lost {
+                    warn!(path = %path().display(), "rebuilding a missing or damaged index of aborted transactions");
+                }
                 aborted.first_damaged.get_or_insert(place);
-                self.add_markers(&mut aborted.entries, base..next.map_or(self.end, |next| next.base_offset), files)?;
+                let start = damaged.pop_if(|previous| previous.end == base).map_or(base, |previous| previous.start);
+                damaged.push(start..next.map_or(self.end, |next| next.base_offset));
             }
+        }
+        for offsets in damaged {
+            self.add_markers(&mut aborted.entries, offsets, files)?;
         }
         // After an interrupted compaction, a transaction may be in two files.
         aborted.entries.sort_unstable_by_key(|entry| entry.last);
@@ -59,7 +68,26 @@ impl LogPart<'_> {
         files: &Files,
     ) -> Result<(), Error> {
         let mut producers = self.producers_at(offsets.start, &files.snapshots)?;
+        let snapshot = segment::file_path(self.directory.path, offsets.start, segment::SNAPSHOT);
+        if self.directory.checksums.are_lost && snapshot::read(&snapshot).is_err() {
+            self.open_earlier_transactions(&mut producers, files)?;
+        }
         self.read_headers(offsets, |batch, place| replay(aborted, &mut producers, place, batch))
+    }
+
+    /// Without the first snapshot, only the indexes show the transactions that began before the first segment, perhaps in a bucket.
+    fn open_earlier_transactions(&self, producers: &mut Producers, files: &Files) -> Result<(), Error> {
+        for base in &files.transaction_indexes {
+            let contents =
+                checkpoint::read_or_empty(&segment::file_path(self.directory.path, *base, segment::TRANSACTION_INDEX))?;
+            let earlier = Offset::ZERO..self.segments[0].base_offset;
+            for entry in parse_index(&contents, *base).filter(|entry| earlier.contains(&entry.first)) {
+                let producer =
+                    producers.entries.entry(entry.producer_id).or_insert_with(|| ProducerState::new(ProducerEpoch(0)));
+                producer.transaction_start.get_or_insert(entry.first);
+            }
+        }
+        Ok(())
     }
 }
 

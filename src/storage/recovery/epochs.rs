@@ -5,7 +5,7 @@ use super::state::LogPart;
 use crate::log::epochs::{self, EpochStart, LeaderEpochs};
 use crate::log::segment_list::index_of;
 use crate::runtime::logging::warn;
-use crate::types::Offset;
+use crate::types::{LeaderEpoch, Offset};
 use crate::{Error, checkpoint};
 use std::path::Path;
 
@@ -21,6 +21,9 @@ impl LogPart<'_> {
         let damage = match opened {
             Ok(epochs) if !agree(epochs.entries(), &checksums.epochs, log_start..checksums.end.min(self.end)) => {
                 Some("it differs from its copy".to_owned())
+            }
+            Ok(epochs) if checksums.are_lost && !self.has_epochs(epochs.entries(), log_start)? => {
+                Some("it differs from the batches".to_owned())
             }
             Ok(epochs) if epochs.latest().is_some() => return Ok(epochs),
             Ok(_) => None,
@@ -43,6 +46,18 @@ impl LogPart<'_> {
         })?;
         epochs.save_additions()?;
         Ok(epochs)
+    }
+
+    /// Whether the entries name the epoch of each batch from the log start on.
+    fn has_epochs(&self, entries: &[EpochStart], log_start: Offset) -> Result<bool, Error> {
+        let mut is_same = true;
+        self.read_headers(self.segments[0].base_offset..self.end, |batch, _| {
+            let is_named = |offset: Offset| epoch_at(entries, offset.max(log_start)) == Some(batch.leader_epoch);
+            is_same &=
+                batch.last_offset() < log_start || (is_named(batch.base_offset) && is_named(batch.last_offset()));
+            Ok(())
+        })?;
+        Ok(is_same)
     }
 
     /// Adds the epochs of the batches before the first entry. A crash can undo a deletion of records, but not that of their epochs.
@@ -73,9 +88,10 @@ pub(super) fn oldest_start(directory: &Path) -> Result<Option<Offset>, Error> {
 
 /// Whether both lists give each of these offsets the same epoch.
 fn agree(found: &[EpochStart], copy: &[EpochStart], offsets: std::ops::Range<Offset>) -> bool {
-    let epoch_at = |entries: &[EpochStart], offset: Offset| {
-        entries[..entries.partition_point(|entry| entry.start <= offset)].last().map(|entry| entry.epoch)
-    };
     let starts = found.iter().chain(copy).map(|entry| entry.start).chain([offsets.start]);
     starts.filter(|start| offsets.contains(start)).all(|start| epoch_at(found, start) == epoch_at(copy, start))
+}
+
+fn epoch_at(entries: &[EpochStart], offset: Offset) -> Option<LeaderEpoch> {
+    entries[..entries.partition_point(|entry| entry.start <= offset)].last().map(|entry| entry.epoch)
 }

@@ -58,6 +58,9 @@ impl IndexChecksums {
 }
 
 impl Prefix {
+    /// Matches no file.
+    pub(crate) const LOST: Prefix = Prefix { bytes: 1, crc: 0 };
+
     pub(crate) fn of(contents: &[u8]) -> Prefix {
         Prefix { bytes: contents.len(), crc: crc32c::crc32c(contents) }
     }
@@ -88,5 +91,15 @@ impl Prefix {
 impl fmt::Display for Prefix {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(formatter, "{}:{:08x}", self.bytes, self.crc)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lost_checksum_matches_no_file() {
+        assert!(!Prefix::LOST.matches(&[]) && !(0..=u8::MAX).any(|first| Prefix::LOST.matches(&[first, 0])));
     }
 }

@@ -1,5 +1,5 @@
 //! One flipped bit, a cut or a missing file beside the segments of random logs, after a stop and after a kill. Each log answers as before,
-//! also after the next restart, or is refused.
+//! also after the next restart, or is refused. The same holds if the checksums of that file are lost with it.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -45,15 +45,23 @@ fn damage_each_file(original: &Path, histories: &[PartitionHistory], random: &mu
         let path = path.strip_prefix(original).expect("the file is in the directory").to_owned();
         if ![".log", ".deleted", "-delete/"].iter().any(|part| path.to_string_lossy().contains(part)) {
             let damages = FileDamage::each_kind(bytes.len(), FLIPS_PER_FILE, random);
-            cases.extend(damages.into_iter().map(|damage| (path.clone(), damage)));
+            cases.extend(damages.iter().map(|damage| vec![(path.clone(), *damage)]));
+            let checksums = path.with_file_name("klamm.checksums");
+            if checksums != path && original.join(&checksums).exists() {
+                for damage in &damages[..damages.len().min(3)] {
+                    let losses =
+                        [FileDamage::Removal, FileDamage::CutTo(0), FileDamage::FlippedBit(random.below(1024))];
+                    cases.push(vec![(path.clone(), *damage), (checksums.clone(), losses[random.below(3)])]);
+                }
+            }
         }
     }
     at_each_point(cases.len() - 1, random.below(usize::MAX) as u64, |at| {
-        let (path, damage) = &cases[at];
+        let (path, _) = &cases[at][0];
         let damaged = copy_of(original);
-        damage.apply(&damaged.path().join(path));
+        cases[at].iter().for_each(|(path, damage)| damage.apply(&damaged.path().join(path)));
         for start in ["first", "second"] {
-            let case = format!("{} with {damage:?}, {start} start", path.display());
+            let case = format!("{:?}, {start} start", cases[at]);
             match observe(damaged.path(), histories) {
                 Ok(found) => {
                     let difference = found.iter().zip(&expected).find(|(found, expected)| found != expected);
