@@ -2,15 +2,21 @@
 //!
 //! Invariants:
 //! * the exit code is 0 only if the copy is complete and was synced to disk; otherwise it is 1;
-//! * the command does not connect to the broker or change the source.
+//! * the command does not change the source, and sends no request. For a stopped node, it checks whether other brokers accept connections.
 
 use super::{FAILED, fail};
+use crate::client::address;
 use crate::kraft::rebuild::read_copy;
-use crate::storage::{self, Backup, BackupTransactions};
+use crate::storage::{self, Backup, BackupTransactions, ClusterAccess, NodeMetadata};
+use crate::types::{BrokerId, ClusterId, OFFSETS_TOPIC, PartitionIndex, TRANSACTIONS_TOPIC, TopicPartition};
 use clap::Args;
-use std::path::PathBuf;
+use std::net::TcpStream;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
-use std::time::SystemTime;
+use std::sync::mpsc;
+use std::time::{Duration, SystemTime};
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Args, Clone, Debug, PartialEq, Eq)]
 pub(super) struct Arguments {
@@ -28,11 +34,14 @@ pub(super) fn run(Arguments { directory, target, force }: &Arguments) -> ExitCod
     let guarantee = if *force {
         BackupTransactions::MayBeSplit
     } else {
-        BackupTransactions::Whole { count_brokers: |log, cluster_id| Ok(read_copy(log, cluster_id)?.brokers.len()) }
+        BackupTransactions::Whole(ClusterAccess { read_metadata, find_listener })
     };
     match storage::back_up(directory, target, SystemTime::now(), guarantee) {
         Err(error) => fail(FAILED, error),
-        Ok(Backup { cluster_id, node_id, partitions, bytes }) => {
+        Ok(Backup { cluster_id, node_id, partitions, bytes, warning }) => {
+            if let Some(warning) = warning {
+                eprintln!("klamm: warning: {warning}");
+            }
             println!(
                 "{} is a backup of {}: node {node_id} of cluster {cluster_id}, {partitions} partitions, {bytes} bytes",
                 target.display(),
@@ -41,4 +50,33 @@ pub(super) fn run(Arguments { directory, target, force }: &Arguments) -> ExitCod
             ExitCode::SUCCESS
         }
     }
+}
+
+fn read_metadata(log: &Path, cluster_id: ClusterId, node: BrokerId) -> Result<NodeMetadata, storage::Error> {
+    let image = read_copy(log, cluster_id)?;
+    let others = image.brokers.values().filter(|broker| broker.id != node && image.brokers.contains_key(&node));
+    let mut metadata = NodeMetadata {
+        other_brokers: others.flat_map(|broker| &broker.endpoints).map(|one| address(&one.host, one.port)).collect(),
+        has_transactions: image.topic(TRANSACTIONS_TOPIC).is_some(),
+        has_groups: image.topic(OFFSETS_TOPIC).is_some(),
+        ..NodeMetadata::default()
+    };
+    for topic in image.topics() {
+        for (index, partition) in (0..).map(PartitionIndex).zip(&topic.partitions) {
+            metadata.changes += i64::from(partition.partition_epoch.0);
+            if !partition.isr.contains(&node) && metadata.missing_partition.is_none() {
+                metadata.missing_partition = Some(TopicPartition { topic: topic.name.clone(), partition: index });
+            }
+        }
+    }
+    Ok(metadata)
+}
+
+/// Uses a thread for each address, because resolving a name has no timeout.
+fn find_listener(addresses: &[String]) -> Option<String> {
+    let (sender, found) = mpsc::channel();
+    for (address, sender) in addresses.iter().cloned().zip(std::iter::repeat(sender)) {
+        std::thread::spawn(move || TcpStream::connect(&address).is_ok() && sender.send(address).is_ok());
+    }
+    found.recv_timeout(CONNECT_TIMEOUT).ok()
 }

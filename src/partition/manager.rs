@@ -13,6 +13,7 @@ use super::availability::Availability;
 use super::chores::CHORES;
 use super::hosted::{Background, Partition};
 use super::hosted_topics::{HostedTopic, HostedTopics};
+use super::maintenance::backup_pause::BackupPause;
 use super::maintenance::flushes::FlushQueue;
 use super::maintenance::rounds::RoundQueue;
 use super::replicas::isr_queue::{IsrChanges, IsrCriteria};
@@ -66,6 +67,8 @@ pub struct PartitionManager {
     pub(super) space_query: Mutex<()>,
     /// Retention and compaction delete nothing: the broker was restored from a bucket, and has not claimed it.
     pub holds_retention: AtomicBool,
+    /// The pause in the transactions for which `klamm backup` asks.
+    pub backup_pause: BackupPause,
     /// The applied metadata shows each unclean election.
     pub(super) has_unclean_epochs: AtomicBool,
     /// By mirror and topic.
@@ -111,6 +114,7 @@ impl PartitionManager {
             set_aside: Counter::default(),
             space_query: Mutex::default(),
             holds_retention: AtomicBool::new(false),
+            backup_pause: BackupPause::default(),
             has_unclean_epochs: AtomicBool::new(false),
             confirmed_settings: Mutex::default(),
         }
@@ -173,11 +177,6 @@ impl PartitionManager {
     /// Whether the previous process stopped cleanly, with all logs online and synced.
     pub fn was_cleanly_stopped(&self) -> bool {
         self.was_cleanly_stopped
-    }
-
-    /// Whether `klamm backup` waits for a pause in the transactions. Blocks on the disk.
-    pub fn is_backup_waiting(&self) -> bool {
-        storage::is_backup_waiting(&self.config().data_dir)
     }
 
     /// Whether this process has started after a power failure, or from a copy of the data directory.

@@ -70,7 +70,8 @@ mod verify;
 use klamm_base::{record, runtime, system, types};
 use klamm_config as config;
 
-pub use backup::transactions::is_backup_waiting;
+pub use backup::cluster::{ClusterAccess, NodeMetadata};
+pub use backup::signals::BackupSignal;
 pub use backup::{Backup, BackupTransactions, back_up};
 pub use cleaner::CompactionBacklog;
 pub use damage::{Damage, SegmentCheck};

@@ -98,6 +98,14 @@ pub fn klamm(arguments: &[&str]) -> Finished {
     run(Command::new(env!("CARGO_BIN_EXE_klamm")).args(arguments), b"", Duration::from_secs(30))
 }
 
+/// Runs `klamm backup`, into a directory in which a node can start.
+pub fn back_up(node: &Broker, options: &[&str]) -> (TempDir, Finished) {
+    let directory = tempfile::tempdir().expect("a temporary directory can be made");
+    let mut command = Command::new(env!("CARGO_BIN_EXE_klamm"));
+    command.arg("backup").args(options).arg(node.data()).arg(directory.path().join(super::broker::DATA));
+    (directory, run(&mut command, b"", Duration::from_secs(90)))
+}
+
 /// Creates a topic of one partition with these replicas. `leader` is connected to the first of them.
 pub fn create_on(leader: &mut Client, name: TopicName, replicas: &[i32]) -> Topic {
     let request = create_request_on(&name, &[replicas], &[("min.insync.replicas", "1")]);

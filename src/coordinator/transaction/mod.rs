@@ -23,7 +23,6 @@ mod expiry;
 mod hold;
 mod markers;
 mod other_brokers;
-mod pause;
 mod recovery;
 mod schema;
 mod shard;
@@ -76,7 +75,6 @@ pub struct TransactionCoordinator {
     admissions: Batches<AddPartitionsToTxnTransaction>,
     markers: Batches<WritableTxnMarker>,
     hold: watch::Sender<Option<hold::Hold>>,
-    pause: pause::Pause,
 }
 
 impl TransactionCoordinator {
@@ -91,16 +89,7 @@ impl TransactionCoordinator {
         let runtime = Arc::new(Runtime::new(clock, partitions, groups.images.clone(), config.log_timeout));
         let admissions = Batches::new(router.clone());
         let markers = Batches::new(router.clone());
-        TransactionCoordinator {
-            config,
-            runtime,
-            groups,
-            router,
-            admissions,
-            markers,
-            hold: watch::Sender::new(None),
-            pause: pause::Pause::default(),
-        }
+        TransactionCoordinator { config, runtime, groups, router, admissions, markers, hold: watch::Sender::new(None) }
     }
 
     /// Loads all transactions, and aborts those that are open in partitions but not in the log. Call it once, before any client is served.
@@ -206,7 +195,7 @@ impl TransactionCoordinator {
         partitions: &[TopicPartition],
         protocol: TransactionProtocol,
     ) -> Result<(), TransactionError> {
-        self.pause.wait_for_end().await;
+        self.runtime.partitions().backup_pause.wait_for_end().await;
         let slot = self.runtime.loaded_slot(id).await?;
         let Done { end, .. } = self.runtime.update(&slot, Some(id), |shard, now| {
             let known = shard.get(id).ok_or(TransactionError::InvalidProducerIdMapping)?;
@@ -305,7 +294,7 @@ impl TransactionCoordinator {
         id: &TransactionalId,
         decide: impl FnOnce(&Transactions, Now) -> Result<(Option<Transaction>, T), TransactionError>,
     ) -> Result<(T, Option<JoinHandle<()>>), TransactionError> {
-        self.pause.wait_for_end().await;
+        self.runtime.partitions().backup_pause.wait_for_end().await;
         let slot = self.runtime.loaded_slot(id).await?;
         let decide = |shard: &mut Transactions, now| {
             let (next, reply) = decide(shard, now)?;
@@ -340,7 +329,7 @@ impl TransactionCoordinator {
             Box::pin(self.clone().follow(images)),
             Box::pin(self.clone().expire()),
             Box::pin(self.clone().expire_unused_ids()),
-            Box::pin(self.clone().pause_for_backups()),
+            Box::pin(self.runtime.partitions().clone().pause_for_backups()),
             self.runtime.standby_task(),
         ]
     }

@@ -4,6 +4,7 @@
 //!
 //! `tasks` schedules the work, on threads that may block. Compaction is in `compaction`.
 
+pub(crate) mod backup_pause;
 mod checks;
 mod cleanable;
 mod compaction;

@@ -10,6 +10,7 @@
 //!
 //! Source: `ReplicaManager`, `ReplicaFetcherManager`, `AlterPartitionManager`, `AssignmentsManager`.
 
+mod backups;
 mod directories;
 mod disk;
 mod fetcher;
@@ -90,6 +91,7 @@ impl Replication {
             Box::pin(self.clone().watch_links()),
             Box::pin(self.clone().watch_proof()),
             Box::pin(self.clone().repair_damage()),
+            Box::pin(self.clone().confirm_metadata_to_backups()),
         ]
     }
 

@@ -7,7 +7,9 @@ use super::PAUSE;
 use super::segment_end::SegmentEnd;
 use crate::directory::partition_directory;
 use crate::metadata_log::synced_end;
+use crate::record::BatchInfo;
 use crate::runtime::{Disk, is_disk_full};
+use crate::segment::headers::Headers;
 use crate::system::FileStatus;
 use crate::types::TimestampMs;
 use crate::{Error, checkpoint, segment};
@@ -67,14 +69,14 @@ impl OpenFiles {
         Err(Error::io("copy", directory)(io::Error::new(io::ErrorKind::TimedOut, "its files keep changing")))
     }
 
-    /// The timestamp of the last batch.
-    pub(super) fn last_timestamp(&self) -> Result<Option<TimestampMs>, Error> {
-        for one in self.files.iter().rev().filter(|one| one.is_segment()) {
-            if let Some(timestamp) = SegmentEnd::find(&one.file, &self.directory.join(&one.name), 0)?.timestamp() {
-                return Ok(Some(timestamp));
-            }
-        }
-        Ok(None)
+    /// Whether a batch that is newer than `since` meets a condition. The search in a segment ends at damage.
+    pub(super) fn has_batch(&self, since: TimestampMs, is_wanted: impl Fn(&BatchInfo) -> bool) -> bool {
+        let is_recent = |one: &&OpenFile| one.status.modified_at / 1_000_000 >= since.0.into();
+        self.files.iter().rev().filter(|one| one.is_segment()).filter(is_recent).any(|one| {
+            let mut headers = Headers::new(&one.file, None, 0, one.status.bytes).undated();
+            let mut batches = std::iter::from_fn(|| headers.next().ok().flatten());
+            batches.any(|(_, batch)| batch.max_timestamp > since && is_wanted(&batch))
+        })
     }
 
     /// Copies whatever differs from the `earlier` copy in the directory `to`.

@@ -3,7 +3,8 @@
 //! Invariants:
 //! * the original directory is not changed;
 //! * the copy of each partition has the state of one moment ([`files`]), and no group is ahead of its topics ([`partitions`]);
-//! * each transaction is whole or absent ([`transactions`]), unless the caller gives that up;
+//! * each transaction is whole or absent ([`transactions`]), also together with the backups of other nodes ([`cluster`]), unless
+//!   the caller gives that up;
 //! * the copy has all records that were acknowledged when it began, because these are in the page cache or in the journal;
 //! * the copy has a journal only for entries whose segments are missing;
 //! * the metadata is copied last, so no partition is unknown;
@@ -12,10 +13,12 @@
 //! Called by the command line. A plain file copy guarantees none of this: the cleaner may move a record from a segment that was not copied
 //! yet to one that was.
 
+pub(super) mod cluster;
 mod files;
 mod partitions;
 mod segment_end;
-pub(super) mod transactions;
+pub(super) mod signals;
+mod transactions;
 
 use crate::directory::boot::{self, BootRecord};
 use crate::directory::checkpoint_files::CheckpointFiles;
@@ -27,31 +30,29 @@ use crate::metadata_log::directory;
 use crate::runtime::Disk;
 use crate::types::{BrokerId, ClusterId, IsoTime, TopicPartition};
 use crate::{Error, system};
+use cluster::{ClusterAccess, Node, Obstacle, Verdict};
 use files::{CopiedFiles, OpenFiles};
-use partitions::CopiedPartitions;
+use partitions::{CopiedPartitions, Topics};
 use std::fs;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 /// Between two attempts.
 const PAUSE: Duration = Duration::from_millis(5);
+/// How often the last pass is repeated because an ISR has changed.
+const ROUNDS_MAX: u32 = 10;
 
-const IN_CLUSTER: &str = "this cluster uses transactions, and backups of its running nodes can split one. Back it up to a \
-    bucket (backup = true in [tier]), or stop all nodes first. To accept the risk, add --force";
 const NO_PAUSE: &str = "the copy could split a transaction: the broker is too busy for a short pause, or runs Klamm 0.3.0, \
     which does not pause. Delete the copy, and try again under less load. To accept the risk, add --force";
 
 /// The directory of the metadata log until the copy is complete.
 const UNFINISHED_METADATA: &str = "unfinished-backup";
 
-/// What a backup of a running broker guarantees for transactions.
+/// What a backup guarantees for transactions.
 #[derive(Clone, Copy, Debug)]
 pub enum BackupTransactions {
     /// Each is whole or absent, or the backup is refused.
-    Whole {
-        /// Reads the metadata log in this directory.
-        count_brokers: fn(&Path, ClusterId) -> Result<usize, Error>,
-    },
+    Whole(ClusterAccess),
     /// Nothing.
     MayBeSplit,
 }
@@ -67,6 +68,8 @@ pub struct Backup {
     pub partitions: usize,
     /// The total size of all files.
     pub bytes: u64,
+    /// A risk of restoring it together with the backups of other nodes.
+    pub warning: Option<String>,
 }
 
 /// Copies the data directory `from` to `to`, which must be new or empty. The copy records the time `now`.
@@ -83,16 +86,19 @@ pub fn back_up(from: &Path, to: &Path, now: SystemTime, guarantee: BackupTransac
         return Err(refuse(&format!("the directory of {name} is a link whose target is missing")));
     }
     let metadata = directory::find(from)?.join(CLUSTER_METADATA);
-    let needs_catching_up = || match guarantee {
-        BackupTransactions::Whole { count_brokers } if lock::shared(from).is_err() => {
-            // A new snapshot can replace the files during the read.
-            let count = || count_brokers(&metadata, meta.cluster_id.clone());
-            let is_refused = transactions::are_in_use(from, now)? && count().or_else(|_| count())? > 1;
-            if is_refused { Err(refuse(IN_CLUSTER)) } else { Ok(true) }
+    let node = match guarantee {
+        BackupTransactions::Whole(access) => {
+            Some(Node { directory: from, metadata_log: &metadata, meta: &meta, access, now })
         }
-        BackupTransactions::Whole { .. } | BackupTransactions::MayBeSplit => Ok(false),
+        BackupTransactions::MayBeSplit => None,
     };
-    let was_running = needs_catching_up()?;
+    let was_running = node.as_ref().is_some_and(Node::is_running);
+    // A running node is searched completely after the copy.
+    let searched = if was_running { &[Topics::Transactions][..] } else { &Topics::ALL };
+    let mut verdict = node.as_ref().map_or(Ok(Verdict::Fits), |node| node.judge(searched))?;
+    if let Verdict::Refusal(obstacle) = verdict {
+        return Err(refuse(&obstacle.refusal()));
+    }
     let disk = Disk::system();
     create_target(&disk, from, to, refuse)?;
     let (from, to) = (&system::literal_path(from), &system::literal_path(to));
@@ -101,12 +107,16 @@ pub fn back_up(from: &Path, to: &Path, now: SystemTime, guarantee: BackupTransac
     let was_stopped = lock::shared(from).is_ok();
     let mut copy = CopiedPartitions::new(&disk, from, to);
     copy.make_pass()?;
-    if !copy.has_current_transactions()?
-        && (needs_catching_up()? || was_running)
-        && !transactions::catch_up(&mut copy, from)?
-    {
-        return Err(refuse(NO_PAUSE));
+    if let Some(node) = node.filter(|node| was_running || node.is_running()) {
+        verdict = catch_up(&mut copy, &node, verdict)?.ok_or_else(|| refuse(NO_PAUSE))?;
     }
+    let warning = match verdict {
+        Verdict::Refusal(obstacle) => {
+            return Err(refuse(&format!("{}. Delete the incomplete copy first", obstacle.refusal())));
+        }
+        Verdict::Warning(obstacle) => Some(obstacle.warning()),
+        Verdict::Fits | Verdict::FitsAt(_) => None,
+    };
     // A journal without this mark shows the next start that an earlier version has changed the segments.
     let may_have_journal = journal?.write_to_backup(&disk, to)? && meta.may_have_journal;
     if may_have_journal && was_stopped && lock::shared(from).is_err() {
@@ -127,7 +137,23 @@ pub fn back_up(from: &Path, to: &Path, now: SystemTime, guarantee: BackupTransac
     disk.rename(&unfinished, &to.join(CLUSTER_METADATA)).map_err(Error::io("rename", &unfinished))?;
     let (cluster_id, node_id) = (meta.cluster_id.clone(), meta.node_id);
     MetaProperties { may_have_journal, ..meta }.write(&disk, &to.join(FILE_NAME))?;
-    Ok(Backup { cluster_id, node_id, partitions: copy.logs.len(), bytes })
+    Ok(Backup { cluster_id, node_id, partitions: copy.logs.len(), bytes, warning })
+}
+
+/// Repeats the passes until neither a transaction nor an ISR has changed during one. `None` if the transactions do not pause.
+fn catch_up(copy: &mut CopiedPartitions<'_>, node: &Node<'_>, mut before: Verdict) -> Result<Option<Verdict>, Error> {
+    for _ in 0..ROUNDS_MAX {
+        if !transactions::catch_up(copy, node.directory)? {
+            return Ok(None);
+        }
+        let after = node.judge(&Topics::ALL)?;
+        if after == before || matches!(after, Verdict::Refusal(_)) {
+            return Ok(Some(after));
+        }
+        before = after;
+        copy.make_pass()?;
+    }
+    Ok(Some(Verdict::Refusal(Obstacle::Changes)))
 }
 
 fn create_target(disk: &Disk, from: &Path, to: &Path, refuse: impl Fn(&str) -> Error) -> Result<(), Error> {

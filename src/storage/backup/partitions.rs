@@ -46,7 +46,7 @@ impl<'a> CopiedPartitions<'a> {
 
     /// Copies what is new since the previous pass.
     pub(super) fn make_pass(&mut self) -> Result<(), Error> {
-        for topics in [Topics::Transactions, Topics::OtherInternal, Topics::Users] {
+        for topics in Topics::ALL {
             // List the directories again: the copied offsets and transactions may refer to the first records of a partition.
             for partition in topics.list(self.from)? {
                 if !self.is_current(&partition) {
@@ -95,6 +95,8 @@ impl<'a> CopiedPartitions<'a> {
 }
 
 impl Topics {
+    pub(super) const ALL: [Topics; 3] = [Topics::Transactions, Topics::OtherInternal, Topics::Users];
+
     /// Their partitions in a data directory.
     pub(super) fn list(self, directory: &Path) -> Result<Vec<TopicPartition>, Error> {
         let names = partition_directory::directories(directory)?.into_iter().filter(|name| name != CLUSTER_METADATA);

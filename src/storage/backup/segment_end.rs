@@ -4,7 +4,6 @@ use crate::Error;
 use crate::record::BatchInfo;
 use crate::recovery::tail::{self, Tail};
 use crate::segment::headers::{Fault, Headers};
-use crate::types::TimestampMs;
 use std::fs::File;
 use std::path::Path;
 
@@ -27,10 +26,6 @@ impl SegmentEnd {
     /// How much of the file a copy needs: all of it if it is damaged.
     pub(super) fn bytes(&self) -> u64 {
         if self.damaged_end.is_some() { u64::MAX } else { end_of(self.last) }
-    }
-
-    pub(super) fn timestamp(&self) -> Option<TimestampMs> {
-        self.last.map(|(_, batch)| batch.max_timestamp)
     }
 
     /// Where a copy up to this end continues: at its last batch, if `file` still has that.
@@ -103,7 +98,7 @@ mod tests {
     use super::*;
     use crate::record::{BatchBuilder, HEADER_BYTES};
     use crate::system::FileExt;
-    use crate::types::Offset;
+    use crate::types::{Offset, TimestampMs};
 
     fn batch(offset: i64) -> Vec<u8> {
         let mut builder = BatchBuilder::new(Offset(offset));

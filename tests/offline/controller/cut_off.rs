@@ -5,15 +5,16 @@ use std::net::{Shutdown, TcpListener, TcpStream};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use kafka_protocol::messages::{BrokerId, DescribeClusterRequest};
+use kafka_protocol::messages::{BrokerId, DescribeClusterRequest, TransactionalId};
 
 use crate::support::broker::Broker;
 use crate::support::cluster::{CONTROLLER, Node, reserve_address};
 use crate::support::nodes::{
-    BROKER_SETTINGS, batch, klamm, partitions, quick_cluster, replicated, wait_until_in_sync, write,
+    BROKER_SETTINGS, back_up, batch, klamm, partitions, quick_cluster, replicated, wait_until_in_sync, write,
 };
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, fetch, metadata_request, produce_request};
+use crate::support::transactions::{find_coordinator, init};
 use crate::support::{readiness, wait_until};
 
 const OFFSET_OUT_OF_RANGE: i16 = 1;
@@ -111,6 +112,27 @@ fn a_replaced_leader_learns_from_other_brokers_and_sends_clients_on() {
     }
     write(&[one, two, three], &topic, "without any controller");
     assert!(brokers.iter().all(|broker| readiness(&broker.console()).contains("is ready")));
+}
+
+#[test]
+fn a_backup_does_not_trust_the_isrs_of_a_broker_that_is_cut_off() {
+    let proxied = Proxied::start();
+    let brokers = [1, 2, 3].map(|id| proxied.broker(id).set(["transaction.state.log.num.partitions=1"]).start());
+    let topic = replicated(&[&brokers[0]], 3);
+    let name = TransactionalId("pay".into());
+    wait_until("the producer is initialized", || {
+        brokers[0].client().call(&find_coordinator(&name), 3);
+        brokers.iter().any(|broker| broker.client().call(&init(&name, 60_000), 4).error_code == 0)
+    });
+    let is_backed_up = || back_up(&brokers[0], &[]).1.succeeded;
+    wait_until("the broker is backed up", is_backed_up);
+
+    proxied.is_cut.store(true, Ordering::Relaxed);
+    wait_until_in_sync(&brokers[1], &topic, 2);
+    let (_, refused) = back_up(&brokers[0], &[]);
+    assert!(!refused.succeeded && refused.errors.contains("cannot confirm"), "{}", refused.errors);
+    proxied.is_cut.store(false, Ordering::Relaxed);
+    wait_until("the broker is backed up again", is_backed_up);
 }
 
 #[test]

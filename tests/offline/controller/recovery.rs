@@ -206,27 +206,6 @@ fn a_node_with_a_damaged_metadata_log_joins_again_with_its_partitions() {
 }
 
 #[test]
-fn a_running_node_of_a_cluster_with_transactions_is_backed_up_only_by_force() {
-    use crate::support::transactions::{find_coordinator, init};
-    let site = new_site();
-    let (mut nodes, _) = found(&site);
-    let name = kafka_protocol::messages::TransactionalId("pay".into());
-    let mut coordinator = None;
-    crate::support::wait_until("the producer is initialized", || {
-        nodes[0].client().call(&find_coordinator(&name), 3);
-        coordinator = nodes.iter().position(|node| node.client().call(&init(&name, 60_000), 4).error_code == 0);
-        coordinator.is_some()
-    });
-    let node = &mut nodes[coordinator.unwrap()];
-    let (data, copies) = (node.data(), [empty(), empty()]);
-    let refused = klamm(&["backup", text(&data), text(copies[0].path())]);
-    assert!(refused.errors.contains("this cluster uses transactions"), "{}", refused.errors);
-    klamm(&["backup", "--force", text(&data), text(copies[0].path())]).expect_success("the target is still empty");
-    assert!(node.stop().0.success());
-    klamm(&["backup", text(&data), text(copies[1].path())]).expect_success("a backup of a stopped node");
-}
-
-#[test]
 fn backups_run_as_a_second_cluster_beside_the_first() {
     let [site, staging] = [new_site(), new_site()];
     let (nodes, topic) = found(&site);

@@ -1,6 +1,6 @@
-//! Backups of a broker under transactions: each is whole or absent after a restore.
+//! Backups of a broker or a cluster under transactions: each is whole or absent after a restore.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
@@ -12,6 +12,8 @@ use super::wait_until;
 use crate::support::StopOnDrop;
 use crate::support::batch::{Batch, Record, TRANSACTIONAL};
 use crate::support::broker::{self, Broker};
+use crate::support::cluster::{CONTROLLER, Cluster, concurrently};
+use crate::support::nodes::{self, create_on, id_of, quick_cluster, wait_until_in_sync};
 use crate::support::raw::Client;
 use crate::support::requests::{self, Topic};
 use crate::support::transactions::{Transactor, abort_commit_and_begin, find_coordinator, init, partitions};
@@ -20,19 +22,30 @@ const SETTINGS: [&str; 3] = ["transaction.state.log.num.partitions=3", "log.clea
 const PARTITIONS: [i32; 4] = [0, 1, 2, 3];
 const PRODUCERS: [&str; 3] = ["a", "b", "c"];
 
+fn connect(brokers: &[Broker]) -> Vec<Client> {
+    brokers.iter().map(Broker::client).collect()
+}
+
+/// Tries the brokers in turn, instead of looking up a leader or coordinator.
+fn at_any(clients: &mut [Client], what: &str, mut attempt: impl FnMut(&mut Client) -> bool) {
+    wait_until(what, || clients.iter_mut().any(&mut attempt));
+}
+
 /// Aborts the open transaction of this name.
-fn begin(client: &mut Client, name: &str) -> Transactor {
+fn begin(clients: &mut [Client], name: &str) -> Transactor {
     let name = TransactionalId(requests::text(name));
-    wait_until("the coordinator is available", || client.call(&find_coordinator(&name), 3).error_code == 0);
+    at_any(clients, "the coordinator is available", |client| client.call(&find_coordinator(&name), 3).error_code == 0);
     let mut response = None;
-    wait_until("the producer is initialized", || response.insert(client.call(&init(&name, 60_000), 4)).error_code == 0);
+    at_any(clients, "the producer is initialized", |client| {
+        response.insert(client.call(&init(&name, 60_000), 4)).error_code == 0
+    });
     let response = response.unwrap();
     Transactor { name, id: response.producer_id, epoch: response.producer_epoch }
 }
 
 /// Writes the value `NAME NUMBER` to all partitions, under the key `NAME`.
-fn write(client: &mut Client, producer: &Transactor, topic: &Topic, number: usize) {
-    wait_until("the partitions are added", || {
+fn write(clients: &mut [Client], producer: &Transactor, topic: &Topic, number: usize) {
+    at_any(clients, "the partitions are added", |client| {
         let added = client.call(&producer.add(3, vec![partitions(topic, &PARTITIONS)]), 3);
         added.results_by_topic_v3_and_below[0].results_by_partition[0].partition_error_code == 0
     });
@@ -44,25 +57,31 @@ fn write(client: &mut Client, producer: &Transactor, topic: &Topic, number: usiz
     let batch = batch.with_attributes(TRANSACTIONAL).build();
     let mut request = requests::produce_request(9, topic, &PARTITIONS.map(|index| (index, batch.clone())));
     request.transactional_id = Some(producer.name.clone());
-    assert!(client.call(&request, 9).responses[0].partition_responses.iter().all(|one| one.error_code == 0));
+    let mut written = BTreeSet::new();
+    at_any(clients, "all partitions have the record", |client| {
+        let responses = client.call(&request, 9).responses.remove(0).partition_responses;
+        written.extend(responses.iter().filter(|one| one.error_code == 0).map(|one| one.index));
+        written.len() == PARTITIONS.len()
+    });
 }
 
 fn back_up(broker: &Broker) -> TempDir {
-    let directory = tempfile::tempdir().unwrap();
-    let output =
-        broker::program().arg("backup").arg(broker.data()).arg(directory.path().join("data")).output().unwrap();
-    assert!(output.status.success(), "{output:?}");
+    let (directory, finished) = nodes::back_up(broker, &[]);
+    finished.expect_success("klamm backup");
     directory
 }
 
 /// The number of each producer's last committed transaction in a partition.
-fn last_commits(client: &mut Client, topic: &Topic, index: i32) -> BTreeMap<String, usize> {
+fn last_commits(clients: &mut [Client], topic: &Topic, index: i32) -> BTreeMap<String, usize> {
     let (mut last, mut offset) = (BTreeMap::new(), 0);
-    wait_until("all transactions have ended, and are read", || {
+    at_any(clients, "all transactions have ended, and are read", |client| {
         loop {
-            let request = requests::fetch_request(12, topic, &[(index, offset)]).with_isolation_level(1);
-            let fetched = requests::the_partition(client.call(&request, 12), 12, topic);
-            assert_eq!(fetched.error_code, 0);
+            // Only a leader serves this version.
+            let request = requests::fetch_request(10, topic, &[(index, offset)]).with_isolation_level(1);
+            let fetched = requests::the_partition(client.call(&request, 10), 10, topic);
+            if fetched.error_code != 0 {
+                break false;
+            }
             for value in requests::committed_values(&fetched) {
                 let (name, number) = value.split_once(' ').unwrap();
                 last.insert(name.to_owned(), number.parse().unwrap());
@@ -76,47 +95,123 @@ fn last_commits(client: &mut Client, topic: &Topic, index: i32) -> BTreeMap<Stri
     last
 }
 
-#[test]
-fn a_backup_splits_no_transaction_while_segments_are_rolled_and_compacted() {
-    let broker = Broker::start_ours(&SETTINGS);
+/// Backs the busy brokers up one after the other, several times, and checks what `restore` makes of each round.
+fn back_up_and_restore<const N: usize>(
+    brokers: [Broker; N],
+    rounds: usize,
+    restore: impl Fn([(i32, TempDir); N]) -> [Broker; N],
+) {
     let compacted = [("cleanup.policy", "compact"), ("min.cleanable.dirty.ratio", "0.01")];
-    let topics =
-        [&compacted[..], &[("segment.ms", "1000")]].map(|configs| Topic::create(&mut broker.client(), 4, configs));
+    let topics = [&compacted[..], &[("segment.ms", "1000")]].map(|configs| {
+        let (name, mut client) = (requests::new_name(), brokers[0].client());
+        let mut request = requests::create_request(&name, 4, configs);
+        request.topics[0].replication_factor = N as i16;
+        Topic { name, id: client.call(&request, 7).topics[0].topic_id }
+    });
     let stop = AtomicBool::new(false);
     let committed = PRODUCERS.map(|_| AtomicUsize::new(0));
     let progress = || committed.each_ref().map(|number| number.load(Ordering::Relaxed));
     let backups = std::thread::scope(|scope| {
         let _running = StopOnDrop(&stop);
         for (name, committed) in PRODUCERS.iter().zip(&committed) {
-            let (mut client, topics, stop) = (broker.client(), &topics, &stop);
+            let (mut clients, topics, stop) = (connect(&brokers), &topics, &stop);
             scope.spawn(move || {
-                let producer = begin(&mut client, name);
+                let producer = begin(&mut clients, name);
                 for number in (0..).take_while(|_| !stop.load(Ordering::Relaxed)) {
-                    topics.iter().for_each(|topic| write(&mut client, &producer, topic, number));
+                    topics.iter().for_each(|topic| write(&mut clients, &producer, topic, number));
                     let commits = number % 4 != 3;
-                    assert_eq!(client.call(&producer.end(commits), 3).error_code, 0);
+                    at_any(&mut clients, "the transaction ends", |client| {
+                        client.call(&producer.end(commits), 3).error_code == 0
+                    });
                     committed.fetch_max(if commits { number } else { 0 }, Ordering::Relaxed);
                 }
             });
         }
-        [(); 4].map(|()| {
+        Vec::from_iter((0..rounds).map(|_| {
             let before = progress();
             wait_until("all producers continue", || progress().iter().zip(before).all(|(now, before)| *now > before));
-            (progress(), back_up(&broker))
-        })
+            brokers.iter().for_each(|broker| topics.iter().for_each(|topic| wait_until_in_sync(broker, topic, N)));
+            (progress(), brokers.each_ref().map(|broker| (id_of(broker), back_up(broker))))
+        }))
     });
-    for (acknowledged, directory) in backups {
-        let restored = Broker::start_in(directory, &[]);
-        let mut client = restored.client();
-        PRODUCERS.iter().for_each(|name| drop(begin(&mut client, name)));
-        let found = topics.each_ref().map(|topic| PARTITIONS.map(|index| last_commits(&mut client, topic, index)));
+    drop(brokers);
+    for (acknowledged, directories) in backups {
+        let restored = restore(directories);
+        let mut clients = connect(&restored);
+        PRODUCERS.iter().for_each(|name| drop(begin(&mut clients, name)));
+        // These records raise the high watermarks of new leaders.
+        let last = begin(&mut clients, "aborted");
+        topics.iter().for_each(|topic| write(&mut clients, &last, topic, 0));
+        begin(&mut clients, "aborted");
+        let found = topics.each_ref().map(|topic| PARTITIONS.map(|index| last_commits(&mut clients, topic, index)));
         assert!(found.as_flattened().iter().all(|last| *last == found[0][0]), "{found:?}");
         for (name, acknowledged) in PRODUCERS.into_iter().zip(acknowledged) {
             assert!(found[0][0][name] >= acknowledged && found[0][0][name] % 4 != 3, "{name}: {found:?}");
         }
-        let log = restored.log();
-        assert!(!log.contains("ERROR") && !log.contains("does not know") && !log.contains("do not match"), "{log}");
+        for log in restored.iter().map(Broker::log) {
+            assert!(!log.contains("ERROR") && !log.contains("does not know") && !log.contains("do not match"), "{log}");
+        }
     }
+}
+
+#[test]
+fn a_backup_splits_no_transaction_while_segments_are_rolled_and_compacted() {
+    back_up_and_restore([Broker::start_ours(&SETTINGS)], 4, |[(_, directory)]| [Broker::start_in(directory, &[])]);
+}
+
+#[test]
+fn backups_of_running_nodes_with_all_partitions_split_no_transaction() {
+    let settings = [SETTINGS[0], "log.cleaner.backoff.ms=100", "log.roll.ms=300"];
+    back_up_and_restore(Cluster::combined().on_all(settings).start([1, 2, 3]), 2, |directories| {
+        let site = Cluster::combined().on_all(nodes::COMBINED_SETTINGS);
+        concurrently(directories, |(id, directory)| site.node(id).in_directory(directory).start())
+    });
+}
+
+#[test]
+fn a_node_that_lacks_a_partition_is_backed_up_with_transactions_only_while_all_are_stopped() {
+    let cluster = quick_cluster().on_brokers([
+        SETTINGS[0],
+        "transaction.state.log.replication.factor=1",
+        "transaction.state.log.min.isr=1",
+        "offsets.topic.replication.factor=1",
+        "offsets.topic.num.partitions=1",
+    ]);
+    let controller = cluster.node(CONTROLLER).start();
+    let mut one = cluster.node(1).start();
+    let producer = begin(&mut [one.client()], "pay");
+    let group = find_coordinator(&producer.name).with_key_type(0);
+    wait_until("groups have a coordinator", || one.client().call(&group, 3).error_code == 0);
+    let mut two = cluster.node(2).start();
+    let topic = create_on(&mut two.client(), requests::new_name(), &[2]);
+    let expect = |broker: &Broker, options: &[&str], succeeds: bool, message: &str| {
+        let (directory, finished) = nodes::back_up(broker, options);
+        let is_complete = directory.path().join("data/meta.properties").exists();
+        assert_eq!((finished.succeeded, is_complete), (succeeds, succeeds), "{}", finished.errors);
+        assert!(
+            finished.errors.contains(message) && finished.errors.is_empty() == message.is_empty(),
+            "{}",
+            finished.errors
+        );
+    };
+    expect(&two, &[], true, "warning: this node has no in-sync replica of __");
+
+    // Only a marker shows the second broker that there are transactions.
+    wait_until("the partition is added", || {
+        let added = one.client().call(&producer.add(3, vec![partitions(&topic, &[0])]), 3);
+        added.results_by_topic_v3_and_below[0].results_by_partition[0].partition_error_code == 0
+    });
+    assert_eq!(one.client().call(&producer.end(true), 3).error_code, 0);
+    begin(&mut [one.client()], "pay");
+    expect(&one, &[], false, &format!("no in-sync replica of {}-0", topic.name.as_str()));
+    expect(&two, &[], false, "could split a transaction");
+    expect(&two, &["--force"], true, "");
+    expect(&controller, &[], true, "");
+
+    two.stop();
+    expect(&two, &[], false, "this node is stopped, but the broker at");
+    one.stop();
+    [&one, &two].into_iter().for_each(|broker| expect(broker, &[], true, ""));
 }
 
 #[test]
@@ -143,10 +238,10 @@ fn a_producer_from_before_a_restore_cannot_commit_what_the_backup_has_of_its_tra
             assert_eq!(restored.client().call(&producer.end(true), 3).error_code, ResponseError::ProducerFenced.code());
             restored.kill_and_restart(&[]);
         }
-        let mut client = restored.client();
-        let restarted = begin(&mut client, "pay");
-        write(&mut client, &restarted, &topic, 0);
-        assert_eq!(client.call(&restarted.end(true), 3).error_code, 0);
+        let mut clients = [restored.client()];
+        let restarted = begin(&mut clients, "pay");
+        write(&mut clients, &restarted, &topic, 0);
+        assert_eq!(clients[0].call(&restarted.end(true), 3).error_code, 0);
     }
 }
 
@@ -177,7 +272,7 @@ fn a_backup_that_hangs_pauses_transactions_only_briefly() {
     let request = std::fs::File::open(broker.data()).unwrap();
     request.lock_shared().unwrap();
     wait_until("a producer begins after the pause", || {
-        begin(&mut broker.client(), "pay");
+        begin(&mut [broker.client()], "pay");
         broker.log().contains("paused transactions for `klamm backup`")
     });
 }

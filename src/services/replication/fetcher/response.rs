@@ -16,7 +16,7 @@ use crate::replication::session::Key;
 use crate::replication::stalls::Cause;
 use crate::replication::{key, leader_offsets};
 use crate::runtime::on_blocking_pool;
-use crate::types::{LeaderEpoch, Offset, PartitionIndex, TopicId};
+use crate::types::{LeaderEpoch, Offset, PartitionIndex, TRANSACTIONS_TOPIC, TopicId};
 use crate::wire::ErrorCode;
 use kafka_protocol::error::ParseResponseErrorCode;
 use kafka_protocol::messages::FetchResponse;
@@ -38,6 +38,10 @@ impl Fetched<'_> {
             high_watermark: Offset(self.found.high_watermark),
             log_start: Offset(self.found.log_start_offset),
         }
+    }
+
+    fn changes_transactions(&self) -> bool {
+        self.partition.topic_partition().topic.as_str() == TRANSACTIONS_TOPIC && !self.records().records.is_empty()
     }
 
     fn truncation(&self, truncation: Truncation) -> FollowerTruncation {
@@ -132,6 +136,9 @@ impl Fetcher {
                 } else {
                     self.stall(partition, Cause::NothingToTruncate);
                 }
+            }
+            None if fetched.changes_transactions() && self.replication.partitions.backup_pause.delays_change() => {
+                self.delayed.insert(key(partition), Instant::now() + FIRST_RETRY_PAUSE);
             }
             None => match fetched.records().branch(&fetched.from) {
                 Branch::Leaders => self.sort_records(fetched, work),

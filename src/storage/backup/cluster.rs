@@ -1,0 +1,165 @@
+//! Decides whether the backup of one node fits those that the other nodes take at other moments.
+//!
+//! After a restore, each partition continues from its longest copy. So a commit in any backup needs its records in some backup:
+//! * a node that stays in the ISRs of all partitions has them itself, like a single broker. No transaction is decided without it;
+//! * while all nodes are stopped, their backups are of one moment.
+//!
+//! Any other node is refused if it has a part of a recent transaction. Outside a transaction, nothing links a group's offset to records
+//! that its application has written, so that only gets a warning.
+
+use super::files::OpenFiles;
+use super::partitions::Topics;
+use super::signals::BackupSignal;
+use crate::Error;
+use crate::directory::lock;
+use crate::directory::properties::MetaProperties;
+use crate::log::segment_limits::milliseconds;
+use crate::record::BatchInfo;
+use crate::types::{BrokerId, ClusterId, TimestampMs, TopicPartition};
+use std::path::Path;
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+/// The other backups are expected to have older transactions. It is the default of `transactional.id.expiration.ms`.
+const RECENT: Duration = Duration::from_secs(7 * 24 * 3600);
+/// A broker raises its signal a moment after its start, or after the first transaction.
+const SIGNAL_WAIT_MAX: Duration = Duration::from_secs(2);
+
+/// How a backup learns about the other nodes.
+#[derive(Clone, Copy, Debug)]
+pub struct ClusterAccess {
+    /// Reads the metadata log in a directory.
+    pub read_metadata: fn(&Path, ClusterId, BrokerId) -> Result<NodeMetadata, Error>,
+    /// Returns one of these addresses at which a process listens.
+    pub find_listener: fn(&[String]) -> Option<String>,
+}
+
+/// What a node's metadata log says about it and its cluster.
+#[derive(Clone, Debug, Default)]
+pub struct NodeMetadata {
+    /// The addresses of the other brokers; none if this node is no broker.
+    pub other_brokers: Vec<String>,
+    /// Whether a transactional producer has ever started.
+    pub has_transactions: bool,
+    /// Whether a group has ever started.
+    pub has_groups: bool,
+    /// A partition whose ISR lacks this node.
+    pub missing_partition: Option<TopicPartition>,
+    /// The sum of the partition epochs, which grows with each change of an ISR.
+    pub changes: i64,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Verdict {
+    Fits,
+    /// It fits if the metadata has this many changes before and after the last pass.
+    FitsAt(i64),
+    Warning(Obstacle),
+    Refusal(Obstacle),
+}
+
+/// Why the records of a commit may be in no backup.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub(super) enum Obstacle {
+    #[error("this node has no in-sync replica of {0}")]
+    MissingPartition(TopicPartition),
+    #[error("this node cannot confirm that it is in sync: it lacks the controllers or disk space, or runs Klamm 0.3.0")]
+    Unconfirmed,
+    #[error("this node is stopped, but the broker at {0} runs")]
+    OthersRun(String),
+    #[error("leaders or in-sync replicas keep changing")]
+    Changes,
+}
+
+pub(super) struct Node<'a> {
+    pub(super) directory: &'a Path,
+    pub(super) metadata_log: &'a Path,
+    pub(super) meta: &'a MetaProperties,
+    pub(super) access: ClusterAccess,
+    pub(super) now: SystemTime,
+}
+
+impl Node<'_> {
+    pub(super) fn is_running(&self) -> bool {
+        lock::shared(self.directory).is_err()
+    }
+
+    /// Looks for transactions only in these topics.
+    pub(super) fn judge(&self, searched: &[Topics]) -> Result<Verdict, Error> {
+        let is_running = self.is_running();
+        let mut metadata = match self.read_metadata() {
+            // A damaged directory is often copied before its repair.
+            Err(_) if !is_running || !self.has_recent_transactions(searched)? => return Ok(Verdict::Fits),
+            read => read?,
+        };
+        if metadata.other_brokers.is_empty() || !(metadata.has_transactions || metadata.has_groups) {
+            return Ok(Verdict::Fits);
+        }
+        let obstacle = if !is_running {
+            (self.access.find_listener)(&metadata.other_brokers).map(Obstacle::OthersRun)
+        } else if !metadata.has_transactions || metadata.missing_partition.is_some() {
+            metadata.missing_partition.map(Obstacle::MissingPartition)
+        } else if self.wait_for_signal() {
+            // The signal does not cover the first read.
+            metadata = self.read_metadata()?;
+            let Some(missing) = metadata.missing_partition else { return Ok(Verdict::FitsAt(metadata.changes)) };
+            Some(Obstacle::MissingPartition(missing))
+        } else {
+            Some(Obstacle::Unconfirmed)
+        };
+        Ok(match obstacle {
+            Some(found) if metadata.has_transactions && self.has_recent_transactions(searched)? => {
+                Verdict::Refusal(found)
+            }
+            Some(found) if metadata.has_groups => Verdict::Warning(found),
+            Some(_) | None => Verdict::Fits,
+        })
+    }
+
+    fn read_metadata(&self) -> Result<NodeMetadata, Error> {
+        let read = || (self.access.read_metadata)(self.metadata_log, self.meta.cluster_id.clone(), self.meta.node_id);
+        // A new snapshot can replace the files during the read.
+        read().or_else(|_| read())
+    }
+
+    fn wait_for_signal(&self) -> bool {
+        let since = Instant::now();
+        while !BackupSignal::is_raised(self.metadata_log) {
+            if since.elapsed() > SIGNAL_WAIT_MAX {
+                return false;
+            }
+            std::thread::sleep(super::PAUSE);
+        }
+        true
+    }
+
+    fn has_recent_transactions(&self, searched: &[Topics]) -> Result<bool, Error> {
+        let since = TimestampMs(milliseconds(self.now.duration_since(UNIX_EPOCH + RECENT).unwrap_or_default()));
+        for topics in searched {
+            let is_part = |batch: &BatchInfo| *topics == Topics::Transactions || batch.attributes.is_transactional();
+            for partition in topics.list(self.directory)? {
+                let files = OpenFiles::open(&self.directory.join(partition.to_string()), || Ok(()))?;
+                if files.is_some_and(|files| files.has_batch(since, is_part)) {
+                    return Ok(true);
+                }
+            }
+        }
+        Ok(false)
+    }
+}
+
+impl Obstacle {
+    pub(super) fn refusal(&self) -> String {
+        self.explain("split a transaction")
+    }
+
+    pub(super) fn warning(&self) -> String {
+        self.explain("have a group's offset without the records that its application wrote before")
+    }
+
+    fn explain(&self, risk: &str) -> String {
+        format!(
+            "{self}, so the backups of the nodes could {risk}. Back up while each broker has all partitions in sync, while all nodes \
+             are stopped, or to a bucket (backup = true in [tier]). To accept the risk, add --force"
+        )
+    }
+}
