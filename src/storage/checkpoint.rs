@@ -213,7 +213,8 @@ pub(super) fn read_offsets(path: &Path) -> Result<(Offsets, Protection), Error> 
     let parse = |line: &str| {
         let mut words = line.split(' ');
         let topic = TopicName::new(words.next()?).ok()?;
-        let partition = PartitionIndex(words.next()?.parse().ok()?);
+        // Otherwise a damaged checksum line could pass for a partition.
+        let partition = PartitionIndex(words.next().filter(|word| !word.starts_with('-'))?.parse().ok()?);
         let offset = words.next()?.parse().ok().map(Offset).filter(|offset| is_valid_offset(*offset))?;
         words.next().is_none().then_some((TopicPartition { topic, partition }, offset))
     };
@@ -240,6 +241,21 @@ pub(super) fn read_offsets(path: &Path) -> Result<(Offsets, Protection), Error> 
 mod tests {
     use super::*;
     use std::fs;
+
+    #[test]
+    fn no_flipped_bit_turns_a_file_into_one_without_a_checksum() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("x");
+        let offsets = Offsets::from([(crate::tests::partition(), Offset(5))]);
+        write_offsets(&Disk::system(), &path, &offsets, Protection::Checksum).unwrap();
+        let intact = fs::read(&path).unwrap();
+        for bit in 0..8 * intact.len() {
+            let mut flipped = intact.clone();
+            flipped[bit / 8] ^= 1 << (bit % 8);
+            fs::write(&path, flipped).unwrap();
+            assert!(!matches!(read_offsets(&path), Ok((_, Protection::None))), "bit {bit}");
+        }
+    }
 
     #[test]
     fn a_file_is_read_whole_whatever_its_length() {

@@ -195,7 +195,7 @@ pub(super) fn recover(opening: Opening<'_>) -> Result<Recovered, Error> {
     let checksums = opening.checksums(&files.bases)?;
     let recovery = Recovery {
         topic_partition,
-        directory: Directory { disk, path: directory, interval_bytes, checksums: &checksums },
+        directory: Directory { disk, path: directory, interval_bytes, checksums: &checksums, is_compacted },
         last_stop,
         epochs_show_start: was_refused || (opening.has_current_epochs && last_stop != LastStop::Lost),
         checkpoints,
@@ -338,7 +338,7 @@ impl Recovery<'_> {
         let Directory { path: directory, interval_bytes, .. } = self.directory;
         let file = self.directory.open_log_file(segment.base_offset)?;
         let index_files = segment.index_files(directory, segment.end())?;
-        if index_files.is_damaged {
+        if index_files.is_damaged && !self.directory.checksums.are_lost {
             warn!(path = %segment.path(directory, segment::INDEX).display(), "rebuilding missing or damaged index files");
         }
         let (index, progress) = match segment.complete_index(index_files.usable(), &file, directory, interval_bytes) {

@@ -21,7 +21,6 @@ pub(super) mod signals;
 mod transactions;
 
 use crate::directory::boot::{self, BootRecord};
-use crate::directory::checkpoint_files::CheckpointFiles;
 use crate::directory::lock;
 use crate::directory::partition_directory::{self, CLUSTER_METADATA};
 use crate::directory::properties::{FILE_NAME, FormattedBy, MetaProperties};
@@ -129,7 +128,7 @@ pub fn back_up(from: &Path, to: &Path, now: SystemTime, guarantee: BackupTransac
     disk.create_folder(&unfinished).map_err(Error::io("create", &unfinished))?;
     let metadata_copy = files.copy(&disk, &unfinished, &CopiedFiles::default())?;
     let bytes = copy.logs.values().chain([&metadata_copy]).map(CopiedFiles::bytes).sum();
-    CheckpointFiles::default().replace(&disk, copy.checkpoints, to)?;
+    copy.checkpoints.write_copy(&disk, to)?;
     let failed = BootRecord::read(&from.join(boot::FILE_NAME))?.map(|boot| boot.failed).unwrap_or_default();
     let time = IsoTime::format_utc(now, 0);
     BootRecord::for_backup(time, failed).write(&disk, &to.join(boot::FILE_NAME))?;
@@ -185,6 +184,17 @@ fn broken_link(directory: &Path) -> Option<TopicPartition> {
 mod tests {
     use super::*;
     use crate::DataDirectory;
+
+    #[test]
+    fn the_backup_of_an_earlier_version_does_not_look_as_if_it_had_lost_its_checksums() {
+        use crate::directory::checkpoint_files::{CheckpointFiles, RECOVERY_POINTS};
+        let [data, copy] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        DataDirectory::open(data.path(), BrokerId(1)).unwrap().format(&ClusterId::random()).unwrap();
+        [CLUSTER_METADATA, "orders-0"].iter().for_each(|name| fs::create_dir(data.path().join(name)).unwrap());
+        fs::write(data.path().join(RECOVERY_POINTS), "0\n1\norders 0 5\n").unwrap();
+        back_up(data.path(), copy.path(), SystemTime::UNIX_EPOCH, BackupTransactions::MayBeSplit).unwrap();
+        assert!(CheckpointFiles::read(copy.path()).unwrap().predates_checksums);
+    }
 
     #[test]
     fn a_backup_needs_a_directory_of_its_own_and_a_refused_one_changes_nothing() {

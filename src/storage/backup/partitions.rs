@@ -88,6 +88,7 @@ impl<'a> CopiedPartitions<'a> {
         if now.log_starts_file == LogStartsFile::Lost {
             self.checkpoints.log_starts_file = LogStartsFile::Lost;
         }
+        self.checkpoints.predates_checksums |= now.predates_checksums;
         self.checkpoints.remove(partition);
         self.checkpoints.copy_lines(partition, now);
         Ok(())

@@ -48,6 +48,25 @@ fn outcomes(log: &Log) -> BTreeMap<i64, Option<TransactionEnd>> {
     outcomes
 }
 
+/// Each step has a producer, which commits for 0, aborts for 1, and otherwise writes a record.
+fn append_transactions(log: &Log, steps: Vec<(i64, usize)>) {
+    for (offset, (id, step)) in (0_u8..).zip(steps) {
+        let (producer_id, producer_epoch) = (ProducerId(id), ProducerEpoch(3));
+        let mut records =
+            BatchBuilder::new(Offset::ZERO).producer(producer_id, producer_epoch, Sequence(0)).transactional();
+        let mut bytes = match [TransactionEnd::Commit, TransactionEnd::Abort].get(step) {
+            Some(&end) => EndMarker { producer_id, producer_epoch, end, coordinator_epoch: 0, needs_new_epoch: false }
+                .build(NOW)
+                .to_vec(),
+            None => records.append(NOW, None, Some(b"x"), &[]).build().to_vec(),
+        };
+        bytes[7] = offset;
+        bytes[12..16].fill(0);
+        log.lock().append_as_follower(&bytes, NOW).unwrap();
+    }
+    commit_all(&mut log.lock());
+}
+
 pub(crate) fn check_all(log: &Log) {
     std::iter::successors(Some(Offset::ZERO), |offset| log.check_segment(*offset).unwrap()).for_each(drop);
 }
@@ -117,18 +136,7 @@ proptest! {
     ) {
         let disk = Disk::unmapped(600);
         let (directory, log) = open_and_lead(&disk);
-        for (offset, (id, step)) in (0_u8..).zip(steps) {
-            let (producer_id, producer_epoch) = (ProducerId(id), ProducerEpoch(3));
-            let mut records = BatchBuilder::new(Offset::ZERO).producer(producer_id, producer_epoch, Sequence(0)).transactional();
-            let mut bytes = match [TransactionEnd::Commit, TransactionEnd::Abort].get(step) {
-                Some(&end) => EndMarker { producer_id, producer_epoch, end, coordinator_epoch: 0, needs_new_epoch: false }.build(NOW).to_vec(),
-                None => records.append(NOW, None, Some(b"x"), &[]).build().to_vec(),
-            };
-            bytes[7] = offset;
-            bytes[12..16].fill(0);
-            log.lock().append_as_follower(&bytes, NOW).unwrap();
-        }
-        commit_all(&mut log.lock());
+        append_transactions(&log, steps);
         let mut expected = outcomes(&log);
         let path = file.get(&disk.files(".log")).clone();
         let size = crate::tests::logical_bytes(&path) as usize;
@@ -138,6 +146,33 @@ proptest! {
         let (log, skipped) = skip(&disk, &directory, Some(log));
         expected.retain(|offset, _| !skipped.iter().any(|offsets| offsets.contains(&Offset(*offset))));
         prop_assert_eq!(outcomes(&log), expected);
+    }
+
+    #[test]
+    fn no_index_of_aborts_is_rebuilt_from_a_damaged_batch(
+        steps in prop::collection::vec((0..3_i64, 0..5_usize), 30),
+        (file, at) in any::<(prop::sample::Index, prop::sample::Index)>(),
+        (bit, lost) in (0..8, prop::sample::subsequence(vec![".checksums", ".txnindex"], 1..=2)),
+    ) {
+        let disk = Disk::unmapped(600);
+        let (directory, log) = open_and_lead(&disk);
+        append_transactions(&log, steps);
+        let expected = log.aborted_between(Offset::ZERO, Offset(END));
+        directory.close(&[log]).unwrap();
+        lost.iter().flat_map(|ending| disk.files(ending)).for_each(|path| fs::remove_file(path).unwrap());
+        let files = disk.files(".log");
+        let path = file.get(&files[..files.len() - 1]);
+        let good = fs::read(path).unwrap();
+        let mut damaged = good.clone();
+        *at.get_mut(&mut damaged) ^= 1_u8 << bit;
+        fs::write(path, damaged).unwrap();
+        let directory = disk.open_directory();
+        let log = disk.open_log(&directory).unwrap_or_else(|error| {
+            assert!(error.is_damage(), "{error}");
+            fs::write(path, good).unwrap();
+            disk.open_log(&directory).unwrap()
+        });
+        prop_assert_eq!(log.aborted_between(Offset::ZERO, Offset(END)), expected);
     }
 }
 

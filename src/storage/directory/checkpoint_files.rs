@@ -83,7 +83,7 @@ pub(crate) struct CheckpointFiles {
     /// A file has no checksum yet, or is damaged, so all of them are written at the next checkpoint.
     is_outdated: bool,
     /// This process has found the recovery points of an earlier version or of Kafka.
-    predates_checksums: bool,
+    pub(crate) predates_checksums: bool,
     pub(crate) high_watermarks: Offsets,
     /// Only compacted logs have a line.
     pub(crate) cleaned: Offsets,
@@ -118,7 +118,7 @@ impl CheckpointFiles {
             None => LogStartsFile::Unwritten,
         };
         Ok(CheckpointFiles {
-            predates_checksums: matches!(recovery_points, Some((_, Protection::None))),
+            predates_checksums: matches!(&recovery_points, Some((points, Protection::None)) if !points.is_empty()),
             recovery_points: offsets(recovery_points),
             log_starts: log_starts.unwrap_or_default(),
             log_starts_file,
@@ -186,6 +186,14 @@ impl CheckpointFiles {
         self.is_outdated = false;
         self.removed.clear();
         Ok(())
+    }
+
+    /// Writes the files of a backup. If its logs have no checksums yet, its recovery points get none either.
+    pub(crate) fn write_copy(mut self, disk: &Disk, directory: &Path) -> Result<(), Error> {
+        if let Some(points) = self.recovery_points.take_if(|_| self.predates_checksums) {
+            checkpoint::write_offsets(disk, &directory.join(RECOVERY_POINTS), &points, Protection::None)?;
+        }
+        CheckpointFiles::default().replace(disk, self, directory)
     }
 
     fn create_log_starts(&mut self, disk: &Disk, directory: &Path) -> Result<(), Error> {

@@ -1,7 +1,8 @@
 //! Restores the aborted transactions of a log: from the index files below the recovery point, from the markers in the log above it. The
 //! index files are then completed.
 //!
-//! An index file that does not match its checksum is rebuilt from the markers of its segment.
+//! An index file that does not match its checksum is rebuilt from the markers of its segment. If a batch is damaged there, the log
+//! stays offline: the index would be wrong, and stay so after a repair.
 
 use super::directory::{Directory, Files};
 use super::state::{BatchPlace, LogPart, restore_coordinator_epoch};
@@ -72,7 +73,13 @@ impl LogPart<'_> {
         if self.directory.checksums.are_lost && snapshot::read(&snapshot).is_err() {
             self.open_earlier_transactions(&mut producers, files)?;
         }
-        self.read_headers(offsets, |batch, place| replay(aborted, &mut producers, place, batch))
+        // Only lost checksums lead here without a transaction. Such a log need not be read completely.
+        let mut has_transactions = !self.directory.checksums.are_lost || !files.transaction_indexes.is_empty();
+        self.read_headers(offsets.clone(), |batch, place| {
+            has_transactions |= batch.attributes.is_transactional() || batch.attributes.is_control();
+            replay(aborted, &mut producers, place, batch)
+        })?;
+        if has_transactions { self.check_batches(offsets) } else { Ok(()) }
     }
 
     /// Without the first snapshot, only the indexes show the transactions that began before the first segment, perhaps in a bucket.

@@ -15,6 +15,7 @@ pub(super) struct Directory<'a> {
     pub(super) path: &'a Path,
     pub(super) interval_bytes: u32,
     pub(super) checksums: &'a Checksums,
+    pub(super) is_compacted: bool,
 }
 
 impl Directory<'_> {

@@ -22,7 +22,7 @@ impl LogPart<'_> {
             Ok(epochs) if !agree(epochs.entries(), &checksums.epochs, log_start..checksums.end.min(self.end)) => {
                 Some("it differs from its copy".to_owned())
             }
-            Ok(epochs) if checksums.are_lost && !self.has_epochs(epochs.entries(), log_start)? => {
+            Ok(epochs) if checksums.are_lost && self.refutes(epochs.entries(), log_start)? => {
                 Some("it differs from the batches".to_owned())
             }
             Ok(epochs) if epochs.latest().is_some() => return Ok(epochs),
@@ -48,16 +48,17 @@ impl LogPart<'_> {
         Ok(epochs)
     }
 
-    /// Whether the entries name the epoch of each batch from the log start on.
-    fn has_epochs(&self, entries: &[EpochStart], log_start: Offset) -> Result<bool, Error> {
-        let mut is_same = true;
+    /// Whether a batch from the log start on has another epoch than its entry. If the epochs of the batches fall, these are damaged instead.
+    fn refutes(&self, entries: &[EpochStart], log_start: Offset) -> Result<bool, Error> {
+        let (mut differs, mut falls, mut previous) = (false, false, LeaderEpoch(0));
         self.read_headers(self.segments[0].base_offset..self.end, |batch, _| {
-            let is_named = |offset: Offset| epoch_at(entries, offset.max(log_start)) == Some(batch.leader_epoch);
-            is_same &=
-                batch.last_offset() < log_start || (is_named(batch.base_offset) && is_named(batch.last_offset()));
+            let is_other = |offset: Offset| epoch_at(entries, offset.max(log_start)) != Some(batch.leader_epoch);
+            differs |=
+                batch.last_offset() >= log_start && (is_other(batch.base_offset) || is_other(batch.last_offset()));
+            falls |= std::mem::replace(&mut previous, batch.leader_epoch) > batch.leader_epoch;
             Ok(())
         })?;
-        Ok(is_same)
+        Ok(differs && !falls)
     }
 
     /// Adds the epochs of the batches before the first entry. A crash can undo a deletion of records, but not that of their epochs.

@@ -4,6 +4,7 @@
 //! batch of each producer.
 
 use super::directory::Directory;
+use crate::damage::scanner::{Scanned, Scanner};
 use crate::log::segment_list::index_of;
 use crate::producer::producers::Producers;
 use crate::producer::snapshot;
@@ -139,6 +140,30 @@ impl LogPart<'_> {
                 }
                 if batch.base_offset >= offsets.start {
                     on_batch(&batch, BatchPlace { file: &file, path: &path, position })?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Fails if a batch is damaged or missing in the segments that begin at these offsets.
+    pub(super) fn check_batches(&self, offsets: Range<Offset>) -> Result<(), Error> {
+        let pieces = self.pieces().enumerate().skip(index_of(self.segments, offsets.start));
+        for (place, (segment, end)) in pieces.take_while(|(_, (segment, _))| segment.base_offset < offsets.end) {
+            let path = segment.path(self.directory.path, segment::LOG);
+            let mut scanner = Scanner::open(&path, segment.base_offset)?;
+            scanner.bytes.end = end;
+            scanner.end_offset = Some(self.segments.get(place + 1).map_or(self.end, |next| next.base_offset));
+            scanner.allow_gap_at_end(self.directory.path, None)?;
+            while let Some(scanned) = scanner.next()? {
+                if let Scanned::Damage(span) = scanned
+                    && !(span.bytes.is_empty() && self.directory.is_compacted)
+                {
+                    let what = format!(
+                        "the batch at position {} is damaged or missing, so the aborted transactions are unknown",
+                        span.bytes.start
+                    );
+                    return Err(Error::Corrupt { path, what });
                 }
             }
         }

@@ -89,7 +89,9 @@ impl Segment {
         .iter()
         .all(|(path, bytes)| path.metadata().is_ok_and(|m| m.len() == *bytes));
         if !lengths_agree || index != self.read_index_files(directory)? {
-            warn!(path = %offsets.display(), "rebuilding missing or damaged index files");
+            if self.checksums().offsets != Prefix::LOST {
+                warn!(path = %offsets.display(), "rebuilding missing or damaged index files");
+            }
             match index.write_synced(disk, &offsets, &times) {
                 Err(error) if error.is_disk_full() => return Ok(ClosedIndex::InMemory(index)),
                 other => other?,
