@@ -324,6 +324,14 @@ impl Run {
 }
 
 impl Part {
+    /// Less than any batch.
+    pub const LOST_BYTES: u64 = 1;
+
+    /// Whether a rebuilt manifest has found no intact object for it.
+    pub fn is_lost(&self) -> bool {
+        self.bytes == Part::LOST_BYTES
+    }
+
     /// The time from which retention counts. Where the timestamps are uncertain, the upload counts too: each batch was appended before it.
     pub fn retention_time(&self) -> TimestampMs {
         let is_certain = self.is_dated && self.max_timestamp >= TimestampMs(0);

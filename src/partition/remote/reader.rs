@@ -142,21 +142,24 @@ impl RemoteLog {
         })
     }
 
-    /// The aborted transactions with records in a range, and a marker below `local_start`. Does not block.
+    /// The aborted transactions with records in a range, and a marker in the bucket. Does not block.
+    ///
+    /// Markers from `local_start` on count too: an index that was rebuilt without a snapshot lacks where their transactions began.
     pub fn aborted(
         self: &Arc<Self>,
         offsets: Range<Offset>,
         local_start: Offset,
     ) -> Result<Vec<(ProducerId, Offset)>, Pending> {
         let mut found = Vec::new();
-        self.walk(offsets.start..local_start, TimestampMs(i64::MIN), |part| {
+        let uploaded_end = self.manifest().ok_or(Pending)?.1.max(local_start);
+        self.walk(offsets.start..uploaded_end, TimestampMs(i64::MIN), |part| {
             if part.start >= offsets.end && part.open.iter().all(|(.., first)| *first >= offsets.end) {
                 return Ok(ControlFlow::Break(()));
             }
-            let aborted = part
-                .aborted
-                .iter()
-                .filter(|(_, first, marker)| *first < offsets.end && (offsets.start..local_start).contains(marker));
+            // The aborts of a lost part are only assumed.
+            let markers = offsets.start..if part.is_lost() { local_start } else { uploaded_end };
+            let aborted =
+                part.aborted.iter().filter(|(_, first, marker)| *first < offsets.end && markers.contains(marker));
             found.extend(aborted.map(|(producer, first, _)| (*producer, *first)));
             Ok(ControlFlow::Continue(()))
         })?;

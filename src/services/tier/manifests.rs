@@ -10,9 +10,6 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashSet};
 use std::ops::Range;
 
-/// Less than any batch.
-const LOST_BYTES: u64 = 1;
-
 /// Drops the records from an offset on, which lies above the start. Returns the bytes of the last part if that is new.
 pub(super) async fn shorten(folder: &Folder, manifest: &mut Manifest, end: Offset) -> Result<Option<Bytes>, Error> {
     let whole_runs = manifest.runs.partition_point(|run| run.end < end);
@@ -88,11 +85,6 @@ pub(super) async fn rebuild(
     Ok(Some(manifest))
 }
 
-/// Whether a rebuilt manifest has found no intact object for a part.
-pub(super) fn is_lost(part: &Part) -> bool {
-    part.bytes == LOST_BYTES
-}
-
 /// Adds a part that nobody can read. The transactions that may have ended in it count as aborted.
 fn append_lost(manifest: &mut Manifest, name: String, end: Offset) {
     let (start, open) = (std::mem::replace(&mut manifest.end, end), manifest.producers().open());
@@ -102,7 +94,7 @@ fn append_lost(manifest: &mut Manifest, name: String, end: Offset) {
         name,
         start,
         end,
-        bytes: LOST_BYTES,
+        bytes: Part::LOST_BYTES,
         crc32c: 1,
         max_timestamp: TimestampMs::NONE,
         is_dated: true,

@@ -9,6 +9,7 @@
 
 use crate::config::Threshold;
 use crate::log::Log;
+use crate::log::epochs::EpochStart;
 use crate::log::segment_limits::milliseconds;
 use crate::record::BatchInfo;
 use crate::runtime::Disk;
@@ -188,6 +189,32 @@ impl Log {
     pub fn attach_offloaded(&self, start: Offset) -> Result<(), Error> {
         let _removals = self.segments.lock_removals();
         if self.has_offloaded() { Ok(()) } else { self.mark_tiered(start, None) }
+    }
+
+    /// Whether the leader epochs begin after offloaded records, because recovery has rebuilt them from the segments.
+    pub fn lacks_offloaded_epochs(&self) -> bool {
+        let first = self.epochs.read().entries().first().map(|first| first.start);
+        self.has_offloaded() && first > Some(self.log_start())
+    }
+
+    /// Takes them from the bucket. Otherwise their start could replace a lost log start, and delete those records. Blocks on the disk.
+    ///
+    /// # Errors
+    /// The log is offline, or a file cannot be written.
+    pub fn restore_offloaded_epochs(&self, in_bucket: &[(LeaderEpoch, Offset)]) -> Result<(), Error> {
+        let _removals = self.segments.lock_removals();
+        let _syncs = self.durability.lock();
+        self.check_online()?;
+        {
+            let mut epochs = self.epochs.write();
+            let Some(first) = epochs.entries().first().copied() else { return Ok(()) };
+            let older = in_bucket.iter().take_while(|(epoch, start)| *epoch <= first.epoch && *start < first.start);
+            epochs.prepend(&Vec::from_iter(older.map(|&(epoch, start)| EpochStart { epoch, start })));
+            epochs.truncate_from_start(self.log_start())?;
+            epochs.save()?;
+            epochs.sync()?;
+        }
+        self.save_checksums(self.recovery_point())
     }
 
     /// Refuses all further appends if the log ends below `end`, so that a seed can replace it. Returns whether it does.

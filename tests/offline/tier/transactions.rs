@@ -6,7 +6,8 @@ use super::bucket::Bucket;
 use super::{assert_log, claim, create, offset, shell};
 use crate::support::batch::{Batch, TRANSACTIONAL};
 use crate::support::broker::Broker;
-use crate::support::files::directory::LATEST;
+use crate::support::files::damage::files_in;
+use crate::support::files::directory::{EARLIEST, LATEST};
 use crate::support::raw::Client;
 use crate::support::requests::{
     Topic, batches, committed_values, fetch_request, new_producer, produce_at, produce_request, set, text,
@@ -175,4 +176,36 @@ fn the_retry_of_an_offloaded_batch_is_no_duplicate() {
     broker.restart();
     produce_at(&mut broker.client(), &topic, 0, batch, 0);
     assert_log(&broker, &topic, 0..1);
+}
+
+#[test]
+fn lost_files_on_the_disk_neither_reveal_nor_delete_records_of_the_bucket() {
+    let bucket = Bucket::new();
+    let mut broker = bucket.backup_node().start();
+    let topic = create(&broker, "payments", &[TIERED[0], ("local.retention.bytes", "100"), SMALL_SEGMENTS]);
+    write(&mut broker.client(), &topic, 0, 0..2);
+    let mut aborted = Transaction::begin(&broker, &topic, "aborted");
+    aborted.write(2);
+    aborted.write(3);
+    aborted.abort();
+    wait_until_offloaded(&mut broker.client(), &topic, 0, 3);
+    wait_until("the marker is written", || offset(&broker, &topic, LATEST) == 5);
+    shell(&broker).output("klamm topic trim payments --before 1 -y");
+    flush(&broker);
+    // The losses add up.
+    for endings in [[".snapshot", ".txnindex"], [".checksums", "leader-epoch-checkpoint"], [".tiered", ".index"]] {
+        for loses_log_starts in [false, true] {
+            broker.stop();
+            let lost = if loses_log_starts {
+                vec![broker.data().join("log-start-offset-checkpoint")]
+            } else {
+                endings.map(|ending| files_in(&broker.data(), ending)).concat()
+            };
+            lost.iter().for_each(|path| std::fs::write(path, "").unwrap());
+            broker.restart();
+            flush(&broker);
+            assert_eq!(offset(&broker, &topic, EARLIEST), 1, "{lost:?}");
+            assert_eq!(read_committed(&broker, &topic, 1), [value(1)], "{lost:?}");
+        }
+    }
 }

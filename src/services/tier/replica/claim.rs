@@ -37,6 +37,7 @@ impl Session {
         }
         self.follow_sweeps(&next, agreed_end).await?;
         self.check_no_gap(&next, agreed_end)?;
+        self.restore_epochs(&next).await?;
         let log_start = self.log().log_start();
         let is_foreign = Some(found.generation) != self.role.access.generation();
         let is_passed = agreed_end < log_start && (is_foreign || agreed_end < next.end);
@@ -112,6 +113,15 @@ impl Session {
         } else {
             Ok(())
         }
+    }
+
+    /// Completes the leader epochs from a manifest that has all offloaded records.
+    pub(super) async fn restore_epochs(&self, manifest: &Manifest) -> Result<(), Failure> {
+        if !self.log().lacks_offloaded_epochs() {
+            return Ok(());
+        }
+        let epochs = manifest.epochs.clone();
+        self.on_disk(move |partition| Ok(partition.stored_log().restore_offloaded_epochs(&epochs)?)).await
     }
 
     /// Lets the log start pass offloaded records that an earlier leader, or the owner of the bucket, has deleted there.

@@ -28,6 +28,7 @@ impl Session {
         if needs_manifest {
             let (manifest, agreed_end) = self.load(&self.folder().expect_manifest().await?).await?;
             self.check_no_gap(&manifest, agreed_end)?;
+            self.restore_epochs(&manifest).await?;
         }
         if self.role.access.generation().is_some() { self.offload_as_follower(occasion).await } else { Ok(()) }
     }
@@ -53,6 +54,7 @@ impl Session {
         let (manifest, agreed_end) = self.load(&current).await?;
         self.follow_sweeps(&manifest, agreed_end).await?;
         self.check_no_gap(&manifest, agreed_end)?;
+        self.restore_epochs(&manifest).await?;
         let retention =
             Threshold { age: self.partition.config().retention, bytes: self.partition.config().retention_bytes };
         let start = if self.log().has_offloaded() {

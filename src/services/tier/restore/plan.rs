@@ -3,7 +3,7 @@
 use super::error::{Error, Losses};
 use crate::remote::{self, Ends, Folder, Manifest, Part, Replaced, Sweep};
 use crate::runtime::Clock;
-use crate::tier::manifests::{is_lost, rebuild, shorten};
+use crate::tier::manifests::{rebuild, shorten};
 use crate::tier::parts::whole_batches;
 use crate::types::{Offset, TimestampMs, TopicPartition};
 use bytes::Bytes;
@@ -97,7 +97,7 @@ impl Planner<'_> {
             }
         }
         for Part { start, end, .. } in
-            plan.manifest.tail.iter().filter(|part| is_lost(part) && part.end > plan.manifest.log_start)
+            plan.manifest.tail.iter().filter(|part| part.is_lost() && part.end > plan.manifest.log_start)
         {
             plan.is_whole = false;
             self.losses.add(format!(
