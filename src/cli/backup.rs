@@ -2,7 +2,7 @@
 //!
 //! Invariants:
 //! * the exit code is 0 only if the copy is complete and was synced to disk; otherwise it is 1;
-//! * the command does not change the source, and sends no request. For a stopped node, it checks whether other brokers accept connections.
+//! * the command does not change the source, and sends no request. It may check whether other brokers accept connections.
 
 use super::{FAILED, fail};
 use crate::client::address;
@@ -10,6 +10,7 @@ use crate::kraft::rebuild::read_copy;
 use crate::storage::{self, Backup, BackupTransactions, ClusterAccess, NodeMetadata};
 use crate::types::{BrokerId, ClusterId, OFFSETS_TOPIC, PartitionIndex, TRANSACTIONS_TOPIC, TopicPartition};
 use clap::Args;
+use std::collections::BTreeSet;
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -54,8 +55,12 @@ pub(super) fn run(Arguments { directory, target, force }: &Arguments) -> ExitCod
 
 fn read_metadata(log: &Path, cluster_id: ClusterId, node: BrokerId) -> Result<NodeMetadata, storage::Error> {
     let image = read_copy(log, cluster_id)?;
-    let others = image.brokers.values().filter(|broker| broker.id != node && image.brokers.contains_key(&node));
+    let others = image.brokers.values().filter(|broker| broker.id != node);
+    let partitions = image.topics().flat_map(|topic| &topic.partitions);
+    let used_brokers: BTreeSet<BrokerId> =
+        partitions.flat_map(|partition| partition.replicas.iter().copied()).collect();
     let mut metadata = NodeMetadata {
+        is_broker: image.brokers.contains_key(&node),
         other_brokers: others.flat_map(|broker| &broker.endpoints).map(|one| address(&one.host, one.port)).collect(),
         has_transactions: image.topic(TRANSACTIONS_TOPIC).is_some(),
         has_groups: image.topic(OFFSETS_TOPIC).is_some(),
@@ -64,8 +69,13 @@ fn read_metadata(log: &Path, cluster_id: ClusterId, node: BrokerId) -> Result<No
     for topic in image.topics() {
         for (index, partition) in (0..).map(PartitionIndex).zip(&topic.partitions) {
             metadata.changes += i64::from(partition.partition_epoch.0);
-            if !partition.isr.contains(&node) && metadata.missing_partition.is_none() {
-                metadata.missing_partition = Some(TopicPartition { topic: topic.name.clone(), partition: index });
+            let own = Some(node).filter(|node| metadata.is_broker && !partition.isr.contains(node));
+            if let Some(broker) =
+                own.or_else(|| used_brokers.iter().copied().find(|id| !partition.replicas.contains(id)))
+            {
+                metadata
+                    .missing_replica
+                    .get_or_insert_with(|| (broker, TopicPartition { topic: topic.name.clone(), partition: index }));
             }
         }
     }

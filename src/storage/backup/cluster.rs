@@ -1,11 +1,12 @@
 //! Decides whether the backup of one node fits those that the other nodes take at other moments.
 //!
 //! After a restore, each partition continues from its longest copy. So a commit in any backup needs its records in some backup:
-//! * a node that stays in the ISRs of all partitions has them itself, like a single broker. No transaction is decided without it;
+//! * if all partitions are on the same brokers, one that stays in all ISRs has them itself. No transaction is decided without it;
 //! * while all nodes are stopped, their backups are of one moment.
 //!
 //! Any other node is refused if it has a part of a recent transaction. Outside a transaction, nothing links a group's offset to records
-//! that its application has written, so that only gets a warning.
+//! that its application has written, so that only gets a warning. A separate controller has no records, but its assignments decide which
+//! copies count. It cannot see when the last transaction was.
 
 use super::files::OpenFiles;
 use super::partitions::Topics;
@@ -23,6 +24,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 const RECENT: Duration = Duration::from_secs(7 * 24 * 3600);
 /// A broker raises its signal a moment after its start, or after the first transaction.
 const SIGNAL_WAIT_MAX: Duration = Duration::from_secs(2);
+const SAFE_WAYS: &str = "while each broker has all partitions in sync, while all nodes are stopped, or to a bucket (backup = true in [tier])";
 
 /// How a backup learns about the other nodes.
 #[derive(Clone, Copy, Debug)]
@@ -36,14 +38,16 @@ pub struct ClusterAccess {
 /// What a node's metadata log says about it and its cluster.
 #[derive(Clone, Debug, Default)]
 pub struct NodeMetadata {
-    /// The addresses of the other brokers; none if this node is no broker.
+    /// Otherwise it is only a controller.
+    pub is_broker: bool,
+    /// The addresses of the other brokers.
     pub other_brokers: Vec<String>,
     /// Whether a transactional producer has ever started.
     pub has_transactions: bool,
     /// Whether a group has ever started.
     pub has_groups: bool,
-    /// A partition whose ISR lacks this node.
-    pub missing_partition: Option<TopicPartition>,
+    /// A broker that has replicas, but none of this partition. Or this broker, and a partition whose ISR lacks it.
+    pub missing_replica: Option<(BrokerId, TopicPartition)>,
     /// The sum of the partition epochs, which grows with each change of an ISR.
     pub changes: i64,
 }
@@ -60,11 +64,11 @@ pub(super) enum Verdict {
 /// Why the records of a commit may be in no backup.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum Obstacle {
-    #[error("this node has no in-sync replica of {0}")]
-    MissingPartition(TopicPartition),
+    #[error("broker {} has no in-sync replica of {}", .0.0, .0.1)]
+    MissingReplica((BrokerId, TopicPartition)),
     #[error("this node cannot confirm that it is in sync: it lacks the controllers or disk space, or runs Klamm 0.3.0")]
     Unconfirmed,
-    #[error("this node is stopped, but the broker at {0} runs")]
+    #[error("this node is stopped, but another broker's address {0} accepts connections")]
     OthersRun(String),
     #[error("leaders or in-sync replicas keep changing")]
     Changes,
@@ -94,15 +98,20 @@ impl Node<'_> {
         if metadata.other_brokers.is_empty() || !(metadata.has_transactions || metadata.has_groups) {
             return Ok(Verdict::Fits);
         }
+        let find_other = || (self.access.find_listener)(&metadata.other_brokers);
+        if !metadata.is_broker {
+            let missing = metadata.missing_replica.filter(|_| metadata.has_transactions && find_other().is_some());
+            return Ok(missing.map(Obstacle::MissingReplica).map_or(Verdict::Fits, Verdict::Refusal));
+        }
         let obstacle = if !is_running {
-            (self.access.find_listener)(&metadata.other_brokers).map(Obstacle::OthersRun)
-        } else if !metadata.has_transactions || metadata.missing_partition.is_some() {
-            metadata.missing_partition.map(Obstacle::MissingPartition)
+            find_other().map(Obstacle::OthersRun)
+        } else if !metadata.has_transactions || metadata.missing_replica.is_some() {
+            metadata.missing_replica.map(Obstacle::MissingReplica)
         } else if self.wait_for_signal() {
             // The signal does not cover the first read.
             metadata = self.read_metadata()?;
-            let Some(missing) = metadata.missing_partition else { return Ok(Verdict::FitsAt(metadata.changes)) };
-            Some(Obstacle::MissingPartition(missing))
+            let Some(missing) = metadata.missing_replica else { return Ok(Verdict::FitsAt(metadata.changes)) };
+            Some(Obstacle::MissingReplica(missing))
         } else {
             Some(Obstacle::Unconfirmed)
         };
@@ -149,17 +158,16 @@ impl Node<'_> {
 
 impl Obstacle {
     pub(super) fn refusal(&self) -> String {
-        self.explain("split a transaction")
+        format!(
+            "{self}, so the backups of the nodes could split a transaction. Back up every node again, also those that have succeeded: \
+             {SAFE_WAYS}. To accept the risk, add --force"
+        )
     }
 
     pub(super) fn warning(&self) -> String {
-        self.explain("have a group's offset without the records that its application wrote before")
-    }
-
-    fn explain(&self, risk: &str) -> String {
         format!(
-            "{self}, so the backups of the nodes could {risk}. Back up while each broker has all partitions in sync, while all nodes \
-             are stopped, or to a bucket (backup = true in [tier]). To accept the risk, add --force"
+            "{self}, so the backups of the nodes can have a group's offset without the records that its application wrote before. To \
+             rule that out, back up {SAFE_WAYS}"
         )
     }
 }

@@ -10,10 +10,10 @@ use kafka_protocol::messages::{BrokerId, DescribeClusterRequest, TransactionalId
 use crate::support::broker::Broker;
 use crate::support::cluster::{CONTROLLER, Node, reserve_address};
 use crate::support::nodes::{
-    BROKER_SETTINGS, back_up, batch, klamm, partitions, quick_cluster, replicated, wait_until_in_sync, write,
+    BROKER_SETTINGS, back_up, batch, create_on, klamm, partitions, quick_cluster, replicated, wait_until_in_sync, write,
 };
 use crate::support::raw::Client;
-use crate::support::requests::{Topic, fetch, metadata_request, produce_request};
+use crate::support::requests::{Topic, fetch, metadata_request, new_name, produce_request};
 use crate::support::transactions::{find_coordinator, init};
 use crate::support::{readiness, wait_until};
 
@@ -133,6 +133,10 @@ fn a_backup_does_not_trust_the_isrs_of_a_broker_that_is_cut_off() {
     assert!(!refused.succeeded && refused.errors.contains("cannot confirm"), "{}", refused.errors);
     proxied.is_cut.store(false, Ordering::Relaxed);
     wait_until("the broker is backed up again", is_backed_up);
+
+    back_up(&proxied.controller, &[]).1.expect_success("all partitions are on the same brokers");
+    create_on(&mut brokers[0].client(), new_name(), &[1]);
+    assert!(back_up(&brokers[0], &[]).1.errors.contains("broker 2 has no in-sync replica"));
 }
 
 #[test]

@@ -194,7 +194,7 @@ fn a_node_that_lacks_a_partition_is_backed_up_with_transactions_only_while_all_a
             finished.errors
         );
     };
-    expect(&two, &[], true, "warning: this node has no in-sync replica of __");
+    expect(&two, &[], true, "warning: broker ");
 
     // Only a marker shows the second broker that there are transactions.
     wait_until("the partition is added", || {
@@ -203,15 +203,15 @@ fn a_node_that_lacks_a_partition_is_backed_up_with_transactions_only_while_all_a
     });
     assert_eq!(one.client().call(&producer.end(true), 3).error_code, 0);
     begin(&mut [one.client()], "pay");
-    expect(&one, &[], false, &format!("no in-sync replica of {}-0", topic.name.as_str()));
+    expect(&one, &[], false, "has no in-sync replica of");
     expect(&two, &[], false, "could split a transaction");
     expect(&two, &["--force"], true, "");
-    expect(&controller, &[], true, "");
+    expect(&controller, &[], false, "has no in-sync replica of");
 
     two.stop();
-    expect(&two, &[], false, "this node is stopped, but the broker at");
+    expect(&two, &[], false, "this node is stopped, but another broker");
     one.stop();
-    [&one, &two].into_iter().for_each(|broker| expect(broker, &[], true, ""));
+    [&one, &two, &controller].into_iter().for_each(|broker| expect(broker, &[], true, ""));
 }
 
 #[test]
