@@ -19,6 +19,8 @@ impl LogPart<'_> {
             self.add_oldest_epochs(epochs, log_start)?;
         }
         let damage = match opened {
+            // After a truncation, the copy can be outdated in the same way.
+            Ok(epochs) if !epochs.saved().is_sorted_by_key(|entry| entry.epoch) => Some("its epochs fall".to_owned()),
             Ok(epochs) if !agree(epochs.entries(), &checksums.epochs, log_start..checksums.end.min(self.end)) => {
                 Some("it differs from its copy".to_owned())
             }
