@@ -43,8 +43,9 @@ pub(super) struct Checksums {
 }
 
 impl Checksums {
-    /// Stands for a lost file that has covered these segments.
-    pub(super) fn lost(bases: &[Offset]) -> Checksums {
+    /// Stands for a lost file that has covered those of these segments that begin below `end`.
+    pub(super) fn lost(bases: &[Offset], end: Offset) -> Checksums {
+        let bases = &bases[..bases.partition_point(|base| *base < end)];
         let unknown = IndexChecksums { offsets: Prefix::LOST, times: Prefix::LOST, aborted: Prefix::LOST };
         let segments = bases.iter().map(|base| (*base, unknown)).collect();
         Checksums { segments, are_lost: !bases.is_empty(), ..Checksums::default() }
@@ -69,6 +70,12 @@ impl Checksums {
 
     pub(super) fn of_segment(&self, base_offset: Offset) -> IndexChecksums {
         self.segments.get(&base_offset).copied().unwrap_or_default()
+    }
+
+    /// The listed segments with aborted transactions between two segments that are neighbours now: lost, or merged by the cleaner.
+    pub(super) fn aborting_between(&self, base: Offset, next: Offset) -> impl Iterator<Item = Offset> {
+        let listed = self.segments.range(base.plus(1)..next);
+        listed.filter(|(_, checksums)| checksums.aborted != Prefix::default()).map(|(base, _)| *base)
     }
 
     /// A number that differs if the file has to be written again.

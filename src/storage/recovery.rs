@@ -123,6 +123,13 @@ pub(super) struct LogCheckpoints {
     pub(super) cleaned: Option<Offset>,
 }
 
+impl LogCheckpoints {
+    /// For a log with `klamm.gaps`, which shows that it was compacted even if the cleaner's checkpoint is lost.
+    pub(super) fn mark_compacted(&mut self) {
+        self.cleaned.get_or_insert(Offset::ZERO);
+    }
+}
+
 /// The directory to recover, and what is known about it.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Opening<'a> {
@@ -164,7 +171,7 @@ impl Opening<'_> {
             None if self.last_stop == LastStop::Clean => Offset(i64::MAX),
             point => point.unwrap_or(Offset::ZERO),
         };
-        let checksums = Checksums::lost(&bases[..bases.partition_point(|base| *base < covered_end)]);
+        let checksums = Checksums::lost(bases, covered_end);
         if checksums.are_lost {
             let path = self.directory.join(checksums::FILE_NAME);
             warn!(path = %path.display(), "checksums are missing or damaged; rebuilding the indexes from the log");
@@ -195,7 +202,13 @@ pub(super) fn recover(opening: Opening<'_>) -> Result<Recovered, Error> {
     let checksums = opening.checksums(&files.bases)?;
     let recovery = Recovery {
         topic_partition,
-        directory: Directory { disk, path: directory, interval_bytes, checksums: &checksums, is_compacted },
+        directory: Directory {
+            disk,
+            path: directory,
+            interval_bytes,
+            checksums: &checksums,
+            cleaned: checkpoints.cleaned,
+        },
         last_stop,
         epochs_show_start: was_refused || (opening.has_current_epochs && last_stop != LastStop::Lost),
         checkpoints,
@@ -211,6 +224,9 @@ pub(super) fn recover(opening: Opening<'_>) -> Result<Recovered, Error> {
         Err(Error::SegmentsMissing { .. }) if !was_refused => epochs_mark::create(disk, directory)?,
         Ok(_) if was_refused => epochs_mark::remove(disk, directory)?,
         Ok(_) | Err(_) => {}
+    }
+    for base in files.orphans.iter().filter(|_| recovered.is_ok()) {
+        checkpoint::remove(disk, &segment::file_path(directory, *base, segment::TRANSACTION_INDEX))?;
     }
     recovered
 }

@@ -136,9 +136,15 @@ impl Scanner {
 
     /// The header at a position, if its batch would end inside the scanned range.
     pub(crate) fn header_at(&mut self, position: u64) -> Result<Option<BatchInfo>, Error> {
+        if self.block_from(position)?[MAGIC_AT] == 2 { self.damaged_header_at(position) } else { Ok(None) }
+    }
+
+    /// The same, whatever its magic byte is.
+    pub(crate) fn damaged_header_at(&mut self, position: u64) -> Result<Option<BatchInfo>, Error> {
         let left = self.bytes.end.saturating_sub(position);
-        let block = self.block_from(position)?;
-        let header = (block[MAGIC_AT] == 2).then(|| BatchInfo::parse_header(&block[..HEADER_BYTES]).ok()).flatten();
+        let mut bytes = *self.block_from(position)?.first_chunk::<HEADER_BYTES>().expect("a block has a header's size");
+        bytes[MAGIC_AT] = 2;
+        let header = BatchInfo::parse_header(&bytes).ok();
         Ok(header.filter(|batch| u64::from(batch.size_bytes) <= left && batch.last_offset_delta >= 0))
     }
 

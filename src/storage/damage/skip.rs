@@ -7,6 +7,7 @@
 
 use super::scanner::{Scanned, Scanner, Span};
 use super::transactions::Transactions;
+use crate::checksums::Checksums;
 use crate::cleaner::swap::CLEANED;
 use crate::directory::partition_directory;
 use crate::log::epochs::{self, EpochStart};
@@ -27,6 +28,8 @@ pub(crate) struct ClosedLog<'a> {
     pub(crate) directory: &'a Path,
     /// The log has reached at least this offset.
     pub(crate) known_end: Offset,
+    /// The segments below this offset have had checksums.
+    pub(crate) checksummed_end: Offset,
     pub(crate) is_compacted: bool,
     pub(crate) cleaned: Option<Offset>,
 }
@@ -36,6 +39,7 @@ pub(crate) struct ClosedLog<'a> {
 struct Context {
     leader_epochs: Vec<EpochStart>,
     snapshots: Vec<Offset>,
+    checksums: Checksums,
     transactions: Transactions,
     previous: Option<BatchInfo>,
 }
@@ -49,6 +53,8 @@ impl ClosedLog<'_> {
         let mut context =
             Context { leader_epochs: epochs::read_entries(&epochs_path).unwrap_or_default(), ..Context::default() };
         context.snapshots.extend(names.iter().filter_map(|name| segment::parse_file_name(name, segment::SNAPSHOT)));
+        context.checksums =
+            Checksums::read(self.directory)?.unwrap_or_else(|| Checksums::lost(&bases, self.checksummed_end));
         let mut skipped = Vec::new();
         if epochs_mark::exists(self.directory) {
             // The first segments are missing. Recovery builds both files again, from the remaining ones.
@@ -80,7 +86,7 @@ impl ClosedLog<'_> {
             scanner.leader_epochs.clone_from(&context.leader_epochs);
             Ok::<_, Error>(scanner)
         };
-        context.transactions = Transactions::read(self.directory, scan()?, &context.snapshots)?;
+        context.transactions = Transactions::read(self.directory, scan()?, &context.snapshots, &context.checksums)?;
         let mut scanner = scan()?;
         let replacements = self.find_replacements(&mut scanner, context)?;
         if replacements.is_empty() {
@@ -166,7 +172,7 @@ impl ClosedLog<'_> {
 impl Context {
     /// The batches that take the place of a span.
     fn replace(&mut self, span: Span, scanner: &mut Scanner) -> Result<(Span, Vec<u8>), Error> {
-        let markers = self.transactions.end_in(&span, scanner.header_at(span.bytes.start)?);
+        let markers = self.transactions.end_in(&span, scanner.damaged_header_at(span.bytes.start)?);
         let time = self.previous.map_or(TimestampMs(0), |previous| previous.max_timestamp);
         let (mut next, mut batches) = (span.offsets.start, Vec::new());
         while next < span.offsets.end {

@@ -149,23 +149,45 @@ proptest! {
     }
 
     #[test]
+    fn skipping_a_lost_segment_commits_no_aborted_record(
+        steps in prop::collection::vec((0..3_i64, 0..5_usize), 30),
+        file in any::<prop::sample::Index>(),
+        lost in prop::sample::select(vec![&[][..], &[".txnindex"], &[".txnindex", ".checksums"]]),
+    ) {
+        let disk = Disk::unmapped(600);
+        let (directory, log) = open_and_lead(&disk);
+        append_transactions(&log, steps);
+        let before = outcomes(&log);
+        directory.close(&[log]).unwrap();
+        let files = disk.files(".log");
+        let removed = lost.iter().flat_map(|ending| disk.files(ending)).chain([file.get(&files[1..files.len() - 1]).clone()]);
+        removed.for_each(|path| fs::remove_file(path).unwrap());
+        let directory = disk.open_directory();
+        let opened = disk.open_log(&directory).ok().inspect(check_all).map(Arc::new);
+        for (offset, end) in outcomes(&skip(&disk, &directory, opened).0) {
+            prop_assert!(end == before[&offset] || (end == Some(TransactionEnd::Abort) && !lost.is_empty()), "offset {}", offset);
+        }
+    }
+
+    #[test]
     fn no_index_of_aborts_is_rebuilt_from_a_damaged_batch(
         steps in prop::collection::vec((0..3_i64, 0..5_usize), 30),
         (file, at) in any::<(prop::sample::Index, prop::sample::Index)>(),
-        (bit, lost) in (0..8, prop::sample::subsequence(vec![".checksums", ".txnindex"], 1..=2)),
+        (bit, lost) in (0..8, prop::sample::subsequence(vec![".checksums", ".txnindex", ".snapshot"], 0..=3)),
+        (is_removed, is_compacted) in any::<(bool, bool)>(),
     ) {
-        let disk = Disk::unmapped(600);
+        let disk = if is_compacted { Disk::compacted(600) } else { Disk::unmapped(600) };
         let (directory, log) = open_and_lead(&disk);
         append_transactions(&log, steps);
         let expected = log.aborted_between(Offset::ZERO, Offset(END));
         directory.close(&[log]).unwrap();
         lost.iter().flat_map(|ending| disk.files(ending)).for_each(|path| fs::remove_file(path).unwrap());
         let files = disk.files(".log");
-        let path = file.get(&files[..files.len() - 1]);
+        let path = file.get(&files[usize::from(is_removed)..files.len() - 1]);
         let good = fs::read(path).unwrap();
         let mut damaged = good.clone();
         *at.get_mut(&mut damaged) ^= 1_u8 << bit;
-        fs::write(path, damaged).unwrap();
+        if is_removed { fs::remove_file(path) } else { fs::write(path, damaged) }.unwrap();
         let directory = disk.open_directory();
         let log = disk.open_log(&directory).unwrap_or_else(|error| {
             assert!(error.is_damage(), "{error}");
@@ -183,7 +205,7 @@ proptest! {
     fn batches_that_the_cleaner_has_not_removed_are_missed(
         keys in prop::collection::vec(0..60_u8, 80),
         (file, kept) in any::<(prop::sample::Index, Option<prop::sample::Index>)>(),
-        (is_cleaned, is_upgraded) in any::<(bool, bool)>(),
+        (is_cleaned, is_upgraded, loses_checkpoint) in any::<(bool, bool, bool)>(),
     ) {
         let disk = Disk::compacted(600);
         let (directory, log) = open_and_lead(&disk);
@@ -205,6 +227,9 @@ proptest! {
             disk.files(".gaps").iter().for_each(|path| fs::remove_file(path).unwrap());
             let (directory, log) = open_and_lead(&disk);
             directory.close(&[log]).unwrap();
+        }
+        if is_cleaned && loses_checkpoint {
+            fs::remove_file(disk.root.path().join("cleaner-offset-checkpoint")).unwrap();
         }
         let files = disk.files(".log");
         let filled = Vec::from_iter(files[1..files.len() - 1].iter().filter(|path| path.metadata().unwrap().len() > 0));

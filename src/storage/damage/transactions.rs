@@ -30,13 +30,24 @@ pub(super) struct Transactions {
 
 impl Transactions {
     /// `snapshots` are the ordered offsets of the log's producer snapshots.
-    pub(super) fn read(directory: &Path, mut scanner: Scanner, snapshots: &[Offset]) -> Result<Transactions, Error> {
+    pub(super) fn read(
+        directory: &Path,
+        mut scanner: Scanner,
+        snapshots: &[Offset],
+        checksums: &Checksums,
+    ) -> Result<Transactions, Error> {
         let base = scanner.next_offset;
         let read = |offset| snapshot::read(&segment::file_path(directory, offset, segment::SNAPSHOT)).ok();
-        let index = checkpoint::read_or_empty(&segment::file_path(directory, base, segment::TRANSACTION_INDEX))?;
-        let has_all_aborts = Checksums::read(directory)?.unwrap_or_default().of_segment(base).aborted.matches(&index);
-        let aborted: BTreeMap<_, _> =
-            parse_index(&index, base).filter(|_| has_all_aborts).map(|one| (one.last, one)).collect();
+        let (mut aborted, mut has_all_aborts) = (BTreeMap::new(), true);
+        let lost = scanner.end_offset.into_iter().flat_map(|next| checksums.aborting_between(base, next));
+        for base in lost.chain([base]) {
+            let index = checkpoint::read_or_empty(&segment::file_path(directory, base, segment::TRANSACTION_INDEX))?;
+            // Without checksums, an index that still has entries is the best evidence.
+            let is_intact =
+                checksums.of_segment(base).aborted.matches(&index) || (checksums.are_lost && !index.is_empty());
+            aborted.extend(parse_index(&index, base).filter(|_| is_intact).map(|one| (one.last, one)));
+            has_all_aborts &= is_intact;
+        }
         let mut markers: BTreeMap<_, _> =
             aborted.values().map(|one| ((one.producer_id, one.last), TransactionEnd::Abort)).collect();
         while let Some(scanned) = scanner.next()? {

@@ -156,6 +156,13 @@ impl DataDirectory {
             (checkpoints.log_start, checkpoints.recovery_point) = (start, start);
         }
         let names = listed.unwrap_or_default();
+        if names.iter().any(|name| name == gaps::FILE_NAME) {
+            checkpoints.mark_compacted();
+            if self.provenance == Provenance::Copy && last_stop == LastStop::Lost {
+                // It may have been copied in another round of the cleaner than the segments.
+                crate::checkpoint::remove(self.disk(), &directory.join(gaps::FILE_NAME))?;
+            }
+        }
         let (directory_path, checked_bytes) = (&*directory, &self.checked_bytes);
         let summary = self.summaries.take(topic_partition, &directory, &names).filter(|_| last_stop == LastStop::Clean);
         let opening = Opening {
@@ -178,13 +185,6 @@ impl DataDirectory {
             }
             other => other?,
         };
-        if self.provenance == Provenance::Copy
-            && last_stop == LastStop::Lost
-            && names.iter().any(|name| name == gaps::FILE_NAME)
-        {
-            // It may have been copied in another round of the cleaner than the segments.
-            crate::checkpoint::remove(self.disk(), &directory.join(gaps::FILE_NAME))?;
-        }
         let identity = LogIdentity { topic_partition: topic_partition.clone(), topic_id, directory };
         let log = Log::new(identity, config, clock.clone(), self.shared.clone(), recovered);
         log.lock().restore_open_transactions().map_err(|error| match error {

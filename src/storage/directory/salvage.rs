@@ -4,6 +4,7 @@ use super::DataDirectory;
 use super::provenance::LastStop;
 use super::removals::complete_files;
 use crate::config::LogConfig;
+use crate::damage::gaps;
 use crate::damage::skip::ClosedLog;
 use crate::types::{Offset, TopicId, TopicPartition};
 use crate::{Damage, Error, Journal, Log};
@@ -38,10 +39,18 @@ impl DataDirectory {
         // Entries name positions in the old files.
         Journal::new(&self.shared).save_failed_log(name, topic_id)?;
         self.release_from_journal(name, topic_id)?;
-        let checkpoints = self.checkpoints.lock().for_partition(name);
+        let directory = &self.path.join(name.to_string());
+        let mut checkpoints = self.checkpoints.lock().for_partition(name);
+        if directory.join(gaps::FILE_NAME).exists() {
+            checkpoints.mark_compacted();
+        }
         let log = ClosedLog {
             disk: self.disk(),
-            directory: &self.path.join(name.to_string()),
+            directory,
+            checksummed_end: checkpoints
+                .recovery_point
+                .filter(|_| !checkpoints.predates_checksums)
+                .unwrap_or(Offset::ZERO),
             known_end: checkpoints.recovery_point.max(checkpoints.high_watermark).unwrap_or(Offset::ZERO),
             is_compacted: config.compaction.is_some() || checkpoints.cleaned.is_some(),
             cleaned: checkpoints.cleaned,

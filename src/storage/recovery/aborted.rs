@@ -1,8 +1,8 @@
 //! Restores the aborted transactions of a log: from the index files below the recovery point, from the markers in the log above it. The
 //! index files are then completed.
 //!
-//! An index file that does not match its checksum is rebuilt from the markers of its segment. If a batch is damaged there, the log
-//! stays offline: the index would be wrong, and stay so after a repair.
+//! An index file that does not match its checksum is rebuilt from the markers of its segment. If a batch is damaged or missing,
+//! the log stays offline: the index would be wrong, and stay so after a repair.
 
 use super::directory::{Directory, Files};
 use super::state::{BatchPlace, LogPart, restore_coordinator_epoch};
@@ -31,7 +31,7 @@ impl LogPart<'_> {
     /// The transactions whose markers lie in this part.
     pub(super) fn aborted(&self, files: &Files) -> Result<Aborted, Error> {
         let mut aborted = Aborted::default();
-        // Neighbours are read in one pass, because their snapshots may be lost too.
+        // Without snapshots, each range is read from the start of the log. So ranges are joined.
         let mut damaged: Vec<Range<Offset>> = Vec::new();
         for (place, segment) in self.segments.iter().enumerate() {
             let base = segment.base_offset;
@@ -40,7 +40,9 @@ impl LogPart<'_> {
             let contents = if has_file { checkpoint::read_or_empty(&path())? } else { Vec::new() };
             let checksums = segment.checksums();
             let next = self.segments.get(place + 1);
-            if checksums.aborted.matches(&contents) {
+            let precedes_lost_index = next
+                .is_some_and(|next| self.directory.checksums.aborting_between(base, next.base_offset).next().is_some());
+            if checksums.aborted.matches(&contents) && !precedes_lost_index {
                 aborted.entries.extend(parse_index(&contents, base).filter(|entry| entry.last < self.end));
                 // An earlier version may have added entries.
                 segment.set_checksums(IndexChecksums { aborted: Prefix::of(&contents), ..checksums });
@@ -49,7 +51,9 @@ impl LogPart<'_> {
                     warn!(path = %path().display(), "rebuilding a missing or damaged index of aborted transactions");
                 }
                 aborted.first_damaged.get_or_insert(place);
-                let start = damaged.pop_if(|previous| previous.end == base).map_or(base, |previous| previous.start);
+                let is_continued =
+                    |previous: &mut Range<Offset>| previous.end == base || !files.snapshots.contains(&base);
+                let start = damaged.pop_if(is_continued).map_or(base, |previous| previous.start);
                 damaged.push(start..next.map_or(self.end, |next| next.base_offset));
             }
         }
@@ -57,7 +61,7 @@ impl LogPart<'_> {
             self.add_markers(&mut aborted.entries, offsets, files)?;
         }
         // After an interrupted compaction, a transaction may be in two files.
-        aborted.entries.sort_unstable_by_key(|entry| entry.last);
+        aborted.entries.sort_by_key(|entry| entry.last);
         aborted.entries.dedup_by_key(|entry| entry.last);
         Ok(aborted)
     }
@@ -69,8 +73,11 @@ impl LogPart<'_> {
         files: &Files,
     ) -> Result<(), Error> {
         let mut producers = self.producers_at(offsets.start, &files.snapshots)?;
-        let snapshot = segment::file_path(self.directory.path, offsets.start, segment::SNAPSHOT);
-        if self.directory.checksums.are_lost && snapshot::read(&snapshot).is_err() {
+        let first = self.segments[0].base_offset;
+        let is_intact =
+            |at: &Offset| snapshot::read(&segment::file_path(self.directory.path, *at, segment::SNAPSHOT)).is_ok();
+        let snapshot = files.snapshots.range(first..=offsets.start).copied().rfind(is_intact);
+        if self.directory.checksums.are_lost && snapshot.is_none() {
             self.open_earlier_transactions(&mut producers, files)?;
         }
         // Only lost checksums lead here without a transaction. Such a log need not be read completely.
@@ -79,7 +86,7 @@ impl LogPart<'_> {
             has_transactions |= batch.attributes.is_transactional() || batch.attributes.is_control();
             replay(aborted, &mut producers, place, batch)
         })?;
-        if has_transactions { self.check_batches(offsets) } else { Ok(()) }
+        if has_transactions { self.check_batches(snapshot.unwrap_or(first)..offsets.end) } else { Ok(()) }
     }
 
     /// Without the first snapshot, only the indexes show the transactions that began before the first segment, perhaps in a bucket.

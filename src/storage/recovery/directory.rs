@@ -15,7 +15,8 @@ pub(super) struct Directory<'a> {
     pub(super) path: &'a Path,
     pub(super) interval_bytes: u32,
     pub(super) checksums: &'a Checksums,
-    pub(super) is_compacted: bool,
+    /// How far the log was compacted.
+    pub(super) cleaned: Option<Offset>,
 }
 
 impl Directory<'_> {
@@ -38,6 +39,8 @@ pub(super) struct Files {
     /// The base offsets of the segments with an index of aborted transactions, sorted.
     pub(super) transaction_indexes: Vec<Offset>,
     pub(super) tiered_start: Offset,
+    /// Transaction indexes without a segment. They stay while the log is offline, because skipping that segment needs them.
+    pub(super) orphans: Vec<Offset>,
 }
 
 impl Files {
@@ -49,12 +52,13 @@ impl Files {
         let mut bases: Vec<Offset> = offsets(segment::LOG).collect();
         bases.sort_unstable();
         let snapshots = offsets(segment::SNAPSHOT).collect();
-        let mut transaction_indexes: Vec<Offset> =
-            offsets(segment::TRANSACTION_INDEX).filter(|base| bases.binary_search(base).is_ok()).collect();
+        let (mut transaction_indexes, orphans): (Vec<_>, _) =
+            offsets(segment::TRANSACTION_INDEX).partition(|base| bases.binary_search(base).is_ok());
         transaction_indexes.sort_unstable();
         for name in names {
             let is_leftover = [segment::DELETED, swap::CLEANED, ".tmp"].iter().any(|end| name.ends_with(end));
-            let indexed = segment::INDEX_ENDINGS.iter().find_map(|ending| segment::parse_file_name(name, ending));
+            let indexed =
+                [segment::INDEX, segment::TIME_INDEX].iter().find_map(|ending| segment::parse_file_name(name, ending));
             if is_leftover || indexed.is_some_and(|base| bases.binary_search(&base).is_err()) {
                 checkpoint::remove(disk, &directory.join(name))?;
             }
@@ -65,6 +69,6 @@ impl Files {
             // If the epochs are lost too, the leader corrects this from the bucket.
             None => super::epochs::oldest_start(directory)?.unwrap_or(Offset::ZERO),
         };
-        Ok(Files { bases, snapshots, transaction_indexes, tiered_start })
+        Ok(Files { bases, snapshots, transaction_indexes, tiered_start, orphans })
     }
 }

@@ -146,7 +146,7 @@ impl LogPart<'_> {
         Ok(())
     }
 
-    /// Fails if a batch is damaged or missing in the segments that begin at these offsets.
+    /// Fails if a batch is damaged or missing in the segments with these offsets.
     pub(super) fn check_batches(&self, offsets: Range<Offset>) -> Result<(), Error> {
         let pieces = self.pieces().enumerate().skip(index_of(self.segments, offsets.start));
         for (place, (segment, end)) in pieces.take_while(|(_, (segment, _))| segment.base_offset < offsets.end) {
@@ -154,11 +154,9 @@ impl LogPart<'_> {
             let mut scanner = Scanner::open(&path, segment.base_offset)?;
             scanner.bytes.end = end;
             scanner.end_offset = Some(self.segments.get(place + 1).map_or(self.end, |next| next.base_offset));
-            scanner.allow_gap_at_end(self.directory.path, None)?;
+            scanner.allow_gap_at_end(self.directory.path, self.directory.cleaned)?;
             while let Some(scanned) = scanner.next()? {
-                if let Scanned::Damage(span) = scanned
-                    && !(span.bytes.is_empty() && self.directory.is_compacted)
-                {
+                if let Scanned::Damage(span) = scanned {
                     let what = format!(
                         "the batch at position {} is damaged or missing, so the aborted transactions are unknown",
                         span.bytes.start

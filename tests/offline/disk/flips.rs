@@ -110,6 +110,9 @@ fn describe(log: &Log, seen: &mut Vec<String>) {
     let positions = log.positions();
     let offsets = [positions.log_start, positions.last_stable.offset, positions.log_end.offset];
     seen.push(format!("{}: {offsets:?} {:?}", log.topic_partition(), log.offset_of_max_timestamp(Bound::LogEnd)));
+    let next_segment = |offset: &Offset| log.check_segment(*offset).expect("the segment can be read");
+    std::iter::successors(Some(positions.log_start), next_segment).for_each(drop);
+    seen.push(format!("{:?}", log.damage()));
     // Backwards, so that each read needs the index.
     for offset in (positions.log_start.0..positions.log_end.offset.0).rev().map(Offset) {
         let read = |bound| log.read(offset, 1, bound, Minimum::OneBatch).expect("the log can be read");
