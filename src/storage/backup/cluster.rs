@@ -2,7 +2,7 @@
 //!
 //! After a restore, each partition continues from its longest copy. So a commit in any backup needs its records in some backup:
 //! * if all partitions are on the same brokers, one that stays in all ISRs has them itself. No transaction is decided without it;
-//! * while all nodes are stopped, their backups are of one moment.
+//! * while all nodes are stopped, their backups are of one moment. No node can tell whether the others are copied then too.
 //!
 //! Any other node is refused if it has a part of a recent transaction. Outside a transaction, nothing links a group's offset to records
 //! that its application has written, so that only gets a warning. A separate controller has no records, but its assignments decide which
@@ -57,6 +57,8 @@ pub(super) enum Verdict {
     Fits,
     /// It fits if the metadata has this many changes before and after the last pass.
     FitsAt(i64),
+    /// It fits only the backups from the same stop of the cluster.
+    FitsThisStop,
     Warning(Obstacle),
     Refusal(Obstacle),
 }
@@ -100,8 +102,11 @@ impl Node<'_> {
         }
         let find_other = || (self.access.find_listener)(&metadata.other_brokers);
         if !metadata.is_broker {
-            let missing = metadata.missing_replica.filter(|_| metadata.has_transactions && find_other().is_some());
-            return Ok(missing.map(Obstacle::MissingReplica).map_or(Verdict::Fits, Verdict::Refusal));
+            return Ok(match metadata.missing_replica.filter(|_| metadata.has_transactions) {
+                Some(missing) if find_other().is_some() => Verdict::Refusal(Obstacle::MissingReplica(missing)),
+                Some(_) => Verdict::FitsThisStop,
+                None => Verdict::Fits,
+            });
         }
         let obstacle = if !is_running {
             find_other().map(Obstacle::OthersRun)
@@ -120,6 +125,7 @@ impl Node<'_> {
                 Verdict::Refusal(found)
             }
             Some(found) if metadata.has_groups => Verdict::Warning(found),
+            None if !is_running && metadata.has_transactions => Verdict::FitsThisStop,
             Some(_) | None => Verdict::Fits,
         })
     }

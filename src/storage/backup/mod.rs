@@ -41,6 +41,8 @@ const PAUSE: Duration = Duration::from_millis(5);
 /// How often the last pass is repeated because an ISR has changed.
 const ROUNDS_MAX: u32 = 10;
 
+const SAME_STOP: &str = "no broker of this cluster responds. Back up every node before any starts: together with a backup from \
+    before or after this stop, this copy can split a transaction";
 const NO_PAUSE: &str = "the copy could split a transaction: the broker is too busy for a short pause, or runs Klamm 0.3.0, \
     which does not pause. Delete the copy, and try again under less load. To accept the risk, add --force";
 
@@ -114,6 +116,7 @@ pub fn back_up(from: &Path, to: &Path, now: SystemTime, guarantee: BackupTransac
             return Err(refuse(&format!("{}. Delete the incomplete copy first", obstacle.refusal())));
         }
         Verdict::Warning(obstacle) => Some(obstacle.warning()),
+        Verdict::FitsThisStop => Some(SAME_STOP.into()),
         Verdict::Fits | Verdict::FitsAt(_) => None,
     };
     // A journal without this mark shows the next start that an earlier version has changed the segments.

@@ -211,7 +211,7 @@ fn a_node_that_lacks_a_partition_is_backed_up_with_transactions_only_while_all_a
     two.stop();
     expect(&two, &[], false, "this node is stopped, but another broker");
     one.stop();
-    [&one, &two, &controller].into_iter().for_each(|broker| expect(broker, &[], true, ""));
+    [&one, &two, &controller].into_iter().for_each(|broker| expect(broker, &[], true, "before any starts"));
 }
 
 #[test]
