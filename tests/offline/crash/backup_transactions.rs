@@ -31,6 +31,14 @@ fn at_any(clients: &mut [Client], what: &str, mut attempt: impl FnMut(&mut Clien
     wait_until(what, || clients.iter_mut().any(&mut attempt));
 }
 
+/// The same for a request that a single broker must accept at once.
+fn at_leader(clients: &mut [Client], what: &str, mut attempt: impl FnMut(&mut Client) -> bool) {
+    match clients {
+        [only] => assert!(attempt(only), "{what}"),
+        _ => at_any(clients, what, attempt),
+    }
+}
+
 /// Aborts the open transaction of this name.
 fn begin(clients: &mut [Client], name: &str) -> Transactor {
     let name = TransactionalId(requests::text(name));
@@ -58,7 +66,7 @@ fn write(clients: &mut [Client], producer: &Transactor, topic: &Topic, number: u
     let mut request = requests::produce_request(9, topic, &PARTITIONS.map(|index| (index, batch.clone())));
     request.transactional_id = Some(producer.name.clone());
     let mut written = BTreeSet::new();
-    at_any(clients, "all partitions have the record", |client| {
+    at_leader(clients, "all partitions have the record", |client| {
         let responses = client.call(&request, 9).responses.remove(0).partition_responses;
         written.extend(responses.iter().filter(|one| one.error_code == 0).map(|one| one.index));
         written.len() == PARTITIONS.len()
@@ -74,12 +82,14 @@ fn back_up(broker: &Broker) -> TempDir {
 /// The number of each producer's last committed transaction in a partition.
 fn last_commits(clients: &mut [Client], topic: &Topic, index: i32) -> BTreeMap<String, usize> {
     let (mut last, mut offset) = (BTreeMap::new(), 0);
+    let is_cluster = clients.len() > 1;
     at_any(clients, "all transactions have ended, and are read", |client| {
         loop {
             // Only a leader serves this version.
             let request = requests::fetch_request(10, topic, &[(index, offset)]).with_isolation_level(1);
             let fetched = requests::the_partition(client.call(&request, 10), 10, topic);
             if fetched.error_code != 0 {
+                assert!(is_cluster, "the fetch failed with error {}", fetched.error_code);
                 break false;
             }
             for value in requests::committed_values(&fetched) {
@@ -120,7 +130,7 @@ fn back_up_and_restore<const N: usize>(
                 for number in (0..).take_while(|_| !stop.load(Ordering::Relaxed)) {
                     topics.iter().for_each(|topic| write(&mut clients, &producer, topic, number));
                     let commits = number % 4 != 3;
-                    at_any(&mut clients, "the transaction ends", |client| {
+                    at_leader(&mut clients, "the transaction ends", |client| {
                         client.call(&producer.end(commits), 3).error_code == 0
                     });
                     committed.fetch_max(if commits { number } else { 0 }, Ordering::Relaxed);
@@ -196,7 +206,7 @@ fn a_node_that_lacks_a_partition_is_backed_up_with_transactions_only_while_all_a
     };
     expect(&two, &[], true, "warning: broker ");
 
-    // Only a marker shows the second broker that there are transactions.
+    // Broker 2 gets a commit marker, but has no replica of `__transaction_state`.
     wait_until("the partition is added", || {
         let added = one.client().call(&producer.add(3, vec![partitions(&topic, &[0])]), 3);
         added.results_by_topic_v3_and_below[0].results_by_partition[0].partition_error_code == 0
