@@ -43,7 +43,7 @@ pub(super) struct Checksums {
 }
 
 impl Checksums {
-    /// Stands for a lost file that has covered those of these segments that begin below `end`.
+    /// Replaces a lost file: no index matches in the segments that begin below `end`.
     pub(super) fn lost(bases: &[Offset], end: Offset) -> Checksums {
         let bases = &bases[..bases.partition_point(|base| *base < end)];
         let unknown = IndexChecksums { offsets: Prefix::LOST, times: Prefix::LOST, aborted: Prefix::LOST };

@@ -1,5 +1,5 @@
-//! Shows `klamm backup` whether the ISRs in the stored metadata are current. A broker that is cut off from the controllers leaves them
-//! without notice, and may keep copying some partitions.
+//! Signals to `klamm backup` that the stored metadata is current. A broker that is cut off from the controllers is removed from the ISRs,
+//! but its own metadata still lists it there.
 
 use super::Replication;
 use crate::runtime::{DiskCondition, Watched, on_blocking_pool};

@@ -26,7 +26,7 @@ const RECENT: Duration = Duration::from_secs(7 * 24 * 3600);
 const SIGNAL_WAIT_MAX: Duration = Duration::from_secs(2);
 const SAFE_WAYS: &str = "while each broker has all partitions in sync, while all nodes are stopped, or to a bucket (backup = true in [tier])";
 
-/// How a backup learns about the other nodes.
+/// The functions with which a backup inspects the cluster.
 #[derive(Clone, Copy, Debug)]
 pub struct ClusterAccess {
     /// Reads the metadata log in a directory.

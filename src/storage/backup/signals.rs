@@ -1,4 +1,4 @@
-//! What a backup and a running broker show each other: shared locks on directories, which need no right to write and end with their process.
+//! Signals between a backup and a running broker. Each is a shared lock on a directory, which needs no write access and ends with its process.
 //!
 //! | directory | held by | meaning |
 //! |---|---|---|
