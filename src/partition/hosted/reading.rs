@@ -194,6 +194,9 @@ impl Partition {
         if read.bound == Bound::LastStable {
             // The disk comes first, because markers only move from there to the bucket.
             aborted = self.log.aborted_between(from, end);
+            if read.read_mode != ReadMode::Memory {
+                aborted.extend(remote.aborted_later(self, end)?);
+            }
             aborted.extend(remote.aborted(from..end, self.log.local_start())?);
             aborted.sort_unstable_by_key(|(_, first)| *first);
             aborted.dedup();

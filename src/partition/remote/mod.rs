@@ -13,6 +13,7 @@ mod cluster_record;
 mod document;
 mod error;
 mod folder;
+mod late_markers;
 mod manifest;
 mod reader;
 mod store;

@@ -8,10 +8,12 @@ use super::cache::Cache;
 use super::cached_part::CachedPart;
 use super::error::Error;
 use super::folder::Folder;
+use super::late_markers::LateMarkers;
 use super::manifest::{Manifest, Part, Run};
 use crate::runtime::{FileSlice, spawn};
 use crate::storage::{FoundRecord, Minimum};
 use crate::types::{Offset, ProducerId, TimestampMs};
+use crate::{Partition, ReadError};
 use parking_lot::Mutex;
 use std::collections::{HashMap, HashSet};
 use std::ops::{ControlFlow, Range};
@@ -39,6 +41,7 @@ pub struct RemoteLog {
     runtime: Handle,
     wake_readers: Box<dyn Fn() + Send + Sync>,
     state: Mutex<State>,
+    late_markers: Mutex<Option<LateMarkers>>,
 }
 
 #[derive(Default)]
@@ -65,6 +68,7 @@ impl RemoteLog {
             runtime: Handle::current(),
             wake_readers: Box::new(wake_readers),
             state: Mutex::default(),
+            late_markers: Mutex::default(),
         }
     }
 
@@ -164,6 +168,22 @@ impl RemoteLog {
             Ok(ControlFlow::Continue(()))
         })?;
         Ok(found)
+    }
+
+    /// The aborted transactions that begin below `end`, and whose markers are not uploaded yet. Blocks on the disk.
+    pub(crate) fn aborted_later(
+        &self,
+        partition: &Partition,
+        end: Offset,
+    ) -> Result<Vec<(ProducerId, Offset)>, ReadError> {
+        let (manifest, agreed_end) = self.manifest().ok_or(Pending)?;
+        if agreed_end != manifest.end {
+            return Ok(Vec::new());
+        }
+        let epoch = partition.leadership().epoch;
+        let mut search = self.late_markers.lock();
+        search.take_if(|search| search.origin != (manifest.end, epoch));
+        search.get_or_insert_with(|| LateMarkers::new(&manifest, epoch)).aborted(partition, end)
     }
 
     /// The first record in a range with a timestamp of at least `at`. Blocks on the disk.

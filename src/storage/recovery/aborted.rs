@@ -7,13 +7,13 @@
 use super::directory::{Directory, Files};
 use super::state::{BatchPlace, LogPart, restore_coordinator_epoch};
 use crate::producer::aborted_transactions::{AbortedTransaction, parse_index, write_index};
-use crate::producer::producers::{ProducerState, Producers};
+use crate::producer::producers::Producers;
 use crate::producer::snapshot;
 use crate::record::{BatchInfo, BatchView, EndMarker, TransactionEnd};
 use crate::runtime::logging::warn;
 use crate::segment::index_checksums::{IndexChecksums, Prefix};
 use crate::segment::{self, Segment};
-use crate::types::{Offset, ProducerEpoch};
+use crate::types::Offset;
 use crate::{Error, checkpoint};
 use std::ops::Range;
 use std::sync::Arc;
@@ -77,9 +77,6 @@ impl LogPart<'_> {
         let is_intact =
             |at: &Offset| snapshot::read(&segment::file_path(self.directory.path, *at, segment::SNAPSHOT)).is_ok();
         let snapshot = files.snapshots.range(first..=offsets.start).copied().rfind(is_intact);
-        if self.directory.checksums.are_lost && snapshot.is_none() {
-            self.open_earlier_transactions(&mut producers, files)?;
-        }
         // Only lost checksums lead here without a transaction. Such a log need not be read completely.
         let mut has_transactions = !self.directory.checksums.are_lost || !files.transaction_indexes.is_empty();
         self.read_headers(offsets.clone(), |batch, place| {
@@ -87,21 +84,6 @@ impl LogPart<'_> {
             replay(aborted, &mut producers, place, batch)
         })?;
         if has_transactions { self.check_batches(snapshot.unwrap_or(first)..offsets.end) } else { Ok(()) }
-    }
-
-    /// Without the first snapshot, only the indexes show the transactions that began before the first segment, perhaps in a bucket.
-    fn open_earlier_transactions(&self, producers: &mut Producers, files: &Files) -> Result<(), Error> {
-        for base in &files.transaction_indexes {
-            let contents =
-                checkpoint::read_or_empty(&segment::file_path(self.directory.path, *base, segment::TRANSACTION_INDEX))?;
-            let earlier = Offset::ZERO..self.segments[0].base_offset;
-            for entry in parse_index(&contents, *base).filter(|entry| earlier.contains(&entry.first)) {
-                let producer =
-                    producers.entries.entry(entry.producer_id).or_insert_with(|| ProducerState::new(ProducerEpoch(0)));
-                producer.transaction_start.get_or_insert(entry.first);
-            }
-        }
-        Ok(())
     }
 }
 
