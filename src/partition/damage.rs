@@ -4,6 +4,8 @@
 //! |---|---|---|
 //! | is open | `replication` overwrites the damage, or gives the log up | readers get an error there, until the operator skips it |
 //! | does not open, or was given up | it is set aside when another replica leads, and copied again | it is offline, until the operator skips the damage |
+//!
+//! `tier` overwrites damage with the copy in the bucket, whether the log opens or not.
 
 use super::hosted::Partition;
 use super::hosted_topics::{HostedPartition, HostedTopic, HostedTopics};
@@ -12,8 +14,8 @@ use crate::metadata::{PartitionRegistration, directory_id};
 use crate::record::BatchView;
 use crate::runtime::logging::warn;
 use crate::runtime::metrics::Counter;
-use crate::storage::{self, Damage};
-use crate::types::{Offset, TopicPartition};
+use crate::storage::{self, ClosedLog, Damage, DataDirectory, UnknownOutcomes};
+use crate::types::{Offset, TopicId, TopicPartition};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -148,8 +150,12 @@ impl PartitionManager {
     /// Gives up the damaged records of a replica, opens it again, and returns their offsets. Blocks on the disk.
     ///
     /// # Errors
-    /// The files could not be rewritten, or the log does not open.
-    pub fn skip_damage(&self, name: &TopicPartition) -> Result<Vec<Range<Offset>>, storage::Error> {
+    /// The files could not be rewritten, the outcome of a transaction is unknown, or the log does not open.
+    pub fn skip_damage(
+        &self,
+        name: &TopicPartition,
+        unknown: UnknownOutcomes,
+    ) -> Result<Vec<Range<Offset>>, storage::Error> {
         let directory = self.directory.lock();
         let before = self.hosted.load_full();
         let is_damaged = self.damaged().iter().any(|(damaged, _)| damaged == name);
@@ -165,10 +171,46 @@ impl PartitionManager {
             known = directory.close_damaged_log(partition.log(), &before.logs()).map(|()| partition.log().damage());
         }
         let config = self.config_of(&topic.metadata);
-        let skipped = known.and_then(|known| directory.skip_damage((name, topic.id), &config, &known));
+        let skipped = known.and_then(|known| directory.skip_damage((name, topic.id), &config, &known, unknown));
         for offsets in skipped.iter().flatten() {
             warn!(topic = %name.topic, partition = %name.partition, offset = %offsets.start, count = offsets.end.0 - offsets.start.0, "skipped damaged records");
         }
+        let is_online = self.reopen(directory, topic, name);
+        skipped.and_then(|skipped| if is_online { Ok(skipped) } else { Err(storage::Error::Offline(name.clone())) })
+    }
+
+    /// The files of a replica whose log did not open. Blocks.
+    pub fn closed_log(&self, name: &TopicPartition) -> Option<ClosedLog> {
+        let directory = self.directory.lock();
+        let hosted = self.hosted.load_full();
+        let (topic, HostedPartition::Offline) = find(&hosted, name)? else { return None };
+        Some(directory.as_ref()?.closed_log(name, &self.config_of(&topic.metadata)))
+    }
+
+    /// Overwrites the damage of such a log with those copies that fit. Returns whether it opens then. Blocks on the disk.
+    ///
+    /// # Errors
+    /// A file cannot be read or written.
+    pub fn repair_closed_log(
+        &self,
+        (name, id): (&TopicPartition, TopicId),
+        copies: &[(Damage, Vec<u8>)],
+    ) -> Result<bool, storage::Error> {
+        let directory = self.directory.lock();
+        let hosted = self.hosted.load_full();
+        let found = find(&hosted, name).filter(|(topic, _)| topic.id == id);
+        let (Some(directory), Some((topic, HostedPartition::Offline))) = (&*directory, found) else { return Ok(false) };
+        let count = directory.closed_log(name, &self.config_of(&topic.metadata)).repair(copies)?;
+        if count > 0 {
+            warn!(topic = %name.topic, partition = %name.partition, count, "repaired damaged records from a good copy; check the disk");
+            self.background.damage.repairs.add(count as u64);
+        }
+        Ok(count > 0 && self.reopen(directory, topic, name))
+    }
+
+    /// Returns whether the partition is online.
+    fn reopen(&self, directory: &DataDirectory, topic: &HostedTopic, name: &TopicPartition) -> bool {
+        let (before, config) = (self.hosted.load_full(), self.config_of(&topic.metadata));
         let (index, mut partitions) = (name.partition.0 as usize, topic.partitions.clone());
         partitions[index] = self.open(directory, &topic.metadata, index, &config);
         let reopened = HostedTopic::new(topic.metadata.clone(), partitions, self.versions.next());
@@ -179,7 +221,7 @@ impl PartitionManager {
         );
         self.log_health.send_replace(());
         self.applied.send_modify(|_| {});
-        skipped.and_then(|skipped| if is_online { Ok(skipped) } else { Err(storage::Error::Offline(name.clone())) })
+        is_online
     }
 
     /// Whether another replica leads, and no election relies on the records of this one.

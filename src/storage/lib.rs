@@ -74,6 +74,7 @@ pub use backup::cluster::{ClusterAccess, NodeMetadata};
 pub use backup::signals::BackupSignal;
 pub use backup::{Backup, BackupTransactions, back_up};
 pub use cleaner::CompactionBacklog;
+pub use damage::skip::{ClosedLog, UnknownOutcomes};
 pub use damage::{Damage, SegmentCheck};
 pub use directory::disk_reserve::DiskReserve;
 pub use directory::partition_directory::FoundPartition;

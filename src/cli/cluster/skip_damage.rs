@@ -4,9 +4,10 @@
 
 use super::health::{self, DamagedPartition};
 use crate::client::Cluster;
+use crate::storage::UnknownOutcomes;
 use crate::types::Offset;
 use crate::units::plural;
-use crate::{Confirmation, Failure, printable};
+use crate::{Confirmation, FAILED, Failure, fail, printable};
 use clap::Args;
 use klamm_services::recovery::query::Query;
 use std::ops::Range;
@@ -20,6 +21,9 @@ const REWRITE_TIMEOUT: Duration = Duration::from_secs(3600);
 pub struct Arguments {
     /// Skip damage only in this topic.
     topic: Option<String>,
+    /// Guess how transactions ended if the damage leaves that unknown. This can hide committed records, or show aborted ones.
+    #[arg(long)]
+    force: bool,
     #[command(flatten)]
     confirmation: Confirmation,
 }
@@ -42,13 +46,23 @@ pub async fn run(cluster: &Cluster, arguments: &Arguments) -> Result<ExitCode, F
     let mut settings = cluster.settings().clone();
     settings.timeout = REWRITE_TIMEOUT;
     let router = Cluster::connect(settings).await?.router();
+    let unknown = if arguments.force { UnknownOutcomes::Guess } else { UnknownOutcomes::Refuse };
+    let (mut code, mut has_skipped) = (ExitCode::SUCCESS, false);
     for DamagedPartition { partition, broker, .. } in damaged {
-        let skipped: Option<Vec<Range<Offset>>> = Query::SkipDamage(partition.clone()).ask(&router, broker).await?;
-        let count: i64 = skipped.iter().flatten().map(|offsets| offsets.end.0 - offsets.start.0).sum();
-        println!("{}-{}: skipped {}", printable(partition.0), partition.1, plural(count, "offset"));
+        let name = format!("{}-{}", printable(&partition.0), partition.1);
+        match Query::SkipDamage(partition, unknown).ask::<Vec<Range<Offset>>>(&router, broker).await {
+            Ok(skipped) => {
+                let count: i64 = skipped.iter().flatten().map(|offsets| offsets.end.0 - offsets.start.0).sum();
+                println!("{name}: skipped {}", plural(count, "offset"));
+                has_skipped = true;
+            }
+            Err(error) => code = fail(FAILED, format!("{name}: {}", printable(error))),
+        }
     }
-    eprintln!("{}", super::elect::AFTER_LOSS);
-    Ok(ExitCode::SUCCESS)
+    if has_skipped {
+        eprintln!("{}", super::elect::AFTER_LOSS);
+    }
+    Ok(code)
 }
 
 fn describe(damaged: &DamagedPartition) -> String {

@@ -45,10 +45,10 @@ impl LocalData {
                 self.find(&name)?.suspect(offset..Offset(offset.0.saturating_add(1)));
                 json::encode(&Ok::<(), ()>(()))
             }
-            Query::SkipDamage((topic, index)) => {
+            Query::SkipDamage((topic, index), unknown) => {
                 let topic = TopicName::new(&topic).map_err(|_| ErrorCode::InvalidTopicException)?;
                 let name = TopicPartition { topic, partition: PartitionIndex(index) };
-                reply_from_disk(move || self.partitions.skip_damage(&name)).await
+                reply_from_disk(move || self.partitions.skip_damage(&name, unknown)).await
             }
             Query::Read { name, from, selection } => {
                 let aside = self.set_aside(&name)?;

@@ -2,7 +2,7 @@
 
 use crate::client::{Connection, Error, Router, check};
 use crate::runtime::WrongClock;
-use crate::storage::SetAsideKind;
+use crate::storage::{SetAsideKind, UnknownOutcomes};
 use crate::types::{Offset, TopicId};
 use crate::wire::extensions::{RECOVERY_TAG, json};
 use base64::prelude::{BASE64_STANDARD, Engine};
@@ -22,7 +22,7 @@ pub enum Query {
     /// Another replica, or a command, has got a damaged batch at this offset. `()`.
     Check(PartitionName, Offset),
     /// The ranges of offsets that were given up.
-    SkipDamage(PartitionName),
+    SkipDamage(PartitionName, UnknownOutcomes),
     /// A list of [`Listed`].
     List,
     /// A [`Chunk`] of the records with this name.

@@ -1,12 +1,14 @@
-//! Damage inside the segments of an open log: finds it, keeps readers away from it, and overwrites it with a good copy.
+//! Damage inside the segments of an open log: finds it, and keeps readers away from it.
 //!
 //! Invariants:
 //! * a read ends before known damage, and one that begins in it fails;
 //! * `klamm.damaged` lists the damaged segments, which are checked again before the log opens.
 //!
-//! `partition` schedules the checks. [`skip`] gives damaged records up.
+//! `partition` schedules the checks. [`repair`] overwrites damaged records, and [`skip`] gives them up.
 
 pub(crate) mod gaps;
+mod remains;
+mod repair;
 pub(crate) mod scanner;
 pub(crate) mod skip;
 #[cfg(test)]
@@ -14,7 +16,6 @@ pub(crate) mod tests;
 mod transactions;
 
 use crate::log::segment_list::index_of;
-use crate::record::BatchView;
 use crate::runtime::logging::{error, warn};
 use crate::segment::{self, Segment};
 use crate::types::{Offset, TopicPartition};
@@ -154,46 +155,6 @@ impl Log {
     pub fn damage(&self) -> Vec<Damage> {
         let start = self.local_start();
         self.damage.all.lock().iter().filter(|damage| damage.span.offsets.end > start).cloned().collect()
-    }
-
-    /// Whether these are intact batches with the damaged offsets, from the same history as this log.
-    pub fn is_copy_of(&self, damage: &Damage, batches: &[u8]) -> bool {
-        let Range { start: mut next, end } = damage.offsets();
-        BatchView::parse_all(batches).all(|batch| {
-            let info = batch.info();
-            let is_inside = info.base_offset >= std::mem::replace(&mut next, info.next_offset()) && next <= end;
-            // The other replica may have skipped more.
-            (is_inside || info.record_count == 0)
-                && batch.verify_crc()
-                && self.epoch_at(info.last_offset()).is_none_or(|epoch| epoch == info.leader_epoch)
-        })
-    }
-
-    /// Overwrites damage with a [copy](Log::is_copy_of) of the same size, or with its first batches. Blocks on the disk.
-    ///
-    /// # Errors
-    /// The file cannot be written.
-    pub fn repair(&self, damage: &Damage, copy: &[u8]) -> Result<(), Error> {
-        assert!(copy.len() as u64 <= damage.size_bytes(), "the copy must not overwrite other batches");
-        let _removals = self.segments.lock_removals();
-        self.check_online()?;
-        if !self.damage().contains(damage) {
-            return Ok(());
-        }
-        let (disk, path) = (&self.shared.disk, segment::file_path(&self.directory(), damage.segment, segment::LOG));
-        let file = disk.open(&path).map_err(Error::io("open", &path))?;
-        let written = disk.write_at(&file, copy, damage.span.bytes.start).and_then(|()| disk.sync_data(&file));
-        written.map_err(Error::io("repair", &path))?;
-        self.damage.all.lock().retain_mut(|known| {
-            if known != damage {
-                return true;
-            }
-            known.span.bytes.start += copy.len() as u64;
-            BatchView::parse_all(copy).for_each(|batch| known.span.offsets.start = batch.info().next_offset());
-            !known.span.bytes.is_empty()
-        });
-        self.save_damage();
-        Ok(())
     }
 
     /// Takes the log offline, so that another replica's replaces it.

@@ -21,11 +21,11 @@ use std::path::{Path, PathBuf};
 
 const PAGE_BYTES: usize = 4096;
 const BLOCK_BYTES: usize = 1 << 20;
-const LENGTH_AT: usize = 8;
+pub(super) const LENGTH_AT: usize = 8;
 const MAGIC_AT: usize = 16;
-const LAST_OFFSET_DELTA_AT: usize = 23;
-const RECORD_COUNT_AT: usize = 57;
-const CHECKSUMMED_FROM: u64 = 21;
+pub(super) const LAST_OFFSET_DELTA_AT: usize = 23;
+pub(super) const RECORD_COUNT_AT: usize = 57;
+pub(super) const CHECKSUMMED_FROM: u64 = 21;
 const EIO: i32 = 5;
 
 /// Bytes of a segment that are no intact batches, and the offsets that belong there. Either can be empty.

@@ -2,15 +2,19 @@
 //!
 //! Invariants:
 //! * intact batches keep their offsets. Empty batches take those of the damaged ones, and markers of transactions are built again;
+//! * if the outcome of a transaction is unknown, nothing changes unless the caller accepts a guess;
 //! * the damaged bytes stay in a file that ends in `.lost`;
 //! * a rename replaces each segment, so an interrupted run can be repeated.
 
+use super::Damage;
+use super::remains::Remains;
 use super::scanner::{Scanned, Scanner, Span};
 use super::transactions::Transactions;
 use crate::checksums::Checksums;
 use crate::cleaner::swap::CLEANED;
 use crate::directory::partition_directory;
 use crate::log::epochs::{self, EpochStart};
+use crate::producer::snapshot;
 use crate::record::{BatchInfo, HEADER_BYTES, fillers};
 use crate::recovery::set_aside::free_name;
 use crate::runtime::Disk;
@@ -18,14 +22,27 @@ use crate::types::{LeaderEpoch, Offset, TimestampMs};
 use crate::{Error, checkpoint, epochs_mark, segment};
 use std::fs::File;
 use std::ops::Range;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 const COPY_BYTES: u64 = 1 << 20;
 
+/// What a skip does if a damaged batch may have ended a transaction, and nothing shows how.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub enum UnknownOutcomes {
+    /// It changes nothing.
+    Refuse,
+    /// It can abort a committed transaction, or show aborted records.
+    Guess,
+}
+
+/// The damaged spans of a segment, each with the batches that take its place.
+type Replacements = Vec<(Span, Vec<u8>)>;
+
 /// The files of a log that is not open.
-pub(crate) struct ClosedLog<'a> {
-    pub(crate) disk: &'a Disk,
-    pub(crate) directory: &'a Path,
+#[derive(Debug)]
+pub struct ClosedLog {
+    pub(crate) disk: Disk,
+    pub(crate) directory: PathBuf,
     /// The log has reached at least this offset.
     pub(crate) known_end: Offset,
     /// The segments below this offset have had checksums.
@@ -37,6 +54,7 @@ pub(crate) struct ClosedLog<'a> {
 /// What the batches before a damaged span show about it.
 #[derive(Default)]
 struct Context {
+    bases: Vec<Offset>,
     leader_epochs: Vec<EpochStart>,
     snapshots: Vec<Offset>,
     checksums: Checksums,
@@ -44,54 +62,91 @@ struct Context {
     previous: Option<BatchInfo>,
 }
 
-impl ClosedLog<'_> {
+impl ClosedLog {
     /// Returns the offsets that it has given up. Checks only the segments of `known` damage, unless there is none.
-    pub(crate) fn skip_damage(&self, known: &[super::Damage]) -> Result<Vec<Range<Offset>>, Error> {
-        let names = partition_directory::sorted_names(self.directory)?;
-        let bases: Vec<_> = names.iter().filter_map(|name| segment::parse_file_name(name, segment::LOG)).collect();
-        let epochs_path = self.directory.join(epochs::FILE_NAME);
-        let mut context =
-            Context { leader_epochs: epochs::read_entries(&epochs_path).unwrap_or_default(), ..Context::default() };
-        context.snapshots.extend(names.iter().filter_map(|name| segment::parse_file_name(name, segment::SNAPSHOT)));
-        context.checksums =
-            Checksums::read(self.directory)?.unwrap_or_else(|| Checksums::lost(&bases, self.checksummed_end));
+    pub(crate) fn skip_damage(&self, known: &[Damage], unknown: UnknownOutcomes) -> Result<Vec<Range<Offset>>, Error> {
+        let mut context = self.read_context()?;
+        let plan = self.plan(known, &mut context)?;
+        let guessed = &context.transactions.guessed;
+        if let Some((&first, &producer)) = guessed.first_key_value().filter(|_| unknown == UnknownOutcomes::Refuse) {
+            return Err(Error::UnknownOutcome { producer, first, count: guessed.len() });
+        }
         let mut skipped = Vec::new();
-        if epochs_mark::exists(self.directory) {
+        if epochs_mark::exists(&self.directory) {
             // The first segments are missing. Recovery builds both files again, from the remaining ones.
-            skipped.extend(context.leader_epochs.first().zip(bases.first()).map(|(first, base)| first.start..*base));
-            checkpoint::remove(self.disk, &self.directory.join(crate::checksums::FILE_NAME))?;
-            checkpoint::remove(self.disk, &epochs_path)?;
+            skipped.extend(
+                context.leader_epochs.first().zip(context.bases.first()).map(|(first, base)| first.start..*base),
+            );
+            checkpoint::remove(&self.disk, &self.directory.join(crate::checksums::FILE_NAME))?;
+            checkpoint::remove(&self.disk, &self.directory.join(epochs::FILE_NAME))?;
         }
-        for (at, base) in bases.iter().enumerate() {
-            let offsets = *base..bases.get(at + 1).copied().unwrap_or(Offset(i64::MAX));
-            if known.is_empty() || known.iter().any(|damage| offsets.contains(&damage.segment)) {
-                skipped.extend(self.skip_in_segment(*base, bases.get(at + 1).copied(), &mut context)?);
-            }
+        for (base, replacements) in plan {
+            skipped.extend(self.rewrite(base, replacements)?);
         }
-        checkpoint::sync_directory(self.disk, self.directory)?;
+        checkpoint::sync_directory(&self.disk, &self.directory)?;
         Ok(skipped)
     }
 
-    fn skip_in_segment(
-        &self,
-        base: Offset,
-        end: Option<Offset>,
-        context: &mut Context,
-    ) -> Result<Vec<Range<Offset>>, Error> {
-        let path = |ending: &str| segment::file_path(self.directory, base, ending);
-        let scan = || {
-            let mut scanner = Scanner::open(&path(segment::LOG), base)?;
+    /// Checks the segments of `known` damage, or else all. Changes nothing. Blocks on the disk.
+    ///
+    /// # Errors
+    /// A file cannot be read.
+    pub fn find_damage(&self, known: &[Damage]) -> Result<Vec<Damage>, Error> {
+        let plan = self.plan(known, &mut self.read_context()?)?.into_iter();
+        Ok(plan.flat_map(|(segment, spans)| spans.into_iter().map(move |(span, _)| Damage { segment, span })).collect())
+    }
+
+    fn read_context(&self) -> Result<Context, Error> {
+        let names = partition_directory::sorted_names(&self.directory)?;
+        let [bases, snapshots] = [segment::LOG, segment::SNAPSHOT]
+            .map(|ending| Vec::from_iter(names.iter().filter_map(|name| segment::parse_file_name(name, ending))));
+        let checksums =
+            Checksums::read(&self.directory)?.unwrap_or_else(|| Checksums::lost(&bases, self.checksummed_end));
+        Ok(Context { bases, leader_epochs: self.leader_epochs(), snapshots, checksums, ..Context::default() })
+    }
+
+    pub(super) fn leader_epochs(&self) -> Vec<EpochStart> {
+        epochs::read_entries(&self.directory.join(epochs::FILE_NAME)).unwrap_or_default()
+    }
+
+    /// The damaged segments by base offset.
+    fn plan(&self, known: &[Damage], context: &mut Context) -> Result<Vec<(Offset, Replacements)>, Error> {
+        let bases = context.bases.clone();
+        let has_snapshot =
+            |at: &usize| snapshot::read(&segment::file_path(&self.directory, bases[*at], segment::SNAPSHOT)).is_ok();
+        let (mut plan, mut unread) = (Vec::new(), 0);
+        for (at, base) in bases.iter().enumerate() {
+            let offsets = *base..bases.get(at + 1).copied().unwrap_or(Offset(i64::MAX));
+            if known.is_empty() || known.iter().any(|damage| offsets.contains(&damage.segment)) {
+                // Without a snapshot, only the earlier segments show which transactions are open.
+                let from = (unread + 1..=at).rfind(has_snapshot).unwrap_or(unread);
+                (from..at).try_for_each(|earlier| self.scan(earlier, context).map(drop))?;
+                plan.push((*base, self.scan(at, context)?));
+                unread = at + 1;
+            }
+        }
+        plan.retain(|(_, replacements)| !replacements.is_empty());
+        Ok(plan)
+    }
+
+    fn scan(&self, place: usize, context: &mut Context) -> Result<Replacements, Error> {
+        let (base, end) = (context.bases[place], context.bases.get(place + 1).copied());
+        let open = || {
+            let mut scanner = Scanner::open(&segment::file_path(&self.directory, base, segment::LOG), base)?;
             (scanner.end_offset, scanner.likely_end) = (end, Some(self.known_end));
-            scanner.allow_gap_at_end(self.directory, self.cleaned)?;
+            scanner.allow_gap_at_end(&self.directory, self.cleaned)?;
             scanner.leader_epochs.clone_from(&context.leader_epochs);
             Ok::<_, Error>(scanner)
         };
-        context.transactions = Transactions::read(self.directory, scan()?, &context.snapshots, &context.checksums)?;
-        let mut scanner = scan()?;
-        let replacements = self.find_replacements(&mut scanner, context)?;
-        if replacements.is_empty() {
-            return Ok(Vec::new());
-        }
+        let earlier = std::mem::take(&mut context.transactions);
+        context.transactions =
+            earlier.continue_with(&self.directory, open()?, &context.snapshots, &context.checksums)?;
+        self.find_replacements(&mut open()?, context)
+    }
+
+    fn rewrite(&self, base: Offset, replacements: Replacements) -> Result<Vec<Range<Offset>>, Error> {
+        let path = |ending: &str| segment::file_path(&self.directory, base, ending);
+        let mut scanner = Scanner::open(&path(segment::LOG), base)?;
         let damaged = replacements.iter().map(|(span, _)| (span.bytes.clone(), &[][..]));
         if damaged.clone().any(|(bytes, _)| !bytes.is_empty()) {
             self.write(&free_name(&path(segment::LOG)), &mut scanner, damaged.collect())?;
@@ -107,13 +162,13 @@ impl ClosedLog<'_> {
         drop(scanner);
         [segment::INDEX, segment::TIME_INDEX]
             .iter()
-            .try_for_each(|ending| checkpoint::remove(self.disk, &path(ending)))?;
-        checkpoint::sync_directory(self.disk, self.directory)?;
+            .try_for_each(|ending| checkpoint::remove(&self.disk, &path(ending)))?;
+        checkpoint::sync_directory(&self.disk, &self.directory)?;
         self.disk.rename(&new, &path(segment::LOG)).map_err(Error::io("rename", &new))?;
         Ok(replacements.into_iter().map(|(span, _)| span.offsets).filter(|offsets| !offsets.is_empty()).collect())
     }
 
-    fn find_replacements(&self, scanner: &mut Scanner, context: &mut Context) -> Result<Vec<(Span, Vec<u8>)>, Error> {
+    fn find_replacements(&self, scanner: &mut Scanner, context: &mut Context) -> Result<Replacements, Error> {
         let mut replacements = Vec::new();
         let mut tail = scanner.bytes.end..scanner.bytes.end;
         loop {
@@ -165,14 +220,14 @@ impl ClosedLog<'_> {
             self.disk.sync_data(&file).map_err(Error::io("sync", path))
         };
         let written = self.disk.create(path).map_err(Error::io("create", path)).and_then(write_all);
-        written.inspect_err(|_| drop(checkpoint::remove(self.disk, path)))
+        written.inspect_err(|_| drop(checkpoint::remove(&self.disk, path)))
     }
 }
 
 impl Context {
     /// The batches that take the place of a span.
     fn replace(&mut self, span: Span, scanner: &mut Scanner) -> Result<(Span, Vec<u8>), Error> {
-        let markers = self.transactions.end_in(&span, scanner.damaged_header_at(span.bytes.start)?);
+        let markers = self.transactions.end_in(&span, Remains::read(&span, scanner)?);
         let time = self.previous.map_or(TimestampMs(0), |previous| previous.max_timestamp);
         let (mut next, mut batches) = (span.offsets.start, Vec::new());
         while next < span.offsets.end {

@@ -1,9 +1,9 @@
 use super::*;
-use crate::record::{BatchBuilder, EndMarker, TransactionEnd};
+use crate::record::{BatchBuilder, BatchView, EndMarker, TransactionEnd};
 use crate::tests::compaction::{LIMITS, clean};
 use crate::tests::{Disk, NOW, append, batch, bytes_of, commit_all, open_and_lead, partition};
 use crate::types::{LeaderEpoch, ProducerEpoch, ProducerId, Sequence};
-use crate::{Bound, DataDirectory, Minimum, SetAside};
+use crate::{Bound, DataDirectory, Minimum, SetAside, UnknownOutcomes};
 use proptest::prelude::*;
 use std::collections::BTreeMap;
 use std::fs;
@@ -72,10 +72,19 @@ pub(crate) fn check_all(log: &Log) {
 }
 
 fn skip(disk: &Disk, directory: &DataDirectory, log: Option<Arc<Log>>) -> (Log, Vec<Range<Offset>>) {
+    try_skip(disk, directory, log, UnknownOutcomes::Refuse).unwrap()
+}
+
+fn try_skip(
+    disk: &Disk,
+    directory: &DataDirectory,
+    log: Option<Arc<Log>>,
+    unknown: UnknownOutcomes,
+) -> Result<(Log, Vec<Range<Offset>>), Error> {
     let known =
         log.map(|log| directory.close_damaged_log(&log, std::slice::from_ref(&log)).map(|()| log.damage()).unwrap());
-    let skipped = directory.skip_damage((&partition(), disk.id), &disk.config, &known.unwrap_or_default()).unwrap();
-    (disk.open_log(directory).unwrap(), skipped)
+    let skipped = directory.skip_damage((&partition(), disk.id), &disk.config, &known.unwrap_or_default(), unknown)?;
+    Ok((disk.open_log(directory).unwrap(), skipped))
 }
 
 proptest! {
@@ -149,6 +158,42 @@ proptest! {
     }
 
     #[test]
+    fn without_the_files_beside_it_a_skip_keeps_all_outcomes_or_changes_nothing(
+        steps in prop::collection::vec((0..3_i64, 0..5_usize), 30),
+        (file, at) in any::<(prop::sample::Index, prop::sample::Index)>(),
+        mask in prop_oneof![(0..8).prop_map(|bit| vec![1_u8 << bit]), prop::collection::vec(1..=255_u8, 1..200)],
+        lost in prop::sample::subsequence(vec![".checksums", ".txnindex", ".snapshot"], 0..=3),
+    ) {
+        let disk = Disk::unmapped(600);
+        let (directory, log) = open_and_lead(&disk);
+        append_transactions(&log, steps);
+        let mut expected = outcomes(&log);
+        directory.close(&[log]).unwrap();
+        lost.iter().flat_map(|ending| disk.files(ending)).for_each(|path| fs::remove_file(path).unwrap());
+        let path = file.get(&disk.files(".log")).clone();
+        let good = fs::read(&path).unwrap();
+        let (mut bytes, at) = (good.clone(), at.index(good.len()));
+        bytes[at..].iter_mut().zip(&mask).for_each(|(byte, mask)| *byte ^= mask);
+        fs::write(&path, &bytes).unwrap();
+        let directory = disk.open_directory();
+        let opened = disk.open_log(&directory).ok().inspect(check_all).map(Arc::new);
+        match try_skip(&disk, &directory, opened, UnknownOutcomes::Refuse) {
+            Ok((log, skipped)) => {
+                expected.retain(|offset, _| !skipped.iter().any(|offsets| offsets.contains(&Offset(*offset))));
+                prop_assert_eq!(outcomes(&log), expected);
+            }
+            Err(error) => {
+                prop_assert!(matches!(error, Error::UnknownOutcome { .. }) && !lost.is_empty() && mask.len() > 1, "{}", error);
+                prop_assert_eq!(fs::read(&path).unwrap(), bytes);
+                let closed = directory.closed_log(&partition(), &disk.config);
+                let copy_of = |one: Damage| (one.clone(), good[one.span.bytes.start as usize..one.span.bytes.end as usize].to_vec());
+                closed.repair(&Vec::from_iter(closed.find_damage(&[]).unwrap().into_iter().map(copy_of))).unwrap();
+                prop_assert_eq!(outcomes(&disk.open_log(&directory).unwrap()), expected);
+            }
+        }
+    }
+
+    #[test]
     fn skipping_a_lost_segment_commits_no_aborted_record(
         steps in prop::collection::vec((0..3_i64, 0..5_usize), 30),
         file in any::<prop::sample::Index>(),
@@ -164,7 +209,8 @@ proptest! {
         removed.for_each(|path| fs::remove_file(path).unwrap());
         let directory = disk.open_directory();
         let opened = disk.open_log(&directory).ok().inspect(check_all).map(Arc::new);
-        for (offset, end) in outcomes(&skip(&disk, &directory, opened).0) {
+        let unknown = if lost.is_empty() { UnknownOutcomes::Refuse } else { UnknownOutcomes::Guess };
+        for (offset, end) in outcomes(&try_skip(&disk, &directory, opened, unknown).unwrap().0) {
             prop_assert!(end == before[&offset] || (end == Some(TransactionEnd::Abort) && !lost.is_empty()), "offset {}", offset);
         }
     }

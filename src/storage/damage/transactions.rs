@@ -1,12 +1,13 @@
 //! Finds the markers of transactions that the damage of a segment has destroyed.
 //!
 //! The transaction index has the aborts. A transaction was committed in the damage if it was open before, is not aborted, has no commit
-//! marker afterwards, and has ended in the next producer snapshot. If the index is damaged too, no commit can be proved.
+//! marker afterwards, and has ended in the next producer snapshot. If the index is damaged too, or that snapshot is needed and lost,
+//! the outcome is only a guess.
 
+use super::remains::Remains;
 use super::scanner::{Scanned, Scanner, Span};
 use crate::checksums::Checksums;
 use crate::producer::aborted_transactions::{AbortedTransaction, parse_index};
-use crate::producer::producers::Producers;
 use crate::producer::snapshot;
 use crate::record::{BatchInfo, BatchView, EndMarker, TransactionEnd};
 use crate::types::{Offset, ProducerEpoch, ProducerId};
@@ -18,6 +19,10 @@ use std::path::Path;
 #[derive(Default)]
 pub(super) struct Transactions {
     has_all_aborts: bool,
+    /// Whether checksums prove that.
+    are_aborts_verified: bool,
+    /// The transactions with a guessed outcome, by first offset. Includes those of earlier segments.
+    pub(super) guessed: BTreeMap<Offset, ProducerId>,
     /// Each with its first offset.
     open: BTreeMap<ProducerId, (Offset, ProducerEpoch)>,
     /// By the offset of the marker.
@@ -29,8 +34,10 @@ pub(super) struct Transactions {
 }
 
 impl Transactions {
-    /// `snapshots` are the ordered offsets of the log's producer snapshots.
-    pub(super) fn read(
+    /// Continues with a later segment. `snapshots` are the ordered offsets of the log's producer snapshots. A segment without one must
+    /// follow directly.
+    pub(super) fn continue_with(
+        self,
         directory: &Path,
         mut scanner: Scanner,
         snapshots: &[Offset],
@@ -60,11 +67,13 @@ impl Transactions {
                 markers.extend(marker.map(|marker| ((batch.producer_id, batch.base_offset), marker.end)));
             }
         }
-        let before: Producers = read(base).unwrap_or_default();
-        let open = before.open_transactions().map(|(id, first)| (id, (first, before.entries[&id].epoch))).collect();
+        let open = read(base).map_or(self.open, |before| {
+            before.open_transactions().map(|(id, first)| (id, (first, before.entries[&id].epoch))).collect()
+        });
         let last = snapshots.iter().rfind(|offset| scanner.end_offset.is_none_or(|end| **offset <= end));
         let at_end = last.and_then(|offset| Some((*offset, read(*offset)?.open_transactions().collect())));
-        Ok(Transactions { has_all_aborts, open, aborted, markers, at_end })
+        let are_aborts_verified = has_all_aborts && !checksums.are_lost;
+        Ok(Transactions { has_all_aborts, are_aborts_verified, guessed: self.guessed, open, aborted, markers, at_end })
     }
 
     pub(super) fn add(&mut self, batch: &BatchInfo) {
@@ -75,18 +84,41 @@ impl Transactions {
         }
     }
 
-    /// The markers for the next span, by offset. `header` is what the span begins with.
-    pub(super) fn end_in(&mut self, span: &Span, header: Option<BatchInfo>) -> BTreeMap<Offset, EndMarker> {
-        let is_marker = |header: &BatchInfo| header.attributes.is_control() && header.base_sequence.0 < 0;
-        let named = header.filter(is_marker).map(|header| header.producer_id);
-        let is_only_records = header.is_some_and(|one| {
-            one.base_sequence.0 >= 0 && u64::from(one.size_bytes) == span.bytes.end - span.bytes.start
-        });
+    /// The markers for the next span, by offset.
+    pub(super) fn end_in(&mut self, span: &Span, remains: Remains) -> BTreeMap<Offset, EndMarker> {
+        let markers = match remains {
+            Remains::Marker(marker) => BTreeMap::from([(span.offsets.start, marker)]),
+            Remains::Unknown(named) if !span.offsets.is_empty() => self.infer_markers(span, named),
+            Remains::Unknown(_) | Remains::Records => BTreeMap::new(),
+        };
+        markers.values().for_each(|marker| _ = self.open.remove(&marker.producer_id));
+        markers
+    }
+
+    fn infer_markers(&mut self, span: &Span, named: Option<ProducerId>) -> BTreeMap<Offset, EndMarker> {
         let end = if self.has_all_aborts { TransactionEnd::Commit } else { TransactionEnd::Abort };
-        let may_hide_aborts = !self.has_all_aborts && !is_only_records;
-        let mut ended = Vec::from_iter(
-            self.open.keys().copied().filter(|id| may_hide_aborts || self.was_committed_in(span, *id, named)),
-        );
+        let later = self.at_end.as_ref().filter(|(end, _)| *end >= span.offsets.end).map(|(_, open)| open);
+        let mut ended = Vec::new();
+        for (&id, &(first, _)) in &self.open {
+            if later.and_then(|open| open.get(&id)).is_some_and(|began| *began <= first) {
+                continue;
+            }
+            let is_committed = match self.markers.range((id, span.offsets.start)..=(id, Offset(i64::MAX))).next() {
+                // The index omits an abort without records.
+                Some(((_, at), TransactionEnd::Abort)) => {
+                    Some(self.aborted.get(at).is_none_or(|one| one.first > first))
+                }
+                // A later commit covers these records too.
+                Some((_, TransactionEnd::Commit)) => Some(named == Some(id)),
+                None => later.map(|_| true),
+            };
+            if !self.are_aborts_verified || is_committed.is_none() {
+                self.guessed.insert(first, id);
+            }
+            if !self.has_all_aborts || is_committed.unwrap_or(named == Some(id)) {
+                ended.push(id);
+            }
+        }
         ended.sort_by_key(|id| Some(*id) != named);
         let free = (span.offsets.start.0..span.offsets.end.0).map(Offset).filter(|at| !self.aborted.contains_key(at));
         let inferred = free.zip(ended).map(|(at, id)| (at, id, end));
@@ -96,20 +128,6 @@ impl Transactions {
             let producer_epoch = self.open.get(&producer_id).map_or(ProducerEpoch(0), |(_, epoch)| *epoch);
             (at, EndMarker { producer_id, producer_epoch, end, coordinator_epoch: 0, needs_new_epoch: false })
         };
-        let markers: BTreeMap<_, _> = inferred.chain(aborts).map(build).collect();
-        markers.values().for_each(|marker| _ = self.open.remove(&marker.producer_id));
-        markers
-    }
-
-    fn was_committed_in(&self, span: &Span, id: ProducerId, named: Option<ProducerId>) -> bool {
-        let first = self.open[&id].0;
-        let next = self.markers.range((id, span.offsets.start)..=(id, Offset(i64::MAX))).next();
-        match (next, &self.at_end) {
-            // The index omits an abort without records.
-            (Some(((_, at), TransactionEnd::Abort)), _) => self.aborted.get(at).is_none_or(|one| one.first > first),
-            (None, Some((end, open))) if *end >= span.offsets.end => open.get(&id).is_none_or(|later| *later > first),
-            // A later commit covers these records too.
-            (Some((_, TransactionEnd::Commit)) | None, _) => named == Some(id),
-        }
+        inferred.chain(aborts).map(build).collect()
     }
 }

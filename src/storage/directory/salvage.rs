@@ -5,7 +5,7 @@ use super::provenance::LastStop;
 use super::removals::complete_files;
 use crate::config::LogConfig;
 use crate::damage::gaps;
-use crate::damage::skip::ClosedLog;
+use crate::damage::skip::{ClosedLog, UnknownOutcomes};
 use crate::types::{Offset, TopicId, TopicPartition};
 use crate::{Damage, Error, Journal, Log};
 use std::ops::Range;
@@ -29,23 +29,29 @@ impl DataDirectory {
     /// has given up.
     ///
     /// # Errors
-    /// A file cannot be read or written.
+    /// A file cannot be read or written, or the outcome of a transaction is unknown.
     pub fn skip_damage(
         &self,
         (name, topic_id): (&TopicPartition, TopicId),
         config: &LogConfig,
         known: &[Damage],
+        unknown: UnknownOutcomes,
     ) -> Result<Vec<Range<Offset>>, Error> {
         // Entries name positions in the old files.
         Journal::new(&self.shared).save_failed_log(name, topic_id)?;
         self.release_from_journal(name, topic_id)?;
-        let directory = &self.path.join(name.to_string());
+        self.closed_log(name, config).skip_damage(known, unknown)
+    }
+
+    /// The files of a log that is not open.
+    pub fn closed_log(&self, name: &TopicPartition, config: &LogConfig) -> ClosedLog {
+        let directory = self.path.join(name.to_string());
         let mut checkpoints = self.checkpoints.lock().for_partition(name);
         if directory.join(gaps::FILE_NAME).exists() {
             checkpoints.mark_compacted();
         }
-        let log = ClosedLog {
-            disk: self.disk(),
+        ClosedLog {
+            disk: self.disk().clone(),
             directory,
             checksummed_end: checkpoints
                 .recovery_point
@@ -54,7 +60,6 @@ impl DataDirectory {
             known_end: checkpoints.recovery_point.max(checkpoints.high_watermark).unwrap_or(Offset::ZERO),
             is_compacted: config.compaction.is_some() || checkpoints.cleaned.is_some(),
             cleaned: checkpoints.cleaned,
-        };
-        log.skip_damage(known)
+        }
     }
 }

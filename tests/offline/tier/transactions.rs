@@ -2,7 +2,7 @@
 
 use kafka_protocol::messages::TransactionalId;
 
-use super::bucket::Bucket;
+use super::bucket::{Bucket, flip_bit};
 use super::{assert_log, claim, create, offset, shell};
 use crate::support::batch::{Batch, TRANSACTIONAL};
 use crate::support::broker::Broker;
@@ -208,4 +208,47 @@ fn lost_files_on_the_disk_neither_reveal_nor_delete_records_of_the_bucket() {
             assert_eq!(read_committed(&broker, &topic, 1), [value(1)], "{lost:?}");
         }
     }
+}
+
+#[test]
+fn markers_that_only_the_disk_has_count_without_its_snapshots_and_indexes() {
+    for endings in [&[".snapshot", ".txnindex"][..], &[".snapshot", ".checksums"], &[]] {
+        let bucket = Bucket::new();
+        let mut broker = bucket.node().start();
+        let topic = create(&broker, "payments", &[TIERED[0], ("local.retention.bytes", "1"), SMALL_SEGMENTS]);
+        interleave(&broker, &topic);
+        wait_until_offloaded(&mut broker.client(), &topic, 0, 5);
+        broker.stop();
+        endings
+            .iter()
+            .flat_map(|ending| files_in(&broker.data(), ending))
+            .for_each(|path| std::fs::write(path, "").unwrap());
+        broker.restart();
+        assert_eq!(read_committed(&broker, &topic, 0), [1, 3, 5].map(value), "{endings:?}");
+        assert!(bucket.manifest(&topic)["end"].as_i64().unwrap() <= 6, "the markers are not uploaded");
+    }
+}
+
+#[test]
+fn the_bucket_repairs_a_log_that_does_not_open() {
+    let bucket = Bucket::new();
+    let mut broker = bucket.backup_node().start();
+    let topic = create(&broker, "payments", &[SMALL_SEGMENTS]);
+    interleave(&broker, &topic);
+    flush(&broker);
+    broker.stop();
+    let directory = broker.data().join("payments-0");
+    files_in(&broker.data(), ".log")
+        .iter()
+        .filter(|path| path.starts_with(&directory))
+        .for_each(|path| drop(flip_bit(path)));
+    std::fs::remove_file(directory.join("klamm.checksums")).unwrap();
+    broker.restart();
+    let request = fetch_request(13, &topic, &[(0, 0)]);
+    wait_until("the log is online", || the_partition(broker.client().call(&request, 13), 13, &topic).error_code == 0);
+    assert!(broker.log().contains("aborted transactions are unknown"), "{}", broker.log());
+    assert_eq!(read_committed(&broker, &topic, 0), [1, 3, 5].map(value));
+    write(&mut broker.client(), &topic, 0, 8..9);
+    flush(&broker);
+    bucket.wait_for_upload(&topic, 9);
 }

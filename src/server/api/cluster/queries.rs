@@ -96,17 +96,15 @@ async fn recover(services: &Services, call: &Call<'_>, query: &[u8]) -> Result<V
     match &query {
         Query::Findings | Query::List => on_cluster(Operation::Describe)?,
         Query::Check(..) => on_cluster(Operation::ClusterAction)?,
-        Query::SkipDamage((topic, _)) => on_topic(Operation::Delete, topic)?,
+        Query::SkipDamage((topic, _), _) => on_topic(Operation::Delete, topic)?,
         Query::PutBack { partition: (topic, _), .. } => on_topic(Operation::Write, topic)?,
         Query::Read { name, .. } => on_records(Operation::Read, name)?,
         Query::Remove(name) | Query::KeepAsSpare(name) => on_records(Operation::Delete, name)?,
     }
-    let reopens_log = matches!(query, Query::SkipDamage(_));
+    let reopens_log = matches!(query, Query::SkipDamage(..));
     let reply = local.answer(query).await?;
     if reopens_log {
-        services.groups.host();
-        services.transactions.host().await;
-        services.shares.states().local().host();
+        services.on_reopened_log()().await;
     }
     Ok(reply.into())
 }

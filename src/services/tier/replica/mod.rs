@@ -11,4 +11,5 @@ mod session;
 mod sweep;
 mod upload;
 
+pub(super) use repair::repair_closed_logs;
 pub(super) use session::Session;
