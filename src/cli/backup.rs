@@ -25,7 +25,8 @@ pub(super) struct Arguments {
     directory: PathBuf,
     /// Directory for the copy, which must be empty or not exist.
     target: PathBuf,
-    /// Accept a copy that may have only a part of a transaction. The broker then pauses none.
+    /// Accept a copy that may have only a part of a transaction. The broker then pauses none, and a restore does not compare the
+    /// copy with those of other nodes.
     #[arg(long)]
     force: bool,
 }
@@ -60,7 +61,9 @@ fn read_metadata(log: &Path, cluster_id: ClusterId, node: BrokerId) -> Result<No
     let used_brokers: BTreeSet<BrokerId> =
         partitions.flat_map(|partition| partition.replicas.iter().copied()).collect();
     let mut metadata = NodeMetadata {
-        is_broker: image.brokers.contains_key(&node),
+        broker_epoch: image.brokers.get(&node).map(|broker| broker.epoch),
+        last_restore: image.last_restore(),
+        has_unfenced_broker: image.brokers.values().any(|broker| !broker.fenced),
         other_brokers: others.flat_map(|broker| &broker.endpoints).map(|one| address(&one.host, one.port)).collect(),
         has_transactions: image.topic(TRANSACTIONS_TOPIC).is_some(),
         has_groups: image.topic(OFFSETS_TOPIC).is_some(),
@@ -69,7 +72,7 @@ fn read_metadata(log: &Path, cluster_id: ClusterId, node: BrokerId) -> Result<No
     for topic in image.topics() {
         for (index, partition) in (0..).map(PartitionIndex).zip(&topic.partitions) {
             metadata.changes += i64::from(partition.partition_epoch.0);
-            let own = Some(node).filter(|node| metadata.is_broker && !partition.isr.contains(node));
+            let own = Some(node).filter(|node| metadata.broker_epoch.is_some() && !partition.isr.contains(node));
             if let Some(broker) =
                 own.or_else(|| used_brokers.iter().copied().find(|id| !partition.replicas.contains(id)))
             {

@@ -133,7 +133,8 @@ impl Verifier {
             Some(written) if written.is_from_boot(system::boot_id().as_deref()) => LastStop::Killed,
             Some(_) | None => LastStop::Lost,
         };
-        let is_copy = boot.as_ref().is_some_and(|written| matches!(written.origin, Origin::Copied | Origin::Backup(_)));
+        let is_copy =
+            boot.as_ref().is_some_and(|written| matches!(written.origin, Origin::Copied | Origin::Backup(..)));
         let is_live_copy = boot.as_ref().is_some_and(|written| written.may_be_live_copy(system::boot_id().as_deref()));
         let failed = boot.map(|written| written.failed).unwrap_or_default();
         Ok(Verifier {

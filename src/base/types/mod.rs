@@ -5,6 +5,7 @@
 //! * the protocol's special values (−1, −2) are constants here, and are translated in `server::api`;
 //! * a [`TopicName`] always follows Kafka's naming rules.
 
+mod backup_stamp;
 mod batch;
 mod duration;
 mod group;
@@ -15,6 +16,7 @@ mod random;
 mod regex_work;
 mod similar;
 
+pub use backup_stamp::BackupStamp;
 pub use batch::{TargetCompression, TimestampType};
 pub use duration::parse_duration;
 pub use group::{GroupId, GroupKind, MemberId, TransactionalId};

@@ -59,6 +59,7 @@ impl ClusterController {
         self.first_users = first_users;
         self.restored = RestoreMark::open(&opened.directory);
         let controller = opened.controller.clone();
+        controller.set_restoring(self.restored.is_some());
         let mut leaders = controller.quorum().subscribe_leader();
         let mut images = controller.quorum().subscribe();
         let mut registered_with = controller.quorum().leader().filter(|leader| leader.id == self.registration.id);
@@ -97,10 +98,12 @@ impl ClusterController {
     async fn register(&mut self, controller: &Controller, leader: &Leader) -> Result<(), Error> {
         let response = if leader.id == self.registration.id {
             // First, because the other controllers remove their marks once they have registered.
-            if self.restored.is_some() && !controller.image().features.is_empty() {
-                controller.skip_producer_ids(leader.id).await?;
+            if let Some(mark) = &self.restored
+                && !controller.image().features.is_empty()
+            {
+                controller.record_restore(leader.id, mark.stamp).await?;
             }
-            self.remove_restore_mark();
+            self.remove_restore_mark(controller);
             controller.activate().await?;
             users::create(controller, self.first_users.clone()).await?;
             controller.controller_registration(self.request(controller)).await
@@ -112,11 +115,12 @@ impl ClusterController {
             return Err(Error::Cluster(format!("the active controller returned {}", name_of(response.error_code))));
         }
         // The leader has skipped the ids, or was not restored. A later gap would fence the transactional producers for nothing.
-        self.remove_restore_mark();
+        self.remove_restore_mark(controller);
         Ok(())
     }
 
-    fn remove_restore_mark(&mut self) {
+    fn remove_restore_mark(&mut self, controller: &Controller) {
+        controller.set_restoring(false);
         if let Some(mark) = self.restored.take() {
             drop(spawn_blocking(move || mark.remove()));
         }

@@ -92,7 +92,7 @@ pub(crate) async fn register(
     controller.elect_missing_leaders().await?;
     users::create(controller, first_users).await?;
     if directory.provenance().is_restored() {
-        controller.skip_producer_ids(id).await?;
+        controller.record_restore(id, None).await?;
     }
     if !directory.provenance().is_clean() && controller.image().topics().len() > 0 {
         // After a power failure, lost records may be replaced by others with the same offsets. Readers detect that by the epoch (KIP-320).

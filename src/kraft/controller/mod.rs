@@ -57,7 +57,7 @@ use crate::metadata::{Acl, ClusterImage};
 use crate::quorum::Change;
 use crate::quota::MutationQuota;
 use crate::runtime::Clock;
-use crate::types::{BrokerEpoch, BrokerId, Offset, TimestampMs, TopicId};
+use crate::types::{BackupStamp, BrokerEpoch, BrokerId, Offset, TimestampMs, TopicId};
 use cluster::ClusterState;
 use risky_elections::{RiskyElection, RiskyElections};
 use std::collections::{BTreeMap, HashSet};
@@ -425,12 +425,16 @@ impl Controller {
     }
 
     /// Skips the producer ids that may have been allocated after a backup of the metadata was made. Producers may still use them, and the
-    /// partitions of a later backup may contain them.
+    /// partitions of a later backup may contain them. Also notes that backup, to compare those of the brokers with it.
     ///
     /// # Errors
     /// The quorum could not commit the change.
-    pub async fn skip_producer_ids(&self, node: BrokerId) -> Result<Decided<()>, Error> {
-        self.decide(|image| Ok((vec![image.skip_producer_ids(node, 1)], ()))).await
+    pub async fn record_restore(&self, node: BrokerId, backup: Option<BackupStamp>) -> Result<Decided<()>, Error> {
+        self.decide(|image| {
+            let note = backup.and_then(|backup| image.note_restore(backup));
+            Ok((note.into_iter().chain([image.skip_producer_ids(node, 1)]).collect(), ()))
+        })
+        .await
     }
 
     /// Increments the leader epoch of all partitions that `broker` leads. Must be called after an unclean shutdown, before the broker

@@ -60,6 +60,14 @@ pub(super) fn registration_error(code: i16, membership: &MembershipConfig) -> St
     format!("the controllers rejected the registration of this broker ({}): {reason}", name_of(code))
 }
 
+/// Why the broker cannot start from its backup.
+pub(super) fn backup_error(mismatch: &str) -> String {
+    format!(
+        "{mismatch}, so these backups could split a transaction. Stop all nodes, and restore them from one round of backups. To accept \
+         the risk, restore all nodes again with `klamm backup --force BACKUP DATA_DIRECTORY`"
+    )
+}
+
 /// The address of the broker that is registered with this broker's ID, unless it has the same directory and addresses, as the previous
 /// process has.
 pub(super) fn other_broker_with_id(image: &ClusterImage, membership: &MembershipConfig) -> Option<String> {

@@ -17,7 +17,7 @@ use crate::metadata::{Broker, LEASES, MARKER_BATCHES, Published};
 use crate::runtime::logging::{debug, info, warn};
 use crate::runtime::{Watched, take_current};
 use crate::types::{BrokerEpoch, Offset};
-use crate::wire::extensions::RETAINED_RECORDS_TAG;
+use crate::wire::extensions::{BACKUP_TAG, RETAINED_RECORDS_TAG, json};
 use crate::wire::{ErrorCode, name_of};
 use kafka_protocol::messages::broker_registration_request::{Feature, Listener};
 use kafka_protocol::messages::{self, BrokerHeartbeatRequest, BrokerHeartbeatResponse, BrokerRegistrationRequest};
@@ -222,7 +222,10 @@ impl Lifecycle {
                     info!(broker_epoch = %epoch, "registered this broker with the controllers");
                     return Ok(epoch);
                 }
-                Ok(response) => response.error_code,
+                Ok(response) => match json::decode::<String>(&response.unknown_tagged_fields, BACKUP_TAG) {
+                    Some(mismatch) => return Err(join_errors::backup_error(&mismatch)),
+                    None => response.error_code,
+                },
                 Err(ControllerUnavailable(reason)) => {
                     if repeated_errors.is_new(&reason) {
                         warn!(error = reason, "could not register this broker with the controllers; retrying");
@@ -282,8 +285,9 @@ impl Lifecycle {
                     .with_max_supported_version(*feature.levels.end())
             });
         let retained = self.membership.retained.iter().map(|retained| (RETAINED_RECORDS_TAG, retained.encode()));
+        let backup = self.membership.backup.iter().map(|stamp| (BACKUP_TAG, json::encode(stamp)));
         BrokerRegistrationRequest::default()
-            .with_unknown_tagged_fields(retained.collect())
+            .with_unknown_tagged_fields(retained.chain(backup).collect())
             .with_broker_id(messages::BrokerId(node_id.0))
             .with_cluster_id(text(&cluster_id.0))
             .with_incarnation_id(*incarnation)

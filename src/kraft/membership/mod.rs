@@ -42,7 +42,7 @@ use crate::client::{Connections, Settings};
 use crate::metadata::{ClusterImage, Endpoint, Published, Replay};
 use crate::runtime::Watched;
 use crate::runtime::logging::warn;
-use crate::types::{BrokerEpoch, BrokerId, ClusterId, Offset, OffsetAndEpoch};
+use crate::types::{BackupStamp, BrokerEpoch, BrokerId, ClusterId, Offset, OffsetAndEpoch};
 use crate::wire::replica_logs::{RetainedRecords, RetainedTopics};
 use controllers::ControllerChannel;
 use lifecycle::{DesiredState, Lifecycle};
@@ -84,6 +84,8 @@ pub struct MembershipConfig {
     pub previous_epoch: Option<BrokerEpoch>,
     /// The records that are certainly left if the previous process has crashed.
     pub retained: Option<RetainedRecords>,
+    /// The backup from which it starts.
+    pub backup: Option<BackupStamp>,
     /// The addresses for clients and other brokers.
     pub endpoints: Vec<Endpoint>,
     /// The name of the listener for connections between brokers.

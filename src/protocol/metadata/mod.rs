@@ -27,6 +27,7 @@ mod quota;
 pub mod records;
 mod registry_note;
 mod replay;
+mod restore_note;
 mod scram;
 mod snapshot;
 mod timeline;

@@ -10,7 +10,7 @@ const RESOURCE: &str = "__klamm_registry";
 
 /// Whether the settings of this group are notes of Klamm.
 pub fn is_note_resource(group: &str) -> bool {
-    group == RESOURCE || MirrorNotes::is_resource(group)
+    [RESOURCE, super::restore_note::RESOURCE].contains(&group) || MirrorNotes::is_resource(group)
 }
 
 impl ClusterImage {

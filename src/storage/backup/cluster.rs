@@ -2,7 +2,8 @@
 //!
 //! After a restore, each partition continues from its longest copy. So a commit in any backup needs its records in some backup:
 //! * if all partitions are on the same brokers, one that stays in all ISRs has them itself. No transaction is decided without it;
-//! * while all nodes are stopped, their backups are of one moment. No node can tell whether the others are copied then too.
+//! * while all nodes are stopped, their backups are of one moment. No node can tell whether the others are copied then too, so
+//!   the restore compares their [stamps](BackupStamp).
 //!
 //! Any other node is refused if it has a part of a recent transaction. Outside a transaction, nothing links a group's offset to records
 //! that its application has written, so that only gets a warning. A separate controller has no records, but its assignments decide which
@@ -16,7 +17,7 @@ use crate::directory::lock;
 use crate::directory::properties::MetaProperties;
 use crate::log::segment_limits::milliseconds;
 use crate::record::BatchInfo;
-use crate::types::{BrokerId, ClusterId, TimestampMs, TopicPartition};
+use crate::types::{BackupStamp, BrokerEpoch, BrokerId, ClusterId, Offset, TimestampMs, TopicPartition};
 use std::path::Path;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -38,8 +39,12 @@ pub struct ClusterAccess {
 /// What a node's metadata log says about it and its cluster.
 #[derive(Clone, Debug, Default)]
 pub struct NodeMetadata {
-    /// Otherwise it is only a controller.
-    pub is_broker: bool,
+    /// `None` if it is only a controller.
+    pub broker_epoch: Option<BrokerEpoch>,
+    /// See [`BackupStamp::last_restore`].
+    pub last_restore: Option<Offset>,
+    /// Whether any broker is unfenced.
+    pub has_unfenced_broker: bool,
     /// The addresses of the other brokers.
     pub other_brokers: Vec<String>,
     /// Whether a transactional producer has ever started.
@@ -52,8 +57,23 @@ pub struct NodeMetadata {
     pub changes: i64,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// Where the cluster shows that it runs.
+#[derive(PartialEq, Eq)]
+enum Activity {
+    Here,
+    Elsewhere(String),
+    Stopped,
+}
+
+#[derive(Default, PartialEq, Eq)]
+pub(super) struct Judgement {
+    pub(super) verdict: Verdict,
+    pub(super) stamp: Option<BackupStamp>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) enum Verdict {
+    #[default]
     Fits,
     /// It fits if the metadata has this many changes before and after the last pass.
     FitsAt(i64),
@@ -90,26 +110,39 @@ impl Node<'_> {
     }
 
     /// Looks for transactions only in these topics.
-    pub(super) fn judge(&self, searched: &[Topics]) -> Result<Verdict, Error> {
+    pub(super) fn judge(&self, searched: &[Topics]) -> Result<Judgement, Error> {
         let is_running = self.is_running();
-        let mut metadata = match self.read_metadata() {
+        let metadata = match self.read_metadata() {
             // A damaged directory is often copied before its repair.
-            Err(_) if !is_running || !self.has_recent_transactions(searched)? => return Ok(Verdict::Fits),
+            Err(_) if !is_running || !self.has_recent_transactions(searched)? => return Ok(Judgement::default()),
             read => read?,
         };
+        let NodeMetadata { broker_epoch, last_restore, .. } = metadata;
+        // A separate controller may be unable to reach the brokers.
+        let activity = if is_running && (broker_epoch.is_some() || metadata.has_unfenced_broker) {
+            Activity::Here
+        } else {
+            (self.access.find_listener)(&metadata.other_brokers).map_or(Activity::Stopped, Activity::Elsewhere)
+        };
+        let taken_at = TimestampMs(milliseconds(self.now.duration_since(UNIX_EPOCH).unwrap_or_default()));
+        let stamp =
+            BackupStamp { taken_at, is_cluster_stopped: activity == Activity::Stopped, broker_epoch, last_restore };
+        Ok(Judgement { verdict: self.verdict(metadata, activity, searched)?, stamp: Some(stamp) })
+    }
+
+    fn verdict(&self, mut metadata: NodeMetadata, activity: Activity, searched: &[Topics]) -> Result<Verdict, Error> {
         if metadata.other_brokers.is_empty() || !(metadata.has_transactions || metadata.has_groups) {
             return Ok(Verdict::Fits);
         }
-        let find_other = || (self.access.find_listener)(&metadata.other_brokers);
-        if !metadata.is_broker {
-            return Ok(match metadata.missing_replica.filter(|_| metadata.has_transactions) {
-                Some(missing) if find_other().is_some() => Verdict::Refusal(Obstacle::MissingReplica(missing)),
-                Some(_) => Verdict::FitsThisStop,
-                None => Verdict::Fits,
-            });
+        if activity == Activity::Stopped {
+            return Ok(if metadata.has_transactions { Verdict::FitsThisStop } else { Verdict::Fits });
         }
-        let obstacle = if !is_running {
-            find_other().map(Obstacle::OthersRun)
+        if metadata.broker_epoch.is_none() {
+            let missing = metadata.missing_replica.filter(|_| metadata.has_transactions);
+            return Ok(missing.map(Obstacle::MissingReplica).map_or(Verdict::Fits, Verdict::Refusal));
+        }
+        let obstacle = if let Activity::Elsewhere(address) = activity {
+            Some(Obstacle::OthersRun(address))
         } else if !metadata.has_transactions || metadata.missing_replica.is_some() {
             metadata.missing_replica.map(Obstacle::MissingReplica)
         } else if self.wait_for_signal() {
@@ -125,7 +158,6 @@ impl Node<'_> {
                 Verdict::Refusal(found)
             }
             Some(found) if metadata.has_groups => Verdict::Warning(found),
-            None if !is_running && metadata.has_transactions => Verdict::FitsThisStop,
             Some(_) | None => Verdict::Fits,
         })
     }

@@ -20,7 +20,7 @@ mod segment_end;
 pub(super) mod signals;
 mod transactions;
 
-use crate::directory::boot::{self, BootRecord};
+use crate::directory::boot::{self, BootRecord, Origin};
 use crate::directory::lock;
 use crate::directory::partition_directory::{self, CLUSTER_METADATA};
 use crate::directory::properties::{FILE_NAME, FormattedBy, MetaProperties};
@@ -29,7 +29,7 @@ use crate::metadata_log::directory;
 use crate::runtime::Disk;
 use crate::types::{BrokerId, ClusterId, IsoTime, TopicPartition};
 use crate::{Error, system};
-use cluster::{ClusterAccess, Node, Obstacle, Verdict};
+use cluster::{ClusterAccess, Judgement, Node, Obstacle, Verdict};
 use files::{CopiedFiles, OpenFiles};
 use partitions::{CopiedPartitions, Topics};
 use std::fs;
@@ -41,8 +41,8 @@ const PAUSE: Duration = Duration::from_millis(5);
 /// How often the last pass is repeated because an ISR has changed.
 const ROUNDS_MAX: u32 = 10;
 
-const SAME_STOP: &str = "no broker of this cluster responds. Back up every node before any starts: together with a backup from \
-    before or after this stop, this copy can split a transaction";
+const SAME_STOP: &str = "no broker of this cluster responds. Back up every node before any starts: this copy can be restored \
+    only with backups from the same stop";
 const NO_PAUSE: &str = "the copy could split a transaction: the broker is too busy for a short pause, or runs Klamm 0.3.0, \
     which does not pause. Delete the copy, and try again under less load. To accept the risk, add --force";
 
@@ -87,17 +87,21 @@ pub fn back_up(from: &Path, to: &Path, now: SystemTime, guarantee: BackupTransac
         return Err(refuse(&format!("the directory of {name} is a link whose target is missing")));
     }
     let metadata = directory::find(from)?.join(CLUSTER_METADATA);
-    let node = match guarantee {
-        BackupTransactions::Whole(access) => {
-            Some(Node { directory: from, metadata_log: &metadata, meta: &meta, access, now })
+    let read_boot = || BootRecord::read(&from.join(boot::FILE_NAME));
+    // The copy of a backup is from the moment of that backup. A read error comes later: a broker would accept an empty copy.
+    let (node, stamp) = match (guarantee, read_boot().ok().flatten().map(|boot| boot.origin)) {
+        (BackupTransactions::MayBeSplit, _) => (None, None),
+        (BackupTransactions::Whole(_), Some(Origin::Backup(_, stamp))) if lock::shared(from).is_ok() => (None, stamp),
+        (BackupTransactions::Whole(access), _) => {
+            (Some(Node { directory: from, metadata_log: &metadata, meta: &meta, access, now }), None)
         }
-        BackupTransactions::MayBeSplit => None,
     };
     let was_running = node.as_ref().is_some_and(Node::is_running);
     // A running node is searched completely after the copy.
     let searched = if was_running { &[Topics::Transactions][..] } else { &Topics::ALL };
-    let mut verdict = node.as_ref().map_or(Ok(Verdict::Fits), |node| node.judge(searched))?;
-    if let Verdict::Refusal(obstacle) = verdict {
+    let mut judgement =
+        node.as_ref().map_or(Ok(Judgement { verdict: Verdict::Fits, stamp }), |node| node.judge(searched))?;
+    if let Verdict::Refusal(obstacle) = judgement.verdict {
         return Err(refuse(&obstacle.refusal()));
     }
     let disk = Disk::system();
@@ -109,9 +113,9 @@ pub fn back_up(from: &Path, to: &Path, now: SystemTime, guarantee: BackupTransac
     let mut copy = CopiedPartitions::new(&disk, from, to);
     copy.make_pass()?;
     if let Some(node) = node.filter(|node| was_running || node.is_running()) {
-        verdict = catch_up(&mut copy, &node, verdict)?.ok_or_else(|| refuse(NO_PAUSE))?;
+        judgement = catch_up(&mut copy, &node, judgement)?.ok_or_else(|| refuse(NO_PAUSE))?;
     }
-    let warning = match verdict {
+    let warning = match judgement.verdict {
         Verdict::Refusal(obstacle) => {
             return Err(refuse(&format!("{}. Delete the incomplete copy first", obstacle.refusal())));
         }
@@ -132,9 +136,9 @@ pub fn back_up(from: &Path, to: &Path, now: SystemTime, guarantee: BackupTransac
     let metadata_copy = files.copy(&disk, &unfinished, &CopiedFiles::default())?;
     let bytes = copy.logs.values().chain([&metadata_copy]).map(CopiedFiles::bytes).sum();
     copy.checkpoints.write_copy(&disk, to)?;
-    let failed = BootRecord::read(&from.join(boot::FILE_NAME))?.map(|boot| boot.failed).unwrap_or_default();
+    let failed = read_boot()?.map(|boot| boot.failed).unwrap_or_default();
     let time = IsoTime::format_utc(now, 0);
-    BootRecord::for_backup(time, failed).write(&disk, &to.join(boot::FILE_NAME))?;
+    BootRecord::for_backup(time, judgement.stamp, failed).write(&disk, &to.join(boot::FILE_NAME))?;
     system::sync_tree(to).map_err(Error::io("sync", to))?;
     disk.rename(&unfinished, &to.join(CLUSTER_METADATA)).map_err(Error::io("rename", &unfinished))?;
     let (cluster_id, node_id) = (meta.cluster_id.clone(), meta.node_id);
@@ -143,19 +147,23 @@ pub fn back_up(from: &Path, to: &Path, now: SystemTime, guarantee: BackupTransac
 }
 
 /// Repeats the passes until neither a transaction nor an ISR has changed during one. `None` if the transactions do not pause.
-fn catch_up(copy: &mut CopiedPartitions<'_>, node: &Node<'_>, mut before: Verdict) -> Result<Option<Verdict>, Error> {
+fn catch_up(
+    copy: &mut CopiedPartitions<'_>,
+    node: &Node<'_>,
+    mut before: Judgement,
+) -> Result<Option<Judgement>, Error> {
     for _ in 0..ROUNDS_MAX {
         if !transactions::catch_up(copy, node.directory)? {
             return Ok(None);
         }
         let after = node.judge(&Topics::ALL)?;
-        if after == before || matches!(after, Verdict::Refusal(_)) {
+        if after == before || matches!(after.verdict, Verdict::Refusal(_)) {
             return Ok(Some(after));
         }
         before = after;
         copy.make_pass()?;
     }
-    Ok(Some(Verdict::Refusal(Obstacle::Changes)))
+    Ok(Some(Judgement { verdict: Verdict::Refusal(Obstacle::Changes), stamp: None }))
 }
 
 fn create_target(disk: &Disk, from: &Path, to: &Path, refuse: impl Fn(&str) -> Error) -> Result<(), Error> {

@@ -11,7 +11,7 @@
 //! |---|---|
 //! | 1 | version, 0 |
 //! | 2 | number of lines that follow |
-//! | 3 | the boot id from `/proc/sys/kernel/random/boot_id` and the inode number, which earlier versions omit; or `backup` and its time |
+//! | 3 | the boot id from `/proc/sys/kernel/random/boot_id` and the inode number, which earlier versions omit; or `backup`, its time, and its [`BackupStamp`] if it has one |
 //! | 4– | `topic partition stop` for each partition that could not be opened; `stop` is `killed` or `lost` |
 //!
 //! In a backup or copy without `.kafka_cleanshutdown`, the logs and the checkpoint files can be from different moments.
@@ -26,7 +26,7 @@ use crate::original;
 use crate::runtime::Disk;
 use crate::runtime::logging::{info, warn};
 use crate::system::FileStatus;
-use crate::types::{PartitionIndex, TopicName, TopicPartition};
+use crate::types::{BackupStamp, PartitionIndex, TopicName, TopicPartition};
 use crate::{Error, checkpoint};
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -46,7 +46,7 @@ pub(crate) enum Origin {
     /// Elsewhere: the directory is a copy.
     Copied,
     /// Elsewhere: the directory is a backup made at this time.
-    Backup(String),
+    Backup(String, Option<BackupStamp>),
 }
 
 /// The contents of the file.
@@ -73,7 +73,10 @@ impl BootRecord {
         let Some(first) = lines.next() else { return Ok(None) };
         let (boot_id, origin) = match first.split_once(' ') {
             None => (first, Origin::Unknown),
-            Some((BACKUP, time)) => (BACKUP.into(), Origin::Backup(time.into())),
+            Some((BACKUP, rest)) => {
+                let (time, stamp) = rest.split_once(' ').unwrap_or((rest, ""));
+                (BACKUP.into(), Origin::Backup(time.into(), serde_json::from_str(stamp).ok()))
+            }
             Some((boot_id, number)) => {
                 let found = FileStatus::at(path).map_err(Error::io("inspect", path))?;
                 let is_here = original::has_identity(&found, number);
@@ -84,8 +87,16 @@ impl BootRecord {
         Ok(failed.map(|failed| BootRecord { boot_id, origin, failed }))
     }
 
-    pub(crate) fn for_backup(time: String, failed: BTreeMap<TopicPartition, LastStop>) -> BootRecord {
-        BootRecord { boot_id: BACKUP.into(), origin: Origin::Backup(time), failed }
+    pub(crate) fn for_backup(
+        time: String,
+        stamp: Option<BackupStamp>,
+        failed: BTreeMap<TopicPartition, LastStop>,
+    ) -> BootRecord {
+        BootRecord { boot_id: BACKUP.into(), origin: Origin::Backup(time, stamp), failed }
+    }
+
+    pub(crate) fn stamp(&self) -> Option<BackupStamp> {
+        if let Origin::Backup(_, stamp) = self.origin { stamp } else { None }
     }
 
     /// Whether the logs were last written here and during this boot, so that the page cache has all that was written.
@@ -105,7 +116,7 @@ impl BootRecord {
         match &self.origin {
             Origin::Unknown | Origin::Here => {}
             Origin::Copied => info!(%path, "data directory is a copy; recovering it"),
-            Origin::Backup(time) => info!(%path, %time, "data directory is a backup; recovering it"),
+            Origin::Backup(time, _) => info!(%path, %time, "data directory is a backup; recovering it"),
         }
     }
 
@@ -113,7 +124,8 @@ impl BootRecord {
     pub(crate) fn write(&self, disk: &Disk, path: &Path) -> Result<(), Error> {
         checkpoint::replace_by(disk, path, |file| {
             let origin = match &self.origin {
-                Origin::Backup(time) => time.clone(),
+                Origin::Backup(time, None) => time.clone(),
+                Origin::Backup(time, Some(stamp)) => format!("{time} {}", serde_json::to_string(stamp)?),
                 Origin::Unknown | Origin::Here | Origin::Copied => original::identity(&FileStatus::of(file)?),
             };
             let mut lines = vec![format!("{} {origin}", self.boot_id)];
@@ -179,7 +191,7 @@ mod tests {
         assert_eq!((is_here(&path), is_here(&copy)), (true, false));
         fs::write(&copy, format!("0\n1\n{}\n", written.boot_id)).unwrap();
         assert!(is_here(&copy));
-        let backup = BootRecord::for_backup("2026-12-19T22:00:00Z".into(), failed);
+        let backup = BootRecord::for_backup("2026-12-19T22:00:00Z".into(), None, failed);
         backup.write(&Disk::system(), &path).unwrap();
         assert_eq!(BootRecord::read(&path).unwrap(), Some(backup));
         assert!(!is_here(&path));

@@ -64,7 +64,8 @@ use crate::shared::Shared;
 use crate::summary::{self, Summaries};
 use crate::system;
 use crate::types::{
-    BrokerEpoch, BrokerId, ClusterId, LeaderEpoch, Offset, OffsetAndEpoch, TimestampMs, TopicId, TopicPartition,
+    BackupStamp, BrokerEpoch, BrokerId, ClusterId, LeaderEpoch, Offset, OffsetAndEpoch, TimestampMs, TopicId,
+    TopicPartition,
 };
 use crate::{Error, Tuning, checkpoint, original};
 use parking_lot::Mutex;
@@ -350,6 +351,11 @@ impl DataDirectory {
     /// How the directory got into the state in which this process has found it.
     pub fn provenance(&self) -> Provenance {
         self.provenance
+    }
+
+    /// The stamp of a backup whose logs have not been opened yet.
+    pub fn backup_stamp(&self) -> Option<BackupStamp> {
+        self.boot.lock().as_ref()?.stamp()
     }
 
     /// When an earlier process last wrote a checkpoint, started or stopped; `None` if the directory is new.

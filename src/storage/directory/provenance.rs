@@ -62,7 +62,7 @@ impl Provenance {
     pub(super) fn from_evidence(
         Evidence { has_clean_marker, is_marker_backdated, boot, boot_id }: Evidence<'_>,
     ) -> Provenance {
-        let is_copy = boot.is_some_and(|boot| matches!(boot.origin, Origin::Copied | Origin::Backup(_)));
+        let is_copy = boot.is_some_and(|boot| matches!(boot.origin, Origin::Copied | Origin::Backup(..)));
         match (has_clean_marker, is_copy || is_marker_backdated) {
             (true, false) => Provenance::Clean,
             (true, true) => Provenance::CleanCopy,
@@ -109,7 +109,7 @@ mod tests {
             (Some(("other", Origin::Here)), [Clean, PowerLoss]),
             (None, [Clean, PowerLoss]),
             (Some(("this", Origin::Copied)), [CleanCopy, Copy]),
-            (Some(("backup", Origin::Backup("monday".into()))), [CleanCopy, Copy]),
+            (Some(("backup", Origin::Backup("monday".into(), None))), [CleanCopy, Copy]),
         ] {
             let boot = boot.map(|(id, origin)| BootRecord { boot_id: id.into(), origin, failed: Default::default() });
             let evidence = |has_clean_marker| Evidence {

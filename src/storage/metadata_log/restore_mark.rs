@@ -1,29 +1,36 @@
-//! `klamm.restored`: an empty file that shows that a controller has started from a copy, and has not been in a working quorum since.
+//! `klamm.restored`: shows that a controller has started from a copy, and has not been in a working quorum since. It has the
+//! stamp of a backup as JSON, or is empty.
 //!
 //! `klamm.boot` shows a copy only at its first start, which may end before the first election.
 
 use crate::runtime::Disk;
 use crate::runtime::logging::warn;
+use crate::types::BackupStamp;
 use crate::{DataDirectory, checkpoint};
 use std::path::PathBuf;
 
 const FILE_NAME: &str = "klamm.restored";
 
-/// The duty of a restored controller to skip producer ids.
+/// The duty of a restored controller to skip producer ids, and to note its backup in the metadata.
 #[derive(Clone, Debug)]
 pub struct RestoreMark {
     disk: Disk,
     path: PathBuf,
+    /// `None` for a plain copy, and for a backup with `--force`.
+    pub stamp: Option<BackupStamp>,
 }
 
 impl RestoreMark {
     /// Marks a directory at its first start from a copy, or finds the mark of an earlier start.
     pub fn open(directory: &DataDirectory) -> Option<RestoreMark> {
-        let mark = RestoreMark { disk: directory.disk().clone(), path: directory.path().join(FILE_NAME) };
+        let (disk, path) = (directory.disk().clone(), directory.path().join(FILE_NAME));
         if !directory.provenance().is_restored() {
-            return mark.path.exists().then_some(mark);
+            let stamp = std::fs::read(&path).ok().and_then(|contents| serde_json::from_slice(&contents).ok());
+            return path.exists().then_some(RestoreMark { disk, path, stamp });
         }
-        if let Err(error) = checkpoint::replace(&mark.disk, &mark.path, b"") {
+        let mark = RestoreMark { disk, path, stamp: directory.backup_stamp() };
+        let contents = mark.stamp.map(|stamp| serde_json::to_vec(&stamp).expect("a stamp is valid JSON"));
+        if let Err(error) = checkpoint::replace(&mark.disk, &mark.path, &contents.unwrap_or_default()) {
             warn!(%error, "could not record that the data directory was restored");
         }
         Some(mark)

@@ -225,6 +225,48 @@ fn a_node_that_lacks_a_partition_is_backed_up_with_transactions_only_while_all_a
 }
 
 #[test]
+fn a_restore_refuses_each_backup_from_another_round_unless_it_is_forced() {
+    let site = || quick_cluster().on_brokers([SETTINGS[0], "transaction.state.log.replication.factor=2"]);
+    let cluster = site();
+    let (controller, mut brokers) = (cluster.node(CONTROLLER).start(), cluster.start([1, 2]));
+    begin(&mut connect(&brokers), "pay");
+    let [running, much_later] = [(); 2].map(|()| [&brokers[0], &controller].map(back_up));
+    for path in much_later.iter().map(|backup| backup.path().join("data/klamm.boot")) {
+        let text = std::fs::read_to_string(&path).unwrap();
+        std::fs::write(path, text.replace(r#""taken_at":1"#, r#""taken_at":10"#)).unwrap();
+    }
+    let [first_stop, second_stop] = [false, true].map(|restarts| {
+        brokers.iter_mut().filter(|_| restarts).for_each(Broker::restart);
+        brokers.iter_mut().for_each(|broker| _ = broker.stop());
+        [&brokers[0], &controller].map(back_up)
+    });
+    let rounds = [running, much_later, first_stop, second_stop];
+    let restore = |backup: &TempDir, options: &[&str]| {
+        let directory = tempfile::tempdir().unwrap();
+        let paths = [backup, &directory].map(|root| root.path().join("data"));
+        assert!(broker::program().arg("backup").args(options).args(paths).output().unwrap().status.success());
+        directory
+    };
+    for (round, [own, metadata]) in rounds.iter().enumerate() {
+        let site = site();
+        let mut controller = site.node(CONTROLLER).in_directory(restore(metadata, &[])).start();
+        for (place, [other, _]) in rounds.iter().enumerate().filter(|(place, _)| *place != round) {
+            // No restart gets past the check.
+            (0..2).fold(restore(other, &[]), |directory, _| {
+                let (directory, log) = site.node(1).in_directory(directory).expect_failure();
+                let is_ahead = place > round && log.contains("older metadata log");
+                assert!(is_ahead || log.contains("could split a transaction"), "{log}");
+                directory
+            });
+            controller.stop();
+            controller.restart();
+        }
+        let accepted = if round == 2 { restore(&rounds[0][0], &["--force"]) } else { restore(own, &[]) };
+        site.node(1).in_directory(accepted).start();
+    }
+}
+
+#[test]
 fn a_producer_from_before_a_restore_cannot_commit_what_the_backup_has_of_its_transaction() {
     let copy_stopped = |broker: &mut Broker| {
         let directory = tempfile::tempdir().unwrap();

@@ -36,7 +36,7 @@ use crate::metadata::{CLUSTER_FEATURES, ClusterImage, Feature};
 use crate::runtime::logging::info;
 use crate::types::{BrokerEpoch, BrokerId, Offset, TimestampMs};
 use crate::wire::ErrorCode;
-use crate::wire::extensions::{ACCEPTED_LOGS_TAG, CLOCKS_TAG, COPIES_TAG, REPLICA_LOGS_TAG, json};
+use crate::wire::extensions::{ACCEPTED_LOGS_TAG, BACKUP_TAG, CLOCKS_TAG, COPIES_TAG, REPLICA_LOGS_TAG, json};
 use crate::wire::messages::{UnregisterControllerRequest, UnregisterControllerResponse};
 use crate::wire::replica_logs::ReplicaLog;
 use best_replica::ReportedLogs;
@@ -56,6 +56,7 @@ use kafka_protocol::messages::{
 use parking_lot::Mutex;
 use request_error::RequestError;
 use sessions::Sessions;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 /// The settings of an active controller. The default has Kafka's defaults.
@@ -101,6 +102,7 @@ pub(super) struct ClusterState {
     detection: Detection,
     /// The brokers rejected as duplicates since the last registration. They retry until the session of their previous process has ended.
     duplicates: Mutex<RepeatedErrors>,
+    is_restoring: AtomicBool,
 }
 
 impl ClusterState {
@@ -114,6 +116,7 @@ impl ClusterState {
             clocks: Mutex::new(Clocks::new(local)),
             reported_logs: Mutex::default(),
             duplicates: Mutex::default(),
+            is_restoring: AtomicBool::new(false),
         }
     }
 
@@ -151,11 +154,24 @@ impl Controller {
         .await
     }
 
+    /// Lets registrations wait while the restore of this controller is not [recorded](Controller::record_restore).
+    pub fn set_restoring(&self, is_restoring: bool) {
+        self.cluster.is_restoring.store(is_restoring, Ordering::Release);
+    }
+
     /// BrokerRegistration: registers a process of a broker, which is fenced until its heartbeats show that it has applied that.
     pub async fn broker_registration(&self, request: BrokerRegistrationRequest) -> BrokerRegistrationResponse {
         let (id, now) = (BrokerId(request.broker_id.0), self.clock.steady());
+        let (backup, mut mismatch) = (json::decode(&request.unknown_tagged_fields, BACKUP_TAG), None);
         let decided = self.answer(|image| {
             registration::check_bounds(&request)?;
+            if self.cluster.is_restoring.load(Ordering::Acquire) {
+                return Err(RequestError::not_controller());
+            }
+            mismatch = backup.and_then(|backup| image.backup_mismatch(id, &backup));
+            if let Some(reason) = mismatch {
+                return Err(RequestError::new(ErrorCode::InvalidRegistration, reason));
+            }
             let sessions = self.sessions(image);
             registration::check_move(image, &request, |broker| sessions.has_heartbeat(broker))?;
             registration::decide_broker(image, &self.cluster.settings, &request, |broker| sessions.is_live(broker, now))
@@ -174,7 +190,12 @@ impl Controller {
                 if error.code != ErrorCode::NotController && !is_repeated {
                     info!(broker = %id, error = %error, "rejected the registration of a broker");
                 }
-                BrokerRegistrationResponse::default().with_error_code(error.code.code()).with_broker_epoch(-1)
+                BrokerRegistrationResponse::default()
+                    .with_error_code(error.code.code())
+                    .with_broker_epoch(-1)
+                    .with_unknown_tagged_fields(
+                        mismatch.iter().map(|reason| (BACKUP_TAG, json::encode(reason))).collect(),
+                    )
             }
         }
     }
