@@ -7,18 +7,22 @@ use std::time::Duration;
 
 use kafka_protocol::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
 use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
-use kafka_protocol::messages::{AlterPartitionReassignmentsRequest, BrokerId, DeleteRecordsRequest, TransactionalId};
+use kafka_protocol::messages::describe_producers_request::TopicRequest;
+use kafka_protocol::messages::{
+    AlterPartitionReassignmentsRequest, BrokerId, DeleteRecordsRequest, DescribeProducersRequest, TransactionalId,
+};
 use rustix::process::Signal;
 
 use crate::support::batch::{Batch, TRANSACTIONAL};
 use crate::support::broker::Broker;
 use crate::support::cluster::{CONTROLLER, Cluster};
 use crate::support::files::directory::{EARLIEST, offset, records};
-use crate::support::nodes::{partitions, quick_cluster};
+use crate::support::nodes::{create_on, partitions, quick_cluster};
 use crate::support::process::run;
 use crate::support::raw::Client;
 use crate::support::requests::{
-    Topic, batches, create_request_on, fetch, new_name, produce, produce_request, wait_until_led,
+    Topic, batches, create_request_on, fetch, new_name, new_producer, produce, produce_at, produce_request,
+    wait_until_led,
 };
 use crate::support::transactions::{self, Transactor};
 use crate::support::wait_until;
@@ -364,4 +368,21 @@ fn an_empty_follower_without_an_epoch_has_the_leaders_records_when_it_joins_the_
     pair.one.kill();
     wait_for(&pair.two, &topic, 2, 1);
     assert_eq!(read(&pair.two, &topic), ["a", "b"]);
+}
+
+#[test]
+fn a_follower_describes_its_producers() {
+    let cluster = quick_cluster();
+    let (_controller, [leader, follower]) = (cluster.node(CONTROLLER).start(), cluster.start([1, 2]));
+    let topic = create_on(&mut leader.client(), new_name(), &[1, 2]);
+    let id = new_producer(&mut leader.client());
+    produce_at(&mut leader.client(), &topic, 0, Batch::of(&["one"]).by(id, 0, 0).build(), 0);
+    let wanted = TopicRequest::default().with_name(topic.name).with_partition_indexes(vec![0]);
+    let request = DescribeProducersRequest::default().with_topics(vec![wanted]);
+    wait_until("the follower names the producer", || {
+        follower.client().call(&request, 0).topics[0].partitions[0]
+            .active_producers
+            .iter()
+            .any(|one| one.producer_id.0 == id)
+    });
 }

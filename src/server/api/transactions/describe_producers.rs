@@ -1,6 +1,7 @@
 //! DescribeProducers (key 61), version 0 (KIP-664).
 //!
-//! Returns the active producers of partitions, with the start offsets of their open transactions.
+//! Returns the active producers of partitions, with the start offsets of their open transactions. Followers answer too:
+//! `kafka-transactions.sh find-hanging --broker-id` asks for all replicas of a broker.
 //!
 //! Source: `KafkaApis.handleDescribeProducersRequest`.
 
@@ -38,9 +39,6 @@ pub(crate) fn handle(
 fn find(services: &Services, call: &Call<'_>, topic: &str, index: i32) -> Result<Vec<ActiveProducer>, ErrorCode> {
     call.authorize(Operation::Read, Resource::Topic(topic))?;
     let partition = services.partitions.find(topic, PartitionIndex(index)).map_err(lookup_error)?;
-    if !partition.role().is_elected() {
-        return Err(ErrorCode::NotLeaderOrFollower);
-    }
     Ok(partition.producers())
 }
 
