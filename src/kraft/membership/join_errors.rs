@@ -63,8 +63,8 @@ pub(super) fn registration_error(code: i16, membership: &MembershipConfig) -> St
 /// Why the broker cannot start from its backup.
 pub(super) fn backup_error(mismatch: &str) -> String {
     format!(
-        "{mismatch}, so these backups could split a transaction. Stop all nodes, and restore them from one round of backups. To accept \
-         the risk, restore all nodes again with `klamm backup --force BACKUP DATA_DIRECTORY`"
+        "{mismatch}. Together they could split a transaction. Stop all nodes, and restore them from one round of backups. If you have \
+         none, see \"Restore a cluster\" in the manual"
     )
 }
 

@@ -17,7 +17,7 @@ use crate::directory::lock;
 use crate::directory::properties::MetaProperties;
 use crate::log::segment_limits::milliseconds;
 use crate::record::BatchInfo;
-use crate::types::{BackupStamp, BrokerEpoch, BrokerId, ClusterId, Offset, TimestampMs, TopicPartition};
+use crate::types::{BackupStamp, BrokerEpoch, BrokerId, ClusterId, TimestampMs, TopicId, TopicPartition};
 use std::path::Path;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -42,7 +42,7 @@ pub struct NodeMetadata {
     /// `None` if it is only a controller.
     pub broker_epoch: Option<BrokerEpoch>,
     /// See [`BackupStamp::last_restore`].
-    pub last_restore: Option<Offset>,
+    pub last_restore: Option<TopicId>,
     /// Whether any broker is unfenced.
     pub has_unfenced_broker: bool,
     /// The addresses of the other brokers.
@@ -118,16 +118,24 @@ impl Node<'_> {
             read => read?,
         };
         let NodeMetadata { broker_epoch, last_restore, .. } = metadata;
-        // A separate controller may be unable to reach the brokers.
-        let activity = if is_running && (broker_epoch.is_some() || metadata.has_unfenced_broker) {
+        let is_running_broker = is_running && broker_epoch.is_some();
+        let other = if is_running_broker { None } else { (self.access.find_listener)(&metadata.other_brokers) };
+        // The brokers of this controller have just died, or it cannot reach them. So its copy has to fit in both cases.
+        let is_unknown = is_running && !is_running_broker && other.is_none() && metadata.has_unfenced_broker;
+        let activity = if is_running_broker || is_unknown {
             Activity::Here
         } else {
-            (self.access.find_listener)(&metadata.other_brokers).map_or(Activity::Stopped, Activity::Elsewhere)
+            other.map_or(Activity::Stopped, Activity::Elsewhere)
         };
         let taken_at = TimestampMs(milliseconds(self.now.duration_since(UNIX_EPOCH).unwrap_or_default()));
-        let stamp =
-            BackupStamp { taken_at, is_cluster_stopped: activity == Activity::Stopped, broker_epoch, last_restore };
-        Ok(Judgement { verdict: self.verdict(metadata, activity, searched)?, stamp: Some(stamp) })
+        let stamp = BackupStamp {
+            node_id: self.meta.node_id,
+            taken_at,
+            is_cluster_stopped: activity == Activity::Stopped,
+            broker_epoch,
+            last_restore,
+        };
+        Ok(Judgement { verdict: self.verdict(metadata, activity, searched)?, stamp: (!is_unknown).then_some(stamp) })
     }
 
     fn verdict(&self, mut metadata: NodeMetadata, activity: Activity, searched: &[Topics]) -> Result<Verdict, Error> {

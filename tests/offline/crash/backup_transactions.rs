@@ -235,6 +235,7 @@ fn a_restore_refuses_each_backup_from_another_round_unless_it_is_forced() {
         let text = std::fs::read_to_string(&path).unwrap();
         std::fs::write(path, text.replace(r#""taken_at":1"#, r#""taken_at":10"#)).unwrap();
     }
+    let of_second = back_up(&brokers[1]);
     let [first_stop, second_stop] = [false, true].map(|restarts| {
         brokers.iter_mut().filter(|_| restarts).for_each(Broker::restart);
         brokers.iter_mut().for_each(|broker| _ = broker.stop());
@@ -264,6 +265,18 @@ fn a_restore_refuses_each_backup_from_another_round_unless_it_is_forced() {
         let accepted = if round == 2 { restore(&rounds[0][0], &["--force"]) } else { restore(own, &[]) };
         site.node(1).in_directory(accepted).start();
     }
+
+    // Without a stamp of the controller, the first broker's counts.
+    let second_site = site();
+    let controller = second_site.node(CONTROLLER).in_directory(restore(&rounds[2][1], &["--force"])).start();
+    let _two = second_site.node(2).in_directory(restore(&of_second, &[])).start();
+    let (_, log) = second_site.node(1).in_directory(restore(&rounds[2][0], &[])).expect_failure();
+    assert!(log.contains("does not fit that of node 2"), "{log}");
+
+    let third_site = site();
+    let _controller = third_site.node(CONTROLLER).in_directory(back_up(&controller)).start();
+    let (_, log) = third_site.node(1).in_directory(restore(&rounds[0][0], &[])).expect_failure();
+    assert!(log.contains("was restored between them"), "{log}");
 }
 
 #[test]

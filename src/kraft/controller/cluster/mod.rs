@@ -168,13 +168,16 @@ impl Controller {
             if self.cluster.is_restoring.load(Ordering::Acquire) {
                 return Err(RequestError::not_controller());
             }
-            mismatch = backup.and_then(|backup| image.backup_mismatch(id, &backup));
-            if let Some(reason) = mismatch {
+            mismatch = backup.and_then(|backup| image.backup_mismatch(&backup));
+            if let Some(reason) = mismatch.clone() {
                 return Err(RequestError::new(ErrorCode::InvalidRegistration, reason));
             }
             let sessions = self.sessions(image);
             registration::check_move(image, &request, |broker| sessions.has_heartbeat(broker))?;
-            registration::decide_broker(image, &self.cluster.settings, &request, |broker| sessions.is_live(broker, now))
+            let is_live = |broker: &_| sessions.is_live(broker, now);
+            let (mut records, epoch) = registration::decide_broker(image, &self.cluster.settings, &request, is_live)?;
+            records.extend(backup.and_then(|backup| image.note_restore(backup)));
+            Ok((records, epoch))
         });
         match decided.await {
             Ok(Decided { reply: BrokerEpoch(epoch), end }) => {
