@@ -74,7 +74,7 @@ impl Checksums {
 
     /// The listed segments with aborted transactions between two segments that are neighbours now: lost, or merged by the cleaner.
     pub(super) fn aborting_between(&self, base: Offset, next: Offset) -> impl Iterator<Item = Offset> {
-        let listed = self.segments.range(base.plus(1)..next);
+        let listed = self.segments.range(base.plus(1).min(next)..next);
         listed.filter(|(_, checksums)| checksums.aborted != Prefix::default()).map(|(base, _)| *base)
     }
 

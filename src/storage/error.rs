@@ -5,7 +5,7 @@
 
 use crate::runtime::is_disk_full;
 use crate::system;
-use crate::types::{BrokerId, Offset, ProducerId, TopicId, TopicPartition};
+use crate::types::{BrokerId, Offset, TopicId, TopicPartition};
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -192,17 +192,10 @@ pub enum Error {
     },
     /// Skipping damage would have to guess how transactions ended.
     #[error(
-        "the damage may have ended transactions ({count} in all, the first of producer {producer} from offset {first}), and no file \
-         shows how. Nothing was changed. With --force, the broker guesses, which can hide committed records or show aborted ones"
+        "the damage at offset {0} may have ended transactions, and no file shows how. Nothing was skipped. With --force, the broker \
+         guesses, which can hide committed records or show aborted ones"
     )]
-    UnknownOutcome {
-        /// The producer of the first one.
-        producer: ProducerId,
-        /// Where it begins.
-        first: Offset,
-        /// The number of these transactions.
-        count: usize,
-    },
+    UnknownOutcome(Offset),
     /// A newer release wrote the file.
     #[error("{} has format version {found}, but this release supports versions up to {known}", path.display())]
     NewerFormat {

@@ -1,15 +1,17 @@
 //! What the bytes of a damaged span still prove about it.
 
-use super::scanner::{CHECKSUMMED_FROM, LAST_OFFSET_DELTA_AT, LENGTH_AT, RECORD_COUNT_AT, Scanner, Span};
+use super::scanner::{CHECKSUMMED_FROM, LAST_OFFSET_DELTA_AT, LENGTH_AT, MAGIC_AT, RECORD_COUNT_AT, Scanner, Span};
 use crate::Error;
 use crate::record::{BatchView, EndMarker, HEADER_BYTES};
 use crate::types::ProducerId;
 use bytes::Buf;
+use std::ops::RangeInclusive;
 
-/// The size of each batch with a marker.
-const MARKER_BYTES: u64 = 78;
-/// Such a batch before its checksum: offset, length, leader epoch and magic byte.
-const MARKER_START: [u8; 17] = [0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, MARKER_BYTES as u8 - 12, 0, 0, 0, 0, 2];
+/// The size of a batch with a marker. It grows when the cleaner makes its timestamp relative to the time of its removal.
+const MARKER_BYTES: RangeInclusive<u64> = 78..=87;
+/// The length of a batch counts from here.
+const LENGTH_END: u64 = LENGTH_AT as u64 + 4;
+const CRC_AT: usize = MAGIC_AT + 1;
 
 pub(super) enum Remains {
     /// It was only this marker.
@@ -23,17 +25,19 @@ pub(super) enum Remains {
 impl Remains {
     pub(super) fn read(span: &Span, scanner: &mut Scanner) -> Result<Remains, Error> {
         let (size, count) = (span.bytes.end - span.bytes.start, span.offsets.end.0 - span.offsets.start.0);
-        if count == 1 && size >= MARKER_BYTES {
-            let mut bytes = MARKER_START.to_vec();
-            let rest = span.bytes.start + MARKER_START.len() as u64..span.bytes.start + MARKER_BYTES;
-            scanner.read(rest, |piece| bytes.extend(piece))?;
+        if count == 1 && size >= *MARKER_BYTES.start() {
+            // The last span includes the preallocated space.
+            let size = if MARKER_BYTES.contains(&size) { size } else { *MARKER_BYTES.start() };
+            let mut bytes = vec![0; CRC_AT];
+            (bytes[LENGTH_END as usize - 1], bytes[MAGIC_AT]) = ((size - LENGTH_END) as u8, 2);
+            scanner.read(span.bytes.start + CRC_AT as u64..span.bytes.start + size, |piece| bytes.extend(piece))?;
             if correct_one_byte(&mut bytes)
                 && let Ok(marker) = BatchView::parse(&bytes).and_then(|batch| EndMarker::read(&batch))
             {
                 return Ok(marker.map_or(Remains::Records, Remains::Marker));
             }
         }
-        if size != MARKER_BYTES && is_one_batch(span, scanner)? {
+        if !MARKER_BYTES.contains(&size) && is_one_batch(span, scanner)? {
             return Ok(Remains::Records);
         }
         let header = scanner.damaged_header_at(span.bytes.start)?;
@@ -46,8 +50,8 @@ impl Remains {
 fn is_one_batch(span: &Span, scanner: &mut Scanner) -> Result<bool, Error> {
     let mut header = Vec::new();
     scanner.read(span.bytes.start..span.bytes.start + HEADER_BYTES as u64, |piece| header.extend(piece))?;
-    let [length, stored_crc, delta, count] = [LENGTH_AT, MARKER_START.len(), LAST_OFFSET_DELTA_AT, RECORD_COUNT_AT]
-        .map(|at| u64::from((&header[at..]).get_u32()));
+    let [length, stored_crc, delta, count] =
+        [LENGTH_AT, CRC_AT, LAST_OFFSET_DELTA_AT, RECORD_COUNT_AT].map(|at| u64::from((&header[at..]).get_u32()));
     let size = span.bytes.end - span.bytes.start;
     if size < HEADER_BYTES as u64 || ![delta + 1, count].contains(&span.offsets.end.0.abs_diff(span.offsets.start.0)) {
         return Ok(false);
@@ -55,12 +59,12 @@ fn is_one_batch(span: &Span, scanner: &mut Scanner) -> Result<bool, Error> {
     let mut crc = 0;
     scanner
         .read(span.bytes.start + CHECKSUMMED_FROM..span.bytes.end, |piece| crc = crc32c::crc32c_append(crc, piece))?;
-    Ok(LENGTH_AT as u64 + 4 + length == size || u64::from(crc) == stored_crc)
+    Ok(LENGTH_END + length == size || u64::from(crc) == stored_crc)
 }
 
 /// Whether the checksum matches after a change of at most one byte. With more damage, the chance of a false match is 4 in a million.
 fn correct_one_byte(batch: &mut [u8]) -> bool {
-    for at in MARKER_START.len()..batch.len() {
+    for at in CRC_AT..batch.len() {
         // The last step restores the byte.
         for _ in 0..=u8::MAX {
             let (start, checked) = batch.split_at(CHECKSUMMED_FROM as usize);

@@ -82,7 +82,7 @@ impl ClosedLog {
                     (one.segment, one.span.bytes.start)
                 })
                 .is_ok_and(|at| current[at] == *damage);
-            if records > 0 && fits && is_current && damage.has_copy_in(copy, epoch_at) {
+            if !copy.is_empty() && fits && is_current && damage.has_copy_in(copy, epoch_at) {
                 damage.overwrite(&self.disk, &self.directory, copy)?;
                 count += 1;
             }

@@ -22,7 +22,7 @@ use std::path::{Path, PathBuf};
 const PAGE_BYTES: usize = 4096;
 const BLOCK_BYTES: usize = 1 << 20;
 pub(super) const LENGTH_AT: usize = 8;
-const MAGIC_AT: usize = 16;
+pub(super) const MAGIC_AT: usize = 16;
 pub(super) const LAST_OFFSET_DELTA_AT: usize = 23;
 pub(super) const RECORD_COUNT_AT: usize = 57;
 pub(super) const CHECKSUMMED_FROM: u64 = 21;

@@ -14,6 +14,7 @@ use crate::checksums::Checksums;
 use crate::cleaner::swap::CLEANED;
 use crate::directory::partition_directory;
 use crate::log::epochs::{self, EpochStart};
+use crate::log::tiered;
 use crate::producer::snapshot;
 use crate::record::{BatchInfo, HEADER_BYTES, fillers};
 use crate::recovery::set_aside::free_name;
@@ -67,9 +68,8 @@ impl ClosedLog {
     pub(crate) fn skip_damage(&self, known: &[Damage], unknown: UnknownOutcomes) -> Result<Vec<Range<Offset>>, Error> {
         let mut context = self.read_context()?;
         let plan = self.plan(known, &mut context)?;
-        let guessed = &context.transactions.guessed;
-        if let Some((&first, &producer)) = guessed.first_key_value().filter(|_| unknown == UnknownOutcomes::Refuse) {
-            return Err(Error::UnknownOutcome { producer, first, count: guessed.len() });
+        if let Some(offset) = context.transactions.first_guess.filter(|_| unknown == UnknownOutcomes::Refuse) {
+            return Err(Error::UnknownOutcome(offset));
         }
         let mut skipped = Vec::new();
         if epochs_mark::exists(&self.directory) {
@@ -114,6 +114,8 @@ impl ClosedLog {
         let bases = context.bases.clone();
         let has_snapshot =
             |at: &usize| snapshot::read(&segment::file_path(&self.directory, bases[*at], segment::SNAPSHOT)).is_ok();
+        context.transactions.lacks_first_snapshot =
+            self.directory.join(tiered::FILE_NAME).exists() && bases.first() > Some(&Offset::ZERO) && !has_snapshot(&0);
         let (mut plan, mut unread) = (Vec::new(), 0);
         for (at, base) in bases.iter().enumerate() {
             let offsets = *base..bases.get(at + 1).copied().unwrap_or(Offset(i64::MAX));
@@ -177,7 +179,8 @@ impl ClosedLog {
                 // No neighbour contradicts the offset of the last batch.
                 Some(Scanned::Batch(bytes, batch))
                     if batch.base_offset > expected
-                        && !self.is_compacted
+                        && (!self.is_compacted
+                            || expected.plus(i64::from(batch.last_offset_delta) + 1) == self.known_end)
                         && scanner.end_offset.is_none()
                         && batch.next_offset() > self.known_end =>
                 {

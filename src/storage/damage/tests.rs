@@ -33,16 +33,25 @@ fn with_nested_batch(offset: i64) -> bytes::Bytes {
     BatchBuilder::new(Offset::ZERO).append(NOW, None, Some(&nested), &[]).append(NOW, None, None, &[]).build()
 }
 
-/// Whether each record of a transaction is committed, as a replica finds that has only the batches.
+/// Whether each record of a transaction is committed, as a replica finds that has only the batches. The index and the producers must agree.
 fn outcomes(log: &Log) -> BTreeMap<i64, Option<TransactionEnd>> {
     let (mut ends, mut outcomes) = (BTreeMap::new(), BTreeMap::new());
+    assert!(log.positions().log_end.offset.0 <= END);
     for offset in (0..log.positions().log_end.offset.0).rev() {
         let bytes = bytes_of(&log.read(Offset(offset), 0, Bound::LogEnd, Minimum::OneBatch).unwrap().slice.unwrap());
         let batch = BatchView::parse(&bytes).unwrap();
-        if batch.info().attributes.is_control() {
-            ends.insert(batch.info().producer_id, EndMarker::read(&batch).unwrap().unwrap().end);
-        } else if batch.info().record_count > 0 {
-            outcomes.insert(offset, ends.get(&batch.info().producer_id).copied());
+        let id = batch.info().producer_id;
+        if let Some(marker) = EndMarker::read(&batch).unwrap() {
+            ends.insert(id, marker.end);
+        } else if batch.info().record_count > 0 && batch.info().base_offset.0 == offset {
+            let is_listed = log.aborted_between(Offset(offset), Offset(offset + 1)).iter().any(|(one, _)| *one == id);
+            assert_eq!(is_listed, ends.get(&id) == Some(&TransactionEnd::Abort), "offset {offset}");
+            let is_open = log
+                .producers()
+                .iter()
+                .any(|one| one.id == id && one.transaction_start.is_some_and(|first| first.0 <= offset));
+            assert_eq!(is_open, !ends.contains_key(&id), "offset {offset}");
+            outcomes.insert(offset, ends.get(&id).copied());
         }
     }
     outcomes
@@ -58,7 +67,7 @@ fn append_transactions(log: &Log, steps: Vec<(i64, usize)>) {
             Some(&end) => EndMarker { producer_id, producer_epoch, end, coordinator_epoch: 0, needs_new_epoch: false }
                 .build(NOW)
                 .to_vec(),
-            None => records.append(NOW, None, Some(b"x"), &[]).build().to_vec(),
+            None => records.append(NOW, Some(&[offset]), Some(b"x"), &[]).build().to_vec(),
         };
         bytes[7] = offset;
         bytes[12..16].fill(0);
@@ -163,15 +172,20 @@ proptest! {
         (file, at) in any::<(prop::sample::Index, prop::sample::Index)>(),
         mask in prop_oneof![(0..8).prop_map(|bit| vec![1_u8 << bit]), prop::collection::vec(1..=255_u8, 1..200)],
         lost in prop::sample::subsequence(vec![".checksums", ".txnindex", ".snapshot"], 0..=3),
+        is_compacted in any::<bool>(),
     ) {
-        let disk = Disk::unmapped(600);
+        let disk = if is_compacted { Disk::compacted(600) } else { Disk::unmapped(600) };
         let (directory, log) = open_and_lead(&disk);
         append_transactions(&log, steps);
+        if is_compacted {
+            clean(&disk, &directory, &log, &LIMITS);
+        }
         let mut expected = outcomes(&log);
         directory.close(&[log]).unwrap();
         lost.iter().flat_map(|ending| disk.files(ending)).for_each(|path| fs::remove_file(path).unwrap());
         let path = file.get(&disk.files(".log")).clone();
         let good = fs::read(&path).unwrap();
+        prop_assume!(!good.is_empty());
         let (mut bytes, at) = (good.clone(), at.index(good.len()));
         bytes[at..].iter_mut().zip(&mask).for_each(|(byte, mask)| *byte ^= mask);
         fs::write(&path, &bytes).unwrap();
@@ -183,7 +197,7 @@ proptest! {
                 prop_assert_eq!(outcomes(&log), expected);
             }
             Err(error) => {
-                prop_assert!(matches!(error, Error::UnknownOutcome { .. }) && !lost.is_empty() && mask.len() > 1, "{}", error);
+                prop_assert!(matches!(error, Error::UnknownOutcome(_)) && !lost.is_empty() && (mask.len() > 1 || is_compacted), "{}", error);
                 prop_assert_eq!(fs::read(&path).unwrap(), bytes);
                 let closed = directory.closed_log(&partition(), &disk.config);
                 let copy_of = |one: Damage| (one.clone(), good[one.span.bytes.start as usize..one.span.bytes.end as usize].to_vec());
@@ -205,7 +219,7 @@ proptest! {
         let before = outcomes(&log);
         directory.close(&[log]).unwrap();
         let files = disk.files(".log");
-        let removed = lost.iter().flat_map(|ending| disk.files(ending)).chain([file.get(&files[1..files.len() - 1]).clone()]);
+        let removed = lost.iter().flat_map(|ending| disk.files(ending)).chain([file.get(&files[1..]).clone()]);
         removed.for_each(|path| fs::remove_file(path).unwrap());
         let directory = disk.open_directory();
         let opened = disk.open_log(&directory).ok().inspect(check_all).map(Arc::new);
@@ -312,6 +326,20 @@ fn a_wrong_leader_epoch_is_found_at_both_ends_of_a_segment() {
         check_all(&log);
         assert_eq!(Vec::from_iter(log.damage().iter().map(|damage| damage.span.bytes.start)), [at]);
     }
+}
+
+#[test]
+fn a_wrong_offset_of_the_last_batch_is_found_in_a_compacted_log() {
+    let disk = Disk::compacted(600);
+    let (directory, log) = open_and_lead(&disk);
+    (0..2).for_each(|_| drop(append(&log, &[batch(2, 20)])));
+    directory.close(&[log]).unwrap();
+    let file = fs::File::options().write(true).open(&disk.files(".log")[0]).unwrap();
+    file.write_all_at(&[8], batch(2, 20).len() as u64 + 4).unwrap();
+    let directory = disk.open_directory();
+    assert!(disk.open_log(&directory).unwrap_err().is_damage());
+    let (log, skipped) = skip(&disk, &directory, None);
+    assert_eq!((skipped.first(), log.positions().log_end.offset), (Some(&(Offset(2)..Offset(4))), Offset(4)));
 }
 
 #[test]

@@ -21,8 +21,12 @@ pub(super) struct Transactions {
     has_all_aborts: bool,
     /// Whether checksums prove that.
     are_aborts_verified: bool,
-    /// The transactions with a guessed outcome, by first offset. Includes those of earlier segments.
-    pub(super) guessed: BTreeMap<Offset, ProducerId>,
+    /// Above this offset, the checksums do not list the aborts of lost segments.
+    checksums_end: Option<Offset>,
+    /// Transactions may be open whose records only the bucket has.
+    pub(super) lacks_first_snapshot: bool,
+    /// Where the first span begins for which it has guessed, also in earlier segments.
+    pub(super) first_guess: Option<Offset>,
     /// Each with its first offset.
     open: BTreeMap<ProducerId, (Offset, ProducerEpoch)>,
     /// By the offset of the marker.
@@ -46,7 +50,11 @@ impl Transactions {
         let base = scanner.next_offset;
         let read = |offset| snapshot::read(&segment::file_path(directory, offset, segment::SNAPSHOT)).ok();
         let (mut aborted, mut has_all_aborts) = (BTreeMap::new(), true);
-        let lost = scanner.end_offset.into_iter().flat_map(|next| checksums.aborting_between(base, next));
+        let lost = scanner
+            .end_offset
+            .or(scanner.likely_end)
+            .into_iter()
+            .flat_map(|next| checksums.aborting_between(base, next));
         for base in lost.chain([base]) {
             let index = checkpoint::read_or_empty(&segment::file_path(directory, base, segment::TRANSACTION_INDEX))?;
             // Without checksums, an index that still has entries is the best evidence.
@@ -73,7 +81,16 @@ impl Transactions {
         let last = snapshots.iter().rfind(|offset| scanner.end_offset.is_none_or(|end| **offset <= end));
         let at_end = last.and_then(|offset| Some((*offset, read(*offset)?.open_transactions().collect())));
         let are_aborts_verified = has_all_aborts && !checksums.are_lost;
-        Ok(Transactions { has_all_aborts, are_aborts_verified, guessed: self.guessed, open, aborted, markers, at_end })
+        Ok(Transactions {
+            has_all_aborts,
+            are_aborts_verified,
+            checksums_end: Some(checksums.end),
+            open,
+            aborted,
+            markers,
+            at_end,
+            ..self
+        })
     }
 
     pub(super) fn add(&mut self, batch: &BatchInfo) {
@@ -98,7 +115,9 @@ impl Transactions {
     fn infer_markers(&mut self, span: &Span, named: Option<ProducerId>) -> BTreeMap<Offset, EndMarker> {
         let end = if self.has_all_aborts { TransactionEnd::Commit } else { TransactionEnd::Abort };
         let later = self.at_end.as_ref().filter(|(end, _)| *end >= span.offsets.end).map(|(_, open)| open);
-        let mut ended = Vec::new();
+        let is_verified =
+            self.are_aborts_verified && !(span.bytes.is_empty() && Some(span.offsets.end) > self.checksums_end);
+        let (mut ended, mut is_guess) = (Vec::new(), self.lacks_first_snapshot);
         for (&id, &(first, _)) in &self.open {
             if later.and_then(|open| open.get(&id)).is_some_and(|began| *began <= first) {
                 continue;
@@ -112,13 +131,12 @@ impl Transactions {
                 Some((_, TransactionEnd::Commit)) => Some(named == Some(id)),
                 None => later.map(|_| true),
             };
-            if !self.are_aborts_verified || is_committed.is_none() {
-                self.guessed.insert(first, id);
-            }
+            is_guess |= !is_verified || is_committed.is_none();
             if !self.has_all_aborts || is_committed.unwrap_or(named == Some(id)) {
                 ended.push(id);
             }
         }
+        self.first_guess = self.first_guess.or(is_guess.then_some(span.offsets.start));
         ended.sort_by_key(|id| Some(*id) != named);
         let free = (span.offsets.start.0..span.offsets.end.0).map(Offset).filter(|at| !self.aborted.contains_key(at));
         let inferred = free.zip(ended).map(|(at, id)| (at, id, end));

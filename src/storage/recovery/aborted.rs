@@ -39,9 +39,8 @@ impl LogPart<'_> {
             let has_file = files.transaction_indexes.binary_search(&base).is_ok();
             let contents = if has_file { checkpoint::read_or_empty(&path())? } else { Vec::new() };
             let checksums = segment.checksums();
-            let next = self.segments.get(place + 1);
-            let precedes_lost_index = next
-                .is_some_and(|next| self.directory.checksums.aborting_between(base, next.base_offset).next().is_some());
+            let end = self.segments.get(place + 1).map_or(self.end, |next| next.base_offset);
+            let precedes_lost_index = self.directory.checksums.aborting_between(base, end).next().is_some();
             if checksums.aborted.matches(&contents) && !precedes_lost_index {
                 aborted.entries.extend(parse_index(&contents, base).filter(|entry| entry.last < self.end));
                 // An earlier version may have added entries.
@@ -54,7 +53,7 @@ impl LogPart<'_> {
                 let is_continued =
                     |previous: &mut Range<Offset>| previous.end == base || !files.snapshots.contains(&base);
                 let start = damaged.pop_if(is_continued).map_or(base, |previous| previous.start);
-                damaged.push(start..next.map_or(self.end, |next| next.base_offset));
+                damaged.push(start..end);
             }
         }
         for offsets in damaged {

@@ -96,14 +96,19 @@ impl LogPart<'_> {
                 }
             }
         }
-        let mut last_markers = BTreeMap::new();
+        let (mut last_markers, mut has_transactions) = (BTreeMap::new(), false);
         self.read_headers(from..end, |batch, place| {
             producers.replay(batch);
+            has_transactions |= batch.attributes.is_transactional() || batch.attributes.is_control();
             if batch.attributes.is_control() {
                 last_markers.insert(batch.producer_id, (*batch, place.position));
             }
             Ok(())
         })?;
+        // A damaged marker would leave its transaction open, and the coordinator would abort it.
+        if has_transactions || producers.open_transactions().next().is_some() {
+            self.check_batches(from..end)?;
+        }
         for (batch, position) in last_markers.into_values() {
             let segment = &self.segments[index_of(self.segments, batch.base_offset)];
             let file = self.directory.open_log_file(segment.base_offset)?;
@@ -146,8 +151,11 @@ impl LogPart<'_> {
         Ok(())
     }
 
-    /// Fails if a batch is damaged or missing in the segments with these offsets.
+    /// Fails if a batch is damaged or missing from these offsets to the end of their last segment.
     pub(super) fn check_batches(&self, offsets: Range<Offset>) -> Result<(), Error> {
+        if offsets.is_empty() {
+            return Ok(());
+        }
         let pieces = self.pieces().enumerate().skip(index_of(self.segments, offsets.start));
         for (place, (segment, end)) in pieces.take_while(|(_, (segment, _))| segment.base_offset < offsets.end) {
             let path = segment.path(self.directory.path, segment::LOG);
@@ -156,7 +164,9 @@ impl LogPart<'_> {
             scanner.end_offset = Some(self.segments.get(place + 1).map_or(self.end, |next| next.base_offset));
             scanner.allow_gap_at_end(self.directory.path, self.directory.cleaned)?;
             while let Some(scanned) = scanner.next()? {
-                if let Scanned::Damage(span) = scanned {
+                if let Scanned::Damage(span) = scanned
+                    && span.offsets.end > offsets.start
+                {
                     let what = format!(
                         "the batch at position {} is damaged or missing, so the aborted transactions are unknown",
                         span.bytes.start

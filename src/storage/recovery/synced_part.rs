@@ -117,8 +117,10 @@ impl Search<'_> {
         let has_gaps = batch.base_offset > expected || batch.record_count.wrapping_sub(1) != batch.last_offset_delta;
         let is_synced =
             |(_, next): (u64, BatchInfo)| (expected.plus(1)..self.recovery_point).contains(&next.base_offset);
+        // The recovery point was the log end, and the cleaner does not change the last segment.
+        let may_be_in_gap = self.is_compacted && self.end.is_some();
         has_gaps
-            && ((!self.is_compacted && batch.next_offset() > self.recovery_point)
+            && ((!may_be_in_gap && batch.next_offset() > self.recovery_point)
                 || following().ok().flatten().is_some_and(is_synced))
     }
 
