@@ -2,9 +2,8 @@
 //!
 //! The local index of aborts is not enough: if it was rebuilt without a producer snapshot, it lacks the records that only the bucket has.
 
-use super::manifest::Manifest;
 use crate::record::{BatchView, EndMarker, TransactionEnd};
-use crate::storage::{Bound, LogReadError, Minimum};
+use crate::storage::{Bound, LogReadError, Minimum, ProducerReplay};
 use crate::types::{LeaderEpoch, Offset, ProducerId};
 use crate::{Partition, ReadError};
 use std::collections::BTreeMap;
@@ -16,15 +15,16 @@ pub(super) struct LateMarkers {
     /// It holds for this end of the bucket, and this leader epoch.
     pub(super) origin: (Offset, LeaderEpoch),
     next: Offset,
+    has_skipped_damage: bool,
     /// Each with its first offset.
     open: BTreeMap<ProducerId, Offset>,
     aborted: Vec<(ProducerId, Offset)>,
 }
 
 impl LateMarkers {
-    pub(super) fn new(manifest: &Manifest, epoch: LeaderEpoch) -> LateMarkers {
-        let open = manifest.producers().open().into_iter().map(|(producer, _, first)| (producer, first)).collect();
-        LateMarkers { origin: (manifest.end, epoch), next: manifest.end, open, aborted: Vec::new() }
+    pub(super) fn new(origin: (Offset, LeaderEpoch), producers: &ProducerReplay) -> LateMarkers {
+        let open = producers.open().into_iter().map(|(producer, _, first)| (producer, first)).collect();
+        LateMarkers { origin, next: origin.0, has_skipped_damage: false, open, aborted: Vec::new() }
     }
 
     /// The aborted ones that begin below `end`. Readers wait while such a transaction has no marker. Blocks on the disk.
@@ -34,11 +34,16 @@ impl LateMarkers {
         end: Offset,
     ) -> Result<Vec<(ProducerId, Offset)>, ReadError> {
         while self.open.values().any(|first| *first < end) {
-            let from = self.next;
+            let (from, high_watermark) = (self.next, partition.stored_log().high_watermark());
             self.advance(partition)?;
-            if self.next == from {
+            if self.next > from {
+                continue;
+            }
+            if !self.has_skipped_damage || from < high_watermark {
                 return Err(ReadError::Downloading);
             }
+            // `klamm cluster skip-damage --force` has given up markers of which it knew nothing.
+            self.aborted.extend(self.open.extract_if(.., |_, first| *first < end));
         }
         Ok(self.aborted.iter().copied().filter(|(_, first)| *first < end).collect())
     }
@@ -56,6 +61,7 @@ impl LateMarkers {
         let from = self.next;
         for batch in BatchView::parse_all(&bytes).take_while(BatchView::verify_crc) {
             self.next = self.next.max(batch.info().next_offset());
+            self.has_skipped_damage |= batch.info().record_count == 0;
             if let Ok(Some(marker)) = EndMarker::read(&batch)
                 && let Some(first) = self.open.remove(&marker.producer_id)
                 && marker.end == TransactionEnd::Abort

@@ -10,8 +10,9 @@ use super::error::Error;
 use super::folder::Folder;
 use super::late_markers::LateMarkers;
 use super::manifest::{Manifest, Part, Run};
+use crate::record::BatchView;
 use crate::runtime::{FileSlice, spawn};
-use crate::storage::{FoundRecord, Minimum};
+use crate::storage::{FoundRecord, Minimum, ProducerReplay};
 use crate::types::{Offset, ProducerId, TimestampMs};
 use crate::{Partition, ReadError};
 use parking_lot::Mutex;
@@ -172,18 +173,38 @@ impl RemoteLog {
 
     /// The aborted transactions that begin below `end`, and whose markers are not uploaded yet. Blocks on the disk.
     pub(crate) fn aborted_later(
-        &self,
+        self: &Arc<Self>,
         partition: &Partition,
         end: Offset,
     ) -> Result<Vec<(ProducerId, Offset)>, ReadError> {
         let (manifest, agreed_end) = self.manifest().ok_or(Pending)?;
-        if agreed_end != manifest.end {
-            return Ok(Vec::new());
-        }
-        let epoch = partition.leadership().epoch;
+        let origin = (agreed_end, partition.leadership().epoch);
         let mut search = self.late_markers.lock();
-        search.take_if(|search| search.origin != (manifest.end, epoch));
-        search.get_or_insert_with(|| LateMarkers::new(&manifest, epoch)).aborted(partition, end)
+        let current = match search.take().filter(|search| search.origin == origin) {
+            Some(current) => current,
+            None if agreed_end == manifest.end => LateMarkers::new(origin, &manifest.producers()),
+            None => LateMarkers::new(origin, &self.transactions_at(agreed_end)?),
+        };
+        search.insert(current).aborted(partition, end)
+    }
+
+    /// Replays the last part below an offset, for a log that has left the bucket's history there. Blocks on the disk.
+    fn transactions_at(self: &Arc<Self>, end: Offset) -> Result<ProducerReplay, Pending> {
+        self.first_part(end.plus(-1)..end, |part| {
+            let (mut producers, mut bytes) = (ProducerReplay::from_open(&part.open), Vec::new());
+            if part.is_lost() {
+                return Ok(ProducerReplay::from_open(&[]));
+            }
+            let read = self.cached(part)?.read(part.start..end, usize::MAX, Minimum::OneBatch);
+            read.and_then(|read| read.iter().try_for_each(|(slice, _)| slice.read_into(&mut bytes)))
+                .map_err(|error| self.fail(&part.name, &error.into()))?;
+            self.cache.finish(&part.name);
+            // The upload has applied the same batches without an error.
+            BatchView::parse_all(&bytes)
+                .take_while(|batch| batch.info().base_offset < end)
+                .for_each(|batch| _ = producers.apply(&batch));
+            Ok(producers)
+        })
     }
 
     /// The first record in a range with a timestamp of at least `at`. Blocks on the disk.

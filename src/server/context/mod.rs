@@ -219,15 +219,15 @@ impl Services {
             self.transactions.tasks(images()),
             self.shares.tasks(images()),
             self.mirrors.tasks(),
-            self.tier.get().map(|tier| tier.tasks(self.on_reopened_log())).unwrap_or_default(),
+            self.tier.get().map(|tier| tier.tasks(self.after_repair())).unwrap_or_default(),
         ]
         .into_iter()
         .flatten()
         .collect()
     }
 
-    /// The work after a damaged log has opened again: coordinators load it if it is theirs.
-    pub(crate) fn on_reopened_log(&self) -> impl Fn() -> Task + Send + use<> {
+    /// The work after a damaged log has become readable: coordinators load it if it is theirs.
+    pub(crate) fn after_repair(&self) -> impl Fn() -> Task + Send + use<> {
         let coordinators = (self.groups.clone(), self.transactions.clone(), self.shares.clone());
         move || {
             let (groups, transactions, shares) = coordinators.clone();

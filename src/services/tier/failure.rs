@@ -66,9 +66,7 @@ pub enum Failure {
          Then see \"A damaged bucket\" in docs/operations/object-storage.md"
     )]
     Gap(Offset, Offset),
-    #[error(
-        "the local batch at offset {0} is damaged. Elect another leader, or delete the records up to there with `klamm topic trim`"
-    )]
+    #[error("the local batch at offset {0} is damaged. Run `klamm cluster health`")]
     DamagedBatch(Offset),
 }
 

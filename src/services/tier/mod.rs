@@ -103,11 +103,11 @@ impl Tier {
         Ok(Some(Tier { ownership: Arc::new(Ownership::new(cx.clone(), lease)), cx }))
     }
 
-    pub fn tasks(&self, on_reopened_log: impl Fn() -> Task + Send + 'static) -> Vec<Task> {
+    pub fn tasks(&self, after_repair: impl Fn() -> Task + Send + 'static) -> Vec<Task> {
         vec![
             Box::pin(self.ownership.clone().run()),
             Box::pin(scheduler::run(self.cx.clone())),
-            Box::pin(replica::repair_closed_logs(self.cx.clone(), on_reopened_log)),
+            Box::pin(replica::repair_closed_logs(self.cx.clone(), after_repair)),
             Box::pin(cut::rounds::run(self.cx.clone())),
         ]
     }

@@ -1,6 +1,7 @@
 //! Objects that are missing, damaged or replaced: the broker deletes nothing, and resets no consumer.
 
 use std::fs;
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
@@ -12,6 +13,7 @@ use super::{
 };
 use crate::support::broker::Broker;
 use crate::support::console::Console;
+use crate::support::files::damage::files_in;
 use crate::support::files::directory::{EARLIEST, contents};
 use crate::support::requests::{Topic, batches, fetch_request, set, the_partition};
 use crate::support::tiered::{
@@ -243,4 +245,46 @@ fn a_damaged_batch_on_the_disk_is_repaired_from_the_bucket() {
     broker.restart();
     wait_until("the batch is repaired", || broker.log().contains("repaired damaged records"));
     assert_log(&broker, &topic, 0..3);
+}
+
+#[test]
+fn a_damaged_header_of_the_last_batch_does_not_displace_the_backup() {
+    let bucket = Bucket::new();
+    let mut broker = bucket.backup_node().start();
+    // A byte of each field, from the length to the number of records.
+    let topics = [11, 16, 20, 22, 26, 34, 42, 50, 52, 56, 60]
+        .map(|at| (create(&broker, &format!("at{at}"), &[SMALL_SEGMENTS]), at));
+    topics.iter().for_each(|(topic, _)| write(&mut broker.client(), topic, 0, 0..3));
+    flush(&broker);
+    broker.stop();
+    let originals = topics.each_ref().map(|(_, at)| {
+        let path = broker.data().join(format!("at{at}-0/{:020}.log", 2));
+        let intact = fs::read(&path).unwrap();
+        let mut damaged = intact.clone();
+        damaged[*at] ^= 1;
+        fs::write(&path, damaged).unwrap();
+        (path, intact)
+    });
+    broker.restart();
+    for ((topic, at), (path, intact)) in topics.iter().zip(originals) {
+        wait_until(&format!("byte {at} is repaired"), || fs::read(&path).unwrap() == intact);
+        assert!(!bucket.has_set_aside(topic), "byte {at}");
+    }
+}
+
+#[test]
+fn a_coordinator_loads_its_log_after_the_bucket_has_repaired_it() {
+    let bucket = Bucket::new();
+    let mut broker = bucket.backup_node().start();
+    write(&mut broker.client(), &create(&broker, "plain", &[]), 0, 0..2);
+    let consume = |broker: &Broker| super::shell(broker).output("klamm consume plain --group billing -n 1");
+    let first = consume(&broker);
+    flush(&broker);
+    broker.stop();
+    let has_commits =
+        |path: &PathBuf| path.to_string_lossy().contains("__consumer_offsets") && path.metadata().unwrap().len() > 0;
+    flip_bit(&files_in(&broker.data(), ".log").into_iter().find(has_commits).unwrap());
+    broker.restart();
+    wait_until("the batch is repaired", || broker.log().contains("repaired damaged records"));
+    assert_ne!(consume(&broker), first);
 }

@@ -252,3 +252,25 @@ fn the_bucket_repairs_a_log_that_does_not_open() {
     flush(&broker);
     bucket.wait_for_upload(&topic, 9);
 }
+
+#[test]
+fn a_copy_hides_what_it_has_aborted_although_the_bucket_has_continued() {
+    let bucket = Bucket::new();
+    let original = bucket.backup_node().start();
+    let topic = create(&original, "payments", &TIERED);
+    let mut open = Transaction::begin(&original, &topic, "open");
+    open.write(0);
+    write(&mut original.client(), &topic, 0, 1..2);
+    flush(&original);
+    let mut copy = bucket.start_restored();
+    copy.stop();
+    open.write(2);
+    open.commit();
+    flush(&original);
+    [".snapshot", ".txnindex"]
+        .iter()
+        .flat_map(|ending| files_in(&copy.data(), ending))
+        .for_each(|path| std::fs::write(path, "").unwrap());
+    copy.restart();
+    assert_eq!(read_committed(&copy, &topic, 0), [value(1)]);
+}

@@ -104,7 +104,7 @@ async fn recover(services: &Services, call: &Call<'_>, query: &[u8]) -> Result<V
     let reopens_log = matches!(query, Query::SkipDamage(..));
     let reply = local.answer(query).await?;
     if reopens_log {
-        services.on_reopened_log()().await;
+        services.after_repair()().await;
     }
     Ok(reply.into())
 }

@@ -216,10 +216,16 @@ impl Session {
         if manifest.start == manifest.end || (is_own && (common_end < manifest.end || self.log().was_compacted())) {
             return Ok(common_end);
         }
-        let last = self.on_disk(move |partition| Ok(partition.stored_log().batch_before(common_end)?)).await?;
-        if last.is_some() && last == manifest.last_batch() {
+        let last = self.on_disk(move |partition| Ok(partition.stored_log().batch_before(common_end)?)).await;
+        if last.as_ref().is_ok_and(|last| last.is_some() && *last == manifest.last_batch()) {
             return Ok(common_end);
         }
+        // Damage must not look like another history, or the good copy would be set aside.
+        let offset = common_end.plus(-1);
+        if self.role.access.generation().is_some() && common_end > local_start && self.is_damaged(offset).await? {
+            return if is_own { Ok(common_end) } else { Err(Failure::DamagedBatch(offset)) };
+        }
+        let last = last?;
         // A restored log can end inside the manifest.
         if let Some(last) = last.filter(|_| manifest.start < common_end && common_end < manifest.end)
             && self.may_have_batch(manifest, last).await?

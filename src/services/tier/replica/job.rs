@@ -89,6 +89,9 @@ impl Session {
             } else {
                 self.follow(occasion).await
             };
+            if let Err(Failure::DamagedBatch(offset)) = result {
+                self.partition.suspect(offset..offset.plus(1));
+            }
             let result = result.and(repaired);
             if result.is_ok() && !self.has_more {
                 self.done_round = round;

@@ -8,7 +8,7 @@ use crate::runtime::{Task, on_blocking_pool};
 use crate::storage::Damage;
 use crate::tier::context::{Access, Context};
 use crate::tier::failure::Failure;
-use crate::types::TopicPartition;
+use crate::types::{Offset, TopicPartition};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -16,6 +16,15 @@ use std::sync::Arc;
 const COPY_BYTES_MAX: u64 = 8 * PART_BYTES;
 
 impl Session {
+    /// Checks the segment with this offset, unless that is known to be damaged.
+    pub(super) async fn is_damaged(&self, offset: Offset) -> Result<bool, Failure> {
+        let is_known = || self.partition.damage().iter().any(|damage| damage.offsets().contains(&offset));
+        if !is_known() {
+            self.on_disk(move |partition| Ok(partition.check_segment(offset))).await?;
+        }
+        Ok(is_known())
+    }
+
     pub(super) async fn repair_log(&mut self) -> Result<(), Failure> {
         let mut damaged = self.partition.damage();
         damaged.retain(|damage| {
@@ -37,24 +46,27 @@ impl Session {
     }
 }
 
-/// Repairs the logs that do not open, and so have no [`Session`]. Tries each once in a round. Never returns.
-pub(in crate::tier) async fn repair_closed_logs(cx: Arc<Context>, on_reopened: impl Fn() -> Task) {
+/// Repairs the logs that do not open, and so have no [`Session`]. Tries each once in a round. `after_repair` also follows the
+/// repairs of open logs. Never returns.
+pub(in crate::tier) async fn repair_closed_logs(cx: Arc<Context>, after_repair: impl Fn() -> Task) {
     let mut attempts: BTreeMap<TopicPartition, Attempt> = BTreeMap::new();
+    let mut repair_count = 0;
     loop {
         tokio::time::sleep(cx.tick()).await;
         let mut earlier = std::mem::take(&mut attempts);
         for (name, _) in cx.local.partitions.damaged().into_iter().filter(|(_, online)| online.is_none()) {
             let (mut attempt, round) = (earlier.remove(&name).unwrap_or_default(), cx.round());
-            if cx.access().generation().is_some() && attempt.round.replace(round) != Some(round) {
-                match attempt.repair(&cx, &name).await {
-                    Ok(true) => on_reopened().await,
-                    Ok(false) => {}
-                    Err(error) => {
-                        warn!(topic = %name.topic, partition = %name.partition, %error, "could not repair a log from the bucket; retrying");
-                    }
-                }
+            if cx.access().generation().is_some()
+                && attempt.round.replace(round) != Some(round)
+                && let Err(error) = attempt.repair(&cx, &name).await
+            {
+                warn!(topic = %name.topic, partition = %name.partition, %error, "could not repair a log from the bucket; retrying");
             }
             attempts.insert(name, attempt);
+        }
+        let count = cx.local.partitions.repair_count();
+        if std::mem::replace(&mut repair_count, count) != count {
+            after_repair().await;
         }
     }
 }
@@ -67,14 +79,13 @@ struct Attempt {
 }
 
 impl Attempt {
-    /// Returns whether the log has opened.
-    async fn repair(&mut self, cx: &Context, name: &TopicPartition) -> Result<bool, Failure> {
+    async fn repair(&mut self, cx: &Context, name: &TopicPartition) -> Result<(), Failure> {
         let topic_id = cx.local.partitions.hosted().topic(name.topic.as_str()).map(|topic| topic.id);
         let Some(topic_id) = topic_id.filter(|_| !self.untried.as_ref().is_some_and(Vec::is_empty)) else {
-            return Ok(false);
+            return Ok(());
         };
         let folder = Folder { store: cx.store.clone(), topic_id, partition: name.partition };
-        let Some(manifest) = own_manifest(&folder, cx.access()).await? else { return Ok(false) };
+        let Some(manifest) = own_manifest(&folder, cx.access()).await? else { return Ok(()) };
         let for_blocking = || (cx.local.partitions.clone(), name.clone());
         if self.untried.is_none() {
             let (partitions, name) = for_blocking();
@@ -82,7 +93,7 @@ impl Attempt {
                 .await
                 .transpose()?;
         }
-        let Some(untried) = &mut self.untried else { return Ok(false) };
+        let Some(untried) = &mut self.untried else { return Ok(()) };
         untried.retain(|damage| {
             damage.size_bytes() > 0 && !damage.offsets().is_empty() && damage.offsets().end <= manifest.end
         });
@@ -95,11 +106,11 @@ impl Attempt {
             }
             let ((partitions, name), count) = (for_blocking(), copies.len());
             if on_blocking_pool(move || partitions.repair_closed_log((&name, topic_id), &copies)).await? {
-                return Ok(true);
+                return Ok(());
             }
             untried.drain(..count);
         }
-        Ok(false)
+        Ok(())
     }
 }
 
