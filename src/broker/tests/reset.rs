@@ -150,3 +150,17 @@ async fn a_temporary_broker_with_the_voter_of_a_compose_file_can_be_reset() {
     broker.reset().await.unwrap();
     broker.shutdown().await.unwrap();
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_coordinator_sends_no_client_away_while_it_opens_its_new_topic() {
+    let broker = Broker::builder().ephemeral().start().await.unwrap();
+    let is_loaded = || {
+        let is_named = broker.services.image().topic(OFFSETS_TOPIC).is_some();
+        let described = broker.broker_services().groups.describe(&"g".into());
+        assert!(!is_named || described != Err(GroupError::Unavailable(Unavailable::NotCoordinator)));
+        described.is_ok()
+    };
+    let (created, ()) =
+        tokio::join!(broker.create_topic(OFFSETS_TOPIC, Some(200)), flush::until("no group is loaded", is_loaded));
+    created.unwrap();
+}

@@ -299,7 +299,12 @@ impl<S: Shard> Runtime<S> {
     pub(super) fn hosted_slot(&self, id: &S::Id) -> Result<Arc<Slot<S>>, Unavailable> {
         let slots = self.slots.load();
         if slots.is_empty() {
-            return Err(Unavailable::NotCoordinator);
+            // Other brokers name this one while it still opens the new topic. librdkafka does not always retry after NOT_COORDINATOR.
+            let image = self.images.load();
+            let partitions = image.topic(S::TOPIC).map(|topic| &topic.partitions).filter(|all| !all.is_empty());
+            let leader = partitions.and_then(|all| all[partition_for(id, all.len()) as usize].leader);
+            let is_named = leader == Some(self.partitions.config().node_id);
+            return Err(if is_named { Unavailable::Loading } else { Unavailable::NotCoordinator });
         }
         slots[partition_for(id, slots.len()) as usize].clone().ok_or(Unavailable::NotCoordinator)
     }
