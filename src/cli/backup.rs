@@ -8,7 +8,7 @@ use super::{FAILED, fail};
 use crate::client::address;
 use crate::kraft::rebuild::read_copy;
 use crate::storage::{self, Backup, BackupTransactions, ClusterAccess, NodeMetadata};
-use crate::types::{BrokerId, ClusterId, OFFSETS_TOPIC, PartitionIndex, TRANSACTIONS_TOPIC, TopicPartition};
+use crate::types::{BrokerId, ClusterId, OFFSETS_TOPIC, PartitionIndex, TRANSACTIONS_TOPIC, TopicId, TopicPartition};
 use clap::Args;
 use std::collections::BTreeSet;
 use std::net::TcpStream;
@@ -61,7 +61,7 @@ fn read_metadata(log: &Path, cluster_id: ClusterId, node: BrokerId) -> Result<No
     let used_brokers: BTreeSet<BrokerId> =
         partitions.flat_map(|partition| partition.replicas.iter().copied()).collect();
     let mut metadata = NodeMetadata {
-        broker_epoch: image.brokers.get(&node).map(|broker| broker.epoch),
+        incarnation: image.brokers.get(&node).map(|broker| TopicId(broker.incarnation)),
         last_restore: image.last_restore(),
         has_unfenced_broker: image.brokers.values().any(|broker| !broker.fenced),
         other_brokers: others.flat_map(|broker| &broker.endpoints).map(|one| address(&one.host, one.port)).collect(),
@@ -72,7 +72,7 @@ fn read_metadata(log: &Path, cluster_id: ClusterId, node: BrokerId) -> Result<No
     for topic in image.topics() {
         for (index, partition) in (0..).map(PartitionIndex).zip(&topic.partitions) {
             metadata.changes += i64::from(partition.partition_epoch.0);
-            let own = Some(node).filter(|node| metadata.broker_epoch.is_some() && !partition.isr.contains(node));
+            let own = Some(node).filter(|node| metadata.incarnation.is_some() && !partition.isr.contains(node));
             if let Some(broker) =
                 own.or_else(|| used_brokers.iter().copied().find(|id| !partition.replicas.contains(id)))
             {

@@ -1,6 +1,6 @@
 //! The circumstances of a node's backup, by which a restore tells whether it fits those of the other nodes.
 
-use super::{BrokerEpoch, BrokerId, TimestampMs, TopicId};
+use super::{BrokerId, TimestampMs, TopicId};
 use serde::{Deserialize, Serialize};
 
 /// Stored and sent as JSON.
@@ -13,7 +13,7 @@ pub struct BackupStamp {
     /// Whether all brokers were stopped.
     pub is_cluster_stopped: bool,
     /// Of the node's last process, unless it is only a controller.
-    pub broker_epoch: Option<BrokerEpoch>,
+    pub incarnation: Option<TopicId>,
     /// The id of the last restore that its metadata has noted.
     pub last_restore: Option<TopicId>,
 }

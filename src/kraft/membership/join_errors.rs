@@ -63,7 +63,7 @@ pub(super) fn registration_error(code: i16, membership: &MembershipConfig) -> St
 /// Why the broker cannot start from its backup.
 pub(super) fn backup_error(mismatch: &str) -> String {
     format!(
-        "{mismatch}. Together they could split a transaction. Stop all nodes, and restore them from one round of backups. If you have \
+        "{mismatch}. Together they could split a transaction. Restore all brokers and controllers from one round of backups. If you have \
          none, see \"Restore a cluster\" in the manual"
     )
 }

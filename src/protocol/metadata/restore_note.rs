@@ -7,8 +7,9 @@
 
 use super::ClusterImage;
 use super::records::{ConfigRecord, MetadataRecord, resource_type};
-use crate::types::{BackupStamp, IsoTime, Offset, TRANSACTIONS_TOPIC, TopicId};
+use crate::types::{BackupStamp, BrokerId, IsoTime, Offset, TRANSACTIONS_TOPIC, TopicId};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 pub(super) const RESOURCE: &str = "__klamm_restore";
 const KEY: &str = "last";
@@ -22,7 +23,24 @@ struct Note {
     /// Brokers with a lower epoch have not registered since the restore.
     offset: Offset,
     backup: BackupStamp,
-    is_from_last_process: bool,
+    /// The last process of each broker before the restore.
+    incarnations: BTreeMap<BrokerId, TopicId>,
+}
+
+impl Note {
+    fn mismatch(&self, backup: &BackupStamp) -> Option<&'static str> {
+        let first = &self.backup;
+        let is_outdated = |one: &BackupStamp| one.incarnation.as_ref() != self.incarnations.get(&one.node_id);
+        match (backup.is_cluster_stopped, first.is_cluster_stopped) {
+            (true, true) => (is_outdated(backup) || is_outdated(first))
+                .then_some("they are not both from the last stop that the controllers know"),
+            _ if backup.last_restore != first.last_restore => Some("the cluster was restored between them"),
+            (false, true) => Some("the cluster ran during this one, and was stopped during the other"),
+            (true, false) => Some("the cluster was stopped during this one, and ran during the other"),
+            (false, false) => (backup.taken_at.0.abs_diff(first.taken_at.0) > DISTANCE_MS_MAX)
+                .then_some("they are more than three days apart"),
+        }
+    }
 }
 
 impl ClusterImage {
@@ -31,55 +49,47 @@ impl ClusterImage {
         self.restore_note().map(|note| note.id)
     }
 
-    /// The record for a node that starts from this backup, unless a restore was noted since the backup was taken.
+    /// The record for a node that starts from this backup, if it is the first of its restore. Each broker is either noted or compared.
     pub fn note_restore(&self, backup: BackupStamp) -> Option<MetadataRecord> {
         let can_split = self.brokers.len() > 1 && self.topic(TRANSACTIONS_TOPIC).is_some();
-        (can_split && backup.last_restore == self.last_restore()).then(|| {
-            let note = Note {
-                id: TopicId::random(),
-                offset: self.position.offset,
-                backup,
-                is_from_last_process: self.is_from_last_process(&backup),
-            };
-            let value = Some(serde_json::to_string(&note).expect("a note is valid JSON"));
-            ConfigRecord {
-                resource_type: resource_type::GROUP,
-                resource_name: RESOURCE.into(),
-                name: KEY.into(),
-                value,
+        if !can_split || self.awaiting_restore(&backup).is_some() {
+            return None;
+        }
+        let (id, offset) = (TopicId::random(), self.position.offset);
+        let note = match self.restore_after(&backup).filter(|note| note.mismatch(&backup).is_none()) {
+            // The same round again, perhaps because the first start has ended early.
+            Some(note) => Note { id, offset, ..note },
+            None => {
+                let incarnations =
+                    self.brokers.values().map(|broker| (broker.id, TopicId(broker.incarnation))).collect();
+                Note { id, offset, backup, incarnations }
             }
-            .into()
-        })
+        };
+        let (resource_name, name) = (RESOURCE.into(), KEY.into());
+        let value = Some(serde_json::to_string(&note).expect("a note is valid JSON"));
+        Some(ConfigRecord { resource_type: resource_type::GROUP, resource_name, name, value }.into())
     }
 
     /// Why a broker must not join the restored cluster with this backup.
     pub fn backup_mismatch(&self, backup: &BackupStamp) -> Option<String> {
-        let epoch = self.brokers.get(&backup.node_id)?.epoch;
-        let note =
-            self.restore_note().filter(|note| epoch.0 < note.offset.0 && backup.last_restore != Some(note.id))?;
-        let first = &note.backup;
-        let reason = match (backup.is_cluster_stopped, first.is_cluster_stopped) {
-            _ if backup.last_restore != first.last_restore => "the cluster was restored between them",
-            (false, true) => "the cluster ran during this one, and was stopped during the other",
-            (true, false) => "the cluster was stopped during this one, and ran during the other",
-            (true, true) if !(note.is_from_last_process && self.is_from_last_process(backup)) => {
-                "they are not both from the last stop that the metadata knows"
-            }
-            (false, false) if backup.taken_at.0.abs_diff(first.taken_at.0) > DISTANCE_MS_MAX => {
-                "they are more than three days apart"
-            }
-            (true, true) | (false, false) => return None,
-        };
-        let [own, other] =
-            [backup, first].map(|one| IsoTime::format(i128::from(one.taken_at.0) * 1_000_000, 0).unwrap_or_default());
+        let note = self.awaiting_restore(backup)?;
+        let reason = note.mismatch(backup)?;
+        let [own, other] = [backup, &note.backup]
+            .map(|one| IsoTime::format(i128::from(one.taken_at.0) * 1_000_000, 0).unwrap_or_default());
         Some(format!(
-            "this broker's backup from {own} does not fit that of node {} from {other}: {reason}",
-            first.node_id
+            "this broker's backup from {own}Z does not fit that of node {} from {other}Z: {reason}",
+            note.backup.node_id
         ))
     }
 
-    fn is_from_last_process(&self, backup: &BackupStamp) -> bool {
-        backup.broker_epoch == self.brokers.get(&backup.node_id).map(|broker| broker.epoch)
+    /// A restore that has begun after a backup, and which its node has not joined yet.
+    fn awaiting_restore(&self, backup: &BackupStamp) -> Option<Note> {
+        let broker = self.brokers.get(&backup.node_id);
+        self.restore_after(backup).filter(|note| broker.is_none_or(|broker| broker.epoch.0 < note.offset.0))
+    }
+
+    fn restore_after(&self, backup: &BackupStamp) -> Option<Note> {
+        self.restore_note().filter(|note| backup.last_restore != Some(note.id))
     }
 
     fn restore_note(&self) -> Option<Note> {

@@ -17,7 +17,7 @@ use crate::directory::lock;
 use crate::directory::properties::MetaProperties;
 use crate::log::segment_limits::milliseconds;
 use crate::record::BatchInfo;
-use crate::types::{BackupStamp, BrokerEpoch, BrokerId, ClusterId, TimestampMs, TopicId, TopicPartition};
+use crate::types::{BackupStamp, BrokerId, ClusterId, TimestampMs, TopicId, TopicPartition};
 use std::path::Path;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -40,7 +40,7 @@ pub struct ClusterAccess {
 #[derive(Clone, Debug, Default)]
 pub struct NodeMetadata {
     /// `None` if it is only a controller.
-    pub broker_epoch: Option<BrokerEpoch>,
+    pub incarnation: Option<TopicId>,
     /// See [`BackupStamp::last_restore`].
     pub last_restore: Option<TopicId>,
     /// Whether any broker is unfenced.
@@ -117,8 +117,8 @@ impl Node<'_> {
             Err(_) if !is_running || !self.has_recent_transactions(searched)? => return Ok(Judgement::default()),
             read => read?,
         };
-        let NodeMetadata { broker_epoch, last_restore, .. } = metadata;
-        let is_running_broker = is_running && broker_epoch.is_some();
+        let NodeMetadata { incarnation, last_restore, .. } = metadata;
+        let is_running_broker = is_running && incarnation.is_some();
         let other = if is_running_broker { None } else { (self.access.find_listener)(&metadata.other_brokers) };
         // The brokers of this controller have just died, or it cannot reach them. So its copy has to fit in both cases.
         let is_unknown = is_running && !is_running_broker && other.is_none() && metadata.has_unfenced_broker;
@@ -132,7 +132,7 @@ impl Node<'_> {
             node_id: self.meta.node_id,
             taken_at,
             is_cluster_stopped: activity == Activity::Stopped,
-            broker_epoch,
+            incarnation,
             last_restore,
         };
         Ok(Judgement { verdict: self.verdict(metadata, activity, searched)?, stamp: (!is_unknown).then_some(stamp) })
@@ -145,7 +145,7 @@ impl Node<'_> {
         if activity == Activity::Stopped {
             return Ok(if metadata.has_transactions { Verdict::FitsThisStop } else { Verdict::Fits });
         }
-        if metadata.broker_epoch.is_none() {
+        if metadata.incarnation.is_none() {
             let missing = metadata.missing_replica.filter(|_| metadata.has_transactions);
             return Ok(missing.map(Obstacle::MissingReplica).map_or(Verdict::Fits, Verdict::Refusal));
         }

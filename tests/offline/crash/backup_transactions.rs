@@ -269,13 +269,21 @@ fn a_restore_refuses_each_backup_from_another_round_unless_it_is_forced() {
     // Without a stamp of the controller, the first broker's counts.
     let second_site = site();
     let controller = second_site.node(CONTROLLER).in_directory(restore(&rounds[2][1], &["--force"])).start();
-    let _two = second_site.node(2).in_directory(restore(&of_second, &[])).start();
+    let mut two = second_site.node(2).in_directory(restore(&of_second, &[])).start();
     let (_, log) = second_site.node(1).in_directory(restore(&rounds[2][0], &[])).expect_failure();
     assert!(log.contains("does not fit that of node 2"), "{log}");
 
     let third_site = site();
     let _controller = third_site.node(CONTROLLER).in_directory(back_up(&controller)).start();
     let (_, log) = third_site.node(1).in_directory(restore(&rounds[0][0], &[])).expect_failure();
+    assert!(log.contains("was restored between them"), "{log}");
+
+    // The controller keeps running, and broker 2 returns to its backup from before the restore.
+    let mut one = second_site.node(1).in_directory(restore(&rounds[0][0], &[])).start();
+    [&mut one, &mut two].into_iter().for_each(|broker| _ = broker.stop());
+    let later = back_up(&one);
+    let _two = second_site.node(2).in_directory(restore(&of_second, &[])).start();
+    let (_, log) = second_site.node(1).in_directory(later).expect_failure();
     assert!(log.contains("was restored between them"), "{log}");
 }
 
