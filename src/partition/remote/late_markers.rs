@@ -43,7 +43,8 @@ impl LateMarkers {
                 return Err(ReadError::Downloading);
             }
             // `klamm cluster skip-damage --force` has given up markers of which it knew nothing.
-            self.aborted.extend(self.open.extract_if(.., |_, first| *first < end));
+            self.aborted.extend(self.open.iter().map(|(id, first)| (*id, *first)).filter(|(_, first)| *first < end));
+            self.open.retain(|_, first| *first >= end);
         }
         Ok(self.aborted.iter().copied().filter(|(_, first)| *first < end).collect())
     }
