@@ -46,6 +46,7 @@ pub struct ClosedLog {
     pub(crate) directory: PathBuf,
     /// The log has reached at least this offset.
     pub(crate) known_end: Offset,
+    pub(crate) recovery_point: Offset,
     /// The segments below this offset have had checksums.
     pub(crate) checksummed_end: Offset,
     pub(crate) is_compacted: bool,
@@ -178,11 +179,7 @@ impl ClosedLog {
             match scanner.next()? {
                 // No neighbour contradicts the offset of the last batch.
                 Some(Scanned::Batch(bytes, batch))
-                    if batch.base_offset > expected
-                        && (!self.is_compacted
-                            || expected.plus(i64::from(batch.last_offset_delta) + 1) == self.known_end)
-                        && scanner.end_offset.is_none()
-                        && batch.next_offset() > self.known_end =>
+                    if scanner.end_offset.is_none() && self.has_wrong_offset(&batch, expected) =>
                 {
                     (tail.start, scanner.next_offset) = (bytes.start, expected);
                     break;
@@ -202,6 +199,13 @@ impl ClosedLog {
             replacements.push(context.replace(Span { bytes: tail, offsets: scanner.next_offset..end }, scanner)?);
         }
         Ok(replacements)
+    }
+
+    /// For the last segment, by the rule of recovery: even in a compacted log, no gap passes the recovery point there.
+    fn has_wrong_offset(&self, batch: &BatchInfo, expected: Offset) -> bool {
+        let passes_recovery_point = (expected.plus(1)..batch.next_offset()).contains(&self.recovery_point);
+        batch.base_offset > expected
+            && if self.is_compacted { passes_recovery_point } else { batch.next_offset() > self.known_end }
     }
 
     /// Writes a file durably: each range of the old one, followed by its new bytes.

@@ -330,16 +330,20 @@ fn a_wrong_leader_epoch_is_found_at_both_ends_of_a_segment() {
 
 #[test]
 fn a_wrong_offset_of_the_last_batch_is_found_in_a_compacted_log() {
-    let disk = Disk::compacted(600);
-    let (directory, log) = open_and_lead(&disk);
-    (0..2).for_each(|_| drop(append(&log, &[batch(2, 20)])));
-    directory.close(&[log]).unwrap();
-    let file = fs::File::options().write(true).open(&disk.files(".log")[0]).unwrap();
-    file.write_all_at(&[8], batch(2, 20).len() as u64 + 4).unwrap();
-    let directory = disk.open_directory();
-    assert!(disk.open_log(&directory).unwrap_err().is_damage());
-    let (log, skipped) = skip(&disk, &directory, None);
-    assert_eq!((skipped.first(), log.positions().log_end.offset), (Some(&(Offset(2)..Offset(4))), Offset(4)));
+    // A third batch is cut off.
+    for end in [4, 6] {
+        let disk = Disk::compacted(600);
+        let (directory, log) = open_and_lead(&disk);
+        (0..end / 2).for_each(|_| drop(append(&log, &[batch(2, 20)])));
+        directory.close(&[log]).unwrap();
+        let file = fs::File::options().write(true).open(&disk.files(".log")[0]).unwrap();
+        file.write_all_at(&[8], batch(2, 20).len() as u64 + 4).unwrap();
+        file.set_len(2 * batch(2, 20).len() as u64).unwrap();
+        let directory = disk.open_directory();
+        assert!(disk.open_log(&directory).unwrap_err().is_damage());
+        let (log, skipped) = skip(&disk, &directory, None);
+        assert_eq!((skipped.first(), log.positions().log_end.offset), (Some(&(Offset(2)..Offset(end))), Offset(end)));
+    }
 }
 
 #[test]

@@ -57,6 +57,7 @@ impl DataDirectory {
                 .recovery_point
                 .filter(|_| !checkpoints.predates_checksums)
                 .unwrap_or(Offset::ZERO),
+            recovery_point: checkpoints.recovery_point.unwrap_or(Offset::ZERO),
             known_end: checkpoints.recovery_point.max(checkpoints.high_watermark).unwrap_or(Offset::ZERO),
             is_compacted: config.compaction.is_some() || checkpoints.cleaned.is_some(),
             cleaned: checkpoints.cleaned,
