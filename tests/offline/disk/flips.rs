@@ -1,13 +1,14 @@
 //! One flipped bit, a cut or a missing file beside the segments of random logs, after a stop and after a kill. Each log answers as before,
 //! also after the next restart, or is refused. The same holds if the checksums of that file are lost with it.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
 use klamm::internal::record::BatchView;
 use klamm::internal::runtime::{Clock, Disk};
 use klamm::internal::storage::{Bound, Error, Log, Minimum, Slice};
-use klamm::internal::types::{LeaderEpoch, Offset, TimestampMs};
+use klamm::internal::types::{LeaderEpoch, Offset, ProducerId, TimestampMs};
 use tempfile::TempDir;
 
 use super::recorder::Recorder;
@@ -113,13 +114,27 @@ fn describe(log: &Log, seen: &mut Vec<String>) {
     let next_segment = |offset: &Offset| log.check_segment(*offset).expect("the segment can be read");
     std::iter::successors(Some(positions.log_start), next_segment).for_each(drop);
     seen.push(format!("{:?}", log.damage()));
+    let mut reads = Vec::new();
     // Backwards, so that each read needs the index.
     for offset in (positions.log_start.0..positions.log_end.offset.0).rev().map(Offset) {
         let read = |bound| log.read(offset, 1, bound, Minimum::OneBatch).expect("the log can be read");
         let Some(Slice::Memory(bytes)) = read(Bound::LogEnd).slice else { panic!("no small batch at {offset}") };
         let batch = *BatchView::parse(&bytes).expect("a whole batch").info();
         let by_time = log.offset_for_timestamp(batch.max_timestamp, Bound::LogEnd).expect("the log can be searched");
-        let (aborted, epoch) = (read(Bound::LastStable).aborted, log.epoch_at(offset));
-        seen.push(format!("{offset}: {} {aborted:?} {epoch:?} {by_time:?}", batch.base_offset));
+        seen.push(format!("{offset}: {} {:?} {by_time:?}", batch.base_offset, log.epoch_at(offset)));
+        reads.push((offset, batch, read(Bound::LastStable).aborted));
+    }
+    reads.reverse();
+    for (offset, batch, aborted) in &reads {
+        // A rebuilt index cannot know deleted records. For a consumer, such a transaction begins with its first remaining batch.
+        let as_consumer = |&(id, first): &(ProducerId, Offset)| {
+            if first >= positions.log_start {
+                return Some((id, first));
+            }
+            let remaining = reads.iter().map(|(_, batch, _)| batch).find(|one| one.producer_id == id)?;
+            (!remaining.attributes.is_control() && remaining.base_offset <= batch.base_offset)
+                .then_some((id, remaining.base_offset))
+        };
+        seen.push(format!("{offset}: {:?}", BTreeSet::from_iter(aborted.iter().filter_map(as_consumer))));
     }
 }
