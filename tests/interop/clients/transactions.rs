@@ -115,13 +115,27 @@ fn the_message_copier_copies_each_message_once_despite_killed_copiers_and_broker
         ]);
         Running(command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("java can be started"))
     };
+    let mut restarts = 0;
+    // A slow restart of the broker can exceed that timeout too, and a fenced copier exits.
+    let mut has_finished = |running: &mut Running, broker: &Broker| {
+        let status = running.0.try_wait().expect("the copier is a child");
+        if status.is_some_and(|status| !status.success()) {
+            restarts += 1;
+            assert!(
+                restarts <= broker.log().matches("transaction timed out").count(),
+                "the copier has failed without a timeout"
+            );
+            *running = copier(broker);
+        }
+        status.is_some_and(|status| status.success())
+    };
     let mut running = copier(&broker);
     for round in 1..=3 {
         let mut client = Client::connect(broker.address());
         let out = topic(&mut client, "out");
         wait_until_within(JAVA_START, "it copies", || {
             let read = the_partition(client.call(&fetch_request(12, &out, &[(0, 0)]), 12), 12, &out);
-            read.high_watermark > round * 1000
+            read.high_watermark > round * 1000 || has_finished(&mut running, &broker)
         });
         if round == 2 {
             drop(running);
@@ -131,6 +145,7 @@ fn the_message_copier_copies_each_message_once_despite_killed_copiers_and_broker
             broker.start_again_in_place();
         }
     }
+    wait_until_within(2 * JAVA_START, "it finishes", || has_finished(&mut running, &broker));
     let mut client = Client::connect(broker.address());
     let out = topic(&mut client, "out");
     let expected: Vec<String> = (0..MESSAGES).map(|number| number.to_string()).collect();
