@@ -56,9 +56,7 @@ fn is_one_batch(span: &Span, scanner: &mut Scanner) -> Result<bool, Error> {
     if size < HEADER_BYTES as u64 || ![delta + 1, count].contains(&span.offsets.end.0.abs_diff(span.offsets.start.0)) {
         return Ok(false);
     }
-    let mut crc = 0;
-    scanner
-        .read(span.bytes.start + CHECKSUMMED_FROM..span.bytes.end, |piece| crc = crc32c::crc32c_append(crc, piece))?;
+    let crc = scanner.checksum(span.bytes.clone())?;
     Ok(LENGTH_END + length == size || u64::from(crc) == stored_crc)
 }
 

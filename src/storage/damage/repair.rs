@@ -2,6 +2,7 @@
 
 use super::Damage;
 use super::skip::ClosedLog;
+use crate::log::epochs;
 use crate::record::BatchView;
 use crate::runtime::Disk;
 use crate::types::{LeaderEpoch, Offset};
@@ -68,8 +69,8 @@ impl ClosedLog {
     /// A file cannot be read or written.
     pub fn repair(&self, copies: &[(Damage, Vec<u8>)]) -> Result<usize, Error> {
         let current = self.find_damage(&Vec::from_iter(copies.iter().map(|(damage, _)| damage.clone())))?;
-        let epochs = self.leader_epochs();
-        let epoch_at = |offset| epochs[..epochs.partition_point(|one| one.start <= offset)].last().map(|one| one.epoch);
+        let entries = self.leader_epochs();
+        let epoch_at = |offset| epochs::epoch_at(&entries, offset);
         let mut count = 0;
         for (damage, copy) in copies {
             let records: i64 = BatchView::parse_all(copy).map(|batch| i64::from(batch.info().record_count)).sum();

@@ -8,7 +8,7 @@
 
 use super::gaps::Gaps;
 use crate::Error;
-use crate::log::epochs::EpochStart;
+use crate::log::epochs::{EpochStart, epoch_at};
 use crate::record::{BatchInfo, HEADER_BYTES};
 use crate::recovery::WIDE_GAP_MIN;
 use crate::system::{self, FileExt};
@@ -152,10 +152,15 @@ impl Scanner {
         let offsets = self.next_offset..self.end_offset.unwrap_or(self.next_offset.plus(1 << 32));
         let is_inside = |batch: &BatchInfo| offsets.contains(&batch.base_offset) && batch.last_offset() < offsets.end;
         let Some(batch) = self.header_at(position)?.filter(is_inside) else { return Ok(None) };
-        let mut crc = 0;
-        let checksummed = position + CHECKSUMMED_FROM..position + u64::from(batch.size_bytes);
-        self.read(checksummed, |piece| crc = crc32c::crc32c_append(crc, piece))?;
+        let crc = self.checksum(position..position + u64::from(batch.size_bytes))?;
         Ok((crc == batch.crc).then_some(batch))
+    }
+
+    /// Computes the checksum of the batch stored in this range.
+    pub(super) fn checksum(&mut self, batch: Range<u64>) -> Result<u32, Error> {
+        let mut crc = 0;
+        self.read(batch.start + CHECKSUMMED_FROM..batch.end, |piece| crc = crc32c::crc32c_append(crc, piece))?;
+        Ok(crc)
     }
 
     fn fits_neighbours(&mut self, position: u64, batch: &BatchInfo) -> Result<bool, Error> {
@@ -178,8 +183,7 @@ impl Scanner {
 
     /// `None` if the list of epochs begins after the batch.
     fn has_listed_epoch(&self, batch: &BatchInfo) -> Option<bool> {
-        let earlier = &self.leader_epochs[..self.leader_epochs.partition_point(|one| one.start <= batch.last_offset())];
-        earlier.last().map(|listed| listed.epoch == batch.leader_epoch)
+        epoch_at(&self.leader_epochs, batch.last_offset()).map(|listed| listed == batch.leader_epoch)
     }
 
     /// A record's value can look like a batch. So one that the length or the offsets of the damaged header predict comes first.

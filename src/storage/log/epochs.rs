@@ -50,6 +50,11 @@ pub(crate) fn read_entries(path: &Path) -> Result<Vec<EpochStart>, Error> {
     parsed.collect()
 }
 
+/// The leader epoch of an offset; `None` if it lies before the first entry.
+pub(crate) fn epoch_at(entries: &[EpochStart], offset: Offset) -> Option<LeaderEpoch> {
+    entries[..entries.partition_point(|entry| entry.start <= offset)].last().map(|entry| entry.epoch)
+}
+
 impl LeaderEpochs {
     /// Reads the file; a missing file has no entries. As in Kafka, entries that do not rise are dropped.
     pub(crate) fn open(disk: &Disk, path: PathBuf) -> Result<LeaderEpochs, Error> {

@@ -2,7 +2,7 @@
 //! [`klamm.checksums`](crate::checksums), and otherwise from the batches.
 
 use super::state::LogPart;
-use crate::log::epochs::{self, EpochStart, LeaderEpochs};
+use crate::log::epochs::{self, EpochStart, LeaderEpochs, epoch_at};
 use crate::log::segment_list::index_of;
 use crate::runtime::logging::warn;
 use crate::types::{LeaderEpoch, Offset};
@@ -93,8 +93,4 @@ pub(super) fn oldest_start(directory: &Path) -> Result<Option<Offset>, Error> {
 fn agree(found: &[EpochStart], copy: &[EpochStart], offsets: std::ops::Range<Offset>) -> bool {
     let starts = found.iter().chain(copy).map(|entry| entry.start).chain([offsets.start]);
     starts.filter(|start| offsets.contains(start)).all(|start| epoch_at(found, start) == epoch_at(copy, start))
-}
-
-fn epoch_at(entries: &[EpochStart], offset: Offset) -> Option<LeaderEpoch> {
-    entries[..entries.partition_point(|entry| entry.start <= offset)].last().map(|entry| entry.epoch)
 }
