@@ -1,4 +1,4 @@
-//! The circumstances of a node's backup, by which a restore tells whether it fits those of the other nodes.
+//! When and how a node was backed up. A restore uses this to detect backups from different rounds.
 
 use super::{BrokerId, TimestampMs, TopicId};
 use serde::{Deserialize, Serialize};
@@ -8,11 +8,11 @@ use serde::{Deserialize, Serialize};
 pub struct BackupStamp {
     /// The node.
     pub node_id: BrokerId,
-    /// By the node's clock.
+    /// When the backup started, by the node's clock.
     pub taken_at: TimestampMs,
     /// Whether all brokers were stopped.
     pub is_cluster_stopped: bool,
-    /// Of the node's last process, unless it is only a controller.
+    /// The incarnation id of the broker's last process; `None` for a separate controller.
     pub incarnation: Option<TopicId>,
     /// The id of the last restore that its metadata has noted.
     pub last_restore: Option<TopicId>,

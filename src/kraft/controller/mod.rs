@@ -425,7 +425,7 @@ impl Controller {
     }
 
     /// Skips the producer ids that may have been allocated after a backup of the metadata was made. Producers may still use them, and the
-    /// partitions of a later backup may contain them. Also notes that backup, to compare those of the brokers with it.
+    /// partitions of a later backup may contain them. Also records the backup's stamp, so that brokers can be checked against it.
     ///
     /// # Errors
     /// The quorum could not commit the change.

@@ -1,4 +1,4 @@
-//! Finds in the local log how the transactions have ended that are still open at the end of the bucket.
+//! Searches the local log for the markers of transactions that are still open in the bucket.
 //!
 //! The local index of aborts is not enough: if it was rebuilt without a producer snapshot, it lacks the records that only the bucket has.
 
@@ -12,7 +12,7 @@ const READ_BYTES: usize = 1 << 20;
 
 /// The progress of the search, which all readers share.
 pub(super) struct LateMarkers {
-    /// It holds for this end of the bucket, and this leader epoch.
+    /// The bucket's end offset and the leader epoch. The search restarts if either changes.
     pub(super) origin: (Offset, LeaderEpoch),
     next: Offset,
     has_skipped_damage: bool,
@@ -42,7 +42,7 @@ impl LateMarkers {
             if !self.has_skipped_damage || from < high_watermark {
                 return Err(ReadError::Downloading);
             }
-            // `klamm cluster skip-damage --force` has given up markers of which it knew nothing.
+            // `klamm cluster skip-damage --force` has dropped their markers.
             self.aborted.extend(self.open.iter().map(|(id, first)| (*id, *first)).filter(|(_, first)| *first < end));
             self.open.retain(|_, first| *first >= end);
         }

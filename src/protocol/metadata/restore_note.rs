@@ -1,7 +1,8 @@
-//! Remembers the first backup of a restore, usually that of the active controller, and compares those of the brokers with it.
+//! Checks that all nodes are restored from the same round of backups. The first node, usually the active controller, records its
+//! backup in the metadata. Each later broker is checked against that note.
 //!
-//! A stopped broker can have a commit whose records only other brokers have, so its copy needs theirs from the same stop. The copy of a
-//! running one relies on the others for transactions that are older than a week.
+//! A stopped broker can hold a commit whose records are only on other brokers, so all backups must come from the same stop. A running
+//! broker's backup assumes that the other backups contain all transactions older than a week.
 //!
 //! The metadata has the note as JSON in the setting `last` of the group `__klamm_restore`, which all releases keep and ignore.
 
@@ -13,7 +14,7 @@ use std::collections::BTreeMap;
 
 pub(super) const RESOURCE: &str = "__klamm_restore";
 const KEY: &str = "last";
-/// So any two backups are less than a week apart.
+/// Keeps any two backups less than a week apart.
 const DISTANCE_MS_MAX: u64 = 3 * 24 * 3_600_000;
 
 #[derive(Serialize, Deserialize)]

@@ -201,7 +201,7 @@ impl ClosedLog {
         Ok(replacements)
     }
 
-    /// For the last segment, by the rule of recovery: even in a compacted log, no gap passes the recovery point there.
+    /// Applies recovery's rule for the last segment: no gap may cross the recovery point, even in a compacted log.
     fn has_wrong_offset(&self, batch: &BatchInfo, expected: Offset) -> bool {
         let passes_recovery_point = (expected.plus(1)..batch.next_offset()).contains(&self.recovery_point);
         batch.base_offset > expected

@@ -23,9 +23,9 @@ pub(super) struct Transactions {
     are_aborts_verified: bool,
     /// Above this offset, the checksums do not list the aborts of lost segments.
     checksums_end: Option<Offset>,
-    /// Transactions may be open whose records only the bucket has.
+    /// If so, transactions that began in the bucket are unknown.
     pub(super) lacks_first_snapshot: bool,
-    /// Where the first span begins for which it has guessed, also in earlier segments.
+    /// The start of the first span that needed a guess, in this segment or an earlier one.
     pub(super) first_guess: Option<Offset>,
     /// Each with its first offset.
     open: BTreeMap<ProducerId, (Offset, ProducerEpoch)>,
