@@ -121,6 +121,14 @@ impl SetAside {
         Ok((start..last_batch(&files)?.map_or(start, |last| last.next_offset().max(start)), bytes))
     }
 
+    /// The header of its last intact batch.
+    ///
+    /// # Errors
+    /// A file cannot be read.
+    pub fn last_batch(&self) -> Result<Option<BatchInfo>, Error> {
+        last_batch(&segment_files(&self.path)?)
+    }
+
     /// Reads the wanted batches from a [place](SetAsideChunk::next) on. Blocks on the disk.
     ///
     /// # Errors
@@ -200,7 +208,8 @@ fn segment_files(path: &Path) -> Result<Vec<(Offset, PathBuf)>, Error> {
     Ok(names.iter().filter_map(|name| Some((segment::parse_file_name(name, segment::LOG)?, path.join(name)))).collect())
 }
 
-fn last_batch(files: &[(Offset, PathBuf)]) -> Result<Option<BatchInfo>, Error> {
+/// The header of the last intact batch in these segments.
+pub(crate) fn last_batch(files: &[(Offset, PathBuf)]) -> Result<Option<BatchInfo>, Error> {
     for (base, path) in files.iter().rev() {
         let index = checkpoint::read_or_empty(&path.with_extension(segment::INDEX))?;
         let indexed =

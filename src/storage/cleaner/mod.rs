@@ -183,7 +183,7 @@ impl Log {
             delete_horizon,
             tombstones_kept_from: Offset(self.tombstones_kept_from.load(Ordering::Relaxed)),
         };
-        let gaps = Gaps::read(&self.directory(), self.cleaned().unwrap_or(to), self.active_start())?;
+        let gaps = Gaps::read_or_find(&self.directory(), self.cleaned().unwrap_or(to), &self.segments.load_full())?;
         let mut scratch = rewrite::Scratch::new(Gaps { cleaned: to.max(gaps.cleaned), ..gaps });
         let mut done = CompactionResult { to, bytes_before: 0, bytes_after: 0 };
         let mut left = range.segments.partition_point(|s| s.base_offset < to);

@@ -8,7 +8,8 @@
 
 use crate::recovery::WIDE_GAP_MIN;
 use crate::runtime::Disk;
-use crate::segment::Segment;
+use crate::segment::{LOG, Segment};
+use crate::set_aside::last_batch;
 use crate::types::Offset;
 use crate::{Error, checkpoint};
 use std::ops::Range;
@@ -28,9 +29,26 @@ pub(crate) struct Gaps {
 impl Gaps {
     /// The gaps of a log that is clean up to an offset. If they are unknown, all offsets below `end` may be missing.
     pub(crate) fn read(directory: &Path, cleaned: Offset, end: Offset) -> Result<Gaps, Error> {
+        Ok(Gaps::stored(directory, cleaned)?.unwrap_or_else(|| Gaps { cleaned, allowed: vec![Offset::ZERO..end] }))
+    }
+
+    /// The same, but unknown gaps are those that the segments have now. Otherwise the segments after the first round could vanish unnoticed.
+    pub(crate) fn read_or_find(directory: &Path, cleaned: Offset, segments: &[Arc<Segment>]) -> Result<Gaps, Error> {
+        if let Some(stored) = Gaps::stored(directory, cleaned)? {
+            return Ok(stored);
+        }
+        let mut allowed = Vec::new();
+        for pair in segments.windows(2) {
+            let (base, next) = (pair[0].base_offset, pair[1].base_offset);
+            let end = last_batch(&[(base, pair[0].path(directory, LOG))])?.map_or(base, |last| last.next_offset());
+            allowed.extend((end < next).then_some(end..next));
+        }
+        Ok(Gaps { cleaned, allowed })
+    }
+
+    fn stored(directory: &Path, cleaned: Offset) -> Result<Option<Gaps>, Error> {
         let bytes = checkpoint::read_or_empty(&directory.join(FILE_NAME))?;
-        let stored = checkpoint::without_checksum(&bytes).and_then(Gaps::parse).filter(|gaps| gaps.cleaned >= cleaned);
-        Ok(stored.unwrap_or_else(|| Gaps { cleaned, allowed: vec![Offset::ZERO..end] }))
+        Ok(checkpoint::without_checksum(&bytes).and_then(Gaps::parse).filter(|gaps| gaps.cleaned >= cleaned))
     }
 
     /// All gaps that another program's cleaner can have left: each segment with batches has at least one offset.
