@@ -1,9 +1,12 @@
 //! Restores the leader epochs below a position of the log: from their file if it agrees with the copy in
 //! [`klamm.checksums`](crate::checksums), and otherwise from the batches.
+//!
+//! No checksum covers the epoch of a batch. So if only one of the two lists is left, it outvotes a single batch, which then counts as damaged.
 
 use super::state::LogPart;
 use crate::log::epochs::{self, EpochStart, LeaderEpochs, epoch_at};
 use crate::log::segment_list::index_of;
+use crate::record::BatchInfo;
 use crate::runtime::logging::warn;
 use crate::types::{LeaderEpoch, Offset};
 use crate::{Error, checkpoint};
@@ -18,13 +21,14 @@ impl LogPart<'_> {
         if let Ok(epochs) = &mut opened {
             self.add_oldest_epochs(epochs, log_start)?;
         }
+        let is_readable = opened.as_ref().is_ok_and(|epochs| !epochs.saved().is_empty());
         let damage = match opened {
             // After a truncation, the copy can be outdated in the same way.
             Ok(epochs) if !epochs.saved().is_sorted_by_key(|entry| entry.epoch) => Some("its epochs fall".to_owned()),
             Ok(epochs) if !agree(epochs.entries(), &checksums.epochs, log_start..checksums.end.min(self.end)) => {
                 Some("it differs from its copy".to_owned())
             }
-            Ok(epochs) if checksums.are_lost && self.refutes(epochs.entries(), log_start)? => {
+            Ok(epochs) if checksums.are_lost && self.refutes(epochs.entries(), log_start, may_be_misspelled)? => {
                 Some("it differs from the batches".to_owned())
             }
             Ok(epochs) if epochs.latest().is_some() => return Ok(epochs),
@@ -33,11 +37,19 @@ impl LogPart<'_> {
             Err(error @ Error::NewerFormat { .. }) if !checksums.epochs.is_empty() => Some(error.to_string()),
             Err(other) => return Err(other),
         };
+        // A list that differs from its copy can be the newer one.
+        let is_copy_current = checksums.end == self.end && !checksums.epochs.is_empty() && !is_readable;
         if let Some(error) = damage {
             warn!(path = %path.display(), error, "rebuilding damaged leader epochs from the log");
             checkpoint::remove(disk, &path)?;
         }
         let mut epochs = LeaderEpochs::open(disk, path)?;
+        if is_copy_current && !self.refutes(&checksums.epochs, log_start, |_, _| false)? {
+            checksums.epochs.iter().for_each(|entry| _ = epochs.assign_in_memory(entry.epoch, entry.start));
+            // Retention may have deleted records since the copy was made.
+            epochs.truncate_from_start(log_start)?;
+            return epochs.save_additions().map(|()| epochs);
+        }
         let local_start = self.segments[0].base_offset;
         for offloaded in checksums.epochs.iter().filter(|entry| log_start < local_start && entry.start < local_start) {
             epochs.assign_in_memory(offloaded.epoch, offloaded.start);
@@ -50,17 +62,24 @@ impl LogPart<'_> {
         Ok(epochs)
     }
 
-    /// Whether a batch from the log start on has another epoch than its entry. If the epochs of the batches fall, these are damaged instead.
-    fn refutes(&self, entries: &[EpochStart], log_start: Offset) -> Result<bool, Error> {
-        let (mut differs, mut falls, mut previous) = (false, false, LeaderEpoch(0));
+    /// Whether the batches from the log start on show that a list is wrong. If their epochs fall, they are damaged instead. So is a single
+    /// batch that differs, unless a fault of the list `explains` it.
+    fn refutes(
+        &self,
+        entries: &[EpochStart],
+        log_start: Offset,
+        explains: fn(&[EpochStart], &BatchInfo) -> bool,
+    ) -> Result<bool, Error> {
+        let (mut differing, mut falls, mut previous) = (Vec::new(), false, LeaderEpoch(0));
         self.read_headers(self.segments[0].base_offset..self.end, |batch, _| {
             let is_other = |offset: Offset| epoch_at(entries, offset.max(log_start)) != Some(batch.leader_epoch);
-            differs |=
+            let differs =
                 batch.last_offset() >= log_start && (is_other(batch.base_offset) || is_other(batch.last_offset()));
+            differing.extend((differs && differing.len() < 2).then_some(*batch));
             falls |= std::mem::replace(&mut previous, batch.leader_epoch) > batch.leader_epoch;
             Ok(())
         })?;
-        Ok(differs && !falls)
+        Ok(!falls && (differing.len() > 1 || differing.iter().any(|only| explains(entries, only))))
     }
 
     /// Adds the epochs of the batches before the first entry. A crash can undo a deletion of records, but not that of their epochs.
@@ -79,6 +98,16 @@ impl LogPart<'_> {
         epochs.prepend(&oldest);
         Ok(())
     }
+}
+
+/// Whether one wrong digit in a list can give just this batch another epoch: in a start offset, or in an epoch without other batches.
+fn may_be_misspelled(entries: &[EpochStart], batch: &BatchInfo) -> bool {
+    let is_one_digit_off = |entry: &EpochStart| {
+        let [listed, found] = [entry.epoch, batch.leader_epoch].map(|epoch| epoch.to_string());
+        listed.len() == found.len() && listed.bytes().zip(found.bytes()).filter(|(a, b)| a != b).count() == 1
+    };
+    let begins_here = |entry: &EpochStart| (batch.base_offset..batch.next_offset()).contains(&entry.start);
+    entries.iter().any(|entry| entry.epoch == batch.leader_epoch || (begins_here(entry) && is_one_digit_off(entry)))
 }
 
 /// The start of the oldest epoch in a partition's directory. It follows the log start, and so can replace a lost checkpoint.
