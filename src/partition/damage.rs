@@ -1,26 +1,27 @@
 //! The replicas of this broker that are damaged, or may be.
 //!
-//! | the damaged log | with a good replica | without one |
+//! | the damaged log | with a good replica in the ISR | without any copy |
 //! |---|---|---|
 //! | is open | `replication` overwrites the damage, or gives the log up | readers get an error there, until the operator skips it |
 //! | does not open, or was given up | it is set aside when another replica leads, and copied again | it is offline, until the operator skips the damage |
 //!
-//! `tier` overwrites damage with the copy in the bucket, whether the log opens or not.
+//! In between, `recovery` repairs a log from the bucket, or from the intact batches of any replica.
 
 use super::hosted::Partition;
 use super::hosted_topics::{HostedPartition, HostedTopic, HostedTopics};
 use super::manager::PartitionManager;
+use crate::config::LogConfig;
 use crate::metadata::{PartitionRegistration, directory_id};
 use crate::record::BatchView;
 use crate::runtime::logging::warn;
 use crate::runtime::metrics::Counter;
-use crate::storage::{self, ClosedLog, Damage, DataDirectory, UnknownOutcomes};
+use crate::storage::{self, Damage, DataDirectory, Download, LogFiles, Survey, UnknownOutcomes};
 use crate::types::{Offset, TopicId, TopicPartition};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 
 /// The result of an attempt to repair damage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,6 +34,19 @@ pub enum Repair {
     NoCopy,
 }
 
+/// A damaged replica, as a repair has found it.
+#[derive(Debug)]
+pub struct DamagedLog {
+    /// Its partition.
+    pub name: TopicPartition,
+    /// The id of its topic.
+    pub topic_id: TopicId,
+    /// `None` if the log does not open.
+    pub online: Option<Arc<Partition>>,
+    /// What it lacks.
+    pub survey: Survey,
+}
+
 #[derive(Debug, Default)]
 pub(super) struct DamageReports {
     /// The offsets to check soon.
@@ -40,14 +54,14 @@ pub(super) struct DamageReports {
     pub(super) suspected: Notify,
     /// The partitions that have had damage. It may have ended.
     names: Mutex<BTreeSet<TopicPartition>>,
-    found: Notify,
+    pub(super) found: watch::Sender<()>,
     pub(super) repairs: Counter,
 }
 
 impl DamageReports {
     pub(super) fn add(&self, name: &TopicPartition) {
         self.names.lock().insert(name.clone());
-        self.found.notify_one();
+        self.found.send_replace(());
     }
 }
 
@@ -142,70 +156,136 @@ impl PartitionManager {
         self.background.damage.repairs.get()
     }
 
-    /// Waits until damage has been found.
-    pub async fn damage_found(&self) {
-        self.background.damage.found.notified().await;
+    /// Changes when damage is found, or a damaged replica is set aside.
+    pub fn subscribe_damage(&self) -> watch::Receiver<()> {
+        self.background.damage.found.subscribe()
     }
 
-    /// Gives up the damaged records of a replica, opens it again, and returns their offsets. Blocks on the disk.
+    /// The files of a replica, whether its log opens or not. Blocks.
+    pub fn log_files(&self, name: &TopicPartition, topic_id: TopicId) -> Option<LogFiles> {
+        let directory = self.directory.lock();
+        let hosted = self.hosted.load_full();
+        let (topic, replica) = find(&hosted, name).filter(|(topic, _)| topic.id == topic_id)?;
+        let directory = directory.as_ref().filter(|_| !matches!(replica, HostedPartition::NotHosted))?;
+        Some(directory.log_files(name, &self.config_of(&topic.metadata)))
+    }
+
+    /// Examines a replica; `None` unless it is damaged. Blocks on the disk.
     ///
     /// # Errors
-    /// The files could not be rewritten, the outcome of a transaction is unknown, or the log does not open.
-    pub fn skip_damage(
-        &self,
-        name: &TopicPartition,
-        unknown: UnknownOutcomes,
-    ) -> Result<Vec<Range<Offset>>, storage::Error> {
-        let directory = self.directory.lock();
-        let before = self.hosted.load_full();
-        let is_damaged = self.damaged().iter().any(|(damaged, _)| damaged == name);
-        let (Some(directory), Some((topic, hosted)), true) = (&*directory, find(&before, name), is_damaged) else {
-            return Ok(Vec::new());
-        };
-        let mut known = Ok(Vec::new());
-        if let HostedPartition::Online(partition) = hosted {
-            if partition.log().is_offline() {
+    /// A file cannot be read, or the log was given up.
+    pub fn survey_damage(&self, name: &TopicPartition) -> Result<Option<DamagedLog>, storage::Error> {
+        let hosted = self.hosted.load_full();
+        let was_reported = self.background.damage.names.lock().contains(name);
+        let (topic, online) = match find(&hosted, name).filter(|_| was_reported) {
+            Some((_, HostedPartition::Online(one))) if one.log().is_offline() => {
                 return Err(storage::Error::Offline(name.clone()));
             }
-            partition.deactivate();
-            known = directory.close_damaged_log(partition.log(), &before.logs()).map(|()| partition.log().damage());
-        }
-        let config = self.config_of(&topic.metadata);
-        let skipped = known.and_then(|known| directory.skip_damage((name, topic.id), &config, &known, unknown));
-        for offsets in skipped.iter().flatten() {
-            warn!(topic = %name.topic, partition = %name.partition, offset = %offsets.start, count = offsets.end.0 - offsets.start.0, "skipped damaged records");
-        }
-        let is_online = self.reopen(directory, topic, name);
-        skipped.and_then(|skipped| if is_online { Ok(skipped) } else { Err(storage::Error::Offline(name.clone())) })
+            Some((topic, HostedPartition::Online(one))) if !one.damage().is_empty() => (topic, Some(one.clone())),
+            Some((topic, HostedPartition::Offline)) => (topic, None),
+            Some(_) | None => return Ok(None),
+        };
+        let Some(files) = self.log_files(name, topic.id) else { return Ok(None) };
+        let survey = files.survey(online.as_ref().map(|one| &**one.log()))?;
+        Ok(Some(DamagedLog { name: name.clone(), topic_id: topic.id, online, survey }))
     }
 
-    /// The files of a replica whose log did not open. Blocks.
-    pub fn closed_log(&self, name: &TopicPartition) -> Option<ClosedLog> {
-        let directory = self.directory.lock();
-        let hosted = self.hosted.load_full();
-        let (topic, HostedPartition::Offline) = find(&hosted, name)? else { return None };
-        Some(directory.as_ref()?.closed_log(name, &self.config_of(&topic.metadata)))
+    /// Whether a replica is still as it was found.
+    pub fn is_unchanged(&self, damaged: &DamagedLog) -> bool {
+        match (find(&self.hosted(), &damaged.name), &damaged.online) {
+            (Some((topic, HostedPartition::Offline)), None) => topic.id == damaged.topic_id,
+            (Some((_, HostedPartition::Online(now))), Some(found)) => {
+                Arc::ptr_eq(now, found) && !now.log().is_offline() && damaged.survey.is_current(now.log())
+            }
+            _ => false,
+        }
     }
 
-    /// Overwrites the damage of such a log with those copies that fit. Returns whether it opens then. Blocks on the disk.
+    /// Overwrites damage with those copies that fit in its place. Returns whether any did. Blocks on the disk.
     ///
     /// # Errors
-    /// A file cannot be read or written.
-    pub fn repair_closed_log(
+    /// A file cannot be read or written, or the replica has changed.
+    pub fn overwrite_damage(
         &self,
-        (name, id): (&TopicPartition, TopicId),
-        copies: &[(Damage, Vec<u8>)],
+        damaged: &DamagedLog,
+        mut copies: Vec<(Damage, Vec<u8>)>,
     ) -> Result<bool, storage::Error> {
+        if let Some(partition) = &damaged.online {
+            let done = copies.iter().filter(|(damage, copy)| partition.repair(damage, copy, true) == Repair::Done);
+            return Ok(done.count() > 0);
+        }
+        let files = self.log_files(&damaged.name, damaged.topic_id);
+        copies.retain(|(damage, copy)| files.as_ref().is_some_and(|files| files.fits(damage, copy)));
+        if copies.is_empty() {
+            return Ok(false);
+        }
+        let overwrite = |directory: &DataDirectory, config: &LogConfig| {
+            directory.log_files(&damaged.name, config).overwrite(copies)
+        };
+        let (count, _) = self.change_closed(damaged, overwrite)?;
+        self.report_repairs(&damaged.name, count);
+        Ok(count > 0)
+    }
+
+    /// Puts copies into a replica, and opens it again. Blocks on the disk.
+    ///
+    /// # Errors
+    /// The files could not be rewritten, or the replica has changed.
+    pub fn replace_damage(&self, damaged: &DamagedLog, copies: &[Download]) -> Result<(), storage::Error> {
+        self.change_closed(damaged, |directory, config| put_copies(directory, config, damaged, copies))?;
+        self.report_repairs(&damaged.name, copies.len());
+        Ok(())
+    }
+
+    /// The same, but gives up the records that the copies lack, and returns their offsets. Blocks on the disk.
+    ///
+    /// # Errors
+    /// The files could not be rewritten, the outcome of a transaction is unknown, the replica has changed, or its log does not open.
+    pub fn skip_damage(
+        &self,
+        damaged: &DamagedLog,
+        copies: &[Download],
+        unknown: UnknownOutcomes,
+    ) -> Result<Vec<Range<Offset>>, storage::Error> {
+        let name = &damaged.name;
+        let known = if damaged.online.is_some() && copies.is_empty() { &damaged.survey.damage[..] } else { &[] };
+        let (skipped, is_online) = self.change_closed(damaged, |directory, config| {
+            put_copies(directory, config, damaged, copies)?;
+            self.report_repairs(name, copies.len());
+            directory.skip_damage((name, damaged.topic_id), config, known, unknown)
+        })?;
+        for offsets in &skipped {
+            warn!(topic = %name.topic, partition = %name.partition, offset = %offsets.start, count = offsets.end.0 - offsets.start.0, "skipped damaged records");
+        }
+        if is_online { Ok(skipped) } else { Err(storage::Error::Offline(name.clone())) }
+    }
+
+    /// Closes a log for a change of its files, and opens it again. Also returns whether it is online then.
+    fn change_closed<T>(
+        &self,
+        damaged: &DamagedLog,
+        change: impl FnOnce(&DataDirectory, &LogConfig) -> Result<T, storage::Error>,
+    ) -> Result<(T, bool), storage::Error> {
         let directory = self.directory.lock();
-        let hosted = self.hosted.load_full();
-        let found = find(&hosted, name).filter(|(topic, _)| topic.id == id);
-        let (Some(directory), Some((topic, HostedPartition::Offline))) = (&*directory, found) else { return Ok(false) };
-        let count = directory.closed_log(name, &self.config_of(&topic.metadata)).repair(copies)?;
+        let before = self.hosted.load_full();
+        let found = find(&before, &damaged.name).filter(|_| self.is_unchanged(damaged));
+        let (Some(directory), Some((topic, _))) = (&*directory, found) else {
+            return Err(storage::Error::ChangedMeanwhile(damaged.name.clone()));
+        };
+        let closed = damaged.online.iter().try_for_each(|partition| {
+            partition.deactivate();
+            directory.close_damaged_log(partition.log(), &before.logs())
+        });
+        let changed = closed.and_then(|()| change(directory, &self.config_of(&topic.metadata)));
+        let is_online = self.reopen(directory, topic, &damaged.name);
+        Ok((changed?, is_online))
+    }
+
+    fn report_repairs(&self, TopicPartition { topic, partition }: &TopicPartition, count: usize) {
         if count > 0 {
-            warn!(topic = %name.topic, partition = %name.partition, count, "repaired damaged records from a good copy; check the disk");
+            warn!(%topic, %partition, count, "repaired damaged records from a good copy; check the disk");
             self.background.damage.repairs.add(count as u64);
         }
-        Ok(count > 0 && self.reopen(directory, topic, name))
     }
 
     /// Returns whether the partition is online.
@@ -230,6 +310,15 @@ impl PartitionManager {
             && partition.directory(self.local) == Some(directory_id::LOST)
             && !partition.isr.iter().chain(&partition.placement.eligible).any(|id| *id == self.local)
     }
+}
+
+fn put_copies(
+    directory: &DataDirectory,
+    config: &LogConfig,
+    damaged: &DamagedLog,
+    copies: &[Download],
+) -> Result<(), storage::Error> {
+    copies.iter().try_for_each(|copy| directory.replace_damage((&damaged.name, damaged.topic_id), config, copy))
 }
 
 fn find<'a>(hosted: &'a HostedTopics, name: &TopicPartition) -> Option<(&'a Arc<HostedTopic>, &'a HostedPartition)> {

@@ -43,7 +43,8 @@ pub struct HostedTopic {
     pub name: TopicName,
     /// Its id.
     pub id: TopicId,
-    pub(super) metadata: Arc<metadata::Topic>,
+    /// Its metadata, as far as it has been applied.
+    pub metadata: Arc<metadata::Topic>,
     pub(super) partitions: Vec<HostedPartition>,
     /// Higher than that of all earlier values, of any topic.
     pub(super) version: u64,

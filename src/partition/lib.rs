@@ -58,7 +58,7 @@ pub use crate::storage::{
     Truncation,
 };
 pub use chores::Chore;
-pub use damage::Repair;
+pub use damage::{DamagedLog, Repair};
 pub use error::{AppendError, Error, LookupError, ReadError};
 pub use hosted::{Acks, EpochEnd, Partition, Read, ReadOutcome, Replica, TimestampOffset, Unacknowledged};
 pub use hosted_topics::{HostedTopic, HostedTopics, LogHealth};

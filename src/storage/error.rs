@@ -196,6 +196,9 @@ pub enum Error {
          guesses, which can hide committed records or show aborted ones"
     )]
     UnknownOutcome(Offset),
+    /// A repair or a skip was planned for an earlier state of the log.
+    #[error("the log of {0} has changed meanwhile. Run `klamm cluster health` again")]
+    ChangedMeanwhile(TopicPartition),
     /// A newer release wrote the file.
     #[error("{} has format version {found}, but this release supports versions up to {known}", path.display())]
     NewerFormat {

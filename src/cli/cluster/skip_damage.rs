@@ -1,4 +1,4 @@
-//! `klamm cluster skip-damage`: gives up damaged records of which no running replica has a good copy.
+//! `klamm cluster skip-damage`: gives up damaged records of which neither a running replica nor the bucket has a good copy.
 //!
 //! Invariant: it changes one replica of a partition. The others are repaired from that one.
 
@@ -22,6 +22,7 @@ pub struct Arguments {
     /// Skip damage only in this topic.
     topic: Option<String>,
     /// Guess how transactions ended if the damage leaves that unknown. This can hide committed records, or show aborted ones.
+    /// Also go on if the bucket is unreachable.
     #[arg(long)]
     force: bool,
     #[command(flatten)]
@@ -40,7 +41,7 @@ pub async fn run(cluster: &Cluster, arguments: &Arguments) -> Result<ExitCode, F
         return Ok(ExitCode::SUCCESS);
     }
     let preview: String = damaged.iter().map(describe).collect();
-    if !arguments.confirmation.confirm(&preview, "Give these records up?")? {
+    if !arguments.confirmation.confirm(&preview, "Give up those of these records that have no copy?")? {
         return Ok(ExitCode::SUCCESS);
     }
     let mut settings = cluster.settings().clone();
@@ -67,10 +68,5 @@ pub async fn run(cluster: &Cluster, arguments: &Arguments) -> Result<ExitCode, F
 
 fn describe(damaged: &DamagedPartition) -> String {
     let absent = damaged.absent.iter().map(|id| format!(" Broker {id} may have a good copy: start it first."));
-    let bucket = if damaged.has_bucket {
-        " The bucket may have a good copy: first get it with `klamm restore --topic NAME --as NEW`."
-    } else {
-        ""
-    };
-    format!("{damaged}.{}{bucket}\n", String::from_iter(absent))
+    format!("{damaged}.{}\n", String::from_iter(absent))
 }

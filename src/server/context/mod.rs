@@ -40,6 +40,7 @@ pub use faults::Faults;
 use fetch_sessions::FetchSessions;
 use futures_util::future::BoxFuture;
 use klamm_protocol::peers::LinkFaults;
+use klamm_services::recovery::repair::{Repairs, Schedule};
 use observers::Observers;
 use producer_ids::ProducerIds;
 pub use schema_registry::SchemaRegistry;
@@ -154,6 +155,7 @@ pub struct Services {
     pub registry: OnceLock<Weak<dyn SchemaRegistry>>,
     pub(super) sessions: FetchSessions,
     pub(super) producer_ids: ProducerIds,
+    repair_schedule: Arc<tokio::sync::Mutex<Schedule>>,
 }
 
 impl Services {
@@ -191,6 +193,7 @@ impl Services {
         Services {
             mirrors: Mirrors::new(&config.mirrors, local),
             tier: OnceLock::new(),
+            repair_schedule: Arc::default(),
             groups,
             transactions: Arc::new(transactions),
             shares,
@@ -211,7 +214,7 @@ impl Services {
         Handlers { context: self.context.clone(), broker: Some(self) }
     }
 
-    /// The background work of the coordinators, share partitions, mirrors and the bucket.
+    /// The background work of the coordinators, share partitions, mirrors, the bucket and repairs.
     pub fn tasks(&self) -> Vec<Task> {
         let images = || self.membership.published().subscribe();
         [
@@ -219,11 +222,21 @@ impl Services {
             self.transactions.tasks(images()),
             self.shares.tasks(images()),
             self.mirrors.tasks(),
-            self.tier.get().map(|tier| tier.tasks(self.after_repair())).unwrap_or_default(),
+            self.tier.get().map(Tier::tasks).unwrap_or_default(),
+            vec![Box::pin(self.repairs().run(self.after_repair()))],
         ]
         .into_iter()
         .flatten()
         .collect()
+    }
+
+    pub(crate) fn repairs(&self) -> Repairs {
+        Repairs {
+            partitions: self.partitions.clone(),
+            router: self.router.clone(),
+            tier: self.tier.get().cloned(),
+            schedule: self.repair_schedule.clone(),
+        }
     }
 
     /// The work after a damaged log has become readable: coordinators load it if it is theirs.

@@ -1,14 +1,16 @@
 //! Answers the [queries](query) of `klamm cluster health`, `set-aside` and `skip-damage`. The server has authorized them.
+//! [`repair`] works without a command.
 
 mod findings;
 pub mod query;
+pub mod repair;
 
 use crate::client::admin::partition_key;
 use crate::metadata::{Broker, ClusterImage, PartitionRegistration};
 use crate::partition::{Acks, AppendError, Partition, PartitionManager, PutBack};
 use crate::record::BatchView;
 use crate::runtime::logging::info;
-use crate::runtime::{Clock, on_blocking_pool};
+use crate::runtime::{Clock, on_blocking_pool, spawn};
 use crate::storage::{self, SetAside};
 use crate::types::{BrokerId, LeaderEpoch, Offset, PartitionIndex, TopicId, TopicName, TopicPartition};
 use crate::wire::ErrorCode;
@@ -27,6 +29,7 @@ pub struct LocalData {
     pub partitions: Arc<PartitionManager>,
     pub image: Arc<ClusterImage>,
     pub clock: Clock,
+    pub repairs: repair::Repairs,
 }
 
 impl LocalData {
@@ -45,10 +48,19 @@ impl LocalData {
                 self.find(&name)?.suspect(offset..Offset(offset.0.saturating_add(1)));
                 json::encode(&Ok::<(), ()>(()))
             }
-            Query::SkipDamage((topic, index), unknown) => {
-                let topic = TopicName::new(&topic).map_err(|_| ErrorCode::InvalidTopicException)?;
-                let name = TopicPartition { topic, partition: PartitionIndex(index) };
-                reply_from_disk(move || self.partitions.skip_damage(&name, unknown)).await
+            Query::Copy { partition, topic_id, from, last } => {
+                let name = parse_name(&partition)?;
+                reply_from_disk(move || {
+                    let Some(files) = self.partitions.log_files(&name, topic_id) else { return Ok(None) };
+                    Ok(files.read_intact(from, last)?.map(|(batches, next)| (Batches(batches), next)))
+                })
+                .await
+            }
+            Query::SkipDamage(partition, unknown) => {
+                let name = parse_name(&partition)?;
+                // The schedule must stay locked until the files are written, even if the client disconnects.
+                let skipped = spawn(async move { self.repairs.skip(&name, unknown).await }).await;
+                json::encode(&skipped.map_err(|_| ErrorCode::BrokerNotAvailable)?.map_err(|error| error.to_string()))
             }
             Query::Read { name, from, selection } => {
                 let aside = self.set_aside(&name)?;
@@ -159,6 +171,11 @@ impl LocalData {
     fn registration(&self, partition: &Partition) -> Option<&PartitionRegistration> {
         self.image.topic_by_id(partition.topic_id())?.partition(partition.topic_partition().partition)
     }
+}
+
+fn parse_name((topic, index): &PartitionName) -> Result<TopicPartition, ErrorCode> {
+    let topic = TopicName::new(topic).map_err(|_| ErrorCode::InvalidTopicException)?;
+    Ok(TopicPartition { topic, partition: PartitionIndex(*index) })
 }
 
 async fn reply_from_disk<T: Serialize>(work: impl FnOnce() -> Result<T, storage::Error> + Send + 'static) -> Bytes {

@@ -2,7 +2,7 @@
 
 use crate::client::{Connection, Error, Router, check};
 use crate::runtime::WrongClock;
-use crate::storage::{SetAsideKind, UnknownOutcomes};
+use crate::storage::{ReadCursor, SetAsideKind, UnknownOutcomes};
 use crate::types::{Offset, TopicId};
 use crate::wire::extensions::{RECOVERY_TAG, json};
 use base64::prelude::{BASE64_STANDARD, Engine};
@@ -21,6 +21,8 @@ pub enum Query {
     Findings,
     /// Another replica, or a command, has got a damaged batch at this offset. `()`.
     Check(PartitionName, Offset),
+    /// For the repair of another replica: the [intact](crate::storage::LogFiles::read_intact) [`Batches`] from an offset on, and a cursor.
+    Copy { partition: PartitionName, topic_id: TopicId, from: Offset, last: Option<ReadCursor> },
     /// The ranges of offsets that were given up.
     SkipDamage(PartitionName, UnknownOutcomes),
     /// A list of [`Listed`].

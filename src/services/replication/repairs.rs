@@ -2,7 +2,7 @@
 //!
 //! Invariants:
 //! * a leader gives way only to an ISR with a good copy, so that two damaged replicas do not take turns;
-//! * a whole log is given up only if a replica in the ISR has good copies of all its damage.
+//! * a whole log is given up only if a replica in the ISR has good copies of all its damage, and no damage itself.
 
 use super::{Replication, key};
 use crate::client::admin::partition_key;
@@ -10,7 +10,7 @@ use crate::client::{Connection, Error, check, topic_name};
 use crate::kraft::membership::{IsrExit, RepeatedErrors};
 use crate::partition::{Partition, Repair};
 use crate::record::BatchView;
-use crate::recovery::query::Query;
+use crate::recovery::query::{Findings, Query};
 use crate::runtime::logging::warn;
 use crate::runtime::on_blocking_pool;
 use crate::storage::Damage;
@@ -31,11 +31,12 @@ impl Replication {
     /// Never returns.
     pub(super) async fn repair_damage(self: Arc<Self>) {
         let mut repeated_errors = RepeatedErrors::default();
+        let mut found = self.partitions.subscribe_damage();
         loop {
             let damaged: Vec<_> = self.partitions.damaged().into_iter().filter_map(|(_, online)| online).collect();
             if damaged.is_empty() {
                 repeated_errors.end();
-                self.partitions.damage_found().await;
+                let _ = found.changed().await;
                 continue;
             }
             for partition in damaged {
@@ -94,6 +95,12 @@ impl Replication {
                 Err(error @ Error::Refused(_)) => is_good = Err(error),
                 Err(error) => return Err(error),
             }
+        }
+        if matches!(is_good, Ok(true)) && !partition.damage().is_empty() {
+            // That replica may need this one's batches. `recovery` repairs each from the other.
+            let name = partition_key(partition.topic_partition());
+            let found = Query::Findings.ask_on::<Findings>(&mut connection).await.ok().flatten().unwrap_or_default();
+            return Ok(found.damaged.iter().all(|(damaged, _)| *damaged != name));
         }
         is_good
     }

@@ -28,6 +28,7 @@
 //! at each download. After its first download, a restore retries each failed HTTP request for up to two minutes.
 
 mod context;
+pub(crate) mod copies;
 mod custodian;
 mod cut;
 mod deletions;
@@ -66,6 +67,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 /// The bucket of a broker.
+#[derive(Clone)]
 pub struct Tier {
     cx: Arc<Context>,
     ownership: Arc<Ownership>,
@@ -103,11 +105,10 @@ impl Tier {
         Ok(Some(Tier { ownership: Arc::new(Ownership::new(cx.clone(), lease)), cx }))
     }
 
-    pub fn tasks(&self, after_repair: impl Fn() -> Task + Send + 'static) -> Vec<Task> {
+    pub fn tasks(&self) -> Vec<Task> {
         vec![
             Box::pin(self.ownership.clone().run()),
             Box::pin(scheduler::run(self.cx.clone())),
-            Box::pin(replica::repair_closed_logs(self.cx.clone(), after_repair)),
             Box::pin(cut::rounds::run(self.cx.clone())),
         ]
     }

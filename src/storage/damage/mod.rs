@@ -4,13 +4,20 @@
 //! * a read ends before known damage, and one that begins in it fails;
 //! * `klamm.damaged` lists the damaged segments, which are checked again before the log opens.
 //!
-//! `partition` schedules the checks. [`repair`] overwrites damaged records, and [`skip`] gives them up.
+//! `partition` schedules the checks. A [`survey`] plans the repair, and a [`selection`] takes a good copy from a source. [`repair`]
+//! overwrites the damage if the copy fits in its place, [`replace`] writes new segments otherwise, and [`skip`] gives up the rest.
 
+pub(crate) mod download;
+pub(crate) mod exchange;
+pub(crate) mod files;
 pub(crate) mod gaps;
 mod remains;
 mod repair;
+mod replace;
 pub(crate) mod scanner;
+pub(crate) mod selection;
 pub(crate) mod skip;
+pub(crate) mod survey;
 #[cfg(test)]
 pub(crate) mod tests;
 mod transactions;
@@ -151,10 +158,12 @@ impl Log {
         Err(Error::Corrupt { path: segment::file_path(&self.directory(), lost.segment, segment::LOG), what })
     }
 
-    /// The known damage above the log start, in the order of the offsets.
+    /// The known damage, in the order of the offsets. Deleted records count while their segment has others, because the cleaner and the
+    /// index must read past them.
     pub fn damage(&self) -> Vec<Damage> {
-        let start = self.local_start();
-        self.damage.all.lock().iter().filter(|damage| damage.span.offsets.end > start).cloned().collect()
+        let segments = self.segments.load();
+        let first = segments[index_of(&segments, self.local_start())].base_offset;
+        self.damage.all.lock().iter().filter(|damage| damage.segment >= first).cloned().collect()
     }
 
     /// Takes the log offline, so that another replica's replaces it.

@@ -1,6 +1,8 @@
 //! What the bytes of a damaged span still prove about it.
 
-use super::scanner::{CHECKSUMMED_FROM, LAST_OFFSET_DELTA_AT, LENGTH_AT, MAGIC_AT, RECORD_COUNT_AT, Scanner, Span};
+use super::scanner::{
+    CHECKSUMMED_FROM, CRC_AT, LAST_OFFSET_DELTA_AT, LENGTH_AT, MAGIC_AT, RECORD_COUNT_AT, Scanner, Span,
+};
 use crate::Error;
 use crate::record::{BatchView, EndMarker, HEADER_BYTES};
 use crate::types::ProducerId;
@@ -11,7 +13,6 @@ use std::ops::RangeInclusive;
 const MARKER_BYTES: RangeInclusive<u64> = 78..=87;
 /// The length of a batch counts from here.
 const LENGTH_END: u64 = LENGTH_AT as u64 + 4;
-const CRC_AT: usize = MAGIC_AT + 1;
 
 pub(super) enum Remains {
     /// It was only this marker.

@@ -23,6 +23,7 @@ const PAGE_BYTES: usize = 4096;
 const BLOCK_BYTES: usize = 1 << 20;
 pub(super) const LENGTH_AT: usize = 8;
 pub(super) const MAGIC_AT: usize = 16;
+pub(super) const CRC_AT: usize = 17;
 pub(super) const LAST_OFFSET_DELTA_AT: usize = 23;
 pub(super) const RECORD_COUNT_AT: usize = 57;
 pub(super) const CHECKSUMMED_FROM: u64 = 21;
@@ -70,6 +71,10 @@ impl Scanner {
             Err(error) if error.kind() == io::ErrorKind::NotFound => None,
             opened => Some(opened.map_err(Error::io("open", path))?),
         };
+        Scanner::for_file(file, path, base_offset)
+    }
+
+    pub(super) fn for_file(file: Option<File>, path: &Path, base_offset: Offset) -> Result<Scanner, Error> {
         let status = file.as_ref().map(File::metadata).transpose().map_err(Error::io("inspect", path))?;
         let length = status.map_or(0, |status| status.len());
         let block_bytes = (length.min(BLOCK_BYTES as u64) as usize).next_multiple_of(PAGE_BYTES).max(2 * PAGE_BYTES);
@@ -172,8 +177,8 @@ impl Scanner {
             return Ok(true);
         }
         let next = self.header_at(position + u64::from(batch.size_bytes))?;
-        let mut neighbours = self.last.iter().chain(&next).map(|one| self.has_listed_epoch(one)).peekable();
-        if is_unlisted && neighbours.peek().is_some() && neighbours.all(|is_listed| is_listed == Some(true)) {
+        let mut neighbours = self.last.iter().chain(&next).map(|one| self.has_listed_epoch(one));
+        if is_unlisted && neighbours.all(|is_listed| is_listed == Some(true)) {
             return Ok(false);
         }
         let Some(next) = next else { return Ok(true) };
@@ -219,8 +224,22 @@ impl Scanner {
 
     /// Whether these bytes are more than preallocated space.
     pub(crate) fn has_contents(&mut self, bytes: Range<u64>) -> Result<bool, Error> {
-        let mut found = false;
-        self.read(bytes, |piece| found |= piece.iter().any(|byte| *byte != 0)).map(|()| found)
+        Ok(self.contents_end(bytes.clone())? > bytes.start)
+    }
+
+    /// Where the zeros at the end of these bytes begin.
+    pub(super) fn contents_end(&mut self, bytes: Range<u64>) -> Result<u64, Error> {
+        let (mut position, mut end) = (bytes.start, bytes.start);
+        self.read(bytes, |piece| {
+            end = piece.iter().rposition(|byte| *byte != 0).map_or(end, |at| position + at as u64 + 1);
+            position += piece.len() as u64;
+        })?;
+        Ok(end)
+    }
+
+    /// Whether nothing follows a span in its log.
+    pub(super) fn is_at_log_end(&self, span: &Span) -> bool {
+        self.end_offset.is_none() && span.bytes.end == self.bytes.end
     }
 
     /// At least [`HEADER_BYTES`], with zeros after the end of the file.

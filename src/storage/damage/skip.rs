@@ -7,23 +7,21 @@
 //! * a rename replaces each segment, so an interrupted run can be repeated.
 
 use super::Damage;
+use super::files::{Layout, LogFiles};
 use super::remains::Remains;
 use super::scanner::{Scanned, Scanner, Span};
 use super::transactions::Transactions;
 use crate::checksums::Checksums;
 use crate::cleaner::swap::CLEANED;
-use crate::directory::partition_directory;
-use crate::log::epochs::{self, EpochStart};
-use crate::log::tiered;
+use crate::log::{epochs, tiered};
 use crate::producer::snapshot;
 use crate::record::{BatchInfo, HEADER_BYTES, fillers};
 use crate::recovery::set_aside::free_name;
-use crate::runtime::Disk;
 use crate::types::{LeaderEpoch, Offset, TimestampMs};
 use crate::{Error, checkpoint, epochs_mark, segment};
 use std::fs::File;
 use std::ops::Range;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 const COPY_BYTES: u64 = 1 << 20;
 
@@ -39,45 +37,30 @@ pub enum UnknownOutcomes {
 /// The damaged spans of a segment, each with the batches that take its place.
 type Replacements = Vec<(Span, Vec<u8>)>;
 
-/// The files of a log that is not open.
-#[derive(Debug)]
-pub struct ClosedLog {
-    pub(crate) disk: Disk,
-    pub(crate) directory: PathBuf,
-    /// The log has reached at least this offset.
-    pub(crate) known_end: Offset,
-    pub(crate) recovery_point: Offset,
-    /// The segments below this offset have had checksums.
-    pub(crate) checksummed_end: Offset,
-    pub(crate) is_compacted: bool,
-    pub(crate) cleaned: Option<Offset>,
-}
-
 /// What the batches before a damaged span show about it.
 #[derive(Default)]
 struct Context {
-    bases: Vec<Offset>,
-    leader_epochs: Vec<EpochStart>,
     snapshots: Vec<Offset>,
     checksums: Checksums,
     transactions: Transactions,
     previous: Option<BatchInfo>,
 }
 
-impl ClosedLog {
+impl LogFiles {
     /// Returns the offsets that it has given up. Checks only the segments of `known` damage, unless there is none.
     pub(crate) fn skip_damage(&self, known: &[Damage], unknown: UnknownOutcomes) -> Result<Vec<Range<Offset>>, Error> {
-        let mut context = self.read_context()?;
-        let plan = self.plan(known, &mut context)?;
+        let layout = self.layout()?;
+        let (snapshots, checksums) = (self.list(segment::SNAPSHOT)?, self.checksums(&layout)?);
+        let mut context = Context { snapshots, checksums, ..Context::default() };
+        let plan = self.plan(&layout, known, &mut context)?;
         if let Some(offset) = context.transactions.first_guess.filter(|_| unknown == UnknownOutcomes::Refuse) {
             return Err(Error::UnknownOutcome(offset));
         }
         let mut skipped = Vec::new();
         if epochs_mark::exists(&self.directory) {
             // The first segments are missing. Recovery builds both files again, from the remaining ones.
-            skipped.extend(
-                context.leader_epochs.first().zip(context.bases.first()).map(|(first, base)| first.start..*base),
-            );
+            skipped
+                .extend(layout.leader_epochs.first().zip(layout.bases.first()).map(|(first, base)| first.start..*base));
             checkpoint::remove(&self.disk, &self.directory.join(crate::checksums::FILE_NAME))?;
             checkpoint::remove(&self.disk, &self.directory.join(epochs::FILE_NAME))?;
         }
@@ -88,33 +71,15 @@ impl ClosedLog {
         Ok(skipped)
     }
 
-    /// Checks the segments of `known` damage, or else all. Changes nothing. Blocks on the disk.
-    ///
-    /// # Errors
-    /// A file cannot be read.
-    pub fn find_damage(&self, known: &[Damage]) -> Result<Vec<Damage>, Error> {
-        let plan = self.plan(known, &mut self.read_context()?)?.into_iter();
-        Ok(plan.flat_map(|(segment, spans)| spans.into_iter().map(move |(span, _)| Damage { segment, span })).collect())
-    }
-
-    fn read_context(&self) -> Result<Context, Error> {
-        let names = partition_directory::sorted_names(&self.directory)?;
-        let [bases, snapshots] = [segment::LOG, segment::SNAPSHOT]
-            .map(|ending| Vec::from_iter(names.iter().filter_map(|name| segment::parse_file_name(name, ending))));
-        let checksums =
-            Checksums::read(&self.directory)?.unwrap_or_else(|| Checksums::lost(&bases, self.checksummed_end));
-        Ok(Context { bases, leader_epochs: self.leader_epochs(), snapshots, checksums, ..Context::default() })
-    }
-
-    pub(super) fn leader_epochs(&self) -> Vec<EpochStart> {
-        epochs::read_entries(&self.directory.join(epochs::FILE_NAME)).unwrap_or_default()
-    }
-
     /// The damaged segments by base offset.
-    fn plan(&self, known: &[Damage], context: &mut Context) -> Result<Vec<(Offset, Replacements)>, Error> {
-        let bases = context.bases.clone();
-        let has_snapshot =
-            |at: &usize| snapshot::read(&segment::file_path(&self.directory, bases[*at], segment::SNAPSHOT)).is_ok();
+    fn plan(
+        &self,
+        layout: &Layout,
+        known: &[Damage],
+        context: &mut Context,
+    ) -> Result<Vec<(Offset, Replacements)>, Error> {
+        let bases = &layout.bases;
+        let has_snapshot = |at: &usize| snapshot::read(&self.path(bases[*at], segment::SNAPSHOT)).is_ok();
         context.transactions.lacks_first_snapshot =
             self.directory.join(tiered::FILE_NAME).exists() && bases.first() > Some(&Offset::ZERO) && !has_snapshot(&0);
         let (mut plan, mut unread) = (Vec::new(), 0);
@@ -123,8 +88,8 @@ impl ClosedLog {
             if known.is_empty() || known.iter().any(|damage| offsets.contains(&damage.segment)) {
                 // Without a snapshot, only the earlier segments show which transactions are open.
                 let from = (unread + 1..=at).rfind(has_snapshot).unwrap_or(unread);
-                (from..at).try_for_each(|earlier| self.scan(earlier, context).map(drop))?;
-                plan.push((*base, self.scan(at, context)?));
+                (from..at).try_for_each(|earlier| self.scan(layout, earlier, context).map(drop))?;
+                plan.push((*base, self.scan(layout, at, context)?));
                 unread = at + 1;
             }
         }
@@ -132,23 +97,26 @@ impl ClosedLog {
         Ok(plan)
     }
 
-    fn scan(&self, place: usize, context: &mut Context) -> Result<Replacements, Error> {
-        let (base, end) = (context.bases[place], context.bases.get(place + 1).copied());
-        let open = || {
-            let mut scanner = Scanner::open(&segment::file_path(&self.directory, base, segment::LOG), base)?;
-            (scanner.end_offset, scanner.likely_end) = (end, Some(self.known_end));
-            scanner.allow_gap_at_end(&self.directory, self.cleaned)?;
-            scanner.leader_epochs.clone_from(&context.leader_epochs);
-            Ok::<_, Error>(scanner)
-        };
-        let earlier = std::mem::take(&mut context.transactions);
+    fn scan(&self, layout: &Layout, place: usize, context: &mut Context) -> Result<Replacements, Error> {
+        let (earlier, scanner) = (std::mem::take(&mut context.transactions), self.scanner(layout, place)?);
         context.transactions =
-            earlier.continue_with(&self.directory, open()?, &context.snapshots, &context.checksums)?;
-        self.find_replacements(&mut open()?, context)
+            earlier.continue_with(&self.directory, scanner, &context.snapshots, &context.checksums)?;
+        let mut replacements = Vec::new();
+        self.walk(layout, place, |scanned, scanner| {
+            match scanned {
+                Scanned::Batch(_, batch) => {
+                    context.transactions.add(&batch);
+                    context.previous = Some(batch);
+                }
+                Scanned::Damage(span) => replacements.push(context.replace(span, scanner)?),
+            }
+            Ok(())
+        })?;
+        Ok(replacements)
     }
 
     fn rewrite(&self, base: Offset, replacements: Replacements) -> Result<Vec<Range<Offset>>, Error> {
-        let path = |ending: &str| segment::file_path(&self.directory, base, ending);
+        let path = |ending: &str| self.path(base, ending);
         let mut scanner = Scanner::open(&path(segment::LOG), base)?;
         let damaged = replacements.iter().map(|(span, _)| (span.bytes.clone(), &[][..]));
         if damaged.clone().any(|(bytes, _)| !bytes.is_empty()) {
@@ -169,43 +137,6 @@ impl ClosedLog {
         checkpoint::sync_directory(&self.disk, &self.directory)?;
         self.disk.rename(&new, &path(segment::LOG)).map_err(Error::io("rename", &new))?;
         Ok(replacements.into_iter().map(|(span, _)| span.offsets).filter(|offsets| !offsets.is_empty()).collect())
-    }
-
-    fn find_replacements(&self, scanner: &mut Scanner, context: &mut Context) -> Result<Replacements, Error> {
-        let mut replacements = Vec::new();
-        let mut tail = scanner.bytes.end..scanner.bytes.end;
-        loop {
-            let expected = scanner.next_offset;
-            match scanner.next()? {
-                // No neighbour contradicts the offset of the last batch.
-                Some(Scanned::Batch(bytes, batch))
-                    if scanner.end_offset.is_none() && self.has_wrong_offset(&batch, expected) =>
-                {
-                    (tail.start, scanner.next_offset) = (bytes.start, expected);
-                    break;
-                }
-                Some(Scanned::Batch(_, batch)) => {
-                    context.transactions.add(&batch);
-                    context.previous = Some(batch);
-                }
-                Some(Scanned::Damage(span)) if span.offsets.is_empty() => tail = span.bytes,
-                Some(Scanned::Damage(span)) => replacements.push(context.replace(span, scanner)?),
-                None => break,
-            }
-        }
-        let end =
-            if scanner.end_offset.is_none() { self.known_end.max(scanner.next_offset) } else { scanner.next_offset };
-        if !tail.is_empty() || end > scanner.next_offset {
-            replacements.push(context.replace(Span { bytes: tail, offsets: scanner.next_offset..end }, scanner)?);
-        }
-        Ok(replacements)
-    }
-
-    /// Applies recovery's rule for the last segment: no gap may cross the recovery point, even in a compacted log.
-    fn has_wrong_offset(&self, batch: &BatchInfo, expected: Offset) -> bool {
-        let passes_recovery_point = (expected.plus(1)..batch.next_offset()).contains(&self.recovery_point);
-        batch.base_offset > expected
-            && if self.is_compacted { passes_recovery_point } else { batch.next_offset() > self.known_end }
     }
 
     /// Writes a file durably: each range of the old one, followed by its new bytes.
@@ -239,7 +170,7 @@ impl Context {
         let (mut next, mut batches) = (span.offsets.start, Vec::new());
         while next < span.offsets.end {
             let (earlier, later) =
-                self.leader_epochs.split_at(self.leader_epochs.partition_point(|one| one.start <= next));
+                scanner.leader_epochs.split_at(scanner.leader_epochs.partition_point(|one| one.start <= next));
             let known = earlier.last().map(|one| one.epoch).or(self.previous.map(|previous| previous.leader_epoch));
             let leader_epoch = known.unwrap_or(LeaderEpoch(0));
             if let Some(marker) = markers.get(&next) {

@@ -1,3 +1,5 @@
+mod copies;
+
 use super::*;
 use crate::record::{BatchBuilder, BatchView, EndMarker, TransactionEnd};
 use crate::tests::compaction::{LIMITS, clean};
@@ -199,9 +201,12 @@ proptest! {
             Err(error) => {
                 prop_assert!(matches!(error, Error::UnknownOutcome(_)) && !lost.is_empty() && (mask.len() > 1 || is_compacted), "{}", error);
                 prop_assert_eq!(fs::read(&path).unwrap(), bytes);
-                let closed = directory.closed_log(&partition(), &disk.config);
-                let copy_of = |one: Damage| (one.clone(), good[one.span.bytes.start as usize..one.span.bytes.end as usize].to_vec());
-                closed.repair(&Vec::from_iter(closed.find_damage(&[]).unwrap().into_iter().map(copy_of))).unwrap();
+                let closed = directory.log_files(&partition(), &disk.config);
+                let copy_of = |one: Damage| {
+                    let inside = BatchView::parse_all(&good).filter(|batch| one.offsets().contains(&batch.info().base_offset));
+                    (one.clone(), inside.flat_map(|batch| batch.bytes()).copied().collect())
+                };
+                closed.overwrite(Vec::from_iter(closed.survey(None).unwrap().damage.into_iter().map(copy_of))).unwrap();
                 prop_assert_eq!(outcomes(&disk.open_log(&directory).unwrap()), expected);
             }
         }
@@ -310,6 +315,33 @@ proptest! {
         let log = skip(&disk, &directory, Some(log)).0;
         check_all(&log);
         prop_assert_eq!(log.damage(), []);
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(64))]
+
+    #[test]
+    fn one_list_of_leader_epochs_outvotes_a_batch(
+        (count, bit, is_last) in (2..12_i64, 3..32_usize, any::<bool>()),
+        lost in prop::option::of(prop::sample::select(vec![".checksums", "leader-epoch-checkpoint"])),
+    ) {
+        let disk = Disk::unmapped(400);
+        let (directory, log) = open_and_lead(&disk);
+        log.lock().assign_epoch(LeaderEpoch(11)).unwrap();
+        (0..count).for_each(|_| drop(append(&log, &[batch(1, 20)])));
+        directory.close(&[log]).unwrap();
+        lost.iter().flat_map(|ending| disk.files(ending)).for_each(|path| fs::remove_file(path).unwrap());
+        let files = disk.files(".log");
+        let path = &files[if is_last { files.len() - 1 } else { 0 }];
+        let mut bytes = fs::read(path).unwrap();
+        let (at, offset) = if is_last { (bytes.len() - batch(1, 20).len(), count - 1) } else { (0, 0) };
+        bytes[at + 15 - bit / 8] ^= 1 << (bit % 8);
+        fs::write(path, bytes).unwrap();
+        let (_directory, log) = disk.open();
+        check_all(&log);
+        prop_assert_eq!(log.epoch_starts(), [(LeaderEpoch(11), Offset::ZERO)]);
+        prop_assert_eq!(Vec::from_iter(log.damage().iter().map(|damage| damage.offsets().start.0)), [offset]);
     }
 }
 

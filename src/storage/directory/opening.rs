@@ -2,7 +2,7 @@
 
 use super::DataDirectory;
 use crate::config::LogConfig;
-use crate::damage::gaps;
+use crate::damage::{exchange, gaps};
 use crate::directory::partition_directory;
 use crate::directory::provenance::LastStop;
 use crate::log::{Log, LogIdentity};
@@ -89,7 +89,7 @@ impl DataDirectory {
         self.failed.lock().mark_failed(topic_partition, last_stop);
     }
 
-    fn last_stop_of(&self, topic_partition: &TopicPartition) -> LastStop {
+    pub(super) fn last_stop_of(&self, topic_partition: &TopicPartition) -> LastStop {
         self.failed.lock().last_stop_of(topic_partition).unwrap_or(self.provenance.last_stop())
     }
 
@@ -155,7 +155,7 @@ impl DataDirectory {
         if start.is_some() {
             (checkpoints.log_start, checkpoints.recovery_point) = (start, start);
         }
-        let names = listed.unwrap_or_default();
+        let names = exchange::resume(disk, &directory, listed.unwrap_or_default())?;
         if names.iter().any(|name| name == gaps::FILE_NAME) {
             checkpoints.mark_compacted();
             if self.provenance == Provenance::Copy && last_stop == LastStop::Lost {

@@ -1,13 +1,14 @@
-//! Gives up the damaged records of a partition, so that its log opens and reads again.
+//! Replaces or gives up the damaged records of a partition, so that its log opens and reads again.
 
 use super::DataDirectory;
+use super::checkpoint_files::Lines;
 use super::provenance::LastStop;
 use super::removals::complete_files;
 use crate::config::LogConfig;
 use crate::damage::gaps;
-use crate::damage::skip::{ClosedLog, UnknownOutcomes};
+use crate::log::segment_limits::segment_bytes;
 use crate::types::{Offset, TopicId, TopicPartition};
-use crate::{Damage, Error, Journal, Log};
+use crate::{Damage, Download, Error, Journal, Log, LogFiles, UnknownOutcomes};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -37,22 +38,50 @@ impl DataDirectory {
         known: &[Damage],
         unknown: UnknownOutcomes,
     ) -> Result<Vec<Range<Offset>>, Error> {
-        // Entries name positions in the old files.
-        Journal::new(&self.shared).save_failed_log(name, topic_id)?;
-        self.release_from_journal(name, topic_id)?;
-        self.closed_log(name, config).skip_damage(known, unknown)
+        self.empty_journal(name, topic_id)?;
+        self.log_files(name, config).skip_damage(known, unknown)
     }
 
-    /// The files of a log that is not open.
-    pub fn closed_log(&self, name: &TopicPartition, config: &LogConfig) -> ClosedLog {
+    /// Puts a copy in the place of its offsets in a log that is not open. After a failure, the log must be opened before the next change.
+    ///
+    /// # Errors
+    /// A file cannot be read or written, or the log has changed since the copy was selected.
+    pub fn replace_damage(
+        &self,
+        (name, topic_id): (&TopicPartition, TopicId),
+        config: &LogConfig,
+        copy: &Download,
+    ) -> Result<(), Error> {
+        self.empty_journal(name, topic_id)?;
+        let files = self.log_files(name, config);
+        if files.is_compacted {
+            // The copy can have obsolete records. The cleaner must remove them before their tombstones and markers.
+            files.prepare_compacted(copy)?;
+            let mut checkpoints = self.checkpoints.lock();
+            let lines = Lines { cleaned: Some(Offset::ZERO), ..checkpoints.lines(name) };
+            checkpoints.change(self.disk(), &self.path, &[(name, lines)])?;
+        }
+        files.replace(copy)
+    }
+
+    /// Its entries name positions in the old files.
+    fn empty_journal(&self, name: &TopicPartition, topic_id: TopicId) -> Result<(), Error> {
+        Journal::new(&self.shared).save_failed_log(name, topic_id)?;
+        self.release_from_journal(name, topic_id)
+    }
+
+    /// The files of a log.
+    pub fn log_files(&self, name: &TopicPartition, config: &LogConfig) -> LogFiles {
         let directory = self.path.join(name.to_string());
         let mut checkpoints = self.checkpoints.lock().for_partition(name);
         if directory.join(gaps::FILE_NAME).exists() {
             checkpoints.mark_compacted();
         }
-        ClosedLog {
+        LogFiles {
             disk: self.disk().clone(),
             directory,
+            requested_start: checkpoints.log_start,
+            is_end_exact: self.last_stop_of(name) == LastStop::Clean && checkpoints.recovery_point.is_some(),
             checksummed_end: checkpoints
                 .recovery_point
                 .filter(|_| !checkpoints.predates_checksums)
@@ -61,6 +90,9 @@ impl DataDirectory {
             known_end: checkpoints.recovery_point.max(checkpoints.high_watermark).unwrap_or(Offset::ZERO),
             is_compacted: config.compaction.is_some() || checkpoints.cleaned.is_some(),
             cleaned: checkpoints.cleaned,
+            segment_bytes: segment_bytes(config),
+            // Coordinators must work on a full disk.
+            free_bytes: if name.topic.is_internal() { u64::MAX } else { self.shared.disk_reserve.free_bytes() },
         }
     }
 }

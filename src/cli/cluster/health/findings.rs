@@ -6,7 +6,7 @@ use crate::client::{Cluster, Error, Settings};
 use crate::runtime::WrongClock;
 use crate::storage::SetAsideKind;
 use crate::tools::balance::{BrokerFault, QuorumResponse, Survey};
-use crate::types::{Offset, is_internal};
+use crate::types::Offset;
 use crate::units::{plural, time};
 use klamm_services::recovery::query::{Findings, Obstacle, PartitionName};
 use std::collections::{BTreeMap, BTreeSet};
@@ -39,7 +39,7 @@ pub(in crate::cluster) struct DamagedPartition {
     pub(in crate::cluster) absent: Vec<i32>,
     /// The log is offline, and this running broker has an intact one, which may be behind.
     pub(in crate::cluster) successor: Option<i32>,
-    pub(in crate::cluster) has_bucket: bool,
+    has_bucket: bool,
 }
 
 impl fmt::Display for DamagedPartition {
@@ -250,11 +250,11 @@ fn damage(damaged: DamagedPartition) -> Finding {
         Some(id) => {
             format!("Broker {id} may have a good copy. If it does not return, run `klamm cluster skip-damage`.")
         }
-        None if damaged.has_bucket && !is_internal(&damaged.partition.0) => format!(
-            "If the next backup does not repair them, get the bucket's copy with `klamm restore --topic {0} --as {0}-restored`. Then run \
-             `klamm cluster skip-damage`.",
-            damaged.partition.0
-        ),
+        None if damaged.has_bucket => {
+            "If the bucket does not repair them within minutes, run `klamm cluster skip-damage`. It takes what \
+                                       the bucket has, and gives up the rest."
+                .into()
+        }
         None => "Run `klamm cluster skip-damage`, which gives up the damaged records and keeps all others.".into(),
     };
     Finding { text: damaged.to_string(), partition: Some(damaged.partition), advice }

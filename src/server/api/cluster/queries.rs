@@ -83,8 +83,12 @@ async fn describe_mirrors(services: &Services, call: &Call<'_>, query: &[u8]) ->
 async fn recover(services: &Services, call: &Call<'_>, query: &[u8]) -> Result<Vec<u8>, ErrorCode> {
     use recovery::Query;
     let query = serde_json::from_slice(query).map_err(|_| ErrorCode::InvalidRequest)?;
-    let local =
-        LocalData { partitions: services.partitions.clone(), image: services.image(), clock: services.clock.clone() };
+    let local = LocalData {
+        partitions: services.partitions.clone(),
+        image: services.image(),
+        clock: services.clock.clone(),
+        repairs: services.repairs(),
+    };
     let on_cluster = |operation| call.authorize(operation, Resource::Cluster);
     let on_topic = |operation, topic: &str| {
         on_cluster(Operation::Alter).and_then(|()| call.authorize(operation, Resource::Topic(topic)))
@@ -95,7 +99,7 @@ async fn recover(services: &Services, call: &Call<'_>, query: &[u8]) -> Result<V
     };
     match &query {
         Query::Findings | Query::List => on_cluster(Operation::Describe)?,
-        Query::Check(..) => on_cluster(Operation::ClusterAction)?,
+        Query::Check(..) | Query::Copy { .. } => on_cluster(Operation::ClusterAction)?,
         Query::SkipDamage((topic, _), _) => on_topic(Operation::Delete, topic)?,
         Query::PutBack { partition: (topic, _), .. } => on_topic(Operation::Write, topic)?,
         Query::Read { name, .. } => on_records(Operation::Read, name)?,

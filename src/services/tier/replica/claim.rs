@@ -242,6 +242,15 @@ impl Session {
         }
     }
 
+    /// Checks the segment with this offset, unless that is known to be damaged.
+    async fn is_damaged(&self, offset: Offset) -> Result<bool, Failure> {
+        let is_known = || self.partition.damage().iter().any(|damage| damage.offsets().contains(&offset));
+        if !is_known() {
+            self.on_disk(move |partition| Ok(partition.check_segment(offset))).await?;
+        }
+        Ok(is_known())
+    }
+
     /// Whether an archive has fewer records than the manifest at the same offsets. Its mirror has then filled a lost log again, from a
     /// source that has deleted some since. The epochs are the source's, so they show no difference.
     async fn is_thinner_archive(&self, manifest: &Manifest) -> Result<bool, Failure> {

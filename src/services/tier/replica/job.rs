@@ -81,7 +81,6 @@ impl Session {
             self.uncompacted_from =
                 is_tiered.then(|| self.uncompacted_from.unwrap_or_else(|| self.log().active_start()));
             let may_write = role.is_leader && role.access.generation().is_some();
-            let repaired = self.repair_log().await;
             let result = if self.partition.awaits_bucket() {
                 self.seed_leader().await
             } else if may_write {
@@ -92,7 +91,6 @@ impl Session {
             if let Err(Failure::DamagedBatch(offset)) = result {
                 self.partition.suspect(offset..offset.plus(1));
             }
-            let result = result.and(repaired);
             if result.is_ok() && !self.has_more {
                 self.done_round = round;
             }

@@ -4,12 +4,10 @@ mod claim;
 mod follower;
 mod job;
 mod offload;
-mod repair;
 mod retention;
 mod scan;
 mod session;
 mod sweep;
 mod upload;
 
-pub(super) use repair::repair_closed_logs;
 pub(super) use session::Session;

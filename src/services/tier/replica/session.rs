@@ -6,7 +6,7 @@ use super::scan::RunningSweep;
 use crate::partition::{Partition, ReadError};
 use crate::remote::{Condition, Description, Folder, Manifest, RemoteLog, Version};
 use crate::runtime::on_blocking_pool;
-use crate::storage::{Damage, Log};
+use crate::storage::Log;
 use crate::tier::context::{Access, Context, Status, Target, key_of};
 use crate::tier::failure::Failure;
 use crate::types::{LeaderEpoch, Offset, TimestampMs};
@@ -46,8 +46,6 @@ pub(in crate::tier) struct Session {
     /// A manifest that the bucket lacks, and the round in which it was built.
     pub(super) rebuilt: Option<(i64, Manifest)>,
     pub(super) sweep: Option<RunningSweep>,
-    /// The damage of the log for which the bucket has no fitting copy.
-    pub(super) unrepairable: Vec<Damage>,
     pub(super) tried_round: i64,
     pub(super) done_round: Option<i64>,
     pub(super) is_changed: bool,
@@ -94,7 +92,6 @@ impl Session {
             protector: None,
             rebuilt: None,
             sweep: None,
-            unrepairable: Vec::new(),
             tried_round: 0,
             done_round: None,
             is_changed: false,

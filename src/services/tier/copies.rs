@@ -1,0 +1,51 @@
+//! The records of a partition in the bucket, for the repair of its log.
+
+use super::Tier;
+use crate::remote::{Error, Folder, Manifest};
+use crate::storage::SourceKind;
+use crate::types::{Offset, PartitionIndex, TopicId};
+use bytes::Bytes;
+use std::ops::Range;
+
+/// One manifest of a partition.
+pub(crate) struct BucketCopy {
+    pub(crate) kind: SourceKind,
+    pub(crate) manifest: Manifest,
+    folder: Folder,
+    /// The last part that was downloaded. It often has the next damage too.
+    last: Option<(Range<Offset>, Bytes)>,
+}
+
+impl Tier {
+    /// `None` if the bucket has no records of the partition.
+    pub(crate) async fn copy_of(
+        &self,
+        topic_id: TopicId,
+        partition: PartitionIndex,
+    ) -> Result<Option<BucketCopy>, Error> {
+        let folder = Folder { store: self.cx.store.clone(), topic_id, partition };
+        let found = folder.manifest().await?.filter(|(manifest, _)| manifest.start < manifest.end);
+        Ok(found.map(|(manifest, _)| {
+            // Only within a generation do equal epochs prove equal records.
+            let is_own = Some(manifest.generation) == self.cx.access().generation();
+            let kind = if is_own { SourceKind::OwnBucket } else { SourceKind::ForeignBucket };
+            BucketCopy { kind, manifest, folder, last: None }
+        }))
+    }
+}
+
+impl BucketCopy {
+    /// The batches of the part with this offset, and its end.
+    pub(crate) async fn read(&mut self, offset: Offset) -> Result<Option<(Bytes, Offset)>, Error> {
+        if offset < self.manifest.whole_start() {
+            return Ok(None);
+        }
+        self.last.take_if(|(offsets, _)| !offsets.contains(&offset));
+        if self.last.is_none()
+            && let Some(part) = self.folder.parts(&self.manifest, offset..offset.plus(1)).await?.pop()
+        {
+            self.last = Some((part.start..part.end, self.folder.download(&part).await?));
+        }
+        Ok(self.last.clone().map(|(offsets, batches)| (batches, offsets.end)))
+    }
+}
