@@ -151,6 +151,7 @@ impl PartitionManager {
 
     fn report_damaged(&self, TopicPartition { topic, partition }: &TopicPartition, path: &Path) {
         self.background.damage.repairs.add(1);
+        self.background.damage.found.send_replace(());
         warn!(%topic, %partition, path = %path.display(), "set a damaged replica aside; copying the partition again from its leader");
     }
 

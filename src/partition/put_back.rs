@@ -6,7 +6,7 @@
 
 use super::hosted::Partition;
 use crate::record::{BatchInfo, BatchView, fillers, without_producer};
-use crate::storage::{Bound, LeaderBatch, Minimum};
+use crate::storage::{self, Bound, LeaderBatch, Minimum, SetAside};
 use crate::types::{LeaderEpoch, Offset};
 use crate::{AppendError, Role};
 use std::sync::Arc;
@@ -57,6 +57,33 @@ impl Partition {
         }
         self.sync().map_err(|_| AppendError::Offline)?;
         Ok(lacking)
+    }
+
+    /// Whether the partition has committed all intact records that were set aside from it. Blocks on the disk.
+    ///
+    /// # Errors
+    /// Their files cannot be read.
+    pub fn has_all_of(&self, aside: &SetAside) -> Result<bool, storage::Error> {
+        let log = self.log();
+        // Logs with the same epoch at an offset are equal up to there. So what the partition lacks below its start, it has deleted.
+        let is_shared = |last: BatchInfo| {
+            (log.log_start()..log.high_watermark()).contains(&last.last_offset())
+                && log.epoch_at(last.last_offset()) == Some(last.leader_epoch)
+        };
+        let last = aside.last_batch()?;
+        let last_epoch = last.map(|last| last.leader_epoch);
+        let (mut has_all, mut next) = (last.is_some_and(is_shared), Some((0, 0)));
+        while let Some(from) = next.filter(|_| has_all) {
+            let chunk = aside.read(from, |batch| batch.record_count > 0)?;
+            has_all = BatchView::parse_all(&chunk.batches).all(|batch| self.has_had(&batch, Some(LeaderEpoch::NONE)));
+            // Damage at its end can hide further records.
+            has_all &= chunk
+                .damaged
+                .iter()
+                .all(|offsets| offsets.start < log.high_watermark() && log.epoch_at(offsets.start) <= last_epoch);
+            next = chunk.next;
+        }
+        Ok(has_all)
     }
 
     /// The settings of a topic must not delete the records of its namesake at once.
