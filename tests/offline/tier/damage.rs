@@ -252,7 +252,7 @@ fn a_damaged_header_of_the_last_batch_does_not_displace_the_backup() {
     let bucket = Bucket::new();
     let mut broker = bucket.backup_node().start();
     // A byte of each field, from the length to the number of records.
-    let topics = [11, 16, 20, 22, 26, 34, 42, 50, 52, 56, 60]
+    let topics = [11, 12, 15, 16, 20, 22, 26, 34, 42, 50, 52, 56, 60]
         .map(|at| (create(&broker, &format!("at{at}"), &[SMALL_SEGMENTS]), at));
     topics.iter().for_each(|(topic, _)| write(&mut broker.client(), topic, 0, 0..3));
     flush(&broker);

@@ -10,6 +10,7 @@ mod format;
 mod mistakes;
 mod operating;
 mod reads;
+mod repairs;
 mod restore;
 mod rounds;
 mod transactions;
