@@ -2,7 +2,8 @@
 //!
 //! Invariants:
 //! * a leader is in the ISR, and the ISR within the replicas;
-//! * only an election changes the leader epoch. A reassignment that removes a replica is one, even if the leader stays;
+//! * only an election changes the leader epoch. A reassignment that removes a replica is one, even if the leader stays. So is the
+//!   failure of a follower's log;
 //! * without eligible leader replicas, the last member of the ISR stays listed, so that it can lead again, unless it may have lost
 //!   records;
 //! * a reassignment does not end while that would leave the committed records with too few copies;
@@ -10,8 +11,8 @@
 //!
 //! Source: `PartitionChangeBuilder`, `PartitionReassignmentReplicas.maybeCompleteReassignment`.
 
-use crate::metadata::PartitionRegistration;
 use crate::metadata::records::{LeaderRecoveryState, NewLeader, PartitionChangeRecord};
+use crate::metadata::{PartitionRegistration, directory_id};
 #[cfg(debug_assertions)]
 use crate::runtime::simulation::{PlantedFault, has_planted};
 use crate::types::{BrokerId, PartitionIndex, TopicId};
@@ -104,8 +105,14 @@ impl PartitionChange {
             target.eligible.retain(|replica| *replica != leader);
         }
         let removes_replicas = partition.replicas.iter().any(|replica| !target.replicas.contains(replica));
-        // The new leader epoch also fences replicas that are removed.
-        if elected.leader != partition.leader || elected.is_unclean || removes_replicas {
+        // A follower may replace its failed log at once. A fetch from before would bring the empty one into the ISR.
+        let loses_follower = self.directory.is_some_and(|(broker, directory)| {
+            directory == directory_id::LOST
+                && partition.directory(broker) != Some(directory)
+                && partition.leader.is_some_and(|leader| leader != broker)
+        });
+        // The new leader epoch also fences these replicas.
+        if elected.leader != partition.leader || elected.is_unclean || removes_replicas || loses_follower {
             record.leader = NewLeader::Elected(elected.leader);
         }
         if elected.is_unclean || !conditions.has_elr || target.isr.len() >= conditions.min_insync_replicas {
