@@ -100,6 +100,8 @@ pub struct DataDirectory {
     last_written: Option<TimestampMs>,
     /// The directory had `klamm.epochs` when it was opened.
     has_current_epochs: bool,
+    /// Unlike in a backup, the files of one log may be from different moments.
+    is_plain_copy: bool,
     /// The last process has created the directories of all partitions in its metadata.
     has_applied_all: bool,
     /// The logs of the start are open.
@@ -204,6 +206,8 @@ impl DataDirectory {
             last_written: last_written(path),
             has_applied_all: false,
             has_current_epochs: epochs_mark::exists(path),
+            is_plain_copy: provenance == Provenance::Copy
+                && !boot.as_ref().is_some_and(|boot| matches!(boot.origin, Origin::Backup(..))),
             has_opened_logs: AtomicBool::new(false),
             boot_id,
             failed: Mutex::new(failed.unwrap_or_default()),

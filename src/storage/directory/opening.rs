@@ -10,7 +10,7 @@ use crate::recovery::{self, Opening};
 use crate::runtime::Clock;
 use crate::runtime::logging::warn;
 use crate::types::{Offset, TopicId, TopicPartition};
-use crate::{Error, Journal, LogReadError, Provenance, checksums};
+use crate::{Error, Journal, LogReadError, checksums};
 use std::io::ErrorKind;
 use std::sync::Arc;
 
@@ -158,7 +158,7 @@ impl DataDirectory {
         let names = exchange::resume(disk, &directory, listed.unwrap_or_default())?;
         if names.iter().any(|name| name == gaps::FILE_NAME) {
             checkpoints.mark_compacted();
-            if self.provenance == Provenance::Copy && last_stop == LastStop::Lost {
+            if self.is_plain_copy && last_stop == LastStop::Lost {
                 // It may have been copied in another round of the cleaner than the segments.
                 crate::checkpoint::remove(self.disk(), &directory.join(gaps::FILE_NAME))?;
             }
@@ -179,7 +179,7 @@ impl DataDirectory {
         };
         let TopicPartition { topic, partition } = topic_partition;
         let recovered = match recovery::recover(opening) {
-            Err(Error::Damaged { what, .. }) if self.provenance == Provenance::Copy && last_stop == LastStop::Lost => {
+            Err(Error::Damaged { what, .. }) if self.is_plain_copy && last_stop == LastStop::Lost => {
                 warn!(%topic, %partition, error = what, "copied files do not match the checkpoints; checking the whole log");
                 recovery::recover(opening.without_checkpoints())?
             }
