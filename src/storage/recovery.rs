@@ -379,15 +379,14 @@ impl Recovery<'_> {
         (producers, aborted): (&mut Producers, &mut Vec<AbortedTransaction>),
         epochs: &mut LeaderEpochs,
     ) -> Result<ActiveSegment, Error> {
+        let mut new_epochs = epochs::NewEpochs::default();
         let active = loop {
             let segment = segments[place].clone();
             let file = self.directory.open_log_file(segment.base_offset)?;
             let path = segment.path(self.directory.path, segment::LOG);
             let checked = scan::check(&segment, &file, &path, synced, &self.rules, |position, batch| {
                 aborted::replay(aborted, producers, BatchPlace { file: &file, path: &path, position }, batch)?;
-                if epochs.latest().is_none_or(|last| batch.leader_epoch > last.epoch) {
-                    epochs.assign_in_memory(batch.leader_epoch, batch.base_offset);
-                }
+                new_epochs.add(epochs, batch);
                 Ok(())
             })?;
             let after = &segments[place + 1..];
@@ -404,6 +403,7 @@ impl Recovery<'_> {
             synced = SyncedPart::empty(segments[place].base_offset);
             self.restore_snapshot(segments[place].base_offset, producers)?;
         };
+        new_epochs.finish(epochs, self.last_stop);
         epochs.save_additions()?;
         Ok(active)
     }

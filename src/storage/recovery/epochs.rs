@@ -4,6 +4,7 @@
 //! No checksum covers the epoch of a batch. So if only one of the two lists is left, it outvotes a single batch, which then counts as damaged.
 
 use super::state::LogPart;
+use crate::directory::provenance::LastStop;
 use crate::log::epochs::{self, EpochStart, LeaderEpochs, epoch_at};
 use crate::log::segment_list::index_of;
 use crate::record::BatchInfo;
@@ -11,6 +12,9 @@ use crate::runtime::logging::warn;
 use crate::types::{LeaderEpoch, Offset};
 use crate::{Error, checkpoint};
 use std::path::Path;
+
+/// How far the epoch plausibly rises while its file cannot be written.
+const UNSAVED_EPOCHS_MAX: i32 = 8;
 
 impl LogPart<'_> {
     /// The epochs of a log that starts at `log_start`, which is below the first segment if a bucket has the oldest records.
@@ -97,6 +101,51 @@ impl LogPart<'_> {
         })?;
         epochs.prepend(&oldest);
         Ok(())
+    }
+}
+
+/// Finds the epochs above the recovery point, which their file may lack.
+#[derive(Default)]
+pub(super) struct NewEpochs {
+    /// An epoch that only the previous batch has.
+    unconfirmed: Option<EpochStart>,
+}
+
+impl NewEpochs {
+    pub(super) fn add(&mut self, epochs: &mut LeaderEpochs, batch: &BatchInfo) {
+        if let Some(EpochStart { epoch, start }) = self.unconfirmed.take() {
+            // Epochs do not fall, so otherwise the previous header is damaged.
+            let is_confirmed = epoch <= batch.leader_epoch;
+            if is_confirmed || epochs.latest().is_none() {
+                epochs.assign_in_memory(epoch.min(batch.leader_epoch), start);
+            } else if let Some(listed) = epoch_at(epochs.saved(), start)
+                && (epochs.latest().map(|last| last.epoch)..=Some(batch.leader_epoch)).contains(&Some(listed))
+            {
+                epochs.assign_in_memory(listed, start);
+            }
+        }
+        if epochs.latest().is_none_or(|last| batch.leader_epoch > last.epoch) {
+            let found = EpochStart { epoch: batch.leader_epoch, start: batch.base_offset };
+            if epoch_at(epochs.saved(), found.start) == Some(found.epoch) {
+                epochs.assign_in_memory(found.epoch, found.start);
+            } else {
+                self.unconfirmed = Some(found);
+            }
+        }
+    }
+
+    /// Judges the last batch. After a kill, only a full disk can have kept an epoch from the file. Then it is one of the next few.
+    pub(super) fn finish(self, epochs: &mut LeaderEpochs, last_stop: LastStop) {
+        let Some(EpochStart { epoch, start }) = self.unconfirmed else { return };
+        let is_flipped = |listed: &LeaderEpoch| {
+            let difference = listed.0 ^ epoch.0;
+            difference.count_ones() == 1
+                && difference > UNSAVED_EPOCHS_MAX
+                && Some(*listed) >= epochs.latest().map(|last| last.epoch)
+        };
+        let listed =
+            epoch_at(epochs.saved(), start).filter(|listed| last_stop == LastStop::Killed && is_flipped(listed));
+        epochs.assign_in_memory(listed.unwrap_or(epoch), start);
     }
 }
 
