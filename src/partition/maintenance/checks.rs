@@ -82,10 +82,20 @@ impl Maintenance {
                     self.save(Pass { began: *began, next: Some((text.clone(), offset)) }).await;
                     saved_at = Instant::now();
                 }
-                next = self.check_slowly(partition, offset).await;
+                next = self.check_slowly(partition.clone(), offset).await;
+                if partition.log().is_offline() && self.is_reopened(&partition).await {
+                    next = Some(offset);
+                }
             }
         }
         self.save(Pass { began: *began, next: None }).await;
+    }
+
+    /// Waits for a repair or a truncation that has closed this log. Returns whether another one has taken its place.
+    async fn is_reopened(&self, closed: &Arc<Partition>) -> bool {
+        let (partitions, name) = (self.partitions.clone(), closed.topic_partition());
+        on_blocking_pool(move || drop(partitions.directory.lock())).await;
+        self.partitions.find(name.topic.as_str(), name.partition).is_ok_and(|now| !Arc::ptr_eq(&now, closed))
     }
 
     /// Checks one segment, and returns where the next one begins.
