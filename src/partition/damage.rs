@@ -76,7 +76,9 @@ impl Partition {
         if !self.log().is_copy_of(damage, copy) {
             return Repair::NoCopy;
         }
-        let is_stored_alike = !copy.is_empty() && BatchView::parse_all(copy).all(|batch| batch.info().record_count > 0);
+        let is_stored_alike = !copy.is_empty()
+            && BatchView::parse_all(copy).all(|batch| batch.info().record_count > 0)
+            && !self.log().must_reopen_for(damage, copy);
         let size = (copy.len() as u64).cmp(&damage.size_bytes());
         if !is_whole {
             // Both replicas are damaged, from different offsets on. Compaction gives each its own positions.
@@ -179,7 +181,7 @@ impl PartitionManager {
         let was_reported = self.background.damage.names.lock().contains(name);
         let (topic, online) = match find(&hosted, name).filter(|_| was_reported) {
             Some((_, HostedPartition::Online(one))) if one.log().is_offline() => {
-                return Err(storage::Error::Offline(name.clone()));
+                return Err(storage::Error::NeedsRestart(name.clone()));
             }
             Some((topic, HostedPartition::Online(one))) if !one.damage().is_empty() => (topic, Some(one.clone())),
             Some((topic, HostedPartition::Offline)) => (topic, None),
@@ -212,7 +214,10 @@ impl PartitionManager {
     ) -> Result<bool, storage::Error> {
         if let Some(partition) = &damaged.online {
             let done = copies.iter().filter(|(damage, copy)| partition.repair(damage, copy, true) == Repair::Done);
-            return Ok(done.count() > 0);
+            if done.count() > 0 {
+                return Ok(true);
+            }
+            copies.retain(|(damage, copy)| partition.log().must_reopen_for(damage, copy));
         }
         let files = self.log_files(&damaged.name, damaged.topic_id);
         copies.retain(|(damage, copy)| files.as_ref().is_some_and(|files| files.fits(damage, copy)));
@@ -237,16 +242,16 @@ impl PartitionManager {
         Ok(())
     }
 
-    /// The same, but gives up the records that the copies lack, and returns their offsets. Blocks on the disk.
+    /// The same, but gives up the records that the copies lack. Returns their offsets, and whether the log opens. Blocks on the disk.
     ///
     /// # Errors
-    /// The files could not be rewritten, the outcome of a transaction is unknown, the replica has changed, or its log does not open.
+    /// The files could not be rewritten, the outcome of a transaction is unknown, or the replica has changed.
     pub fn skip_damage(
         &self,
         damaged: &DamagedLog,
         copies: &[Download],
         unknown: UnknownOutcomes,
-    ) -> Result<Vec<Range<Offset>>, storage::Error> {
+    ) -> Result<(Vec<Range<Offset>>, bool), storage::Error> {
         let name = &damaged.name;
         let known = if damaged.online.is_some() && copies.is_empty() { &damaged.survey.damage[..] } else { &[] };
         let (skipped, is_online) = self.change_closed(damaged, |directory, config| {
@@ -257,7 +262,7 @@ impl PartitionManager {
         for offsets in &skipped {
             warn!(topic = %name.topic, partition = %name.partition, offset = %offsets.start, count = offsets.end.0 - offsets.start.0, "skipped damaged records");
         }
-        if is_online { Ok(skipped) } else { Err(storage::Error::Offline(name.clone())) }
+        Ok((skipped, is_online))
     }
 
     /// Closes a log for a change of its files, and opens it again. Also returns whether it is online then.
@@ -294,7 +299,7 @@ impl PartitionManager {
         let (index, mut partitions) = (name.partition.0 as usize, topic.partitions.clone());
         partitions[index] = self.open(directory, &topic.metadata, index, &config);
         let reopened = HostedTopic::new(topic.metadata.clone(), partitions, self.versions.next());
-        let is_online = reopened.partition(name.partition).is_ok();
+        let is_online = reopened.partition(name.partition).map(|one| one.log().complete_indexes()).is_ok();
         self.publish(
             directory,
             before.topics().filter(|other| other.id != topic.id).cloned().chain([reopened]).collect(),

@@ -199,6 +199,11 @@ pub enum Error {
     /// A repair or a skip was planned for an earlier state of the log.
     #[error("the log of {0} has changed meanwhile. Run `klamm cluster health` again")]
     ChangedMeanwhile(TopicPartition),
+    /// A log that has failed is not repaired in the same process.
+    #[error(
+        "the log of {0} has failed while it was open. Check the disk, restart its broker, and run `klamm cluster health` again"
+    )]
+    NeedsRestart(TopicPartition),
     /// A newer release wrote the file.
     #[error("{} has format version {found}, but this release supports versions up to {known}", path.display())]
     NewerFormat {

@@ -4,7 +4,7 @@
 
 use super::health::{self, DamagedPartition};
 use crate::client::Cluster;
-use crate::storage::UnknownOutcomes;
+use crate::storage::{UNKNOWN_END, UnknownOutcomes};
 use crate::types::Offset;
 use crate::units::plural;
 use crate::{Confirmation, FAILED, Failure, fail, printable};
@@ -22,7 +22,7 @@ pub struct Arguments {
     /// Skip damage only in this topic.
     topic: Option<String>,
     /// Guess how transactions ended if the damage leaves that unknown. This can hide committed records, or show aborted ones.
-    /// Also go on if the bucket is unreachable.
+    /// Also give up records of which a stopped broker or the bucket may have a copy.
     #[arg(long)]
     force: bool,
     #[command(flatten)]
@@ -49,12 +49,19 @@ pub async fn run(cluster: &Cluster, arguments: &Arguments) -> Result<ExitCode, F
     let router = Cluster::connect(settings).await?.router();
     let unknown = if arguments.force { UnknownOutcomes::Guess } else { UnknownOutcomes::Refuse };
     let (mut code, mut has_skipped) = (ExitCode::SUCCESS, false);
-    for DamagedPartition { partition, broker, .. } in damaged {
+    for DamagedPartition { partition, broker, absent, .. } in damaged {
         let name = format!("{}-{}", printable(&partition.0), partition.1);
+        if let Some(id) = absent.first().filter(|_| !arguments.force) {
+            code = fail(FAILED, format!("{name}: broker {id} may have a good copy. Start it, or add --force"));
+            continue;
+        }
         match Query::SkipDamage(partition, unknown).ask::<Vec<Range<Offset>>>(&router, broker).await {
             Ok(skipped) => {
                 let count: i64 = skipped.iter().flatten().map(|offsets| offsets.end.0 - offsets.start.0).sum();
-                println!("{name}: skipped {}", plural(count, "offset"));
+                let has_lost_end = skipped.iter().flatten().any(|offsets| offsets.end == UNKNOWN_END);
+                let more =
+                    if has_lost_end { ". The end of its log was lost, and may have had further records" } else { "" };
+                println!("{name}: skipped {}{more}", plural(count, "offset"));
                 has_skipped = true;
             }
             Err(error) => code = fail(FAILED, format!("{name}: {}", printable(error))),

@@ -11,7 +11,7 @@ use crate::partition::{Acks, AppendError, Partition, PartitionManager, PutBack};
 use crate::record::BatchView;
 use crate::runtime::logging::info;
 use crate::runtime::{Clock, on_blocking_pool, spawn};
-use crate::storage::{self, SetAside};
+use crate::storage::{self, Excerpt, LogFiles, SetAside, SetAsideKind};
 use crate::types::{BrokerId, LeaderEpoch, Offset, PartitionIndex, TopicId, TopicName, TopicPartition};
 use crate::wire::ErrorCode;
 use crate::wire::extensions::json;
@@ -48,11 +48,19 @@ impl LocalData {
                 self.find(&name)?.suspect(offset..Offset(offset.0.saturating_add(1)));
                 json::encode(&Ok::<(), ()>(()))
             }
-            Query::Copy { partition, topic_id, from, last } => {
+            Query::EarlierReplicas(partition, topic_id) => {
                 let name = parse_name(&partition)?;
+                reply_from_disk(move || self.earlier_replicas(&name, topic_id)).await
+            }
+            Query::Copy { partition, topic_id, set_aside, from, last } => {
+                let (name, aside) = (parse_name(&partition)?, set_aside.map(|name| self.set_aside(&name)).transpose()?);
                 reply_from_disk(move || {
-                    let Some(files) = self.partitions.log_files(&name, topic_id) else { return Ok(None) };
-                    Ok(files.read_intact(from, last)?.map(|(batches, next)| (Batches(batches), next)))
+                    let Some(files) = self.partitions.log_files(&name, topic_id) else { return Ok(Excerpt::End) };
+                    Ok(match aside.iter().fold(files, LogFiles::of_set_aside).read_intact(from, last)? {
+                        Excerpt::Batches(batches, next) => Excerpt::Batches(Batches(batches), next),
+                        Excerpt::MissingUntil(end) => Excerpt::MissingUntil(end),
+                        Excerpt::End => Excerpt::End,
+                    })
                 })
                 .await
             }
@@ -101,6 +109,14 @@ impl LocalData {
             aside.partition.topic = topic.name.clone();
         }
         aside
+    }
+
+    fn earlier_replicas(&self, name: &TopicPartition, topic_id: TopicId) -> Result<Vec<String>, storage::Error> {
+        let mut all = SetAside::directories(&self.partitions.config().data_dir)?;
+        all.retain(|one| {
+            one.kind != SetAsideKind::Uncommitted && one.partition == *name && one.topic_id() == Some(topic_id)
+        });
+        Ok(all.into_iter().map(|one| one.name).collect())
     }
 
     fn list(&self) -> Result<Vec<Listed>, storage::Error> {

@@ -21,9 +21,17 @@ pub enum Query {
     Findings,
     /// Another replica, or a command, has got a damaged batch at this offset. `()`.
     Check(PartitionName, Offset),
-    /// For the repair of another replica: the [intact](crate::storage::LogFiles::read_intact) [`Batches`] from an offset on, and a cursor.
-    Copy { partition: PartitionName, topic_id: TopicId, from: Offset, last: Option<ReadCursor> },
-    /// The ranges of offsets that were given up.
+    /// The names of the replicas of a partition that were set aside.
+    EarlierReplicas(PartitionName, TopicId),
+    /// For the repair of another replica: an [`Excerpt`](crate::storage::Excerpt) of the current one, or of one that was `set_aside`.
+    Copy {
+        partition: PartitionName,
+        topic_id: TopicId,
+        set_aside: Option<String>,
+        from: Offset,
+        last: Option<ReadCursor>,
+    },
+    /// The ranges of offsets that were given up. An empty one at [`UNKNOWN_END`](crate::storage::UNKNOWN_END) stands for a lost end.
     SkipDamage(PartitionName, UnknownOutcomes),
     /// A list of [`Listed`].
     List,

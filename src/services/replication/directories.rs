@@ -71,7 +71,9 @@ impl Replication {
         let directory = self.member.membership().directory_id;
         let topics: Vec<TopicId> = self.partitions.changed_topics(cursor).topics.iter().map(|topic| topic.id).collect();
         for wanted in [directory, LOST] {
+            let turn = self.assignments.lock().await;
             let misplaced = self.misplaced(&topics, wanted, cursor);
+            drop(turn);
             for partitions in misplaced.chunks(ASSIGNED_AT_ONCE_MAX) {
                 self.member.assign_to_directory(wanted, partitions).await?;
             }

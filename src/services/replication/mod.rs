@@ -57,6 +57,8 @@ pub struct Replication {
     /// A follower has a log start offset to save.
     log_start_moved: Notify,
     exits: Mutex<disk::Exits>,
+    /// While it is held, no failed log is reported.
+    assignments: tokio::sync::Mutex<()>,
 }
 
 /// One fetcher: the leader that it copies from, and its number among the fetchers for this leader (`num.replica.fetchers`).
@@ -78,6 +80,7 @@ impl Replication {
             traffic,
             log_start_moved: Notify::new(),
             exits: Mutex::default(),
+            assignments: tokio::sync::Mutex::default(),
         })
     }
 

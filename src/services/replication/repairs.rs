@@ -2,7 +2,8 @@
 //!
 //! Invariants:
 //! * a leader gives way only to an ISR with a good copy, so that two damaged replicas do not take turns;
-//! * a whole log is given up only if a replica in the ISR has good copies of all its damage, and no damage itself.
+//! * a whole log is given up only if a replica in the ISR has good copies of all its damage, and no damage itself. It may
+//!   still have unknown damage, so `recovery` first gets time to copy only the damaged records.
 
 use super::{Replication, key};
 use crate::client::admin::partition_key;
@@ -17,11 +18,13 @@ use crate::storage::Damage;
 use crate::types::{BrokerId, TopicPartition};
 use kafka_protocol::messages::FetchRequest;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
+const GIVE_UP_DELAY: Duration = Duration::from_secs(6);
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 const FETCH_BYTES: i32 = 1 << 20;
 /// More damage in one place is repaired by a copy of the whole log.
@@ -32,22 +35,41 @@ impl Replication {
     pub(super) async fn repair_damage(self: Arc<Self>) {
         let mut repeated_errors = RepeatedErrors::default();
         let mut found = self.partitions.subscribe_damage();
+        let mut damaged_since = BTreeMap::new();
         loop {
             let damaged: Vec<_> = self.partitions.damaged().into_iter().filter_map(|(_, online)| online).collect();
+            let earlier = std::mem::take(&mut damaged_since);
             if damaged.is_empty() {
                 repeated_errors.end();
                 let _ = found.changed().await;
                 continue;
             }
             for partition in damaged {
-                self.repair(&partition, &mut repeated_errors).await;
+                let place =
+                    (partition.topic_partition().clone(), partition.damage().first().map(|one| one.offsets().start));
+                let since: Instant = earlier.get(&place).copied().unwrap_or_else(Instant::now);
+                damaged_since.insert(place, since);
+                if self.repair(&partition, &mut repeated_errors).await && since.elapsed() >= GIVE_UP_DELAY {
+                    self.give_up(&partition).await;
+                }
             }
             sleep(RETRY_PAUSE).await;
             self.report_exits(|exits| exits.for_damage.clear());
         }
     }
 
-    async fn repair(&self, partition: &Arc<Partition>, repeated_errors: &mut RepeatedErrors) {
+    async fn give_up(&self, partition: &Partition) {
+        let _unreported = self.assignments.lock().await;
+        let is_follower = !partition.role().is_elected();
+        partition.give_up_log();
+        if !self.member.image().records_unclean_elections() && is_follower {
+            // Other controllers keep the leader epoch. The last fetch must end first, or it would bring the new, empty log into the ISR.
+            sleep(self.cluster.replicas.fetch_wait + RETRY_PAUSE).await;
+        }
+    }
+
+    /// Returns whether damage remains that a copy of the whole log would end.
+    async fn repair(&self, partition: &Arc<Partition>, repeated_errors: &mut RepeatedErrors) -> bool {
         let leadership = partition.leadership();
         let mut has_good_successor = false;
         for broker in leadership.replicas.iter().filter(|id| **id != self.member.membership().node_id) {
@@ -63,14 +85,16 @@ impl Replication {
                 Err(_) => {}
             }
         }
-        if has_good_successor && !partition.damage().is_empty() {
-            partition.give_up_log();
-        } else if has_good_successor && partition.role().is_elected() {
+        if !partition.damage().is_empty() {
+            return has_good_successor && !partition.stored_log().is_offline();
+        }
+        if has_good_successor && partition.role().is_elected() {
             // The disk may have more damage, and a coordinator may have failed to load.
             let (topic, index) = key(partition);
             let exit = IsrExit { topic, index, partition_epoch: leadership.partition_epoch };
             self.report_exits(|exits| exits.for_damage.push(exit));
         }
+        false
     }
 
     /// Returns whether this broker has good copies of all damage. One failure does not end the attempts.
@@ -81,6 +105,11 @@ impl Replication {
             let (local, start) = (partition.clone(), damage.offsets().start);
             let mut copy = Vec::new();
             let fetched = fetch_copy(&mut connection, partition, &damage, &mut copy).await;
+            // Apache Kafka and earlier releases serve their own lost segments as gaps.
+            let may_be_empty = partition.stored_log().was_compacted()
+                || partition.config().compaction.is_some()
+                || damage.offsets().end <= start.max(partition.local_start());
+            let fetched = fetched.map(|is_whole| is_whole && (may_be_empty || !copy.is_empty()));
             let is_whole = matches!(fetched, Ok(true));
             let repair = on_blocking_pool(move || local.repair(&damage, &copy, is_whole)).await;
             match fetched {

@@ -1,8 +1,8 @@
 //! The records of a partition in the bucket, for the repair of its log.
 
 use super::Tier;
-use crate::remote::{Error, Folder, Manifest};
-use crate::storage::SourceKind;
+use crate::remote::{Error, Folder, Manifest, Part};
+use crate::storage::{Excerpt, SourceKind};
 use crate::types::{Offset, PartitionIndex, TopicId};
 use bytes::Bytes;
 use std::ops::Range;
@@ -35,17 +35,27 @@ impl Tier {
 }
 
 impl BucketCopy {
-    /// The batches of the part with this offset, and its end.
-    pub(crate) async fn read(&mut self, offset: Offset) -> Result<Option<(Bytes, Offset)>, Error> {
+    /// The batches of the part with this offset.
+    pub(crate) async fn read(&mut self, offset: Offset) -> Result<Excerpt<Bytes, Offset>, Error> {
         if offset < self.manifest.whole_start() {
-            return Ok(None);
+            return Ok(Excerpt::MissingUntil(self.manifest.whole_start()));
         }
         self.last.take_if(|(offsets, _)| !offsets.contains(&offset));
         if self.last.is_none()
             && let Some(part) = self.folder.parts(&self.manifest, offset..offset.plus(1)).await?.pop()
         {
-            self.last = Some((part.start..part.end, self.folder.download(&part).await?));
+            match self.folder.download(&part).await {
+                Err(error) if error.is_damage() && self.is_still_listed(&part).await? => {
+                    return Ok(Excerpt::MissingUntil(part.end));
+                }
+                other => self.last = Some((part.start..part.end, other?)),
+            }
         }
-        Ok(self.last.clone().map(|(offsets, batches)| (batches, offsets.end)))
+        Ok(self.last.clone().map_or(Excerpt::End, |(offsets, batches)| Excerpt::Batches(batches, offsets.end)))
+    }
+
+    /// A part that cannot be found may have been replaced, or the bucket unmounted.
+    async fn is_still_listed(&self, part: &Part) -> Result<bool, Error> {
+        Ok(self.folder.parts(&self.folder.expect_manifest().await?, part.start..part.end).await?.contains(part))
     }
 }

@@ -7,7 +7,7 @@ use crate::log::epochs::{self, EpochStart};
 use crate::record::BatchInfo;
 use crate::runtime::Disk;
 use crate::types::Offset;
-use crate::{Error, segment};
+use crate::{Error, SetAside, segment};
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
 
@@ -50,6 +50,19 @@ pub struct ReadCursor {
     /// The size of its file, which compaction changes.
     file_bytes: u64,
     position: u64,
+    /// Batches from different rounds of the cleaner do not fit together.
+    cleaned: Option<Offset>,
+}
+
+/// What a log has from an offset on.
+#[derive(Debug, Serialize, Deserialize)]
+pub enum Excerpt<B, E = ReadCursor> {
+    /// Intact batches, and their end.
+    Batches(B, E),
+    /// The records below this offset are damaged or deleted.
+    MissingUntil(Offset),
+    /// No further records.
+    End,
 }
 
 impl Layout {
@@ -64,12 +77,17 @@ impl LogFiles {
     ///
     /// # Errors
     /// A file cannot be read.
-    pub fn read_intact(&self, from: Offset, last: Option<ReadCursor>) -> Result<Option<(Vec<u8>, ReadCursor)>, Error> {
+    pub fn read_intact(&self, from: Offset, last: Option<ReadCursor>) -> Result<Excerpt<Vec<u8>>, Error> {
         let layout = self.layout()?;
         let place = layout.place_of(from);
-        let Some(&segment) = layout.bases.get(place).filter(|base| **base <= from) else { return Ok(None) };
+        let segment = match layout.bases.get(place).filter(|_| last.is_none_or(|last| last.cleaned == self.cleaned)) {
+            Some(&first) if first > from => return Ok(Excerpt::MissingUntil(first)),
+            Some(&segment) => segment,
+            None => return Ok(Excerpt::End),
+        };
         let mut scanner = self.scanner(&layout, place)?;
-        let first = ReadCursor { offset: segment, segment, file_bytes: scanner.bytes.end, position: 0 };
+        let first =
+            ReadCursor { offset: segment, segment, file_bytes: scanner.bytes.end, position: 0, cleaned: self.cleaned };
         let is_valid = |last: &ReadCursor| {
             (last.segment, last.file_bytes) == (segment, first.file_bytes)
                 && (segment..=from).contains(&last.offset)
@@ -83,6 +101,9 @@ impl LogFiles {
                 Some(Scanned::Batch(bytes, batch)) if batch.next_offset() > from => {
                     scanner.read(bytes, |piece| batches.extend_from_slice(piece))?;
                 }
+                Some(Scanned::Damage(span)) if span.offsets.contains(&from) => {
+                    return Ok(Excerpt::MissingUntil(span.offsets.end));
+                }
                 Some(Scanned::Damage(span)) if span.offsets.end > from => break,
                 Some(Scanned::Batch(..) | Scanned::Damage(_)) => {}
                 None => {
@@ -92,7 +113,15 @@ impl LogFiles {
             }
             (cursor.position, cursor.offset) = (scanner.bytes.start, scanner.next_offset);
         }
-        Ok((cursor.offset > from).then_some((batches, cursor)))
+        Ok(if cursor.offset > from { Excerpt::Batches(batches, cursor) } else { Excerpt::End })
+    }
+
+    /// The files of an earlier replica of the same log, for reading only.
+    #[must_use]
+    pub fn of_set_aside(self, aside: &SetAside) -> LogFiles {
+        let directory = self.directory.with_file_name(&aside.name);
+        let cleaned = directory.join(super::gaps::FILE_NAME).exists().then_some(Offset::ZERO);
+        LogFiles { directory, cleaned, known_end: Offset::ZERO, recovery_point: Offset::ZERO, ..self }
     }
 
     pub(super) fn path(&self, base: Offset, ending: &str) -> PathBuf {

@@ -6,15 +6,17 @@
 //! * the cleaner stores a gap before it replaces the segments, and drops outdated gaps only afterwards;
 //! * the file does not count if another program has compacted the log further.
 
+use super::scanner::{Scanned, Scanner};
 use crate::recovery::WIDE_GAP_MIN;
-use crate::runtime::Disk;
-use crate::segment::{LOG, Segment};
+use crate::runtime::{Disk, ReadMode, not_in_memory};
+use crate::segment::{LOG, Segment, file_path};
 use crate::set_aside::last_batch;
 use crate::types::Offset;
-use crate::{Error, checkpoint};
+use crate::{Error, Log, Position, checkpoint};
 use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 pub(crate) const FILE_NAME: &str = "klamm.gaps";
 
@@ -40,7 +42,7 @@ impl Gaps {
         let mut allowed = Vec::new();
         for pair in segments.windows(2) {
             let (base, next) = (pair[0].base_offset, pair[1].base_offset);
-            let end = last_batch(&[(base, pair[0].path(directory, LOG))])?.map_or(base, |last| last.next_offset());
+            let end = batches_end(directory, base)?;
             allowed.extend((end < next).then_some(end..next));
         }
         Ok(Gaps { cleaned, allowed })
@@ -78,4 +80,57 @@ impl Gaps {
         let mut lines = text.lines();
         Some(Gaps { cleaned: offset(lines.next()?)?, allowed: lines.map(gap).collect::<Option<_>>()? })
     }
+}
+
+impl Log {
+    /// Fails if a read has found none of these last offsets of a closed segment, although a check would miss them. Otherwise consumers
+    /// would skip lost records, and followers and the bucket would copy the gap.
+    #[cold]
+    pub(crate) fn check_gap(
+        &self,
+        segment: &Segment,
+        gap: Range<Offset>,
+        bound: Position,
+        mode: ReadMode,
+    ) -> Result<(), Error> {
+        let (base, start) = (segment.base_offset, gap.start.max(segment.base_offset));
+        if segment.is_end_checked.load(Ordering::Relaxed) || segment.end_below(bound.bytes) < segment.end() {
+            return Ok(());
+        }
+        let (directory, path) = (self.directory(), segment.path(&self.directory(), LOG));
+        if mode == ReadMode::Memory {
+            return Err(Error::io("read", &path)(not_in_memory()));
+        }
+        let is_missing = match self.cleaned() {
+            Some(cleaned) => {
+                batches_end(&directory, base)?
+                    < Gaps::read(&directory, cleaned, gap.end)?.required_end(&(base..gap.end))
+            }
+            None => ends_in_damage(&directory, base..gap.end)?,
+        };
+        // The cleaner or retention may have replaced the segment, and the list of gaps with it.
+        if is_missing && !segment.is_replaced() && self.segments.load().iter().any(|one| one.key == segment.key) {
+            *self.damage.suspect.lock() = Some(start);
+            return Err(Error::Corrupt { path, what: format!("the records from offset {start} on are missing") });
+        }
+        segment.is_end_checked.store(true, Ordering::Relaxed);
+        Ok(())
+    }
+}
+
+/// The offset after the last intact batch of a segment.
+fn batches_end(directory: &Path, base: Offset) -> Result<Offset, Error> {
+    Ok(last_batch(&[(base, file_path(directory, base, LOG))])?.map_or(base, |last| last.next_offset()))
+}
+
+/// For a segment with these offsets, in a log that is not known to be compacted.
+fn ends_in_damage(directory: &Path, offsets: Range<Offset>) -> Result<bool, Error> {
+    let mut scanner = Scanner::open(&file_path(directory, offsets.start, LOG), offsets.start)?;
+    scanner.end_offset = Some(offsets.end);
+    scanner.allow_gap_at_end(directory, None)?;
+    let mut is_damaged = false;
+    while let Some(scanned) = scanner.next()? {
+        is_damaged = matches!(scanned, Scanned::Damage(_));
+    }
+    Ok(is_damaged)
 }

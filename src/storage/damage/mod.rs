@@ -59,6 +59,8 @@ pub(crate) struct KnownDamage {
     exists: AtomicBool,
     /// In the order of the offsets.
     all: Mutex<Vec<Damage>>,
+    /// Where a read has missed records. It may have begun in an earlier segment.
+    suspect: Mutex<Option<Offset>>,
 }
 
 /// The check of one segment.
@@ -90,8 +92,7 @@ impl SegmentCheck {
         let until = self.scanner.bytes.start.saturating_add(bytes);
         while let Some(scanned) = self.scanner.next()? {
             if let Scanned::Damage(span) = scanned
-                && (!span.offsets.is_empty()
-                    || self.next_segment.is_some() && self.scanner.has_contents(span.bytes.clone())?)
+                && (!span.offsets.is_empty() || self.next_segment.is_some())
             {
                 self.found.push(Damage { segment: self.segment.base_offset, span });
             }
@@ -131,13 +132,18 @@ impl Log {
         Ok(SegmentCheck { segment, scanner, found: Vec::new(), next_segment })
     }
 
-    /// Checks the segment with this offset as readers get it. Returns where the next one begins. Blocks on the disk.
+    /// Checks the segment with this offset as readers get it, and one in which a read has missed records.
+    /// Returns where the next one begins. Blocks on the disk.
     ///
     /// # Errors
     /// The log is offline, or the file cannot be read.
     pub fn check_segment(&self, offset: Offset) -> Result<Option<Offset>, Error> {
         if !self.has_files() {
             return Ok(None);
+        }
+        let suspect = self.damage.suspect.lock().take().filter(|suspect| *suspect != offset);
+        if let Some(suspect) = suspect {
+            self.begin_check(suspect)?.advance(self, u64::MAX)?;
         }
         let mut check = self.begin_check(offset)?;
         check.advance(self, u64::MAX).map(|_| check.next_segment)
@@ -164,6 +170,16 @@ impl Log {
         let segments = self.segments.load();
         let first = segments[index_of(&segments, self.local_start())].base_offset;
         self.damage.all.lock().iter().filter(|damage| damage.segment >= first).cloned().collect()
+    }
+
+    /// Builds the missing index files of closed segments. Blocks on the disk.
+    pub fn complete_indexes(&self) {
+        let (segments, directory) = (self.segments.load_full(), self.directory());
+        for closed in segments[..segments.len() - 1].iter().filter(|one| !one.path(&directory, segment::INDEX).exists())
+        {
+            // Otherwise its first reader tries again.
+            let _ = closed.open(&self.shared, &directory, self.config().index_interval_bytes);
+        }
     }
 
     /// Takes the log offline, so that another replica's replaces it.

@@ -2,14 +2,27 @@
 
 use super::Damage;
 use super::files::LogFiles;
+use super::scanner::Scanner;
 use super::survey::UNKNOWN_END;
-use crate::record::BatchView;
+use crate::record::{BatchInfo, BatchView};
 use crate::runtime::Disk;
-use crate::{Error, Log, segment};
+use crate::{Error, Log, checkpoint, segment};
 use std::ops::Range;
 use std::path::Path;
 
 impl Damage {
+    /// Whether an index may have got a wrong timestamp from the damaged batches.
+    fn has_other_times(&self, directory: &Path, copy: &[u8]) -> Result<bool, Error> {
+        let mut scanner = Scanner::open(&segment::file_path(directory, self.segment, segment::LOG), self.segment)?;
+        let (mut position, mut differs) = (self.span.bytes.start, false);
+        let times = |batch: &BatchInfo| (batch.base_timestamp, batch.max_timestamp);
+        for batch in BatchView::parse_all(copy) {
+            differs |= scanner.header_at(position)?.is_some_and(|damaged| times(&damaged) != times(batch.info()));
+            position += batch.bytes().len() as u64;
+        }
+        Ok(differs)
+    }
+
     fn overwrite(&self, disk: &Disk, directory: &Path, copy: &[u8]) -> Result<(), Error> {
         let path = segment::file_path(directory, self.segment, segment::LOG);
         let file = disk.open(&path).map_err(Error::io("open", &path))?;
@@ -30,6 +43,11 @@ impl Log {
                 && batch.verify_crc()
                 && self.epoch_at(info.last_offset()).is_none_or(|epoch| epoch == info.leader_epoch)
         })
+    }
+
+    /// Whether the log must be closed for this copy, so that its index is rebuilt. Blocks on the disk.
+    pub fn must_reopen_for(&self, damage: &Damage, copy: &[u8]) -> bool {
+        damage.has_other_times(&self.directory(), copy).unwrap_or(true)
     }
 
     /// Overwrites damage with a [copy](Log::is_copy_of) of the same size, or with its first batches. Blocks on the disk.
@@ -68,7 +86,14 @@ impl LogFiles {
         let current = self.check_again(copies.iter().map(|(damage, _)| damage))?;
         let place = |damage: &Damage| (damage.segment, damage.span.bytes.start);
         copies.retain(|(one, _)| current.binary_search_by_key(&place(one), place).is_ok_and(|at| current[at] == *one));
-        copies.iter().try_for_each(|(damage, copy)| damage.overwrite(&self.disk, &self.directory, copy))?;
+        for (damage, copy) in &copies {
+            if damage.has_other_times(&self.directory, copy)? {
+                checkpoint::remove(&self.disk, &self.path(damage.segment, segment::TIME_INDEX))?;
+                checkpoint::remove(&self.disk, &self.path(damage.segment, segment::INDEX))?;
+                checkpoint::sync_directory(&self.disk, &self.directory)?;
+            }
+            damage.overwrite(&self.disk, &self.directory, copy)?;
+        }
         Ok(copies.len())
     }
 

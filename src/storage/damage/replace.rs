@@ -2,7 +2,7 @@
 //!
 //! Invariants:
 //! * after a crash, the log has all old segments or all new ones ([`exchange`]);
-//! * damage that the copy does not cover stays damage, with all its bytes;
+//! * damage that the copy does not cover stays damage;
 //! * recovery rebuilds each index of aborts that the copy can have outdated.
 
 use super::download::Download;
@@ -23,6 +23,8 @@ use std::fs::File;
 use std::ops::Range;
 
 const BLOCK_BYTES: u64 = 1 << 20;
+/// Marks where offsets are missing, and matches no batch.
+const JUNK: [u8; HEADER_BYTES] = [u8::MAX; HEADER_BYTES];
 
 /// The new segments.
 struct Output<'a> {
@@ -63,7 +65,7 @@ impl LogFiles {
             next: layout.bases.get(first).filter(|_| !is_front).map_or(start, |base| start.min(*base)),
             last: None,
         };
-        if !is_front && !places.is_empty() {
+        if !is_front && output.next < start {
             output.put_head(first, start)?;
         }
         output.put_copy(&mut copy.scanner()?)?;
@@ -121,9 +123,17 @@ impl Output<'_> {
     fn put_head(&mut self, place: usize, start: Offset) -> Result<(), Error> {
         self.files.walk(self.layout, place, |scanned, scanner| match scanned {
             Scanned::Batch(bytes, batch) if batch.base_offset < start => self.put_batch(&batch, bytes, scanner),
-            Scanned::Damage(span) if span.offsets.start < start => self.put_damage(span, scanner),
+            Scanned::Damage(span) if span.offsets.end <= start && !span.offsets.is_empty() => {
+                self.put_damage(span, scanner)
+            }
             Scanned::Batch(..) | Scanned::Damage(_) => Ok(()),
-        })
+        })?;
+        if self.next < start {
+            // The copy begins inside the damage.
+            self.block.extend(JUNK);
+            self.mark_damaged(start)?;
+        }
+        Ok(())
     }
 
     fn put_copy(&mut self, scanner: &mut Scanner) -> Result<(), Error> {
@@ -147,7 +157,7 @@ impl Output<'_> {
                 self.reach(end)?;
                 if is_begun && !span.bytes.is_empty() {
                     // The remains of its first header describe a batch that is back.
-                    self.block.extend([u8::MAX; HEADER_BYTES]);
+                    self.block.extend(JUNK);
                 }
                 self.put_damage(span, scanner)
             }
@@ -160,16 +170,20 @@ impl Output<'_> {
     }
 
     fn put_damage(&mut self, span: Span, scanner: &mut Scanner) -> Result<(), Error> {
+        if span.offsets.end <= self.next && !scanner.has_contents(span.bytes.clone())? {
+            return Ok(());
+        }
+        self.mark_damaged(span.offsets.end)?;
+        self.put_bytes(span.bytes, scanner)
+    }
+
+    fn mark_damaged(&mut self, end: Offset) -> Result<(), Error> {
         if self.file.is_none() {
             self.roll(self.next)?;
         }
-        if span.offsets.end > self.next {
-            self.damaged.extend(self.bases.last());
-            self.next = span.offsets.end;
-        } else if !scanner.has_contents(span.bytes.clone())? {
-            return Ok(());
-        }
-        self.put_bytes(span.bytes, scanner)
+        self.damaged.extend(self.bases.last().filter(|_| end > self.next));
+        self.next = self.next.max(end);
+        Ok(())
     }
 
     fn begin_batch(&mut self, batch: &BatchInfo) -> Result<(), Error> {

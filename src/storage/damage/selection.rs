@@ -44,7 +44,7 @@ pub(super) struct History {
 }
 
 /// The progress of one copy.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Selection {
     /// The offsets that the copy should have.
     pub wanted: Range<Offset>,

@@ -163,8 +163,15 @@ impl LogFiles {
 }
 
 impl Context {
-    /// The batches that take the place of a span.
+    /// The batches that take the place of a span, which then has only the offsets that are given up.
     fn replace(&mut self, span: Span, scanner: &mut Scanner) -> Result<(Span, Vec<u8>), Error> {
+        if let Some(batch) = with_listed_epoch(&span, scanner)? {
+            let (start, mut bytes) = (span.bytes.start, batch.to_header().to_vec());
+            scanner
+                .read(start + HEADER_BYTES as u64..start + u64::from(batch.size_bytes), |piece| bytes.extend(piece))?;
+            self.transactions.add(&batch);
+            return Ok((Span { offsets: span.offsets.start..span.offsets.start, ..span }, bytes));
+        }
         let markers = self.transactions.end_in(&span, Remains::read(&span, scanner)?);
         let time = self.previous.map_or(TimestampMs(0), |previous| previous.max_timestamp);
         let (mut next, mut batches) = (span.offsets.start, Vec::new());
@@ -188,4 +195,19 @@ impl Context {
         }
         Ok((span, batches))
     }
+}
+
+/// The corrected header, if the span is one batch whose only fault is its leader epoch.
+fn with_listed_epoch(span: &Span, scanner: &mut Scanner) -> Result<Option<BatchInfo>, Error> {
+    let is_last = scanner.is_at_log_end(span);
+    let covers = |batch: &BatchInfo| {
+        batch.base_offset == span.offsets.start
+            && (batch.next_offset() == span.offsets.end || (is_last && batch.next_offset() > span.offsets.end))
+    };
+    let Some(batch) = scanner.header_at(span.bytes.start)?.filter(covers) else { return Ok(None) };
+    let is_intact = scanner.checksum(span.bytes.start..span.bytes.start + u64::from(batch.size_bytes))? == batch.crc;
+    let listed = epochs::epoch_at(&scanner.leader_epochs, batch.last_offset());
+    Ok(listed
+        .filter(|epoch| is_intact && *epoch != batch.leader_epoch)
+        .map(|leader_epoch| BatchInfo { leader_epoch, ..batch }))
 }

@@ -9,6 +9,7 @@ use super::Damage;
 use super::files::{Layout, LogFiles};
 use super::scanner::{CRC_AT, Scanned, Scanner, Span};
 use super::selection::{History, Purpose, Selection, SourceKind};
+use crate::log::epochs::epoch_at;
 use crate::record::{BatchInfo, HEADER_BYTES};
 use crate::types::Offset;
 use crate::{Error, Log, epochs_mark};
@@ -18,7 +19,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 /// The end of the damaged offsets if the log may have had any number of further records.
-pub(super) const UNKNOWN_END: Offset = Offset(i64::MAX);
+pub const UNKNOWN_END: Offset = Offset(i64::MAX);
 
 /// The damage of a log, and what its repair depends on.
 #[derive(Debug)]
@@ -209,9 +210,24 @@ impl Survey {
         holes
     }
 
+    /// The first damaged offset from this one on that is not deleted.
+    pub fn next_damaged(&self, from: Offset) -> Option<Offset> {
+        let from = self.log_start.map_or(from, |start| start.max(from));
+        let later = &self.damage[self.damage.partition_point(|damage| damage.offsets().end <= from)..];
+        later.iter().map(Damage::offsets).find(|offsets| !offsets.is_empty()).map(|offsets| offsets.start.max(from))
+    }
+
+    /// The first offset from `from` on at which a batch of a source has records that the log lacks.
+    pub fn first_lacking(&self, batch: &BatchInfo, source: SourceKind, from: Offset) -> Option<Offset> {
+        let listed = epoch_at(&self.layout.leader_epochs, batch.last_offset());
+        let diverges = source == SourceKind::Replica && listed.is_some_and(|epoch| epoch != batch.leader_epoch);
+        let first = self.next_damaged(batch.base_offset.max(from));
+        first.filter(|first| *first < batch.next_offset() && batch.record_count > 0 && !diverges)
+    }
+
     /// The ways to fill a hole from a source with this log start, the cheapest first.
     pub fn select_for(&self, hole: &Range<Offset>, source: SourceKind, source_start: Option<Offset>) -> Vec<Selection> {
-        let Some(start) = self.log_start.or(source_start.filter(|start| *start < hole.end)) else { return Vec::new() };
+        let start = self.log_start.or(source_start.filter(|start| *start < hole.end)).unwrap_or(Offset::ZERO);
         let middle = (hole.start > start).then(|| self.select(hole.clone(), Purpose::Middle, source));
         let front = (middle.is_none() || self.gaps_end.is_some())
             .then(|| self.select(start..hole.end.max(start), Purpose::Front, source));

@@ -142,9 +142,10 @@ proptest! {
             prop_assert!(log.as_ref().is_none_or(|log| log.damage() == [damage.clone()]), "{:?}", log.map(|log| log.damage()));
         }
         let (log, skipped) = skip(&disk, &directory, log);
-        prop_assert_eq!(skipped, [damage.offsets()]);
+        let has_only_wrong_epoch = mask.len() == 1 && (12..16).contains(&(at as u64 - damage.span.bytes.start));
+        prop_assert_eq!(skipped, Vec::from_iter((!has_only_wrong_epoch).then_some(start..end)));
         check_all(&log);
-        expected.retain(|offset, _| !(start.0..end.0).contains(offset));
+        expected.retain(|offset, _| has_only_wrong_epoch || !(start.0..end.0).contains(offset));
         prop_assert_eq!((read_each(&log), log.positions().log_end.offset), ((expected, Vec::new()), Offset(END)));
     }
 
@@ -307,10 +308,11 @@ proptest! {
             None => fs::remove_file(path).unwrap(),
         }
         let (directory, log) = open_and_lead(&disk);
+        let lost = batches[count].info().base_offset;
+        prop_assert!(log.read(lost, 0, Bound::LogEnd, Minimum::OneBatch).is_err(), "no read skips them before a check");
         prop_assert_eq!(log.check_before_compaction().is_ok(), is_cleaned);
         prop_assert!(!is_cleaned || log.clean(log.prepare_compaction(), &LIMITS, NOW).unwrap_err().is_damage());
         check_all(&log);
-        let lost = batches[count].info().base_offset;
         prop_assert!(log.damage().iter().any(|damage| damage.offsets().contains(&lost)), "{:?}", log.damage());
         let log = skip(&disk, &directory, Some(log)).0;
         check_all(&log);
@@ -323,25 +325,33 @@ proptest! {
 
     #[test]
     fn one_list_of_leader_epochs_outvotes_a_batch(
-        (count, bit, is_last) in (2..12_i64, 3..32_usize, any::<bool>()),
+        (count, bit, (is_last, is_killed)) in (2..12_i64, 4..31_usize, any::<(bool, bool)>()),
         lost in prop::option::of(prop::sample::select(vec![".checksums", "leader-epoch-checkpoint"])),
     ) {
         let disk = Disk::unmapped(400);
         let (directory, log) = open_and_lead(&disk);
         log.lock().assign_epoch(LeaderEpoch(11)).unwrap();
         (0..count).for_each(|_| drop(append(&log, &[batch(1, 20)])));
-        directory.close(&[log]).unwrap();
-        lost.iter().flat_map(|ending| disk.files(ending)).for_each(|path| fs::remove_file(path).unwrap());
+        if is_killed {
+            directory.save_boot_record(|| vec![log.clone()]).unwrap();
+            drop((log, directory));
+        } else {
+            directory.close(&[log]).unwrap();
+            lost.iter().flat_map(|ending| disk.files(ending)).for_each(|path| fs::remove_file(path).unwrap());
+        }
         let files = disk.files(".log");
         let path = &files[if is_last { files.len() - 1 } else { 0 }];
         let mut bytes = fs::read(path).unwrap();
         let (at, offset) = if is_last { (bytes.len() - batch(1, 20).len(), count - 1) } else { (0, 0) };
         bytes[at + 15 - bit / 8] ^= 1 << (bit % 8);
         fs::write(path, bytes).unwrap();
-        let (_directory, log) = disk.open();
+        let (directory, log) = disk.open();
         check_all(&log);
         prop_assert_eq!(log.epoch_starts(), [(LeaderEpoch(11), Offset::ZERO)]);
         prop_assert_eq!(Vec::from_iter(log.damage().iter().map(|damage| damage.offsets().start.0)), [offset]);
+        let (log, skipped) = skip(&disk, &directory, Some(log));
+        check_all(&log);
+        prop_assert_eq!((skipped, read_each(&log).0.len() as i64), (Vec::new(), count));
     }
 }
 

@@ -23,7 +23,7 @@ impl DataDirectory {
         let _removals = log.segments.lock_removals();
         log.retire();
         self.failed.lock().mark_failed(log.topic_partition(), LastStop::Killed);
-        synced
+        synced.map(|()| _ = self.failed.lock().closed.insert(log.topic_partition().clone()))
     }
 
     /// Rewrites the segments of a log that is not open: those with `known` damage, or else all damaged ones. Returns the offsets that it
@@ -77,11 +77,13 @@ impl DataDirectory {
         if directory.join(gaps::FILE_NAME).exists() {
             checkpoints.mark_compacted();
         }
+        let was_closed = self.failed.lock().closed.contains(name);
         LogFiles {
             disk: self.disk().clone(),
             directory,
             requested_start: checkpoints.log_start,
-            is_end_exact: self.last_stop_of(name) == LastStop::Clean && checkpoints.recovery_point.is_some(),
+            is_end_exact: (was_closed || self.last_stop_of(name) == LastStop::Clean)
+                && checkpoints.recovery_point.is_some(),
             checksummed_end: checkpoints
                 .recovery_point
                 .filter(|_| !checkpoints.predates_checksums)

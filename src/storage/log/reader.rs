@@ -2,6 +2,7 @@
 //!
 //! Invariants:
 //! * a read returns whole batches below the bound, all from one segment, and at least one if the caller asks for that;
+//! * a read passes missing offsets at the end of a segment only if they are no damage;
 //! * a read at the bound only loads the published positions;
 //! * a lookup reads an index and walks the batch headers of about `index.interval.bytes`. It is not needed when a consumer continues
 //!   where the last read of a segment ended;
@@ -97,6 +98,14 @@ impl Log {
         let found = self.retry_unless_deleted(from, || {
             let segments = self.segments.load();
             for (i, segment) in segments.iter().enumerate().skip(index_of(&segments, from)) {
+                if i > 0 && segment.base_offset > from {
+                    self.check_gap(
+                        &segments[i - 1],
+                        from..segment.base_offset,
+                        positions.bound(bound),
+                        reader.read_mode(),
+                    )?;
+                }
                 let intact = if self.may_have_damage() { self.intact_part(segment, from)? } else { 0..u64::MAX };
                 let Some(mut reader) = self.segment_reader(segment, positions.bound(bound).bytes, reader)? else {
                     continue;

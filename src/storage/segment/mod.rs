@@ -102,6 +102,8 @@ pub(super) struct Segment {
     largest_timestamp: AtomicI64,
     largest_timestamp_offset: AtomicI64,
     pub(super) age: Age,
+    /// The gap before the next segment is known to be no damage.
+    pub(super) is_end_checked: AtomicBool,
     /// The batch after the last returned slice, and its position. A consumer usually continues there.
     next_batch: Mutex<Option<(u64, BatchInfo)>>,
 }
@@ -122,6 +124,7 @@ impl Segment {
             map: ArcSwapOption::empty(),
             index: DiskRwLock::new(None),
             checksums: Mutex::default(),
+            is_end_checked: AtomicBool::new(false),
             largest_timestamp: AtomicI64::new(UNKNOWN),
             largest_timestamp_offset: AtomicI64::new(base_offset.0),
             age: Age::inherited(end),

@@ -62,19 +62,20 @@ fn a_skip_gives_up_only_the_records_that_the_bucket_lacks() {
     let bucket = Bucket::new();
     let mut broker = bucket.backup_node().start();
     let topic = create(&broker, "plain", &[SMALL_SEGMENTS]);
-    write(&mut broker.client(), &topic, 0, 0..3);
+    write(&mut broker.client(), &topic, 0, 0..4);
     flush(&broker);
     broker.stop();
+    flip_bit(&bucket.part(&topic, 2));
     let mut broker = bucket.node().in_directory(broker.into_directory()).start();
-    write(&mut broker.client(), &topic, 0, 3..4);
+    write(&mut broker.client(), &topic, 0, 4..5);
     broker.stop();
-    (1..4).for_each(|offset| fs::remove_file(segment(&broker, &topic, offset)).unwrap());
+    (1..5).for_each(|offset| fs::remove_file(segment(&broker, &topic, offset)).unwrap());
     broker.restart();
     super::wait_until_healthy(&broker);
     let shell = shell(&broker);
     follow(&shell, &wait_for_finding(&shell, "plain-0 is damaged")).expect_success("skip-damage");
-    write(&mut broker.client(), &topic, 0, 4..5);
-    assert_eq!(shell.output("klamm consume plain -e -f '%o '"), "0 1 2 4 ");
+    write(&mut broker.client(), &topic, 0, 5..6);
+    assert_eq!(shell.output("klamm consume plain -e -f '%o '"), "0 1 3 5 ");
 }
 
 /// A controller, and two stopped brokers without a bucket that have four records.
@@ -109,8 +110,11 @@ fn a_damaged_replica_is_not_missing_if_an_unclean_election_has_lost_nothing() {
     shell(&one).output("klamm cluster elect --yes");
     cut(segment(&two, &topic, 3));
     simulate_machine_crash(&two.data());
+    let epoch = || partitions(&mut one.client(), &topic)[0].leader_epoch;
+    let epoch_before = epoch();
     two.restart();
     wait_until_in_sync(&one, &topic, 2);
+    assert!(epoch() > epoch_before, "the fetches of the failed log are fenced");
     wait_for_health(&one);
     assert!(two.log().contains("they are spare"), "{}", two.log());
 }

@@ -39,7 +39,6 @@ pub(in crate::cluster) struct DamagedPartition {
     pub(in crate::cluster) absent: Vec<i32>,
     /// The log is offline, and this running broker has an intact one, which may be behind.
     pub(in crate::cluster) successor: Option<i32>,
-    has_bucket: bool,
 }
 
 impl fmt::Display for DamagedPartition {
@@ -154,20 +153,11 @@ impl Examination {
             let (broker, offsets) = replicas.iter().max_by_key(|(id, offsets)| {
                 (state.isr.contains(id), !offsets.is_empty(), -count(offsets), **id == state.leader)
             })?;
-            let overlaps = |other: &Range<Offset>| {
-                // Junk after a segment has no offsets.
-                (other.is_empty() && offsets.contains(other))
-                    || offsets
-                        .get(offsets.partition_point(|own| own.end <= other.start))
-                        .is_some_and(|own| own.start < other.end)
-            };
             let has_copy =
                 |found: &Findings| found.copies.iter().any(|(copy, end)| copy == name && *end > Offset::ZERO);
             let mut intact =
                 self.each().filter(|(id, found)| offsets.is_empty() && !replicas.contains_key(id) && has_copy(found));
-            let is_good = |id: &i32| {
-                !is_down(id) && replicas.get(id).is_none_or(|other| !other.is_empty() && !other.iter().any(overlaps))
-            };
+            let is_good = |id: &i32| !is_down(id) && !replicas.contains_key(id);
             Some(DamagedPartition {
                 partition: name.clone(),
                 broker: *broker,
@@ -175,7 +165,6 @@ impl Examination {
                 has_good_copy: state.isr.iter().any(is_good),
                 absent: state.replicas.iter().copied().filter(is_down).collect(),
                 successor: intact.next().map(|(id, _)| id),
-                has_bucket: self.each().any(|(_, found)| found.has_bucket),
             })
         };
         by_partition.into_iter().filter_map(describe).collect()
@@ -248,14 +237,9 @@ fn damage(damaged: DamagedPartition) -> Finding {
             "Run `klamm cluster elect`, which continues from an intact replica. The damaged one is set aside.".into()
         }
         Some(id) => {
-            format!("Broker {id} may have a good copy. If it does not return, run `klamm cluster skip-damage`.")
+            format!("Broker {id} may have a good copy. If it does not return, run `klamm cluster skip-damage --force`.")
         }
-        None if damaged.has_bucket => {
-            "If the bucket does not repair them within minutes, run `klamm cluster skip-damage`. It takes what \
-                                       the bucket has, and gives up the rest."
-                .into()
-        }
-        None => "Run `klamm cluster skip-damage`, which gives up the damaged records and keeps all others.".into(),
+        None => "Run `klamm cluster skip-damage`. It takes what other replicas or a bucket have, and gives up the other damaged records.".into(),
     };
     Finding { text: damaged.to_string(), partition: Some(damaged.partition), advice }
 }

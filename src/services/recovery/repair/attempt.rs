@@ -4,7 +4,7 @@ use super::Error;
 use super::source::Source;
 use crate::partition::{DamagedLog, PartitionManager};
 use crate::runtime::on_blocking_pool;
-use crate::storage::{self, Damage, Download, Selection};
+use crate::storage::{self, Damage, Download, Selection, UNKNOWN_END, UnknownOutcomes};
 use crate::types::Offset;
 use std::ops::Range;
 use std::sync::Arc;
@@ -13,19 +13,19 @@ use std::sync::Arc;
 const MEMORY_BYTES: u64 = 16 << 20;
 
 pub(super) struct Attempt {
-    pub(super) partitions: Arc<PartitionManager>,
-    pub(super) log: Arc<DamagedLog>,
+    partitions: Arc<PartitionManager>,
+    log: Arc<DamagedLog>,
     pub(super) sources: Vec<Source>,
-}
-
-/// Which copies of a hole are of use.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Extent {
-    Whole,
-    Longest,
+    /// In the order in which they go into the log.
+    copies: Vec<Download>,
+    pub(super) downloaded_bytes: u64,
 }
 
 impl Attempt {
+    pub(super) fn new(partitions: Arc<PartitionManager>, log: Arc<DamagedLog>, sources: Vec<Source>) -> Attempt {
+        Attempt { partitions, log, sources, copies: Vec::new(), downloaded_bytes: 0 }
+    }
+
     /// Uses the copies that fit in the place of their damage. Returns whether there were any.
     pub(super) async fn overwrite(&mut self) -> Result<bool, Error> {
         let (log, mut has_changed) = (self.log.clone(), false);
@@ -51,35 +51,73 @@ impl Attempt {
 
     /// Rewrites the damaged segments if all their records have a copy. Returns whether it did.
     pub(super) async fn replace(&mut self) -> Result<bool, Error> {
-        let (holes, mut copies) = (self.log.survey.holes(), Vec::new());
-        // The newest records are the likeliest to have no copy.
-        for hole in holes.iter().rev() {
-            let Some(copy) = self.download(hole, Extent::Whole).await? else { return Ok(false) };
-            copies.push(copy);
+        let holes = self.log.survey.holes();
+        let is_reached = |end| end != UNKNOWN_END && self.sources.iter().any(|source| source.may_reach(end));
+        if !holes.last().is_some_and(|last| is_reached(last.end)) {
+            return Ok(false);
         }
-        copies.reverse();
-        if !copies.is_empty() {
-            self.on_disk(move |partitions, log| partitions.replace_damage(log, &copies)).await?;
+        for hole in holes {
+            if !self.fill(hole).await?.is_empty() {
+                return Ok(false);
+            }
         }
-        Ok(!holes.is_empty())
+        let copies = std::mem::take(&mut self.copies);
+        self.on_disk(move |partitions, log| partitions.replace_damage(log, &copies)).await.map(|()| true)
     }
 
-    pub(super) async fn download(&mut self, hole: &Range<Offset>, extent: Extent) -> Result<Option<Download>, Error> {
-        let mut best: Option<Download> = None;
+    /// Takes all good copies, and gives up the other damaged records. Returns their offsets, and whether the log opens.
+    pub(super) async fn skip(mut self, unknown: UnknownOutcomes) -> Result<(Vec<Range<Offset>>, bool), Error> {
+        let (holes, mut salvaged) = (self.log.survey.all_holes(), Ok(()));
+        for hole in &holes {
+            salvaged = salvaged.and(self.salvage(hole.clone()).await);
+        }
+        match self.check_bucket().and(salvaged).err().filter(|_| unknown == UnknownOutcomes::Refuse) {
+            Some(error @ Error::UnfitCopy(_)) => return Err(error),
+            Some(error) => return Err(Error::CopyUnavailable(error.into())),
+            None => {}
+        }
+        let copies = std::mem::take(&mut self.copies);
+        let (mut skipped, is_online) =
+            self.on_disk(move |partitions, log| partitions.skip_damage(log, &copies, unknown)).await?;
+        skipped.extend(holes.last().filter(|last| last.end == UNKNOWN_END).map(|_| UNKNOWN_END..UNKNOWN_END));
+        Ok((skipped, is_online))
+    }
+
+    /// Gets all parts of a hole that have a copy. Fails if a source has further records, which cannot be used.
+    async fn salvage(&mut self, hole: Range<Offset>) -> Result<(), Error> {
+        let mut rest = self.fill(hole).await?;
+        loop {
+            let mut found = Vec::new();
+            for source in &mut self.sources {
+                found.extend(source.find(&self.log, &rest).await);
+            }
+            let Some(start) = found.into_iter().min() else { return Ok(()) };
+            rest = self.fill(start..rest.end).await?;
+            if rest.start == start {
+                return Err(Error::UnfitCopy(start));
+            }
+        }
+    }
+
+    /// Gets copies from the start of a hole on, each from the source that reaches furthest. Returns the rest of the hole.
+    async fn fill(&mut self, mut hole: Range<Offset>) -> Result<Range<Offset>, Error> {
+        while !hole.is_empty()
+            && let Some((end, copy)) = self.download_longest(&hole).await?
+        {
+            self.copies.push(copy);
+            hole.start = self.log.survey.next_damaged(end).unwrap_or(hole.end);
+        }
+        Ok(hole)
+    }
+
+    async fn download_longest(&mut self, hole: &Range<Offset>) -> Result<Option<(Offset, Download)>, Error> {
+        let mut best: Option<(Offset, Download)> = None;
         for at in 0..self.sources.len() {
             for selection in self.log.survey.select_for(hole, self.sources[at].kind(), self.sources[at].log_start()) {
-                let best_end = best.as_ref().and_then(|best| best.selection.end());
-                let needed_end = match extent {
-                    Extent::Whole if selection.has_unknown_end() => continue,
-                    Extent::Whole => selection.wanted.end,
-                    Extent::Longest => best_end.map_or(selection.end_min, |end| end.plus(1)),
-                };
+                let needed_end = best.as_ref().map_or(selection.end_min, |(end, _)| end.plus(1));
                 if needed_end <= selection.wanted.end && self.sources[at].may_reach(needed_end) {
                     let copy = self.download_from(at, selection).await?;
-                    if copy.selection.is_whole() {
-                        return Ok(Some(copy));
-                    }
-                    best = Some(copy).filter(|copy| copy.selection.end() >= Some(needed_end)).or(best);
+                    best = copy.selection.end().filter(|end| *end >= needed_end).map(|end| (end, copy)).or(best);
                 }
             }
         }
@@ -87,13 +125,16 @@ impl Attempt {
     }
 
     async fn download_from(&mut self, at: usize, selection: Selection) -> Result<Download, Error> {
-        let begin =
-            |partitions: &PartitionManager, log: &DamagedLog| match partitions.log_files(&log.name, log.topic_id) {
-                Some(files) => files.begin_download(selection),
-                None => Err(storage::Error::ChangedMeanwhile(log.name.clone())),
-            };
+        let earlier = self.copies.last().cloned();
+        let begin = move |partitions: &PartitionManager, log: &DamagedLog| match partitions
+            .log_files(&log.name, log.topic_id)
+        {
+            Some(files) => files.begin_download(selection, earlier.as_ref()),
+            None => Err(storage::Error::ChangedMeanwhile(log.name.clone())),
+        };
         let mut copy = self.on_disk(begin).await?;
         while let Some((batches, end)) = self.sources[at].read(&self.log, &copy.selection).await {
+            self.downloaded_bytes += batches.len() as u64;
             copy = on_blocking_pool(move || copy.append(&batches, end).map(|()| copy)).await?;
         }
         Ok(copy)
@@ -105,7 +146,7 @@ impl Attempt {
         self.sources.iter_mut().find_map(failure).map_or(Ok(()), |error| Err(error.into()))
     }
 
-    pub(super) async fn on_disk<T: Send + 'static>(
+    async fn on_disk<T: Send + 'static>(
         &self,
         work: impl FnOnce(&PartitionManager, &DamagedLog) -> Result<T, storage::Error> + Send + 'static,
     ) -> Result<T, Error> {

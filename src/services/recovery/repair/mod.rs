@@ -1,14 +1,16 @@
-//! Repairs damaged logs from the bucket, and from the files of other replicas, which may be damaged elsewhere.
+//! Repairs damaged logs from the bucket, and from the files of other replicas, which may be damaged elsewhere, or set aside.
 //!
 //! Invariants:
 //! * a repair gives up no record. It rewrites segments only if all their damage has a copy, so an open log opens again;
-//! * a skip first takes all copies that exist;
+//! * a skip first takes all good copies. It needs `--force` to give up a record that a source has;
 //! * one repair or skip runs at a time.
 
 mod attempt;
 mod source;
 
+use super::query::Query;
 use crate::client::Router;
+use crate::client::admin::partition_key;
 use crate::partition::{DamagedLog, PartitionManager};
 use crate::remote;
 use crate::runtime::logging::warn;
@@ -16,7 +18,7 @@ use crate::runtime::{Task, on_blocking_pool};
 use crate::storage::{self, UnknownOutcomes};
 use crate::tier::Tier;
 use crate::types::{BrokerId, Offset, TopicPartition};
-use attempt::{Attempt, Extent};
+use attempt::Attempt;
 use source::Source;
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -27,10 +29,10 @@ use tokio::time::{Instant, sleep};
 
 const TICK: Duration = Duration::from_millis(200);
 const PAUSE_MAX: Duration = Duration::from_secs(30);
-/// The pause after a vain download is at least so many times as long as it took.
-const PAUSE_FACTOR: u32 = 10;
+/// Downloads that lead to no repair are repeated at this average rate.
+const VAIN_BYTES_PER_SECOND: u64 = 256 << 10;
 /// `replication` comes first: it repairs from an intact replica in the ISR, and hands the leadership over.
-const REPLICAS_DELAY: Duration = Duration::from_secs(3);
+const REPLICAS_DELAY: Duration = Duration::from_millis(1500);
 /// A replica may have to read a whole segment.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -44,6 +46,11 @@ pub(super) enum Error {
         "a good copy may exist, but the broker could not get it ({0}). Nothing was skipped. To go on without it, add --force"
     )]
     CopyUnavailable(Box<Error>),
+    #[error(
+        "the bucket or another replica has a record at offset {0}, but from another history or another state of compaction. Nothing was \
+         skipped. Save it with `klamm restore --topic` or `klamm log cat`, and then add --force"
+    )]
+    UnfitCopy(Offset),
 }
 
 /// What the repairs of a broker use.
@@ -99,19 +106,16 @@ impl Repairs {
             return;
         }
         let repaired = self.repair(name, waiting).await;
-        let pause = match repaired {
-            Ok(true) => TICK,
-            Ok(false) | Err(Error::Storage(_)) => (now.elapsed() * PAUSE_FACTOR).max(pause_after(waiting.since)),
-            Err(_) => pause_after(waiting.since),
-        };
-        waiting.due = Instant::now() + pause;
+        let pause =
+            if matches!(repaired, Ok(true)) { TICK } else { (waiting.since.elapsed() / 4).clamp(TICK, PAUSE_MAX) };
+        waiting.due = waiting.due.max(Instant::now()) + pause;
         match repaired {
             Ok(false) => {}
-            Ok(true) | Err(Error::Storage(storage::Error::Offline(_) | storage::Error::ChangedMeanwhile(_))) => {
-                waiting.log = None;
+            Ok(true) | Err(Error::Storage(storage::Error::NeedsRestart(_) | storage::Error::ChangedMeanwhile(_))) => {
+                (waiting.log, waiting.due) = (None, Instant::now() + pause);
             }
             Err(error) => {
-                waiting.log.take_if(|_| matches!(error, Error::Storage(_)));
+                waiting.log.take_if(|_| matches!(&error, Error::Storage(error) if !error.is_disk_full()));
                 if waiting.logged_error.replace(error.to_string()) != waiting.logged_error {
                     warn!(topic = %name.topic, partition = %name.partition, %error, "could not repair a log; retrying");
                 }
@@ -121,7 +125,7 @@ impl Repairs {
 
     /// Returns whether the log has changed.
     async fn repair(&self, name: &TopicPartition, waiting: &mut Waiting) -> Result<bool, Error> {
-        let replicas = if waiting.since.elapsed() < REPLICAS_DELAY { Vec::new() } else { self.other_replicas(name) };
+        let replicas = if waiting.since.elapsed() < REPLICAS_DELAY { Vec::new() } else { self.running_replicas(name) };
         let sources = self.sources(name, replicas).await;
         if sources.is_empty() {
             return Ok(false);
@@ -130,11 +134,18 @@ impl Repairs {
             waiting.log = self.survey(name).await?;
         }
         let Some(log) = waiting.log.clone() else { return Ok(false) };
-        let mut attempt = Attempt { partitions: self.partitions.clone(), log, sources };
-        if attempt.overwrite().await? || attempt.replace().await? {
+        let mut attempt = Attempt::new(self.partitions.clone(), log, sources);
+        if attempt.overwrite().await? {
             return Ok(true);
         }
-        attempt.check_bucket().map(|()| false)
+        let replaced = attempt.replace().await;
+        if matches!(replaced, Ok(false)) {
+            attempt.check_bucket()?;
+        }
+        if waiting.since.elapsed() >= PAUSE_MAX {
+            waiting.due += Duration::from_secs(attempt.downloaded_bytes / VAIN_BYTES_PER_SECOND);
+        }
+        replaced
     }
 
     /// Gives up the damaged records of a replica that have no copy, and returns their offsets.
@@ -145,27 +156,31 @@ impl Repairs {
     ) -> Result<Vec<Range<Offset>>, Error> {
         let mut schedule = self.schedule.lock().await;
         schedule.0.remove(name);
-        let mut sources = self.sources(name, self.other_replicas(name)).await;
-        let mut overwrites_left = sources.len();
-        let mut attempt = loop {
-            let Some(log) = self.survey(name).await? else { return Ok(Vec::new()) };
-            let mut attempt = Attempt { partitions: self.partitions.clone(), log, sources };
-            if overwrites_left == 0 || !attempt.overwrite().await? {
-                break attempt;
-            }
-            (sources, overwrites_left) = (attempt.sources, overwrites_left - 1);
-        };
-        let (mut copies, mut failure) = (Vec::new(), None);
-        for hole in attempt.log.survey.all_holes() {
-            match attempt.download(&hole, Extent::Longest).await {
-                Ok(copy) => copies.extend(copy),
-                Err(error) => failure = Some(error),
+        let mut all = Vec::new();
+        // Missing first segments show only when the rest is whole.
+        for _ in 0..2 {
+            let Some(attempt) = self.overwrite_all(name).await? else { return Ok(all) };
+            let (skipped, is_online) = attempt.skip(unknown).await?;
+            all.extend(skipped);
+            if is_online {
+                return Ok(all);
             }
         }
-        if let Some(error) = failure.or(attempt.check_bucket().err()).filter(|_| unknown == UnknownOutcomes::Refuse) {
-            return Err(Error::CopyUnavailable(error.into()));
+        Err(storage::Error::Offline(name.clone()).into())
+    }
+
+    /// Uses all copies that fit in place. `None` if no damage is left.
+    async fn overwrite_all(&self, name: &TopicPartition) -> Result<Option<Attempt>, Error> {
+        let mut sources = self.sources(name, self.running_replicas(name)).await;
+        let mut rounds_left = sources.len();
+        while let Some(log) = self.survey(name).await? {
+            let mut attempt = Attempt::new(self.partitions.clone(), log, sources);
+            if rounds_left == 0 || !attempt.overwrite().await? {
+                return Ok(Some(attempt));
+            }
+            (sources, rounds_left) = (attempt.sources, rounds_left - 1);
         }
-        attempt.on_disk(move |partitions, log| partitions.skip_damage(log, &copies, unknown)).await
+        Ok(None)
     }
 
     async fn survey(&self, name: &TopicPartition) -> Result<Option<Arc<DamagedLog>>, Error> {
@@ -175,32 +190,31 @@ impl Repairs {
 
     async fn sources(&self, name: &TopicPartition, replicas: Vec<BrokerId>) -> Vec<Source> {
         let topic_id = self.partitions.hosted().topic(name.topic.as_str()).map(|topic| topic.id);
-        let mut sources = Vec::new();
-        if let Some((tier, topic_id)) = self.tier.as_ref().zip(topic_id) {
+        let (Some(topic_id), mut sources) = (topic_id, Vec::new()) else { return Vec::new() };
+        if let Some(tier) = &self.tier {
             match tier.copy_of(topic_id, name.partition).await {
                 Ok(copy) => sources.extend(copy.map(|copy| Source::Bucket(copy.into()))),
                 Err(error) => sources.push(Source::Failed(Some(error))),
             }
         }
-        let router = self.router.with_timeout(RESPONSE_TIMEOUT);
-        sources.extend(replicas.into_iter().map(|broker| Source::Replica {
-            router: router.clone(),
-            broker,
-            cursor: None,
-        }));
+        let (router, local) = (self.router.with_timeout(RESPONSE_TIMEOUT), self.partitions.config().node_id);
+        let source = |broker, set_aside| Source::Replica { router: router.clone(), broker, set_aside, cursor: None };
+        sources.extend(replicas.iter().filter(|id| **id != local).map(|id| source(*id, None)));
+        for id in replicas {
+            let earlier =
+                Query::EarlierReplicas(partition_key(name), topic_id).ask::<Vec<String>>(&self.router, id.0).await;
+            sources.extend(earlier.ok().flatten().into_iter().flatten().map(|name| source(id, Some(name))));
+        }
         sources
     }
 
-    /// Those on running brokers.
-    fn other_replicas(&self, name: &TopicPartition) -> Vec<BrokerId> {
-        let (hosted, running, local) =
-            (self.partitions.hosted(), self.router.brokers(), self.partitions.config().node_id);
+    fn running_replicas(&self, name: &TopicPartition) -> Vec<BrokerId> {
+        let (hosted, running) = (self.partitions.hosted(), self.router.brokers());
         let partition = hosted.topic(name.topic.as_str()).and_then(|topic| topic.metadata.partition(name.partition));
-        let replicas = partition.into_iter().flat_map(|partition| partition.replicas.iter().copied());
-        replicas.filter(|id| *id != local && running.contains(&id.0)).collect()
+        partition
+            .iter()
+            .flat_map(|partition| partition.replicas.iter().copied())
+            .filter(|id| running.contains(&id.0))
+            .collect()
     }
-}
-
-fn pause_after(since: Instant) -> Duration {
-    (since.elapsed() / 4).clamp(TICK, PAUSE_MAX)
 }

@@ -3,19 +3,22 @@
 use crate::client::Router;
 use crate::client::admin::partition_key;
 use crate::partition::DamagedLog;
+use crate::record::BatchView;
 use crate::recovery::query::{Batches, Query};
 use crate::remote;
 use crate::runtime::logging::debug;
-use crate::storage::{ReadCursor, Selection, SourceKind};
+use crate::storage::{Excerpt, ReadCursor, Selection, SourceKind};
 use crate::tier::copies::BucketCopy;
 use crate::types::{BrokerId, Offset};
 use bytes::Bytes;
+use std::ops::Range;
 
 pub(super) enum Source {
     Bucket(Box<BucketCopy>),
     Replica {
         router: Router,
         broker: BrokerId,
+        set_aside: Option<String>,
         cursor: Option<ReadCursor>,
     },
     /// It has failed during this attempt.
@@ -42,22 +45,45 @@ impl Source {
 
     /// The batches that a selection needs next, and the offset up to which they are complete.
     pub(super) async fn read(&mut self, log: &DamagedLog, selection: &Selection) -> Option<(Bytes, Offset)> {
-        let from = selection.next_read()?;
+        let Excerpt::Batches(batches, end) = self.excerpt(log, selection.next_read()?).await else { return None };
+        Some((batches, end))
+    }
+
+    /// The first of these offsets at which it has a record that the log lacks.
+    pub(super) async fn find(&mut self, log: &DamagedLog, offsets: &Range<Offset>) -> Option<Offset> {
+        let mut next = offsets.start;
+        while let Some(from) = log.survey.next_damaged(next).filter(|from| *from < offsets.end) {
+            next = match self.excerpt(log, from).await {
+                Excerpt::Batches(batches, end) => {
+                    let lacking = |batch: BatchView<'_>| log.survey.first_lacking(batch.info(), self.kind(), from);
+                    if let Some(found) = BatchView::parse_all(&batches).find_map(lacking) {
+                        return (found < offsets.end).then_some(found);
+                    }
+                    end
+                }
+                Excerpt::MissingUntil(end) => end,
+                Excerpt::End => break,
+            };
+        }
+        None
+    }
+
+    async fn excerpt(&mut self, log: &DamagedLog, from: Offset) -> Excerpt<Bytes, Offset> {
         match self {
             Source::Bucket(bucket) => match bucket.read(from).await {
                 Ok(found) => return found,
-                Err(error) if error.is_damage() => debug!(%error, "the copy in the bucket is damaged too"),
                 Err(error) => *self = Source::Failed(Some(error)),
             },
-            Source::Replica { router, broker, cursor } => {
-                let query =
-                    Query::Copy { partition: partition_key(&log.name), topic_id: log.topic_id, from, last: *cursor };
-                match query.ask::<Option<(Batches, ReadCursor)>>(router, broker.0).await {
-                    Ok(reply) => {
-                        let (batches, next) = reply.flatten().filter(|(_, next)| next.offset > from)?;
+            Source::Replica { router, broker, set_aside, cursor } => {
+                let (partition, set_aside) = (partition_key(&log.name), set_aside.clone());
+                let query = Query::Copy { partition, topic_id: log.topic_id, set_aside, from, last: *cursor };
+                match query.ask::<Excerpt<Batches>>(router, broker.0).await {
+                    Ok(Some(Excerpt::Batches(batches, next))) if next.offset > from => {
                         *cursor = Some(next);
-                        return Some((batches.0.into(), next.offset));
+                        return Excerpt::Batches(batches.0.into(), next.offset);
                     }
+                    Ok(Some(Excerpt::MissingUntil(end))) if end > from => return Excerpt::MissingUntil(end),
+                    Ok(_) => {}
                     Err(error) => {
                         // Health names the brokers that are down.
                         debug!(%broker, %error, "could not get a copy of damaged records");
@@ -67,6 +93,6 @@ impl Source {
             }
             Source::Failed(_) => {}
         }
-        None
+        Excerpt::End
     }
 }

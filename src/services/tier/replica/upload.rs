@@ -8,7 +8,7 @@
 
 use super::session::{Occasion, Session};
 use crate::config::Tiering;
-use crate::partition::Replica;
+use crate::partition::{ReadError, Replica};
 use crate::record::fillers;
 use crate::remote::{Manifest, PART_BYTES};
 use crate::runtime::spawn;
@@ -249,7 +249,10 @@ impl Session {
         let Range { start, end } = offsets;
         let read =
             self.on_disk(move |partition| Ok(partition.stored_log().read_deleted(start, PART_BYTES as usize)?));
-        let slice = read.await?.slice;
+        let slice = match read.await {
+            Err(Failure::Read(ReadError::Corrupt(_))) => return Err(Failure::DamagedBatch(start)),
+            other => other?.slice,
+        };
         let length = slice.as_ref().map_or(0, |slice| slice.length());
         let memory = self.cx.upload_memory.reserve(length).await;
         let buffers = self.cx.store.buffers.clone();
@@ -304,5 +307,5 @@ impl Session {
 
 async fn finish(upload: Upload) -> Result<(), Failure> {
     // The task ends early only if the broker stops.
-    Ok(upload.await.map_err(|_| crate::partition::ReadError::Offline)??)
+    Ok(upload.await.map_err(|_| ReadError::Offline)??)
 }

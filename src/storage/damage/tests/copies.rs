@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::runtime::{Change, DiskWatcher};
-use crate::{Download, LogFiles, Selection, SourceKind, Survey};
+use crate::{Download, Excerpt, LogFiles, Selection, SourceKind, Survey};
 use std::io;
 use std::sync::atomic::AtomicI64;
 use std::time::Duration;
@@ -153,9 +153,9 @@ struct Source {
 
 impl Source {
     fn download(&self, files: &LogFiles, selection: Selection) -> Download {
-        let (mut copy, mut cursor) = (files.begin_download(selection).unwrap(), None);
+        let (mut copy, mut cursor) = (files.begin_download(selection, None).unwrap(), None);
         while let Some(from) = copy.selection.next_read().filter(|from| *from < self.end)
-            && let Some((bytes, next)) = self.files.read_intact(from, cursor).unwrap()
+            && let Excerpt::Batches(bytes, next) = self.files.read_intact(from, cursor).unwrap()
         {
             let uploaded = BatchView::parse_all(&bytes).filter(|batch| batch.info().base_offset < self.end);
             copy.append(&Vec::from_iter(uploaded.flat_map(|batch| batch.bytes()).copied()), next.offset.min(self.end))
