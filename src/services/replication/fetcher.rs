@@ -70,6 +70,8 @@ pub(super) struct Fetcher {
     start_moved_at: Instant,
     /// The places at which the leader has sent batches that may be damaged.
     suspects: Vec<Query>,
+    /// Where each log has last diverged, and under which leader.
+    diverged: HashMap<Key, (LeaderEpoch, Offset)>,
     stalls: Stalls,
     repeated_errors: RepeatedErrors,
 }
@@ -93,6 +95,7 @@ impl Fetcher {
             unsaved_starts: HashSet::new(),
             start_moved_at: Instant::now(),
             suspects: Vec::new(),
+            diverged: HashMap::new(),
             stalls: Stalls::default(),
             repeated_errors: RepeatedErrors::default(),
         }

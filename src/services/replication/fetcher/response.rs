@@ -132,6 +132,12 @@ impl Fetcher {
                 if fetched.from.last_epoch.is_some() && partition.log_start() == fetched.from.end {
                     work.truncations.push(fetched.truncation(Truncation::FullyAndStartAt(leader_start)));
                 } else if end < fetched.from.end {
+                    let place = (fetched.from.epoch, end);
+                    if self.diverged.insert(key(partition), place) == Some(place) {
+                        // These are the leader's own batches, so the epoch in one of them is damaged.
+                        self.suspects.push(Query::Check(partition_key(partition.topic_partition()), end));
+                        self.delayed.insert(key(partition), Instant::now() + self.replication.cluster.replicas.backoff);
+                    }
                     work.truncations.push(fetched.truncation(Truncation::To { end, leader_start }));
                 } else {
                     self.stall(partition, Cause::NothingToTruncate);
