@@ -1,6 +1,7 @@
 //! The records of a partition in the bucket, for the repair of its log.
 
 use super::Tier;
+use crate::record::BatchView;
 use crate::remote::{Error, Folder, Manifest, Part};
 use crate::storage::{Excerpt, SourceKind};
 use crate::types::{Offset, PartitionIndex, TopicId};
@@ -46,7 +47,8 @@ impl BucketCopy {
         {
             match self.folder.download(&part).await {
                 Err(error) if error.is_damage() && self.is_still_listed(&part).await? => {
-                    return Ok(Excerpt::MissingUntil(part.end));
+                    let found = self.folder.store.get(&self.folder.key(&part.name)).await?;
+                    return Ok(intact_batches(&part, &found.map(|(bytes, _)| bytes).unwrap_or_default(), offset));
                 }
                 other => self.last = Some((part.start..part.end, other?)),
             }
@@ -58,4 +60,23 @@ impl BucketCopy {
     async fn is_still_listed(&self, part: &Part) -> Result<bool, Error> {
         Ok(self.folder.parts(&self.folder.expect_manifest().await?, part.start..part.end).await?.contains(part))
     }
+}
+
+/// What a damaged part has from an offset on. No checksum covers the offset of a batch, so each must continue the previous one.
+fn intact_batches(part: &Part, bytes: &[u8], from: Offset) -> Excerpt<Bytes, Offset> {
+    let (mut expected, mut end, mut batches) = (part.start, from, Vec::new());
+    for batch in BatchView::parse_all(bytes) {
+        let info = batch.info();
+        let continues = std::mem::replace(&mut expected, info.next_offset()) == info.base_offset;
+        if !continues || !(end..part.end).contains(&info.last_offset()) || !batch.verify_crc() {
+            continue;
+        }
+        if info.base_offset <= end {
+            batches.extend_from_slice(batch.bytes());
+            end = info.next_offset();
+        } else if batches.is_empty() {
+            return Excerpt::MissingUntil(info.base_offset);
+        }
+    }
+    if batches.is_empty() { Excerpt::MissingUntil(part.end) } else { Excerpt::Batches(batches.into(), end) }
 }
