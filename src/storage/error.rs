@@ -264,6 +264,12 @@ impl Error {
         matches!(self, Error::Io { source, .. } if source.kind() == io::ErrorKind::WouldBlock)
     }
 
+    /// True if a read has met damage, or a file that is missing or too short.
+    pub fn suggests_damage(&self) -> bool {
+        let is_cut = matches!(self, Error::Io { source, .. } if source.kind() == io::ErrorKind::UnexpectedEof);
+        self.is_damage() || self.is_not_found() || is_cut
+    }
+
     /// True if the file does not exist.
     pub(super) fn is_not_found(&self) -> bool {
         matches!(self, Error::Io { source, .. } if source.kind() == io::ErrorKind::NotFound)

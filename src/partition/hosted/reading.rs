@@ -156,7 +156,7 @@ impl Partition {
                 Err(ReadError::OutOfRange { log_start: self.log_start(), end: log_end })
             }
             Err(error) => {
-                if matches!(&error, LogReadError::Failed(error) if error.is_damage()) {
+                if matches!(&error, LogReadError::Failed(error) if error.suggests_damage()) {
                     self.suspect(from..from.plus(1));
                 }
                 Err(error.into())
