@@ -2,6 +2,7 @@
 //!
 //! Invariants:
 //! * after a crash, the log has all old segments or all new ones ([`exchange`]);
+//! * no intact record is deleted: if compaction has removed it from the copy, it stays in a file that ends in `.lost`;
 //! * damage that the copy does not cover stays damage;
 //! * recovery rebuilds each index of aborts that the copy can have outdated.
 
@@ -14,6 +15,8 @@ use super::selection::Purpose;
 use crate::checksums::{self, Checksums};
 use crate::log::epochs::epoch_at;
 use crate::record::{BatchInfo, HEADER_BYTES, fillers};
+use crate::recovery::set_aside::free_name;
+use crate::runtime::logging::warn;
 use crate::segment::index::relative;
 use crate::segment::index_checksums::{IndexChecksums, Prefix};
 use crate::types::{LeaderEpoch, Offset, TimestampMs};
@@ -73,6 +76,7 @@ impl LogFiles {
             output.put_rest(last, end, selection.has_unknown_end())?;
         }
         output.finish(end, layout.bases.get(places.end).copied())?;
+        self.keep_displaced(&layout, places.clone(), copy)?;
         self.stage_checksums(checksums, &output)?;
         if !output.damaged.is_empty() {
             let mut lines = checkpoint::read_or_empty(&self.directory.join(super::FILE_NAME))?;
@@ -94,6 +98,34 @@ impl LogFiles {
             return Err(self.misfit(end));
         }
         Gaps::read(&self.directory, self.cleaned.unwrap_or(Offset::ZERO), end)?.write(&self.disk, &self.directory)
+    }
+
+    /// Sets aside the intact batches of which the copy has fewer records. Its gaps may be a loss that its source has not noticed.
+    fn keep_displaced(&self, layout: &Layout, places: Range<usize>, copy: &Download) -> Result<(), Error> {
+        let (mut copied, start) = (copy.scanner()?, copy.selection.wanted.start);
+        for place in places {
+            let mut displaced = Vec::new();
+            self.walk(layout, place, |scanned, _| {
+                let Scanned::Batch(bytes, batch) = scanned else { return Ok(()) };
+                while let Some(earlier) =
+                    copied.header_at(copied.bytes.start)?.filter(|one| one.base_offset < batch.base_offset)
+                {
+                    copied.bytes.start += u64::from(earlier.size_bytes);
+                }
+                let same = copied.header_at(copied.bytes.start)?.filter(|one| one.base_offset == batch.base_offset);
+                let is_replaced = batch.next_offset() > start && Some(batch.next_offset()) <= copy.selection.end();
+                if is_replaced && same.map_or(0, |same| same.record_count) < batch.record_count {
+                    displaced.push((bytes, &[][..]));
+                }
+                Ok(())
+            })?;
+            if !displaced.is_empty() {
+                let path = free_name(&self.path(layout.bases[place], segment::LOG));
+                self.write(&path, &mut self.scanner(layout, place)?, displaced)?;
+                warn!(path = %path.display(), "set aside records that compaction has removed from the good copy");
+            }
+        }
+        Ok(())
     }
 
     fn stage_checksums(&self, mut checksums: Checksums, output: &Output<'_>) -> Result<(), Error> {

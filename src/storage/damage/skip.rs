@@ -108,7 +108,7 @@ impl LogFiles {
                     context.transactions.add(&batch);
                     context.previous = Some(batch);
                 }
-                Scanned::Damage(span) => replacements.push(context.replace(span, scanner)?),
+                Scanned::Damage(span) => replacements.push(context.replace(span, scanner, self.recovery_point)?),
             }
             Ok(())
         })?;
@@ -140,7 +140,7 @@ impl LogFiles {
     }
 
     /// Writes a file durably: each range of the old one, followed by its new bytes.
-    fn write(&self, path: &Path, old: &mut Scanner, parts: Vec<(Range<u64>, &[u8])>) -> Result<(), Error> {
+    pub(super) fn write(&self, path: &Path, old: &mut Scanner, parts: Vec<(Range<u64>, &[u8])>) -> Result<(), Error> {
         let write_all = |file: File| {
             let mut written = 0;
             let mut append = |bytes: &[u8]| {
@@ -164,7 +164,7 @@ impl LogFiles {
 
 impl Context {
     /// The batches that take the place of a span, which then has only the offsets that are given up.
-    fn replace(&mut self, span: Span, scanner: &mut Scanner) -> Result<(Span, Vec<u8>), Error> {
+    fn replace(&mut self, span: Span, scanner: &mut Scanner, recovery_point: Offset) -> Result<(Span, Vec<u8>), Error> {
         if let Some(batch) = with_listed_epoch(&span, scanner)? {
             let (start, mut bytes) = (span.bytes.start, batch.to_header().to_vec());
             scanner
@@ -189,7 +189,12 @@ impl Context {
                 continue;
             }
             let stops = [markers.range(next..).next().map(|(offset, _)| *offset), later.first().map(|one| one.start)];
-            let end = stops.into_iter().flatten().fold(span.offsets.end, Offset::min);
+            // Recovery takes a gap across its starting point for damage.
+            let end = stops
+                .into_iter()
+                .chain([(recovery_point > next).then_some(recovery_point)])
+                .flatten()
+                .fold(span.offsets.end, Offset::min);
             batches.extend(fillers(next..end, leader_epoch, time).flatten());
             next = end;
         }

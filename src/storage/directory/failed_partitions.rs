@@ -16,7 +16,7 @@ enum FailedIn {
 #[derive(Debug, Default)]
 pub(crate) struct FailedPartitions {
     stops: BTreeMap<TopicPartition, FailedIn>,
-    /// These need recovery, but were closed at their recovery points.
+    /// These need recovery, but were closed for a repair: their epochs show the start, and their recovery points the end.
     pub(super) closed: BTreeSet<TopicPartition>,
 }
 

@@ -165,6 +165,7 @@ impl DataDirectory {
         }
         let (directory_path, checked_bytes) = (&*directory, &self.checked_bytes);
         let summary = self.summaries.take(topic_partition, &directory, &names).filter(|_| last_stop == LastStop::Clean);
+        let was_closed = self.failed.lock().closed.contains(topic_partition);
         let opening = Opening {
             disk,
             topic_partition,
@@ -172,7 +173,7 @@ impl DataDirectory {
             names: &names,
             config: &config,
             last_stop,
-            has_current_epochs: self.has_current_epochs,
+            has_current_epochs: self.has_current_epochs || was_closed,
             checkpoints,
             summary: summary.as_ref(),
             checked_bytes,

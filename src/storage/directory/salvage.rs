@@ -23,7 +23,11 @@ impl DataDirectory {
         let _removals = log.segments.lock_removals();
         log.retire();
         self.failed.lock().mark_failed(log.topic_partition(), LastStop::Killed);
-        synced.map(|()| _ = self.failed.lock().closed.insert(log.topic_partition().clone()))
+        log.segments.load().iter().for_each(|segment| self.shared.files.remove(segment.key));
+        if synced.is_ok() && log.epochs.read().is_saved() && log.recovery_point() == log.positions().log_end.offset {
+            self.failed.lock().closed.insert(log.topic_partition().clone());
+        }
+        synced
     }
 
     /// Rewrites the segments of a log that is not open: those with `known` damage, or else all damaged ones. Returns the offsets that it

@@ -3,7 +3,9 @@
 use super::*;
 use crate::runtime::{Change, DiskWatcher};
 use crate::{Download, Excerpt, LogFiles, Selection, SourceKind, Survey};
+use std::collections::BTreeSet;
 use std::io;
+use std::path::PathBuf;
 use std::sync::atomic::AtomicI64;
 use std::time::Duration;
 
@@ -122,6 +124,16 @@ fn lasting(disk: &Disk, mut records: Records) -> Records {
     records
 }
 
+/// The base offsets of the batches with records that precede all damage of their files.
+fn intact_offsets(files: &[PathBuf]) -> BTreeSet<Offset> {
+    let of_file = |path| {
+        let bytes = fs::read(path).unwrap();
+        let intact = BatchView::parse_all(&bytes).take_while(BatchView::verify_crc).map(|batch| *batch.info());
+        Vec::from_iter(intact.filter(|batch| batch.record_count > 0).map(|batch| batch.base_offset))
+    };
+    files.iter().flat_map(of_file).collect()
+}
+
 fn inflict(disk: &Disk, faults: &Faults) {
     // As after the start of a broker.
     fs::write(disk.root.path().join(crate::epochs_mark::FILE_NAME), "").unwrap();
@@ -223,6 +235,7 @@ proptest! {
         let (expected, start, end) = (lasting(disk, committed(&log)), log.log_start(), log.positions().log_end.offset);
         directory.close(&[log]).unwrap();
         inflict(disk, &faults);
+        let intact = intact_offsets(&disk.files(".log")).split_off(&start);
         let source = Source { files: other.log_files(&partition(), &disk.config), kind: SourceKind::OwnBucket, end };
         let crash = Arc::new(Crash(AtomicI64::new(i64::MAX)));
         let mut directory = disk.open_watched(crash.clone()).unwrap();
@@ -237,6 +250,7 @@ proptest! {
             assert_eq!(skipped, [], "only the end of the log was uncertain");
             Arc::new(log)
         });
+        prop_assert!(intact.is_subset(&intact_offsets(&[disk.files(".log"), disk.files(".lost")].concat())));
         for _ in 0..2 {
             check_all(&log);
             prop_assert_eq!((log.damage(), log.log_start(), log.positions().log_end.offset), (Vec::new(), start, end));
@@ -289,4 +303,27 @@ fn a_copy_from_before_a_restore_must_share_a_later_batch() {
         let repaired = (0..2).find_map(|_| source.repair(disk, &directory, || ()).unwrap());
         assert_eq!(repaired.is_none(), diverges);
     }
+}
+
+#[test]
+fn a_log_that_is_closed_for_a_repair_keeps_its_start() {
+    let disk = Disk::unmapped(500);
+    let (directory, log) = open_and_lead(&disk);
+    (0..20).for_each(|_| drop(append(&log, &[batch(1, 50)])));
+    directory.close_damaged_log(&log, std::slice::from_ref(&log)).unwrap();
+    fs::remove_file(&disk.files(".log")[0]).unwrap();
+    assert!(matches!(disk.open_log(&directory), Err(Error::SegmentsMissing { .. })));
+}
+
+#[test]
+fn a_skip_opens_a_log_that_has_lost_records_on_both_sides_of_its_recovery_point() {
+    let disk = Disk::unmapped(5000);
+    let (directory, log) = open_and_lead(&disk);
+    append(&log, &[batch(2, 50)]);
+    log.flush_and_move_recovery_point().unwrap();
+    append(&log, &[batch(2, 50)]);
+    directory.checkpoint(&[log]).unwrap();
+    drop(directory);
+    fs::write(&disk.files(".log")[0], "").unwrap();
+    assert_eq!(skip(&disk, &disk.open_directory(), None).0.positions().log_end.offset, Offset(4));
 }
