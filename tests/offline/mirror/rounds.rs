@@ -150,10 +150,14 @@ impl Round {
 
     /// Creates a topic, writes, commits and trims, as far as the source runs.
     fn work(&mut self) {
+        self.work_with_topics_up_to(usize::MAX);
+    }
+
+    fn work_with_topics_up_to(&mut self, topics_max: usize) {
         let is_down = self.faults.iter().any(|fault| matches!(fault, Fault::SourceKilled | Fault::SourcePaused));
         let running = &self.sources[..self.sources.len() - usize::from(is_down)];
         let Some(mut client) = running.first().map(Broker::client) else { return };
-        if self.random.one_in(5) {
+        if self.random.one_in(5) && self.topics.len() < topics_max {
             self.topics.push((create_on(&mut client, topic_name(&format!("t{}", self.topics.len())), &[1]), 0..0));
         }
         let at = if self.random.one_in(2) { 0 } else { self.random.below(self.topics.len()) };
@@ -201,7 +205,8 @@ impl Round {
         self.here.output("klamm mirror promote prod");
         let fault = *self.random.pick(&[Fault::LinkSilent, Fault::LinkToStranger]);
         self.inject(fault);
-        self.work();
+        // The mirror can see a new topic through a broker without the relay. The command would then refuse for that reason first.
+        self.work_with_topics_up_to(self.topics.len());
         self.here.fails("klamm mirror promote prod --timeout 500ms", 1, "was promoted earlier");
     }
 
