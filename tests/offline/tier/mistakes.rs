@@ -3,7 +3,9 @@
 use std::fs;
 
 use super::bucket::Bucket;
-use super::{assert_log, claim, create, create_offloaded, shell, wait_for_problem, write_and_offload};
+use super::{
+    assert_log, claim, create, create_offloaded, shell, wait_for_problem, wait_until_healthy, write_and_offload,
+};
 use crate::support::batch::Batch;
 use crate::support::broker::DATA;
 use crate::support::files::directory::copy;
@@ -96,21 +98,24 @@ fn a_flush_repairs_the_manifest_of_an_idle_partition() {
 }
 
 #[test]
-fn lost_segments_stay_in_the_backup_until_they_are_given_up() {
+fn lost_segments_return_from_the_backup_until_they_are_given_up() {
     let bucket = Bucket::new();
     let mut broker = bucket.backup_node().start();
     let topic = create(&broker, "events", &[SMALL_SEGMENTS]);
     write(&mut broker.client(), &topic, 0, 0..3);
     flush(&broker);
     broker.stop();
-    shell(&broker).output(&format!("rm {:?}/events-0/{:020}.*", broker.data(), 0));
+    let remove_first = format!("rm {:?}/events-0/{:020}.*", broker.data(), 0);
     for _ in 0..2 {
+        shell(&broker).output(&remove_first);
         broker.restart();
         assert!(broker.log().contains("lacks the segments with offsets 0 to 0"));
-        wait_for_problem(&broker, "no leader");
+        wait_until_healthy(&broker);
+        assert_log(&broker, &topic, 0..3);
         broker.stop();
     }
     assert_log(&bucket.start_restored(), &topic, 0..3);
+    shell(&broker).output(&remove_first);
     fs::remove_file(broker.data().join("events-0/leader-epoch-checkpoint")).unwrap();
     broker.restart();
     assert_log(&broker, &topic, 1..3);
