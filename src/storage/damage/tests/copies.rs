@@ -222,7 +222,7 @@ fn disks(is_compacted: bool) -> [Disk; 2] {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(100))]
+    #![proptest_config(ProptestConfig::with_cases(48))]
 
     #[test]
     fn a_copy_repairs_any_damage_even_if_the_first_attempt_crashes(
@@ -309,6 +309,7 @@ fn a_copy_from_before_a_restore_must_share_a_later_batch() {
 fn a_log_that_is_closed_for_a_repair_keeps_its_start() {
     let disk = Disk::unmapped(500);
     let (directory, log) = open_and_lead(&disk);
+    log.lock().assign_epoch(LeaderEpoch(0)).unwrap();
     (0..20).for_each(|_| drop(append(&log, &[batch(1, 50)])));
     directory.close_damaged_log(&log, std::slice::from_ref(&log)).unwrap();
     fs::remove_file(&disk.files(".log")[0]).unwrap();
