@@ -65,7 +65,7 @@ impl Partition {
     /// Their files cannot be read.
     pub fn has_all_of(&self, aside: &SetAside) -> Result<bool, storage::Error> {
         let log = self.log();
-        // Logs with the same epoch at an offset are equal up to there. So what the partition lacks below its start, it has deleted.
+        // Logs with the same epoch at an offset are equal up to there. So the partition has deleted the records below its start.
         let is_shared = |last: BatchInfo| {
             (log.log_start()..log.high_watermark()).contains(&last.last_offset())
                 && log.epoch_at(last.last_offset()) == Some(last.leader_epoch)

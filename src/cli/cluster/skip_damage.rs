@@ -41,7 +41,7 @@ pub async fn run(cluster: &Cluster, arguments: &Arguments) -> Result<ExitCode, F
         return Ok(ExitCode::SUCCESS);
     }
     let preview: String = damaged.iter().map(describe).collect();
-    if !arguments.confirmation.confirm(&preview, "Give up those of these records that have no copy?")? {
+    if !arguments.confirmation.confirm(&preview, "Give up the records that have no copy?")? {
         return Ok(ExitCode::SUCCESS);
     }
     let mut settings = cluster.settings().clone();

@@ -83,7 +83,7 @@ impl Gaps {
 }
 
 impl Log {
-    /// Fails if a read has found none of these last offsets of a closed segment, although a check would miss them. Otherwise consumers
+    /// Fails if a read would pass a gap at the end of a closed segment that counts as damage. Otherwise consumers
     /// would skip lost records, and followers and the bucket would copy the gap.
     #[cold]
     pub(crate) fn check_gap(

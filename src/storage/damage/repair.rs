@@ -11,7 +11,7 @@ use std::ops::Range;
 use std::path::Path;
 
 impl Damage {
-    /// Whether an index may have got a wrong timestamp from the damaged batches.
+    /// Whether an index may contain a wrong timestamp from the damaged batches.
     fn has_other_times(&self, directory: &Path, copy: &[u8]) -> Result<bool, Error> {
         let mut scanner = Scanner::open(&segment::file_path(directory, self.segment, segment::LOG), self.segment)?;
         let (mut position, mut differs) = (self.span.bytes.start, false);

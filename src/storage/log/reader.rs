@@ -2,7 +2,7 @@
 //!
 //! Invariants:
 //! * a read returns whole batches below the bound, all from one segment, and at least one if the caller asks for that;
-//! * a read passes missing offsets at the end of a segment only if they are no damage;
+//! * a read passes missing offsets at the end of a segment only if they do not count as damage;
 //! * a read at the bound only loads the published positions;
 //! * a lookup reads an index and walks the batch headers of about `index.interval.bytes`. It is not needed when a consumer continues
 //!   where the last read of a segment ended;

@@ -32,7 +32,7 @@ impl LogPart<'_> {
             Ok(epochs) if !agree(epochs.entries(), &checksums.epochs, log_start..checksums.end.min(self.end)) => {
                 Some("it differs from its copy".to_owned())
             }
-            Ok(epochs) if checksums.are_lost && self.refutes(epochs.entries(), log_start, may_be_misspelled)? => {
+            Ok(epochs) if checksums.are_lost && self.refutes(epochs.entries(), log_start, may_have_wrong_digit)? => {
                 Some("it differs from the batches".to_owned())
             }
             Ok(epochs) if epochs.latest().is_some() => return Ok(epochs),
@@ -150,7 +150,7 @@ impl NewEpochs {
 }
 
 /// Whether one wrong digit in a list can give just this batch another epoch: in a start offset, or in an epoch without other batches.
-fn may_be_misspelled(entries: &[EpochStart], batch: &BatchInfo) -> bool {
+fn may_have_wrong_digit(entries: &[EpochStart], batch: &BatchInfo) -> bool {
     let is_one_digit_off = |entry: &EpochStart| {
         let [listed, found] = [entry.epoch, batch.leader_epoch].map(|epoch| epoch.to_string());
         listed.len() == found.len() && listed.bytes().zip(found.bytes()).filter(|(a, b)| a != b).count() == 1

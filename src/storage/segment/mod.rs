@@ -102,7 +102,7 @@ pub(super) struct Segment {
     largest_timestamp: AtomicI64,
     largest_timestamp_offset: AtomicI64,
     pub(super) age: Age,
-    /// The gap before the next segment is known to be no damage.
+    /// The gap before the next segment has been checked, and is not damage.
     pub(super) is_end_checked: AtomicBool,
     /// The batch after the last returned slice, and its position. A consumer usually continues there.
     next_batch: Mutex<Option<(u64, BatchInfo)>>,

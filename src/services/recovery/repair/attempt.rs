@@ -140,7 +140,7 @@ impl Attempt {
         Ok(copy)
     }
 
-    /// Fails if the bucket may have more than the attempt has got.
+    /// Fails if the bucket could not be read, and so may have further copies.
     pub(super) fn check_bucket(&mut self) -> Result<(), Error> {
         let failure = |source: &mut Source| if let Source::Failed(error) = source { error.take() } else { None };
         self.sources.iter_mut().find_map(failure).map_or(Ok(()), |error| Err(error.into()))

@@ -30,7 +30,7 @@ use tokio::time::{Instant, sleep};
 const TICK: Duration = Duration::from_millis(200);
 const PAUSE_MAX: Duration = Duration::from_secs(30);
 /// Downloads that lead to no repair are repeated at this average rate.
-const VAIN_BYTES_PER_SECOND: u64 = 256 << 10;
+const RETRY_BYTES_PER_SECOND: u64 = 256 << 10;
 /// `replication` comes first: it repairs from an intact replica in the ISR, and hands the leadership over.
 const REPLICAS_DELAY: Duration = Duration::from_millis(1500);
 /// A replica may have to read a whole segment.
@@ -43,7 +43,7 @@ pub(super) enum Error {
     #[error(transparent)]
     Storage(#[from] storage::Error),
     #[error(
-        "a good copy may exist, but the broker could not get it ({0}). Nothing was skipped. To go on without it, add --force"
+        "a good copy may exist, but the broker could not get it ({0}). Nothing was skipped. To continue without it, add --force"
     )]
     CopyUnavailable(Box<Error>),
     #[error(
@@ -143,7 +143,7 @@ impl Repairs {
             attempt.check_bucket()?;
         }
         if waiting.since.elapsed() >= PAUSE_MAX {
-            waiting.due += Duration::from_secs(attempt.downloaded_bytes / VAIN_BYTES_PER_SECOND);
+            waiting.due += Duration::from_secs(attempt.downloaded_bytes / RETRY_BYTES_PER_SECOND);
         }
         replaced
     }
