@@ -28,15 +28,17 @@ mod metadata;
 mod partition;
 mod segment;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 mod transactions;
 
 pub use findings::{Finding, Severity, VerifierEvent, VerifierSummary};
 
+use crate::cleaner::swap;
+use crate::damage::gaps::Gaps;
 use crate::directory::boot::{self, BootRecord, Origin};
 use crate::directory::properties::{self, FormattedBy, MetaProperties};
-use crate::directory::provenance::LastStop;
-use crate::directory::{checkpoint_files, clean_shutdown, lock, partition_directory};
+use crate::directory::provenance::{LastStop, Provenance};
+use crate::directory::{checkpoint_files, lock, partition_directory};
 use crate::journal::replay::JournalContents;
 use crate::system;
 use crate::types::{ClusterId, Offset, TopicId, TopicPartition};
@@ -57,6 +59,7 @@ pub struct Verifier {
     /// The directory is a backup or another copy, so no power failure explains its damage.
     is_copy: bool,
     is_live_copy: bool,
+    is_plain_copy: bool,
     cluster_id: ClusterId,
     decode_topic_ids: TopicIdDecoder,
     /// The partitions that the last process could not open, and how the last process that wrote to them ended.
@@ -128,11 +131,7 @@ impl Verifier {
             }
         }
         let boot = BootRecord::read(&path.join(boot::FILE_NAME))?;
-        let last_stop = match &boot {
-            _ if clean_shutdown::exists(path) => LastStop::Clean,
-            Some(written) if written.is_from_boot(system::boot_id().as_deref()) => LastStop::Killed,
-            Some(_) | None => LastStop::Lost,
-        };
+        let provenance = Provenance::for_directory(path, boot.as_ref());
         let is_copy =
             boot.as_ref().is_some_and(|written| matches!(written.origin, Origin::Copied | Origin::Backup(..)));
         let is_live_copy = boot.as_ref().is_some_and(|written| written.may_be_live_copy(system::boot_id().as_deref()));
@@ -140,9 +139,10 @@ impl Verifier {
         Ok(Verifier {
             path: path.to_owned(),
             _lock: lock,
-            last_stop,
+            last_stop: provenance.last_stop(),
             is_copy,
             is_live_copy,
+            is_plain_copy: provenance == Provenance::Copy,
             cluster_id: meta.cluster_id,
             decode_topic_ids: |_, _| None,
             failed,
@@ -203,6 +203,10 @@ impl Verifier {
         let recovery_point = self.offsets.recovery_points.get(topic_partition).copied();
         // An interrupted compaction has not saved its progress, but it cannot have passed the recovery point.
         let cleaned = self.offsets.cleaned.get(topic_partition).copied();
+        let names = partition_directory::sorted_names(directory).unwrap_or_default();
+        // Otherwise the segments may be from different rounds of the cleaner.
+        let is_consistent = !self.is_plain_copy && !names.iter().any(|name| name.ends_with(swap::SWAP));
+        let gaps = cleaned.filter(|_| is_consistent).and_then(|cleaned| Gaps::stored(directory, cleaned).ok()?);
         let cleaned = cleaned.max(cleaned.and(recovery_point).filter(|_| last_stop != LastStop::Clean));
         let context = PartitionContext {
             topic_partition,
@@ -212,6 +216,7 @@ impl Verifier {
             log_start: self.offsets.log_starts.get(topic_partition).copied(),
             high_watermark: self.offsets.high_watermarks.get(topic_partition).copied(),
             cleaned_below: cleaned,
+            gaps,
         };
         let mut reporter = Reporter::new(&self.path, on_event);
         if last_stop == LastStop::Lost && !self.is_copy {

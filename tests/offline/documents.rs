@@ -65,6 +65,7 @@ const NOT_SETTINGS: &[&str] = &[
     "klamm.checked",
     "klamm.checksums",
     "klamm.gaps",
+    "klamm.gaps.copy",
     "klamm.synced",
     "klamm.dated",
     "klamm.format.version",

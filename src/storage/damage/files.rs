@@ -120,7 +120,7 @@ impl LogFiles {
     #[must_use]
     pub fn of_set_aside(self, aside: &SetAside) -> LogFiles {
         let directory = self.directory.with_file_name(&aside.name);
-        let cleaned = directory.join(super::gaps::FILE_NAME).exists().then_some(Offset::ZERO);
+        let cleaned = super::gaps::exist(&directory).then_some(Offset::ZERO);
         LogFiles { directory, cleaned, known_end: Offset::ZERO, recovery_point: Offset::ZERO, ..self }
     }
 

@@ -4,7 +4,8 @@
 //!
 //! Invariants:
 //! * the cleaner stores a gap before it replaces the segments, and drops outdated gaps only afterwards;
-//! * the file does not count if another program has compacted the log further.
+//! * the file does not count if another program has compacted the log further;
+//! * no batch shows what the cleaner has removed, so the file has a copy. Opening the log restores each from the other.
 
 use super::scanner::{Scanned, Scanner};
 use crate::recovery::WIDE_GAP_MIN;
@@ -18,7 +19,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-pub(crate) const FILE_NAME: &str = "klamm.gaps";
+const FILE_NAMES: [&str; 2] = ["klamm.gaps", "klamm.gaps.copy"];
 
 /// The contents of the file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -48,13 +49,34 @@ impl Gaps {
         Ok(Gaps { cleaned, allowed })
     }
 
-    fn stored(directory: &Path, cleaned: Offset) -> Result<Option<Gaps>, Error> {
-        let bytes = checkpoint::read_or_empty(&directory.join(FILE_NAME))?;
+    /// Writes both files if one is lost or outdated.
+    pub(crate) fn restore(log: &Log, cleaned: Offset) -> Result<(), Error> {
+        let directory = log.directory();
+        let [first, copy] = FILE_NAMES.map(|name| Gaps::read_file(&directory.join(name), cleaned));
+        let segments = log.segments.load();
+        let gaps = match (first?, copy?) {
+            (Some(first), Some(copy)) if first == copy => return Ok(()),
+            (Some(gaps), _) | (None, Some(gaps)) => gaps,
+            (None, None) if segments.len() == 1 => return Ok(()),
+            (None, None) => Gaps::possible(&segments, cleaned),
+        };
+        match gaps.write(&log.shared.disk, &directory) {
+            Err(error) if error.is_disk_full() => Ok(()),
+            other => other,
+        }
+    }
+
+    pub(crate) fn stored(directory: &Path, cleaned: Offset) -> Result<Option<Gaps>, Error> {
+        FILE_NAMES.iter().find_map(|name| Gaps::read_file(&directory.join(name), cleaned).transpose()).transpose()
+    }
+
+    fn read_file(path: &Path, cleaned: Offset) -> Result<Option<Gaps>, Error> {
+        let bytes = checkpoint::read_or_empty(path)?;
         Ok(checkpoint::without_checksum(&bytes).and_then(Gaps::parse).filter(|gaps| gaps.cleaned >= cleaned))
     }
 
     /// All gaps that another program's cleaner can have left: each segment with batches has at least one offset.
-    pub(crate) fn possible(segments: &[Arc<Segment>], cleaned: Offset) -> Gaps {
+    fn possible(segments: &[Arc<Segment>], cleaned: Offset) -> Gaps {
         let gap = |pair: &[Arc<Segment>]| pair[0].base_offset.plus(i64::from(pair[0].end() > 0))..pair[1].base_offset;
         Gaps { cleaned, allowed: segments.windows(2).map(gap).collect() }
     }
@@ -71,7 +93,8 @@ impl Gaps {
     pub(crate) fn write(&self, disk: &Disk, directory: &Path) -> Result<(), Error> {
         let mut text = format!("{}\n", self.cleaned);
         text.extend(self.allowed.iter().map(|gap| format!("{} {}\n", gap.start, gap.end)));
-        checkpoint::replace(disk, &directory.join(FILE_NAME), checkpoint::with_checksum(text).as_bytes())
+        let text = checkpoint::with_checksum(text);
+        FILE_NAMES.iter().try_for_each(|name| checkpoint::replace(disk, &directory.join(name), text.as_bytes()))
     }
 
     fn parse(text: &str) -> Option<Gaps> {
@@ -80,6 +103,18 @@ impl Gaps {
         let mut lines = text.lines();
         Some(Gaps { cleaned: offset(lines.next()?)?, allowed: lines.map(gap).collect::<Option<_>>()? })
     }
+}
+
+pub(crate) fn is_file_name(name: &str) -> bool {
+    FILE_NAMES.contains(&name)
+}
+
+pub(crate) fn exist(directory: &Path) -> bool {
+    FILE_NAMES.iter().any(|name| directory.join(name).exists())
+}
+
+pub(crate) fn remove(disk: &Disk, directory: &Path) -> Result<(), Error> {
+    FILE_NAMES.iter().try_for_each(|name| checkpoint::remove(disk, &directory.join(name)))
 }
 
 impl Log {

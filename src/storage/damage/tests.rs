@@ -5,6 +5,8 @@ use crate::record::{BatchBuilder, BatchView, EndMarker, TransactionEnd};
 use crate::tests::compaction::{LIMITS, clean};
 use crate::tests::{Disk, NOW, append, batch, bytes_of, commit_all, open_and_lead, partition};
 use crate::types::{LeaderEpoch, ProducerEpoch, ProducerId, Sequence};
+use crate::verify::tests::findings;
+use crate::verify::{Finding, Severity};
 use crate::{Bound, DataDirectory, Minimum, SetAside, UnknownOutcomes};
 use proptest::prelude::*;
 use std::collections::BTreeMap;
@@ -272,6 +274,7 @@ proptest! {
         keys in prop::collection::vec(0..60_u8, 80),
         (file, kept) in any::<(prop::sample::Index, Option<prop::sample::Index>)>(),
         (is_cleaned, is_upgraded, loses_checkpoint) in any::<(bool, bool, bool)>(),
+        lost_lists in prop::collection::vec(prop::sample::select(vec![".gaps", ".gaps.copy"]), 0..3),
     ) {
         let disk = Disk::compacted(600);
         let (directory, log) = open_and_lead(&disk);
@@ -290,10 +293,18 @@ proptest! {
         directory.close(&[log]).unwrap();
         // An earlier version has stored no gaps, so only the loss of all batches of a segment shows.
         if is_upgraded {
-            disk.files(".gaps").iter().for_each(|path| fs::remove_file(path).unwrap());
+            gaps::remove(&crate::runtime::Disk::system(), &disk.directory()).unwrap();
             let (directory, log) = open_and_lead(&disk);
             directory.close(&[log]).unwrap();
         }
+        for ending in lost_lists {
+            let (directory, log) = open_and_lead(&disk);
+            directory.close(&[log]).unwrap();
+            disk.files(ending).iter().for_each(|path| fs::remove_file(path).unwrap());
+        }
+        disk.format();
+        let is_named = |one: &Finding| one.severity == Severity::Problem && one.to_string().contains("does not continue");
+        prop_assert!(!findings(disk.root.path()).0.iter().any(is_named));
         if is_cleaned && loses_checkpoint {
             fs::remove_file(disk.root.path().join("cleaner-offset-checkpoint")).unwrap();
         }
@@ -307,6 +318,7 @@ proptest! {
             Some(_) => fs::write(path, &bytes[..count * batches[0].bytes().len()]).unwrap(),
             None => fs::remove_file(path).unwrap(),
         }
+        prop_assert!(findings(disk.root.path()).0.iter().any(is_named));
         let (directory, log) = open_and_lead(&disk);
         let lost = batches[count].info().base_offset;
         prop_assert!(log.read(lost, 0, Bound::LogEnd, Minimum::OneBatch).is_err(), "no read skips them before a check");

@@ -38,8 +38,7 @@ impl DataDirectory {
     /// A directory cannot be created.
     pub fn mark_missing_directories(&self, is_selected: impl Fn(&TopicPartition) -> bool) -> Result<(), Error> {
         // Otherwise a line of the checkpoint may belong to a deleted topic, whose successor has no directory yet.
-        let is_backup = self.provenance == Provenance::Copy && !self.is_plain_copy;
-        if !self.provenance.is_clean() && !self.has_applied_all && !is_backup {
+        if !self.provenance.is_clean() && !self.has_applied_all && self.provenance != Provenance::Backup {
             return Ok(());
         }
         let mut checkpoints = self.checkpoints.lock();
@@ -64,7 +63,7 @@ impl DataDirectory {
     }
 
     fn compare_applied(&self, end: OffsetAndEpoch) -> Option<Ordering> {
-        let bytes = std::fs::read(self.path.join(FILE_NAME)).ok().filter(|_| self.provenance != Provenance::Copy)?;
+        let bytes = std::fs::read(self.path.join(FILE_NAME)).ok().filter(|_| !self.provenance.is_unclean_copy())?;
         Some(checkpoint::without_checksum(&bytes)?.trim_end().cmp(line(end).trim_end()))
     }
 }

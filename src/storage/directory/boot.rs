@@ -14,12 +14,8 @@
 //! | 3 | the boot id from `/proc/sys/kernel/random/boot_id` and the inode number, which earlier versions omit; or `backup`, its time, and its [`BackupStamp`] if it has one |
 //! | 4– | `topic partition stop` for each partition that could not be opened; `stop` is `killed` or `lost` |
 //!
-//! In a backup or copy without `.kafka_cleanshutdown`, the logs and the checkpoint files can be from different moments.
-//! So a log that does not match its recovery point is not taken offline at once. Instead, recovery checks the whole log
-//! from its start.
-//!
-//! In a backup or copy, the exception is a partition that had already failed to open and is listed as `killed` in
-//! `klamm.boot`. Recovery checks it as strictly as in the original directory, so a damaged log stays offline.
+//! In a plain copy without `.kafka_cleanshutdown`, a log that does not match its recovery point is checked from its start, unless it is
+//! listed as `killed`.
 
 use crate::directory::provenance::LastStop;
 use crate::original;

@@ -4,7 +4,6 @@
 
 use super::DataDirectory;
 use super::properties::{self, MetaProperties};
-use super::provenance::Provenance;
 use super::registration::RegistrationFile;
 use crate::journal::replay::Target;
 use crate::runtime::logging::warn;
@@ -22,7 +21,7 @@ impl DataDirectory {
     pub(super) fn replay_journal(&self) -> Result<(), Error> {
         // An earlier version starts if `meta.properties` is lost, and writes a new one.
         let is_changed = self.provenance.is_clean() || self.meta.as_ref().is_some_and(|meta| !meta.may_have_journal);
-        let target = match (is_changed, self.provenance == Provenance::Copy) {
+        let target = match (is_changed, self.provenance.is_unclean_copy()) {
             (true, _) => Target::Changed,
             (false, true) => Target::Copy,
             (false, false) => Target::Original,

@@ -46,7 +46,7 @@ use crate::directory::disk_reserve::DiskReserve;
 use crate::directory::failed_partitions::FailedPartitions;
 use crate::directory::partition_directory::FoundPartition;
 use crate::directory::properties::{FormattedBy, MetaProperties};
-use crate::directory::provenance::{Completeness, Evidence, Provenance};
+use crate::directory::provenance::{Completeness, Provenance};
 use crate::directory::registration::Registration;
 use crate::directory::startup_reserve::StartupReserve;
 use crate::epochs_mark;
@@ -67,7 +67,7 @@ use crate::types::{
     BackupStamp, BrokerEpoch, BrokerId, ClusterId, LeaderEpoch, Offset, OffsetAndEpoch, TimestampMs, TopicId,
     TopicPartition,
 };
-use crate::{Error, Tuning, checkpoint, original};
+use crate::{Error, Tuning, checkpoint};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::io;
@@ -100,8 +100,6 @@ pub struct DataDirectory {
     last_written: Option<TimestampMs>,
     /// The directory had `klamm.epochs` when it was opened.
     has_current_epochs: bool,
-    /// Unlike in a backup, the files of one log may be from different moments.
-    is_plain_copy: bool,
     /// The last process has created the directories of all partitions in its metadata.
     has_applied_all: bool,
     /// The logs of the start are open.
@@ -181,13 +179,8 @@ impl DataDirectory {
             warn!(path = %path.display(), "log start offsets are missing or damaged; taking them from the leader epochs");
         }
         let (boot_id, boot) = (system::boot_id(), BootRecord::read(&path.join(boot::FILE_NAME))?);
-        let provenance = Provenance::from_evidence(Evidence {
-            has_clean_marker: clean_shutdown::exists(path),
-            is_marker_backdated: original::is_backdated(&path.join(clean_shutdown::FILE_NAME)),
-            boot: boot.as_ref(),
-            boot_id: boot_id.as_deref(),
-        });
-        if let Some(boot) = boot.as_ref().filter(|_| provenance == Provenance::Copy) {
+        let provenance = Provenance::for_directory(path, boot.as_ref());
+        if let Some(boot) = boot.as_ref().filter(|_| provenance.is_unclean_copy()) {
             boot.log_origin(path);
         }
         let failed = boot.as_ref().map(|boot| FailedPartitions::from_boot_record(&boot.failed));
@@ -206,8 +199,6 @@ impl DataDirectory {
             last_written: last_written(path),
             has_applied_all: false,
             has_current_epochs: epochs_mark::exists(path),
-            is_plain_copy: provenance == Provenance::Copy
-                && !boot.as_ref().is_some_and(|boot| matches!(boot.origin, Origin::Backup(..))),
             has_opened_logs: AtomicBool::new(false),
             boot_id,
             failed: Mutex::new(failed.unwrap_or_default()),
@@ -396,7 +387,7 @@ impl DataDirectory {
     /// logged. To be called before [`begin`](DataDirectory::begin).
     pub(crate) fn may_be_overwritten(&self, previous: Option<&Registration>) -> bool {
         let is_changed = self.path.join(registration::FILE_NAME).exists() && previous.is_none();
-        if is_changed && self.provenance != Provenance::Copy {
+        if is_changed && !self.provenance.is_unclean_copy() {
             warn!(
                 path = %self.path.display(),
                 "another program has changed files in the data directory, or their owner or mode; its replicas do not count as complete"

@@ -4,7 +4,7 @@ use super::DataDirectory;
 use crate::config::LogConfig;
 use crate::damage::{exchange, gaps};
 use crate::directory::partition_directory;
-use crate::directory::provenance::LastStop;
+use crate::directory::provenance::{LastStop, Provenance};
 use crate::log::{Log, LogIdentity};
 use crate::recovery::{self, Opening};
 use crate::runtime::Clock;
@@ -156,11 +156,11 @@ impl DataDirectory {
             (checkpoints.log_start, checkpoints.recovery_point) = (start, start);
         }
         let names = exchange::resume(disk, &directory, listed.unwrap_or_default())?;
-        if names.iter().any(|name| name == gaps::FILE_NAME) {
+        if names.iter().any(|name| gaps::is_file_name(name)) {
             checkpoints.mark_compacted();
-            if self.is_plain_copy && last_stop == LastStop::Lost {
+            if self.provenance == Provenance::Copy && last_stop == LastStop::Lost {
                 // It may have been copied in another round of the cleaner than the segments.
-                crate::checkpoint::remove(self.disk(), &directory.join(gaps::FILE_NAME))?;
+                gaps::remove(disk, &directory)?;
             }
         }
         let (directory_path, checked_bytes) = (&*directory, &self.checked_bytes);
@@ -180,7 +180,7 @@ impl DataDirectory {
         };
         let TopicPartition { topic, partition } = topic_partition;
         let recovered = match recovery::recover(opening) {
-            Err(Error::Damaged { what, .. }) if self.is_plain_copy && last_stop == LastStop::Lost => {
+            Err(Error::Damaged { what, .. }) if self.provenance == Provenance::Copy && last_stop == LastStop::Lost => {
                 warn!(%topic, %partition, error = what, "copied files do not match the checkpoints; checking the whole log");
                 recovery::recover(opening.without_checkpoints())?
             }
@@ -196,13 +196,7 @@ impl DataDirectory {
         })?;
         if let Some(cleaned) = checkpoints.cleaned {
             log.set_cleaned(cleaned);
-            let gaps = gaps::Gaps::possible(&log.segments.load(), cleaned);
-            if !gaps.allowed.is_empty() && !log.directory().join(gaps::FILE_NAME).exists() {
-                match gaps.write(disk, &log.directory()) {
-                    Err(error) if error.is_disk_full() => {}
-                    other => other?,
-                }
-            }
+            gaps::Gaps::restore(&log, cleaned)?;
         }
         if is_new || last_stop != LastStop::Clean {
             log.durability.record_new_directory();

@@ -4,13 +4,17 @@
 //! |---|---|---|
 //! | is the original, of this boot | `Clean` | `Killed` |
 //! | is of another boot, damaged or missing | `Clean` | `PowerLoss` |
-//! | is a copy, or names a backup | `CleanCopy` | `Copy` |
+//! | is a copy | `CleanCopy` | `Copy` |
+//! | names a backup | `CleanCopy` | `Backup` |
 //!
 //! A copy over the original can leave `klamm.boot` as it was. But each stop creates a new marker, and a backdated one means `CleanCopy` too.
 
 use crate::directory::boot::{BootRecord, Origin};
+use crate::directory::clean_shutdown;
 use crate::directory::registration::Registration;
 use crate::types::BrokerEpoch;
+use crate::{original, system};
+use std::path::Path;
 
 /// How the previous process ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,8 +38,10 @@ pub enum Provenance {
     PowerLoss,
     /// It is a copy of a stopped node, which may have continued since.
     CleanCopy,
-    /// It is a backup or a copy of a running node, so its files may be from different moments.
+    /// It is a copy of a running node, so its files may be from different moments.
     Copy,
+    /// `klamm backup` has written it. The files of each log are from one moment.
+    Backup,
 }
 
 /// Which acknowledged records of its previous process a broker of a cluster certainly has.
@@ -51,21 +57,29 @@ pub struct Completeness {
 
 /// What the files say about the last stop.
 #[derive(Clone, Copy)]
-pub(super) struct Evidence<'a> {
-    pub(super) has_clean_marker: bool,
-    pub(super) is_marker_backdated: bool,
-    pub(super) boot: Option<&'a BootRecord>,
-    pub(super) boot_id: Option<&'a str>,
+struct Evidence<'a> {
+    has_clean_marker: bool,
+    is_marker_backdated: bool,
+    boot: Option<&'a BootRecord>,
+    boot_id: Option<&'a str>,
 }
 
 impl Provenance {
-    pub(super) fn from_evidence(
-        Evidence { has_clean_marker, is_marker_backdated, boot, boot_id }: Evidence<'_>,
-    ) -> Provenance {
+    pub(crate) fn for_directory(path: &Path, boot: Option<&BootRecord>) -> Provenance {
+        Provenance::from_evidence(Evidence {
+            has_clean_marker: clean_shutdown::exists(path),
+            is_marker_backdated: original::is_backdated(&path.join(clean_shutdown::FILE_NAME)),
+            boot,
+            boot_id: system::boot_id().as_deref(),
+        })
+    }
+
+    fn from_evidence(Evidence { has_clean_marker, is_marker_backdated, boot, boot_id }: Evidence<'_>) -> Provenance {
         let is_copy = boot.is_some_and(|boot| matches!(boot.origin, Origin::Copied | Origin::Backup(..)));
         match (has_clean_marker, is_copy || is_marker_backdated) {
             (true, false) => Provenance::Clean,
             (true, true) => Provenance::CleanCopy,
+            (false, true) if boot.is_some_and(|boot| matches!(boot.origin, Origin::Backup(..))) => Provenance::Backup,
             (false, true) => Provenance::Copy,
             (false, false) if boot.is_some_and(|boot| boot.is_from_boot(boot_id)) => Provenance::Killed,
             (false, false) => Provenance::PowerLoss,
@@ -84,14 +98,19 @@ impl Provenance {
 
     /// Whether the cluster may have continued beyond the state of this directory.
     pub fn is_restored(self) -> bool {
-        matches!(self, Provenance::CleanCopy | Provenance::Copy)
+        matches!(self, Provenance::CleanCopy | Provenance::Copy | Provenance::Backup)
     }
 
-    pub(super) fn last_stop(self) -> LastStop {
+    /// Whether it is a copy whose logs need recovery.
+    pub(super) fn is_unclean_copy(self) -> bool {
+        self.is_restored() && !self.is_clean()
+    }
+
+    pub(crate) fn last_stop(self) -> LastStop {
         match self {
             Provenance::Clean | Provenance::CleanCopy => LastStop::Clean,
             Provenance::Killed => LastStop::Killed,
-            Provenance::PowerLoss | Provenance::Copy => LastStop::Lost,
+            Provenance::PowerLoss | Provenance::Copy | Provenance::Backup => LastStop::Lost,
         }
     }
 }
@@ -109,7 +128,7 @@ mod tests {
             (Some(("other", Origin::Here)), [Clean, PowerLoss]),
             (None, [Clean, PowerLoss]),
             (Some(("this", Origin::Copied)), [CleanCopy, Copy]),
-            (Some(("backup", Origin::Backup("monday".into(), None))), [CleanCopy, Copy]),
+            (Some(("backup", Origin::Backup("monday".into(), None))), [CleanCopy, Backup]),
         ] {
             let boot = boot.map(|(id, origin)| BootRecord { boot_id: id.into(), origin, failed: Default::default() });
             let evidence = |has_clean_marker| Evidence {

@@ -78,7 +78,7 @@ impl DataDirectory {
     pub fn log_files(&self, name: &TopicPartition, config: &LogConfig) -> LogFiles {
         let directory = self.path.join(name.to_string());
         let mut checkpoints = self.checkpoints.lock().for_partition(name);
-        if directory.join(gaps::FILE_NAME).exists() {
+        if gaps::exist(&directory) {
             checkpoints.mark_compacted();
         }
         let was_closed = self.failed.lock().closed.contains(name);

@@ -1,6 +1,7 @@
 //! What is known about a partition before its files are read, and the severity of findings that follows from it.
 
 use super::findings::Severity;
+use crate::damage::gaps::Gaps;
 use crate::directory::provenance::LastStop;
 use crate::types::{Offset, TopicPartition};
 use std::path::Path;
@@ -15,6 +16,8 @@ pub(super) struct PartitionContext<'a> {
     pub(super) high_watermark: Option<Offset>,
     /// How far this broker has compacted the log; `None` if it is not compacted. Above, a follower can have its leader's gaps.
     pub(super) cleaned_below: Option<Offset>,
+    /// The gaps that the cleaner has left between segments, if they are known.
+    pub(super) gaps: Option<Gaps>,
 }
 
 impl PartitionContext<'_> {

@@ -45,11 +45,13 @@ pub(super) struct OffsetSequence {
     /// The expected next offset if only the offset of the last batch was wrong.
     alternative: Option<Offset>,
     end: Offset,
+    /// The base offset of the current segment.
+    segment: Offset,
 }
 
 impl OffsetSequence {
     pub(super) fn new(first: Offset) -> OffsetSequence {
-        OffsetSequence { next: Some(first), alternative: None, end: first }
+        OffsetSequence { next: Some(first), alternative: None, end: first, segment: first }
     }
 
     /// The offset after the last batch.
@@ -74,6 +76,7 @@ impl OffsetSequence {
             .map(|(severity, what)| (severity, format!("the segment does not continue the log: {what}")));
         (self.next, self.alternative) = (Some(base), None);
         self.end = self.end.max(base);
+        self.segment = base;
         fault
     }
 
@@ -154,7 +157,9 @@ pub(super) fn verify(
             return;
         }
     };
-    if let Some((severity, fault)) = state.sequence.begin_segment(base, context.cleaned_below) {
+    let end = state.sequence.end();
+    let is_lost = context.gaps.as_ref().is_some_and(|gaps| end < gaps.required_end(&(state.sequence.segment..base)));
+    if let Some((severity, fault)) = state.sequence.begin_segment(base, context.cleaned_below.filter(|_| !is_lost)) {
         reporter.report(Finding::new(severity, &path, fault).at(0).offset(base));
     }
     let mut check = Check {

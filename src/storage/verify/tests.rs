@@ -1,6 +1,7 @@
 //! Verifies directories with an intact log, and with each kind of damage.
 
 use super::*;
+use crate::directory::clean_shutdown;
 use crate::record::{BatchBuilder, Compression};
 use crate::tests::{Disk, NOW, append, batch_at, epoch};
 use crate::types::{ProducerEpoch, ProducerId, Sequence, TimestampMs};
@@ -11,7 +12,7 @@ mod damages;
 mod flips;
 
 /// All findings in a directory.
-pub(super) fn findings(root: &Path) -> (Vec<Finding>, VerifierSummary) {
+pub(crate) fn findings(root: &Path) -> (Vec<Finding>, VerifierSummary) {
     let verifier = Verifier::open(root).unwrap();
     let mut found = Vec::new();
     let mut on_event = |event: VerifierEvent<'_>| match event {

@@ -76,7 +76,7 @@ fn damage_each_file(original: &Path, histories: &[PartitionHistory], random: &mu
 }
 
 fn is_derived(path: &Path) -> bool {
-    ["index", ".snapshot", "klamm.checksums", "klamm.gaps"]
+    ["index", ".snapshot", "klamm.checksums", "klamm.gaps", "klamm.gaps.copy"]
         .iter()
         .any(|ending| path.to_string_lossy().ends_with(ending))
 }
