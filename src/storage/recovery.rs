@@ -41,7 +41,7 @@
 //! | snapshot-missing | no snapshot at the recovery point | use an earlier one and the headers after it |
 //! | snapshot-stale | a snapshot above the log end | remove it |
 //! | snapshot-corrupt | a snapshot with a wrong CRC | use an earlier one |
-//! | checkpoint-missing | no recovery points, or their file is damaged | check the whole log, accept missing offsets |
+//! | checkpoint-missing | no recovery points, or their file is damaged | check the whole log, accept the gaps of compaction |
 //! | checkpoint-old | a recovery point from before the last compaction | accept missing offsets up to the end of the compaction |
 //! | gap-at-point | compaction left a gap between the recovery point and the next segment | continue with that segment |
 //! | checkpoint-ahead | a recovery point above the log end | offline |
@@ -70,7 +70,7 @@
 
 mod aborted;
 mod directory;
-mod epochs;
+pub(super) mod epochs;
 mod finish;
 pub(super) mod scan;
 pub(super) mod set_aside;
@@ -81,9 +81,11 @@ pub(super) mod tail;
 
 use crate::checksums::{self, Checksums};
 use crate::config::LogConfig;
+use crate::damage::gaps;
 use crate::directory::provenance::LastStop;
 use crate::log::Recovered;
 use crate::log::epochs::LeaderEpochs;
+use crate::log::tiered::NOT_TIERED;
 use crate::producer::aborted_transactions::AbortedTransaction;
 use crate::producer::producers::Producers;
 use crate::producer::snapshot;
@@ -100,6 +102,7 @@ use aborted::Aborted;
 use directory::{Directory, Files};
 use scan::{ActiveSegment, CheckedSegment, ScanRules};
 use state::{BatchPlace, LogPart};
+use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -121,6 +124,8 @@ pub(super) struct LogCheckpoints {
     pub(super) predates_checksums: bool,
     pub(super) high_watermark: Option<Offset>,
     pub(super) cleaned: Option<Offset>,
+    /// No machine failure explains damage below this offset, although the other files may lag behind the batches.
+    pub(super) backup_end: Option<Offset>,
 }
 
 impl LogCheckpoints {
@@ -210,7 +215,8 @@ pub(super) fn recover(opening: Opening<'_>) -> Result<Recovered, Error> {
             cleaned: checkpoints.cleaned,
         },
         last_stop,
-        epochs_show_start: was_refused || (opening.has_current_epochs && last_stop != LastStop::Lost),
+        epochs_show_start: was_refused
+            || (opening.has_current_epochs && (last_stop != LastStop::Lost || checkpoints.backup_end.is_some())),
         checkpoints,
         rules: ScanRules { gaps_below, is_compacted, interval_bytes, bytes: checked_bytes },
     };
@@ -222,6 +228,10 @@ pub(super) fn recover(opening: Opening<'_>) -> Result<Recovered, Error> {
     let recovered = recovery.run(&files, opening.summary);
     match &recovered {
         Err(Error::SegmentsMissing { .. }) if !was_refused => epochs_mark::create(disk, directory)?,
+        // The next start may be unable to tell, and would take the loss for retention once the other damage is repaired.
+        Err(error) if error.is_damage() && !was_refused && recovery.lacks_first_segments(&files) => {
+            epochs_mark::create(disk, directory)?
+        }
         Ok(_) if was_refused => epochs_mark::remove(disk, directory)?,
         Ok(_) | Err(_) => {}
     }
@@ -279,6 +289,12 @@ impl Recovery<'_> {
             Some(log_start) => self.start_over(log_start, contents, files),
             None => self.finish(self.checkpoints.log_start.unwrap_or(Offset::ZERO), contents, files),
         }
+    }
+
+    fn lacks_first_segments(&self, files: &Files) -> bool {
+        self.epochs_show_start
+            && files.tiered_start == NOT_TIERED
+            && !epochs::missing_front(self.directory.path, self.checkpoints.log_start, files.bases[0]).is_empty()
     }
 
     fn read_log(&self, segments: Vec<Arc<Segment>>, files: &Files) -> Result<LogContents, Error> {
@@ -394,6 +410,9 @@ impl Recovery<'_> {
                 segments.truncate(place + 1);
                 break checked.active;
             }
+            if checked.active.progress.next_offset < after[0].base_offset {
+                self.check_gap(segment.base_offset..after[0].base_offset, &checked.active)?;
+            }
             let mut index = checked.active.index;
             index.push_time(segment.base_offset, checked.active.progress.largest);
             let (offsets, times) = (segment::INDEX, segment::TIME_INDEX);
@@ -406,6 +425,16 @@ impl Recovery<'_> {
         new_epochs.finish(epochs, self.last_stop);
         epochs.save_additions()?;
         Ok(active)
+    }
+
+    /// Fails if a segment lacks its end. The rebuilt indexes could show aborted records, and the rebuilt epochs reject a good copy.
+    fn check_gap(&self, offsets: Range<Offset>, found: &ActiveSegment) -> Result<(), Error> {
+        if !gaps::lacks_end(self.directory.path, offsets.clone(), self.directory.cleaned)? {
+            return Ok(());
+        }
+        let path = segment::file_path(self.directory.path, offsets.start, segment::LOG);
+        let what = format!("the next segment begins at {}", offsets.end);
+        Err(Error::Damaged { path, position: found.end, offset: found.progress.next_offset, what })
     }
 
     /// Writes the snapshot at the start of a segment, if the crash has taken it. Without it, deleting the earlier segments would lose
@@ -494,6 +523,12 @@ impl Recovery<'_> {
                 let what = format!("{what}, and the machine has not restarted since this was written");
                 Err(Error::Damaged { path, position, offset, what })
             }
+            LastStop::Lost if Some(offset) < self.checkpoints.backup_end => Err(Error::Damaged {
+                path,
+                position,
+                offset,
+                what: format!("{what}, but the backup had these records"),
+            }),
             LastStop::Clean | LastStop::Lost => {
                 let file = self.directory.open_log_file(segment.base_offset)?;
                 let end = tail::end_of_last_batch(&file, position..content_end, segment.end())
@@ -517,14 +552,14 @@ impl Recovery<'_> {
 
     /// Fails if a log that ends at `position` of `segment` lacks records that certainly existed.
     fn check_complete(&self, segment: &Segment, position: u64, log_end: Offset) -> Result<(), Error> {
-        let LogCheckpoints { recovery_point, log_start, high_watermark, .. } = self.checkpoints;
+        let LogCheckpoints { recovery_point, log_start, high_watermark, backup_end, .. } = self.checkpoints;
         let (known, why) = match self.last_stop {
             LastStop::Killed => {
-                let known = [recovery_point, log_start, high_watermark].into_iter().flatten().max();
+                let known = [recovery_point, log_start, high_watermark, backup_end].into_iter().flatten().max();
                 (known, "existed, and the machine has not restarted since")
             }
             LastStop::Clean => (recovery_point.or(log_start), "were on disk"),
-            LastStop::Lost => (recovery_point, "were on disk"),
+            LastStop::Lost => (recovery_point.max(backup_end), "were on disk"),
         };
         match known.filter(|known| log_end < *known) {
             None => Ok(()),

@@ -199,7 +199,7 @@ pub(crate) fn last_epoch(directory: &Path) -> Result<Option<LeaderEpoch>, Error>
 }
 
 /// The segments in a directory, or a single file, with their first offsets.
-fn segment_files(path: &Path) -> Result<Vec<(Offset, PathBuf)>, Error> {
+pub(crate) fn segment_files(path: &Path) -> Result<Vec<(Offset, PathBuf)>, Error> {
     if path.is_file() {
         let base = path.file_name().and_then(|name| segment::parse_file_name(name.to_str()?.get(..24)?, segment::LOG));
         return Ok(Vec::from_iter(base.map(|base| (base, path.to_owned()))));

@@ -81,6 +81,7 @@ struct Offsets {
     recovery_points: BTreeMap<TopicPartition, Offset>,
     log_starts: BTreeMap<TopicPartition, Offset>,
     high_watermarks: BTreeMap<TopicPartition, Offset>,
+    backup_ends: BTreeMap<TopicPartition, Offset>,
     /// How far logs were compacted. Below, offsets may be missing.
     cleaned: BTreeMap<TopicPartition, Offset>,
 }
@@ -106,7 +107,14 @@ impl Verifier {
                 BTreeMap::new()
             })
         };
+        let boot = BootRecord::read(&path.join(boot::FILE_NAME))?;
+        let provenance = Provenance::for_directory(path, boot.as_ref());
         let offsets = Offsets {
+            backup_ends: if provenance == Provenance::Backup {
+                read(checkpoint_files::BACKUP_ENDS)
+            } else {
+                BTreeMap::new()
+            },
             recovery_points: read(checkpoint_files::RECOVERY_POINTS),
             log_starts: read(checkpoint_files::LOG_STARTS),
             high_watermarks: read(checkpoint_files::HIGH_WATERMARKS),
@@ -130,8 +138,6 @@ impl Verifier {
                 unreadable.push(Finding::problem(&directory, "the metadata log is missing".to_owned()));
             }
         }
-        let boot = BootRecord::read(&path.join(boot::FILE_NAME))?;
-        let provenance = Provenance::for_directory(path, boot.as_ref());
         let is_copy =
             boot.as_ref().is_some_and(|written| matches!(written.origin, Origin::Copied | Origin::Backup(..)));
         let is_live_copy = boot.as_ref().is_some_and(|written| written.may_be_live_copy(system::boot_id().as_deref()));
@@ -174,12 +180,17 @@ impl Verifier {
             (checkpoint_files::RECOVERY_POINTS, &self.offsets.recovery_points),
             (checkpoint_files::LOG_STARTS, &self.offsets.log_starts),
             (checkpoint_files::HIGH_WATERMARKS, &self.offsets.high_watermarks),
+            (checkpoint_files::BACKUP_ENDS, &self.offsets.backup_ends),
         ] {
             let mut missing: Vec<_> = offsets.keys().filter(|p| !self.directories.contains_key(p)).collect();
             missing.sort_unstable();
             for topic_partition in missing {
                 // The lines of a deleted topic stay until the checkpoints are written again.
-                let severity = Severity::after_stop(self.last_stop);
+                let severity = if name == checkpoint_files::BACKUP_ENDS {
+                    Severity::Problem
+                } else {
+                    Severity::after_stop(self.last_stop)
+                };
                 reporter.report(Finding::new(severity, Path::new(name), format!("{topic_partition} has no directory")));
             }
         }
@@ -208,7 +219,10 @@ impl Verifier {
         let is_consistent = !self.is_plain_copy && !names.iter().any(|name| name.ends_with(swap::SWAP));
         let gaps = cleaned.filter(|_| is_consistent).and_then(|cleaned| Gaps::stored(directory, cleaned).ok()?);
         let cleaned = cleaned.max(cleaned.and(recovery_point).filter(|_| last_stop != LastStop::Clean));
+        let backup_end = self.offsets.backup_ends.get(topic_partition).copied();
         let context = PartitionContext {
+            backup_end,
+            epochs_show_start: epochs_mark::exists(&self.path) && (last_stop != LastStop::Lost || backup_end.is_some()),
             topic_partition,
             directory,
             last_stop,

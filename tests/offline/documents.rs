@@ -77,6 +77,7 @@ const NOT_SETTINGS: &[&str] = &[
     "klamm.restored",
     "klamm.share.selection.version",
     "klamm.unconfirmed",
+    "klamm.backup-ends",
     "kraft.version",
     "log.converted",
     "max.poll.interval.ms",

@@ -5,13 +5,14 @@
 
 use super::PAUSE;
 use super::segment_end::SegmentEnd;
+use crate::damage::exchange;
 use crate::directory::partition_directory;
 use crate::metadata_log::synced_end;
 use crate::record::BatchInfo;
 use crate::runtime::{Disk, is_disk_full};
 use crate::segment::headers::Headers;
 use crate::system::FileStatus;
-use crate::types::TimestampMs;
+use crate::types::{Offset, TimestampMs};
 use crate::{Error, checkpoint, segment};
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};
@@ -120,6 +121,12 @@ impl CopiedFiles {
         self.files.iter().map(|file| file.bytes).sum()
     }
 
+    /// The offset that the batches have reached, unless a repair is replacing them.
+    pub(super) fn end(&self) -> Option<Offset> {
+        let (place, end) = self.active.filter(|_| self.files.iter().all(|file| file.name != exchange::FILE_NAME))?;
+        Some(end.offset(segment::parse_file_name(&self.files[place].name, segment::LOG)?))
+    }
+
     /// Whether the log in the directory `original` certainly has no newer batch than the copy.
     pub(super) fn is_current(&self, original: &Path) -> bool {
         let ends_there = |(place, end): (usize, SegmentEnd)| {
@@ -161,7 +168,11 @@ fn copy_range(mut source: &File, target: &Path, start: u64, end: u64) -> io::Res
 fn names_of(directory: &Path) -> Result<Option<Vec<String>>, Error> {
     let names = partition_directory::names(directory)?;
     Ok(names.map(|mut names| {
-        names.retain(|name| !LEFT_OUT.iter().any(|ending| name.ends_with(ending)));
+        // Recovery completes the exchange in the copy.
+        let is_exchanging = names.iter().any(|name| name == exchange::FILE_NAME);
+        names.retain(|name| {
+            (is_exchanging && name.ends_with(exchange::STAGED)) || !LEFT_OUT.iter().any(|ending| name.ends_with(ending))
+        });
         names.sort_unstable();
         names
     }))

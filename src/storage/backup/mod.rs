@@ -6,6 +6,7 @@
 //! * each transaction is whole or absent ([`transactions`]), also together with the backups of other nodes ([`cluster`]), unless
 //!   the caller gives that up;
 //! * the copy has all records that were acknowledged when it began, because these are in the page cache or in the journal;
+//! * the copy states where each log ends, so recovery takes no later damage for an unfinished write;
 //! * the copy has a journal only for entries whose segments are missing;
 //! * the metadata is copied last, so no partition is unknown;
 //! * an incomplete copy has neither `meta.properties` nor a metadata log, from which a broker would recreate that file.
@@ -24,6 +25,7 @@ use crate::directory::boot::{self, BootRecord, Origin};
 use crate::directory::lock;
 use crate::directory::partition_directory::{self, CLUSTER_METADATA};
 use crate::directory::properties::{FILE_NAME, FormattedBy, MetaProperties};
+use crate::directory::provenance::Provenance;
 use crate::directory::unreplayed::needed_journal;
 use crate::metadata_log::directory;
 use crate::runtime::Disk;
@@ -109,6 +111,7 @@ pub fn back_up(from: &Path, to: &Path, now: SystemTime, guarantee: BackupTransac
     let (from, to) = (&system::literal_path(from), &system::literal_path(to));
     // Read first, because a broker that starts removes it. An error comes later: a broker would accept an empty copy.
     let journal = needed_journal(from);
+    let source = Provenance::read(from);
     let was_stopped = lock::shared(from).is_ok();
     let mut copy = CopiedPartitions::new(&disk, from, to);
     copy.make_pass()?;
@@ -135,15 +138,16 @@ pub fn back_up(from: &Path, to: &Path, now: SystemTime, guarantee: BackupTransac
     disk.create_folder(&unfinished).map_err(Error::io("create", &unfinished))?;
     let metadata_copy = files.copy(&disk, &unfinished, &CopiedFiles::default())?;
     let bytes = copy.logs.values().chain([&metadata_copy]).map(CopiedFiles::bytes).sum();
-    copy.checkpoints.write_copy(&disk, to)?;
     let failed = read_boot()?.map(|boot| boot.failed).unwrap_or_default();
+    let partitions = copy.logs.len();
+    copy.write_checkpoints(source?, &failed)?;
     let time = IsoTime::format_utc(now, 0);
     BootRecord::for_backup(time, judgement.stamp, failed).write(&disk, &to.join(boot::FILE_NAME))?;
     system::sync_tree(to).map_err(Error::io("sync", to))?;
     disk.rename(&unfinished, &to.join(CLUSTER_METADATA)).map_err(Error::io("rename", &unfinished))?;
     let (cluster_id, node_id) = (meta.cluster_id.clone(), meta.node_id);
     MetaProperties { may_have_journal, ..meta }.write(&disk, &to.join(FILE_NAME))?;
-    Ok(Backup { cluster_id, node_id, partitions: copy.logs.len(), bytes, warning })
+    Ok(Backup { cluster_id, node_id, partitions, bytes, warning })
 }
 
 /// Repeats the passes until neither a transaction nor an ISR has changed during one. `None` if the transactions do not pause.

@@ -6,12 +6,15 @@
 //! * a pass takes the transactions first, and committed offsets before the records that they refer to. So no group is ahead of its topics.
 
 use super::files::{CopiedFiles, OpenFiles};
-use crate::Error;
+use crate::damage::scanner::{Scanned, Scanner};
 use crate::directory::checkpoint_files::{self, CheckpointFiles, LogStartsFile};
 use crate::directory::partition_directory::{self, CLUSTER_METADATA};
+use crate::directory::provenance::{LastStop, Provenance};
 use crate::runtime::Disk;
+use crate::set_aside::segment_files;
 use crate::system::FileStatus;
-use crate::types::{TRANSACTIONS_TOPIC, TopicPartition};
+use crate::types::{Offset, TRANSACTIONS_TOPIC, TopicPartition};
+use crate::{Error, epochs_mark};
 use std::collections::BTreeMap;
 use std::path::Path;
 
@@ -20,7 +23,7 @@ pub(super) struct CopiedPartitions<'a> {
     from: &'a Path,
     to: &'a Path,
     original_checkpoints: CheckpointCache,
-    pub(super) checkpoints: CheckpointFiles,
+    checkpoints: CheckpointFiles,
     pub(super) logs: BTreeMap<TopicPartition, CopiedFiles>,
 }
 
@@ -60,6 +63,37 @@ impl<'a> CopiedPartitions<'a> {
     /// Whether no transaction has changed its state during the last pass.
     pub(super) fn has_current_transactions(&self) -> Result<bool, Error> {
         Ok(Topics::Transactions.list(self.from)?.iter().all(|partition| self.is_current(partition)))
+    }
+
+    /// Writes the checkpoints, with the evidence that reveals later damage of the copy. `source` is from before the first pass.
+    pub(super) fn write_checkpoints(
+        mut self,
+        source: Provenance,
+        failed: &BTreeMap<TopicPartition, LastStop>,
+    ) -> Result<(), Error> {
+        for (name, copy) in self.logs.iter().filter(|(name, _)| !failed.contains_key(name)) {
+            let lines = self.checkpoints.for_partition(name);
+            let end = match lines.backup_end {
+                None if source.may_lack_records() => {
+                    Some(intact_end(&self.to.join(name.to_string()), lines.recovery_point.unwrap_or(Offset::ZERO))?)
+                }
+                known => known.or(copy.end()),
+            };
+            self.checkpoints.backup_ends.extend(end.map(|end| (name.clone(), end)));
+        }
+        if !source.may_lack_records() || source == Provenance::Backup {
+            if epochs_mark::exists(self.from) {
+                epochs_mark::create(self.disk, self.to)?;
+            }
+            // Without its lines, a partition whose directory is lost would pass for an empty one.
+            let original = self.original_checkpoints.now(self.from)?;
+            for name in original.high_watermarks.keys().chain(original.backup_ends.keys()) {
+                if !self.logs.contains_key(name) && !self.from.join(name.to_string()).exists() {
+                    self.checkpoints.copy_lines(name, original);
+                }
+            }
+        }
+        self.checkpoints.write_copy(self.disk, self.to)
     }
 
     fn is_current(&self, partition: &TopicPartition) -> bool {
@@ -114,6 +148,24 @@ impl Topics {
     }
 }
 
+/// The offset up to which intact batches follow the recovery point without a gap. After a machine failure, recovery keeps at least these.
+fn intact_end(directory: &Path, recovery_point: Offset) -> Result<Offset, Error> {
+    let files = segment_files(directory)?;
+    let first = files.partition_point(|(base, _)| *base <= recovery_point).saturating_sub(1);
+    let mut end = files.first().map_or(recovery_point, |(base, _)| recovery_point.max(*base));
+    for (base, path) in &files[first..] {
+        let mut scanner = Scanner::open(path, *base)?;
+        while let Some(scanned) = scanner.next()? {
+            match scanned {
+                Scanned::Batch(_, batch) if batch.base_offset <= end => end = end.max(batch.next_offset()),
+                Scanned::Damage(span) if !scanner.has_contents(span.bytes.start..scanner.bytes.end)? => {}
+                Scanned::Batch(..) | Scanned::Damage(_) => return Ok(end),
+            }
+        }
+    }
+    Ok(end)
+}
+
 /// The checkpoint files of the original directory. They are read again when one was replaced.
 #[derive(Default)]
 struct CheckpointCache {
@@ -127,6 +179,7 @@ impl CheckpointCache {
             checkpoint_files::LOG_STARTS,
             checkpoint_files::HIGH_WATERMARKS,
             checkpoint_files::CLEANED,
+            checkpoint_files::BACKUP_ENDS,
         ];
         let identities: Vec<_> = names.iter().map(|name| FileStatus::at(&directory.join(name)).ok()).collect();
         if self.known.as_ref().is_none_or(|(known, _)| *known != identities) {

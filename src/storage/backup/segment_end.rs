@@ -4,6 +4,7 @@ use crate::Error;
 use crate::record::BatchInfo;
 use crate::recovery::tail::{self, Tail};
 use crate::segment::headers::{Fault, Headers};
+use crate::types::Offset;
 use std::fs::File;
 use std::path::Path;
 
@@ -13,6 +14,8 @@ pub(super) struct SegmentEnd {
     last: Option<(u64, BatchInfo)>,
     /// Its records may still be on their way.
     is_intact: bool,
+    /// They have arrived, and do not match its checksum.
+    is_damaged: bool,
     /// Where the contents of the file end, if damage follows the batch.
     damaged_end: Option<u64>,
 }
@@ -26,6 +29,12 @@ impl SegmentEnd {
     /// How much of the file a copy needs: all of it if it is damaged.
     pub(super) fn bytes(&self) -> u64 {
         if self.damaged_end.is_some() { u64::MAX } else { end_of(self.last) }
+    }
+
+    /// The offset that the segment has certainly reached. Damage at its end has had at least one record.
+    pub(super) fn offset(&self, base_offset: Offset) -> Offset {
+        let end = |(_, last): (u64, BatchInfo)| if self.is_intact { last.next_offset() } else { last.base_offset };
+        self.last.map_or(base_offset, end).plus((self.is_damaged || self.damaged_end.is_some()).into())
     }
 
     /// Where a copy up to this end continues: at its last batch, if `file` still has that.
@@ -73,9 +82,14 @@ impl SegmentEnd {
         let last = last_batch_from(start)?;
         let last_start = last.map_or(0, |(position, _)| position);
         let tail = tail::inspect(file, end_of(last), length).map_err(Error::io("read", path))?;
+        let check_last = || last.is_none_or(|(position, batch)| headers_from(position).is_intact(position, &batch));
+        let is_intact = check_last();
+        let inspect_last = || tail::inspect(file, last_start, length).map_err(Error::io("read", path));
         Ok(SegmentEnd {
             last,
-            is_intact: last.is_none_or(|(position, batch)| headers_from(position).is_intact(position, &batch)),
+            is_intact,
+            // A batch that was completed meanwhile looks damaged too.
+            is_damaged: !is_intact && matches!(inspect_last()?, Tail::Damaged { .. }) && !check_last(),
             // Batches appended during the scan look like damage. Leave them out, so that the backup does not chase a busy producer.
             damaged_end: match tail {
                 Tail::Damaged { end } if last_batch_from(last_start)? == last => Some(end),
@@ -98,7 +112,7 @@ mod tests {
     use super::*;
     use crate::record::{BatchBuilder, HEADER_BYTES};
     use crate::system::FileExt;
-    use crate::types::{Offset, TimestampMs};
+    use crate::types::TimestampMs;
 
     fn batch(offset: i64) -> Vec<u8> {
         let mut builder = BatchBuilder::new(Offset(offset));
@@ -136,6 +150,8 @@ mod tests {
             file.write_all_at(&both[..written], 0).unwrap();
             assert!(!end.is_current(&file, 4096), "{written}");
             assert_eq!(end.resume_position(&file), resumed_at as u64);
+            let reached = SegmentEnd::find(&file, Path::new("0.log"), 0).unwrap().offset(Offset::ZERO);
+            assert_eq!(reached.0 as usize, written / size);
         }
     }
 }

@@ -9,8 +9,8 @@ use crate::{Error, checkpoint};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-const FILE_NAME: &str = "klamm.repair";
-const STAGED: &str = ".repaired.tmp";
+pub(crate) const FILE_NAME: &str = "klamm.repair";
+pub(crate) const STAGED: &str = ".repaired.tmp";
 
 /// The name under which the replacement of a file is written and synced.
 pub(super) fn staged(path: &Path) -> PathBuf {

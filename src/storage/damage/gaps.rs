@@ -136,13 +136,7 @@ impl Log {
         if mode == ReadMode::Memory {
             return Err(Error::io("read", &path)(not_in_memory()));
         }
-        let is_missing = match self.cleaned() {
-            Some(cleaned) => {
-                batches_end(&directory, base)?
-                    < Gaps::read(&directory, cleaned, gap.end)?.required_end(&(base..gap.end))
-            }
-            None => ends_in_damage(&directory, base..gap.end)?,
-        };
+        let is_missing = lacks_end(&directory, base..gap.end, self.cleaned())?;
         // The cleaner or retention may have replaced the segment, and the list of gaps with it.
         if is_missing && !segment.is_replaced() && self.segments.load().iter().any(|one| one.key == segment.key) {
             *self.damage.suspect.lock() = Some(start);
@@ -158,8 +152,12 @@ fn batches_end(directory: &Path, base: Offset) -> Result<Offset, Error> {
     Ok(last_batch(&[(base, file_path(directory, base, LOG))])?.map_or(base, |last| last.next_offset()))
 }
 
-/// For a segment with these offsets, in a log that is not known to be compacted.
-fn ends_in_damage(directory: &Path, offsets: Range<Offset>) -> Result<bool, Error> {
+/// Whether the closed segment with these offsets ends earlier than the cleaner has left it.
+pub(crate) fn lacks_end(directory: &Path, offsets: Range<Offset>, cleaned: Option<Offset>) -> Result<bool, Error> {
+    if let Some(cleaned) = cleaned {
+        return Ok(batches_end(directory, offsets.start)?
+            < Gaps::read(directory, cleaned, offsets.end)?.required_end(&offsets));
+    }
     let mut scanner = Scanner::open(&file_path(directory, offsets.start, LOG), offsets.start)?;
     scanner.end_offset = Some(offsets.end);
     scanner.allow_gap_at_end(directory, None)?;

@@ -219,6 +219,10 @@ impl Output<'_> {
     }
 
     fn begin_batch(&mut self, batch: &BatchInfo) -> Result<(), Error> {
+        if self.files.is_compacted && (self.next.plus(1)..=batch.base_offset).contains(&self.files.recovery_point) {
+            // Recovery takes a gap across its starting point for damage.
+            self.reach(self.files.recovery_point)?;
+        }
         if self.file.is_none() {
             self.next = self.next.min(batch.base_offset);
             self.roll(self.next)?;

@@ -51,7 +51,7 @@ impl DataDirectory {
             let lines = Vec::from_iter(unlisted.map(|name| (name, first_record)));
             checkpoints.change(self.disk(), &self.path, &lines)?;
         }
-        for (name, offset) in &checkpoints.high_watermarks {
+        for (name, offset) in checkpoints.backup_ends.iter().chain(&checkpoints.high_watermarks) {
             let path = self.path.join(name.to_string());
             if *offset > Offset::ZERO && path.symlink_metadata().is_err() && is_selected(name) {
                 let TopicPartition { topic, partition } = name;

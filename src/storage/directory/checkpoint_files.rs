@@ -8,6 +8,7 @@
 //!
 //! Source: Kafka's `LogManager.checkpointLogRecoveryOffsets`.
 
+use super::provenance::Provenance;
 use crate::checkpoint::{Offsets, Protection};
 use crate::log::Log;
 use crate::recovery::LogCheckpoints;
@@ -23,6 +24,7 @@ pub(crate) const LOG_STARTS: &str = "log-start-offset-checkpoint";
 pub(crate) const HIGH_WATERMARKS: &str = "replication-offset-checkpoint";
 pub(crate) const CLEANED: &str = "cleaner-offset-checkpoint";
 const UNCONFIRMED: &str = "klamm.unconfirmed";
+pub(crate) const BACKUP_ENDS: &str = "klamm.backup-ends";
 
 /// The offset of one partition in each file; `None` if it has no line there.
 #[derive(Clone, Copy, Debug, Default)]
@@ -32,6 +34,7 @@ pub(super) struct Lines {
     pub(super) log_start: Option<Offset>,
     pub(super) cleaned: Option<Offset>,
     pub(super) unconfirmed: Option<Offset>,
+    pub(super) backup_end: Option<Offset>,
 }
 
 impl Lines {
@@ -47,6 +50,7 @@ impl Lines {
             log_start: Some(log.requested_start()).filter(|start| *start > Offset::ZERO),
             cleaned: log.cleaned(),
             unconfirmed: log.unconfirmed_end(),
+            backup_end: None,
         }
     }
 
@@ -58,6 +62,7 @@ impl Lines {
             log_start: lower(self.log_start),
             cleaned: lower(self.cleaned),
             unconfirmed: lower(self.unconfirmed),
+            backup_end: lower(self.backup_end),
         }
     }
 }
@@ -89,6 +94,8 @@ pub(crate) struct CheckpointFiles {
     pub(crate) cleaned: Offsets,
     /// For logs whose high watermark may be out of date: the end of the records that may be committed.
     pub(super) unconfirmed: Offsets,
+    /// For the logs of a backup that have not opened since: the offset below which all records were copied and synced.
+    pub(crate) backup_ends: Offsets,
     /// The logs that were removed. The next change drops their lines, so that creating many of them again takes one write.
     pub(crate) removed: HashSet<TopicPartition>,
 }
@@ -117,8 +124,15 @@ impl CheckpointFiles {
             None if had_log_starts => LogStartsFile::Lost,
             None => LogStartsFile::Unwritten,
         };
+        let predates_checksums = matches!(&recovery_points, Some((points, Protection::None)) if !points.is_empty());
+        let mut backup_ends = offsets(read(BACKUP_ENDS)?).unwrap_or_default();
+        if predates_checksums && !backup_ends.is_empty() && Provenance::read(directory)? != Provenance::Backup {
+            // An earlier version has started from the backup.
+            backup_ends.clear();
+        }
         Ok(CheckpointFiles {
-            predates_checksums: matches!(&recovery_points, Some((points, Protection::None)) if !points.is_empty()),
+            predates_checksums,
+            backup_ends,
             recovery_points: offsets(recovery_points),
             log_starts: log_starts.unwrap_or_default(),
             log_starts_file,
@@ -171,6 +185,7 @@ impl CheckpointFiles {
             (LOG_STARTS, &mut self.log_starts, now.log_starts),
             (CLEANED, &mut self.cleaned, now.cleaned),
             (UNCONFIRMED, &mut self.unconfirmed, now.unconfirmed),
+            (BACKUP_ENDS, &mut self.backup_ends, now.backup_ends),
         ];
         for (name, known, now) in files {
             let is_outdated =
@@ -211,6 +226,7 @@ impl CheckpointFiles {
             lacks_log_start: self.log_starts_file == LogStartsFile::Lost,
             high_watermark: of(&self.high_watermarks),
             cleaned: of(&self.cleaned),
+            backup_end: of(&self.backup_ends),
         }
     }
 
@@ -221,6 +237,7 @@ impl CheckpointFiles {
             high_watermark: of(&self.high_watermarks),
             log_start: of(&self.log_starts),
             cleaned: of(&self.cleaned),
+            backup_end: of(&self.backup_ends),
             unconfirmed: of(&self.unconfirmed),
         }
     }
@@ -237,6 +254,7 @@ impl CheckpointFiles {
         copy(&mut self.high_watermarks, &before.high_watermarks);
         copy(&mut self.cleaned, &before.cleaned);
         copy(&mut self.unconfirmed, &before.unconfirmed);
+        copy(&mut self.backup_ends, &before.backup_ends);
     }
 
     /// Lowers the offsets of each partition to at most its end, durably, before its log is truncated there.
@@ -294,12 +312,13 @@ impl CheckpointFiles {
         write(LOG_STARTS, &mut self.log_starts, |lines| lines.log_start)?;
         write(CLEANED, &mut self.cleaned, |lines| lines.cleaned)?;
         write(UNCONFIRMED, &mut self.unconfirmed, |lines| lines.unconfirmed)?;
+        write(BACKUP_ENDS, &mut self.backup_ends, |lines| lines.backup_end)?;
         self.removed.clear();
         Ok(())
     }
 
     fn all(&self) -> impl Iterator<Item = &Offsets> {
-        let others = [&self.log_starts, &self.high_watermarks, &self.cleaned, &self.unconfirmed];
+        let others = [&self.log_starts, &self.high_watermarks, &self.cleaned, &self.unconfirmed, &self.backup_ends];
         others.into_iter().chain(&self.recovery_points)
     }
 
@@ -310,6 +329,7 @@ impl CheckpointFiles {
         self.high_watermarks.remove(topic_partition);
         self.cleaned.remove(topic_partition);
         self.unconfirmed.remove(topic_partition);
+        self.backup_ends.remove(topic_partition);
     }
 }
 

@@ -37,6 +37,7 @@ impl DataDirectory {
         clock: &Clock,
     ) -> Result<Log, Error> {
         let last_stop = self.last_stop_of(topic_partition);
+        let lacks_recovery_point = self.checkpoints.lock().recovery_points.is_none();
         let opened = self.recover_log(topic_partition, topic_id, config.into(), clock, Source::EarlierProcess);
         match &opened {
             Ok(log) => {
@@ -49,6 +50,10 @@ impl DataDirectory {
             }
             // On a full disk, the log gets no mark of its own, and `klamm.boot` would store a clean stop as a power failure.
             Err(Error::SegmentsMissing { .. }) => self.failed.lock().mark_failed(topic_partition, LastStop::Killed),
+            // The next start would read a recovery point of 0, and truncate the log at the damage.
+            Err(error) if error.is_damage() && lacks_recovery_point => {
+                self.failed.lock().mark_failed(topic_partition, LastStop::Killed)
+            }
             Err(_) => self.mark_failed(topic_partition),
         }
         opened

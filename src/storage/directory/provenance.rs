@@ -9,11 +9,11 @@
 //!
 //! A copy over the original can leave `klamm.boot` as it was. But each stop creates a new marker, and a backdated one means `CleanCopy` too.
 
-use crate::directory::boot::{BootRecord, Origin};
+use crate::directory::boot::{self, BootRecord, Origin};
 use crate::directory::clean_shutdown;
 use crate::directory::registration::Registration;
 use crate::types::BrokerEpoch;
-use crate::{original, system};
+use crate::{Error, original, system};
 use std::path::Path;
 
 /// How the previous process ended.
@@ -65,6 +65,10 @@ struct Evidence<'a> {
 }
 
 impl Provenance {
+    pub(crate) fn read(path: &Path) -> Result<Provenance, Error> {
+        Ok(Provenance::for_directory(path, BootRecord::read(&path.join(boot::FILE_NAME))?.as_ref()))
+    }
+
     pub(crate) fn for_directory(path: &Path, boot: Option<&BootRecord>) -> Provenance {
         Provenance::from_evidence(Evidence {
             has_clean_marker: clean_shutdown::exists(path),

@@ -93,7 +93,11 @@ impl DataDirectory {
                 .filter(|_| !checkpoints.predates_checksums)
                 .unwrap_or(Offset::ZERO),
             recovery_point: checkpoints.recovery_point.unwrap_or(Offset::ZERO),
-            known_end: checkpoints.recovery_point.max(checkpoints.high_watermark).unwrap_or(Offset::ZERO),
+            known_end: checkpoints
+                .recovery_point
+                .max(checkpoints.high_watermark)
+                .max(checkpoints.backup_end)
+                .unwrap_or(Offset::ZERO),
             is_compacted: config.compaction.is_some() || checkpoints.cleaned.is_some(),
             cleaned: checkpoints.cleaned,
             segment_bytes: segment_bytes(config),

@@ -11,6 +11,7 @@ use crate::record::BatchInfo;
 use crate::runtime::logging::warn;
 use crate::types::{LeaderEpoch, Offset};
 use crate::{Error, checkpoint};
+use std::ops::Range;
 use std::path::Path;
 
 /// How far the epoch plausibly rises while its file cannot be written.
@@ -167,8 +168,14 @@ pub(super) fn oldest_start(directory: &Path) -> Result<Option<Offset>, Error> {
     }
 }
 
+/// The offsets before the `first` segment that have an epoch, and were not deleted by request.
+pub(crate) fn missing_front(directory: &Path, requested_start: Option<Offset>, first: Offset) -> Range<Offset> {
+    let oldest = oldest_start(directory).ok().flatten().unwrap_or(first);
+    oldest.max(requested_start.unwrap_or(oldest))..first
+}
+
 /// Whether both lists give each of these offsets the same epoch.
-fn agree(found: &[EpochStart], copy: &[EpochStart], offsets: std::ops::Range<Offset>) -> bool {
+fn agree(found: &[EpochStart], copy: &[EpochStart], offsets: Range<Offset>) -> bool {
     let starts = found.iter().chain(copy).map(|entry| entry.start).chain([offsets.start]);
     starts.filter(|start| offsets.contains(start)).all(|start| epoch_at(found, start) == epoch_at(copy, start))
 }

@@ -295,11 +295,18 @@ cases! {
             assert_eq!(directory.checked_bytes(), log.size_bytes() - nth(0).len() as u64, "all but the new record");
             assert_eq!(log.recovery_point(), Offset(END), "there is one again");
             drop((directory, log));
-            // Missing offsets are accepted, because compaction may have caused them.
+            // Missing offsets are accepted if compaction may have caused them.
             let disk = log_after(Ended::Lost, SEGMENTS);
             damage(&disk.root.path().join("recovery-point-offset-checkpoint"));
             let (path, start, _) = place_of(&disk, 3);
             cut_to(&path, start);
+            for _ in 0..2 {
+                let directory = disk.open_directory();
+                assert!(disk.open_log(&directory).unwrap_err().is_damage());
+                directory.save_boot_record(Vec::new).unwrap();
+            }
+            damage(&disk.root.path().join("recovery-point-offset-checkpoint"));
+            mark_compacted(&disk, 0);
             let (_directory, log) = disk.open();
             assert_eq!(log.positions().log_end.offset, Offset(END));
         }

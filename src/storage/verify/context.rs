@@ -14,6 +14,9 @@ pub(super) struct PartitionContext<'a> {
     pub(super) recovery_point: Option<Offset>,
     pub(super) log_start: Option<Offset>,
     pub(super) high_watermark: Option<Offset>,
+    pub(super) backup_end: Option<Offset>,
+    /// The first leader epoch begins at the log start.
+    pub(super) epochs_show_start: bool,
     /// How far this broker has compacted the log; `None` if it is not compacted. Above, a follower can have its leader's gaps.
     pub(super) cleaned_below: Option<Offset>,
     /// The gaps that the cleaner has left between segments, if they are known.

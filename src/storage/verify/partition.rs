@@ -8,7 +8,9 @@ use super::transactions::Transactions;
 use crate::cleaner::swap;
 use crate::directory::provenance::LastStop;
 use crate::directory::{checkpoint_files, partition_directory};
+use crate::log::tiered;
 use crate::producer::snapshot;
+use crate::recovery::epochs::missing_front;
 use crate::segment::{self, DELETED, LOST};
 use crate::types::Offset;
 use std::path::PathBuf;
@@ -28,12 +30,19 @@ pub(super) fn verify(context: &PartitionContext<'_>, reporter: &mut Reporter<'_>
     check_stray_files(context, &names, &bases, reporter);
     let Some(first) = bases.first() else {
         reporter.report(Finding::new(
-            Severity::after_stop(context.last_stop),
+            if context.backup_end > Some(Offset::ZERO) {
+                Severity::Problem
+            } else {
+                Severity::after_stop(context.last_stop)
+            },
             context.directory,
             "the partition has no segments",
         ));
         return VerifierSummary { partitions: 1, ..VerifierSummary::default() };
     };
+    if context.epochs_show_start && !names.iter().any(|name| name == tiered::FILE_NAME) {
+        check_first_segment(context, *first, reporter);
+    }
     let log_start = context.log_start.unwrap_or(*first).max(*first);
     let recovery_point = context.recovery_point.unwrap_or(Offset::ZERO);
     let (epochs, findings) = Epochs::read(context.directory, context.last_stop, recovery_point, log_start);
@@ -55,6 +64,13 @@ pub(super) fn verify(context: &PartitionContext<'_>, reporter: &mut Reporter<'_>
 
 fn offsets_of(names: &[String], ending: &str) -> Vec<Offset> {
     names.iter().filter_map(|name| segment::parse_file_name(name, ending)).collect()
+}
+
+fn check_first_segment(context: &PartitionContext<'_>, first: Offset, reporter: &mut Reporter<'_>) {
+    let start = missing_front(context.directory, context.log_start, first).start;
+    if start < first {
+        reporter.report(Finding::problem(context.directory, format!("offsets {start} to {} are missing", first.0 - 1)));
+    }
 }
 
 fn check_topic_id(context: &PartitionContext<'_>, reporter: &mut Reporter<'_>) {
@@ -130,6 +146,9 @@ fn check_checkpoints(context: &PartitionContext<'_>, log_end: Offset, reporter: 
     };
     if let Some(offset) = context.recovery_point.filter(|offset| *offset > log_end) {
         report(Severity::Problem, checkpoint_files::RECOVERY_POINTS, above_end("recovery point", offset));
+    }
+    if let Some(offset) = context.backup_end.filter(|offset| *offset > log_end) {
+        report(Severity::Problem, checkpoint_files::BACKUP_ENDS, above_end("end of the backup", offset));
     }
     // A machine failure may have lost these records. Otherwise they existed.
     let severity = match context.last_stop {

@@ -1,13 +1,16 @@
 //! Repairs a log from a second one, which has the same history, but its own segments and its own rounds of compaction.
 
 use super::*;
+use crate::directory::boot::{BootRecord, Origin};
 use crate::runtime::{Change, DiskWatcher};
-use crate::{Download, Excerpt, LogFiles, Selection, SourceKind, Survey};
+use crate::system::boot_id;
+use crate::verify::Verifier;
+use crate::{BackupTransactions, Download, Excerpt, LogFiles, Selection, SourceKind, Survey, back_up};
 use std::collections::BTreeSet;
 use std::io;
 use std::path::PathBuf;
 use std::sync::atomic::AtomicI64;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 #[derive(Clone, Debug)]
 enum Step {
@@ -217,6 +220,20 @@ impl DiskWatcher for Crash {
     }
 }
 
+fn backup_of(disk: &Disk) -> Disk {
+    disk.format();
+    fs::create_dir_all(disk.root.path().join("__cluster_metadata-0")).unwrap();
+    let copy = Disk {
+        config: disk.config.clone(),
+        tuning: disk.tuning,
+        clock: disk.clock.clone(),
+        id: disk.id,
+        ..Disk::new(0)
+    };
+    back_up(disk.root.path(), copy.root.path(), UNIX_EPOCH, BackupTransactions::MayBeSplit).unwrap();
+    copy
+}
+
 fn disks(is_compacted: bool) -> [Disk; 2] {
     [500, 700].map(if is_compacted { Disk::compacted } else { Disk::unmapped })
 }
@@ -227,15 +244,17 @@ proptest! {
     #[test]
     fn a_copy_repairs_any_damage_even_if_the_first_attempt_crashes(
         (steps, faults, is_compacted) in (steps(), faults(), any::<bool>()),
-        (log_start, changes) in (prop::option::weighted(0.2, 0..12_i64), 0..100_i64),
+        (log_start, changes, is_backed_up) in (prop::option::weighted(0.2, 0..12_i64), 0..100_i64, any::<bool>()),
     ) {
         let disks @ [disk, _] = &disks(is_compacted);
         let [(directory, log), (other, _open)] = write(disks, steps);
         log_start.iter().for_each(|start| _ = log.advance_log_start(Offset(*start)));
         let (expected, start, end) = (lasting(disk, committed(&log)), log.log_start(), log.positions().log_end.offset);
         directory.close(&[log]).unwrap();
+        let written = intact_offsets(&disk.files(".log")).split_off(&start);
         inflict(disk, &faults);
-        let intact = intact_offsets(&disk.files(".log")).split_off(&start);
+        // No checksum covers the offset of a batch.
+        let intact = &written & &intact_offsets(&disk.files(".log"));
         let source = Source { files: other.log_files(&partition(), &disk.config), kind: SourceKind::OwnBucket, end };
         let crash = Arc::new(Crash(AtomicI64::new(i64::MAX)));
         let mut directory = disk.open_watched(crash.clone()).unwrap();
@@ -243,6 +262,12 @@ proptest! {
             prop_assert!(error.to_string().contains("crashed"), "{}", error);
         }
         crash.0.store(i64::MAX, Ordering::Relaxed);
+        let backup = (is_backed_up && !disk.files(exchange::FILE_NAME).is_empty()).then(|| {
+            directory.save_boot_record(Vec::new).unwrap();
+            backup_of(disk)
+        });
+        backup.iter().for_each(|backup| directory = backup.open_directory());
+        let (set_aside, disk) = (disk.files(".lost"), backup.as_ref().unwrap_or(disk));
         // Missing first segments show only when the rest is whole.
         let repaired = (0..3).find_map(|_| source.repair(disk, &directory, || ()).unwrap());
         let mut log = repaired.unwrap_or_else(|| {
@@ -250,7 +275,7 @@ proptest! {
             assert_eq!(skipped, [], "only the end of the log was uncertain");
             Arc::new(log)
         });
-        prop_assert!(intact.is_subset(&intact_offsets(&[disk.files(".log"), disk.files(".lost")].concat())));
+        prop_assert!(intact.is_subset(&intact_offsets(&[disk.files(".log"), disk.files(".lost"), set_aside].concat())));
         for _ in 0..2 {
             check_all(&log);
             prop_assert_eq!((log.damage(), log.log_start(), log.positions().log_end.offset), (Vec::new(), start, end));
@@ -260,6 +285,29 @@ proptest! {
             directory.close(&[log]).unwrap();
             (directory, log) = disk.open();
         }
+    }
+
+    #[test]
+    fn no_damage_of_a_backup_passes_for_an_unfinished_write(
+        (steps, faults, is_compacted, has_lost_power) in (steps(), faults(), any::<bool>(), any::<bool>()),
+    ) {
+        let disks @ [original, _] = &disks(is_compacted);
+        let [(running, log), (other, _open)] = write(disks, steps);
+        // Only a compaction has written checkpoints.
+        let boot = BootRecord { boot_id: boot_id().filter(|_| !has_lost_power).unwrap_or("old".into()), origin: Origin::Here, failed: BTreeMap::new() };
+        boot.write(running.disk(), &original.root.path().join("klamm.boot")).unwrap();
+        let (expected, end) = (lasting(original, committed(&log)), log.positions().log_end.offset);
+        let disk = &backup_of(&backup_of(original));
+        let count_problems = || Verifier::open(disk.root.path()).unwrap().verify(&partition(), &mut |_| ()).problems;
+        prop_assert_eq!(count_problems(), 0);
+        let intact = intact_offsets(&disk.files(".log"));
+        inflict(disk, &faults);
+        prop_assert!(count_problems() > 0 || intact == intact_offsets(&disk.files(".log")));
+        let source = Source { files: other.log_files(&partition(), &disk.config), kind: SourceKind::OwnBucket, end };
+        let directory = disk.open_directory();
+        let repaired = (0..3).find_map(|_| source.repair(disk, &directory, || ()).unwrap());
+        let log = repaired.unwrap_or_else(|| Arc::new(skip(disk, &directory, None).0));
+        prop_assert_eq!((lasting(disk, committed(&log)), log.positions().log_end.offset), (expected, end));
     }
 
     #[test]
