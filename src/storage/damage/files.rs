@@ -9,6 +9,7 @@ use crate::runtime::Disk;
 use crate::types::Offset;
 use crate::{Error, SetAside, segment};
 use serde::{Deserialize, Serialize};
+use std::io;
 use std::path::PathBuf;
 
 const CHUNK_BYTES: usize = 1 << 20;
@@ -76,11 +77,14 @@ impl LogFiles {
     /// Some batches from an offset on, for the repair of another replica. They end before any damage. Blocks on the disk.
     ///
     /// # Errors
-    /// A file cannot be read.
+    /// A file cannot be read, or the log was compacted since the `last` read.
     pub fn read_intact(&self, from: Offset, last: Option<ReadCursor>) -> Result<Excerpt<Vec<u8>>, Error> {
-        let layout = self.layout()?;
+        if last.is_some_and(|last| last.cleaned != self.cleaned) {
+            return Err(Error::io("read", &self.directory)(io::Error::other("it was compacted meanwhile; try again")));
+        }
+        let layout = if self.directory.exists() { self.layout()? } else { Layout::default() };
         let place = layout.place_of(from);
-        let segment = match layout.bases.get(place).filter(|_| last.is_none_or(|last| last.cleaned == self.cleaned)) {
+        let segment = match layout.bases.get(place) {
             Some(&first) if first > from => return Ok(Excerpt::MissingUntil(first)),
             Some(&segment) => segment,
             None => return Ok(Excerpt::End),

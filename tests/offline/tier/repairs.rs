@@ -118,3 +118,18 @@ fn a_damaged_replica_is_not_missing_if_an_unclean_election_has_lost_nothing() {
     wait_for_health(&one);
     assert!(two.log().contains("they are spare"), "{}", two.log());
 }
+
+#[test]
+fn a_skip_gives_up_nothing_while_a_running_replica_cannot_be_read() {
+    let (_controller, mut brokers, topic) = stopped_replicas();
+    fs::remove_file(segment(&brokers[0], &topic, 1)).unwrap();
+    let (path, moved) = (segment(&brokers[1], &topic, 1), brokers[1].directory().join("moved"));
+    fs::rename(&path, &moved).unwrap();
+    std::os::unix::fs::symlink(&path, &path).unwrap();
+    brokers.iter_mut().for_each(|broker| broker.restart());
+    let shell = shell(&brokers[0]);
+    wait_for_finding(&shell, "plain-0 is damaged");
+    shell.fails("klamm cluster skip-damage --yes", 1, "could not read the replica on broker 2");
+    fs::rename(moved, path).unwrap();
+    wait_for_segments(&brokers[0], &topic, 4);
+}

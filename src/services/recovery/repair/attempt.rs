@@ -71,7 +71,7 @@ impl Attempt {
         for hole in &holes {
             salvaged = salvaged.and(self.salvage(hole.clone()).await);
         }
-        match self.check_bucket().and(salvaged).err().filter(|_| unknown == UnknownOutcomes::Refuse) {
+        match self.take_failure().or(salvaged.err()).filter(|_| unknown == UnknownOutcomes::Refuse) {
             Some(error @ Error::UnfitCopy(_)) => return Err(error),
             Some(error) => return Err(Error::CopyUnavailable(error.into())),
             None => {}
@@ -140,10 +140,9 @@ impl Attempt {
         Ok(copy)
     }
 
-    /// Fails if the bucket could not be read, and so may have further copies.
-    pub(super) fn check_bucket(&mut self) -> Result<(), Error> {
-        let failure = |source: &mut Source| if let Source::Failed(error) = source { error.take() } else { None };
-        self.sources.iter_mut().find_map(failure).map_or(Ok(()), |error| Err(error.into()))
+    /// Ends the use of the sources. Returns why the first one could not be read, and so may have further copies.
+    pub(super) fn take_failure(&mut self) -> Option<Error> {
+        self.sources.drain(..).find_map(|source| if let Source::Failed(error) = source { Some(error) } else { None })
     }
 
     async fn on_disk<T: Send + 'static>(

@@ -2,15 +2,15 @@
 //!
 //! Invariants:
 //! * a repair gives up no record. It rewrites segments only if all their damage has a copy, so an open log opens again;
-//! * a skip first takes all good copies. It needs `--force` to give up a record that a source has;
+//! * a skip first takes all good copies. It needs `--force` to give up a record that a source has, or if a source does not answer;
 //! * one repair or skip runs at a time.
 
 mod attempt;
 mod source;
 
 use super::query::Query;
-use crate::client::Router;
 use crate::client::admin::partition_key;
+use crate::client::{self, Router};
 use crate::partition::{DamagedLog, PartitionManager};
 use crate::remote;
 use crate::runtime::logging::warn;
@@ -42,6 +42,12 @@ pub(super) enum Error {
     Bucket(#[from] remote::Error),
     #[error(transparent)]
     Storage(#[from] storage::Error),
+    #[error("could not read the replica on broker {0}: {1}")]
+    Replica(BrokerId, client::Error),
+    #[error("broker {0} runs Apache Kafka or an older Klamm")]
+    OlderReplica(BrokerId),
+    #[error("broker {0} is not available")]
+    FencedReplica(BrokerId),
     #[error(
         "a good copy may exist, but the broker could not get it ({0}). Nothing was skipped. To continue without it, add --force"
     )]
@@ -125,9 +131,9 @@ impl Repairs {
 
     /// Returns whether the log has changed.
     async fn repair(&self, name: &TopicPartition, waiting: &mut Waiting) -> Result<bool, Error> {
-        let replicas = if waiting.since.elapsed() < REPLICAS_DELAY { Vec::new() } else { self.running_replicas(name) };
+        let replicas = if waiting.since.elapsed() < REPLICAS_DELAY { Vec::new() } else { self.replicas(name) };
         let sources = self.sources(name, replicas).await;
-        if sources.is_empty() {
+        if sources.iter().all(|source| matches!(source, Source::Failed(Error::FencedReplica(_)))) {
             return Ok(false);
         }
         if waiting.log.as_ref().is_none_or(|log| !self.partitions.is_unchanged(log)) {
@@ -139,8 +145,9 @@ impl Repairs {
             return Ok(true);
         }
         let replaced = attempt.replace().await;
-        if matches!(replaced, Ok(false)) {
-            attempt.check_bucket()?;
+        // Health names the brokers that are down.
+        if let (Ok(false), Some(error @ Error::Bucket(_))) = (&replaced, attempt.take_failure()) {
+            return Err(error);
         }
         if waiting.since.elapsed() >= PAUSE_MAX {
             waiting.due += Duration::from_secs(attempt.downloaded_bytes / RETRY_BYTES_PER_SECOND);
@@ -171,7 +178,7 @@ impl Repairs {
 
     /// Uses all copies that fit in place. `None` if no damage is left.
     async fn overwrite_all(&self, name: &TopicPartition) -> Result<Option<Attempt>, Error> {
-        let mut sources = self.sources(name, self.running_replicas(name)).await;
+        let mut sources = self.sources(name, self.replicas(name)).await;
         let mut rounds_left = sources.len();
         while let Some(log) = self.survey(name).await? {
             let mut attempt = Attempt::new(self.partitions.clone(), log, sources);
@@ -194,27 +201,33 @@ impl Repairs {
         if let Some(tier) = &self.tier {
             match tier.copy_of(topic_id, name.partition).await {
                 Ok(copy) => sources.extend(copy.map(|copy| Source::Bucket(copy.into()))),
-                Err(error) => sources.push(Source::Failed(Some(error))),
+                Err(error) => sources.push(Source::Failed(error.into())),
             }
         }
         let (router, local) = (self.router.with_timeout(RESPONSE_TIMEOUT), self.partitions.config().node_id);
         let source = |broker, set_aside| Source::Replica { router: router.clone(), broker, set_aside, cursor: None };
-        sources.extend(replicas.iter().filter(|id| **id != local).map(|id| source(*id, None)));
+        let (running, mut set_aside) = (self.router.brokers(), Vec::new());
         for id in replicas {
-            let earlier =
-                Query::EarlierReplicas(partition_key(name), topic_id).ask::<Vec<String>>(&self.router, id.0).await;
-            sources.extend(earlier.ok().flatten().into_iter().flatten().map(|name| source(id, Some(name))));
+            let earlier: Result<Vec<String>, _> = if running.contains(&id.0) {
+                source::ask(&self.router, id, &Query::EarlierReplicas(partition_key(name), topic_id)).await
+            } else {
+                Err(Error::FencedReplica(id))
+            };
+            match earlier {
+                Ok(names) => {
+                    sources.extend((id != local).then(|| source(id, None)));
+                    set_aside.extend(names.into_iter().map(|name| source(id, Some(name))));
+                }
+                Err(error) => sources.push(Source::Failed(error)),
+            }
         }
+        sources.extend(set_aside);
         sources
     }
 
-    fn running_replicas(&self, name: &TopicPartition) -> Vec<BrokerId> {
-        let (hosted, running) = (self.partitions.hosted(), self.router.brokers());
+    fn replicas(&self, name: &TopicPartition) -> Vec<BrokerId> {
+        let hosted = self.partitions.hosted();
         let partition = hosted.topic(name.topic.as_str()).and_then(|topic| topic.metadata.partition(name.partition));
-        partition
-            .iter()
-            .flat_map(|partition| partition.replicas.iter().copied())
-            .filter(|id| running.contains(&id.0))
-            .collect()
+        partition.map_or_else(Vec::new, |partition| partition.replicas.to_vec())
     }
 }

@@ -1,16 +1,16 @@
 //! The places that may have a good copy of damaged records.
 
+use super::Error;
 use crate::client::Router;
 use crate::client::admin::partition_key;
 use crate::partition::DamagedLog;
 use crate::record::BatchView;
 use crate::recovery::query::{Batches, Query};
-use crate::remote;
-use crate::runtime::logging::debug;
 use crate::storage::{Excerpt, ReadCursor, Selection, SourceKind};
 use crate::tier::copies::BucketCopy;
 use crate::types::{BrokerId, Offset};
 use bytes::Bytes;
+use serde::de::DeserializeOwned;
 use std::ops::Range;
 
 pub(super) enum Source {
@@ -22,7 +22,7 @@ pub(super) enum Source {
         cursor: Option<ReadCursor>,
     },
     /// It has failed during this attempt.
-    Failed(Option<remote::Error>),
+    Failed(Error),
 }
 
 impl Source {
@@ -72,27 +72,28 @@ impl Source {
         match self {
             Source::Bucket(bucket) => match bucket.read(from).await {
                 Ok(found) => return found,
-                Err(error) => *self = Source::Failed(Some(error)),
+                Err(error) => *self = Source::Failed(error.into()),
             },
             Source::Replica { router, broker, set_aside, cursor } => {
                 let (partition, set_aside) = (partition_key(&log.name), set_aside.clone());
                 let query = Query::Copy { partition, topic_id: log.topic_id, set_aside, from, last: *cursor };
-                match query.ask::<Excerpt<Batches>>(router, broker.0).await {
-                    Ok(Some(Excerpt::Batches(batches, next))) if next.offset > from => {
+                match ask::<Excerpt<Batches>>(router, *broker, &query).await {
+                    Ok(Excerpt::Batches(batches, next)) if next.offset > from => {
                         *cursor = Some(next);
                         return Excerpt::Batches(batches.0.into(), next.offset);
                     }
-                    Ok(Some(Excerpt::MissingUntil(end))) if end > from => return Excerpt::MissingUntil(end),
+                    Ok(Excerpt::MissingUntil(end)) if end > from => return Excerpt::MissingUntil(end),
                     Ok(_) => {}
-                    Err(error) => {
-                        // Health names the brokers that are down.
-                        debug!(%broker, %error, "could not get a copy of damaged records");
-                        *self = Source::Failed(None);
-                    }
+                    Err(error) => *self = Source::Failed(error),
                 }
             }
             Source::Failed(_) => {}
         }
         Excerpt::End
     }
+}
+
+/// A broker that does not know the query may still have a copy, so that is an error too.
+pub(super) async fn ask<T: DeserializeOwned>(router: &Router, broker: BrokerId, query: &Query) -> Result<T, Error> {
+    query.ask(router, broker.0).await.map_err(|error| Error::Replica(broker, error))?.ok_or(Error::OlderReplica(broker))
 }
