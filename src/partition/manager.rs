@@ -207,12 +207,11 @@ impl PartitionManager {
         let directory = self.directory.lock();
         let Some(directory) = &*directory else { return Ok(()) };
         let may_be_older = std::cell::LazyCell::new(|| directory.may_have_older_metadata() || image.awaits_copies());
-        // With other replicas, elections know of the loss. A mirror copies its source again.
+        // With other replicas, elections know of the loss.
         directory.mark_missing_directories(|name| {
             let topic = image.topic(name.topic.as_str());
             let partition = topic.and_then(|topic| topic.partition(name.partition));
             partition.is_some_and(|partition| partition.replicas[..] == [self.local])
-                && topic.is_some_and(|topic| !self.config_of(topic).is_read_only())
         })?;
         for found in directory.partitions()? {
             let topic = topic_of_directory(image, &found).filter(|topic| found.belongs_to(topic.id));

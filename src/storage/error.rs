@@ -196,6 +196,12 @@ pub enum Error {
          guesses, which can hide committed records or show aborted ones"
     )]
     UnknownOutcome(Offset),
+    /// A mirror copies only the end of a log again.
+    #[error(
+        "the mirror's source may still have the records from offset {0} on. Nothing was skipped. Copy the topic again with \
+         `klamm mirror reset`, or add --force"
+    )]
+    MayBeAtSource(Offset),
     /// A repair or a skip was planned for an earlier state of the log.
     #[error("the log of {0} has changed meanwhile. Run `klamm cluster health` again")]
     ChangedMeanwhile(TopicPartition),

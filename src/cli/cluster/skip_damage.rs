@@ -22,7 +22,7 @@ pub struct Arguments {
     /// Skip damage only in this topic.
     topic: Option<String>,
     /// Guess how transactions ended if the damage leaves that unknown. This can hide committed records, or show aborted ones.
-    /// Also give up records of which a stopped broker or the bucket may have a copy.
+    /// Also give up records of which another broker, the bucket or a mirror's source may have a copy.
     #[arg(long)]
     force: bool,
     #[command(flatten)]

@@ -3,6 +3,7 @@
 //! Invariants:
 //! * intact batches keep their offsets. Empty batches take those of the damaged ones, and markers of transactions are built again;
 //! * if the outcome of a transaction is unknown, nothing changes unless the caller accepts a guess;
+//! * the damaged end of a mirror's log is cut off instead, and its other records are given up only if the caller insists;
 //! * the damaged bytes stay in a file that ends in `.lost`;
 //! * a rename replaces each segment, so an interrupted run can be repeated.
 
@@ -44,11 +45,17 @@ struct Context {
     checksums: Checksums,
     transactions: Transactions,
     previous: Option<BatchInfo>,
+    new_end: Option<Offset>,
 }
 
 impl LogFiles {
-    /// Returns the offsets that it has given up. Checks only the segments of `known` damage, unless there is none.
-    pub(crate) fn skip_damage(&self, known: &[Damage], unknown: UnknownOutcomes) -> Result<Vec<Range<Offset>>, Error> {
+    /// Returns the offsets that it has given up, and where it has cut the log. Checks only the segments of `known` damage, unless there is
+    /// none.
+    pub(crate) fn skip_damage(
+        &self,
+        known: &[Damage],
+        unknown: UnknownOutcomes,
+    ) -> Result<(Vec<Range<Offset>>, Option<Offset>), Error> {
         let layout = self.layout()?;
         let (snapshots, checksums) = (self.list(segment::SNAPSHOT)?, self.checksums(&layout)?);
         let mut context = Context { snapshots, checksums, ..Context::default() };
@@ -56,19 +63,24 @@ impl LogFiles {
         if let Some(offset) = context.transactions.first_guess.filter(|_| unknown == UnknownOutcomes::Refuse) {
             return Err(Error::UnknownOutcome(offset));
         }
-        let mut skipped = Vec::new();
-        if epochs_mark::exists(&self.directory) {
-            // The first segments are missing. Recovery builds both files again, from the remaining ones.
-            skipped
-                .extend(layout.leader_epochs.first().zip(layout.bases.first()).map(|(first, base)| first.start..*base));
+        let lacks_first_segments = epochs_mark::exists(&self.directory);
+        let front = layout.leader_epochs.first().zip(layout.bases.first()).filter(|_| lacks_first_segments);
+        let mut skipped = Vec::from_iter(front.map(|(first, base)| first.start..*base));
+        let spans = plan.iter().flat_map(|(_, replacements)| replacements).map(|(span, _)| span.offsets.clone());
+        skipped.extend(spans.filter(|offsets| !offsets.is_empty()));
+        if let Some(first) = skipped.first().filter(|_| self.is_mirrored && unknown == UnknownOutcomes::Refuse) {
+            return Err(Error::MayBeAtSource(first.start));
+        }
+        if lacks_first_segments {
+            // Recovery builds both files again, from the remaining segments.
             checkpoint::remove(&self.disk, &self.directory.join(crate::checksums::FILE_NAME))?;
             checkpoint::remove(&self.disk, &self.directory.join(epochs::FILE_NAME))?;
         }
         for (base, replacements) in plan {
-            skipped.extend(self.rewrite(base, replacements)?);
+            self.rewrite(base, &replacements)?;
         }
         checkpoint::sync_directory(&self.disk, &self.directory)?;
-        Ok(skipped)
+        Ok((skipped, context.new_end))
     }
 
     /// The damaged segments by base offset.
@@ -108,6 +120,15 @@ impl LogFiles {
                     context.transactions.add(&batch);
                     context.previous = Some(batch);
                 }
+                Scanned::Damage(span)
+                    if self.is_mirrored
+                        && !span.offsets.is_empty()
+                        && scanner.is_at_log_end(&span)
+                        && with_listed_epoch(&span, scanner)?.is_none() =>
+                {
+                    let end = *context.new_end.insert(span.offsets.start);
+                    replacements.push((Span { offsets: end..end, ..span }, Vec::new()));
+                }
                 Scanned::Damage(span) => replacements.push(context.replace(span, scanner, self.recovery_point)?),
             }
             Ok(())
@@ -115,7 +136,7 @@ impl LogFiles {
         Ok(replacements)
     }
 
-    fn rewrite(&self, base: Offset, replacements: Replacements) -> Result<Vec<Range<Offset>>, Error> {
+    fn rewrite(&self, base: Offset, replacements: &Replacements) -> Result<(), Error> {
         let path = |ending: &str| self.path(base, ending);
         let mut scanner = Scanner::open(&path(segment::LOG), base)?;
         let damaged = replacements.iter().map(|(span, _)| (span.bytes.clone(), &[][..]));
@@ -124,7 +145,7 @@ impl LogFiles {
         }
         let mut start = 0;
         let mut parts = Vec::new();
-        for (span, batches) in &replacements {
+        for (span, batches) in replacements {
             parts.push((std::mem::replace(&mut start, span.bytes.end)..span.bytes.start, &batches[..]));
         }
         parts.push((start..scanner.bytes.end, &[]));
@@ -135,8 +156,7 @@ impl LogFiles {
             .iter()
             .try_for_each(|ending| checkpoint::remove(&self.disk, &path(ending)))?;
         checkpoint::sync_directory(&self.disk, &self.directory)?;
-        self.disk.rename(&new, &path(segment::LOG)).map_err(Error::io("rename", &new))?;
-        Ok(replacements.into_iter().map(|(span, _)| span.offsets).filter(|offsets| !offsets.is_empty()).collect())
+        self.disk.rename(&new, &path(segment::LOG)).map_err(Error::io("rename", &new))
     }
 
     /// Writes a file durably: each range of the old one, followed by its new bytes.

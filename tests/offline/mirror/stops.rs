@@ -3,10 +3,12 @@
 use super::pair::{Pair, log, orders, source, wait_for, wait_for_output, wait_for_row};
 use crate::support::batch::Batch;
 use crate::support::console::Console;
+use crate::support::programs::advice::{follow, wait_for_finding};
 use crate::support::requests::{Topic, set, topic_name};
 use crate::support::tiered::flush;
 use crate::support::transactions::abort_commit_and_begin;
 use serde_json::json;
+use std::os::unix::fs::FileExt;
 
 #[test]
 fn a_deleted_topic_stops_and_others_continue() {
@@ -108,10 +110,8 @@ fn a_tiered_copy_stores_when_it_last_caught_up_if_its_source_is_compacted() {
     assert_eq!(changes("plain"), 2);
 }
 
-#[test]
-fn an_archive_that_has_lost_its_log_leaves_the_records_in_its_bucket() {
-    let bucket = tempfile::tempdir().unwrap();
-    let url = format!("file://{}", bucket.path().display());
+/// The archive is stopped. Only its bucket has the record "2", and only its source has "3".
+fn archive_without_its_log(url: &str) -> Pair {
     let keys =
         format!("retention = -1\n[tier]\nurl = '{url}'\nbackup = true\ninterval = '100ms'\ndelete_delay = '200ms'");
     let mut pair = Pair::start(
@@ -123,6 +123,47 @@ fn an_archive_that_has_lost_its_log_leaves_the_records_in_its_bucket() {
     pair.target.stop();
     std::fs::remove_dir_all(pair.target.data().join("orders-0")).unwrap();
     pair.there.output("klamm topic trim orders --before end -y; echo 3 | klamm produce orders");
+    pair
+}
+
+/// Without them, nothing in the data directory shows that a log is missing.
+fn remove_checkpoints(pair: &Pair) {
+    std::fs::remove_file(pair.target.data().join("replication-offset-checkpoint")).unwrap();
+}
+
+#[test]
+fn an_archive_gets_a_lost_log_back_from_its_bucket() {
+    let bucket = tempfile::tempdir().unwrap();
+    let mut pair = archive_without_its_log(&format!("file://{}", bucket.path().display()));
+    pair.target.restart();
+    wait_for_output(&pair.here, "klamm consume orders --exit", "2\n3\n");
+}
+
+#[test]
+fn a_copy_reports_a_lost_log_and_a_skip_gives_up_nothing_that_its_source_has() {
+    let mut pair = Pair::start("echo 1 | klamm produce orders; echo 2 | klamm produce orders", "");
+    pair.wait_until_equal(0);
+    pair.target.stop();
+    std::fs::remove_dir_all(pair.target.data().join("orders-0")).unwrap();
+    pair.target.restart();
+    follow(&pair.here, &wait_for_finding(&pair.here, "orders-0 is damaged")).expect_success("skip-damage");
+    wait_for_output(&pair.here, "klamm consume orders --exit", "1\n2\n");
+    pair.target.stop();
+    let path = pair.target.data().join("orders-0/00000000000000000000.log");
+    std::fs::File::options().write(true).open(path).unwrap().write_all_at(b"?", 16).unwrap();
+    pair.target.restart();
+    wait_for_finding(&pair.here, "orders-0 is damaged");
+    pair.here.fails("klamm cluster skip-damage -y", 1, "klamm mirror reset");
+    wait_for_output(&pair.here, "klamm mirror reset prod orders -y >&2 && echo done", "done");
+    wait_for_output(&pair.here, "klamm consume orders --exit", "1\n2\n");
+}
+
+#[test]
+fn an_archive_that_has_lost_its_log_leaves_the_records_in_its_bucket() {
+    let bucket = tempfile::tempdir().unwrap();
+    let url = format!("file://{}", bucket.path().display());
+    let mut pair = archive_without_its_log(&url);
+    remove_checkpoints(&pair);
     pair.target.restart();
     wait_for_row(&pair.here, "topics", &json!({"state": "stopped", "cause": "The bucket has them"}));
     wait_for_output(&pair.here, "klamm tier status 2>&1", "set aside");
@@ -144,6 +185,7 @@ fn an_archive_keeps_its_log_start_after_a_restart_even_if_it_is_new() {
     set(&mut pair.target.client(), &orders(), "mirror.start.timestamp", Some("0"));
     pair.target.stop();
     std::fs::remove_dir_all(pair.target.data().join("orders-0")).unwrap();
+    remove_checkpoints(&pair);
     pair.source.restart();
     pair.there.output("klamm topic trim orders --before end -y; echo 2 | klamm produce orders");
     pair.target.restart();
