@@ -158,7 +158,7 @@ impl PartitionManager {
         self.background.damage.repairs.get()
     }
 
-    /// Changes when damage is found, or a damaged replica is set aside.
+    /// Changes when damage is found, or records may have been set aside.
     pub fn subscribe_damage(&self) -> watch::Receiver<()> {
         self.background.damage.found.subscribe()
     }

@@ -65,7 +65,7 @@ pub use hosted_topics::{HostedTopic, HostedTopics, LogHealth};
 pub use leadership::Leadership;
 pub use maintenance::Maintenance;
 pub use manager::PartitionManager;
-pub use put_back::PutBack;
+pub use put_back::{Comparison, PutBack, SetAsideOutline};
 pub use replicas::follower::{Branch, Continuation, FetchState, FetchedRecords};
 pub use replicas::follower_state::{Fetcher, IsrChange, IsrChangeResult};
 pub use replicas::isr_queue::IsrCriteria;

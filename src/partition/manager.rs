@@ -223,6 +223,7 @@ impl PartitionManager {
                 None => None,
             };
             directory.rename_stray_partition(&found, unclean_epoch)?;
+            self.background.damage.found.send_replace(());
         }
         Ok(directory.accept_metadata()?)
     }

@@ -202,6 +202,7 @@ impl PartitionManager {
                 );
             }
         }
+        self.background.damage.found.send_replace(());
         self.background.deletions.notify_one();
         self.request_checkpoint_of_directories();
         HostedPartition::NotHosted

@@ -6,9 +6,11 @@
 
 use super::hosted::Partition;
 use crate::record::{BatchInfo, BatchView, fillers, without_producer};
-use crate::storage::{self, Bound, LeaderBatch, Minimum, SetAside};
+use crate::storage::{Bound, LeaderBatch, Minimum};
 use crate::types::{LeaderEpoch, Offset};
 use crate::{AppendError, Role};
+use serde::{Deserialize, Serialize};
+use std::ops::Range;
 use std::sync::Arc;
 
 /// Records after a wider gap are not put at their offsets, because the gap would need thousands of segments.
@@ -22,6 +24,28 @@ pub struct PutBack<'a> {
     pub clean_since: Option<LeaderEpoch>,
     /// Whether all followers accept missing offsets.
     pub allows_gaps: bool,
+}
+
+/// What records that were set aside show besides their intact batches.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct SetAsideOutline {
+    /// The offset of the last intact record.
+    pub last_offset: Offset,
+    /// Its leader epoch.
+    pub last_epoch: LeaderEpoch,
+    /// The offsets that cannot be read.
+    pub damaged: Vec<Range<Offset>>,
+}
+
+/// Whether a partition has committed some records that were set aside.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Comparison {
+    /// It has them, or has deleted them since.
+    HasAll,
+    /// It lacks one, or nothing shows that it has had it.
+    Lacks,
+    /// It has no intact leader, or has yet to commit them.
+    Undecided,
 }
 
 impl Partition {
@@ -59,31 +83,46 @@ impl Partition {
         Ok(lacking)
     }
 
-    /// Whether the partition has committed all intact records that were set aside from it. Blocks on the disk.
-    ///
-    /// # Errors
-    /// Their files cannot be read.
-    pub fn has_all_of(&self, aside: &SetAside) -> Result<bool, storage::Error> {
-        let log = self.log();
-        // Logs with the same epoch at an offset are equal up to there. So the partition has deleted the records below its start.
-        let is_shared = |last: BatchInfo| {
-            (log.log_start()..log.high_watermark()).contains(&last.last_offset())
-                && log.epoch_at(last.last_offset()) == Some(last.leader_epoch)
-        };
-        let last = aside.last_batch()?;
-        let last_epoch = last.map(|last| last.leader_epoch);
-        let (mut has_all, mut next) = (last.is_some_and(is_shared), Some((0, 0)));
-        while let Some(from) = next.filter(|_| has_all) {
-            let chunk = aside.read(from, |batch| batch.record_count > 0)?;
-            has_all = BatchView::parse_all(&chunk.batches).all(|batch| self.has_had(&batch, Some(LeaderEpoch::NONE)));
-            // Damage at its end can hide further records.
-            has_all &= chunk
-                .damaged
-                .iter()
-                .all(|offsets| offsets.start < log.high_watermark() && log.epoch_at(offsets.start) <= last_epoch);
-            next = chunk.next;
+    /// Compares the log with some of the batches that were set aside from the partition. Blocks on the disk.
+    pub fn compare_set_aside(&self, outline: &SetAsideOutline, batches: &[u8]) -> Comparison {
+        let (log, SetAsideOutline { last_offset, last_epoch, damaged }) = (self.log(), outline);
+        let (committed_end, log_end) = (log.high_watermark(), log.positions().log_end.offset);
+        let is_ready = || self.role().is_acting() && self.damage().is_empty();
+        if !is_ready() || (committed_end..log_end).contains(last_offset) {
+            return Comparison::Undecided;
         }
-        Ok(has_all)
+        // Logs with the same epoch at an offset are equal up to there. So the partition has deleted the records below its start.
+        let is_shared = log.last_known_epoch_at(log.log_start().max(*last_offset)) == Some(*last_epoch);
+        let has_batch = |batch: BatchView<'_>| {
+            if is_shared {
+                return self.has_had(&batch, Some(LeaderEpoch::NONE));
+            }
+            // No checksum covers the epoch, so a batch that differs only there is the same.
+            let stored = self.read_batch(batch.info().last_offset()).unwrap_or_default();
+            BatchView::parse(&stored).is_ok_and(|stored| {
+                BatchInfo { leader_epoch: batch.info().leader_epoch, ..*stored.info() } == *batch.info()
+                    && stored.payload() == batch.payload()
+            })
+        };
+        // Damage at its end can hide further records.
+        let covers = |offsets: &Range<Offset>| {
+            is_shared && offsets.start < committed_end && log.epoch_at(offsets.start) <= Some(*last_epoch)
+        };
+        if *last_offset >= committed_end || !damaged.iter().all(covers) {
+            return Comparison::Lacks;
+        }
+        let Some(lacking) = BatchView::parse_all(batches).find(|batch| !has_batch(*batch)) else {
+            return Comparison::HasAll;
+        };
+        // The difference may be damage of this log, which a repair ends.
+        self.check_segment(lacking.info().base_offset);
+        if is_ready() { Comparison::Lacks } else { Comparison::Undecided }
+    }
+
+    /// The batch with this offset, or else the next one.
+    fn read_batch(&self, offset: Offset) -> Option<Vec<u8>> {
+        let (found, mut bytes) = (self.log().read(offset, 0, Bound::LogEnd, Minimum::OneBatch).ok()?, Vec::new());
+        found.slice.map_or(Ok(()), |slice| slice.read_into(&mut bytes)).ok().map(|()| bytes)
     }
 
     /// The settings of a topic must not delete the records of its namesake at once.
@@ -99,10 +138,8 @@ impl Partition {
         if info.last_offset() < log.local_start() {
             return clean_since.is_some_and(|since| since <= info.leader_epoch);
         }
-        let Ok(found) = log.read(info.last_offset(), 0, Bound::LogEnd, Minimum::OneBatch) else { return false };
-        let mut bytes = Vec::new();
-        let stored =
-            found.slice.and_then(|slice| slice.read_into(&mut bytes).ok()).and_then(|()| BatchView::parse(&bytes).ok());
+        let Some(bytes) = self.read_batch(info.last_offset()) else { return false };
+        let stored = BatchView::parse(&bytes).ok();
         let is_equal = |stored: BatchView<'_>| {
             let place = |info: &BatchInfo| (info.base_offset, info.base_timestamp);
             place(stored.info()) == place(info) && stored.payload() == batch.payload()

@@ -102,6 +102,13 @@ impl SetAside {
         Some(SetAside { name: name.into(), partition, kind, path: data.join(name) })
     }
 
+    /// The same records, even if they have become spare since they were listed.
+    #[must_use]
+    pub fn current(self) -> SetAside {
+        let spare = self.spare_name().filter(|name| self.path.with_file_name(name).exists());
+        spare.and_then(|name| SetAside::parse(self.path.parent()?, &name)).unwrap_or(self)
+    }
+
     /// The id of its topic.
     pub fn topic_id(&self) -> Option<TopicId> {
         let directory = if self.kind == SetAsideKind::Damaged { self.path.parent()? } else { &self.path };
@@ -115,10 +122,18 @@ impl SetAside {
     pub fn extent(&self) -> Result<(Range<Offset>, u64), Error> {
         let files = segment_files(&self.path)?;
         let bytes = files.iter().filter_map(|(_, path)| path.metadata().ok()).map(|file| file.len()).sum();
-        let epochs = epochs::read_entries(&self.path.join(epochs::FILE_NAME)).unwrap_or_default();
-        let start =
-            files.first().map(|(base, _)| *base).max(epochs.first().map(|first| first.start)).unwrap_or(Offset::ZERO);
+        let start = self.start()?;
         Ok((start..last_batch(&files)?.map_or(start, |last| last.next_offset().max(start)), bytes))
+    }
+
+    /// The offset of its first record that nobody has deleted.
+    ///
+    /// # Errors
+    /// Its files cannot be listed.
+    pub fn start(&self) -> Result<Offset, Error> {
+        let epochs = epochs::read_entries(&self.path.join(epochs::FILE_NAME)).unwrap_or_default();
+        let first_base = segment_files(&self.path)?.first().map(|(base, _)| *base);
+        Ok(first_base.max(epochs.first().map(|first| first.start)).unwrap_or(Offset::ZERO))
     }
 
     /// The header of its last intact batch.
@@ -168,9 +183,12 @@ impl SetAside {
     /// # Errors
     /// It cannot be renamed.
     pub fn keep_as_spare(&self, disk: &Disk) -> Result<(), Error> {
-        let Some(stem) = self.name.strip_suffix(TRUNCATED) else { return Ok(()) };
-        disk.rename(&self.path, &self.path.with_file_name(format!("{stem}{STRAY}")))
-            .map_err(Error::io("rename", &self.path))
+        let Some(name) = self.spare_name() else { return Ok(()) };
+        disk.rename(&self.path, &self.path.with_file_name(name)).map_err(Error::io("rename", &self.path))
+    }
+
+    fn spare_name(&self) -> Option<String> {
+        self.name.strip_suffix(TRUNCATED).map(|stem| format!("{stem}{STRAY}"))
     }
 
     /// Deletes it, if it exists. Blocks on the disk.

@@ -148,6 +148,7 @@ impl PartitionManager {
         Truncated { log, set_aside }: Truncated,
     ) -> Result<Arc<Partition>, storage::Error> {
         self.set_aside.add(set_aside);
+        self.background.damage.found.send_if_modified(|()| set_aside > 0);
         let (name, background) = (old.topic_partition().clone(), self.background.clone());
         let partition = Arc::new(Partition::new(name, old.topic_id(), log, background, metadata, self.local)?);
         partition.electable_in.set(old.electable_in.get().max(partition.electable_in.get()));

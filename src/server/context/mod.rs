@@ -223,7 +223,7 @@ impl Services {
             self.shares.tasks(images()),
             self.mirrors.tasks(),
             self.tier.get().map(Tier::tasks).unwrap_or_default(),
-            vec![Box::pin(self.repairs().run(self.after_repair()))],
+            vec![Box::pin(self.repairs().run(self.after_repair())), Box::pin(self.repairs().find_spares())],
         ]
         .into_iter()
         .flatten()

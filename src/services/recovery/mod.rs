@@ -1,9 +1,10 @@
 //! Answers the [queries](query) of `klamm cluster health`, `set-aside` and `skip-damage`. The server has authorized them.
-//! [`repair`] works without a command.
+//! [`repair`] and `spares` work without a command.
 
 mod findings;
 pub mod query;
 pub mod repair;
+mod spares;
 
 use crate::client::admin::partition_key;
 use crate::metadata::{Broker, ClusterImage, PartitionRegistration};
@@ -64,6 +65,12 @@ impl LocalData {
                 })
                 .await
             }
+            Query::Compare { partition, topic_id, outline, batches } => {
+                let leader = Some(self.find(&partition)?)
+                    .filter(|one| one.topic_id() == topic_id)
+                    .ok_or(ErrorCode::UnknownTopicId)?;
+                reply_from_disk(move || Ok(leader.compare_set_aside(&outline, &batches.0))).await
+            }
             Query::SkipDamage(partition, unknown) => {
                 let name = parse_name(&partition)?;
                 // The schedule must stay locked until the files are written, even if the client disconnects.
@@ -100,7 +107,7 @@ impl LocalData {
     /// Klamm gives no such names.
     pub fn set_aside(&self, name: &str) -> Result<SetAside, ErrorCode> {
         SetAside::parse(&self.partitions.config().data_dir, name)
-            .map(|one| self.with_whole_name(one))
+            .map(|one| self.with_whole_name(one.current()))
             .ok_or(ErrorCode::InvalidRequest)
     }
 

@@ -1,6 +1,7 @@
 //! A tagged field of DescribeLogDirs, with which commands examine and repair the data of a broker. Both directions are JSON.
 
 use crate::client::{Connection, Error, Router, check};
+use crate::partition::SetAsideOutline;
 use crate::runtime::WrongClock;
 use crate::storage::{ReadCursor, SetAsideKind, UnknownOutcomes};
 use crate::types::{Offset, TopicId};
@@ -31,6 +32,8 @@ pub enum Query {
         from: Offset,
         last: Option<ReadCursor>,
     },
+    /// For the leader: a [`Comparison`](crate::partition::Comparison) of its log with a part of some records that were set aside.
+    Compare { partition: PartitionName, topic_id: TopicId, outline: SetAsideOutline, batches: Batches },
     /// The ranges of offsets that were given up. An empty one at [`UNKNOWN_END`](crate::storage::UNKNOWN_END) stands for a lost end.
     SkipDamage(PartitionName, UnknownOutcomes),
     /// A list of [`Listed`].

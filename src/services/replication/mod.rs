@@ -22,7 +22,6 @@ mod outdated;
 mod paused_followers;
 mod repairs;
 mod session;
-mod spares;
 mod stalls;
 mod unproven;
 
@@ -95,7 +94,6 @@ impl Replication {
             Box::pin(self.clone().watch_links()),
             Box::pin(self.clone().watch_proof()),
             Box::pin(self.clone().repair_damage()),
-            Box::pin(self.clone().find_spares()),
             Box::pin(self.clone().confirm_metadata_to_backups()),
         ]
     }

@@ -133,3 +133,30 @@ fn a_skip_gives_up_nothing_while_a_running_replica_cannot_be_read() {
     fs::rename(moved, path).unwrap();
     wait_for_segments(&brokers[0], &topic, 4);
 }
+
+#[test]
+fn records_are_missing_only_if_the_leader_lacks_them_wherever_they_were_set_aside() {
+    let (_controller, mut brokers, _) = stopped_replicas();
+    brokers.iter_mut().for_each(|broker| broker.restart());
+    let [one, two] = &mut brokers;
+    let topic = create_on(one, "moved", &[1], &[SMALL_SEGMENTS]);
+    write(&mut one.client(), &topic, 0, 0..5);
+    two.stop();
+    // The last bytes of a batch's offset and of its leader epoch. Offset 0 will be deleted.
+    for (name, offset, flipped) in
+        [("a", 2, Some(7)), ("b", 0, Some(15)), ("c", 2, Some(15)), ("d", 0, None), ("e", 2, None)]
+    {
+        let (aside, original) =
+            (two.data().join(format!("moved-0.{name}-truncated-stray")), segment(one, &topic, offset));
+        let mut bytes = fs::read(&original).unwrap();
+        flipped.iter().for_each(|at| bytes[*at] ^= 1);
+        fs::create_dir(&aside).unwrap();
+        fs::write(aside.join(original.file_name().unwrap()), bytes).unwrap();
+        fs::copy(original.with_file_name("partition.metadata"), aside.join("partition.metadata")).unwrap();
+    }
+    shell(one).output("klamm topic trim moved --before 2 -y");
+    two.restart();
+    let is_spare = |name| two.data().join(format!("moved-0.{name}-stray")).exists();
+    wait_until("the copies are spare", || ["c", "d", "e"].into_iter().all(is_spare));
+    assert!(!is_spare("a") && !is_spare("b"));
+}

@@ -99,7 +99,9 @@ async fn recover(services: &Services, call: &Call<'_>, query: &[u8]) -> Result<V
     };
     match &query {
         Query::Findings | Query::List => on_cluster(Operation::Describe)?,
-        Query::Check(..) | Query::EarlierReplicas(..) | Query::Copy { .. } => on_cluster(Operation::ClusterAction)?,
+        Query::Check(..) | Query::EarlierReplicas(..) | Query::Copy { .. } | Query::Compare { .. } => {
+            on_cluster(Operation::ClusterAction)?
+        }
         Query::SkipDamage((topic, _), _) => on_topic(Operation::Delete, topic)?,
         Query::PutBack { partition: (topic, _), .. } => on_topic(Operation::Write, topic)?,
         Query::Read { name, .. } => on_records(Operation::Read, name)?,

@@ -1,0 +1,91 @@
+//! Ends the alarm for records that were set aside as missing, if the leader of their partition turns out to have them all.
+//!
+//! A replica that is damaged, truncated or moved after an unproven election may have had more than the leader. Only a comparison shows
+//! whether it did.
+
+use super::query::{Batches, Query};
+use super::repair::Repairs;
+use crate::client::admin::partition_key;
+use crate::partition::{Comparison, SetAsideOutline};
+use crate::runtime::logging::{info, warn};
+use crate::runtime::on_blocking_pool;
+use crate::storage::{self, SetAside, SetAsideKind};
+use std::collections::BTreeSet;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+const PAUSE_MIN: Duration = Duration::from_secs(1);
+const PAUSE_MAX: Duration = Duration::from_secs(60);
+
+impl Repairs {
+    /// Compares each directory once. Never returns.
+    pub async fn find_spares(self) {
+        let (mut found, mut compared) = (self.partitions.subscribe_damage(), BTreeSet::new());
+        let mut since = Instant::now();
+        loop {
+            let must_wait = self.compare_all(&mut compared).await;
+            tokio::select! {
+                biased;
+                _ = found.changed() => since = Instant::now(),
+                () = sleep((since.elapsed() / 4).min(PAUSE_MAX)), if must_wait => {}
+            }
+            sleep(PAUSE_MIN).await;
+        }
+    }
+
+    /// Returns whether a comparison must be repeated.
+    async fn compare_all(&self, compared: &mut BTreeSet<String>) -> bool {
+        let data = self.partitions.config().data_dir.clone();
+        let Ok(mut all) = on_blocking_pool(move || SetAside::directories(&data)).await else { return true };
+        all.retain(|aside| aside.kind == SetAsideKind::Missing && !compared.contains(&aside.name));
+        let mut must_wait = false;
+        for aside in all {
+            let report =
+                |error: &_| warn!(%error, "could not compare records that were set aside with their partition");
+            if matches!(self.compare(&aside).await.inspect_err(report), Ok(Comparison::Undecided)) {
+                must_wait = true;
+            } else {
+                compared.insert(aside.name);
+            }
+        }
+        must_wait
+    }
+
+    /// Renames the directory if it is spare.
+    async fn compare(&self, aside: &SetAside) -> Result<Comparison, storage::Error> {
+        let Some(topic_id) = on_disk(aside, SetAside::topic_id).await else { return Ok(Comparison::Lacks) };
+        let topic = self.partitions.hosted().topic_by_id(topic_id).cloned();
+        let Some(leader) = topic.and_then(|topic| topic.metadata.partition(aside.partition.partition)?.leader) else {
+            return Ok(Comparison::Undecided);
+        };
+        let Some(last) = on_disk(aside, SetAside::last_batch).await? else { return Ok(Comparison::Lacks) };
+        let start = on_disk(aside, SetAside::start).await?;
+        let mut next = Some((0, 0));
+        while let Some(from) = next {
+            let read = move |aside: &SetAside| {
+                aside.read(from, |batch| batch.record_count > 0 && batch.last_offset() >= start)
+            };
+            let chunk = on_disk(aside, read).await?;
+            let damaged = chunk.damaged.into_iter().filter(|offsets| offsets.end > start).collect();
+            let query = Query::Compare {
+                partition: partition_key(&aside.partition),
+                topic_id,
+                outline: SetAsideOutline { last_offset: last.last_offset(), last_epoch: last.leader_epoch, damaged },
+                batches: Batches(chunk.batches),
+            };
+            match query.ask(&self.router, leader.0).await.ok().flatten().unwrap_or(Comparison::Undecided) {
+                Comparison::HasAll => next = chunk.next,
+                other @ (Comparison::Lacks | Comparison::Undecided) => return Ok(other),
+            }
+        }
+        let disk = self.partitions.disk().clone();
+        on_disk(aside, move |aside| aside.keep_as_spare(&disk)).await?;
+        info!(path = aside.name, "the partition has all records that were set aside; they are spare");
+        Ok(Comparison::HasAll)
+    }
+}
+
+async fn on_disk<T: Send + 'static>(aside: &SetAside, work: impl FnOnce(&SetAside) -> T + Send + 'static) -> T {
+    let aside = aside.clone();
+    on_blocking_pool(move || work(&aside)).await
+}
