@@ -155,6 +155,7 @@ impl LogFiles {
         (scanner.end_offset, scanner.likely_end) = (layout.bases.get(place + 1).copied(), Some(self.known_end));
         scanner.allow_gap_at_end(&self.directory, self.cleaned)?;
         scanner.leader_epochs.clone_from(&layout.leader_epochs);
+        scanner.epochs_end = self.recovery_point;
         Ok(scanner)
     }
 

@@ -129,6 +129,7 @@ impl Log {
         scanner.end_offset = Some(next_segment.map_or(log_end.offset, |next| next.min(log_end.offset)));
         scanner.allow_gap_at_end(&self.directory(), self.cleaned())?;
         scanner.leader_epochs = self.epochs.read().entries().to_vec();
+        scanner.epochs_end = log_end.offset;
         Ok(SegmentCheck { segment, scanner, found: Vec::new(), next_segment })
     }
 

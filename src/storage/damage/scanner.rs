@@ -4,7 +4,7 @@
 //! * memory holds one block, whatever a damaged length claims;
 //! * a page that the disk cannot read counts as zeros, and a missing file as empty;
 //! * no checksum covers the offset and the leader epoch of a batch. They are wrong if both neighbours contradict them. The log's list of
-//!   epochs stands in for a missing neighbour.
+//!   epochs stands in for a missing neighbour. Where the list is complete, it outvotes a few batches in a row too.
 
 use super::gaps::Gaps;
 use crate::Error;
@@ -27,6 +27,8 @@ pub(super) const CRC_AT: usize = 17;
 pub(super) const LAST_OFFSET_DELTA_AT: usize = 23;
 pub(super) const RECORD_COUNT_AT: usize = 57;
 pub(super) const CHECKSUMMED_FROM: u64 = 21;
+/// More batches that contradict the list of epochs are no damage: Apache Kafka can leave a wrong list.
+const OUTVOTED_BATCHES_MAX: usize = 16;
 const EIO: i32 = 5;
 
 /// Bytes of a segment that are no intact batches, and the offsets that belong there. Either can be empty.
@@ -57,6 +59,8 @@ pub(crate) struct Scanner {
     /// Otherwise, an offset that the log has reached.
     pub(crate) likely_end: Option<Offset>,
     pub(crate) leader_epochs: Vec<EpochStart>,
+    /// They are complete below this offset.
+    pub(crate) epochs_end: Offset,
     /// The offset that the batches must reach, if the log has been cleaned.
     required_end: Option<Offset>,
     /// Otherwise, whether it looks compacted, so that batches may be missing at the end too.
@@ -88,6 +92,7 @@ impl Scanner {
             end_offset: None,
             likely_end: None,
             leader_epochs: Vec::new(),
+            epochs_end: Offset::ZERO,
             required_end: None,
             has_gaps: false,
             last: None,
@@ -178,12 +183,29 @@ impl Scanner {
         }
         let next = self.header_at(position + u64::from(batch.size_bytes))?;
         let mut neighbours = self.last.iter().chain(&next).map(|one| self.has_listed_epoch(one));
-        if is_unlisted && neighbours.all(|is_listed| is_listed == Some(true)) {
+        if is_unlisted && (neighbours.all(|is_listed| is_listed == Some(true)) || self.is_outvoted(position)?) {
             return Ok(false);
         }
         let Some(next) = next else { return Ok(true) };
         let overlaps = skips && (self.next_offset.plus(1)..batch.next_offset()).contains(&next.base_offset);
         Ok(!(overlaps || changes_epoch && last_epoch == Some(next.leader_epoch)))
+    }
+
+    /// Whether only a few batches from this position on contradict the list of epochs, and the segment's other batches confirm it.
+    fn is_outvoted(&mut self, mut position: u64) -> Result<bool, Error> {
+        if self.next_offset >= self.epochs_end
+            || self.last.is_some_and(|last| self.has_listed_epoch(&last) != Some(true))
+        {
+            return Ok(false);
+        }
+        for _ in 0..=OUTVOTED_BATCHES_MAX {
+            let Some(batch) = self.header_at(position)? else { return Ok(self.last.is_some()) };
+            if self.has_listed_epoch(&batch) == Some(true) {
+                return Ok(true);
+            }
+            position += u64::from(batch.size_bytes);
+        }
+        Ok(false)
     }
 
     /// `None` if the list of epochs begins after the batch.

@@ -368,17 +368,21 @@ proptest! {
 }
 
 #[test]
-fn a_wrong_leader_epoch_is_found_at_both_ends_of_a_segment() {
-    for is_last in [false, true] {
-        let disk = Disk::unmapped(1000);
-        let (_directory, log) = open_and_lead(&disk);
+fn wrong_leader_epochs_are_found_anywhere_in_a_segment_and_cost_no_record() {
+    for wrong in [0..1, 0..3, 3..5, 5..8, 7..8] {
+        let (disk, size) = (Disk::unmapped(1000), batch(2, 20).len() as u64);
+        let (directory, log) = open_and_lead(&disk);
         log.lock().assign_epoch(LeaderEpoch(3)).unwrap();
         (0..END).for_each(|_| drop(append(&log, &[batch(2, 20)])));
-        let path = &disk.files(".log")[1];
-        let at = if is_last { crate::tests::logical_bytes(path) - batch(2, 20).len() as u64 } else { 0 };
-        fs::File::options().write(true).open(path).unwrap().write_all_at(&[1], at + 13).unwrap();
+        let (expected, path) = (read_each(&log), &disk.files(".log")[1]);
+        assert_eq!(crate::tests::logical_bytes(path), 8 * size);
+        let (file, positions) =
+            (fs::File::options().write(true).open(path).unwrap(), Vec::from_iter(wrong.map(|at| at * size)));
+        positions.iter().for_each(|at| file.write_all_at(&[1], at + 13).unwrap());
         check_all(&log);
-        assert_eq!(Vec::from_iter(log.damage().iter().map(|damage| damage.span.bytes.start)), [at]);
+        assert_eq!(Vec::from_iter(log.damage().iter().map(|damage| damage.span.bytes.start)), positions);
+        let (log, skipped) = skip(&disk, &directory, Some(log));
+        assert_eq!((skipped, read_each(&log)), (Vec::new(), expected));
     }
 }
 
