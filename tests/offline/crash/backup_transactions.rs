@@ -14,6 +14,7 @@ use crate::support::batch::{Batch, Record, TRANSACTIONAL};
 use crate::support::broker::{self, Broker};
 use crate::support::cluster::{CONTROLLER, Cluster, concurrently};
 use crate::support::nodes::{self, create_on, id_of, quick_cluster, wait_until_in_sync};
+use crate::support::programs::shell::Shell;
 use crate::support::raw::Client;
 use crate::support::requests::{self, Topic};
 use crate::support::transactions::{Transactor, abort_commit_and_begin, find_coordinator, init, partitions};
@@ -348,4 +349,20 @@ fn a_backup_that_hangs_pauses_transactions_only_briefly() {
         begin(&mut [broker.client()], "pay");
         broker.log().contains("paused transactions for `klamm backup`")
     });
+}
+
+#[test]
+fn a_node_from_before_a_restore_rejoins_without_its_replicas() {
+    let mut old = Cluster::combined().on_all(nodes::COMBINED_SETTINGS).start([1, 2, 3]);
+    let shell = Shell::new(old[0].address());
+    shell.output("klamm topic create orders --replicas 3; echo kept | klamm produce orders");
+    let backups = [2, 3].map(|id| (id, back_up(&old[id as usize - 1])));
+    shell.output("echo later | klamm produce orders");
+    old.iter_mut().for_each(|node| _ = node.kill());
+    let site = Cluster::combined().on_all(nodes::COMBINED_SETTINGS);
+    let _restored = concurrently(backups, |(id, directory)| site.node(id).in_directory(directory).start());
+    let data = old[0].data();
+    shell.output(&format!("klamm cluster rejoin -y --data-dir {} --controllers {}", data.display(), site.voters()));
+    assert!(!data.join("orders-0").exists());
+    shell.output(&format!("grep -r later {}/orders-0.*-truncated-stray", data.display()));
 }
