@@ -31,8 +31,8 @@ pub struct PutBack<'a> {
 pub struct SetAsideOutline {
     /// The offset of the last intact record.
     pub last_offset: Offset,
-    /// Its leader epoch.
-    pub last_epoch: LeaderEpoch,
+    /// Its leader epoch, unless that may be damaged.
+    pub last_epoch: Option<LeaderEpoch>,
     /// The offsets that cannot be read.
     pub damaged: Vec<Range<Offset>>,
 }
@@ -92,7 +92,8 @@ impl Partition {
             return Comparison::Undecided;
         }
         // Logs with the same epoch at an offset are equal up to there. So the partition has deleted the records below its start.
-        let is_shared = log.last_known_epoch_at(log.log_start().max(*last_offset)) == Some(*last_epoch);
+        let is_shared =
+            last_epoch.is_some() && log.last_known_epoch_at(log.log_start().max(*last_offset)) == *last_epoch;
         let has_batch = |batch: BatchView<'_>| {
             if is_shared {
                 return self.has_had(&batch, Some(LeaderEpoch::NONE));
@@ -106,7 +107,7 @@ impl Partition {
         };
         // Damage at its end can hide further records.
         let covers = |offsets: &Range<Offset>| {
-            is_shared && offsets.start < committed_end && log.epoch_at(offsets.start) <= Some(*last_epoch)
+            is_shared && offsets.start < committed_end && log.epoch_at(offsets.start) <= *last_epoch
         };
         if *last_offset >= committed_end || !damaged.iter().all(covers) {
             return Comparison::Lacks;
@@ -147,6 +148,17 @@ impl Partition {
         let is_same_history = clean_since.is_some() && log.epoch_at(info.last_offset()) == Some(info.leader_epoch);
         let was_skipped =
             stored.as_ref().is_some_and(|stored| stored.info().record_count == 0 && !stored.info().is_idempotent());
-        stored.is_some_and(is_equal) || (is_same_history && !was_skipped && self.config().compaction.is_some())
+        let is_replaced = stored.is_some_and(|stored| is_other_batch(stored.info(), info));
+        stored.is_some_and(is_equal)
+            || (is_same_history && !is_replaced && !was_skipped && self.config().compaction.is_some())
     }
+}
+
+/// Whether the stored batch takes the place of one with other contents, and compaction cannot explain the difference.
+fn is_other_batch(stored: &BatchInfo, batch: &BatchInfo) -> bool {
+    let identity = |one: &BatchInfo| (one.base_offset, one.last_offset_delta, one.producer_id, one.base_sequence);
+    let is_rewritten =
+        |one: &BatchInfo| one.record_count <= one.last_offset_delta || one.attributes.has_delete_horizon();
+    stored.base_offset <= batch.last_offset()
+        && (identity(stored) != identity(batch) || !(is_rewritten(stored) || is_rewritten(batch)))
 }

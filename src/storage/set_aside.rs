@@ -1,8 +1,9 @@
 //! Lists, reads and removes the records that were set aside: directories that end in `-stray`, and files that end in `.lost`.
 
+use crate::checksums::Checksums;
 use crate::damage::scanner::{Scanned, Scanner, Span};
 use crate::directory::partition_directory::{self, CLUSTER_METADATA, STRAY, TRUNCATED, UNCOMMITTED};
-use crate::log::epochs;
+use crate::log::epochs::{self, EpochStart};
 use crate::record::BatchInfo;
 use crate::runtime::Disk;
 use crate::types::{LeaderEpoch, Offset, TopicId, TopicName, TopicPartition};
@@ -122,18 +123,29 @@ impl SetAside {
     pub fn extent(&self) -> Result<(Range<Offset>, u64), Error> {
         let files = segment_files(&self.path)?;
         let bytes = files.iter().filter_map(|(_, path)| path.metadata().ok()).map(|file| file.len()).sum();
-        let start = self.start()?;
+        let start = files
+            .first()
+            .map(|(base, _)| *base)
+            .max(self.epochs().first().map(|first| first.start))
+            .unwrap_or(Offset::ZERO);
         Ok((start..last_batch(&files)?.map_or(start, |last| last.next_offset().max(start)), bytes))
     }
 
-    /// The offset of its first record that nobody has deleted.
-    ///
-    /// # Errors
-    /// Its files cannot be listed.
-    pub fn start(&self) -> Result<Offset, Error> {
-        let epochs = epochs::read_entries(&self.path.join(epochs::FILE_NAME)).unwrap_or_default();
-        let first_base = segment_files(&self.path)?.first().map(|(base, _)| *base);
-        Ok(first_base.max(epochs.first().map(|first| first.start)).unwrap_or(Offset::ZERO))
+    /// The offset below which its records were certainly deleted: both lists of its leader epochs begin there, or later.
+    pub fn deleted_end(&self) -> Offset {
+        let copy = Checksums::read(&self.path).ok().flatten().unwrap_or_default().epochs;
+        let [listed, copied] =
+            [self.epochs(), copy].map(|epochs| epochs.first().map_or(Offset::ZERO, |first| first.start));
+        listed.min(copied)
+    }
+
+    /// The leader epoch of one of its batches, if its list of epochs confirms it.
+    pub fn confirmed_epoch(&self, batch: &BatchInfo) -> Option<LeaderEpoch> {
+        epochs::epoch_at(&self.epochs(), batch.last_offset()).filter(|listed| *listed == batch.leader_epoch)
+    }
+
+    fn epochs(&self) -> Vec<EpochStart> {
+        epochs::read_entries(&self.path.join(epochs::FILE_NAME)).unwrap_or_default()
     }
 
     /// The header of its last intact batch.

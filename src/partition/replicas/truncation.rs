@@ -113,9 +113,14 @@ impl PartitionManager {
 
     /// Decides where an emptied log starts, and detects an ordinary failover.
     fn classify(&self, one: &FollowerTruncation, hosted: &HostedTopics) -> Truncation {
+        let topic = hosted.topic_by_id(one.partition.topic_id());
+        if let Truncation::FullyAndStartAt(leader_start) = one.truncation
+            && topic.is_some_and(|topic| may_be_last_copy(&one.partition, &topic.metadata, leader_start))
+        {
+            return Truncation::To { end: Offset::ZERO, leader_start };
+        }
         let Truncation::To { end, leader_start } = one.truncation else { return one.truncation };
         let leader_start = one.partition.start_after_truncation(end, leader_start);
-        let topic = hosted.topic_by_id(one.partition.topic_id());
         if topic.is_some_and(|topic| self.were_elections_clean(one, &topic.metadata, end)) {
             Truncation::AfterFailover { end, leader_start }
         } else {
@@ -186,4 +191,14 @@ impl FollowerTruncation {
             ),
         }
     }
+}
+
+/// Whether a log ends before the leader's starts, and before an unclean election. The leader may then have deleted other records.
+fn may_be_last_copy(partition: &Partition, topic: &Topic, leader_start: Offset) -> bool {
+    let end = partition.positions().log_end.offset;
+    let unclean = topic.partition(partition.topic_partition().partition).and_then(|one| one.placement.unclean_epoch);
+    partition.local_start() < end
+        && end < leader_start
+        && partition.last_record_epoch() < unclean
+        && !partition.config().is_read_only()
 }

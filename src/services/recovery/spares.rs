@@ -59,7 +59,8 @@ impl Repairs {
             return Ok(Comparison::Undecided);
         };
         let Some(last) = on_disk(aside, SetAside::last_batch).await? else { return Ok(Comparison::Lacks) };
-        let start = on_disk(aside, SetAside::start).await?;
+        let start = on_disk(aside, SetAside::deleted_end).await;
+        let last_epoch = on_disk(aside, move |aside| aside.confirmed_epoch(&last)).await;
         let mut next = Some((0, 0));
         while let Some(from) = next {
             let read = move |aside: &SetAside| {
@@ -70,7 +71,7 @@ impl Repairs {
             let query = Query::Compare {
                 partition: partition_key(&aside.partition),
                 topic_id,
-                outline: SetAsideOutline { last_offset: last.last_offset(), last_epoch: last.leader_epoch, damaged },
+                outline: SetAsideOutline { last_offset: last.last_offset(), last_epoch, damaged },
                 batches: Batches(chunk.batches),
             };
             match query.ask(&self.router, leader.0).await.ok().flatten().unwrap_or(Comparison::Undecided) {

@@ -143,9 +143,11 @@ fn records_are_missing_only_if_the_leader_lacks_them_wherever_they_were_set_asid
     write(&mut one.client(), &topic, 0, 0..5);
     two.stop();
     // The last bytes of a batch's offset and of its leader epoch. Offset 0 will be deleted.
-    for (name, offset, flipped) in
-        [("a", 2, Some(7)), ("b", 0, Some(15)), ("c", 2, Some(15)), ("d", 0, None), ("e", 2, None)]
-    {
+    let (missing, spare) = (
+        [("a", 2, Some(7), "0 0"), ("b", 0, Some(15), "1 0"), ("c", 0, None, "1 0"), ("d", 2, Some(7), "0 4")],
+        [("e", 2, Some(15), "0 0"), ("f", 0, None, "0 0"), ("g", 2, None, "0 0")],
+    );
+    for (name, offset, flipped, epochs) in missing.into_iter().chain(spare) {
         let (aside, original) =
             (two.data().join(format!("moved-0.{name}-truncated-stray")), segment(one, &topic, offset));
         let mut bytes = fs::read(&original).unwrap();
@@ -153,10 +155,22 @@ fn records_are_missing_only_if_the_leader_lacks_them_wherever_they_were_set_asid
         fs::create_dir(&aside).unwrap();
         fs::write(aside.join(original.file_name().unwrap()), bytes).unwrap();
         fs::copy(original.with_file_name("partition.metadata"), aside.join("partition.metadata")).unwrap();
+        fs::write(aside.join("leader-epoch-checkpoint"), format!("0\n1\n{epochs}\n")).unwrap();
     }
     shell(one).output("klamm topic trim moved --before 2 -y");
     two.restart();
     let is_spare = |name| two.data().join(format!("moved-0.{name}-stray")).exists();
-    wait_until("the copies are spare", || ["c", "d", "e"].into_iter().all(is_spare));
-    assert!(!is_spare("a") && !is_spare("b"));
+    wait_until("the copies are spare", || spare.iter().all(|(name, ..)| is_spare(*name)));
+    assert!(!missing.iter().any(|(name, ..)| is_spare(*name)));
+}
+
+#[test]
+fn records_are_set_aside_even_if_an_uncleanly_elected_leader_has_deleted_their_offsets() {
+    let (_controller, [mut one, mut two], topic) = stopped_replicas();
+    one.restart();
+    shell(&one)
+        .output("klamm cluster elect --yes; seq 3 | klamm produce plain; klamm topic trim plain --before end -y");
+    two.restart();
+    wait_until_in_sync(&one, &topic, 2);
+    wait_for_finding(&shell(&one), "were set aside from plain-0");
 }
