@@ -62,6 +62,7 @@ fn read_metadata(log: &Path, cluster_id: ClusterId, node: BrokerId) -> Result<No
         partitions.flat_map(|partition| partition.replicas.iter().copied()).collect();
     let mut metadata = NodeMetadata {
         incarnation: image.brokers.get(&node).map(|broker| TopicId(broker.incarnation)),
+        topic_ids: image.topics().map(|topic| topic.id).collect(),
         last_restore: image.last_restore(),
         has_unfenced_broker: image.brokers.values().any(|broker| !broker.fenced),
         other_brokers: others.flat_map(|broker| &broker.endpoints).map(|one| address(&one.host, one.port)).collect(),

@@ -196,10 +196,19 @@ pub enum Error {
          guesses, which can hide committed records or show aborted ones"
     )]
     UnknownOutcome(Offset),
+    /// A backup lacks the ends of its logs.
+    #[error(
+        "{} is missing or damaged, so this backup may lack records. Copy the backup again. To use it as it is, copy it with \
+         `klamm backup --force`", path.display()
+    )]
+    IncompleteBackup {
+        /// The file.
+        path: PathBuf,
+    },
     /// A mirror copies only the end of a log again.
     #[error(
-        "the mirror's source may still have the records from offset {0} on. Nothing was skipped. Copy the topic again with \
-         `klamm mirror reset`, or add --force"
+        "the mirror's source may still have the records from offset {0} on. Nothing was skipped. Add --force to give up \
+         only the damaged records. Only if the source still has the whole topic, `klamm mirror reset` loses nothing"
     )]
     MayBeAtSource(Offset),
     /// A repair or a skip was planned for an earlier state of the log.

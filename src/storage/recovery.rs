@@ -81,7 +81,7 @@ pub(super) mod tail;
 
 use crate::checksums::{self, Checksums};
 use crate::config::LogConfig;
-use crate::damage::gaps;
+use crate::damage::gaps::{self, Gaps};
 use crate::directory::provenance::LastStop;
 use crate::log::Recovered;
 use crate::log::epochs::LeaderEpochs;
@@ -216,7 +216,8 @@ pub(super) fn recover(opening: Opening<'_>) -> Result<Recovered, Error> {
         },
         last_stop,
         epochs_show_start: was_refused
-            || (opening.has_current_epochs && (last_stop != LastStop::Lost || checkpoints.backup_end.is_some())),
+            || checkpoints.backup_end.is_some()
+            || (opening.has_current_epochs && last_stop != LastStop::Lost),
         checkpoints,
         rules: ScanRules { gaps_below, is_compacted, interval_bytes, bytes: checked_bytes },
     };
@@ -395,7 +396,7 @@ impl Recovery<'_> {
         (producers, aborted): (&mut Producers, &mut Vec<AbortedTransaction>),
         epochs: &mut LeaderEpochs,
     ) -> Result<ActiveSegment, Error> {
-        let mut new_epochs = epochs::NewEpochs::default();
+        let mut new_epochs = epochs::NewEpochs::starting_at(synced.progress.next_offset);
         let active = loop {
             let segment = segments[place].clone();
             let file = self.directory.open_log_file(segment.base_offset)?;
@@ -422,7 +423,8 @@ impl Recovery<'_> {
             synced = SyncedPart::empty(segments[place].base_offset);
             self.restore_snapshot(segments[place].base_offset, producers)?;
         };
-        new_epochs.finish(epochs, self.last_stop);
+        new_epochs
+            .finish(epochs, if self.checkpoints.backup_end.is_some() { LastStop::Killed } else { self.last_stop });
         epochs.save_additions()?;
         Ok(active)
     }
@@ -480,7 +482,9 @@ impl Recovery<'_> {
         let is_beyond_index =
             relative(segment.base_offset, next.plus(-1)).is_none() || next.0 - offset.0 >= WIDE_GAP_MIN;
         let is_wide_gap = self.rules.is_compacted && is_beyond_index;
-        let continues = next == offset || ((next <= self.rules.gaps_below || is_wide_gap) && checked.fault.is_none());
+        let continues = next == offset
+            || (checked.fault.is_none()
+                && (next <= self.rules.gaps_below || is_wide_gap || self.is_listed_gap(offset..next)?));
         if tail == Tail::Zeros && continues {
             if end < segment.end() {
                 // The trim of the closed segment was lost with the machine.
@@ -495,6 +499,14 @@ impl Recovery<'_> {
         };
         self.cut_damaged(segment, checked, content_end, after)?;
         Ok(true)
+    }
+
+    /// Whether the cleaner has left a gap, although the checkpoints are older.
+    fn is_listed_gap(&self, gap: Range<Offset>) -> Result<bool, Error> {
+        let listed = Gaps::stored(self.directory.path, Offset::ZERO)?;
+        // After an upgrade, the list also covers segments that were not synced.
+        let listed = listed.filter(|gaps| self.last_stop != LastStop::Lost || gap.end <= gaps.cleaned);
+        Ok(listed.is_some_and(|gaps| gaps.required_end(&gap) <= gap.start))
     }
 
     /// Cuts off a batch that was not written completely.
@@ -558,7 +570,7 @@ impl Recovery<'_> {
                 let known = [recovery_point, log_start, high_watermark, backup_end].into_iter().flatten().max();
                 (known, "existed, and the machine has not restarted since")
             }
-            LastStop::Clean => (recovery_point.or(log_start), "were on disk"),
+            LastStop::Clean => (recovery_point.or(log_start.max(high_watermark)), "were on disk"),
             LastStop::Lost => (recovery_point.max(backup_end), "were on disk"),
         };
         match known.filter(|known| log_end < *known) {

@@ -109,17 +109,18 @@ impl Verifier {
         };
         let boot = BootRecord::read(&path.join(boot::FILE_NAME))?;
         let provenance = Provenance::for_directory(path, boot.as_ref());
+        let mut backup_ends = read(boot::BACKUP_ENDS);
+        backup_ends.retain(|name, _| boot.as_ref().is_none_or(|boot| boot.keeps_backup_end(name)));
         let offsets = Offsets {
-            backup_ends: if provenance == Provenance::Backup {
-                read(checkpoint_files::BACKUP_ENDS)
-            } else {
-                BTreeMap::new()
-            },
+            backup_ends,
             recovery_points: read(checkpoint_files::RECOVERY_POINTS),
             log_starts: read(checkpoint_files::LOG_STARTS),
             high_watermarks: read(checkpoint_files::HIGH_WATERMARKS),
             cleaned: read(checkpoint_files::CLEANED),
         };
+        if let Some(Err(error)) = boot.as_ref().map(|boot| boot.check_backup(path)) {
+            unreadable.push(Finding::problem(Path::new(boot::FILE_NAME), error.to_string()));
+        }
         let is_ours = meta.formatted_by == FormattedBy::Us;
         let mut metadata_log_directory = is_ours.then(|| path.join(partition_directory::CLUSTER_METADATA));
         let mut directories = BTreeMap::new();
@@ -180,17 +181,14 @@ impl Verifier {
             (checkpoint_files::RECOVERY_POINTS, &self.offsets.recovery_points),
             (checkpoint_files::LOG_STARTS, &self.offsets.log_starts),
             (checkpoint_files::HIGH_WATERMARKS, &self.offsets.high_watermarks),
-            (checkpoint_files::BACKUP_ENDS, &self.offsets.backup_ends),
+            (boot::BACKUP_ENDS, &self.offsets.backup_ends),
         ] {
             let mut missing: Vec<_> = offsets.keys().filter(|p| !self.directories.contains_key(p)).collect();
             missing.sort_unstable();
             for topic_partition in missing {
                 // The lines of a deleted topic stay until the checkpoints are written again.
-                let severity = if name == checkpoint_files::BACKUP_ENDS {
-                    Severity::Problem
-                } else {
-                    Severity::after_stop(self.last_stop)
-                };
+                let severity =
+                    if name == boot::BACKUP_ENDS { Severity::Problem } else { Severity::after_stop(self.last_stop) };
                 reporter.report(Finding::new(severity, Path::new(name), format!("{topic_partition} has no directory")));
             }
         }
@@ -217,12 +215,13 @@ impl Verifier {
         let names = partition_directory::sorted_names(directory).unwrap_or_default();
         // Otherwise the segments may be from different rounds of the cleaner.
         let is_consistent = !self.is_plain_copy && !names.iter().any(|name| name.ends_with(swap::SWAP));
-        let gaps = cleaned.filter(|_| is_consistent).and_then(|cleaned| Gaps::stored(directory, cleaned).ok()?);
+        let gaps = Gaps::stored(directory, cleaned.unwrap_or(Offset::ZERO)).ok().flatten();
+        let cleaned = cleaned.max(gaps.as_ref().map(|gaps| gaps.cleaned));
         let cleaned = cleaned.max(cleaned.and(recovery_point).filter(|_| last_stop != LastStop::Clean));
         let backup_end = self.offsets.backup_ends.get(topic_partition).copied();
         let context = PartitionContext {
             backup_end,
-            epochs_show_start: epochs_mark::exists(&self.path) && (last_stop != LastStop::Lost || backup_end.is_some()),
+            epochs_show_start: backup_end.is_some() || (epochs_mark::exists(&self.path) && last_stop != LastStop::Lost),
             topic_partition,
             directory,
             last_stop,
@@ -230,10 +229,10 @@ impl Verifier {
             log_start: self.offsets.log_starts.get(topic_partition).copied(),
             high_watermark: self.offsets.high_watermarks.get(topic_partition).copied(),
             cleaned_below: cleaned,
-            gaps,
+            gaps: gaps.filter(|_| is_consistent),
         };
         let mut reporter = Reporter::new(&self.path, on_event);
-        if last_stop == LastStop::Lost && !self.is_copy {
+        if last_stop == LastStop::Lost && !self.is_copy && backup_end.is_none() {
             reporter.unsynced_from = Some(recovery_point.unwrap_or(Offset::ZERO));
         }
         if epochs_mark::exists(directory) {

@@ -18,6 +18,7 @@ use crate::directory::properties::MetaProperties;
 use crate::log::segment_limits::milliseconds;
 use crate::record::BatchInfo;
 use crate::types::{BackupStamp, BrokerId, ClusterId, TimestampMs, TopicId, TopicPartition};
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -43,6 +44,8 @@ pub struct NodeMetadata {
     pub incarnation: Option<TopicId>,
     /// See [`BackupStamp::last_restore`].
     pub last_restore: Option<TopicId>,
+    /// The ids of all topics.
+    pub topic_ids: BTreeSet<TopicId>,
     /// Whether any broker is unfenced.
     pub has_unfenced_broker: bool,
     /// The addresses of the other brokers.

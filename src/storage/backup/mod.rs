@@ -28,6 +28,7 @@ use crate::directory::properties::{FILE_NAME, FormattedBy, MetaProperties};
 use crate::directory::provenance::Provenance;
 use crate::directory::unreplayed::needed_journal;
 use crate::metadata_log::directory;
+use crate::metadata_log::synced_end::{self, SyncedEndFile};
 use crate::runtime::Disk;
 use crate::types::{BrokerId, ClusterId, IsoTime, TopicPartition};
 use crate::{Error, system};
@@ -91,9 +92,14 @@ pub fn back_up(from: &Path, to: &Path, now: SystemTime, guarantee: BackupTransac
     let metadata = directory::find(from)?.join(CLUSTER_METADATA);
     let read_boot = || BootRecord::read(&from.join(boot::FILE_NAME));
     // The copy of a backup is from the moment of that backup. A read error comes later: a broker would accept an empty copy.
-    let (node, stamp) = match (guarantee, read_boot().ok().flatten().map(|boot| boot.origin)) {
+    let (node, stamp) = match (guarantee, read_boot().ok().flatten()) {
         (BackupTransactions::MayBeSplit, _) => (None, None),
-        (BackupTransactions::Whole(_), Some(Origin::Backup(_, stamp))) if lock::shared(from).is_ok() => (None, stamp),
+        (BackupTransactions::Whole(_), Some(boot @ BootRecord { origin: Origin::Backup(..), .. }))
+            if lock::shared(from).is_ok() =>
+        {
+            boot.check_backup(from)?;
+            (None, boot.stamp())
+        }
         (BackupTransactions::Whole(access), _) => {
             (Some(Node { directory: from, metadata_log: &metadata, meta: &meta, access, now }), None)
         }
@@ -134,9 +140,19 @@ pub fn back_up(from: &Path, to: &Path, now: SystemTime, guarantee: BackupTransac
         ));
     }
     let unfinished = to.join(UNFINISHED_METADATA);
+    // Before the log, so that it is not ahead of the copy.
+    let metadata_end = synced_end::read(&metadata);
     let files = OpenFiles::open(&metadata, || Ok(()))?.ok_or_else(|| refuse("the source has no metadata log"))?;
     disk.create_folder(&unfinished).map_err(Error::io("create", &unfinished))?;
     let metadata_copy = files.copy(&disk, &unfinished, &CopiedFiles::default())?;
+    SyncedEndFile::default()
+        .write(&disk, &unfinished, metadata_end?.min(synced_end::read(&metadata)?))
+        .map_err(Error::io("write", &unfinished))?;
+    if let BackupTransactions::Whole(access) = guarantee
+        && let Ok(copied) = (access.read_metadata)(&unfinished, meta.cluster_id.clone(), meta.node_id)
+    {
+        copy.remove_deleted(&copied.topic_ids)?;
+    }
     let bytes = copy.logs.values().chain([&metadata_copy]).map(CopiedFiles::bytes).sum();
     let failed = read_boot()?.map(|boot| boot.failed).unwrap_or_default();
     let partitions = copy.logs.len();

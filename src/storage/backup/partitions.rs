@@ -7,15 +7,18 @@
 
 use super::files::{CopiedFiles, OpenFiles};
 use crate::damage::scanner::{Scanned, Scanner};
+use crate::directory::boot;
 use crate::directory::checkpoint_files::{self, CheckpointFiles, LogStartsFile};
 use crate::directory::partition_directory::{self, CLUSTER_METADATA};
 use crate::directory::provenance::{LastStop, Provenance};
+use crate::log::epochs::{self, LeaderEpochs};
+use crate::log::tiered;
 use crate::runtime::Disk;
 use crate::set_aside::segment_files;
 use crate::system::FileStatus;
-use crate::types::{Offset, TRANSACTIONS_TOPIC, TopicPartition};
+use crate::types::{Offset, TRANSACTIONS_TOPIC, TopicId, TopicPartition};
 use crate::{Error, epochs_mark};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 pub(super) struct CopiedPartitions<'a> {
@@ -65,14 +68,32 @@ impl<'a> CopiedPartitions<'a> {
         Ok(Topics::Transactions.list(self.from)?.iter().all(|partition| self.is_current(partition)))
     }
 
+    /// Removes the copies of topics that were deleted meanwhile. A restore would report them as missing.
+    pub(super) fn remove_deleted(&mut self, topic_ids: &BTreeSet<TopicId>) -> Result<(), Error> {
+        for name in Vec::from_iter(self.logs.keys().cloned()) {
+            let [original, copy] = [self.from, self.to].map(|directory| directory.join(name.to_string()));
+            let id = partition_directory::known_topic_id(&copy)?;
+            if id.is_some_and(|id| !topic_ids.contains(&id)) && partition_directory::known_topic_id(&original)? != id {
+                self.disk.remove_folder(&copy).map_err(Error::io("remove", &copy))?;
+                self.checkpoints.remove(&name);
+                self.logs.remove(&name);
+            }
+        }
+        Ok(())
+    }
+
     /// Writes the checkpoints, with the evidence that reveals later damage of the copy. `source` is from before the first pass.
     pub(super) fn write_checkpoints(
         mut self,
         source: Provenance,
         failed: &BTreeMap<TopicPartition, LastStop>,
     ) -> Result<(), Error> {
+        let has_current_epochs = !source.may_lack_records() && epochs_mark::exists(self.from);
         for (name, copy) in self.logs.iter().filter(|(name, _)| !failed.contains_key(name)) {
             let lines = self.checkpoints.for_partition(name);
+            if !has_current_epochs && lines.backup_end.is_none() {
+                trim_epochs(self.disk, &self.to.join(name.to_string()))?;
+            }
             let end = match lines.backup_end {
                 None if source.may_lack_records() => {
                     Some(intact_end(&self.to.join(name.to_string()), lines.recovery_point.unwrap_or(Offset::ZERO))?)
@@ -148,6 +169,18 @@ impl Topics {
     }
 }
 
+/// Lets the leader epochs begin at the first segment, as recovery would.
+fn trim_epochs(disk: &Disk, directory: &Path) -> Result<(), Error> {
+    if let Some((first, _)) = segment_files(directory)?.first()
+        && !directory.join(tiered::FILE_NAME).exists()
+        && !epochs_mark::exists(directory)
+        && let Ok(mut epochs) = LeaderEpochs::open(disk, directory.join(epochs::FILE_NAME))
+    {
+        epochs.truncate_from_start(*first)?;
+    }
+    Ok(())
+}
+
 /// The offset up to which intact batches follow the recovery point without a gap. After a machine failure, recovery keeps at least these.
 fn intact_end(directory: &Path, recovery_point: Offset) -> Result<Offset, Error> {
     let files = segment_files(directory)?;
@@ -179,7 +212,7 @@ impl CheckpointCache {
             checkpoint_files::LOG_STARTS,
             checkpoint_files::HIGH_WATERMARKS,
             checkpoint_files::CLEANED,
-            checkpoint_files::BACKUP_ENDS,
+            boot::BACKUP_ENDS,
         ];
         let identities: Vec<_> = names.iter().map(|name| FileStatus::at(&directory.join(name)).ok()).collect();
         if self.known.as_ref().is_none_or(|(known, _)| *known != identities) {

@@ -38,7 +38,8 @@ impl DataDirectory {
     /// A directory cannot be created.
     pub fn mark_missing_directories(&self, is_selected: impl Fn(&TopicPartition) -> bool) -> Result<(), Error> {
         // Otherwise a line of the checkpoint may belong to a deleted topic, whose successor has no directory yet.
-        if !self.provenance.is_clean() && !self.has_applied_all && self.provenance != Provenance::Backup {
+        let is_backup = self.provenance == Provenance::Backup || !self.checkpoints.lock().backup_ends.is_empty();
+        if !self.provenance.is_clean() && !self.has_applied_all && !is_backup {
             return Ok(());
         }
         let mut checkpoints = self.checkpoints.lock();

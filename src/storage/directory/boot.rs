@@ -11,7 +11,7 @@
 //! |---|---|
 //! | 1 | version, 0 |
 //! | 2 | number of lines that follow |
-//! | 3 | the boot id from `/proc/sys/kernel/random/boot_id` and the inode number, which earlier versions omit; or `backup`, its time, and its [`BackupStamp`] if it has one |
+//! | 3 | the boot id from `/proc/sys/kernel/random/boot_id` and the inode number, which earlier versions omit; or `backup`, its time, and its [`BackupStamp`] or `null`. Earlier versions omit that |
 //! | 4– | `topic partition stop` for each partition that could not be opened; `stop` is `killed` or `lost` |
 //!
 //! In a plain copy without `.kafka_cleanshutdown`, a log that does not match its recovery point is checked from its start, unless it is
@@ -30,6 +30,9 @@ use std::path::Path;
 /// The name of the file.
 pub(crate) const FILE_NAME: &str = "klamm.boot";
 
+/// A checkpoint file with the ends of the logs in a backup.
+pub(crate) const BACKUP_ENDS: &str = "klamm.backup-ends";
+
 const BACKUP: &str = "backup";
 
 /// Where the directory was last written.
@@ -42,7 +45,16 @@ pub(crate) enum Origin {
     /// Elsewhere: the directory is a copy.
     Copied,
     /// Elsewhere: the directory is a backup made at this time.
-    Backup(String, Option<BackupStamp>),
+    Backup(String, BackupFormat),
+}
+
+/// What a backup states about itself.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum BackupFormat {
+    /// An earlier version has made it.
+    Plain,
+    /// It has `klamm.backup-ends`.
+    WithEnds(Option<BackupStamp>),
 }
 
 /// The contents of the file.
@@ -71,7 +83,8 @@ impl BootRecord {
             None => (first, Origin::Unknown),
             Some((BACKUP, rest)) => {
                 let (time, stamp) = rest.split_once(' ').unwrap_or((rest, ""));
-                (BACKUP.into(), Origin::Backup(time.into(), serde_json::from_str(stamp).ok()))
+                let format = serde_json::from_str(stamp).map_or(BackupFormat::Plain, BackupFormat::WithEnds);
+                (BACKUP.into(), Origin::Backup(time.into(), format))
             }
             Some((boot_id, number)) => {
                 let found = FileStatus::at(path).map_err(Error::io("inspect", path))?;
@@ -88,11 +101,26 @@ impl BootRecord {
         stamp: Option<BackupStamp>,
         failed: BTreeMap<TopicPartition, LastStop>,
     ) -> BootRecord {
-        BootRecord { boot_id: BACKUP.into(), origin: Origin::Backup(time, stamp), failed }
+        BootRecord { boot_id: BACKUP.into(), origin: Origin::Backup(time, BackupFormat::WithEnds(stamp)), failed }
+    }
+
+    /// Fails if the directory is a backup that can no longer show whether its logs are complete.
+    pub(crate) fn check_backup(&self, directory: &Path) -> Result<(), Error> {
+        let path = directory.join(BACKUP_ENDS);
+        let is_intact = || path.metadata().is_ok_and(|file| file.len() > 0) && checkpoint::read_offsets(&path).is_ok();
+        if matches!(self.origin, Origin::Backup(_, BackupFormat::WithEnds(_))) && !is_intact() {
+            return Err(Error::IncompleteBackup { path });
+        }
+        Ok(())
+    }
+
+    /// Whether the end of a log in the backup still holds. An earlier version that starts from it leaves the line.
+    pub(crate) fn keeps_backup_end(&self, name: &TopicPartition) -> bool {
+        matches!(self.origin, Origin::Backup(..)) || self.failed.contains_key(name)
     }
 
     pub(crate) fn stamp(&self) -> Option<BackupStamp> {
-        if let Origin::Backup(_, stamp) = self.origin { stamp } else { None }
+        if let Origin::Backup(_, BackupFormat::WithEnds(stamp)) = self.origin { stamp } else { None }
     }
 
     /// Whether the logs were last written here and during this boot, so that the page cache has all that was written.
@@ -120,8 +148,10 @@ impl BootRecord {
     pub(crate) fn write(&self, disk: &Disk, path: &Path) -> Result<(), Error> {
         checkpoint::replace_by(disk, path, |file| {
             let origin = match &self.origin {
-                Origin::Backup(time, None) => time.clone(),
-                Origin::Backup(time, Some(stamp)) => format!("{time} {}", serde_json::to_string(stamp)?),
+                Origin::Backup(time, BackupFormat::Plain) => time.clone(),
+                Origin::Backup(time, BackupFormat::WithEnds(stamp)) => {
+                    format!("{time} {}", serde_json::to_string(stamp)?)
+                }
                 Origin::Unknown | Origin::Here | Origin::Copied => original::identity(&FileStatus::of(file)?),
             };
             let mut lines = vec![format!("{} {origin}", self.boot_id)];

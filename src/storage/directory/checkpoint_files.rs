@@ -8,7 +8,7 @@
 //!
 //! Source: Kafka's `LogManager.checkpointLogRecoveryOffsets`.
 
-use super::provenance::Provenance;
+use super::boot::{self, BACKUP_ENDS, BootRecord};
 use crate::checkpoint::{Offsets, Protection};
 use crate::log::Log;
 use crate::recovery::LogCheckpoints;
@@ -24,7 +24,6 @@ pub(crate) const LOG_STARTS: &str = "log-start-offset-checkpoint";
 pub(crate) const HIGH_WATERMARKS: &str = "replication-offset-checkpoint";
 pub(crate) const CLEANED: &str = "cleaner-offset-checkpoint";
 const UNCONFIRMED: &str = "klamm.unconfirmed";
-pub(crate) const BACKUP_ENDS: &str = "klamm.backup-ends";
 
 /// The offset of one partition in each file; `None` if it has no line there.
 #[derive(Clone, Copy, Debug, Default)]
@@ -126,9 +125,9 @@ impl CheckpointFiles {
         };
         let predates_checksums = matches!(&recovery_points, Some((points, Protection::None)) if !points.is_empty());
         let mut backup_ends = offsets(read(BACKUP_ENDS)?).unwrap_or_default();
-        if predates_checksums && !backup_ends.is_empty() && Provenance::read(directory)? != Provenance::Backup {
-            // An earlier version has started from the backup.
-            backup_ends.clear();
+        let has_backup_ends = !backup_ends.is_empty();
+        if has_backup_ends && let Some(boot) = BootRecord::read(&directory.join(boot::FILE_NAME))? {
+            backup_ends.retain(|name, _| boot.keeps_backup_end(name));
         }
         Ok(CheckpointFiles {
             predates_checksums,
@@ -140,7 +139,7 @@ impl CheckpointFiles {
             cleaned: offsets(read(CLEANED)?).unwrap_or_default(),
             unconfirmed: offsets(read(UNCONFIRMED)?).unwrap_or_default(),
             removed: HashSet::new(),
-            is_outdated: is_outdated || log_starts_file == LogStartsFile::Lost,
+            is_outdated: is_outdated || has_backup_ends || log_starts_file == LogStartsFile::Lost,
         })
     }
 
@@ -208,6 +207,7 @@ impl CheckpointFiles {
         if let Some(points) = self.recovery_points.take_if(|_| self.predates_checksums) {
             checkpoint::write_offsets(disk, &directory.join(RECOVERY_POINTS), &points, Protection::None)?;
         }
+        write(disk, directory, BACKUP_ENDS, &std::mem::take(&mut self.backup_ends))?;
         CheckpointFiles::default().replace(disk, self, directory)
     }
 

@@ -181,6 +181,7 @@ impl DataDirectory {
         let (boot_id, boot) = (system::boot_id(), BootRecord::read(&path.join(boot::FILE_NAME))?);
         let provenance = Provenance::for_directory(path, boot.as_ref());
         if let Some(boot) = boot.as_ref().filter(|_| provenance.is_unclean_copy()) {
+            boot.check_backup(path)?;
             boot.log_origin(path);
         }
         let failed = boot.as_ref().map(|boot| FailedPartitions::from_boot_record(&boot.failed));

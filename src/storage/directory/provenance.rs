@@ -132,7 +132,7 @@ mod tests {
             (Some(("other", Origin::Here)), [Clean, PowerLoss]),
             (None, [Clean, PowerLoss]),
             (Some(("this", Origin::Copied)), [CleanCopy, Copy]),
-            (Some(("backup", Origin::Backup("monday".into(), None))), [CleanCopy, Backup]),
+            (Some(("backup", Origin::Backup("monday".into(), boot::BackupFormat::Plain))), [CleanCopy, Backup]),
         ] {
             let boot = boot.map(|(id, origin)| BootRecord { boot_id: id.into(), origin, failed: Default::default() });
             let evidence = |has_clean_marker| Evidence {

@@ -14,7 +14,7 @@ use std::path::Path;
 pub(crate) const FILE_NAME: &str = "klamm.synced";
 
 /// The offset in the file; 0 if it proves nothing.
-pub(super) fn read(directory: &Path) -> Result<Offset, Error> {
+pub(crate) fn read(directory: &Path) -> Result<Offset, Error> {
     let bytes = checkpoint::read_or_empty(&directory.join(FILE_NAME))?;
     let offset = checkpoint::without_checksum(&bytes).and_then(|text| text.trim_end().parse().ok());
     Ok(Offset(offset.unwrap_or(0)))
@@ -22,11 +22,11 @@ pub(super) fn read(directory: &Path) -> Result<Offset, Error> {
 
 /// The file, as this process writes it.
 #[derive(Debug, Default)]
-pub(super) struct SyncedEndFile(Option<File>);
+pub(crate) struct SyncedEndFile(Option<File>);
 
 impl SyncedEndFile {
     /// Overwrites the offset in place: the text always has the same length.
-    pub(super) fn write(&mut self, disk: &Disk, directory: &Path, end: Offset) -> io::Result<()> {
+    pub(crate) fn write(&mut self, disk: &Disk, directory: &Path, end: Offset) -> io::Result<()> {
         let file = match self.0.take() {
             Some(file) => file,
             None => disk.create(&directory.join(FILE_NAME))?,

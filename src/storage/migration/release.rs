@@ -145,6 +145,7 @@ impl StoppedDirectory {
         self.put_away(KEPT_METADATA_DIRECTORY)?;
         // Kafka does not use them. If Klamm gets the directory back, it must not continue from an old metadata position.
         for ours in [
+            boot::BACKUP_ENDS,
             boot::FILE_NAME,
             epochs_mark::FILE_NAME,
             registration::FILE_NAME,

@@ -106,14 +106,20 @@ impl LogPart<'_> {
 }
 
 /// Finds the epochs above the recovery point, which their file may lack.
-#[derive(Default)]
 pub(super) struct NewEpochs {
+    /// The end of the previous batch.
+    end: Offset,
     /// An epoch that only the previous batch has.
     unconfirmed: Option<EpochStart>,
 }
 
 impl NewEpochs {
+    pub(super) fn starting_at(end: Offset) -> NewEpochs {
+        NewEpochs { end, unconfirmed: None }
+    }
+
     pub(super) fn add(&mut self, epochs: &mut LeaderEpochs, batch: &BatchInfo) {
+        let gap = std::mem::replace(&mut self.end, batch.next_offset())..batch.base_offset;
         if let Some(EpochStart { epoch, start }) = self.unconfirmed.take() {
             // Epochs do not fall, so otherwise the previous header is damaged.
             let is_confirmed = epoch <= batch.leader_epoch;
@@ -124,6 +130,23 @@ impl NewEpochs {
             {
                 epochs.assign_in_memory(listed, start);
             }
+        }
+        if !gap.is_empty() {
+            // Only the list shows which epochs begin among compacted records. A copy of those records must match them.
+            let latest = epochs.latest().map(|last| last.epoch);
+            let is_inside = |entry: &EpochStart| {
+                gap.contains(&entry.start) && latest < Some(entry.epoch) && entry.epoch <= batch.leader_epoch
+            };
+            for entry in Vec::from_iter(epochs.saved().iter().copied().filter(is_inside)) {
+                epochs.assign_in_memory(entry.epoch, entry.start);
+            }
+        }
+        if epochs.latest().is_some_and(|last| batch.leader_epoch < last.epoch && !epochs.saved().contains(&last))
+            && let Some(&listed) = epochs.saved().iter().rfind(|entry| entry.start <= batch.base_offset)
+            && listed.epoch == batch.leader_epoch
+        {
+            // Several damaged headers have confirmed each other.
+            epochs.assign_in_memory(listed.epoch, listed.start);
         }
         if epochs.latest().is_none_or(|last| batch.leader_epoch > last.epoch) {
             let found = EpochStart { epoch: batch.leader_epoch, start: batch.base_offset };

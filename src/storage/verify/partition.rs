@@ -7,7 +7,7 @@ use super::segment::{self as one_segment, LogState, OffsetSequence};
 use super::transactions::Transactions;
 use crate::cleaner::swap;
 use crate::directory::provenance::LastStop;
-use crate::directory::{checkpoint_files, partition_directory};
+use crate::directory::{boot, checkpoint_files, partition_directory};
 use crate::log::tiered;
 use crate::producer::snapshot;
 use crate::recovery::epochs::missing_front;
@@ -148,7 +148,7 @@ fn check_checkpoints(context: &PartitionContext<'_>, log_end: Offset, reporter: 
         report(Severity::Problem, checkpoint_files::RECOVERY_POINTS, above_end("recovery point", offset));
     }
     if let Some(offset) = context.backup_end.filter(|offset| *offset > log_end) {
-        report(Severity::Problem, checkpoint_files::BACKUP_ENDS, above_end("end of the backup", offset));
+        report(Severity::Problem, boot::BACKUP_ENDS, above_end("end of the backup", offset));
     }
     // A machine failure may have lost these records. Otherwise they existed.
     let severity = match context.last_stop {

@@ -13,6 +13,7 @@ use super::entries::{Entries, IndexKind, IndexTail};
 use super::epochs::Epochs;
 use super::findings::{Finding, Reporter, Severity, VerifierSummary};
 use super::transactions::Transactions;
+use crate::cleaner::swap::SWAP;
 use crate::directory::partition_directory::CLUSTER_METADATA;
 use crate::directory::provenance::LastStop;
 use crate::record::{BatchInfo, BatchView, DECOMPRESSED_BYTES_MAX, HEADER_BYTES, Malformed};
@@ -403,6 +404,10 @@ impl<'b> Check<'_, 'b, '_> {
 
     fn open_index(&mut self, ending: &str, kind: IndexKind) -> Option<Entries> {
         let path = segment::file_path(self.context.directory, self.base, ending);
+        // The next start replaces or rebuilds it.
+        if path.with_extension(format!("{ending}{SWAP}")).exists() {
+            return None;
+        }
         let tail = match self.index_severity() {
             Severity::Note => IndexTail::MayBeAllocated,
             Severity::Problem => IndexTail::Exact,

@@ -532,3 +532,21 @@ fn a_plain_copy_of_a_running_broker_is_recognized_and_served() {
     let output = expect_whole(directory, &writers);
     assert_eq!(output.matches("data directory is a copy; recovering it").count(), 1, "{output}");
 }
+
+#[test]
+fn a_backup_that_has_lost_its_ends_or_its_newest_metadata_does_not_start() {
+    let broker = Broker::start_ours(&[]);
+    Topic::create(&mut broker.client(), 1, &[]);
+    for (name, cause) in
+        [("klamm.backup-ends", "may lack records"), ("__cluster_metadata-0/00000000000000000000.log", "it had reached")]
+    {
+        let directory = crate::support::nodes::back_up(&broker, &[]).0;
+        let data = directory.path().join("data");
+        let file = fs::File::options().write(true).open(data.join(name)).unwrap();
+        file.set_len(file.metadata().unwrap().len() - 4).unwrap();
+        let verified = broker::program().args(["log", "verify"]).arg(&data).output().unwrap();
+        assert_eq!(verified.status.code(), Some(1), "{verified:?}");
+        let log = Broker::try_start_in(directory, &[]).err().expect("it does not start").1;
+        assert!(log.contains(cause), "{log}");
+    }
+}

@@ -290,6 +290,7 @@ proptest! {
     #[test]
     fn no_damage_of_a_backup_passes_for_an_unfinished_write(
         (steps, faults, is_compacted, has_lost_power) in (steps(), faults(), any::<bool>(), any::<bool>()),
+        lost in prop::sample::subsequence(vec!["klamm.epochs", "recovery-point-offset-checkpoint", "cleaner-offset-checkpoint"], 0..=3),
     ) {
         let disks @ [original, _] = &disks(is_compacted);
         let [(running, log), (other, _open)] = write(disks, steps);
@@ -302,8 +303,13 @@ proptest! {
         prop_assert_eq!(count_problems(), 0);
         let intact = intact_offsets(&disk.files(".log"));
         inflict(disk, &faults);
+        lost.iter().for_each(|name| _ = fs::remove_file(disk.root.path().join(name)));
         prop_assert!(count_problems() > 0 || intact == intact_offsets(&disk.files(".log")));
         let source = Source { files: other.log_files(&partition(), &disk.config), kind: SourceKind::OwnBucket, end };
+        let directory = disk.open_directory();
+        let opened = Vec::from_iter(disk.open_log(&directory).map(Arc::new));
+        directory.save_boot_record(|| opened.clone()).unwrap();
+        drop((opened, directory));
         let directory = disk.open_directory();
         let repaired = (0..3).find_map(|_| source.repair(disk, &directory, || ()).unwrap());
         let log = repaired.unwrap_or_else(|| Arc::new(skip(disk, &directory, None).0));
