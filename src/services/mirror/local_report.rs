@@ -160,13 +160,15 @@ fn stored(local: &LocalCluster, LocalTopic { topic, mirrored }: &LocalTopic) -> 
         let [keep, reset] = ["promote --force", "reset"].map(|words| named.command(words));
         format!("{cause}. Keep this copy with {keep}. Or discard it: with {reset} if the source has the topic, else with `klamm topic delete`")
     });
+    let damaged = led.iter().find(|partition| state.is_copying() && !partition.damage().is_empty());
+    let damage = damaged.map(|one| format!("{} is damaged here; run `klamm cluster health`", one.topic_partition()));
     TopicReport {
         state,
         partitions: topic.partitions.len(),
         local_partitions: topic.partitions.len(),
         led: led.len(),
         writable: led.iter().filter(|partition| !partition.leads_mirror()).count(),
-        problem,
+        problem: problem.or(damage),
         gaps: local.membership.image().mirror(&mirrored.mirror).gaps(topic.name.as_str()).collect(),
         is_forced: mirrored.is_forced,
         open_transactions: open_transactions.collect(),

@@ -34,8 +34,7 @@ impl LocalData {
             let name = || partition_key(partition.topic_partition());
             if partition.leadership().leader.is_none() {
                 findings.copies.push((name(), partition.positions().log_end.offset));
-                let known = self.registration(&partition).zip(self.image.brokers.get(&config.node_id));
-                findings.has_new_directory |= known.is_some_and(|(one, broker)| one.has_replaced_directory(broker));
+                findings.has_new_directory |= self.has_new_directory(&partition);
             } else if partition.role().is_elected() {
                 // Internal topics continue in the reserve.
                 let full = (is_full && !partition.topic_partition().topic.is_internal()).then_some(Obstacle::DiskFull);

@@ -8,11 +8,12 @@ mod spares;
 
 use crate::client::admin::partition_key;
 use crate::metadata::{Broker, ClusterImage, PartitionRegistration};
+use crate::mirror::Mirrors;
 use crate::partition::{Acks, AppendError, Partition, PartitionManager, PutBack};
 use crate::record::BatchView;
 use crate::runtime::logging::info;
 use crate::runtime::{Clock, on_blocking_pool, spawn};
-use crate::storage::{self, Excerpt, LogFiles, SetAside, SetAsideKind};
+use crate::storage::{self, Excerpt, LogFiles, SetAside, SetAsideKind, UnknownOutcomes};
 use crate::types::{BrokerId, LeaderEpoch, Offset, PartitionIndex, TopicId, TopicName, TopicPartition};
 use crate::wire::ErrorCode;
 use crate::wire::extensions::json;
@@ -24,6 +25,9 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 const REPLICATION_TIMEOUT: Duration = Duration::from_secs(10);
+const NO_SOURCE: &str = "the mirror cannot copy the damaged records again now; see `klamm mirror status`. Nothing was skipped. To give \
+    them up, add --force";
+const NEW_DIRECTORY: &str = "it has another data directory than before";
 
 /// The data of this broker.
 pub struct LocalData {
@@ -38,7 +42,7 @@ impl LocalData {
     ///
     /// # Errors
     /// The query is invalid, or this broker cannot answer it now.
-    pub async fn answer(self, query: Query) -> Result<Bytes, ErrorCode> {
+    pub async fn answer(self, query: Query, mirrors: &Mirrors) -> Result<Bytes, ErrorCode> {
         if self.partitions.disk().is_stuck() {
             return Err(ErrorCode::KafkaStorageError);
         }
@@ -51,6 +55,9 @@ impl LocalData {
             }
             Query::EarlierReplicas(partition, topic_id) => {
                 let name = parse_name(&partition)?;
+                if self.find(&partition).is_ok_and(|replica| self.has_new_directory(&replica)) {
+                    return Ok(json::encode(&Err::<(), _>(NEW_DIRECTORY)));
+                }
                 reply_from_disk(move || self.earlier_replicas(&name, topic_id)).await
             }
             Query::Copy { partition, topic_id, set_aside, from, last } => {
@@ -70,6 +77,9 @@ impl LocalData {
                     .filter(|one| one.topic_id() == topic_id)
                     .ok_or(ErrorCode::UnknownTopicId)?;
                 reply_from_disk(move || Ok(leader.compare_set_aside(&outline, &batches.0))).await
+            }
+            Query::SkipDamage((topic, _), UnknownOutcomes::Refuse) if mirrors.is_cut_off(&topic) => {
+                json::encode(&Err::<(), _>(NO_SOURCE))
             }
             Query::SkipDamage(partition, unknown) => {
                 let name = parse_name(&partition)?;
@@ -189,6 +199,12 @@ impl LocalData {
 
     fn find(&self, (topic, index): &PartitionName) -> Result<Arc<Partition>, ErrorCode> {
         self.partitions.find(topic, PartitionIndex(*index)).map_err(|_| ErrorCode::NotLeaderOrFollower)
+    }
+
+    /// Whether this replica was last in sync in another data directory.
+    fn has_new_directory(&self, partition: &Partition) -> bool {
+        let known = self.registration(partition).zip(self.image.brokers.get(&self.partitions.config().node_id));
+        known.is_some_and(|(one, broker)| one.has_replaced_directory(broker))
     }
 
     fn registration(&self, partition: &Partition) -> Option<&PartitionRegistration> {

@@ -86,6 +86,11 @@ pub fn open_store(config: &BrokerConfig) -> Result<Option<Arc<Store>>, Failure> 
     Ok(url.map(Store::open).transpose()?)
 }
 
+/// Whether a broker with a bucket has run in this data directory.
+pub(crate) fn has_used_bucket(data: &std::path::Path) -> bool {
+    data.join(lease::FILE_NAME).exists()
+}
+
 impl Tier {
     /// `None` without a store. To be called before retention runs.
     ///

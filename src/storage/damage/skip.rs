@@ -3,7 +3,7 @@
 //! Invariants:
 //! * intact batches keep their offsets. Empty batches take those of the damaged ones, and markers of transactions are built again;
 //! * if the outcome of a transaction is unknown, nothing changes unless the caller accepts a guess;
-//! * the damaged end of a mirror's log is cut off instead, and its other records are given up only if the caller insists;
+//! * unless the caller insists, a mirror's log gives up no record: its damaged end is cut off, to be copied again;
 //! * the damaged bytes stay in a file that ends in `.lost`;
 //! * a rename replaces each segment, so an interrupted run can be repeated.
 
@@ -45,6 +45,7 @@ struct Context {
     checksums: Checksums,
     transactions: Transactions,
     previous: Option<BatchInfo>,
+    relies_on_source: bool,
     new_end: Option<Offset>,
 }
 
@@ -58,7 +59,8 @@ impl LogFiles {
     ) -> Result<(Vec<Range<Offset>>, Option<Offset>), Error> {
         let layout = self.layout()?;
         let (snapshots, checksums) = (self.list(segment::SNAPSHOT)?, self.checksums(&layout)?);
-        let mut context = Context { snapshots, checksums, ..Context::default() };
+        let relies_on_source = self.is_mirrored && unknown == UnknownOutcomes::Refuse;
+        let mut context = Context { snapshots, checksums, relies_on_source, ..Context::default() };
         let plan = self.plan(&layout, known, &mut context)?;
         if let Some(offset) = context.transactions.first_guess.filter(|_| unknown == UnknownOutcomes::Refuse) {
             return Err(Error::UnknownOutcome(offset));
@@ -68,7 +70,7 @@ impl LogFiles {
         let mut skipped = Vec::from_iter(front.map(|(first, base)| first.start..*base));
         let spans = plan.iter().flat_map(|(_, replacements)| replacements).map(|(span, _)| span.offsets.clone());
         skipped.extend(spans.filter(|offsets| !offsets.is_empty()));
-        if let Some(first) = skipped.first().filter(|_| self.is_mirrored && unknown == UnknownOutcomes::Refuse) {
+        if let Some(first) = skipped.first().filter(|_| relies_on_source) {
             return Err(Error::MayBeAtSource(first.start));
         }
         if lacks_first_segments {
@@ -120,12 +122,7 @@ impl LogFiles {
                     context.transactions.add(&batch);
                     context.previous = Some(batch);
                 }
-                Scanned::Damage(span)
-                    if self.is_mirrored
-                        && !span.offsets.is_empty()
-                        && scanner.is_at_log_end(&span)
-                        && with_listed_epoch(&span, scanner)?.is_none() =>
-                {
+                Scanned::Damage(span) if context.relies_on_source && is_lost_end(&span, scanner)? => {
                     let end = *context.new_end.insert(span.offsets.start);
                     replacements.push((Span { offsets: end..end, ..span }, Vec::new()));
                 }
@@ -220,6 +217,14 @@ impl Context {
         }
         Ok((span, batches))
     }
+}
+
+/// Whether a span ends its log, and cannot be rebuilt from its own bytes.
+fn is_lost_end(span: &Span, scanner: &mut Scanner) -> Result<bool, Error> {
+    Ok(!span.offsets.is_empty()
+        && scanner.is_at_log_end(span)
+        && with_listed_epoch(span, scanner)?.is_none()
+        && !matches!(Remains::read(span, scanner)?, Remains::Marker(_)))
 }
 
 /// The corrected header, if the span is one batch whose only fault is its leader epoch.

@@ -7,6 +7,7 @@ use crate::support::programs::advice::{follow, wait_for_finding};
 use crate::support::requests::{Topic, set, topic_name};
 use crate::support::tiered::flush;
 use crate::support::transactions::abort_commit_and_begin;
+use crate::support::wait_until;
 use serde_json::json;
 use std::os::unix::fs::FileExt;
 
@@ -145,15 +146,19 @@ fn a_copy_reports_a_lost_log_and_a_skip_gives_up_nothing_that_its_source_has() {
     pair.wait_until_equal(0);
     pair.target.stop();
     std::fs::remove_dir_all(pair.target.data().join("orders-0")).unwrap();
+    pair.source.stop();
     pair.target.restart();
-    follow(&pair.here, &wait_for_finding(&pair.here, "orders-0 is damaged")).expect_success("skip-damage");
+    let advice = wait_for_finding(&pair.here, "orders-0 is damaged");
+    pair.here.fails("klamm cluster skip-damage -y", 1, "cannot copy the damaged records again");
+    pair.source.restart();
+    wait_until("the skip succeeds", || follow(&pair.here, &advice).succeeded);
     wait_for_output(&pair.here, "klamm consume orders --exit", "1\n2\n");
     pair.target.stop();
     let path = pair.target.data().join("orders-0/00000000000000000000.log");
     std::fs::File::options().write(true).open(path).unwrap().write_all_at(b"?", 16).unwrap();
     pair.target.restart();
     wait_for_finding(&pair.here, "orders-0 is damaged");
-    pair.here.fails("klamm cluster skip-damage -y", 1, "klamm mirror reset");
+    wait_until("the skip refuses", || follow(&pair.here, &advice).errors.contains("klamm mirror reset"));
     wait_for_output(&pair.here, "klamm mirror reset prod orders -y >&2 && echo done", "done");
     wait_for_output(&pair.here, "klamm consume orders --exit", "1\n2\n");
 }
@@ -249,4 +254,15 @@ fn restart_with_gap(pair: &mut Pair, offset: i64) {
     std::fs::write(pair.source.data().join("cleaner-offset-checkpoint"), format!("0\n1\norders 0 {offset}\n")).unwrap();
     pair.source.restart();
     pair.target.restart();
+}
+
+#[test]
+fn a_copy_with_known_damage_is_not_promoted() {
+    let pair = Pair::start("echo 1 | klamm produce orders; echo 2 | klamm produce orders", "");
+    pair.wait_until_equal(0);
+    let path = pair.target.data().join("orders-0/00000000000000000000.log");
+    std::fs::File::options().write(true).open(path).unwrap().write_all_at(b"?", 67).unwrap();
+    assert!(!pair.here.run("klamm consume orders --exit").succeeded);
+    wait_for_finding(&pair.here, "orders-0 is damaged");
+    pair.here.fails("klamm mirror promote prod", 2, "is damaged here");
 }

@@ -157,7 +157,8 @@ impl Examination {
                 |found: &Findings| found.copies.iter().any(|(copy, end)| copy == name && *end > Offset::ZERO);
             let mut intact =
                 self.each().filter(|(id, found)| offsets.is_empty() && !replicas.contains_key(id) && has_copy(found));
-            let is_good = |id: &i32| !is_down(id) && !replicas.contains_key(id);
+            // Apache Kafka and earlier releases do not report their damage.
+            let is_good = |id: &i32| !is_down(id) && self.findings.contains_key(id) && !replicas.contains_key(id);
             Some(DamagedPartition {
                 partition: name.clone(),
                 broker: *broker,

@@ -16,7 +16,7 @@ use crate::remote;
 use crate::runtime::logging::warn;
 use crate::runtime::{Task, on_blocking_pool};
 use crate::storage::{self, UnknownOutcomes};
-use crate::tier::Tier;
+use crate::tier::{self, Tier};
 use crate::types::{BrokerId, Offset, TopicPartition};
 use attempt::Attempt;
 use source::Source;
@@ -48,6 +48,8 @@ pub(super) enum Error {
     OlderReplica(BrokerId),
     #[error("broker {0} is not available")]
     FencedReplica(BrokerId),
+    #[error("its data directory has used a bucket, but the configuration has no section [tier]")]
+    NoBucket,
     #[error(
         "a good copy may exist, but the broker could not get it ({0}). Nothing was skipped. To continue without it, add --force"
     )]
@@ -179,6 +181,9 @@ impl Repairs {
     /// Uses all copies that fit in place. `None` if no damage is left.
     async fn overwrite_all(&self, name: &TopicPartition) -> Result<Option<Attempt>, Error> {
         let mut sources = self.sources(name, self.replicas(name)).await;
+        if self.tier.is_none() && tier::has_used_bucket(&self.partitions.config().data_dir) {
+            sources.push(Source::Failed(Error::NoBucket));
+        }
         let mut rounds_left = sources.len();
         while let Some(log) = self.survey(name).await? {
             let mut attempt = Attempt::new(self.partitions.clone(), log, sources);
