@@ -432,7 +432,7 @@ impl Controller {
     pub async fn record_restore(&self, node: BrokerId, backup: Option<BackupStamp>) -> Result<Decided<()>, Error> {
         self.decide(|image| {
             let note = backup.and_then(|backup| image.note_restore(backup));
-            Ok((note.into_iter().chain(image.begin_branch()).chain([image.skip_producer_ids(node, 1)]).collect(), ()))
+            Ok((note.into_iter().chain([image.skip_producer_ids(node, 1)]).collect(), ()))
         })
         .await
     }

@@ -249,7 +249,6 @@ impl Node {
             has_leader: self.has_won(log.vote) || self.follows(log.vote),
             leader: self.leader().map(|leader| leader.voter.address()),
             origin: Some(self.peers.log.origin()),
-            branch_id: self.published.image().branch_id(),
             is_only_voter: self.is_only_voter(),
         }
     }

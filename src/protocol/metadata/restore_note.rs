@@ -14,7 +14,6 @@ use std::collections::BTreeMap;
 
 pub(super) const RESOURCE: &str = "__klamm_restore";
 const KEY: &str = "last";
-const BRANCH_KEY: &str = "branch";
 /// Keeps any two backups less than a week apart.
 const DISTANCE_MS_MAX: u64 = 3 * 24 * 3_600_000;
 
@@ -49,18 +48,6 @@ impl ClusterImage {
     /// Identifies the last restore that was noted.
     pub fn last_restore(&self) -> Option<TopicId> {
         self.restore_note().map(|note| note.id)
-    }
-
-    /// Changes with each restore of a cluster, from any kind of copy. Two branches of its history can use the same leader epochs.
-    pub fn branch_id(&self) -> Option<String> {
-        self.group_configs.get(RESOURCE)?.get(BRANCH_KEY).cloned()
-    }
-
-    /// The record that changes the [branch id](Self::branch_id), if partitions can have several replicas.
-    pub fn begin_branch(&self) -> Option<MetadataRecord> {
-        let (resource_name, name, value) = (RESOURCE.into(), BRANCH_KEY.into(), Some(TopicId::random().to_string()));
-        (self.brokers.len() > 1)
-            .then(|| ConfigRecord { resource_type: resource_type::GROUP, resource_name, name, value }.into())
     }
 
     /// The record for a node that starts from this backup, if it is the first of its restore. Each broker is either noted or compared.

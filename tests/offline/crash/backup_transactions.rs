@@ -14,7 +14,6 @@ use crate::support::batch::{Batch, Record, TRANSACTIONAL};
 use crate::support::broker::{self, Broker};
 use crate::support::cluster::{CONTROLLER, Cluster, concurrently};
 use crate::support::nodes::{self, create_on, id_of, quick_cluster, wait_until_in_sync};
-use crate::support::programs::shell::Shell;
 use crate::support::raw::Client;
 use crate::support::requests::{self, Topic};
 use crate::support::transactions::{Transactor, abort_commit_and_begin, find_coordinator, init, partitions};
@@ -352,17 +351,22 @@ fn a_backup_that_hangs_pauses_transactions_only_briefly() {
 }
 
 #[test]
-fn a_node_from_before_a_restore_rejoins_without_its_replicas() {
-    let mut old = Cluster::combined().on_all(nodes::COMBINED_SETTINGS).start([1, 2, 3]);
-    let shell = Shell::new(old[0].address());
-    shell.output("klamm topic create orders --replicas 3; echo kept | klamm produce orders");
-    let backups = [2, 3].map(|id| (id, back_up(&old[id as usize - 1])));
-    shell.output("echo later | klamm produce orders");
-    old.iter_mut().for_each(|node| _ = node.kill());
-    let site = Cluster::combined().on_all(nodes::COMBINED_SETTINGS);
-    let _restored = concurrently(backups, |(id, directory)| site.node(id).in_directory(directory).start());
-    let data = old[0].data();
-    shell.output(&format!("klamm cluster rejoin -y --data-dir {} --controllers {}", data.display(), site.voters()));
-    assert!(!data.join("orders-0").exists());
-    shell.output(&format!("grep -r later {}/orders-0.*-truncated-stray", data.display()));
+fn a_restore_continues_in_leader_epochs_that_the_original_has_not_used() {
+    let cluster = quick_cluster();
+    let (controller, mut brokers) = (cluster.node(CONTROLLER).start(), cluster.start([1, 2]));
+    let topic = create_on(&mut brokers[0].client(), requests::new_name(), &[1, 2]);
+    let epoch = |broker: &Broker| {
+        nodes::wait_until_in_sync(broker, &topic, 2);
+        nodes::partitions(&mut broker.client(), &topic)[0].leader_epoch
+    };
+    let [one, two, metadata] = [&brokers[0], &brokers[1], &controller].map(back_up);
+    for at in [0, 1, 0] {
+        brokers[at].stop();
+        brokers[at].restart();
+        epoch(&brokers[at]);
+    }
+    let site = quick_cluster();
+    let _controller = site.node(CONTROLLER).in_directory(metadata).start();
+    let restored = concurrently([(1, one), (2, two)], |(id, backup)| site.node(id).in_directory(backup).start());
+    assert!(epoch(&restored[0]) > epoch(&brokers[0]));
 }

@@ -2,8 +2,7 @@
 //!
 //! Invariants:
 //! * a node does not give up newer metadata unless the cluster was recovered. Otherwise its ISRs and epochs would be outdated;
-//! * records from a recovery that the cluster has not followed are set aside, because their epochs would win elections;
-//! * so are all replicas from the other side of a restore, which can have other records in the same epochs.
+//! * records from a recovery that the cluster has not followed are set aside, because their epochs would win elections.
 
 use super::{NodeOptions, StoppedNode, refusal};
 use crate::Failure;
@@ -29,21 +28,15 @@ pub async fn run(options: &NodeOptions) -> Result<ExitCode, Failure> {
         }
     }
     let active = others.running.into_iter().find(|other| other.has_leader);
-    let was_recovered = active.as_ref().is_none_or(|other| own.was_recovered_without(&other.history));
-    // A recovery has skipped the epochs, and elects the best of all replicas.
-    let comparable = active.as_ref().filter(|other| !other.history.was_recovered_without(&own));
-    let was_restored =
-        log.as_ref().zip(comparable).is_some_and(|(log, other)| log.image().branch_id() != other.branch_id);
+    let diverged = log.filter(|_| active.as_ref().is_none_or(|other| own.was_recovered_without(&other.history)));
     let preview = "This sets the node's metadata log aside. It keeps its partitions, and sets records aside that the cluster lacks.";
     if !options.confirmation.confirm(preview, "Join the running cluster?")? {
         return Ok(ExitCode::SUCCESS);
     }
-    if let Some(log) = log.filter(|_| was_recovered || was_restored) {
-        let is_foreign = |found: &FoundPartition, last_epoch: LeaderEpoch| {
-            replicated_epoch(&log, found)
-                .is_some_and(|current| was_restored || last_epoch.0 > (current.0 - SKIPPED_EPOCHS).max(SKIPPED_EPOCHS))
-        };
-        node.directory.set_partitions_aside(is_foreign).map_err(refusal)?;
+    if let Some(log) = diverged {
+        node.directory
+            .set_partitions_aside(|found, epoch| was_written_after_recovery(&log, found, epoch))
+            .map_err(refusal)?;
     }
     if let Some(other) = active.filter(|_| node.directory.cluster_id().is_none()) {
         node.directory.format(&other.cluster).map_err(refusal)?;
@@ -91,9 +84,11 @@ fn check_history(node: &StoppedNode<'_>, own: &History, cluster: &History) -> Re
     Ok(())
 }
 
-/// The leader epoch of a partition with several replicas. No other log competes with an only replica.
-fn replicated_epoch(log: &Recovery, found: &FoundPartition) -> Option<LeaderEpoch> {
+/// No other log competes with an only replica.
+fn was_written_after_recovery(log: &Recovery, found: &FoundPartition, last_epoch: LeaderEpoch) -> bool {
     let name = &found.topic_partition;
     let partition = log.image().topic(name.topic.as_str()).and_then(|topic| topic.partition(name.partition));
-    partition.filter(|one| one.replicas.len() > 1).map(|one| one.leader_epoch)
+    partition.is_some_and(|one| {
+        one.replicas.len() > 1 && last_epoch.0 > (one.leader_epoch.0 - SKIPPED_EPOCHS).max(SKIPPED_EPOCHS)
+    })
 }

@@ -20,7 +20,7 @@ use crate::metadata::{
     Broker, ClusterImage, Endpoint, KRAFT_VERSION, METADATA_VERSION, METADATA_VERSION_4_4, PartitionRegistration,
     SecurityProtocol, SupportedFeature, Topic, directory_id,
 };
-use crate::types::{BrokerEpoch, BrokerId};
+use crate::types::{BrokerEpoch, BrokerId, PartitionIndex};
 use crate::wire::ErrorCode;
 use crate::wire::error::CONTROLLER_ID_NOT_REGISTERED;
 use crate::wire::extensions::RETAINED_RECORDS_TAG;
@@ -296,4 +296,24 @@ pub(super) fn decide_controller(
     let records: Vec<MetadataRecord> = if is_known { Vec::new() } else { vec![record.into()] };
     records.iter().try_for_each(|record| check_size(image, record))?;
     Ok((records, ()))
+}
+
+/// Skips the leader epochs that the partitions of a restored broker may have used since its backup. Otherwise a replica from that time
+/// could pass for a copy of other records. The count is random, because a backup can be restored twice.
+pub(super) fn skip_used_epochs(image: &ClusterImage, id: BrokerId) -> Vec<MetadataRecord> {
+    const COUNT_MIN: u128 = 1000;
+    let Some(broker) = image.brokers.get(&id) else { return Vec::new() };
+    let (count, mut records) = ((COUNT_MIN + broker.incarnation.as_u128() % COUNT_MIN) as i32, Vec::new());
+    for topic in image.topics() {
+        for (index, partition) in (0..).map(PartitionIndex).zip(&topic.partitions) {
+            // A recovery has skipped them already.
+            if partition.replicas.len() > 1 && partition.replicas.contains(&id) && !partition.awaits_copies() {
+                let mut record = partition.to_record(topic.id, index);
+                record.leader_epoch.0 = record.leader_epoch.0.saturating_add(count);
+                record.partition_epoch.0 += 1;
+                records.push(record.into());
+            }
+        }
+    }
+    records
 }

@@ -105,8 +105,6 @@ pub(in crate::quorum) struct Status {
     pub(in crate::quorum) leader: Option<String>,
     /// The origin of its log. Earlier versions leave it out.
     pub(in crate::quorum) origin: Option<LogOrigin>,
-    /// The branch id of its metadata. Earlier versions leave it out.
-    pub(in crate::quorum) branch_id: Option<String>,
     /// Whether it needs no other voter.
     #[serde(default)]
     pub(in crate::quorum) is_only_voter: bool,

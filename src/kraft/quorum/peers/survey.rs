@@ -25,8 +25,6 @@ pub struct OtherController {
     pub has_leader: bool,
     /// Its log.
     pub history: History,
-    /// Identifies the last restore of its cluster.
-    pub branch_id: Option<String>,
 }
 
 impl History {
@@ -53,12 +51,6 @@ impl PeerSettings {
         let status = self.ask_status(address).await.map_err(|failure| failure.reason)?;
         let last = status.last.map(LogId::from).map(|id| (id.leader_id.term, id.index));
         let history = History { last, origin: status.origin };
-        Ok(OtherController {
-            id: status.id,
-            cluster: status.cluster,
-            has_leader: status.leader.is_some(),
-            history,
-            branch_id: status.branch_id,
-        })
+        Ok(OtherController { id: status.id, cluster: status.cluster, has_leader: status.leader.is_some(), history })
     }
 }
