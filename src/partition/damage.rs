@@ -259,7 +259,7 @@ impl PartitionManager {
             self.report_repairs(name, copies.len());
             directory.skip_damage((name, damaged.topic_id), config, known, unknown)
         })?;
-        for offsets in skipped.iter().filter(|offsets| !offsets.is_empty()) {
+        for offsets in &skipped {
             warn!(topic = %name.topic, partition = %name.partition, offset = %offsets.start, count = offsets.end.0 - offsets.start.0, "skipped damaged records");
         }
         Ok((skipped, is_online))

@@ -205,7 +205,7 @@ pub enum Error {
         /// The file.
         path: PathBuf,
     },
-    /// A mirror copies only the end of a log again.
+    /// Skipping damage would give up records that a mirror may be able to copy again.
     #[error(
         "the mirror's source may still have the records from offset {0} on. Nothing was skipped. Add --force to give up \
          only the damaged records. Only if the source still has the whole topic, `klamm mirror reset` loses nothing"

@@ -46,7 +46,7 @@ use crate::config::MirrorConfig;
 use crate::runtime::{Task, Watched};
 use link::Link;
 use query::{Query, Reply};
-use report::{MirrorReport, TopicReport, TopicState};
+use report::{MirrorReport, TopicReport};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Notify;
@@ -102,14 +102,6 @@ impl Mirrors {
     /// The same, but also while the source of a mirror that selects the topic is unreachable.
     pub fn may_create(&self, name: &str) -> bool {
         self.links.iter().any(|link| link.may_create(name))
-    }
-
-    /// Whether a topic is a copy that has stopped, or whose source is unreachable or lacks it.
-    pub fn is_cut_off(&self, name: &str) -> bool {
-        let mut topics = self.reports().into_iter().flat_map(|report| report.topics);
-        topics.any(|one| {
-            one.name == name && (one.state == TopicState::Stopped || (one.state.is_copying() && !one.is_at_source))
-        })
     }
 
     /// Waits until the first records of each topic are copied, or have failed.

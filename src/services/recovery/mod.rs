@@ -8,12 +8,11 @@ mod spares;
 
 use crate::client::admin::partition_key;
 use crate::metadata::{Broker, ClusterImage, PartitionRegistration};
-use crate::mirror::Mirrors;
 use crate::partition::{Acks, AppendError, Partition, PartitionManager, PutBack};
 use crate::record::BatchView;
 use crate::runtime::logging::info;
 use crate::runtime::{Clock, on_blocking_pool, spawn};
-use crate::storage::{self, Excerpt, LogFiles, SetAside, SetAsideKind, UnknownOutcomes};
+use crate::storage::{self, Excerpt, LogFiles, SetAside, SetAsideKind};
 use crate::types::{BrokerId, LeaderEpoch, Offset, PartitionIndex, TopicId, TopicName, TopicPartition};
 use crate::wire::ErrorCode;
 use crate::wire::extensions::json;
@@ -25,8 +24,6 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 const REPLICATION_TIMEOUT: Duration = Duration::from_secs(10);
-const NO_SOURCE: &str = "the mirror cannot copy the damaged records again now; see `klamm mirror status`. Nothing was skipped. To give \
-    them up, add --force";
 const NEW_DIRECTORY: &str = "it has another data directory than before";
 
 /// The data of this broker.
@@ -42,7 +39,7 @@ impl LocalData {
     ///
     /// # Errors
     /// The query is invalid, or this broker cannot answer it now.
-    pub async fn answer(self, query: Query, mirrors: &Mirrors) -> Result<Bytes, ErrorCode> {
+    pub async fn answer(self, query: Query) -> Result<Bytes, ErrorCode> {
         if self.partitions.disk().is_stuck() {
             return Err(ErrorCode::KafkaStorageError);
         }
@@ -77,9 +74,6 @@ impl LocalData {
                     .filter(|one| one.topic_id() == topic_id)
                     .ok_or(ErrorCode::UnknownTopicId)?;
                 reply_from_disk(move || Ok(leader.compare_set_aside(&outline, &batches.0))).await
-            }
-            Query::SkipDamage((topic, _), UnknownOutcomes::Refuse) if mirrors.is_cut_off(&topic) => {
-                json::encode(&Err::<(), _>(NO_SOURCE))
             }
             Query::SkipDamage(partition, unknown) => {
                 let name = parse_name(&partition)?;

@@ -29,7 +29,6 @@ pub struct LogFiles {
     /// The segments below this offset have had checksums.
     pub(crate) checksummed_end: Offset,
     pub(crate) is_compacted: bool,
-    /// A mirror appends to the log, and copies a lost end again.
     pub(crate) is_mirrored: bool,
     pub(crate) cleaned: Option<Offset>,
     pub(crate) segment_bytes: u64,

@@ -3,7 +3,7 @@
 //! Invariants:
 //! * intact batches keep their offsets. Empty batches take those of the damaged ones, and markers of transactions are built again;
 //! * if the outcome of a transaction is unknown, nothing changes unless the caller accepts a guess;
-//! * unless the caller insists, a mirror's log gives up no record: its damaged end is cut off, to be copied again;
+//! * the same holds for the records of a mirror, which its source may still have. Its log never gets shorter: groups would skip records;
 //! * the damaged bytes stay in a file that ends in `.lost`;
 //! * a rename replaces each segment, so an interrupted run can be repeated.
 
@@ -45,22 +45,14 @@ struct Context {
     checksums: Checksums,
     transactions: Transactions,
     previous: Option<BatchInfo>,
-    relies_on_source: bool,
-    new_end: Option<Offset>,
 }
 
 impl LogFiles {
-    /// Returns the offsets that it has given up, and where it has cut the log. Checks only the segments of `known` damage, unless there is
-    /// none.
-    pub(crate) fn skip_damage(
-        &self,
-        known: &[Damage],
-        unknown: UnknownOutcomes,
-    ) -> Result<(Vec<Range<Offset>>, Option<Offset>), Error> {
+    /// Returns the offsets that it has given up. Checks only the segments of `known` damage, unless there is none.
+    pub(crate) fn skip_damage(&self, known: &[Damage], unknown: UnknownOutcomes) -> Result<Vec<Range<Offset>>, Error> {
         let layout = self.layout()?;
         let (snapshots, checksums) = (self.list(segment::SNAPSHOT)?, self.checksums(&layout)?);
-        let relies_on_source = self.is_mirrored && unknown == UnknownOutcomes::Refuse;
-        let mut context = Context { snapshots, checksums, relies_on_source, ..Context::default() };
+        let mut context = Context { snapshots, checksums, ..Context::default() };
         let plan = self.plan(&layout, known, &mut context)?;
         if let Some(offset) = context.transactions.first_guess.filter(|_| unknown == UnknownOutcomes::Refuse) {
             return Err(Error::UnknownOutcome(offset));
@@ -70,7 +62,7 @@ impl LogFiles {
         let mut skipped = Vec::from_iter(front.map(|(first, base)| first.start..*base));
         let spans = plan.iter().flat_map(|(_, replacements)| replacements).map(|(span, _)| span.offsets.clone());
         skipped.extend(spans.filter(|offsets| !offsets.is_empty()));
-        if let Some(first) = skipped.first().filter(|_| relies_on_source) {
+        if let Some(first) = skipped.first().filter(|_| self.is_mirrored && unknown == UnknownOutcomes::Refuse) {
             return Err(Error::MayBeAtSource(first.start));
         }
         if lacks_first_segments {
@@ -82,7 +74,7 @@ impl LogFiles {
             self.rewrite(base, &replacements)?;
         }
         checkpoint::sync_directory(&self.disk, &self.directory)?;
-        Ok((skipped, context.new_end))
+        Ok(skipped)
     }
 
     /// The damaged segments by base offset.
@@ -121,10 +113,6 @@ impl LogFiles {
                 Scanned::Batch(_, batch) => {
                     context.transactions.add(&batch);
                     context.previous = Some(batch);
-                }
-                Scanned::Damage(span) if context.relies_on_source && is_lost_end(&span, scanner)? => {
-                    let end = *context.new_end.insert(span.offsets.start);
-                    replacements.push((Span { offsets: end..end, ..span }, Vec::new()));
                 }
                 Scanned::Damage(span) => replacements.push(context.replace(span, scanner, self.recovery_point)?),
             }
@@ -217,14 +205,6 @@ impl Context {
         }
         Ok((span, batches))
     }
-}
-
-/// Whether a span ends its log, and cannot be rebuilt from its own bytes.
-fn is_lost_end(span: &Span, scanner: &mut Scanner) -> Result<bool, Error> {
-    Ok(!span.offsets.is_empty()
-        && scanner.is_at_log_end(span)
-        && with_listed_epoch(span, scanner)?.is_none()
-        && !matches!(Remains::read(span, scanner)?, Remains::Marker(_)))
 }
 
 /// The corrected header, if the span is one batch whose only fault is its leader epoch.

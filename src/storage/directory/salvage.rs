@@ -8,7 +8,7 @@ use crate::config::LogConfig;
 use crate::damage::gaps;
 use crate::log::segment_limits::segment_bytes;
 use crate::types::{Offset, TopicId, TopicPartition};
-use crate::{Damage, Download, Error, Journal, Log, LogFiles, UNKNOWN_END, UnknownOutcomes};
+use crate::{Damage, Download, Error, Journal, Log, LogFiles, UnknownOutcomes};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -43,16 +43,7 @@ impl DataDirectory {
         unknown: UnknownOutcomes,
     ) -> Result<Vec<Range<Offset>>, Error> {
         self.empty_journal(name, topic_id)?;
-        let (mut skipped, new_end) = self.log_files(name, config).skip_damage(known, unknown)?;
-        if let Some(end) = new_end {
-            // As after a truncation, recovery must drop the state of the later offsets.
-            if self.last_stop_of(name) == LastStop::Clean {
-                self.failed.lock().mark_failed(name, LastStop::Killed);
-            }
-            self.checkpoints.lock().lower(self.disk(), &[(name, end)], &self.path)?;
-            skipped.push(UNKNOWN_END..UNKNOWN_END);
-        }
-        Ok(skipped)
+        self.log_files(name, config).skip_damage(known, unknown)
     }
 
     /// Puts a copy in the place of its offsets in a log that is not open. After a failure, the log must be opened before the next change.

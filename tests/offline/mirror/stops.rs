@@ -3,11 +3,10 @@
 use super::pair::{Pair, log, orders, source, wait_for, wait_for_output, wait_for_row};
 use crate::support::batch::Batch;
 use crate::support::console::Console;
-use crate::support::programs::advice::{follow, wait_for_finding};
+use crate::support::programs::advice::wait_for_finding;
 use crate::support::requests::{Topic, set, topic_name};
 use crate::support::tiered::flush;
 use crate::support::transactions::abort_commit_and_begin;
-use crate::support::wait_until;
 use serde_json::json;
 use std::os::unix::fs::FileExt;
 
@@ -146,19 +145,9 @@ fn a_copy_reports_a_lost_log_and_a_skip_gives_up_nothing_that_its_source_has() {
     pair.wait_until_equal(0);
     pair.target.stop();
     std::fs::remove_dir_all(pair.target.data().join("orders-0")).unwrap();
-    pair.source.stop();
-    pair.target.restart();
-    let advice = wait_for_finding(&pair.here, "orders-0 is damaged");
-    pair.here.fails("klamm cluster skip-damage -y", 1, "cannot copy the damaged records again");
-    pair.source.restart();
-    wait_until("the skip succeeds", || follow(&pair.here, &advice).succeeded);
-    wait_for_output(&pair.here, "klamm consume orders --exit", "1\n2\n");
-    pair.target.stop();
-    let path = pair.target.data().join("orders-0/00000000000000000000.log");
-    std::fs::File::options().write(true).open(path).unwrap().write_all_at(b"?", 16).unwrap();
     pair.target.restart();
     wait_for_finding(&pair.here, "orders-0 is damaged");
-    wait_until("the skip refuses", || follow(&pair.here, &advice).errors.contains("klamm mirror reset"));
+    pair.here.fails("klamm cluster skip-damage -y", 1, "klamm mirror reset");
     wait_for_output(&pair.here, "klamm mirror reset prod orders -y >&2 && echo done", "done");
     wait_for_output(&pair.here, "klamm consume orders --exit", "1\n2\n");
 }

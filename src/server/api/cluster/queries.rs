@@ -108,7 +108,7 @@ async fn recover(services: &Services, call: &Call<'_>, query: &[u8]) -> Result<V
         Query::Remove(name) | Query::KeepAsSpare(name) => on_records(Operation::Delete, name)?,
     }
     let reopens_log = matches!(query, Query::SkipDamage(..));
-    let reply = local.answer(query, &services.mirrors).await?;
+    let reply = local.answer(query).await?;
     if reopens_log {
         services.after_repair()().await;
     }
