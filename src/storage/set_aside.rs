@@ -4,7 +4,7 @@ use crate::checksums::Checksums;
 use crate::damage::scanner::{Scanned, Scanner, Span};
 use crate::directory::partition_directory::{self, CLUSTER_METADATA, STRAY, TRUNCATED, UNCOMMITTED};
 use crate::log::epochs::{self, EpochStart};
-use crate::record::BatchInfo;
+use crate::record::{BatchInfo, HEADER_BYTES};
 use crate::runtime::Disk;
 use crate::types::{LeaderEpoch, Offset, TopicId, TopicName, TopicPartition};
 use crate::{Error, checkpoint, segment};
@@ -123,20 +123,19 @@ impl SetAside {
     pub fn extent(&self) -> Result<(Range<Offset>, u64), Error> {
         let files = segment_files(&self.path)?;
         let bytes = files.iter().filter_map(|(_, path)| path.metadata().ok()).map(|file| file.len()).sum();
-        let start = files
-            .first()
-            .map(|(base, _)| *base)
-            .max(self.epochs().first().map(|first| first.start))
-            .unwrap_or(Offset::ZERO);
+        let start = files.first().map_or(Offset::ZERO, |(base, _)| *base).max(self.deleted_end());
         Ok((start..last_batch(&files)?.map_or(start, |last| last.next_offset().max(start)), bytes))
     }
 
-    /// The offset below which its records were certainly deleted: both lists of its leader epochs begin there, or later.
+    /// The offset below which its records were deleted: its leader epochs begin there. Their copy corrects a start that is too late.
     pub fn deleted_end(&self) -> Offset {
-        let copy = Checksums::read(&self.path).ok().flatten().unwrap_or_default().epochs;
-        let [listed, copied] =
-            [self.epochs(), copy].map(|epochs| epochs.first().map_or(Offset::ZERO, |first| first.start));
-        listed.min(copied)
+        let start = |epochs: &[EpochStart]| epochs.first().map(|first| first.start);
+        let listed = start(&self.epochs()).unwrap_or(Offset::ZERO);
+        Checksums::read(&self.path)
+            .ok()
+            .flatten()
+            .and_then(|copy| start(&copy.epochs))
+            .map_or(listed, |copied| copied.min(listed))
     }
 
     /// The leader epoch of one of its batches, if its list of epochs confirms it.
@@ -170,11 +169,16 @@ impl SetAside {
         let Some((base, path)) = files.get(file) else { return Ok(chunk) };
         let mut scanner = Scanner::open(path, *base)?;
         scanner.bytes.start = position;
+        let listed = self.epochs();
         let end = files.get(file + 1).map_or(Offset(i64::MAX), |(next, _)| *next);
         while let Some(scanned) = scanner.next()? {
             match scanned {
                 Scanned::Batch(bytes, batch) if is_wanted(&batch) => {
-                    scanner.read(bytes, |piece| chunk.batches.extend(piece))?
+                    // If either is damaged, the later epoch could make the records pass for those of a later leader.
+                    let leader_epoch = epochs::epoch_at(&listed, batch.last_offset())
+                        .map_or(batch.leader_epoch, |listed| listed.min(batch.leader_epoch));
+                    chunk.batches.extend(BatchInfo { leader_epoch, ..batch }.to_header());
+                    scanner.read(bytes.start + HEADER_BYTES as u64..bytes.end, |piece| chunk.batches.extend(piece))?;
                 }
                 Scanned::Batch(..) => {}
                 Scanned::Damage(Span { offsets, .. }) if !offsets.is_empty() => chunk.damaged.push(offsets),

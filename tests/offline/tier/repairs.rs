@@ -141,6 +141,7 @@ fn records_are_missing_only_if_the_leader_lacks_them_wherever_they_were_set_asid
     let [one, two] = &mut brokers;
     let topic = create_on(one, "moved", &[1], &[SMALL_SEGMENTS]);
     write(&mut one.client(), &topic, 0, 0..5);
+    let checksums = two.data().join("plain-0/klamm.checksums");
     two.stop();
     // The last bytes of a batch's offset and of its leader epoch. Offset 0 will be deleted.
     let (missing, spare) = (
@@ -155,6 +156,7 @@ fn records_are_missing_only_if_the_leader_lacks_them_wherever_they_were_set_asid
         fs::create_dir(&aside).unwrap();
         fs::write(aside.join(original.file_name().unwrap()), bytes).unwrap();
         fs::copy(original.with_file_name("partition.metadata"), aside.join("partition.metadata")).unwrap();
+        fs::copy(&checksums, aside.join("klamm.checksums")).unwrap();
         fs::write(aside.join("leader-epoch-checkpoint"), format!("0\n1\n{epochs}\n")).unwrap();
     }
     shell(one).output("klamm topic trim moved --before 2 -y");
