@@ -484,7 +484,7 @@ impl Recovery<'_> {
         let is_wide_gap = self.rules.is_compacted && is_beyond_index;
         let continues = next == offset
             || (checked.fault.is_none()
-                && (next <= self.rules.gaps_below || is_wide_gap || self.is_listed_gap(offset..next)?));
+                && (next <= self.rules.gaps_below || is_wide_gap || self.is_cleaners_gap(segment, offset..next)?));
         if tail == Tail::Zeros && continues {
             if end < segment.end() {
                 // The trim of the closed segment was lost with the machine.
@@ -501,8 +501,11 @@ impl Recovery<'_> {
         Ok(true)
     }
 
-    /// Whether the cleaner has left a gap, although the checkpoints are older.
-    fn is_listed_gap(&self, gap: Range<Offset>) -> Result<bool, Error> {
+    /// Whether the cleaner has left a gap, although the checkpoints are older, or lost.
+    fn is_cleaners_gap(&self, segment: &Segment, gap: Range<Offset>) -> Result<bool, Error> {
+        if self.rules.is_compacted && self.directory.cleaned.is_none() && self.last_stop != LastStop::Lost {
+            return Ok(!gaps::lacks_end(self.directory.path, segment.base_offset..gap.end, None)?);
+        }
         let listed = Gaps::stored(self.directory.path, Offset::ZERO)?;
         // After an upgrade, the list also covers segments that were not synced.
         let listed = listed.filter(|gaps| self.last_stop != LastStop::Lost || gap.end <= gaps.cleaned);
@@ -535,7 +538,7 @@ impl Recovery<'_> {
                 let what = format!("{what}, and the machine has not restarted since this was written");
                 Err(Error::Damaged { path, position, offset, what })
             }
-            LastStop::Lost if Some(offset) < self.checkpoints.backup_end => Err(Error::Damaged {
+            LastStop::Clean | LastStop::Lost if Some(offset) < self.checkpoints.backup_end => Err(Error::Damaged {
                 path,
                 position,
                 offset,
@@ -567,13 +570,13 @@ impl Recovery<'_> {
         let LogCheckpoints { recovery_point, log_start, high_watermark, backup_end, .. } = self.checkpoints;
         let (known, why) = match self.last_stop {
             LastStop::Killed => {
-                let known = [recovery_point, log_start, high_watermark, backup_end].into_iter().flatten().max();
+                let known = [recovery_point, log_start, high_watermark].into_iter().flatten().max();
                 (known, "existed, and the machine has not restarted since")
             }
             LastStop::Clean => (recovery_point.or(log_start.max(high_watermark)), "were on disk"),
-            LastStop::Lost => (recovery_point.max(backup_end), "were on disk"),
+            LastStop::Lost => (recovery_point, "were on disk"),
         };
-        match known.filter(|known| log_end < *known) {
+        match known.max(backup_end).filter(|known| log_end < *known) {
             None => Ok(()),
             Some(known) => {
                 let path = segment.path(self.directory.path, segment::LOG);

@@ -21,7 +21,7 @@ use std::path::{Path, PathBuf};
 /// Segments are replaced by a few renames, and added by the creation of one file, so few attempts coincide with that.
 const TRIES_MAX: u32 = 1000;
 
-/// Files that belong to neither a log nor the metadata log, and one that changes in place and could be ahead of the copy.
+/// Files that belong to neither a log nor the metadata log, and one that changes in place and is copied separately.
 const LEFT_OUT: [&str; 5] = [segment::DELETED, segment::LOST, ".tmp", ".lock", synced_end::FILE_NAME];
 
 /// The files of a log at one moment, sorted by name.

@@ -88,24 +88,28 @@ impl<'a> CopiedPartitions<'a> {
         source: Provenance,
         failed: &BTreeMap<TopicPartition, LastStop>,
     ) -> Result<(), Error> {
-        let has_current_epochs = !source.may_lack_records() && epochs_mark::exists(self.from);
+        // A backup may have lost `klamm.boot`.
+        let is_backup = source == Provenance::Backup
+            || (!self.original_checkpoints.now(self.from)?.backup_ends.is_empty() && failed.is_empty());
+        let is_complete = is_backup || !source.may_lack_records();
+        let has_current_epochs = is_complete && epochs_mark::exists(self.from);
         for (name, copy) in self.logs.iter().filter(|(name, _)| !failed.contains_key(name)) {
             let lines = self.checkpoints.for_partition(name);
             if !has_current_epochs && lines.backup_end.is_none() {
                 trim_epochs(self.disk, &self.to.join(name.to_string()))?;
             }
             let end = match lines.backup_end {
-                None if source.may_lack_records() => {
+                None if !is_complete => {
                     Some(intact_end(&self.to.join(name.to_string()), lines.recovery_point.unwrap_or(Offset::ZERO))?)
                 }
-                known => known.or(copy.end()),
+                known => known.or(copy.end().max(lines.high_watermark.filter(|_| source.is_clean()))),
             };
             self.checkpoints.backup_ends.extend(end.map(|end| (name.clone(), end)));
         }
-        if !source.may_lack_records() || source == Provenance::Backup {
-            if epochs_mark::exists(self.from) {
-                epochs_mark::create(self.disk, self.to)?;
-            }
+        if has_current_epochs {
+            epochs_mark::create(self.disk, self.to)?;
+        }
+        if is_complete {
             // Without its lines, a partition whose directory is lost would pass for an empty one.
             let original = self.original_checkpoints.now(self.from)?;
             for name in original.high_watermarks.keys().chain(original.backup_ends.keys()) {

@@ -116,7 +116,8 @@ impl BootRecord {
 
     /// Whether the end of a log in the backup still holds. An earlier version that starts from it leaves the line.
     pub(crate) fn keeps_backup_end(&self, name: &TopicPartition) -> bool {
-        matches!(self.origin, Origin::Backup(..)) || self.failed.contains_key(name)
+        let has_started = uuid::Uuid::try_parse(&self.boot_id).is_ok();
+        !has_started || self.failed.contains_key(name)
     }
 
     pub(crate) fn stamp(&self) -> Option<BackupStamp> {

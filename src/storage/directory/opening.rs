@@ -168,18 +168,6 @@ impl DataDirectory {
                 gaps::remove(disk, &directory)?;
             }
         }
-        let has_checksums = names.iter().any(|name| name == checksums::FILE_NAME);
-        let may_be_upgraded =
-            checkpoints.predates_checksums || checkpoints.recovery_point.or(checkpoints.backup_end).is_none();
-        if config.compaction.is_some()
-            && !is_new
-            && !has_checksums
-            && may_be_upgraded
-            && self.checkpoints.lock().cleaned.is_empty()
-        {
-            // An earlier version has kept no other trace of its cleaner.
-            checkpoints.mark_compacted();
-        }
         let (directory_path, checked_bytes) = (&*directory, &self.checked_bytes);
         let summary = self.summaries.take(topic_partition, &directory, &names).filter(|_| last_stop == LastStop::Clean);
         let was_closed = self.failed.lock().closed.contains(topic_partition);
@@ -231,7 +219,7 @@ impl DataDirectory {
                 Err(error) => return Err(error),
             }
         }
-        if log.recovery_point() > Offset::ZERO && !has_checksums {
+        if log.recovery_point() > Offset::ZERO && !names.iter().any(|name| name == checksums::FILE_NAME) {
             // An earlier version has written the log, and it may stay idle.
             match log.save_checksums(log.recovery_point()) {
                 Err(error) if error.is_disk_full() => {}
