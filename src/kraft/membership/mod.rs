@@ -84,6 +84,8 @@ pub struct MembershipConfig {
     pub previous_epoch: Option<BrokerEpoch>,
     /// The records that are certainly left if the previous process has crashed.
     pub retained: Option<RetainedRecords>,
+    /// Whether it starts from a backup or another copy.
+    pub is_restored: bool,
     /// The backup from which it starts.
     pub backup: Option<BackupStamp>,
     /// The addresses for clients and other brokers.

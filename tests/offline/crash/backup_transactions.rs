@@ -359,7 +359,8 @@ fn a_restore_continues_in_leader_epochs_that_the_original_has_not_used() {
         nodes::wait_until_in_sync(broker, &topic, 2);
         nodes::partitions(&mut broker.client(), &topic)[0].leader_epoch
     };
-    let [one, two, metadata] = [&brokers[0], &brokers[1], &controller].map(back_up);
+    // Like plain copies, these have no stamp.
+    let [one, two, metadata] = [&brokers[0], &brokers[1], &controller].map(|node| nodes::back_up(node, &["--force"]).0);
     for at in [0, 1, 0] {
         brokers[at].stop();
         brokers[at].restart();

@@ -176,13 +176,12 @@ impl Controller {
             registration::check_move(image, &request, |broker| sessions.has_heartbeat(broker))?;
             let is_live = |broker: &_| sessions.is_live(broker, now);
             let (mut records, epoch) = registration::decide_broker(image, &self.cluster.settings, &request, is_live)?;
-            if let Some(backup) = backup {
+            if request.unknown_tagged_fields.contains_key(&BACKUP_TAG) {
                 let mut registered = image.clone();
                 registered.apply(now, &records).expect("the records were decided on this image");
-                records.extend(
-                    registration::skip_used_epochs(&registered, id).into_iter().chain(image.note_restore(backup)),
-                );
+                records.extend(registration::skip_used_epochs(&registered, id, now));
             }
+            records.extend(backup.and_then(|backup| image.note_restore(backup)));
             Ok((records, epoch))
         });
         match decided.await {

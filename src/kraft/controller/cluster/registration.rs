@@ -20,7 +20,7 @@ use crate::metadata::{
     Broker, ClusterImage, Endpoint, KRAFT_VERSION, METADATA_VERSION, METADATA_VERSION_4_4, PartitionRegistration,
     SecurityProtocol, SupportedFeature, Topic, directory_id,
 };
-use crate::types::{BrokerEpoch, BrokerId, PartitionIndex};
+use crate::types::{BrokerEpoch, BrokerId, PartitionIndex, TimestampMs};
 use crate::wire::ErrorCode;
 use crate::wire::error::CONTROLLER_ID_NOT_REGISTERED;
 use crate::wire::extensions::RETAINED_RECORDS_TAG;
@@ -299,11 +299,11 @@ pub(super) fn decide_controller(
 }
 
 /// Skips the leader epochs that the partitions of a restored broker may have used since its backup. Otherwise a replica from that time
-/// could pass for a copy of other records. The count is random, because a backup can be restored twice.
-pub(super) fn skip_used_epochs(image: &ClusterImage, id: BrokerId) -> Vec<MetadataRecord> {
-    const COUNT_MIN: u128 = 1000;
-    let Some(broker) = image.brokers.get(&id) else { return Vec::new() };
-    let (count, mut records) = ((COUNT_MIN + broker.incarnation.as_u128() % COUNT_MIN) as i32, Vec::new());
+/// could pass for a copy of other records. The count varies with the time, because a backup can be restored twice.
+pub(super) fn skip_used_epochs(image: &ClusterImage, id: BrokerId, now: TimestampMs) -> Vec<MetadataRecord> {
+    const COUNT_MIN: i64 = 1000;
+    let count = (COUNT_MIN + now.0.rem_euclid(COUNT_MIN)) as i32;
+    let mut records = Vec::new();
     for topic in image.topics() {
         for (index, partition) in (0..).map(PartitionIndex).zip(&topic.partitions) {
             // A recovery has skipped them already.

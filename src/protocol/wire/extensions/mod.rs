@@ -85,7 +85,7 @@ extensions! {
     CLOCKS_TAG = 10_011, BrokerHeartbeat, "ClusterAction", "unreleased";
     /// Request, after `klamm cluster recover`: the topic ids and partitions of which the sender has unassigned copies, in JSON
     COPIES_TAG = 10_012, AlterPartition, "ClusterAction", "unreleased";
-    /// Request: the backup from which the broker starts (`BackupStamp`). Response: why it does not fit the others. Both in JSON
+    /// Request: the copy from which the broker starts (`BackupStamp` or null). Response: why it does not fit the others. Both in JSON
     BACKUP_TAG = 10_013, BrokerRegistration, "ClusterAction", "unreleased";
     /// Query about mirrors (`mirror::query`)
     MIRROR_TAG = 10_030, DescribeLogDirs, "Describe; also Alter to check a source", "0.3.0";
