@@ -179,7 +179,7 @@ impl Controller {
             if request.unknown_tagged_fields.contains_key(&BACKUP_TAG) {
                 let mut registered = image.clone();
                 registered.apply(now, &records).expect("the records were decided on this image");
-                records.extend(registration::skip_used_epochs(&registered, id, now));
+                records.extend(registration::skip_used_epochs(&registered, id, self.clock.now()));
             }
             records.extend(backup.and_then(|backup| image.note_restore(backup)));
             Ok((records, epoch))
