@@ -20,6 +20,7 @@ import anomalies
 from confluent_kafka import OFFSET_END, Consumer, KafkaException, TopicPartition
 from confluent_kafka.admin import AclBinding, AclBindingFilter, AclOperation, AclPermissionType, AdminClient, NewTopic, ResourcePatternType, ResourceType
 from confluent_kafka_failover import SECONDS, TRANSACTORS, Work, plant, problems
+from deadlocks import run_unless_deadlocked
 
 PROTOCOLS = ["classic", "consumer"]
 # A member is replaced after this time, so that the group often continues from its commits.
@@ -105,7 +106,8 @@ class Everything(Work):
             return self.is_over.is_set() and (all(committed) or time.monotonic() > self.last + SECONDS)
 
         session = {"session.timeout.ms": 6000, "heartbeat.interval.ms": 1000} if protocol == "classic" else {}
-        while not is_done():
+
+        def be_member() -> None:
             client = Consumer({**self.reading, **session, "group.id": protocol, "group.protocol": protocol, "debug": "cgrp"}, logger=logger)
             client.subscribe([self.topic], on_assign=assigned)
             until, due = time.monotonic() + MEMBER_SECONDS, 0.0
@@ -127,10 +129,14 @@ class Everything(Work):
                 has_uncommitted = True
             client.close()
 
+        while not is_done():
+            run_unless_deadlocked(be_member)
+
     @staticmethod
     def commit(client: Consumer, committed: List[int], late: List[Tuple[float, TopicPartition]]) -> None:
         """Raises `committed` to the offsets that the group must have from now on. `late` has those that may still replace them."""
-        began, positions = time.monotonic(), client.position(client.assignment())
+        # These calls keep Python's lock, so a deadlock of this client would stop all others.
+        began, positions = time.monotonic(), client.position(client.assignment()) if HAS_KAFKA else []
         try:
             places = client.commit(asynchronous=False)
         except KafkaException:
