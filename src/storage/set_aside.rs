@@ -127,15 +127,11 @@ impl SetAside {
         Ok((start..last_batch(&files)?.map_or(start, |last| last.next_offset().max(start)), bytes))
     }
 
-    /// The offset below which its records were deleted: its leader epochs begin there. Their copy corrects a start that is too late.
+    /// The offset below which its records were deleted: both its leader epochs and their copy begin there or later.
     pub fn deleted_end(&self) -> Offset {
         let start = |epochs: &[EpochStart]| epochs.first().map(|first| first.start);
-        let listed = start(&self.epochs()).unwrap_or(Offset::ZERO);
-        Checksums::read(&self.path)
-            .ok()
-            .flatten()
-            .and_then(|copy| start(&copy.epochs))
-            .map_or(listed, |copied| copied.min(listed))
+        let copied = Checksums::read(&self.path).ok().flatten().map(|copy| start(&copy.epochs).unwrap_or(copy.end));
+        start(&self.epochs()).min(copied).unwrap_or(Offset::ZERO)
     }
 
     /// The leader epoch of one of its batches, if its list of epochs confirms it.

@@ -233,8 +233,8 @@ fn move_files(disk: &Disk, from: &Path, to: &Path) -> Result<(), Error> {
     Err(Error::io("move", from)(ErrorKind::DirectoryNotEmpty.into()))
 }
 
-/// Syncs the segments, without the preallocated zeros that Kafka's tools report as damage.
+/// Syncs the segments, without the preallocated zeros that Kafka's tools report as damage, and the checksums.
 pub(super) fn complete_files(log: &Log) -> Result<(), Error> {
     log.lock().close_active()?;
-    log.flush().map(drop)
+    log.flush_and_move_recovery_point().map(drop)
 }

@@ -18,8 +18,7 @@ impl DataDirectory {
     /// # Errors
     /// A file cannot be written.
     pub fn close_damaged_log(&self, log: &Log, all: &[Arc<Log>]) -> Result<(), Error> {
-        let synced =
-            complete_files(log).and_then(|()| log.flush_and_move_recovery_point()).and_then(|_| self.checkpoint(all));
+        let synced = complete_files(log).and_then(|()| self.checkpoint(all));
         let _removals = log.segments.lock_removals();
         log.retire();
         self.failed.lock().mark_failed(log.topic_partition(), LastStop::Killed);

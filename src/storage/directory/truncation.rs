@@ -184,7 +184,8 @@ impl DataDirectory {
     fn cut_log(&self, log: &Log, end: Offset, suffix: &str, clock: &Clock) -> Result<Truncated, Error> {
         let (high_watermark, committed_end) = (log.high_watermark(), log.possibly_committed_end());
         if end < committed_end {
-            complete_files(log)?;
+            log.lock().close_active()?;
+            log.flush()?;
         }
         if self.journal().is_some() {
             // A synced log gets no further entries.

@@ -288,3 +288,18 @@ fn an_index_whose_sync_found_the_disk_full_is_written_again_after_a_truncation()
     assert_eq!(log.recovery_point(), Offset(8));
     assert!(watcher.is_rewritten.load(Ordering::Relaxed));
 }
+
+#[test]
+fn records_that_were_set_aside_count_as_deleted_only_if_two_files_say_so() {
+    let disk = Disk::new(400);
+    let (directory, log) = disk.open();
+    fill(&log, 10);
+    log.advance_log_start(Offset(5)).unwrap();
+    disk.truncate(&directory, &log, Truncation::SetAsideAndStartAt(Offset(20)));
+    let aside = crate::SetAside::directories(disk.root.path()).unwrap().remove(0);
+    assert_eq!(aside.deleted_end(), Offset(5));
+    fs::write(log.directory().join("leader-epoch-checkpoint"), "0\n1\n1 7\n").unwrap();
+    assert_eq!(aside.deleted_end(), Offset(5));
+    fs::remove_file(log.directory().join("klamm.checksums")).unwrap();
+    assert_eq!(aside.deleted_end(), Offset::ZERO);
+}
