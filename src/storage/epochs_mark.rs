@@ -5,9 +5,9 @@
 //!
 //! A refused log gets such a file in its own directory, and stays refused whatever happens to the other logs.
 //!
-//! Klamm removes the file at `klamm release`, or if it cannot save a log's trimmed epochs. The first start after a
-//! power failure skips the check, because the trimming may have been lost. Tiered logs are never checked.
+//! Klamm removes the file at `klamm release`, or if it cannot save a log's trimmed epochs. Tiered logs are never checked.
 
+use crate::directory::provenance::Provenance;
 use crate::runtime::Disk;
 use crate::{Error, checkpoint};
 use std::path::Path;
@@ -18,6 +18,11 @@ pub(super) fn exists(directory: &Path) -> bool {
     directory.join(FILE_NAME).exists()
 }
 
+/// Whether the logs of a data directory can be checked. A plain copy may have its epochs from before a deletion.
+pub(super) fn holds(directory: &Path, provenance: Provenance) -> bool {
+    provenance != Provenance::Copy && exists(directory)
+}
+
 /// Creates the file, unless the disk is full.
 pub(super) fn create(disk: &Disk, directory: &Path) -> Result<(), Error> {
     match checkpoint::replace_unsynced(disk, &directory.join(FILE_NAME), b"") {
@@ -26,7 +31,11 @@ pub(super) fn create(disk: &Disk, directory: &Path) -> Result<(), Error> {
     }
 }
 
-/// Removes the file, which needs no disk space.
+/// Removes the file durably, which needs no disk space.
 pub(super) fn remove(disk: &Disk, directory: &Path) -> Result<(), Error> {
-    checkpoint::remove(disk, &directory.join(FILE_NAME))
+    checkpoint::remove(disk, &directory.join(FILE_NAME))?;
+    match checkpoint::sync_directory(disk, directory) {
+        Err(error) if error.is_disk_full() || error.lacks_descriptors() => Ok(()),
+        other => other,
+    }
 }

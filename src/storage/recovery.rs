@@ -25,7 +25,8 @@
 //! | preallocated-zeros | zeros after the last batch | keep them, the next append uses the space |
 //! | zeros-in-closed-segment | zeros after the last batch of a segment, and the next segment continues | trim |
 //! | bad-crc-above-killed | killed; an invalid batch above the recovery point, others follow | offline |
-//! | bad-crc-above-lost | lost; the same | cut before it, set aside with all later segments, log |
+//! | bad-crc-above-lost | lost; the same, and no [`unsynced`] write explains it | offline |
+//! | hole-lost | lost; a batch lacks bytes, others follow | cut before it, set aside with all later segments, log |
 //! | bad-crc-below | an invalid batch far below the recovery point | not read; a consumer gets an error |
 //! | bad-header-below | an invalid header on the way to the recovery point | offline |
 //! | short-below | the log ends below the recovery point | offline |
@@ -45,7 +46,7 @@
 //! | checkpoint-old | a recovery point from before the last compaction | accept missing offsets up to the end of the compaction |
 //! | gap-at-point | compaction left a gap between the recovery point and the next segment | continue with that segment |
 //! | checkpoint-ahead | a recovery point above the log end | offline |
-//! | first-missing | clean or killed; the leader epochs and the requested log start are before the first segment | offline |
+//! | first-missing | the leader epochs, or else their copy, and the requested log start are before the first segment | offline |
 //! | epochs-missing | no leader epochs although there are batches, or their file is damaged | rebuild them from the headers |
 //! | overlap | a segment begins below the end of the previous one | offline |
 //! | leftover-deleted | `.deleted` files, index files without a segment, `.tmp` files | remove them |
@@ -70,6 +71,7 @@
 
 mod aborted;
 mod directory;
+mod end;
 pub(super) mod epochs;
 mod finish;
 pub(super) mod scan;
@@ -78,10 +80,11 @@ mod state;
 mod summary;
 mod synced_part;
 pub(super) mod tail;
+pub(super) mod unsynced;
 
 use crate::checksums::{self, Checksums};
 use crate::config::LogConfig;
-use crate::damage::gaps::{self, Gaps};
+use crate::damage::gaps;
 use crate::directory::provenance::LastStop;
 use crate::log::Recovered;
 use crate::log::epochs::LeaderEpochs;
@@ -90,9 +93,8 @@ use crate::producer::aborted_transactions::AbortedTransaction;
 use crate::producer::producers::Producers;
 use crate::producer::snapshot;
 use crate::runtime::Disk;
-use crate::runtime::logging::{info, warn};
+use crate::runtime::logging::warn;
 use crate::segment::headers::Headers;
-use crate::segment::index::relative;
 use crate::segment::index_files::IndexFiles;
 use crate::segment::{self, Segment};
 use crate::summary::Summary;
@@ -100,14 +102,13 @@ use crate::types::{Offset, TopicPartition};
 use crate::{Error, checkpoint, epochs_mark};
 use aborted::Aborted;
 use directory::{Directory, Files};
-use scan::{ActiveSegment, CheckedSegment, ScanRules};
+use scan::{ActiveSegment, ScanRules};
 use state::{BatchPlace, LogPart};
 use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use synced_part::SyncedPart;
-use tail::Tail;
 
 /// A follower also leaves a gap between segments if only the end of its next batch is beyond an index. A batch has fewer than 2^25 records.
 pub(super) const WIDE_GAP_MIN: i64 = (1 << 31) - (1 << 25);
@@ -199,6 +200,7 @@ pub(super) fn recover(opening: Opening<'_>) -> Result<Recovered, Error> {
     };
     let is_compacted = config.compaction.is_some() || checkpoints.cleaned.is_some();
     let was_refused = names.iter().any(|name| name == epochs_mark::FILE_NAME);
+    let has_epochs = || directory.join(crate::log::epochs::FILE_NAME).exists();
     let mut files = Files::select(names, disk, directory)?;
     if checkpoints.lacks_log_start {
         let oldest_record = files.bases.first().map_or(Offset::ZERO, |base| files.tiered_start.min(*base));
@@ -215,9 +217,12 @@ pub(super) fn recover(opening: Opening<'_>) -> Result<Recovered, Error> {
             cleaned: checkpoints.cleaned,
         },
         last_stop,
-        epochs_show_start: was_refused
-            || checkpoints.backup_end.is_some()
-            || (opening.has_current_epochs && last_stop != LastStop::Lost),
+        // As in 0.3.0, an operator accepts the loss by removing the epochs of a refused log.
+        epochs_show_start: if was_refused {
+            has_epochs()
+        } else {
+            checkpoints.backup_end.is_some() || opening.has_current_epochs
+        },
         checkpoints,
         rules: ScanRules { gaps_below, is_compacted, interval_bytes, bytes: checked_bytes },
     };
@@ -228,9 +233,8 @@ pub(super) fn recover(opening: Opening<'_>) -> Result<Recovered, Error> {
     }
     let recovered = recovery.run(&files, opening.summary);
     match &recovered {
-        Err(Error::SegmentsMissing { .. }) if !was_refused => epochs_mark::create(disk, directory)?,
-        // The next start may be unable to tell, and would take the loss for retention once the other damage is repaired.
-        Err(error) if error.is_damage() && !was_refused && recovery.lacks_first_segments(&files) => {
+        // The next start may be unable to tell, and would take the loss for retention.
+        Err(error) if error.is_damage() && !was_refused && has_epochs() && recovery.lost_from(&files).is_some() => {
             epochs_mark::create(disk, directory)?
         }
         Ok(_) if was_refused => epochs_mark::remove(disk, directory)?,
@@ -246,7 +250,7 @@ struct Recovery<'a> {
     topic_partition: &'a TopicPartition,
     directory: Directory<'a>,
     last_stop: LastStop,
-    /// Retention saves the leader epochs before it removes a segment, but without a sync.
+    /// Retention has trimmed the leader epochs before it removed a segment.
     epochs_show_start: bool,
     checkpoints: LogCheckpoints,
     rules: ScanRules<'a>,
@@ -292,10 +296,13 @@ impl Recovery<'_> {
         }
     }
 
-    fn lacks_first_segments(&self, files: &Files) -> bool {
-        self.epochs_show_start
-            && files.tiered_start == NOT_TIERED
-            && !epochs::missing_front(self.directory.path, self.checkpoints.log_start, files.bases[0]).is_empty()
+    /// The log start, if the segments from there on are missing.
+    fn lost_from(&self, files: &Files) -> Option<Offset> {
+        if !self.epochs_show_start || files.tiered_start != NOT_TIERED {
+            return None;
+        }
+        let lost = epochs::missing_front(self.directory.path, self.checkpoints.log_start, files.bases[0]);
+        (!lost.is_empty()).then_some(lost.start)
     }
 
     fn read_log(&self, segments: Vec<Arc<Segment>>, files: &Files) -> Result<LogContents, Error> {
@@ -316,6 +323,11 @@ impl Recovery<'_> {
         files.bases[0].min(files.tiered_start).max(self.checkpoints.log_start.unwrap_or(Offset::ZERO))
     }
 
+    /// The leader epochs of lost segments must survive a rebuild: they are the evidence.
+    fn epochs_start(&self, files: &Files) -> Offset {
+        self.lost_from(files).unwrap_or_else(|| self.log_start(files))
+    }
+
     /// Reads the state of a log after a clean stop.
     fn read_clean_log(
         &self,
@@ -330,7 +342,7 @@ impl Recovery<'_> {
             position: active.end,
             end: active.progress.next_offset,
         };
-        let (mut epochs, producers) = (whole.epochs(self.log_start(files))?, whole.producers(&files.snapshots)?);
+        let (mut epochs, producers) = (whole.epochs(self.epochs_start(files))?, whole.producers(&files.snapshots)?);
         epochs.save_additions()?;
         let last = segments.last().expect("there is at least one");
         self.check_complete(last, active.end, active.progress.next_offset)?;
@@ -356,7 +368,7 @@ impl Recovery<'_> {
             position: synced.position,
             end: synced.progress.next_offset,
         };
-        let (mut epochs, mut producers) = (below.epochs(self.log_start(files))?, below.producers(&files.snapshots)?);
+        let (mut epochs, mut producers) = (below.epochs(self.epochs_start(files))?, below.producers(&files.snapshots)?);
         // No checksum covers the later epochs, but their batches are read now.
         epochs.truncate_from_end(below.end);
         let recovery_place = (place, synced.position);
@@ -450,149 +462,5 @@ impl Recovery<'_> {
             Err(error) if error.is_disk_full() => Ok(()),
             other => other,
         }
-    }
-
-    /// Whether the log ends in a checked segment. If it does, everything after its end has been cut off.
-    fn ends_here(&self, segment: &Segment, checked: &CheckedSegment, after: &[Arc<Segment>]) -> Result<bool, Error> {
-        let (end, offset) = (checked.active.end, checked.active.progress.next_offset);
-        let path = segment.path(self.directory.path, segment::LOG);
-        let tail = match &checked.fault {
-            Some(_) => {
-                let file = self.directory.open_log_file(segment.base_offset)?;
-                tail::inspect(&file, end, segment.end()).map_err(Error::io("read", &path))?
-            }
-            None => Tail::Zeros,
-        };
-        let Some(next) = after.first().map(|next| next.base_offset) else {
-            if !matches!(tail, Tail::Damaged { .. }) {
-                self.check_complete(segment, end, offset)?;
-            }
-            match tail {
-                // Preallocated space may stay. The next append uses it.
-                Tail::Zeros => {}
-                Tail::Incomplete => self.cut_incomplete(segment, end, offset)?,
-                Tail::Damaged { end: content_end } => self.cut_damaged(segment, checked, content_end, after)?,
-            }
-            return Ok(true);
-        };
-        if tail == Tail::Zeros && next < offset {
-            let path = after[0].path(self.directory.path, segment::LOG);
-            return Err(Error::Corrupt { path, what: format!("the previous segment ends at offset {offset}") });
-        }
-        let is_beyond_index =
-            relative(segment.base_offset, next.plus(-1)).is_none() || next.0 - offset.0 >= WIDE_GAP_MIN;
-        let is_wide_gap = self.rules.is_compacted && is_beyond_index;
-        let continues = next == offset
-            || (checked.fault.is_none()
-                && (next <= self.rules.gaps_below || is_wide_gap || self.is_cleaners_gap(segment, offset..next)?));
-        if tail == Tail::Zeros && continues {
-            if end < segment.end() {
-                // The trim of the closed segment was lost with the machine.
-                self.set_length(segment, end)?;
-            }
-            return Ok(false);
-        }
-        let content_end = match tail {
-            Tail::Zeros => end,
-            Tail::Incomplete => segment.end(),
-            Tail::Damaged { end } => end,
-        };
-        self.cut_damaged(segment, checked, content_end, after)?;
-        Ok(true)
-    }
-
-    /// Whether the cleaner has left a gap, although the checkpoints are older, or lost.
-    fn is_cleaners_gap(&self, segment: &Segment, gap: Range<Offset>) -> Result<bool, Error> {
-        if self.rules.is_compacted && self.directory.cleaned.is_none() && self.last_stop != LastStop::Lost {
-            return Ok(!gaps::lacks_end(self.directory.path, segment.base_offset..gap.end, None)?);
-        }
-        let listed = Gaps::stored(self.directory.path, Offset::ZERO)?;
-        // After an upgrade, the list also covers segments that were not synced.
-        let listed = listed.filter(|gaps| self.last_stop != LastStop::Lost || gap.end <= gaps.cleaned);
-        Ok(listed.is_some_and(|gaps| gaps.required_end(&gap) <= gap.start))
-    }
-
-    /// Cuts off a batch that was not written completely.
-    fn cut_incomplete(&self, segment: &Segment, end: u64, offset: Offset) -> Result<(), Error> {
-        let TopicPartition { topic, partition } = self.topic_partition;
-        let bytes = segment.end() - end;
-        info!(%topic, %partition, %offset, position = end, bytes, "cut off an incomplete batch");
-        self.set_length(segment, end)
-    }
-
-    /// Sets everything after the last valid batch aside, if a machine failure can explain the damage. Otherwise this is an error.
-    fn cut_damaged(
-        &self,
-        segment: &Segment,
-        checked: &CheckedSegment,
-        content_end: u64,
-        after: &[Arc<Segment>],
-    ) -> Result<(), Error> {
-        let (position, offset) = (checked.active.end, checked.active.progress.next_offset);
-        let gap =
-            || after.first().map_or(String::new(), |next| format!("the next segment begins at {}", next.base_offset));
-        let what = checked.fault.clone().unwrap_or_else(gap);
-        let path = segment.path(self.directory.path, segment::LOG);
-        match self.last_stop {
-            LastStop::Killed => {
-                let what = format!("{what}, and the machine has not restarted since this was written");
-                Err(Error::Damaged { path, position, offset, what })
-            }
-            LastStop::Clean | LastStop::Lost if Some(offset) < self.checkpoints.backup_end => Err(Error::Damaged {
-                path,
-                position,
-                offset,
-                what: format!("{what}, but the backup had these records"),
-            }),
-            LastStop::Clean | LastStop::Lost => {
-                let file = self.directory.open_log_file(segment.base_offset)?;
-                let end = tail::end_of_last_batch(&file, position..content_end, segment.end())
-                    .map_err(Error::io("read", &path))?;
-                let lost = set_aside::set_end_aside(&self.directory, segment, (position, end), offset, after)?;
-                self.set_length(segment, position)?;
-                // Sync the renames: if the old segments came back after new appends, nothing would show which records are valid.
-                checkpoint::sync_directory(self.directory.disk, self.directory.path)?;
-                let TopicPartition { topic, partition } = self.topic_partition;
-                let (bytes, segments) = (lost.bytes, lost.segments);
-                let high_watermark = self.checkpoints.high_watermark.unwrap_or(offset).max(offset);
-                warn!(
-                    %topic, %partition, %offset, %high_watermark, position, bytes, segments, error = what,
-                    "log truncated after a machine failure; records from this offset on are lost. The damaged data is kept in files that \
-                     end in .lost"
-                );
-                Ok(())
-            }
-        }
-    }
-
-    /// Fails if a log that ends at `position` of `segment` lacks records that certainly existed.
-    fn check_complete(&self, segment: &Segment, position: u64, log_end: Offset) -> Result<(), Error> {
-        let LogCheckpoints { recovery_point, log_start, high_watermark, backup_end, .. } = self.checkpoints;
-        let (known, why) = match self.last_stop {
-            LastStop::Killed => {
-                let known = [recovery_point, log_start, high_watermark].into_iter().flatten().max();
-                (known, "existed, and the machine has not restarted since")
-            }
-            LastStop::Clean => (recovery_point.or(log_start.max(high_watermark)), "were on disk"),
-            LastStop::Lost => (recovery_point, "were on disk"),
-        };
-        match known.max(backup_end).filter(|known| log_end < *known) {
-            None => Ok(()),
-            Some(known) => {
-                let path = segment.path(self.directory.path, segment::LOG);
-                let what = format!("the log ends here, but records up to offset {known} {why}");
-                Err(Error::Damaged { path, position, offset: log_end, what })
-            }
-        }
-    }
-
-    fn set_length(&self, segment: &Segment, length: u64) -> Result<(), Error> {
-        let path = segment.path(self.directory.path, segment::LOG);
-        let file = self.directory.disk.open(&path).map_err(Error::io("open", &path))?;
-        let cut = self.directory.disk.set_length(&file, length);
-        // Sync the cut: old bytes must not come back among new batches. The checksum would not detect that in the leader epoch.
-        cut.and_then(|()| self.directory.disk.sync_data(&file)).map_err(Error::io("cut", &path))?;
-        segment.set_end(length);
-        Ok(())
     }
 }

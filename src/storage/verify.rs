@@ -59,7 +59,7 @@ pub struct Verifier {
     /// The directory is a backup or another copy, so no power failure explains its damage.
     is_copy: bool,
     is_live_copy: bool,
-    is_plain_copy: bool,
+    provenance: Provenance,
     cluster_id: ClusterId,
     decode_topic_ids: TopicIdDecoder,
     /// The partitions that the last process could not open, and how the last process that wrote to them ended.
@@ -149,7 +149,7 @@ impl Verifier {
             last_stop: provenance.last_stop(),
             is_copy,
             is_live_copy,
-            is_plain_copy: provenance == Provenance::Copy,
+            provenance,
             cluster_id: meta.cluster_id,
             decode_topic_ids: |_, _| None,
             failed,
@@ -214,14 +214,14 @@ impl Verifier {
         let cleaned = self.offsets.cleaned.get(topic_partition).copied();
         let names = partition_directory::sorted_names(directory).unwrap_or_default();
         // Otherwise the segments may be from different rounds of the cleaner.
-        let is_consistent = !self.is_plain_copy && !names.iter().any(|name| name.ends_with(swap::SWAP));
+        let is_consistent = self.provenance != Provenance::Copy && !names.iter().any(|name| name.ends_with(swap::SWAP));
         let gaps = Gaps::stored(directory, cleaned.unwrap_or(Offset::ZERO)).ok().flatten();
         let cleaned = cleaned.max(gaps.as_ref().map(|gaps| gaps.cleaned));
         let cleaned = cleaned.max(cleaned.and(recovery_point).filter(|_| last_stop != LastStop::Clean));
         let backup_end = self.offsets.backup_ends.get(topic_partition).copied();
         let context = PartitionContext {
             backup_end,
-            epochs_show_start: backup_end.is_some() || (epochs_mark::exists(&self.path) && last_stop != LastStop::Lost),
+            epochs_show_start: backup_end.is_some() || epochs_mark::holds(&self.path, self.provenance),
             topic_partition,
             directory,
             last_stop,

@@ -92,7 +92,7 @@ impl<'a> CopiedPartitions<'a> {
         let is_backup = source == Provenance::Backup
             || (!self.original_checkpoints.now(self.from)?.backup_ends.is_empty() && failed.is_empty());
         let is_complete = is_backup || !source.may_lack_records();
-        let has_current_epochs = is_complete && epochs_mark::exists(self.from);
+        let has_current_epochs = epochs_mark::holds(self.from, source);
         for (name, copy) in self.logs.iter().filter(|(name, _)| !failed.contains_key(name)) {
             let lines = self.checkpoints.for_partition(name);
             if !has_current_epochs && lines.backup_end.is_none() {

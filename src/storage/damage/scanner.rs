@@ -167,7 +167,7 @@ impl Scanner {
     }
 
     /// Computes the checksum of the batch stored in this range.
-    pub(super) fn checksum(&mut self, batch: Range<u64>) -> Result<u32, Error> {
+    pub(crate) fn checksum(&mut self, batch: Range<u64>) -> Result<u32, Error> {
         let mut crc = 0;
         self.read(batch.start + CHECKSUMMED_FROM..batch.end, |piece| crc = crc32c::crc32c_append(crc, piece))?;
         Ok(crc)

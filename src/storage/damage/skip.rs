@@ -57,7 +57,8 @@ impl LogFiles {
         if let Some(offset) = context.transactions.first_guess.filter(|_| unknown == UnknownOutcomes::Refuse) {
             return Err(Error::UnknownOutcome(offset));
         }
-        let lacks_first_segments = epochs_mark::exists(&self.directory);
+        // Lost epochs return when the rest of the log is whole.
+        let lacks_first_segments = epochs_mark::exists(&self.directory) && !layout.leader_epochs.is_empty();
         let front = layout.leader_epochs.first().zip(layout.bases.first()).filter(|_| lacks_first_segments);
         let mut skipped = Vec::from_iter(front.map(|(first, base)| first.start..*base));
         let spans = plan.iter().flat_map(|(_, replacements)| replacements).map(|(span, _)| span.offsets.clone());

@@ -98,7 +98,7 @@ pub struct DataDirectory {
     new_id: TopicId,
     provenance: Provenance,
     last_written: Option<TimestampMs>,
-    /// The directory had `klamm.epochs` when it was opened.
+    /// Whether `klamm.epochs` held when the directory was opened.
     has_current_epochs: bool,
     /// The last process has created the directories of all partitions in its metadata.
     has_applied_all: bool,
@@ -199,7 +199,7 @@ impl DataDirectory {
             provenance,
             last_written: last_written(path),
             has_applied_all: false,
-            has_current_epochs: epochs_mark::exists(path),
+            has_current_epochs: epochs_mark::holds(path, provenance),
             has_opened_logs: AtomicBool::new(false),
             boot_id,
             failed: Mutex::new(failed.unwrap_or_default()),

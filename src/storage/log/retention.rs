@@ -5,6 +5,7 @@
 //! * a segment is deleted by age only after its batches have confirmed the age ([`age`](super::age)). They are not read under the append
 //!   lock;
 //! * the new log start is published before a segment leaves the list, and the segment leaves before its files are renamed;
+//! * the leader epochs on disk begin at the new log start before that, so that recovery can tell lost segments from deleted ones;
 //! * slices that readers already have stay readable through their file descriptors.
 //!
 //! Source: Kafka's `UnifiedLog.deleteOldSegments`. Called by a maintenance task that may block.
@@ -92,33 +93,56 @@ impl Log {
 
     /// Removes the segments that are due. The caller holds the lock for removals.
     fn delete_confirmed(&self, now: TimestampMs, cleanable: Option<&Cleanable>) -> Result<usize, Error> {
-        let mut appender = self.lock();
         self.check_online()?;
         if self.has_offloaded() {
             // Retention begins with the records in the bucket.
             return Ok(0);
         }
         self.unmark_tiered()?;
-        let log_end = appender.positions().log_end.offset;
-        let mut count = appender.delete_while(now, "retention time", |log, segment, next_base| {
+        let mut count = self.delete_while(now, "retention time", |segment, end| {
             let Some(cleanable) = cleanable.filter(|_| segment.age.is_confirmed()) else { return Ok(false) };
-            log.is_expired(segment, next_base.unwrap_or(log_end), cleanable, now)
+            self.is_expired(segment, end, cleanable, now)
         })?;
         if let Some(bytes_max) = cleanable.and_then(|cleanable| cleanable.config.retention_bytes) {
             let mut surplus = self.size_bytes().saturating_sub(bytes_max);
-            count += appender.delete_while(now, "retention size", |_, segment, next_base| {
-                let fits = segment.end() <= surplus && (segment.end() > 0 || next_base.is_some());
+            count += self.delete_while(now, "retention size", |segment, _| {
+                let fits = segment.end() <= surplus;
                 surplus -= if fits { segment.end() } else { 0 };
                 Ok(fits)
             })?;
         }
-        let positions = self.positions();
         // On a full disk, no append would ever close the active segment.
-        let active_end = self.shared.disk_reserve.has_shortage().then_some(positions.log_end.offset);
-        count += appender.delete_while(now, "log start offset", |_, _, next_base| {
-            Ok(next_base.or(active_end).is_some_and(|end| end <= positions.log_start))
+        let may_close_active = self.shared.disk_reserve.has_shortage();
+        count += self.delete_while(now, "log start offset", |_, end| {
+            Ok(end <= self.local_start() && (may_close_active || end <= self.active_start()))
         })?;
         Ok(count)
+    }
+
+    /// Deletes segments, oldest first, while `is_due` returns true for the segment and its end.
+    fn delete_while(
+        &self,
+        now: TimestampMs,
+        reason: &'static str,
+        is_due: impl FnMut(&Segment, Offset) -> Result<bool, Error>,
+    ) -> Result<usize, Error> {
+        let count = self.lock().pass_due_segments(now, is_due)?;
+        if count == 0 {
+            return Ok(0);
+        }
+        self.sync_epochs_and_copy()?;
+        self.lock().remove_first(count, reason, self.deletion_time())
+    }
+
+    /// Appends continue meanwhile.
+    fn sync_epochs_and_copy(&self) -> Result<(), Error> {
+        let _syncs = self.durability.lock();
+        let synced = self.epochs.write().sync();
+        match synced.and_then(|()| self.save_checksums(self.recovery_point())).and_then(|()| self.sync_checksums()) {
+            // Deleting is the way out of both.
+            Err(error) if error.is_disk_full() || error.lacks_descriptors() => Ok(()),
+            other => other.inspect_err(|error| self.take_offline(error)),
+        }
     }
 
     /// Moves the log start up to `to` (DeleteRecords). Records below it can no longer be read; whole segments below it are removed by
@@ -258,22 +282,23 @@ fn rename_deleted(disk: &Disk, path: &Path) -> Result<Option<PathBuf>, Error> {
 }
 
 impl Appender<'_> {
-    /// Deletes segments, oldest first, while `is_due` returns true for the segment and the base offset of the next one.
-    fn delete_while(
+    /// Moves the log start beyond the oldest segments that are due. Returns their number.
+    fn pass_due_segments(
         &mut self,
         now: TimestampMs,
-        reason: &'static str,
-        mut is_due: impl FnMut(&Log, &Segment, Option<Offset>) -> Result<bool, Error>,
+        mut is_due: impl FnMut(&Segment, Offset) -> Result<bool, Error>,
     ) -> Result<usize, Error> {
         let log = self.log();
+        log.check_online()?;
         let segments = log.segments.load_full();
         let positions = self.positions();
         let mut count = 0;
         while let Some(segment) = segments.get(count) {
             let next_base = segments.get(count + 1).map(|next| next.base_offset);
-            let is_committed = next_base.unwrap_or(positions.log_end.offset) <= positions.high_watermark.offset;
+            let end = next_base.unwrap_or(positions.log_end.offset);
+            let is_committed = end <= positions.high_watermark.offset;
             let is_empty_active = next_base.is_none() && segment.end() == 0;
-            if is_empty_active || !is_committed || !is_due(log, segment, next_base)? {
+            if is_empty_active || !is_committed || !is_due(segment, end)? {
                 break;
             }
             count += 1;
@@ -289,7 +314,12 @@ impl Appender<'_> {
             warn!(%topic, %partition, %error, "could not create a new segment; keeping the active one");
             count -= 1;
         }
-        self.remove_first(count, reason, log.deletion_time())
+        let first_kept = log.segments.load()[count].clone();
+        self.start_at(&first_kept).map(|()| count)
+    }
+
+    fn start_at(&mut self, segment: &Segment) -> Result<(), Error> {
+        self.raise_log_start(segment.base_offset, Position { offset: segment.base_offset, bytes: segment.base_bytes })
     }
 
     /// Removes the oldest segments. Their files are deleted when they are `due`.
@@ -300,12 +330,12 @@ impl Appender<'_> {
         due: TimestampMs,
     ) -> Result<usize, Error> {
         let log = self.log();
+        log.check_online()?;
         let segments = log.segments.load_full();
         let (deleted, kept) = segments.split_at(count);
         let Some(first_kept) = kept.first() else { return Ok(0) };
         log.sync_snapshot_at(first_kept.base_offset)?;
-        let start = Position { offset: first_kept.base_offset, bytes: first_kept.base_bytes };
-        self.raise_log_start(start.offset, start)?;
+        self.start_at(first_kept)?;
         log.segments.remove_first(count);
         log.aborted.remove_below(first_kept.base_offset);
         for segment in deleted {

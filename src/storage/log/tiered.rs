@@ -176,7 +176,6 @@ impl Log {
         // The producer snapshot of the next segment becomes the only record of open transactions.
         self.flush_and_move_recovery_point()?;
         let mut appender = self.lock();
-        self.check_online()?;
         let count = self.segments.load()[1..].partition_point(|next| next.base_offset <= end);
         appender.remove_first(count, "local retention", self.clock.steady())?;
         Ok(())

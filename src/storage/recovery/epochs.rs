@@ -4,6 +4,7 @@
 //! No checksum covers the epoch of a batch. So if only one of the two lists is left, it outvotes a single batch, which then counts as damaged.
 
 use super::state::LogPart;
+use crate::checksums::Checksums;
 use crate::directory::provenance::LastStop;
 use crate::log::epochs::{self, EpochStart, LeaderEpochs, epoch_at};
 use crate::log::segment_list::index_of;
@@ -18,7 +19,7 @@ use std::path::Path;
 const UNSAVED_EPOCHS_MAX: i32 = 8;
 
 impl LogPart<'_> {
-    /// The epochs of a log that starts at `log_start`, which is below the first segment if a bucket has the oldest records.
+    /// The epochs of a log that starts at `log_start`, which is below the first segment if the oldest records are lost, or in a bucket.
     pub(super) fn epochs(&self, log_start: Offset) -> Result<LeaderEpochs, Error> {
         let (disk, path) = (self.directory.disk, self.directory.path.join(epochs::FILE_NAME));
         let checksums = self.directory.checksums;
@@ -27,10 +28,12 @@ impl LogPart<'_> {
             self.add_oldest_epochs(epochs, log_start)?;
         }
         let is_readable = opened.as_ref().is_ok_and(|epochs| !epochs.saved().is_empty());
+        // A crash can undo a deletion of records that the copy no longer has.
+        let copied_start = checksums.epochs.first().map_or(checksums.end, |first| first.start).max(log_start);
         let damage = match opened {
             // After a truncation, the copy can be outdated in the same way.
             Ok(epochs) if !epochs.saved().is_sorted_by_key(|entry| entry.epoch) => Some("its epochs fall".to_owned()),
-            Ok(epochs) if !agree(epochs.entries(), &checksums.epochs, log_start..checksums.end.min(self.end)) => {
+            Ok(epochs) if !agree(epochs.entries(), &checksums.epochs, copied_start..checksums.end.min(self.end)) => {
                 Some("it differs from its copy".to_owned())
             }
             Ok(epochs) if checksums.are_lost && self.refutes(epochs.entries(), log_start, may_have_wrong_digit)? => {
@@ -51,6 +54,7 @@ impl LogPart<'_> {
         let mut epochs = LeaderEpochs::open(disk, path)?;
         if is_copy_current && !self.refutes(&checksums.epochs, log_start, |_, _| false)? {
             checksums.epochs.iter().for_each(|entry| _ = epochs.assign_in_memory(entry.epoch, entry.start));
+            self.add_oldest_epochs(&mut epochs, log_start)?;
             // Retention may have deleted records since the copy was made.
             epochs.truncate_from_start(log_start)?;
             return epochs.save_additions().map(|()| epochs);
@@ -191,9 +195,13 @@ pub(super) fn oldest_start(directory: &Path) -> Result<Option<Offset>, Error> {
     }
 }
 
-/// The offsets before the `first` segment that have an epoch, and were not deleted by request.
+/// The offsets before the `first` segment that have an epoch, and were not deleted by request. The copy stands in for lost epochs.
 pub(crate) fn missing_front(directory: &Path, requested_start: Option<Offset>, first: Offset) -> Range<Offset> {
-    let oldest = oldest_start(directory).ok().flatten().unwrap_or(first);
+    if first <= requested_start.unwrap_or(Offset::ZERO) {
+        return first..first;
+    }
+    let copied = || Some(Checksums::read(directory).ok()??.epochs.first()?.start);
+    let oldest = oldest_start(directory).ok().flatten().or_else(copied).unwrap_or(first);
     oldest.max(requested_start.unwrap_or(oldest))..first
 }
 

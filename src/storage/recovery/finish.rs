@@ -36,7 +36,12 @@ impl Recovery<'_> {
         let log_end = active.progress.next_offset;
         epochs.truncate_from_end(log_end);
         let log_start = requested_start.max(segments[0].base_offset);
+        let oldest = epochs.entries().first().copied();
         epochs.truncate_from_start(log_start.min(requested_start.max(files.tiered_start)))?;
+        if !self.epochs_show_start && oldest != epochs.entries().first().copied() {
+            // The next start relies on them.
+            epochs.sync()?;
+        }
         let (recovery_point, (place, position)) = match self.last_stop {
             LastStop::Clean => (log_end, (segments.len() - 1, active.end)),
             LastStop::Killed | LastStop::Lost => {

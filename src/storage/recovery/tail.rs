@@ -26,7 +26,7 @@ pub(crate) enum Tail {
 }
 
 /// This many consecutive zeros count as bytes that were not stored. A copy stores at least as many at once, except at the end.
-const HOLE_BYTES: usize = 16;
+pub(super) const HOLE_BYTES: usize = 16;
 /// A batch with a damaged length is recognized if it ends in at most this many zeros. More would read much preallocated space.
 const PADDING_BYTES_MAX: u64 = 1 << 20;
 /// The records are read for at most this many matches of the CRC. Only crafted values have more.
@@ -76,7 +76,7 @@ pub(crate) fn inspect(file: &File, position: u64, length: u64) -> io::Result<Tai
 
 /// Whether the batch at the start of `content` is whole. The CRC does not cover the length, so it matches at the true end even if the length
 /// is damaged. Every position is tried, because the bytes after the batch may be damaged too.
-fn is_whole(file: &File, batch: &BatchInfo, content: Range<u64>, length: u64) -> io::Result<bool> {
+pub(super) fn is_whole(file: &File, batch: &BatchInfo, content: Range<u64>, length: u64) -> io::Result<bool> {
     let (start, claimed_end) = (content.start + CRC_START, content.start + u64::from(batch.size_bytes));
     if claimed_end <= length && CrcReader::new(file, length).crc(start, claimed_end)? == batch.crc {
         return Ok(true);

@@ -92,13 +92,13 @@ fn a_log_that_was_cut_within_its_last_batch_ends_before_it() {
 }
 
 #[test]
-fn damage_above_the_recovery_point_cuts_the_log_there() {
+fn a_missing_sector_above_the_recovery_point_cuts_the_log_there() {
     let disk = Disk::new(2000);
     let opened = disk.open();
     (0..10).for_each(|_| drop(append(&opened.1, &[batch(1, 900)])));
     kill(opened);
     let third = &disk.files(".log")[2];
-    File::options().write(true).open(third).unwrap().write_all_at(b"x", 1500).unwrap();
+    File::options().write(true).open(third).unwrap().write_all_at(&[0; 512], 1024).unwrap();
     let opened = disk.open();
     assert_eq!(contents(&opened.1), [(0, 0), (1, 1), (2, 2), (3, 3), (4, 4)]);
     assert_eq!(disk.files(".log").len(), 3);

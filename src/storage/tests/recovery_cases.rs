@@ -109,9 +109,17 @@ cases! {
         }
     }
 
-    "bad-crc-above-lost" an_invalid_batch_ends_the_log_after_a_machine_failure_and_the_rest_is_set_aside {
+    "bad-crc-above-lost" damage_that_no_machine_failure_explains_is_refused {
+        for (segment_bytes, offset) in [(ONE_SEGMENT, POINT + 8), (SEGMENTS, POINT + 2), (SEGMENTS, END - 1)] {
+            let disk = log_after(Ended::Lost, segment_bytes);
+            flip(&disk, offset);
+            assert!(refused(&disk).contains("no power failure explains"));
+        }
+    }
+
+    "hole-lost" a_hole_ends_the_log_after_a_machine_failure_and_the_rest_is_set_aside {
         let disk = log_after(Ended::Lost, ONE_SEGMENT);
-        flip(&disk, POINT + 8);
+        make_hole(&disk, POINT + 8);
         let (path, start, _) = place_of(&disk, POINT + 8);
         let (_, _, end) = place_of(&disk, END - 1);
         let lost = fs::read(&path).unwrap()[start as usize..end as usize].to_vec();
@@ -120,7 +128,7 @@ cases! {
         assert_eq!(fs::read(&aside).unwrap(), lost);
 
         let disk = log_after(Ended::Lost, SEGMENTS);
-        flip(&disk, POINT + 2);
+        make_hole(&disk, POINT + 2);
         let later: Vec<PathBuf> = disk.files(".log").into_iter().filter(|path| *path > place_of(&disk, POINT + 2).0).collect();
         let bytes: Vec<Vec<u8>> = later.iter().map(|path| fs::read(path).unwrap()).collect();
         assert!(later.len() >= 2);
@@ -350,9 +358,12 @@ cases! {
     }
 
     "first-missing" a_log_without_its_first_segment_is_refused_while_its_epochs_show_that {
-        for ended in [Ended::Clean, Ended::Killed] {
+        for (ended, has_epochs) in [Ended::Clean, Ended::Killed, Ended::Lost].into_iter().flat_map(|one| [(one, true), (one, false)]) {
             let disk = log_after(ended, SEGMENTS);
             fs::remove_file(&disk.files(".log")[0]).unwrap();
+            if !has_epochs {
+                fs::remove_file(disk.directory().join("leader-epoch-checkpoint")).unwrap();
+            }
             for ending in [".index", ".timeindex"] {
                 fs::remove_file(disk.directory().join(format!("{:020}{ending}", 0))).unwrap();
             }

@@ -129,7 +129,7 @@ pub(super) fn reason(error: &Error) -> String {
 pub(super) struct Reporter<'a> {
     root: &'a Path,
     on_event: &'a mut dyn FnMut(VerifierEvent<'_>),
-    /// From this offset on, a power failure explains every finding.
+    /// From this offset on, a power failure explains most findings.
     pub(super) unsynced_from: Option<Offset>,
     problems: u64,
     /// The number of findings by file.
@@ -146,11 +146,16 @@ impl<'a> Reporter<'a> {
     }
 
     pub(super) fn report(&mut self, mut finding: Finding) {
-        if let Ok(inside) = finding.path.strip_prefix(self.root) {
-            finding.path = inside.to_owned();
-        }
         if finding.offset.is_some_and(|offset| self.is_unsynced(offset)) {
             finding.severity = Severity::Note;
+        }
+        self.report_as_it_is(finding);
+    }
+
+    /// For what no power failure explains.
+    pub(super) fn report_as_it_is(&mut self, mut finding: Finding) {
+        if let Ok(inside) = finding.path.strip_prefix(self.root) {
+            finding.path = inside.to_owned();
         }
         match finding.severity {
             Severity::Problem => self.problems += 1,

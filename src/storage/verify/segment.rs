@@ -19,6 +19,7 @@ use crate::directory::provenance::LastStop;
 use crate::record::{BatchInfo, BatchView, DECOMPRESSED_BYTES_MAX, HEADER_BYTES, Malformed};
 use crate::recovery::scan::{CRC_START, CrcReader};
 use crate::recovery::tail::{self, Tail as End};
+use crate::recovery::unsynced::InvalidBatch;
 use crate::segment;
 use crate::segment::headers::{Fault, Headers};
 use crate::segment::index;
@@ -118,6 +119,8 @@ struct Damage {
     /// The offset that was expected there.
     offset: Offset,
     what: String,
+    /// A machine failure explains it.
+    is_unfinished: bool,
 }
 
 struct Check<'a, 'b, 'c> {
@@ -227,8 +230,9 @@ impl<'b> Check<'_, 'b, '_> {
                     }
                 }
             };
-            let offset = self.state.sequence.end();
-            self.damage.get_or_insert(Damage { start, offset, what });
+            if self.damage.is_none() {
+                self.begin_damage(start, what)?;
+            }
             match self.find_next_batch(start + 1)? {
                 Some(position) => headers = self.headers(position),
                 None => break,
@@ -238,6 +242,21 @@ impl<'b> Check<'_, 'b, '_> {
             Some(damage) => self.check_end(&damage),
             None => Ok(()),
         }
+    }
+
+    fn begin_damage(&mut self, start: u64, what: String) -> io::Result<()> {
+        let (offset, is_in_last_segment) = (self.state.sequence.end(), self.next_base.is_none());
+        let batch = InvalidBatch { file: self.file, path: &self.path, position: start, offset, is_in_last_segment };
+        let is_unfinished = self.context.last_stop == LastStop::Lost
+            && self.context.is_recovered(offset)
+            && !batch.is_damaged().map_err(io::Error::other)?;
+        self.damage = Some(Damage { start, offset, what, is_unfinished });
+        Ok(())
+    }
+
+    fn report_damage(&mut self, damage: &Damage, severity: Severity, what: String) {
+        let finding = Finding::new(severity, &self.path, what).at(damage.start).offset(damage.offset);
+        if damage.is_unfinished { self.reporter.report(finding) } else { self.reporter.report_as_it_is(finding) }
     }
 
     fn batch_fault(&mut self, position: u64, batch: &BatchInfo) -> io::Result<Option<String>> {
@@ -283,12 +302,13 @@ impl<'b> Check<'_, 'b, '_> {
         if let Some(damage) = self.damage.take() {
             let bytes = position - damage.start;
             let what = format!("{}: {bytes} bytes are damaged", damage.what);
-            self.reporter.report(Finding::problem(&self.path, what).at(damage.start).offset(damage.offset));
+            self.report_damage(&damage, Severity::Problem, what);
             self.state.sequence.reset();
             self.skip_index_entries(position, batch.base_offset);
         }
         if let Some((severity, fault)) = self.state.sequence.add(batch, self.context.cleaned_below) {
-            self.reporter.report(Finding::new(severity, &self.path, fault).at(position).offset(batch.base_offset));
+            self.reporter
+                .report_as_it_is(Finding::new(severity, &self.path, fault).at(position).offset(batch.base_offset));
         }
         if let Some(finding) = self.state.epochs.observe(&self.path, position, batch) {
             self.reporter.report(finding);
@@ -368,8 +388,7 @@ impl<'b> Check<'_, 'b, '_> {
             (None, End::Incomplete) if is_recovered => {
                 (Severity::Note, format!("{bytes} bytes of an incomplete batch will be cut at the next start"))
             }
-            // After a kill this would be real damage, and the partition would stay offline.
-            (None, End::Damaged { .. }) if is_recovered && self.context.last_stop == LastStop::Lost => {
+            (None, End::Damaged { .. }) if damage.is_unfinished => {
                 (Severity::Note, format!("{bytes} bytes will be cut at the next start and set aside: {}", damage.what))
             }
             (Some(next), End::Zeros) if is_recovered && next == end => {
@@ -387,7 +406,7 @@ impl<'b> Check<'_, 'b, '_> {
                 self.state.sequence.reset();
             }
         }
-        self.reporter.report(Finding::new(severity, &self.path, what).at(start).offset(damage.offset));
+        self.report_damage(damage, severity, what);
         Ok(())
     }
 

@@ -18,6 +18,7 @@ use super::image::{self, Crash};
 use super::recorder::{Event, Recorder};
 use super::workload::{self, BEGIN, DiskErrors, PartitionHistory, Workload};
 use super::{at_each_point, memory_directory, point, rounds};
+use crate::support::files::directory::contents;
 use crate::support::random::{Random, seed};
 
 /// The length of the workload in changes and syncs.
@@ -52,6 +53,61 @@ fn logs_survive_kills_and_power_failures_after_each_change() {
         histories.len(),
         checked.load(Ordering::Relaxed)
     );
+}
+
+#[test]
+fn a_flipped_bit_or_a_lost_first_segment_does_not_pass_for_a_power_failure() {
+    let seed = seed();
+    let root = tempfile::tempdir_in(memory_directory()).expect("a temporary directory can be made");
+    let recorder = Recorder::new(root.path());
+    let histories = Workload::new(root.path(), &recorder, recorder.disk(), DiskErrors::Unexpected, seed).run(EVENTS);
+    let (events, refusals) = (recorder.take(), AtomicUsize::new(0));
+    at_each_point(events.len(), seed, |at| {
+        let random = &mut Random::new(seed, 1 + at as u64);
+        let history = random.pick(&histories);
+        let durable = history.start_at(at)..history.durable_at(at);
+        if !history.exists_at(at) || durable.is_empty() {
+            return;
+        }
+        let image = tempfile::tempdir_in(memory_directory()).expect("a temporary directory can be made");
+        image::make(&events[..at], None, Crash::PowerCut, random, image.path());
+        let folder = image.path().join(history.partition.to_string());
+        let Some(fault) = damage(&folder, history, durable.end, random) else { return };
+        let case = format!("KLAMM_TEST_POINT={at}: {fault}");
+        let problems = problems(image.path());
+        let directory = workload::open_directory(image.path(), Disk::system()).expect("the directory opens");
+        match workload::open_log(&directory, history, &Clock::manual(BEGIN)) {
+            Ok(log) => {
+                assert!(log.log_start() <= durable.start && log.positions().log_end.offset >= durable.end, "{case}")
+            }
+            Err(error) => {
+                assert!(error.is_damage() && !problems.is_empty(), "{case}: {error}");
+                refusals.fetch_add(1, Ordering::Relaxed);
+            }
+        }
+    });
+    assert!(refusals.into_inner() > 0 || point().is_some());
+}
+
+/// Removes the first segment, or flips a bit in a batch that ends before `end`. `None` if nothing could show that.
+fn damage(folder: &Path, history: &PartitionHistory, end: Offset, random: &mut Random) -> Option<String> {
+    let mut segments = Vec::from_iter(contents(folder));
+    segments.retain(|(path, _)| path.extension().is_some_and(|ending| ending == "log"));
+    if random.one_in(3) && segments.len() > 1 {
+        std::fs::read(folder.join("leader-epoch-checkpoint")).ok().filter(|epochs| epochs.starts_with(b"0\n"))?;
+        std::fs::remove_file(&segments[0].0).expect("the image can be changed");
+        return Some("no first segment".into());
+    }
+    let batch = history.batches.iter().rev().filter(|batch| batch.end() < end).nth(random.below(10))?;
+    let is_batch = |found: &[u8]| found[..8] == batch.base.0.to_be_bytes() && found[16..] == batch.bytes[16..];
+    segments.into_iter().rev().find_map(|(path, mut bytes)| {
+        let (start, inside) = (bytes.windows(batch.bytes.len()).position(is_batch)?, random.below(batch.bytes.len()));
+        let byte = &mut bytes[start + inside];
+        // A bit that is cleared can leave a sector of zeros.
+        *byte = Some(*byte ^ (1 << random.below(8_usize))).filter(|flipped| *flipped != 0)?;
+        std::fs::write(path, bytes).expect("the image can be changed");
+        Some(format!("a flip in byte {inside} of the batch at {}", batch.base))
+    })
 }
 
 /// A directory that is kept if the test fails at a point chosen with `KLAMM_TEST_POINT`.
@@ -211,14 +267,22 @@ impl CrashCheck<'_> {
 
 /// Checks that `klamm log verify` takes nothing that a crash has left in a partition for damage.
 fn verify(image: &Path) {
+    let problems = problems(image);
+    assert!(problems.is_empty(), "{problems:#?}");
+}
+
+/// The verifier's findings for the partitions with problems.
+fn problems(image: &Path) -> Vec<String> {
     let properties = "klamm.format.version=1\nversion=1\ncluster.id=4L6g3nShT-eMCtK--X86sw\nnode.id=1\n";
     std::fs::write(image.join("meta.properties"), properties).expect("the image can be changed");
     let verifier = Verifier::open(image).expect("the directory can be verified");
+    let mut all = Vec::new();
     for partition in verifier.partitions() {
         let mut events = Vec::new();
         let summary = verifier.verify(partition, &mut |event| events.push(format!("{event:?}")));
-        assert_eq!(summary.problems, 0, "{events:#?}");
+        all.extend(events.into_iter().filter(|_| summary.problems > 0));
     }
+    all
 }
 
 fn last(events: &[Event], at: usize) -> Vec<String> {

@@ -88,6 +88,12 @@ pub(super) fn flip(disk: &Disk, offset: i64) {
     write_at(&path, end - 20, b"#");
 }
 
+/// Removes bytes from the record of a batch, as if they had not been written.
+pub(super) fn make_hole(disk: &Disk, offset: i64) {
+    let (path, _, end) = place_of(disk, offset);
+    write_at(&path, end - 80, &[0; 64]);
+}
+
 pub(super) fn cut_to(path: &Path, length: u64) {
     open_file(path).set_len(length).unwrap();
 }

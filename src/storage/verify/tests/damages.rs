@@ -44,12 +44,16 @@ const FIRST: &str = "orders-0/00000000000000000000";
 
 #[test]
 fn a_wrong_checksum_in_the_middle_is_a_problem_unless_a_power_failure_explains_it() {
-    for (end, is_synced, prefix) in
-        [(End::Clean, false, ""), (End::Killed, false, ""), (End::Lost, true, ""), (End::Lost, false, "note: ")]
-    {
+    for (end, is_synced, byte, prefix) in [
+        (End::Clean, false, 0, ""),
+        (End::Killed, false, 0, ""),
+        (End::Lost, true, 0, ""),
+        (End::Lost, false, 1, ""),
+        (End::Lost, false, 0, "note: "),
+    ] {
         let at = starts(&log_after(end), 0)[1];
         let damage = |disk: &Disk| {
-            change(disk, "0.log", 0, |bytes| bytes[at + 70] ^= 1);
+            change(disk, "0.log", 0, |bytes| bytes[at + 70..][..32].fill(byte));
             if is_synced {
                 write(disk, "recovery-point-offset-checkpoint", "0\n1\norders 0 3\n");
             }
@@ -104,10 +108,10 @@ fn an_incomplete_batch_at_the_end_is_a_note_after_an_unclean_stop_and_a_problem_
 }
 
 #[test]
-fn damage_at_the_end_is_a_note_after_a_machine_failure_and_a_problem_otherwise() {
+fn foreign_data_at_the_end_is_a_note_after_a_machine_failure_and_a_problem_otherwise() {
     let spoil = |disk: &Disk| {
         let at = starts(disk, 2);
-        change(disk, ".log", 2, |bytes| bytes[at[at.len() - 2] + 70] ^= 1);
+        change(disk, ".log", 2, |bytes| bytes[at[at.len() - 2]..].fill(0xa7));
     };
     let at = "orders-0/00000000000000000020.log: position ";
     expect(End::Lost, spoil, &[&format!("note: {at}")]);

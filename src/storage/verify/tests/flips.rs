@@ -184,6 +184,11 @@ fn recovery_cuts_or_refuses_damaged_batches_and_never_serves_a_wrong_checksum() 
                 Err(_) => refused += 1,
                 Ok(served) if served.len() < whole.len() => {
                     cut += 1;
+                    assert_eq!(
+                        BatchView::parse_all(&whole[served.len()..]).count(),
+                        1,
+                        "only the last batch can look unfinished"
+                    );
                     assert!(whole.starts_with(&served), "bit {bit} of byte {place} of {}", path.display());
                 }
                 Ok(served) => {
@@ -199,11 +204,7 @@ fn recovery_cuts_or_refuses_damaged_batches_and_never_serves_a_wrong_checksum() 
         });
         println!("{end:?}: {refused} refused, {cut} cut, {in_epochs} in leader epochs");
         assert_eq!(in_epochs, 4 * 11, "each byte of a leader epoch, which the checksum does not cover");
-        match end {
-            End::Killed => assert!(refused > cut, "only a machine failure could explain the damage"),
-            End::Lost => assert_eq!(refused, 0),
-            End::Clean => unreachable!("not in the list"),
-        }
+        assert!(refused > 100 * cut, "no crash explains the damage");
     }
 }
 

@@ -1,0 +1,163 @@
+//! Decides whether a log ends in a checked segment, and cuts off what a crash has left after its last valid batch.
+
+use super::scan::CheckedSegment;
+use super::tail::{self, Tail};
+use super::unsynced::InvalidBatch;
+use super::{LogCheckpoints, Recovery, WIDE_GAP_MIN, set_aside};
+use crate::damage::gaps::{self, Gaps};
+use crate::directory::provenance::LastStop;
+use crate::runtime::logging::{info, warn};
+use crate::segment::index::relative;
+use crate::segment::{self, Segment};
+use crate::types::{Offset, TopicPartition};
+use crate::{Error, checkpoint};
+use std::ops::Range;
+use std::sync::Arc;
+
+impl Recovery<'_> {
+    /// Whether the log ends in a checked segment. If it does, everything after its end has been cut off.
+    pub(super) fn ends_here(
+        &self,
+        segment: &Segment,
+        checked: &CheckedSegment,
+        after: &[Arc<Segment>],
+    ) -> Result<bool, Error> {
+        let (end, offset) = (checked.active.end, checked.active.progress.next_offset);
+        let path = segment.path(self.directory.path, segment::LOG);
+        let tail = match &checked.fault {
+            Some(_) => {
+                let file = self.directory.open_log_file(segment.base_offset)?;
+                tail::inspect(&file, end, segment.end()).map_err(Error::io("read", &path))?
+            }
+            None => Tail::Zeros,
+        };
+        let Some(next) = after.first().map(|next| next.base_offset) else {
+            if !matches!(tail, Tail::Damaged { .. }) {
+                self.check_complete(segment, end, offset)?;
+            }
+            match tail {
+                // Preallocated space may stay. The next append uses it.
+                Tail::Zeros => {}
+                Tail::Incomplete => self.cut_incomplete(segment, end, offset)?,
+                Tail::Damaged { end: content_end } => self.cut_damaged(segment, checked, content_end, after)?,
+            }
+            return Ok(true);
+        };
+        if tail == Tail::Zeros && next < offset {
+            let path = after[0].path(self.directory.path, segment::LOG);
+            return Err(Error::Corrupt { path, what: format!("the previous segment ends at offset {offset}") });
+        }
+        let is_beyond_index =
+            relative(segment.base_offset, next.plus(-1)).is_none() || next.0 - offset.0 >= WIDE_GAP_MIN;
+        let is_wide_gap = self.rules.is_compacted && is_beyond_index;
+        let continues = next == offset
+            || (checked.fault.is_none()
+                && (next <= self.rules.gaps_below || is_wide_gap || self.is_cleaners_gap(segment, offset..next)?));
+        if tail == Tail::Zeros && continues {
+            if end < segment.end() {
+                // The trim of the closed segment was lost with the machine.
+                self.set_length(segment, end)?;
+            }
+            return Ok(false);
+        }
+        let content_end = match tail {
+            Tail::Zeros => end,
+            Tail::Incomplete => segment.end(),
+            Tail::Damaged { end } => end,
+        };
+        self.cut_damaged(segment, checked, content_end, after)?;
+        Ok(true)
+    }
+
+    /// Whether the cleaner has left a gap, although the checkpoints are older, or lost.
+    fn is_cleaners_gap(&self, segment: &Segment, gap: Range<Offset>) -> Result<bool, Error> {
+        if self.rules.is_compacted && self.directory.cleaned.is_none() && self.last_stop != LastStop::Lost {
+            return Ok(!gaps::lacks_end(self.directory.path, segment.base_offset..gap.end, None)?);
+        }
+        let listed = Gaps::stored(self.directory.path, Offset::ZERO)?;
+        // After an upgrade, the list also covers segments that were not synced.
+        let listed = listed.filter(|gaps| self.last_stop != LastStop::Lost || gap.end <= gaps.cleaned);
+        Ok(listed.is_some_and(|gaps| gaps.required_end(&gap) <= gap.start))
+    }
+
+    /// Cuts off a batch that was not written completely.
+    fn cut_incomplete(&self, segment: &Segment, end: u64, offset: Offset) -> Result<(), Error> {
+        let TopicPartition { topic, partition } = self.topic_partition;
+        let bytes = segment.end() - end;
+        info!(%topic, %partition, %offset, position = end, bytes, "cut off an incomplete batch");
+        self.set_length(segment, end)
+    }
+
+    /// Sets everything after the last valid batch aside, if a machine failure can explain the damage. Otherwise this is an error.
+    fn cut_damaged(
+        &self,
+        segment: &Segment,
+        checked: &CheckedSegment,
+        content_end: u64,
+        after: &[Arc<Segment>],
+    ) -> Result<(), Error> {
+        let (position, offset) = (checked.active.end, checked.active.progress.next_offset);
+        let gap =
+            || after.first().map_or(String::new(), |next| format!("the next segment begins at {}", next.base_offset));
+        let what = checked.fault.clone().unwrap_or_else(gap);
+        let path = segment.path(self.directory.path, segment::LOG);
+        let file = self.directory.open_log_file(segment.base_offset)?;
+        let batch = InvalidBatch { file: &file, path: &path, position, offset, is_in_last_segment: after.is_empty() };
+        let objection = if self.last_stop == LastStop::Killed {
+            Some("and the machine has not restarted since this was written")
+        } else if Some(offset) < self.checkpoints.backup_end {
+            Some("but the backup had these records")
+        } else {
+            batch.is_damaged()?.then_some("and no power failure explains that")
+        };
+        if let Some(objection) = objection {
+            return Err(Error::Damaged { path, position, offset, what: format!("{what}, {objection}") });
+        }
+        let end =
+            tail::end_of_last_batch(&file, position..content_end, segment.end()).map_err(Error::io("read", &path))?;
+        let lost = set_aside::set_end_aside(&self.directory, segment, (position, end), offset, after)?;
+        self.set_length(segment, position)?;
+        // Sync the renames: if the old segments came back after new appends, nothing would show which records are valid.
+        checkpoint::sync_directory(self.directory.disk, self.directory.path)?;
+        let TopicPartition { topic, partition } = self.topic_partition;
+        let (bytes, segments) = (lost.bytes, lost.segments);
+        let high_watermark = self.checkpoints.high_watermark.unwrap_or(offset).max(offset);
+        warn!(
+            %topic, %partition, %offset, %high_watermark, position, bytes, segments, error = what,
+            "log truncated after a machine failure; records from this offset on are lost. The damaged data is kept in files that \
+             end in .lost"
+        );
+        Ok(())
+    }
+
+    /// Fails if a log that ends at `position` of `segment` lacks records that certainly existed.
+    pub(super) fn check_complete(&self, segment: &Segment, position: u64, log_end: Offset) -> Result<(), Error> {
+        let LogCheckpoints { recovery_point, log_start, high_watermark, backup_end, .. } = self.checkpoints;
+        let (known, why) = match self.last_stop {
+            LastStop::Killed => {
+                let known = [recovery_point, log_start, high_watermark].into_iter().flatten().max();
+                (known, "existed, and the machine has not restarted since")
+            }
+            LastStop::Clean => (recovery_point.or(log_start.max(high_watermark)), "were on disk"),
+            LastStop::Lost => (recovery_point, "were on disk"),
+        };
+        match known.max(backup_end).filter(|known| log_end < *known) {
+            None => Ok(()),
+            Some(known) => {
+                let path = segment.path(self.directory.path, segment::LOG);
+                let what = format!("the log ends here, but records up to offset {known} {why}");
+                Err(Error::Damaged { path, position, offset: log_end, what })
+            }
+        }
+    }
+
+    fn set_length(&self, segment: &Segment, length: u64) -> Result<(), Error> {
+        let path = segment.path(self.directory.path, segment::LOG);
+        let file = self.directory.disk.open(&path).map_err(Error::io("open", &path))?;
+        let cut = self.directory.disk.set_length(&file, length);
+        // Sync the cut: old bytes must not come back among new batches. The checksum would not detect that in the leader epoch.
+        cut.and_then(|()| self.directory.disk.sync_data(&file)).map_err(Error::io("cut", &path))?;
+        segment.set_end(length);
+        Ok(())
+    }
+}
