@@ -20,7 +20,7 @@ import anomalies
 from confluent_kafka import OFFSET_END, Consumer, KafkaException, TopicPartition
 from confluent_kafka.admin import AclBinding, AclBindingFilter, AclOperation, AclPermissionType, AdminClient, NewTopic, ResourcePatternType, ResourceType
 from confluent_kafka_failover import SECONDS, TRANSACTORS, Work, plant, problems
-from deadlocks import run_unless_deadlocked
+from deadlocks import use_unless_deadlocked
 
 PROTOCOLS = ["classic", "consumer"]
 # A member is replaced after this time, so that the group often continues from its commits.
@@ -107,8 +107,10 @@ class Everything(Work):
 
         session = {"session.timeout.ms": 6000, "heartbeat.interval.ms": 1000} if protocol == "classic" else {}
 
-        def be_member() -> None:
-            client = Consumer({**self.reading, **session, "group.id": protocol, "group.protocol": protocol, "debug": "cgrp"}, logger=logger)
+        def create() -> Consumer:
+            return Consumer({**self.reading, **session, "group.id": protocol, "group.protocol": protocol, "debug": "cgrp"}, logger=logger)
+
+        def be_member(client: Consumer) -> None:
             client.subscribe([self.topic], on_assign=assigned)
             until, due = time.monotonic() + MEMBER_SECONDS, 0.0
             has_uncommitted = False
@@ -130,7 +132,7 @@ class Everything(Work):
             client.close()
 
         while not is_done():
-            run_unless_deadlocked(be_member)
+            use_unless_deadlocked(create, be_member)
 
     @staticmethod
     def commit(client: Consumer, committed: List[int], late: List[Tuple[float, TopicPartition]]) -> None:

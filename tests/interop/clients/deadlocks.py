@@ -8,35 +8,35 @@ merely waits for a broker does not count: its main thread wakes every second.
 import threading
 from contextlib import suppress
 from pathlib import Path
-from typing import Callable, Set, Tuple
+from typing import Callable, List, Set
+
+from confluent_kafka import Consumer
 
 # A main thread that sleeps for so long is deadlocked.
 SECONDS = 15
-# Each deadlock excuses one client.
-EXCUSED: Set[Tuple[str, ...]] = set()
+THREADS = Path("/proc/self/task")
 
 
-def sleeping_main_threads() -> Set[Tuple[str, ...]]:
-    """The id of each, and how often it has run."""
-    found = set()
-    for task in Path("/proc/self/task").iterdir():
+def wakeups(threads: Set[Path]) -> List[str]:
+    """How often the main threads among these have run."""
+    counts = []
+    for thread in sorted(threads):
         with suppress(FileNotFoundError, ProcessLookupError):
-            status = (task / "status").read_text().splitlines()
-            if "Name:\trdk:main" in status and "State:\tS (sleeping)" in status:
-                found.add((task.name, *(line for line in status if "ctxt_switches" in line)))
-    return found
+            status = (thread / "status").read_text().splitlines()
+            if "Name:\trdk:main" in status:
+                counts.append(repr([thread.name] + [line for line in status if "ctxt_switches" in line]))
+    return counts
 
 
-def run_unless_deadlocked(use_client: Callable[[], None]) -> None:
-    """Waits until the function returns, or its client never will."""
-    thread = threading.Thread(target=use_client, daemon=True)
-    thread.start()
-    thread.join(SECONDS)
-    while thread.is_alive():
-        before = sleeping_main_threads()
-        thread.join(SECONDS)
-        deadlocked = (before & sleeping_main_threads()) - EXCUSED
-        if deadlocked and thread.is_alive():
-            EXCUSED.add(deadlocked.pop())
+def use_unless_deadlocked(create: Callable[[], Consumer], use: Callable[[Consumer], None]) -> None:
+    """Waits until `use` returns, or never will."""
+    others = set(THREADS.iterdir())
+    user = threading.Thread(target=use, args=(create(),), daemon=True)
+    own = set(THREADS.iterdir()) - others
+    user.start()
+    while user.is_alive():
+        before = wakeups(own)
+        user.join(SECONDS)
+        if user.is_alive() and set(before).intersection(wakeups(own)):
             print("gave up a client that has deadlocked inside librdkafka", flush=True)
             return
