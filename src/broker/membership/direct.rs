@@ -93,8 +93,8 @@ pub(crate) async fn register(
     users::create(controller, first_users).await?;
     if directory.provenance().is_restored() {
         controller.record_restore(id, None).await?;
-    }
-    if !directory.provenance().is_clean() && controller.image().topics().len() > 0 {
+        controller.skip_used_epochs(id).await?;
+    } else if !directory.provenance().is_clean() && controller.image().topics().len() > 0 {
         // After a power failure, lost records may be replaced by others with the same offsets. Readers detect that by the epoch (KIP-320).
         info!("unclean shutdown detected; starting a new leader epoch for every partition");
         controller.bump_leader_epochs(id).await?;

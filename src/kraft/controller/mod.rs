@@ -446,6 +446,14 @@ impl Controller {
         self.decide(|image| Ok(broker::decide_next_leader_epochs(image, broker))).await
     }
 
+    /// The same after a restore, which may have undone many elections.
+    ///
+    /// # Errors
+    /// The quorum could not commit the change.
+    pub async fn skip_used_epochs(&self, broker: BrokerId) -> Result<Decided<()>, Error> {
+        self.decide(|image| Ok((cluster::registration::skip_used_epochs(image, broker, self.clock.now()), ()))).await
+    }
+
     /// Decides a user's request, within the limits for one.
     async fn decide_for_user<T>(
         &self,

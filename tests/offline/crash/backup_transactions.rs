@@ -371,3 +371,13 @@ fn a_restore_continues_in_leader_epochs_that_the_original_has_not_used() {
     let restored = concurrently([(1, one), (2, two)], |(id, backup)| site.node(id).in_directory(backup).start());
     assert!(epoch(&restored[0]) > epoch(&brokers[0]));
 }
+
+#[test]
+fn a_restored_single_broker_skips_the_leader_epochs_of_the_original() {
+    let mut original = Broker::start_ours(&[]);
+    let topic = create_on(&mut original.client(), requests::new_name(), &[1]);
+    let epoch = |broker: &Broker| nodes::partitions(&mut broker.client(), &topic)[0].leader_epoch;
+    let backup = back_up(&original);
+    original.kill_and_restart(&[]);
+    assert!(epoch(&Broker::start_in(backup, &[])) > epoch(&original));
+}

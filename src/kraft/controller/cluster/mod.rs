@@ -22,7 +22,7 @@ mod heartbeat;
 mod isr;
 mod partition_change;
 mod reassignment;
-mod registration;
+pub(super) mod registration;
 mod request_error;
 mod sessions;
 
@@ -176,7 +176,9 @@ impl Controller {
             registration::check_move(image, &request, |broker| sessions.has_heartbeat(broker))?;
             let is_live = |broker: &_| sessions.is_live(broker, now);
             let (mut records, epoch) = registration::decide_broker(image, &self.cluster.settings, &request, is_live)?;
-            if request.unknown_tagged_fields.contains_key(&BACKUP_TAG) {
+            // With many partitions, the skip can take so long that the broker repeats its request.
+            let is_repeated = image.brokers.get(&id).is_some_and(|known| known.incarnation == request.incarnation_id);
+            if request.unknown_tagged_fields.contains_key(&BACKUP_TAG) && !is_repeated {
                 let mut registered = image.clone();
                 registered.apply(now, &records).expect("the records were decided on this image");
                 records.extend(registration::skip_used_epochs(&registered, id, self.clock.now()));

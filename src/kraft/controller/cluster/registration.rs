@@ -298,16 +298,20 @@ pub(super) fn decide_controller(
     Ok((records, ()))
 }
 
-/// Skips the leader epochs that the partitions of a restored broker may have used since its backup. Otherwise a replica from that time
-/// could pass for a copy of other records. The count varies with the time, because a backup can be restored twice.
-pub(super) fn skip_used_epochs(image: &ClusterImage, id: BrokerId, now: TimestampMs) -> Vec<MetadataRecord> {
+/// Skips the leader epochs that the partitions of a restored broker may have used since its backup. Otherwise a replica or a consumer from
+/// that time could take new records for old ones. The count varies with the time, because a backup can be restored twice.
+pub(in crate::controller) fn skip_used_epochs(
+    image: &ClusterImage,
+    id: BrokerId,
+    now: TimestampMs,
+) -> Vec<MetadataRecord> {
     const COUNT_MIN: i64 = 1000;
     let count = (COUNT_MIN + now.0.rem_euclid(COUNT_MIN)) as i32;
     let mut records = Vec::new();
     for topic in image.topics() {
         for (index, partition) in (0..).map(PartitionIndex).zip(&topic.partitions) {
             // A recovery has skipped them already.
-            if partition.replicas.len() > 1 && partition.replicas.contains(&id) && !partition.awaits_copies() {
+            if partition.replicas.contains(&id) && !partition.awaits_copies() {
                 let mut record = partition.to_record(topic.id, index);
                 record.leader_epoch.0 = record.leader_epoch.0.saturating_add(count);
                 record.partition_epoch.0 += 1;
