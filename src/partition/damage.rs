@@ -13,9 +13,10 @@ use super::manager::PartitionManager;
 use crate::config::LogConfig;
 use crate::metadata::{PartitionRegistration, directory_id};
 use crate::record::BatchView;
+use crate::runtime::Watched;
 use crate::runtime::logging::warn;
 use crate::runtime::metrics::Counter;
-use crate::storage::{self, Damage, DataDirectory, Download, LogFiles, Survey, UnknownOutcomes};
+use crate::storage::{self, Damage, DataDirectory, Download, LogFiles, SetAside, Survey, UnknownOutcomes};
 use crate::types::{Offset, TopicId, TopicPartition};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
@@ -307,6 +308,20 @@ impl PartitionManager {
         self.log_health.send_replace(());
         self.applied.send_modify(|_| {});
         is_online
+    }
+
+    /// [Settles](SetAside::settle) a pending replica by the state of its partition. Blocks on the disk.
+    ///
+    /// # Errors
+    /// It cannot be renamed.
+    pub fn settle_set_aside(&self, aside: &SetAside) -> Result<(), storage::Error> {
+        // The change that has set it aside must be complete.
+        let hosted = self.directory.lock().as_ref().map(|_| self.hosted.load_full());
+        let Some(hosted) = hosted.filter(|_| self.applied.current() > Offset::ZERO) else { return Ok(()) };
+        let topic = aside.topic_id().and_then(|id| hosted.topic_by_id(id));
+        let partition = topic.and_then(|topic| topic.metadata.partition(aside.partition.partition));
+        let is_replaced = partition.is_none_or(|one| one.leader.is_some() && one.isr.len() == one.replicas.len());
+        aside.settle(self.disk(), partition.and_then(|one| one.placement.unclean_epoch), is_replaced)
     }
 
     /// Whether another replica leads, and no election relies on the records of this one.

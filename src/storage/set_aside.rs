@@ -2,7 +2,7 @@
 
 use crate::checksums::Checksums;
 use crate::damage::scanner::{Scanned, Scanner, Span};
-use crate::directory::partition_directory::{self, CLUSTER_METADATA, STRAY, TRUNCATED, UNCOMMITTED};
+use crate::directory::partition_directory::{self, CLUSTER_METADATA, PENDING, STRAY, TRUNCATED, UNCOMMITTED};
 use crate::log::epochs::{self, EpochStart};
 use crate::record::{BatchInfo, HEADER_BYTES};
 use crate::runtime::Disk;
@@ -88,6 +88,7 @@ impl SetAside {
                 let kinds = [
                     (TRUNCATED, SetAsideKind::Missing),
                     (UNCOMMITTED, SetAsideKind::Uncommitted),
+                    (PENDING, SetAsideKind::Spare),
                     (STRAY, SetAsideKind::Spare),
                 ];
                 kinds.into_iter().find_map(|(suffix, kind)| Some((partition, rest.strip_suffix(suffix)?, kind)))?
@@ -199,8 +200,24 @@ impl SetAside {
         disk.rename(&self.path, &self.path.with_file_name(name)).map_err(Error::io("rename", &self.path))
     }
 
+    /// Whether it is spare only if the remaining replicas last until it is replaced.
+    pub fn is_pending(&self) -> bool {
+        self.name.ends_with(PENDING)
+    }
+
+    /// Makes a pending replica missing if it ends before an unclean election, or else spare if it `is_replaced`. Blocks on the disk.
+    ///
+    /// # Errors
+    /// It cannot be renamed.
+    pub fn settle(&self, disk: &Disk, unclean_epoch: Option<LeaderEpoch>, is_replaced: bool) -> Result<(), Error> {
+        let suffix = suffix_for(&self.path, unclean_epoch, if is_replaced { STRAY } else { PENDING });
+        let Some(stem) = self.name.strip_suffix(PENDING).filter(|_| suffix != PENDING) else { return Ok(()) };
+        disk.rename(&self.path, &self.path.with_file_name(format!("{stem}{suffix}")))
+            .map_err(Error::io("rename", &self.path))
+    }
+
     fn spare_name(&self) -> Option<String> {
-        self.name.strip_suffix(TRUNCATED).map(|stem| format!("{stem}{STRAY}"))
+        self.name.strip_suffix(TRUNCATED).or(self.name.strip_suffix(PENDING)).map(|stem| format!("{stem}{STRAY}"))
     }
 
     /// Deletes it, if it exists. Blocks on the disk.
@@ -216,11 +233,15 @@ impl SetAside {
 }
 
 /// The suffix with which a replica is set aside. Its partition may lack records of epochs before `unclean_epoch`.
-pub(crate) fn suffix_for(directory: &Path, unclean_epoch: Option<LeaderEpoch>) -> &'static str {
+pub(crate) fn suffix_for(
+    directory: &Path,
+    unclean_epoch: Option<LeaderEpoch>,
+    otherwise: &'static str,
+) -> &'static str {
     let is_tiered = || directory.join(crate::log::tiered::FILE_NAME).exists();
     let may_be_missing =
         |unclean| last_epoch(directory).map_or(true, |last| last.map_or_else(is_tiered, |last| last < unclean));
-    if unclean_epoch.is_some_and(may_be_missing) { TRUNCATED } else { STRAY }
+    if unclean_epoch.is_some_and(may_be_missing) { TRUNCATED } else { otherwise }
 }
 
 /// The leader epoch of the last intact batch in the directory of a partition.

@@ -1,12 +1,12 @@
 //! Ends the alarm for records that were set aside as missing, if the leader of their partition turns out to have them all.
 //!
 //! A replica that is damaged, truncated or moved after an unproven election may have had more than the leader. Only a comparison shows
-//! whether it did.
+//! whether it did. The same holds if such an election comes later, before the replica has been copied again.
 
 use super::query::{Batches, Query};
 use super::repair::Repairs;
 use crate::client::admin::partition_key;
-use crate::partition::{Comparison, SetAsideOutline};
+use crate::partition::{Comparison, PartitionManager, SetAsideOutline};
 use crate::runtime::logging::{info, warn};
 use crate::runtime::on_blocking_pool;
 use crate::storage::{self, SetAside, SetAsideKind};
@@ -21,12 +21,15 @@ impl Repairs {
     /// Compares each directory once. Never returns.
     pub async fn find_spares(self) {
         let (mut found, mut compared) = (self.partitions.subscribe_damage(), BTreeSet::new());
-        let mut since = Instant::now();
+        let (mut since, mut applied) = (Instant::now(), self.partitions.subscribe_applied());
         loop {
-            let must_wait = self.compare_all(&mut compared).await;
+            let partitions = self.partitions.clone();
+            let has_pending = on_blocking_pool(move || settle_pending(&partitions)).await;
+            let must_wait = self.compare_all(&mut compared).await || has_pending;
             tokio::select! {
                 biased;
                 _ = found.changed() => since = Instant::now(),
+                _ = applied.changed(), if has_pending => {}
                 () = sleep((since.elapsed() / 4).min(PAUSE_MAX)), if must_wait => {}
             }
             sleep(PAUSE_MIN).await;
@@ -84,6 +87,18 @@ impl Repairs {
         info!(path = aside.name, "the partition has all records that were set aside; they are spare");
         Ok(Comparison::HasAll)
     }
+}
+
+/// Returns whether any replica was [pending](SetAside::is_pending). Blocks on the disk.
+fn settle_pending(partitions: &PartitionManager) -> bool {
+    let Ok(mut all) = SetAside::directories(&partitions.config().data_dir) else { return true };
+    all.retain(SetAside::is_pending);
+    for aside in &all {
+        if let Err(error) = partitions.settle_set_aside(aside) {
+            warn!(%error, "could not record whether a replica that was set aside is spare");
+        }
+    }
+    !all.is_empty()
 }
 
 async fn on_disk<T: Send + 'static>(aside: &SetAside, work: impl FnOnce(&SetAside) -> T + Send + 'static) -> T {

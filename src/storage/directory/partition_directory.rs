@@ -25,6 +25,8 @@ pub(crate) const STRAY: &str = "-stray";
 pub(crate) const TRUNCATED: &str = "-truncated-stray";
 /// Ends the names of such directories after a clean election, which shows that the records were never committed.
 pub(crate) const UNCOMMITTED: &str = "-uncommitted-stray";
+/// Ends the name of a replica that was set aside, until its partition has all replicas again.
+pub(crate) const PENDING: &str = "-pending-stray";
 
 /// A directory of a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]

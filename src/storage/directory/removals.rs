@@ -71,7 +71,7 @@ impl DataDirectory {
             log.take_offline(&error);
             Journal::new(&self.shared).save_failed_log(log.topic_partition(), log.topic_id())?;
         }
-        self.rename_log(log, suffix_for(&log.directory(), unclean_epoch))
+        self.rename_log(log, suffix_for(&log.directory(), unclean_epoch, partition_directory::PENDING))
     }
 
     /// As [`keep_as_stray`](DataDirectory::keep_as_stray), for a partition whose log could not be opened; `None` if it has no records.
@@ -91,7 +91,8 @@ impl DataDirectory {
         if names.iter().filter(|name| name.contains(".log")).all(is_empty) {
             return self.remove_failed_partition(topic_partition, topic_id).map(|()| None);
         }
-        self.rename(&directory, topic_partition, suffix_for(&directory, unclean_epoch)).map(Some)
+        self.rename(&directory, topic_partition, suffix_for(&directory, unclean_epoch, partition_directory::PENDING))
+            .map(Some)
     }
 
     /// Ends the failure of a partition. Returns its directory, unless there is none or it belongs to another topic.
@@ -131,7 +132,11 @@ impl DataDirectory {
         if topic.as_str().len() > UNCUT_NAME_BYTES_MAX {
             checkpoint::replace(self.disk(), &found.path.join(TOPIC_FILE), topic.as_str().as_bytes())?;
         }
-        let renamed = self.rename(&found.path, &found.topic_partition, suffix_for(&found.path, unclean_epoch))?;
+        let renamed = self.rename(
+            &found.path,
+            &found.topic_partition,
+            suffix_for(&found.path, unclean_epoch, partition_directory::STRAY),
+        )?;
         warn!(
             %topic, %partition, path = %renamed.display(),
             "renamed the directory of a partition that the metadata does not assign to this broker. See `klamm cluster set-aside`"

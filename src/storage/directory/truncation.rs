@@ -17,7 +17,7 @@
 use super::removals::complete_files;
 use super::{DataDirectory, PROGRESS_INTERVAL};
 use crate::directory::opening::Source;
-use crate::directory::partition_directory::{self, STRAY, TRUNCATED, UNCOMMITTED};
+use crate::directory::partition_directory::{self, PENDING, TRUNCATED, UNCOMMITTED};
 use crate::log::Log;
 use crate::log::cut::Cut;
 use crate::runtime::logging::{info, warn};
@@ -145,7 +145,7 @@ impl DataDirectory {
 
     fn set_outdated_log_aside(&self, log: &Log, start: Offset) -> Result<Step, Error> {
         complete_files(log)?;
-        let aside = self.rename_log(log, STRAY)?;
+        let aside = self.rename_log(log, PENDING)?;
         let TopicPartition { topic, partition } = log.topic_partition();
         let (offset, log_end) = (log.local_start(), log.positions().log_end.offset);
         warn!(

@@ -120,6 +120,26 @@ fn a_damaged_replica_is_not_missing_if_an_unclean_election_has_lost_nothing() {
 }
 
 #[test]
+fn a_damaged_replica_becomes_missing_if_its_leader_is_lost_before_the_copy() {
+    let (_controller, mut brokers, topic) = stopped_replicas();
+    brokers.iter_mut().for_each(|broker| broker.restart());
+    let [one, two] = &mut brokers;
+    wait_until_in_sync(one, &topic, 2);
+    two.stop();
+    write(&mut one.client(), &topic, 0, 4..5);
+    cut(segment(two, &topic, 3));
+    shell(one).output("klamm config set topic plain 'leader.replication.throttled.replicas=*'");
+    shell(one).output("klamm config set broker 1 leader.replication.throttled.rate=1");
+    two.restart();
+    wait_until("the replica is set aside", || two.log().contains("set a damaged replica aside"));
+    one.stop();
+    let shell = shell(two);
+    shell.output("klamm cluster elect --yes");
+    follow(&shell, &wait_for_finding(&shell, "were set aside from plain-0")).expect_success("put-back");
+    assert_log(two, &topic, 0..3);
+}
+
+#[test]
 fn a_skip_gives_up_nothing_while_a_running_replica_cannot_be_read() {
     let (_controller, mut brokers, topic) = stopped_replicas();
     fs::remove_file(segment(&brokers[0], &topic, 1)).unwrap();
