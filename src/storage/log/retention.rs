@@ -10,16 +10,16 @@
 //!
 //! Source: Kafka's `UnifiedLog.deleteOldSegments`. Called by a maintenance task that may block.
 
-use crate::log::Log;
 use crate::log::appender::Appender;
 use crate::log::cleanable::Cleanable;
 use crate::log::segment_limits::milliseconds;
+use crate::log::{Log, epochs};
 use crate::page_cache;
 use crate::runtime::logging::{info, warn};
 use crate::runtime::{Disk, is_disk_full};
 use crate::segment::{self, Segment};
 use crate::types::{Offset, TimestampMs, TopicPartition};
-use crate::{Error, LogReadError, Position, checkpoint};
+use crate::{Error, LogReadError, Position, checkpoint, epochs_mark};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
@@ -134,13 +134,23 @@ impl Log {
         self.lock().remove_first(count, reason, self.deletion_time())
     }
 
-    /// Appends continue meanwhile.
+    /// Without the lock of the epochs, so that appends and reads continue.
     fn sync_epochs_and_copy(&self) -> Result<(), Error> {
-        let _syncs = self.durability.lock();
-        let synced = self.epochs.write().sync();
-        match synced.and_then(|()| self.save_checksums(self.recovery_point())).and_then(|()| self.sync_checksums()) {
+        let (disk, directory) = (&self.shared.disk, self.directory());
+        let sync = || {
+            self.sync_file_if_present(&directory.join(epochs::FILE_NAME))?;
+            {
+                let _syncs = self.durability.lock();
+                self.save_checksums(self.recovery_point().max(self.log_start().plus(1)))?;
+            }
+            self.sync_checksums()?;
+            checkpoint::sync_directory(disk, &directory)
+        };
+        match sync() {
             // Deleting is the way out of both.
-            Err(error) if error.is_disk_full() || error.lacks_descriptors() => Ok(()),
+            Err(error) if error.is_disk_full() || error.lacks_descriptors() => {
+                directory.parent().map_or(Ok(()), |data| epochs_mark::remove(disk, data))
+            }
             other => other.inspect_err(|error| self.take_offline(error)),
         }
     }

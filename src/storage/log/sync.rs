@@ -340,7 +340,7 @@ impl Log {
         self.sync_file_if_present(&segment::file_path(&self.directory(), offset, ending))
     }
 
-    fn sync_file_if_present(&self, path: &Path) -> Result<(), Error> {
+    pub(super) fn sync_file_if_present(&self, path: &Path) -> Result<(), Error> {
         match checkpoint::sync_file(&self.shared.disk, path) {
             Err(error) if error.is_not_found() => Ok(()),
             other => other,

@@ -98,7 +98,7 @@ fn a_flush_repairs_the_manifest_of_an_idle_partition() {
 }
 
 #[test]
-fn lost_segments_return_from_the_backup_until_they_are_given_up() {
+fn lost_segments_return_from_the_backup_even_without_their_epochs() {
     let bucket = Bucket::new();
     let mut broker = bucket.backup_node().start();
     let topic = create(&broker, "events", &[SMALL_SEGMENTS]);
@@ -118,6 +118,6 @@ fn lost_segments_return_from_the_backup_until_they_are_given_up() {
     shell(&broker).output(&remove_first);
     fs::remove_file(broker.data().join("events-0/leader-epoch-checkpoint")).unwrap();
     broker.restart();
-    assert_log(&broker, &topic, 1..3);
-    bucket.wait_until_swept(&topic, 1);
+    wait_until_healthy(&broker);
+    assert_log(&broker, &topic, 0..3);
 }
