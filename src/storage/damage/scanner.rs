@@ -214,7 +214,7 @@ impl Scanner {
     }
 
     /// A record's value can look like a batch. So one that the length or the offsets of the damaged header predict comes first.
-    fn find_intact_after(&mut self, start: u64) -> Result<Option<(u64, Offset)>, Error> {
+    pub(crate) fn find_intact_after(&mut self, start: u64) -> Result<Option<(u64, Offset)>, Error> {
         let header = self.block_from(start)?;
         let [length, delta, count] =
             [LENGTH_AT, LAST_OFFSET_DELTA_AT, RECORD_COUNT_AT].map(|at| (&header[at..]).get_u32());
@@ -228,13 +228,16 @@ impl Scanner {
         let is_next = |found: Offset| found == offset && delta.checked_add(1) == Some(count);
         let (mut position, mut first) = (start, None);
         while position < self.bytes.end && first.is_none_or(|(at, _)| position < at + BLOCK_BYTES as u64) {
-            let magics = &self.block_from(position + 1)?[MAGIC_AT..];
-            position += memchr::memchr(2, magics).map_or(magics.len(), |at| at + 1) as u64;
+            position = self.next_candidate(position)?;
             let Some(next) = self.header_at(position)?.filter(|next| next.base_offset > self.next_offset) else {
                 continue;
             };
             let is_predicted = position == end || is_next(next.base_offset);
             if (is_predicted || first.is_none()) && self.intact_at(position)?.is_some() {
+                if let Some(outside) = self.find_contradiction(position)? {
+                    position = outside - 1;
+                    continue;
+                }
                 first = Some((position, next.base_offset));
                 if is_predicted {
                     return Ok(first);
@@ -244,13 +247,41 @@ impl Scanner {
         Ok(first.filter(|_| end != self.bytes.end && !self.end_offset.or(self.likely_end).is_some_and(is_next)))
     }
 
+    /// A later position, before which no batch can begin.
+    fn next_candidate(&mut self, position: u64) -> Result<u64, Error> {
+        let magics = &self.block_from(position + 1)?[MAGIC_AT..];
+        Ok(position + memchr::memchr(2, magics).map_or(magics.len(), |at| at + 1) as u64)
+    }
+
+    /// Batches lie inside a value if other bytes follow them, and then an intact batch that goes back to the first one. Returns its position.
+    fn find_contradiction(&mut self, mut position: u64) -> Result<Option<u64>, Error> {
+        let (limit, mut end) = (self.bytes.end.min(position + BLOCK_BYTES as u64), None);
+        while position < limit
+            && let Some(batch) = self.intact_at(position)?
+        {
+            position += u64::from(batch.size_bytes);
+            // The offset of a later one may be damaged.
+            end.get_or_insert(batch.next_offset());
+        }
+        while position < limit {
+            position = match self.intact_at(position)? {
+                Some(batch) if batch.base_offset > self.next_offset && Some(batch.base_offset) < end => {
+                    return Ok(Some(position));
+                }
+                Some(batch) => position + u64::from(batch.size_bytes),
+                None => self.next_candidate(position)?,
+            };
+        }
+        Ok(None)
+    }
+
     /// Whether these bytes are more than preallocated space.
     pub(crate) fn has_contents(&mut self, bytes: Range<u64>) -> Result<bool, Error> {
         Ok(self.contents_end(bytes.clone())? > bytes.start)
     }
 
     /// Where the zeros at the end of these bytes begin.
-    pub(super) fn contents_end(&mut self, bytes: Range<u64>) -> Result<u64, Error> {
+    pub(crate) fn contents_end(&mut self, bytes: Range<u64>) -> Result<u64, Error> {
         let (mut position, mut end) = (bytes.start, bytes.start);
         self.read(bytes, |piece| {
             end = piece.iter().rposition(|byte| *byte != 0).map_or(end, |at| position + at as u64 + 1);
@@ -295,4 +326,34 @@ fn fill(file: &File, block: &mut [u8], start: u64) -> io::Result<()> {
     }
     block[done..].fill(0);
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::record::BatchBuilder;
+    use crate::types::TimestampMs;
+    use proptest::prelude::*;
+
+    fn batch(offset: i64, value: &[u8]) -> Vec<u8> {
+        let mut builder = BatchBuilder::new(Offset(offset));
+        builder.append(TimestampMs(0), None, Some(value), &[]);
+        builder.build().to_vec()
+    }
+
+    proptest! {
+        #[test]
+        fn batches_inside_a_damaged_batch_are_not_taken_for_its_successors(first in 0..8_i64, count in 1..6_i64, zeros in 12..200_usize) {
+            let value = Vec::from_iter((first..first + count).flat_map(|offset| batch(offset, &[b'v'; 100])));
+            let mut bytes = Vec::from_iter((0..4).flat_map(|offset| batch(offset, &value)));
+            let size = bytes.len() as u64 / 4;
+            bytes[size as usize..][..zeros].fill(0);
+            let file = tempfile::NamedTempFile::new().unwrap();
+            std::fs::write(&file, bytes).unwrap();
+            let mut scanner = Scanner::open(file.path(), Offset::ZERO).unwrap();
+            let start = |scanned| if let Scanned::Batch(bytes, _) = scanned { Some(bytes.start) } else { None };
+            let starts = Vec::from_iter(std::iter::from_fn(|| scanner.next().unwrap()).filter_map(start));
+            prop_assert_eq!(starts, [0, 2 * size, 3 * size]);
+        }
+    }
 }

@@ -5,6 +5,7 @@ use super::tail::{self, Tail};
 use super::unsynced::InvalidBatch;
 use super::{LogCheckpoints, Recovery, WIDE_GAP_MIN, set_aside};
 use crate::damage::gaps::{self, Gaps};
+use crate::damage::scanner::{Scanned, Scanner};
 use crate::directory::provenance::LastStop;
 use crate::runtime::logging::{info, warn};
 use crate::segment::index::relative;
@@ -12,6 +13,7 @@ use crate::segment::{self, Segment};
 use crate::types::{Offset, TopicPartition};
 use crate::{Error, checkpoint};
 use std::ops::Range;
+use std::path::Path;
 use std::sync::Arc;
 
 impl Recovery<'_> {
@@ -38,6 +40,9 @@ impl Recovery<'_> {
             match tail {
                 // Preallocated space may stay. The next append uses it.
                 Tail::Zeros => {}
+                Tail::Incomplete if self.is_damaged(segment, checked, after)? => {
+                    self.cut_damaged(segment, checked, segment.end(), after)?
+                }
                 Tail::Incomplete => self.cut_incomplete(segment, end, offset)?,
                 Tail::Damaged { end: content_end } => self.cut_damaged(segment, checked, content_end, after)?,
             }
@@ -80,6 +85,19 @@ impl Recovery<'_> {
         Ok(listed.is_some_and(|gaps| gaps.required_end(&gap) <= gap.start))
     }
 
+    /// Whether no crash explains what follows the last valid batch.
+    fn is_damaged(&self, segment: &Segment, checked: &CheckedSegment, after: &[Arc<Segment>]) -> Result<bool, Error> {
+        let batch = InvalidBatch {
+            file: &self.directory.open_log_file(segment.base_offset)?,
+            path: &segment.path(self.directory.path, segment::LOG),
+            position: checked.active.end,
+            offset: checked.active.progress.next_offset,
+            is_in_last_segment: after.is_empty(),
+            is_compacted: self.rules.is_compacted,
+        };
+        batch.is_damaged()
+    }
+
     /// Cuts off a batch that was not written completely.
     fn cut_incomplete(&self, segment: &Segment, end: u64, offset: Offset) -> Result<(), Error> {
         let TopicPartition { topic, partition } = self.topic_partition;
@@ -101,20 +119,17 @@ impl Recovery<'_> {
             || after.first().map_or(String::new(), |next| format!("the next segment begins at {}", next.base_offset));
         let what = checked.fault.clone().unwrap_or_else(gap);
         let path = segment.path(self.directory.path, segment::LOG);
-        let file = self.directory.open_log_file(segment.base_offset)?;
-        let batch = InvalidBatch { file: &file, path: &path, position, offset, is_in_last_segment: after.is_empty() };
         let objection = if self.last_stop == LastStop::Killed {
             Some("and the machine has not restarted since this was written")
         } else if Some(offset) < self.checkpoints.backup_end {
             Some("but the backup had these records")
         } else {
-            batch.is_damaged()?.then_some("and no power failure explains that")
+            self.is_damaged(segment, checked, after)?.then_some("and no power failure explains that")
         };
         if let Some(objection) = objection {
             return Err(Error::Damaged { path, position, offset, what: format!("{what}, {objection}") });
         }
-        let end =
-            tail::end_of_last_batch(&file, position..content_end, segment.end()).map_err(Error::io("read", &path))?;
+        let end = end_of_last_batch(&path, position..content_end, offset)?;
         let lost = set_aside::set_end_aside(&self.directory, segment, (position, end), offset, after)?;
         self.set_length(segment, position)?;
         // Sync the renames: if the old segments came back after new appends, nothing would show which records are valid.
@@ -160,4 +175,18 @@ impl Recovery<'_> {
         segment.set_end(length);
         Ok(())
     }
+}
+
+/// Moves the end of `damaged` to that of its last intact batch, whose last bytes are usually zeros.
+fn end_of_last_batch(path: &Path, damaged: Range<u64>, offset: Offset) -> Result<u64, Error> {
+    let (mut scanner, mut end) = (Scanner::open(path, offset)?, damaged.end);
+    scanner.bytes.start = damaged.start;
+    while scanner.bytes.start < damaged.end
+        && let Some(scanned) = scanner.next()?
+    {
+        if let Scanned::Batch(bytes, _) = scanned {
+            end = end.max(bytes.end);
+        }
+    }
+    Ok(end)
 }

@@ -4,8 +4,7 @@
 //! process that dies during a write leaves a part of one batch and nothing after it. A copy through a memory map may store the first and
 //! last bytes of a piece out of order. Missing bytes are therefore recognized by their zeros, wherever they are.
 //!
-//! So a damaged last batch can pass for an incomplete one if it has 16 consecutive zero bytes, or ends in zeros, as gzip
-//! and lz4 batches do. So can an earlier batch whose length and contents are both damaged.
+//! So damage can pass for an incomplete batch. Before one is cut off, [`unsynced`](super::unsynced) looks closer.
 
 use super::scan::{CRC_START, CrcReader};
 use crate::record::{BatchInfo, BatchView, DECOMPRESSED_BYTES_MAX, HEADER_BYTES, Malformed};
@@ -113,20 +112,6 @@ fn has_all_records(file: &File, batch: Range<u64>) -> io::Result<bool> {
         Ok(())
     });
     Ok(matches!(read, Ok(()) | Err(Malformed::DecompressedTooLarge(_))))
-}
-
-/// Moves the end of `damaged` to that of its last batch, whose last bytes are usually zeros. Leaves it if the batches have no valid lengths.
-pub(super) fn end_of_last_batch(file: &File, damaged: Range<u64>, length: u64) -> io::Result<u64> {
-    let (mut position, mut field) = (damaged.start, [0; 4]);
-    while position < damaged.end && position + HEADER_BYTES as u64 <= length {
-        file.read_exact_at(&mut field, position + LENGTH_FIELD.start as u64)?;
-        let size = u64::from(u32::from_be_bytes(field)) + LENGTH_FIELD.end as u64;
-        if size < HEADER_BYTES as u64 || position + size > length {
-            break;
-        }
-        position += size;
-    }
-    Ok(position.max(damaged.end))
 }
 
 /// The end of the last nonzero byte. Unwritten space is skipped if the file system can tell: there may be 64 MiB in each log, which would

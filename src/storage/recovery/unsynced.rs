@@ -1,19 +1,19 @@
-//! Tells damage from the effects of a machine failure, above the recovery point. Records there may be synced and acknowledged already.
+//! Tells damage from the effects of a crash, above the recovery point. Records there may be synced and acknowledged already.
 //!
 //! Batches are written over zeros or at the end of the file. So what has not reached the disk is zeros, or missing.
 //!
 //! | the first invalid batch | verdict |
 //! |---|---|
 //! | lacks its beginning | unfinished |
-//! | has the right checksum, but a wrong offset or length | damaged |
-//! | lacks its end, or has a hole of zeros | unfinished, unless the log continues and one flipped bit explains the checksum |
+//! | has a wrong offset or length | damaged |
+//! | lacks its end, or has a [`Hole`] | unfinished, unless one flipped bit explains the checksum |
 //! | is foreign data at the end of the log | unfinished: some file systems expose the old contents of a block |
 //! | anything else | damaged |
 
 use super::scan::CRC_START;
 use super::tail::{self, HOLE_BYTES};
 use crate::Error;
-use crate::damage::scanner::{Scanned, Scanner};
+use crate::damage::scanner::Scanner;
 use crate::record::{BatchInfo, HEADER_BYTES};
 use crate::types::Offset;
 use std::fs::File;
@@ -36,10 +36,24 @@ pub(crate) struct InvalidBatch<'a> {
     /// The offset that belongs there.
     pub(crate) offset: Offset,
     pub(crate) is_in_last_segment: bool,
+    /// A later offset may belong there too.
+    pub(crate) is_compacted: bool,
+}
+
+/// The zeros in a batch's records that could be bytes which were never stored.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Hole {
+    None,
+    /// An interrupted copy can leave it, but then nothing follows the batch.
+    Inside,
+    /// The few bytes in the last sector.
+    Last,
+    /// It reaches the start or the end of the records, or the end of a sector.
+    Wide,
 }
 
 impl InvalidBatch<'_> {
-    /// Whether no machine failure explains it.
+    /// Whether no crash explains it.
     pub(crate) fn is_damaged(&self) -> Result<bool, Error> {
         let (scanner, start) = (&mut Scanner::open(self.path, self.offset)?, self.position);
         let (length, header_end, mut header) = (scanner.bytes.end, start + HEADER_BYTES as u64, Vec::new());
@@ -48,33 +62,56 @@ impl InvalidBatch<'_> {
             return Ok(false);
         }
         let Ok(batch) = BatchInfo::parse_header(&header) else {
-            let is_ours = header.starts_with(&self.offset.0.to_be_bytes()) || self.has_later_batches(scanner)?;
-            return Ok(is_ours && !has_hole(scanner, start..header_end + HOLE_BYTES as u64)?);
+            let is_ours = header.starts_with(&self.offset.0.to_be_bytes()) || !self.is_in_last_segment;
+            return Ok(has_records(scanner, start)? && (is_ours || self.next_intact(length)?.is_some()));
         };
-        let is_whole = tail::is_whole(self.file, &batch, start..start + SEARCHED_BYTES_MAX, length);
-        if is_whole.map_err(Error::io("read", self.path))? {
+        let bytes = start..start + u64::from(batch.size_bytes);
+        let continues = scanner.header_at(bytes.end)?.is_some() || (bytes.end == length && !self.is_in_last_segment);
+        if !continues && self.has_wrong_length(scanner, &batch)? {
             return Ok(true);
         }
-        let bytes = start..start + u64::from(batch.size_bytes);
         if bytes.end > length {
             return Ok(false);
         }
-        if !has_hole(scanner, bytes.clone())? && scanner.has_contents(sector_at(bytes.end - 1, &bytes))? {
-            return Ok(true);
+        let difference = scanner.checksum(bytes.clone())? ^ batch.crc;
+        match (find_hole(scanner, &bytes, &batch)?, continues) {
+            _ if difference == 0 => Ok(true),
+            (Hole::None, _) | (Hole::Inside, true) => Ok(true),
+            // This is what crashes usually leave, so a search would sometimes find a bit by chance.
+            (Hole::Wide, false) => Ok(false),
+            (Hole::Wide | Hole::Last | Hole::Inside, _) => match flipped_byte(difference, &bytes) {
+                Some(at) => scanner.has_contents(if continues { sector_at(at, &bytes) } else { at..bytes.end }),
+                None => Ok(continues && self.has_wrong_length(scanner, &batch)?),
+            },
         }
-        let continues = scanner.header_at(bytes.end)?.is_some() || (bytes.end == length && !self.is_in_last_segment);
-        Ok(continues && has_flipped_bit(scanner, &bytes, batch.crc)?)
     }
 
-    /// Whether the first sector of the header is zeros, and should not be.
+    /// Whether the first sector of the header is zeros, and perhaps should not be.
     fn lacks_beginning(&self, header: &[u8]) -> bool {
         let first = &header[..header.len().min((SECTOR_BYTES - self.position % SECTOR_BYTES) as usize)];
-        first.iter().all(|byte| *byte == 0) && !self.offset.0.to_be_bytes().starts_with(first)
+        let expected = self.offset.0.to_be_bytes();
+        let may_differ = !expected.starts_with(first) || (self.is_compacted && header < &expected[..]);
+        first.iter().all(|byte| *byte == 0) && may_differ
     }
 
-    fn has_later_batches(&self, scanner: &mut Scanner) -> Result<bool, Error> {
-        scanner.bytes.start = self.position;
-        Ok(!self.is_in_last_segment || matches!([scanner.next()?, scanner.next()?], [_, Some(Scanned::Batch(..))]))
+    /// Whether the next batch, or else the checksum, shows that the batch ends elsewhere.
+    fn has_wrong_length(&self, scanner: &mut Scanner, batch: &BatchInfo) -> Result<bool, Error> {
+        let (length, claimed_end) = (scanner.bytes.end, self.position + u64::from(batch.size_bytes));
+        let searched = self.position..length.min(claimed_end + SEARCHED_BYTES_MAX);
+        if let Some((end, next)) = self.next_intact(searched.end)? {
+            return Ok(end != claimed_end
+                && (next == batch.next_offset() || scanner.checksum(self.position..end)? == batch.crc));
+        }
+        let end = scanner.contents_end(searched)?.min(self.position + SEARCHED_BYTES_MAX);
+        tail::is_whole(self.file, batch, self.position..end, length.min(end + SECTOR_BYTES))
+            .map_err(Error::io("read", self.path))
+    }
+
+    /// The position and the offset of the next intact batch before `end`.
+    fn next_intact(&self, end: u64) -> Result<Option<(u64, Offset)>, Error> {
+        let mut scanner = Scanner::open(self.path, self.offset)?;
+        scanner.bytes = self.position..end;
+        scanner.find_intact_after(self.position)
     }
 }
 
@@ -84,29 +121,42 @@ fn sector_at(position: u64, batch: &Range<u64>) -> Range<u64> {
     start.max(batch.start)..(start + SECTOR_BYTES).min(batch.end)
 }
 
-/// Whether bytes of a batch can be missing. Its records are stored after its header, and begin with a nonzero byte.
-fn has_hole(scanner: &mut Scanner, batch: Range<u64>) -> Result<bool, Error> {
-    let (records, mut zeros, mut longest) = (batch.start + HEADER_BYTES as u64, 0, 0);
-    scanner.read(batch, |piece| {
-        for byte in piece {
-            zeros = if *byte == 0 { zeros + 1 } else { 0 };
-            longest = longest.max(zeros);
-        }
-    })?;
-    Ok(longest >= HOLE_BYTES || !scanner.has_contents(records..records + 1)?)
+/// Records are stored after their header, and begin with a nonzero byte.
+fn has_records(scanner: &mut Scanner, batch: u64) -> Result<bool, Error> {
+    scanner.has_contents(batch + HEADER_BYTES as u64..batch + HEADER_BYTES as u64 + 1)
 }
 
-/// Whether one bit in a sector that was written explains a wrong checksum. A CRC is linear, so the difference depends only on the
-/// distance of that bit from the end.
-fn has_flipped_bit(scanner: &mut Scanner, batch: &Range<u64>, stored: u32) -> Result<bool, Error> {
-    let (difference, size) = (scanner.checksum(batch.clone())? ^ stored, batch.end - batch.start - CRC_START);
-    let differences = std::iter::successors(Some(POLYNOMIAL), |crc| Some((crc >> 1) ^ ((crc & 1) * POLYNOMIAL)));
-    let bits = if size <= SEARCHED_BYTES_MAX { size as usize * 8 } else { 0 };
-    match differences.take(bits).position(|one| one == difference) {
-        Some(distance) => scanner.has_contents(sector_at(batch.end - 1 - distance as u64 / 8, batch)),
-        // The bit can be in the checksum itself.
-        None => Ok(difference.is_power_of_two()),
+fn find_hole(scanner: &mut Scanner, bytes: &Range<u64>, batch: &BatchInfo) -> Result<Hole, Error> {
+    let mut hole = if has_records(scanner, bytes.start)? { Hole::None } else { Hole::Wide };
+    let (mut position, mut zeros) = (bytes.start + HEADER_BYTES as u64, 0);
+    scanner.read(position..bytes.end, |piece| {
+        for byte in piece {
+            (position, zeros) = (position + 1, if *byte == 0 { zeros + 1 } else { 0 });
+            if zeros >= HOLE_BYTES {
+                hole = hole.max(if position % SECTOR_BYTES == 0 || position == bytes.end {
+                    Hole::Wide
+                } else {
+                    Hole::Inside
+                });
+            }
+        }
+    })?;
+    if !scanner.has_contents(sector_at(bytes.end - 1, bytes))? {
+        return Ok(hole.max(Hole::Last));
     }
+    // Uncompressed records end with the number of headers, which is usually zero.
+    Ok(if zeros > usize::from(!batch.attributes.is_compressed()) { hole.max(Hole::Inside) } else { hole })
+}
+
+/// The position at which one flipped bit explains the `difference` between the checksums. A CRC is linear, so that depends only on the
+/// distance from the end.
+fn flipped_byte(difference: u32, batch: &Range<u64>) -> Option<u64> {
+    if difference.is_power_of_two() {
+        return Some(batch.start + CRC_START - 1 - u64::from(difference.ilog2() / 8));
+    }
+    let size = Some(batch.end - batch.start - CRC_START).filter(|size| *size <= SEARCHED_BYTES_MAX)?;
+    let differences = std::iter::successors(Some(POLYNOMIAL), |crc| Some((crc >> 1) ^ ((crc & 1) * POLYNOMIAL)));
+    differences.take(size as usize * 8).position(|one| one == difference).map(|bits| batch.end - 1 - bits as u64 / 8)
 }
 
 #[cfg(test)]
@@ -137,9 +187,16 @@ mod tests {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, bytes).unwrap();
         let (path, position) = (file.path(), position as u64);
-        InvalidBatch { file: file.as_file(), path, position, offset: OFFSET, is_in_last_segment: true }
-            .is_damaged()
-            .unwrap()
+        InvalidBatch {
+            file: file.as_file(),
+            path,
+            position,
+            offset: OFFSET,
+            is_in_last_segment: true,
+            is_compacted: false,
+        }
+        .is_damaged()
+        .unwrap()
     }
 
     proptest! {
@@ -150,6 +207,31 @@ mod tests {
             let sector = sector_at(at as u64, &(batch.start as u64..batch.end as u64));
             prop_assume!(sector.into_iter().any(|at| bytes[at as usize] != 0));
             prop_assert!(is_damaged(&bytes, batch.start));
+        }
+
+        #[test]
+        fn a_wrong_length_is_damage_even_with_a_wrong_checksum((mut bytes, batch) in files(), more in 1..1_i32 << 30) {
+            bytes[batch.start + 8..][..4].copy_from_slice(&(batch.len() as i32 - 12 + more).to_be_bytes());
+            bytes[batch.end - 1] ^= 3;
+            prop_assert!(is_damaged(&bytes, batch.start));
+        }
+
+        #[test]
+        fn a_flipped_bit_in_a_last_batch_that_ends_in_a_few_zeros_is_damage(zeros in 0..14_usize, at in 21..200_usize, bit in 0..8) {
+            let mut builder = BatchBuilder::new(OFFSET);
+            builder.append(TimestampMs(0), None, Some(&[vec![b'v'; 200], vec![0; zeros]].concat()), &[]);
+            let mut bytes = [&builder.build()[..], &[0; 1000]].concat();
+            bytes[at] ^= 1_u8 << bit;
+            prop_assert!(is_damaged(&bytes, 0));
+        }
+
+        #[test]
+        fn an_interrupted_copy_is_no_damage_even_if_a_later_sector_was_written((whole, batch) in files(), at: Index) {
+            let (mut bytes, start) = (whole.clone(), batch.start + HEADER_BYTES + at.index(batch.len() - HEADER_BYTES));
+            bytes[start..(start + HOLE_BYTES + 1).next_multiple_of(SECTOR_BYTES as usize).min(whole.len())].fill(0);
+            prop_assume!(whole[batch.clone()].iter().zip(&bytes[batch.clone()]).map(|(old, new)| (old ^ new).count_ones()).sum::<u32>() > 1);
+            prop_assume!(bytes[batch.end + 16] == 0 || start + HOLE_BYTES <= batch.end);
+            prop_assert!(!is_damaged(&bytes, batch.start));
         }
 
         #[test]

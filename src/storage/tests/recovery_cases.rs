@@ -119,9 +119,9 @@ cases! {
 
     "hole-lost" a_hole_ends_the_log_after_a_machine_failure_and_the_rest_is_set_aside {
         let disk = log_after(Ended::Lost, ONE_SEGMENT);
-        make_hole(&disk, POINT + 8);
         let (path, start, _) = place_of(&disk, POINT + 8);
         let (_, _, end) = place_of(&disk, END - 1);
+        write_at(&path, start, &[0; 100]);
         let lost = fs::read(&path).unwrap()[start as usize..end as usize].to_vec();
         drop(served_to(&disk, POINT + 8));
         let aside = disk.files(".lost").remove(0);
@@ -375,6 +375,11 @@ cases! {
             let (_directory, log) = disk.open();
             assert!(log.log_start() > Offset::ZERO && log.positions().log_end.offset == Offset(END));
         }
+        // 0.3.0 did not sync the epochs before a deletion.
+        let disk = log_after(Ended::Lost, SEGMENTS);
+        fs::remove_file(&disk.files(".log")[0]).unwrap();
+        fs::write(disk.root.path().join("recovery-point-offset-checkpoint"), format!("0\n1\norders 0 {POINT}\n")).unwrap();
+        assert!(disk.open().1.log_start() > Offset::ZERO);
     }
 
     "epochs-missing" leader_epochs_are_rebuilt_from_the_headers {

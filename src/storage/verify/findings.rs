@@ -131,6 +131,8 @@ pub(super) struct Reporter<'a> {
     on_event: &'a mut dyn FnMut(VerifierEvent<'_>),
     /// From this offset on, a power failure explains most findings.
     pub(super) unsynced_from: Option<Offset>,
+    /// Recovery will end the log before the current place.
+    pub(super) is_cut: bool,
     problems: u64,
     /// The number of findings by file.
     found: BTreeMap<PathBuf, u64>,
@@ -138,7 +140,7 @@ pub(super) struct Reporter<'a> {
 
 impl<'a> Reporter<'a> {
     pub(super) fn new(root: &'a Path, on_event: &'a mut dyn FnMut(VerifierEvent<'_>)) -> Reporter<'a> {
-        Reporter { root, on_event, unsynced_from: None, problems: 0, found: BTreeMap::new() }
+        Reporter { root, on_event, unsynced_from: None, is_cut: false, problems: 0, found: BTreeMap::new() }
     }
 
     pub(super) fn is_unsynced(&self, offset: Offset) -> bool {
@@ -153,7 +155,11 @@ impl<'a> Reporter<'a> {
     }
 
     /// For what no power failure explains.
-    pub(super) fn report_as_it_is(&mut self, mut finding: Finding) {
+    pub(super) fn report_unexplained(&mut self, finding: Finding) {
+        if self.is_cut { self.report(finding) } else { self.report_as_it_is(finding) }
+    }
+
+    fn report_as_it_is(&mut self, mut finding: Finding) {
         if let Ok(inside) = finding.path.strip_prefix(self.root) {
             finding.path = inside.to_owned();
         }

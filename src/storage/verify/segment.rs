@@ -119,7 +119,7 @@ struct Damage {
     /// The offset that was expected there.
     offset: Offset,
     what: String,
-    /// A machine failure explains it.
+    /// It looks like an unfinished write.
     is_unfinished: bool,
 }
 
@@ -246,17 +246,24 @@ impl<'b> Check<'_, 'b, '_> {
 
     fn begin_damage(&mut self, start: u64, what: String) -> io::Result<()> {
         let (offset, is_in_last_segment) = (self.state.sequence.end(), self.next_base.is_none());
-        let batch = InvalidBatch { file: self.file, path: &self.path, position: start, offset, is_in_last_segment };
-        let is_unfinished = self.context.last_stop == LastStop::Lost
-            && self.context.is_recovered(offset)
-            && !batch.is_damaged().map_err(io::Error::other)?;
+        let is_compacted = self.context.cleaned_below.is_some();
+        let batch = InvalidBatch {
+            file: self.file,
+            path: &self.path,
+            position: start,
+            offset,
+            is_in_last_segment,
+            is_compacted,
+        };
+        let is_unfinished = self.context.is_recovered(offset) && !batch.is_damaged().map_err(io::Error::other)?;
         self.damage = Some(Damage { start, offset, what, is_unfinished });
         Ok(())
     }
 
     fn report_damage(&mut self, damage: &Damage, severity: Severity, what: String) {
         let finding = Finding::new(severity, &self.path, what).at(damage.start).offset(damage.offset);
-        if damage.is_unfinished { self.reporter.report(finding) } else { self.reporter.report_as_it_is(finding) }
+        self.reporter.is_cut |= damage.is_unfinished && severity == Severity::Problem;
+        if damage.is_unfinished { self.reporter.report(finding) } else { self.reporter.report_unexplained(finding) }
     }
 
     fn batch_fault(&mut self, position: u64, batch: &BatchInfo) -> io::Result<Option<String>> {
@@ -308,7 +315,7 @@ impl<'b> Check<'_, 'b, '_> {
         }
         if let Some((severity, fault)) = self.state.sequence.add(batch, self.context.cleaned_below) {
             self.reporter
-                .report_as_it_is(Finding::new(severity, &self.path, fault).at(position).offset(batch.base_offset));
+                .report_unexplained(Finding::new(severity, &self.path, fault).at(position).offset(batch.base_offset));
         }
         if let Some(finding) = self.state.epochs.observe(&self.path, position, batch) {
             self.reporter.report(finding);
@@ -385,10 +392,10 @@ impl<'b> Check<'_, 'b, '_> {
         let is_recovered = self.context.is_recovered(end);
         let (severity, what) = match (self.next_base, found) {
             (None, End::Zeros) if self.context.last_stop != LastStop::Clean => return Ok(()),
-            (None, End::Incomplete) if is_recovered => {
+            (None, End::Incomplete) if damage.is_unfinished => {
                 (Severity::Note, format!("{bytes} bytes of an incomplete batch will be cut at the next start"))
             }
-            (None, End::Damaged { .. }) if damage.is_unfinished => {
+            (None, End::Damaged { .. }) if damage.is_unfinished && self.context.last_stop == LastStop::Lost => {
                 (Severity::Note, format!("{bytes} bytes will be cut at the next start and set aside: {}", damage.what))
             }
             (Some(next), End::Zeros) if is_recovered && next == end => {

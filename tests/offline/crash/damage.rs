@@ -17,6 +17,7 @@ use crate::support::batch::Batch;
 use crate::support::broker::Broker;
 use crate::support::files::directory::contents;
 use crate::support::mark_as_original;
+use crate::support::nodes::klamm;
 use crate::support::random::Random;
 use crate::support::raw::Client;
 use crate::support::requests::{self, Topic, batches, fetch};
@@ -235,10 +236,10 @@ fn is_deleted(file: &Path) -> bool {
 }
 
 #[test]
-fn a_flipped_bit_takes_the_partition_offline_until_the_operator_accepts_the_loss_above_it() {
+fn a_flipped_bit_takes_the_partition_offline_until_the_operator_skips_its_batch() {
     let mut random = Random::seeded();
     let filled = Filled::left_by(End::Killed);
-    for _ in 0..3 {
+    for is_kill_first in [true, false, false] {
         let directory = filled.copy();
         let logs = files_in(&data_in(&directory), ".log");
         // Not in the last segment, so that records follow the damage.
@@ -252,19 +253,15 @@ fn a_flipped_bit_takes_the_partition_offline_until_the_operator_accepts_the_loss
         file.read_exact_at(&mut byte, position).expect("the segment can be read");
         byte[0] ^= 1 << random.below(8);
         file.write_all_at(&byte, position).expect("the segment can be written");
-        let per_segment = (1 << 20) / size;
-        let below = place as u64 * per_segment + position / (size + 64);
         let case = format!("a bit at {position} of segment {place}");
-        let directory = filled.expect_offline(&case, directory);
-        // A reboot cannot explain damage below the recovery point. docs/operations/troubleshooting.md describes this way to
-        // accept the loss.
+        let directory = if is_kill_first { filled.expect_offline(&case, directory) } else { directory };
         simulate_machine_crash(&data_in(&directory));
         let directory = filled.expect_offline(&case, directory);
-        fs::remove_file(data_in(&directory).join("klamm.boot")).expect("the file can be removed");
-        let expected = (below.saturating_sub(1) as usize).max(1);
-        let (found, output) = filled.expect_served(&case, directory, expected);
-        assert!(found < BATCHES, "{case}");
-        assert_eq!(output.matches("log truncated after a machine failure").count(), 1, "{case}:\n{output}");
+        let broker = Broker::start_in(directory, &SETTINGS);
+        let run = |arguments: &[&str]| klamm(&[arguments, &["-b", broker.address()]].concat());
+        run(&["cluster", "skip-damage", "--yes"]).expect_success(&case);
+        let offsets = run(&["consume", filled.topic.name.as_str(), "-e", "-f", "%o "]).output;
+        assert_eq!(offsets.split_whitespace().count(), (BATCHES - 1) * RECORDS, "{case}");
     }
 }
 

@@ -91,7 +91,7 @@ pub(super) fn flip(disk: &Disk, offset: i64) {
 /// Removes bytes from the record of a batch, as if they had not been written.
 pub(super) fn make_hole(disk: &Disk, offset: i64) {
     let (path, _, end) = place_of(disk, offset);
-    write_at(&path, end - 80, &[0; 64]);
+    write_at(&path, end - 64, &[0; 64]);
 }
 
 pub(super) fn cut_to(path: &Path, length: u64) {

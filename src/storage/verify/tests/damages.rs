@@ -53,7 +53,7 @@ fn a_wrong_checksum_in_the_middle_is_a_problem_unless_a_power_failure_explains_i
     ] {
         let at = starts(&log_after(end), 0)[1];
         let damage = |disk: &Disk| {
-            change(disk, "0.log", 0, |bytes| bytes[at + 70..][..32].fill(byte));
+            change(disk, "0.log", 0, |bytes| bytes[at + 61..][..32].fill(byte));
             if is_synced {
                 write(disk, "recovery-point-offset-checkpoint", "0\n1\norders 0 3\n");
             }
