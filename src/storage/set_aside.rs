@@ -232,6 +232,15 @@ impl SetAside {
     }
 }
 
+/// Lets the copy of a closed log's epochs confirm a deletion, before the log loses its line in the checkpoint.
+pub(crate) fn confirm_deleted(disk: &Disk, directory: &Path, end: Offset) -> Result<(), Error> {
+    let mut copy = Checksums::read(directory)?.unwrap_or_default();
+    copy.epochs.drain(..copy.epochs.partition_point(|entry| entry.start <= end).saturating_sub(1));
+    copy.epochs.iter_mut().for_each(|entry| entry.start = entry.start.max(end));
+    copy.end = copy.end.max(end);
+    copy.write(disk, directory)
+}
+
 /// The suffix with which a replica is set aside. Its partition may lack records of epochs before `unclean_epoch`.
 pub(crate) fn suffix_for(
     directory: &Path,

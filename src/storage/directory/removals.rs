@@ -5,7 +5,7 @@ use crate::directory::partition_directory::{self, DELETE, FoundPartition, METADA
 use crate::log::Log;
 use crate::runtime::Disk;
 use crate::runtime::logging::{info, warn};
-use crate::set_aside::{TOPIC_FILE, UNCUT_NAME_BYTES_MAX, suffix_for};
+use crate::set_aside::{TOPIC_FILE, UNCUT_NAME_BYTES_MAX, confirm_deleted, suffix_for};
 use crate::system;
 use crate::types::{LeaderEpoch, TimestampMs, TopicId, TopicPartition};
 use crate::{Error, Journal, checkpoint};
@@ -70,6 +70,7 @@ impl DataDirectory {
         if let Err(error) = log.check_online().and_then(|()| complete_files(log)) {
             log.take_offline(&error);
             Journal::new(&self.shared).save_failed_log(log.topic_partition(), log.topic_id())?;
+            self.keep_log_start(log.topic_partition(), &log.directory());
         }
         self.rename_log(log, suffix_for(&log.directory(), unclean_epoch, partition_directory::PENDING))
     }
@@ -91,8 +92,16 @@ impl DataDirectory {
         if names.iter().filter(|name| name.contains(".log")).all(is_empty) {
             return self.remove_failed_partition(topic_partition, topic_id).map(|()| None);
         }
+        self.keep_log_start(topic_partition, &directory);
         self.rename(&directory, topic_partition, suffix_for(&directory, unclean_epoch, partition_directory::PENDING))
             .map(Some)
+    }
+
+    fn keep_log_start(&self, name: &TopicPartition, directory: &Path) {
+        let start = self.checkpoints.lock().log_starts.get(name).copied();
+        if let Some(Err(error)) = start.map(|start| confirm_deleted(self.disk(), directory, start)) {
+            warn!(%error, "could not keep the log start of a replica that is set aside; a put-back can return deleted records");
+        }
     }
 
     /// Ends the failure of a partition. Returns its directory, unless there is none or it belongs to another topic.
@@ -132,6 +141,7 @@ impl DataDirectory {
         if topic.as_str().len() > UNCUT_NAME_BYTES_MAX {
             checkpoint::replace(self.disk(), &found.path.join(TOPIC_FILE), topic.as_str().as_bytes())?;
         }
+        self.keep_log_start(&found.topic_partition, &found.path);
         let renamed = self.rename(
             &found.path,
             &found.topic_partition,

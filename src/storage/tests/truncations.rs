@@ -303,3 +303,18 @@ fn records_that_were_set_aside_count_as_deleted_only_if_two_files_say_so() {
     fs::remove_file(log.directory().join("klamm.checksums")).unwrap();
     assert_eq!(aside.deleted_end(), Offset::ZERO);
 }
+
+#[test]
+fn deleted_records_stay_deleted_in_a_log_that_is_set_aside_without_being_opened() {
+    for has_checksums in [false, true] {
+        let disk = Disk::new(400);
+        let (directory, log) = disk.open();
+        fill(&log, 10);
+        if has_checksums {
+            log.flush_and_move_recovery_point().unwrap();
+        }
+        directory.save_log_starts(&[(&log, log.advance_log_start(Offset(5)).unwrap())]).unwrap();
+        directory.keep_failed_as_stray(log.topic_partition(), log.topic_id(), None).unwrap();
+        assert_eq!(crate::SetAside::directories(disk.root.path()).unwrap()[0].deleted_end(), Offset(5));
+    }
+}

@@ -134,6 +134,9 @@ fn a_damaged_replica_becomes_missing_if_its_leader_is_lost_before_the_copy() {
     wait_until("the replica is set aside", || two.log().contains("set a damaged replica aside"));
     one.stop();
     let shell = shell(two);
+    wait_until("the only copy is not listed as spare", || {
+        shell.output("klamm cluster set-aside || true").contains("missing")
+    });
     shell.output("klamm cluster elect --yes");
     follow(&shell, &wait_for_finding(&shell, "were set aside from plain-0")).expect_success("put-back");
     assert_log(two, &topic, 0..3);
