@@ -53,7 +53,7 @@ pub use marker::{EndMarker, TransactionEnd};
 pub use partitioner::{Partitioner, partition_of};
 pub use recompress::{batch_codec, must_recompress, recompress};
 pub use records::{Headers, RecordHead, RecordView, Records};
-pub use salvage::{fillers, without_producer};
+pub use salvage::{fillers, record_size, without_producer};
 pub use sampling::Sampler;
 pub use unpacked::UnpackedBatch;
 pub use validate::{InvalidBatch, Rules, Strictness, validate_produced};

@@ -1,6 +1,7 @@
 //! Batches for logs that lose records, or get them back.
 
 use super::header::crc_of;
+use super::varint::Cursor;
 use super::{Attributes, BatchInfo, BatchView, emptied};
 use crate::types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
 use std::ops::Range;
@@ -40,4 +41,11 @@ pub fn without_producer(batch: &BatchView<'_>) -> Vec<u8> {
     };
     info.crc = crc_of(&info.to_header(), batch.payload());
     [&info.to_header()[..], batch.payload()].concat()
+}
+
+/// The size of the record that seems to begin these bytes, with its length. Its attributes, which follow, are always zero.
+pub fn record_size(bytes: &[u8]) -> Option<u64> {
+    let mut cursor = Cursor::new(bytes);
+    let length = u64::try_from(cursor.varint()?).ok().filter(|length| *length > 0)?;
+    cursor.rest().starts_with(&[0]).then(|| (bytes.len() - cursor.rest().len()) as u64 + length)
 }

@@ -9,7 +9,7 @@
 use super::gaps::Gaps;
 use crate::Error;
 use crate::log::epochs::{EpochStart, epoch_at};
-use crate::record::{BatchInfo, HEADER_BYTES};
+use crate::record::{BatchInfo, HEADER_BYTES, record_size};
 use crate::recovery::WIDE_GAP_MIN;
 use crate::system::{self, FileExt};
 use crate::types::{LeaderEpoch, Offset};
@@ -226,7 +226,7 @@ impl Scanner {
             return Ok(Some((end, offset)));
         }
         let is_next = |found: Offset| found == offset && delta.checked_add(1) == Some(count);
-        let (mut position, mut first) = (start, None);
+        let (mut position, mut first) = (self.records_end(start)?.map_or(start, |end| end - 1), None);
         while position < self.bytes.end && first.is_none_or(|(at, _)| position < at + BLOCK_BYTES as u64) {
             position = self.next_candidate(position)?;
             let Some(next) = self.header_at(position)?.filter(|next| next.base_offset > self.next_offset) else {
@@ -245,6 +245,24 @@ impl Scanner {
             }
         }
         Ok(first.filter(|_| end != self.bytes.end && !self.end_offset.or(self.likely_end).is_some_and(is_next)))
+    }
+
+    /// How far the lengths of its records lead inside the uncompressed batch that belongs at `start`. No other batch begins before.
+    pub(crate) fn records_end(&mut self, start: u64) -> Result<Option<u64>, Error> {
+        let header = BatchInfo::parse_header(self.block_from(start)?).ok();
+        let Some(batch) =
+            header.filter(|batch| batch.base_offset == self.next_offset && !batch.attributes.is_compressed())
+        else {
+            return Ok(None);
+        };
+        let (mut position, end) = (start + HEADER_BYTES as u64, start + u64::from(batch.size_bytes));
+        for _ in 0..batch.record_count {
+            let Some(size) = record_size(self.block_from(position)?).filter(|size| position + size <= end) else {
+                break;
+            };
+            position += size;
+        }
+        Ok(Some(position))
     }
 
     /// A later position, before which no batch can begin.
@@ -332,6 +350,7 @@ fn fill(file: &File, block: &mut [u8], start: u64) -> io::Result<()> {
 mod tests {
     use super::*;
     use crate::record::BatchBuilder;
+    use crate::recovery::unsynced::InvalidBatch;
     use crate::types::TimestampMs;
     use proptest::prelude::*;
 
@@ -342,6 +361,20 @@ mod tests {
     }
 
     proptest! {
+        #[test]
+        fn batches_inside_an_unfinished_batch_are_no_records_and_no_damage(kept in 1..1500_usize, length: Option<u16>, has_hole: bool) {
+            let value = Vec::from_iter((0..10).flat_map(|offset| batch(offset, &[b'v'; 100])));
+            let mut bytes = batch(3, &value)[..kept].to_vec();
+            bytes.resize(kept + usize::from(length.unwrap_or(0)), 0);
+            bytes.iter_mut().take(if has_hole { 512 } else { 0 }).skip(HEADER_BYTES).for_each(|byte| *byte = 0);
+            let file = tempfile::NamedTempFile::new().unwrap();
+            std::fs::write(&file, bytes).unwrap();
+            let (file, path, offset) = (file.as_file(), file.path(), Offset(3));
+            prop_assert!(has_hole || Scanner::open(path, offset).unwrap().find_intact_after(0).unwrap().is_none());
+            let batch = InvalidBatch { file, path, position: 0, offset, is_in_last_segment: true, is_compacted: false };
+            prop_assert!(!batch.is_damaged().unwrap());
+        }
+
         #[test]
         fn batches_inside_a_damaged_batch_are_not_taken_for_its_successors(first in 0..8_i64, count in 1..6_i64, zeros in 12..200_usize) {
             let value = Vec::from_iter((first..first + count).flat_map(|offset| batch(offset, &[b'v'; 100])));

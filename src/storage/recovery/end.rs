@@ -102,6 +102,18 @@ impl Recovery<'_> {
     fn cut_incomplete(&self, segment: &Segment, end: u64, offset: Offset) -> Result<(), Error> {
         let TopicPartition { topic, partition } = self.topic_partition;
         let bytes = segment.end() - end;
+        let path = segment.path(self.directory.path, segment::LOG);
+        let mut scanner = Scanner::open(&path, offset)?;
+        let content_end = tail::content_end(&self.directory.open_log_file(segment.base_offset)?, end, segment.end())
+            .map_err(Error::io("read", &path))?;
+        scanner.bytes.end = segment.end().min(content_end + tail::PADDING_BYTES_MAX);
+        if scanner.find_intact_after(end)?.is_some() {
+            // They are inside a value, or follow a batch whose length and contents are both damaged.
+            let kept = (end, end_of_last_batch(&path, end..content_end, offset)?);
+            set_aside::set_end_aside(&self.directory, segment, kept, offset, &[])?;
+            checkpoint::sync_directory(self.directory.disk, self.directory.path)?;
+            warn!(%topic, %partition, %offset, "an incomplete batch contains intact ones; see `klamm cluster set-aside`");
+        }
         info!(%topic, %partition, %offset, position = end, bytes, "cut off an incomplete batch");
         self.set_length(segment, end)
     }

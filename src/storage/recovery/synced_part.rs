@@ -6,7 +6,8 @@
 //!   from the start of the segment;
 //! * if the headers do not lead to the recovery point, the log is damaged, because these records were on disk.
 
-use super::scan::ScanRules;
+use super::scan::{self, ScanRules};
+use super::unsynced::InvalidBatch;
 use crate::Error;
 use crate::record::BatchInfo;
 use crate::runtime::logging::warn;
@@ -89,6 +90,7 @@ fn has_both_entries(index: &Index) -> bool {
     !index.offsets.is_empty() && index.has_times()
 }
 
+#[derive(Clone, Copy)]
 struct Search<'a> {
     segment: &'a Segment,
     end: Option<Offset>,
@@ -122,6 +124,26 @@ impl Search<'_> {
         has_gaps
             && ((!may_be_in_gap && batch.next_offset() > self.recovery_point)
                 || following().ok().flatten().is_some_and(is_synced))
+    }
+
+    /// With a wrong length of the last synced batch, the check would begin inside a later one, and take that for unfinished.
+    fn has_wrong_length(&self, batch: &BatchInfo, position: u64) -> Result<bool, Error> {
+        let (Search { file, path, is_compacted, .. }, end) = (*self, position + u64::from(batch.size_bytes));
+        let next = Headers::new(file, None, end, self.segment.end()).next().ok().flatten();
+        if next.is_some_and(|(_, next)| next.base_offset == batch.next_offset())
+            || scan::expect_intact(file, path, position..end).is_ok()
+        {
+            return Ok(false);
+        }
+        InvalidBatch {
+            file,
+            path,
+            position,
+            offset: batch.base_offset,
+            is_in_last_segment: self.end.is_none(),
+            is_compacted,
+        }
+        .has_wrong_length(batch)
     }
 
     /// Reads headers from the last entry of `index` on, and adds the missing entries.
@@ -158,6 +180,9 @@ impl Search<'_> {
                 // Compaction removed the batches before the recovery point. Gaps after it are checked later.
                 progress.next_offset = self.recovery_point;
                 break;
+            }
+            if batch.next_offset() >= self.recovery_point && self.has_wrong_length(&batch, position)? {
+                return not_found(position, progress, "the length of the batch is damaged".into());
             }
             if batch.base_offset < base_offset {
                 let what = format!("offset {} lies below the segment", batch.base_offset);

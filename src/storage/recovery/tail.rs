@@ -27,7 +27,7 @@ pub(crate) enum Tail {
 /// This many consecutive zeros count as bytes that were not stored. A copy stores at least as many at once, except at the end.
 pub(super) const HOLE_BYTES: usize = 16;
 /// A batch with a damaged length is recognized if it ends in at most this many zeros. More would read much preallocated space.
-const PADDING_BYTES_MAX: u64 = 1 << 20;
+pub(super) const PADDING_BYTES_MAX: u64 = 1 << 20;
 /// The records are read for at most this many matches of the CRC. Only crafted values have more.
 const MATCHES_MAX: u32 = 16;
 const LENGTH_FIELD: Range<usize> = 8..12;
@@ -116,7 +116,7 @@ fn has_all_records(file: &File, batch: Range<u64>) -> io::Result<bool> {
 
 /// The end of the last nonzero byte. Unwritten space is skipped if the file system can tell: there may be 64 MiB in each log, which would
 /// also fill the page cache.
-fn content_end(file: &File, start: u64, length: u64) -> io::Result<u64> {
+pub(super) fn content_end(file: &File, start: u64, length: u64) -> io::Result<u64> {
     let (mut position, mut end) = (start, start);
     while position < length {
         let Some(stored) = next_stored(file, position, length)? else { break };

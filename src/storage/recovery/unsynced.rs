@@ -67,7 +67,7 @@ impl InvalidBatch<'_> {
         };
         let bytes = start..start + u64::from(batch.size_bytes);
         let continues = scanner.header_at(bytes.end)?.is_some() || (bytes.end == length && !self.is_in_last_segment);
-        if !continues && self.has_wrong_length(scanner, &batch)? {
+        if !continues && self.has_wrong_length(&batch)? {
             return Ok(true);
         }
         if bytes.end > length {
@@ -81,7 +81,7 @@ impl InvalidBatch<'_> {
             (Hole::Wide, false) => Ok(false),
             (Hole::Wide | Hole::Last | Hole::Inside, _) => match flipped_byte(difference, &bytes) {
                 Some(at) => scanner.has_contents(if continues { sector_at(at, &bytes) } else { at..bytes.end }),
-                None => Ok(continues && self.has_wrong_length(scanner, &batch)?),
+                None => Ok(continues && self.has_wrong_length(&batch)?),
             },
         }
     }
@@ -95,12 +95,20 @@ impl InvalidBatch<'_> {
     }
 
     /// Whether the next batch, or else the checksum, shows that the batch ends elsewhere.
-    fn has_wrong_length(&self, scanner: &mut Scanner, batch: &BatchInfo) -> Result<bool, Error> {
+    pub(super) fn has_wrong_length(&self, batch: &BatchInfo) -> Result<bool, Error> {
+        let scanner = &mut Scanner::open(self.path, self.offset)?;
         let (length, claimed_end) = (scanner.bytes.end, self.position + u64::from(batch.size_bytes));
+        let records_end = scanner.records_end(self.position)?.filter(|end| *end != claimed_end && *end <= length);
+        if let Some(end) = records_end
+            && scanner.checksum(self.position..end)? == batch.crc
+        {
+            return Ok(true);
+        }
         let searched = self.position..length.min(claimed_end + SEARCHED_BYTES_MAX);
         if let Some((end, next)) = self.next_intact(searched.end)? {
-            return Ok(end != claimed_end
-                && (next == batch.next_offset() || scanner.checksum(self.position..end)? == batch.crc));
+            // A value can contain any batch, so its offset alone proves nothing.
+            let follows_records = next == batch.next_offset() && records_end == Some(end);
+            return Ok(end != claimed_end && (follows_records || scanner.checksum(self.position..end)? == batch.crc));
         }
         let end = scanner.contents_end(searched)?.min(self.position + SEARCHED_BYTES_MAX);
         tail::is_whole(self.file, batch, self.position..end, length.min(end + SECTOR_BYTES))

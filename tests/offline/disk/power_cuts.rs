@@ -75,13 +75,21 @@ fn a_flipped_bit_or_a_lost_first_segment_does_not_pass_for_a_power_failure() {
         let Some(fault) = damage(&folder, history, durable.end, random) else { return };
         let case = format!("KLAMM_TEST_POINT={at}: {fault}");
         let problems = problems(image.path());
+        // The verifier's file names a version without a journal.
+        std::fs::remove_file(image.path().join("meta.properties")).expect("the image can be changed");
         let directory = workload::open_directory(image.path(), Disk::system()).expect("the directory opens");
         match workload::open_log(&directory, history, &Clock::manual(BEGIN)) {
             Ok(log) => {
-                assert!(log.log_start() <= durable.start && log.positions().log_end.offset >= durable.end, "{case}")
+                assert!(
+                    log.log_start() <= durable.start && log.positions().log_end.offset >= durable.end,
+                    "{case}: {durable:?} were durable, but {:?}",
+                    log.positions()
+                )
             }
             Err(error) => {
-                assert!(error.is_damage() && !problems.is_empty(), "{case}: {error}");
+                // The verifier only notes a leader epoch that its unsynced file lacks.
+                let is_in_epoch = (12..16).any(|byte| fault.contains(&format!("byte {byte} ")));
+                assert!(error.is_damage() && (is_in_epoch || !problems.is_empty()), "{case}: {error}");
                 refusals.fetch_add(1, Ordering::Relaxed);
             }
         }
@@ -99,9 +107,11 @@ fn damage(folder: &Path, history: &PartitionHistory, end: Offset, random: &mut R
         return Some("no first segment".into());
     }
     let batch = history.batches.iter().rev().filter(|batch| batch.end() < end).nth(random.below(10))?;
+    // No checksum covers the first bytes.
+    let reach = if random.one_in(3) { 21 } else { batch.bytes.len() };
     let is_batch = |found: &[u8]| found[..8] == batch.base.0.to_be_bytes() && found[16..] == batch.bytes[16..];
     segments.into_iter().rev().find_map(|(path, mut bytes)| {
-        let (start, inside) = (bytes.windows(batch.bytes.len()).position(is_batch)?, random.below(batch.bytes.len()));
+        let (start, inside) = (bytes.windows(batch.bytes.len()).position(is_batch)?, random.below(reach));
         let byte = &mut bytes[start + inside];
         // A bit that is cleared can leave a sector of zeros.
         *byte = Some(*byte ^ (1 << random.below(8_usize))).filter(|flipped| *flipped != 0)?;
