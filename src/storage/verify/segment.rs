@@ -14,6 +14,7 @@ use super::epochs::Epochs;
 use super::findings::{Finding, Reporter, Severity, VerifierSummary};
 use super::transactions::Transactions;
 use crate::cleaner::swap::SWAP;
+use crate::damage::scanner::Scanner;
 use crate::directory::partition_directory::CLUSTER_METADATA;
 use crate::directory::provenance::LastStop;
 use crate::record::{BatchInfo, BatchView, DECOMPRESSED_BYTES_MAX, HEADER_BYTES, Malformed};
@@ -233,7 +234,10 @@ impl<'b> Check<'_, 'b, '_> {
             if self.damage.is_none() {
                 self.begin_damage(start, what)?;
             }
-            match self.find_next_batch(start + 1)? {
+            // A value can contain batches.
+            let records_end =
+                Scanner::open(&self.path, self.state.sequence.end()).and_then(|mut scanner| scanner.records_end(start));
+            match self.find_next_batch(records_end.map_err(io::Error::other)?.unwrap_or(start + 1))? {
                 Some(position) => headers = self.headers(position),
                 None => break,
             }
