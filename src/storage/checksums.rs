@@ -30,7 +30,7 @@ pub(super) const FILE_NAME: &str = "klamm.checksums";
 /// The length of the file is a multiple of this.
 const STEP_BYTES: usize = 128;
 /// A disk writes this much as a whole.
-const SECTOR_BYTES: usize = 512;
+pub(super) const SECTOR_BYTES: usize = 512;
 
 /// The contents of the file.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -7,8 +7,7 @@
 //!
 //! Klamm removes the file at `klamm release`, or if it cannot save a log's trimmed epochs. Tiered logs are never checked.
 
-use crate::checkpoint::Protection;
-use crate::directory::checkpoint_files::RECOVERY_POINTS;
+use crate::directory::checkpoint_files::{RECOVERY_POINTS, predates_checksums};
 use crate::directory::provenance::Provenance;
 use crate::runtime::Disk;
 use crate::{Error, checkpoint};
@@ -23,7 +22,8 @@ pub(super) fn exists(directory: &Path) -> bool {
 /// Whether the logs of a data directory can be checked. A plain copy may have its epochs from before a deletion. So may 0.3.0
 /// after a power failure: it did not sync them, and wrote no checksums.
 pub(super) fn holds(directory: &Path, provenance: Provenance) -> bool {
-    let is_earlier_version = || matches!(checkpoint::read_offsets(&directory.join(RECOVERY_POINTS)), Ok((points, Protection::None)) if !points.is_empty());
+    let is_earlier_version =
+        || checkpoint::read_offsets(&directory.join(RECOVERY_POINTS)).is_ok_and(|found| predates_checksums(&found));
     exists(directory)
         && provenance != Provenance::Copy
         && !(provenance == Provenance::PowerLoss && is_earlier_version())

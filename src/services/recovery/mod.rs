@@ -133,12 +133,12 @@ impl LocalData {
     fn list(&self) -> Result<Vec<Listed>, storage::Error> {
         let describe = |one: SetAside| {
             let (offsets, bytes) = one.extent()?;
-            let partition =
-                one.topic_id().and_then(|id| self.image.topic_by_id(id)?.partition(one.partition.partition));
+            let topic_id = one.topic_id();
+            let partition = topic_id.and_then(|id| self.image.topic_by_id(id)?.partition(one.partition.partition));
             let may_be_last_copy = one.is_pending() && partition.is_some_and(|partition| partition.leader.is_none());
             Ok(Listed {
                 partition: partition_key(&one.partition),
-                topic_id: one.topic_id(),
+                topic_id,
                 kind: if may_be_last_copy { SetAsideKind::Missing } else { one.kind },
                 name: one.name,
                 offsets,

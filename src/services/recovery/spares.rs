@@ -24,8 +24,9 @@ impl Repairs {
         let (mut since, mut applied) = (Instant::now(), self.partitions.subscribe_applied());
         loop {
             let partitions = self.partitions.clone();
-            let has_pending = on_blocking_pool(move || settle_pending(&partitions)).await;
-            let must_wait = self.compare_all(&mut compared).await || has_pending;
+            let listed = on_blocking_pool(move || list_settled(&partitions)).await;
+            let has_pending = listed.as_ref().map_or(true, |all| all.iter().any(SetAside::is_pending));
+            let must_wait = self.compare_all(listed.unwrap_or_default(), &mut compared).await || has_pending;
             tokio::select! {
                 biased;
                 _ = found.changed() => since = Instant::now(),
@@ -37,9 +38,7 @@ impl Repairs {
     }
 
     /// Returns whether a comparison must be repeated.
-    async fn compare_all(&self, compared: &mut BTreeSet<String>) -> bool {
-        let data = self.partitions.config().data_dir.clone();
-        let Ok(mut all) = on_blocking_pool(move || SetAside::directories(&data)).await else { return true };
+    async fn compare_all(&self, mut all: Vec<SetAside>, compared: &mut BTreeSet<String>) -> bool {
         all.retain(|aside| aside.kind == SetAsideKind::Missing && !compared.contains(&aside.name));
         let mut must_wait = false;
         for aside in all {
@@ -89,16 +88,16 @@ impl Repairs {
     }
 }
 
-/// Returns whether any replica was [pending](SetAside::is_pending). Blocks on the disk.
-fn settle_pending(partitions: &PartitionManager) -> bool {
-    let Ok(mut all) = SetAside::directories(&partitions.config().data_dir) else { return true };
-    all.retain(SetAside::is_pending);
-    for aside in &all {
+/// The directories that were set aside, after an attempt to settle the [pending](SetAside::is_pending) ones. Blocks on the disk.
+fn list_settled(partitions: &PartitionManager) -> Result<Vec<SetAside>, storage::Error> {
+    let list = || SetAside::directories(&partitions.config().data_dir);
+    let all = list()?;
+    for aside in all.iter().filter(|aside| aside.is_pending()) {
         if let Err(error) = partitions.settle_set_aside(aside) {
             warn!(%error, "could not record whether a replica that was set aside is spare");
         }
     }
-    !all.is_empty()
+    if all.iter().any(SetAside::is_pending) { list() } else { Ok(all) }
 }
 
 async fn on_disk<T: Send + 'static>(aside: &SetAside, work: impl FnOnce(&SetAside) -> T + Send + 'static) -> T {

@@ -123,7 +123,7 @@ impl CheckpointFiles {
             None if had_log_starts => LogStartsFile::Lost,
             None => LogStartsFile::Unwritten,
         };
-        let predates_checksums = matches!(&recovery_points, Some((points, Protection::None)) if !points.is_empty());
+        let predates_checksums = recovery_points.as_ref().is_some_and(predates_checksums);
         let mut backup_ends = offsets(read(BACKUP_ENDS)?).unwrap_or_default();
         let has_backup_ends = !backup_ends.is_empty();
         if has_backup_ends && let Some(boot) = BootRecord::read(&directory.join(boot::FILE_NAME))? {
@@ -331,6 +331,11 @@ impl CheckpointFiles {
         self.unconfirmed.remove(topic_partition);
         self.backup_ends.remove(topic_partition);
     }
+}
+
+/// Whether an earlier version or Kafka has written these recovery points.
+pub(crate) fn predates_checksums((points, protection): &(Offsets, Protection)) -> bool {
+    *protection == Protection::None && !points.is_empty()
 }
 
 /// Sets or removes lines, and writes the file if that changes it. After an error, `offsets` is as before.

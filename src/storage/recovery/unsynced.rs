@@ -20,8 +20,7 @@ use std::fs::File;
 use std::ops::Range;
 use std::path::Path;
 
-/// A disk writes this much as a whole.
-const SECTOR_BYTES: u64 = 512;
+const SECTOR_BYTES: u64 = crate::checksums::SECTOR_BYTES as u64;
 /// Larger batches are not searched for a flipped bit or their true end: a checksum would too often match by chance.
 const SEARCHED_BYTES_MAX: u64 = 2 << 20;
 /// That of CRC-32C, with the lowest bit first.
