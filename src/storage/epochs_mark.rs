@@ -19,14 +19,12 @@ pub(super) fn exists(directory: &Path) -> bool {
     directory.join(FILE_NAME).exists()
 }
 
-/// Whether the logs of a data directory can be checked. A plain copy may have its epochs from before a deletion. So may 0.3.0
-/// after a power failure: it did not sync them, and wrote no checksums.
+/// Whether the logs of a data directory can be checked. After a power failure, 0.3.0 may have its epochs from before a deletion: it did not
+/// sync them, and wrote no checksums. A plain copy has such epochs only if a segment vanished between the listing and its copy.
 pub(super) fn holds(directory: &Path, provenance: Provenance) -> bool {
     let is_earlier_version =
         || checkpoint::read_offsets(&directory.join(RECOVERY_POINTS)).is_ok_and(|found| predates_checksums(&found));
-    exists(directory)
-        && provenance != Provenance::Copy
-        && !(provenance == Provenance::PowerLoss && is_earlier_version())
+    exists(directory) && !(matches!(provenance, Provenance::PowerLoss | Provenance::Copy) && is_earlier_version())
 }
 
 /// Creates the file, unless the disk is full.

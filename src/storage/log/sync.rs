@@ -255,10 +255,26 @@ impl Log {
             return Ok(());
         }
         self.sync_segments()?;
+        self.copy_first_epoch()?;
         self.sync_names()?;
         self.epochs.write().sync()?;
         self.durability.set_synced(position, began);
         Ok(())
+    }
+
+    /// With its second segment, a log can lose its first one. Two files must show that, also before the recovery point has moved.
+    fn copy_first_epoch(&self) -> Result<(), Error> {
+        if self.recovery_point() > self.first_base_offset()
+            || self.segments.load().len() == 1
+            || self.directory().join(checksums::FILE_NAME).exists()
+        {
+            return Ok(());
+        }
+        self.durability.record_new_file();
+        match self.save_checksums(self.log_start().plus(1)).and_then(|()| self.sync_checksums()) {
+            Err(error) if error.is_disk_full() || error.lacks_descriptors() => Ok(()),
+            other => other,
+        }
     }
 
     /// Syncs all segments that may have unsynced bytes.
