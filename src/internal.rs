@@ -47,8 +47,8 @@ pub mod security {
 
 pub mod storage {
     pub use klamm_storage::{
-        AppendError, Bound, DataDirectory, Error, LeaderBatch, Log, MetadataLog, Minimum, Outcome, Position, Slice,
-        StoredMetadata, TransactionRole, Tuning, Verifier, evict_directory_from_page_cache,
+        AppendError, Bound, DataDirectory, Error, LeaderBatch, Log, MetadataLog, Minimum, Outcome, Position, SetAside,
+        Slice, StoredMetadata, TransactionRole, Tuning, Verifier, evict_directory_from_page_cache,
     };
 }
 

@@ -321,7 +321,7 @@ impl PartitionManager {
         let topic = aside.topic_id().and_then(|id| hosted.topic_by_id(id));
         let partition = topic.and_then(|topic| topic.metadata.partition(aside.partition.partition));
         let is_replaced = partition.is_none_or(|one| one.leader.is_some() && one.isr.len() == one.replicas.len());
-        aside.settle(self.disk(), partition.and_then(|one| one.placement.unclean_epoch), is_replaced)
+        aside.settle(self.disk(), partition.and_then(|one| one.complete_since(self.local)), is_replaced)
     }
 
     /// Whether another replica leads, and no election relies on the records of this one.

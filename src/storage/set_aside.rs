@@ -1,6 +1,7 @@
 //! Lists, reads and removes the records that were set aside: directories that end in `-stray`, and files that end in `.lost`.
 
 use crate::checksums::Checksums;
+use crate::damage::gaps;
 use crate::damage::scanner::{Scanned, Scanner, Span};
 use crate::directory::partition_directory::{self, CLUSTER_METADATA, PENDING, STRAY, TRUNCATED, UNCOMMITTED};
 use crate::log::epochs::{self, EpochStart};
@@ -168,6 +169,10 @@ impl SetAside {
         scanner.bytes.start = position;
         let listed = self.epochs();
         let end = files.get(file + 1).map_or(Offset(i64::MAX), |(next, _)| *next);
+        if file == 0 && files.len() > 1 && scanner.bytes.end == 0 && !gaps::exist(&self.path) {
+            // Recovery has found nothing of these records.
+            chunk.damaged.push(*base..end);
+        }
         while let Some(scanned) = scanner.next()? {
             match scanned {
                 Scanned::Batch(bytes, batch) if is_wanted(&batch) => {

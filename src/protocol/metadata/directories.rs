@@ -3,7 +3,7 @@
 //! Source: Kafka's `DirectoryId`, `BrokerRegistration` and `ClusterControlManager.defaultDir`.
 
 use super::{Broker, PartitionRegistration};
-use crate::types::BrokerId;
+use crate::types::{BrokerId, LeaderEpoch};
 use std::collections::BTreeMap;
 use uuid::Uuid;
 
@@ -66,6 +66,12 @@ impl PartitionRegistration {
     /// Whether the directory of a broker's replica is not among those with which it has registered, as after the loss of a disk.
     pub fn has_replaced_directory(&self, broker: &Broker) -> bool {
         self.directory(broker.id).is_some_and(|id| id != directory_id::LOST && !broker.has_online_directory(id))
+    }
+
+    /// The leader epoch before which a broker's replica may have had records that the partition never got back. An only replica can lose
+    /// them at each start.
+    pub fn complete_since(&self, broker: BrokerId) -> Option<LeaderEpoch> {
+        if *self.replicas == [broker] { Some(LeaderEpoch(i32::MAX)) } else { self.placement.unclean_epoch }
     }
 
     /// Whether it has had no leader since `klamm cluster recover`, so that any broker may have its best copy.

@@ -171,7 +171,7 @@ impl LocalData {
         }
         let known = self.registration(&partition).ok_or(ErrorCode::NotLeaderOrFollower)?;
         let clean_since = (topic_id == Some(partition.topic_id()))
-            .then(|| known.placement.unclean_epoch.unwrap_or(LeaderEpoch::NONE));
+            .then(|| known.complete_since(self.partitions.config().node_id).unwrap_or(LeaderEpoch::NONE));
         // Releases before the leases would take a gap for compaction, and copy the whole log again while they are in the ISR.
         let accepts_gaps =
             |id: &BrokerId| Some(*id) == known.leader || self.image.brokers.get(id).is_none_or(Broker::uses_leases);

@@ -10,6 +10,7 @@ use crate::directory::provenance::LastStop;
 use crate::runtime::logging::{info, warn};
 use crate::segment::index::relative;
 use crate::segment::{self, Segment};
+use crate::set_aside::last_batch;
 use crate::types::{Offset, TopicPartition};
 use crate::{Error, checkpoint};
 use std::ops::Range;
@@ -109,7 +110,7 @@ impl Recovery<'_> {
         scanner.bytes.end = segment.end().min(content_end + tail::PADDING_BYTES_MAX);
         if scanner.find_intact_after(end)?.is_some() {
             // They are inside a value, or follow a batch whose length and contents are both damaged.
-            let kept = (end, end_of_last_batch(&path, end..content_end, offset)?);
+            let kept = (end, end_of_last_batch(&path, end..content_end, offset)?.unwrap_or(0).max(content_end));
             set_aside::set_end_aside(&self.directory, segment, kept, offset, &[])?;
             checkpoint::sync_directory(self.directory.disk, self.directory.path)?;
             warn!(%topic, %partition, %offset, "an incomplete batch contains intact ones; see `klamm cluster set-aside`");
@@ -141,18 +142,31 @@ impl Recovery<'_> {
         if let Some(objection) = objection {
             return Err(Error::Damaged { path, position, offset, what: format!("{what}, {objection}") });
         }
-        let end = end_of_last_batch(&path, position..content_end, offset)?;
-        let lost = set_aside::set_end_aside(&self.directory, segment, (position, end), offset, after)?;
+        let intact_end = end_of_last_batch(&path, position..content_end, offset)?;
+        let end = intact_end.unwrap_or(0).max(content_end);
+        let later =
+            Vec::from_iter(after.iter().map(|one| (one.base_offset, one.path(self.directory.path, segment::LOG))));
+        let kept_in = if intact_end.is_some() || last_batch(&later)?.is_some() {
+            set_aside::set_records_aside(
+                &self.directory,
+                self.topic_partition,
+                (segment, position..end),
+                offset,
+                after,
+            )?
+        } else {
+            set_aside::set_end_aside(&self.directory, segment, (position, end), offset, after)?;
+            self.directory.path.to_owned()
+        };
         self.set_length(segment, position)?;
         // Sync the renames: if the old segments came back after new appends, nothing would show which records are valid.
         checkpoint::sync_directory(self.directory.disk, self.directory.path)?;
         let TopicPartition { topic, partition } = self.topic_partition;
-        let (bytes, segments) = (lost.bytes, lost.segments);
+        let (bytes, segments) = (end - position + after.iter().map(|one| one.end()).sum::<u64>(), after.len());
         let high_watermark = self.checkpoints.high_watermark.unwrap_or(offset).max(offset);
         warn!(
-            %topic, %partition, %offset, %high_watermark, position, bytes, segments, error = what,
-            "log truncated after a machine failure; records from this offset on are lost. The damaged data is kept in files that \
-             end in .lost"
+            %topic, %partition, %offset, %high_watermark, position, bytes, segments, path = %kept_in.display(), error = what,
+            "log truncated after a machine failure; records from this offset on are lost. `klamm cluster set-aside` lists the rest"
         );
         Ok(())
     }
@@ -189,15 +203,15 @@ impl Recovery<'_> {
     }
 }
 
-/// Moves the end of `damaged` to that of its last intact batch, whose last bytes are usually zeros.
-fn end_of_last_batch(path: &Path, damaged: Range<u64>, offset: Offset) -> Result<u64, Error> {
-    let (mut scanner, mut end) = (Scanner::open(path, offset)?, damaged.end);
+/// The end of the last intact batch that begins in `damaged`. It can lie beyond, because its last bytes are usually zeros.
+fn end_of_last_batch(path: &Path, damaged: Range<u64>, offset: Offset) -> Result<Option<u64>, Error> {
+    let (mut scanner, mut end) = (Scanner::open(path, offset)?, None);
     scanner.bytes.start = damaged.start;
     while scanner.bytes.start < damaged.end
         && let Some(scanned) = scanner.next()?
     {
         if let Scanned::Batch(bytes, _) = scanned {
-            end = end.max(bytes.end);
+            end = Some(bytes.end);
         }
     }
     Ok(end)

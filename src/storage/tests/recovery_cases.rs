@@ -124,7 +124,7 @@ cases! {
         write_at(&path, start, &[0; 100]);
         let lost = fs::read(&path).unwrap()[start as usize..end as usize].to_vec();
         drop(served_to(&disk, POINT + 8));
-        let aside = disk.files(".lost").remove(0);
+        let aside = pending(&disk).remove(0);
         assert_eq!(fs::read(&aside).unwrap(), lost);
 
         let disk = log_after(Ended::Lost, SEGMENTS);
@@ -133,7 +133,7 @@ cases! {
         let bytes: Vec<Vec<u8>> = later.iter().map(|path| fs::read(path).unwrap()).collect();
         assert!(later.len() >= 2);
         drop(served_to(&disk, POINT + 2));
-        let aside = disk.files(".lost");
+        let aside = pending(&disk);
         assert_eq!(aside.len(), later.len() + 1);
         assert_eq!(aside[1..].iter().map(|path| fs::read(path).unwrap()).collect::<Vec<_>>(), bytes);
         drop(served_to(&disk, POINT + 3));
@@ -194,7 +194,9 @@ cases! {
         cut_to(&path, start);
         let later = disk.files(".log").into_iter().filter(|other| *other > path).count();
         drop(served_to(&disk, POINT + 4));
-        assert_eq!(set_aside(&disk).len(), later);
+        assert_eq!(pending(&disk).len(), 1 + later);
+        let read = crate::SetAside::directories(disk.root.path()).unwrap()[0].read((0, 0), |_| true).unwrap();
+        assert_eq!(read.damaged[0].start, Offset(POINT + 4), "a marker may be missing");
 
         let disk = log_after(Ended::Lost, SEGMENTS);
         let (path, _, _) = place_of(&disk, POINT + 4);
@@ -375,6 +377,11 @@ cases! {
             let (_directory, log) = disk.open();
             assert!(log.log_start() > Offset::ZERO && log.positions().log_end.offset == Offset(END));
         }
+        let disk = log_after(Ended::Killed, SEGMENTS);
+        let (boot, copy) = (disk.root.path().join("klamm.boot"), disk.root.path().join("copy"));
+        fs::copy(&boot, &copy).and_then(|_| fs::rename(&copy, &boot)).unwrap();
+        fs::remove_file(&disk.files(".log")[0]).unwrap();
+        assert!(refused(&disk).contains("lacks the segments"), "a plain copy");
         // 0.3.0 did not sync the epochs before a deletion.
         let disk = log_after(Ended::Lost, SEGMENTS);
         fs::remove_file(&disk.files(".log")[0]).unwrap();

@@ -140,3 +140,18 @@ fn a_missing_directory_of_a_partition_does_not_become_an_empty_log() {
     follow(&shell, &wait_for_finding(&shell, "orders-0 is damaged")).expect_success("skip");
     assert_eq!(shell.output("echo four | klamm produce orders; klamm consume orders -e -f '%o %s'"), "3 four");
 }
+
+#[test]
+fn records_after_zeros_are_reported_after_a_power_failure_and_come_back() {
+    let (mut broker, _) = with_orders();
+    broker.kill();
+    let log = broker.data().join(format!("orders-0/{:020}.log", 0));
+    fs::File::options().write(true).open(log).unwrap().write_all_at(&[0; 64], 0).unwrap();
+    crate::support::remove_journal(&broker.data());
+    crate::support::files::damage::simulate_machine_crash(&broker.data());
+    broker.start_again(&[]);
+    let shell = Shell::new(broker.address());
+    follow(&shell, &wait_for_finding(&shell, "were set aside")).expect_success("put back");
+    assert_eq!(shell.output(READ), "two\nthree\n");
+    shell.output("klamm cluster health");
+}

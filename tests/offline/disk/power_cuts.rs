@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use klamm::internal::record::{BatchInfo, BatchView, EndMarker, TransactionEnd};
 use klamm::internal::runtime::{Clock, Disk};
-use klamm::internal::storage::{Bound, Log, Minimum, Outcome, Slice, Verifier};
+use klamm::internal::storage::{Bound, Log, Minimum, Outcome, SetAside, Slice, Verifier};
 use klamm::internal::types::{LeaderEpoch, Offset, ProducerId, TimestampMs};
 use tempfile::TempDir;
 
@@ -80,8 +80,13 @@ fn a_flipped_bit_or_a_lost_first_segment_does_not_pass_for_a_power_failure() {
         let directory = workload::open_directory(image.path(), Disk::system()).expect("the directory opens");
         match workload::open_log(&directory, history, &Clock::manual(BEGIN)) {
             Ok(log) => {
+                // Zeros can pass for an unfinished write, so the later records need only be listed.
+                let aside = SetAside::directories(image.path()).expect("the image can be read");
+                let ends = aside.iter().filter(|one| fault.starts_with("zeros") && one.partition == history.partition);
+                let ends = ends.map(|one| one.extent().expect("the image can be read").0.end);
                 assert!(
-                    log.log_start() <= durable.start && log.positions().log_end.offset >= durable.end,
+                    log.log_start() <= durable.start
+                        && ends.fold(log.positions().log_end.offset, Offset::max) >= durable.end,
                     "{case}: {durable:?} were durable, but {:?}",
                     log.positions()
                 )
@@ -97,13 +102,17 @@ fn a_flipped_bit_or_a_lost_first_segment_does_not_pass_for_a_power_failure() {
     assert!(refusals.into_inner() > 0 || point().is_some());
 }
 
-/// Removes the first segment, or flips a bit in a batch that ends before `end`. `None` if nothing could show that.
+/// Removes the first segment, or flips a bit or writes zeros in a batch that ends before `end`. `None` if nothing could show that.
 fn damage(folder: &Path, history: &PartitionHistory, end: Offset, random: &mut Random) -> Option<String> {
     let mut segments = Vec::from_iter(contents(folder));
     segments.retain(|(path, _)| path.extension().is_some_and(|ending| ending == "log"));
     if random.one_in(3) && segments.len() > 1 {
         std::fs::read(folder.join("leader-epoch-checkpoint")).ok().filter(|epochs| epochs.starts_with(b"0\n"))?;
         std::fs::remove_file(&segments[0].0).expect("the image can be changed");
+        if random.one_in(2) && segments[1].0 < folder.join(format!("{:020}.log", end.0)) {
+            std::fs::remove_file(folder.join("leader-epoch-checkpoint")).expect("the image can be changed");
+            return Some("no first segment, and no epochs".into());
+        }
         return Some("no first segment".into());
     }
     let batch = history.batches.iter().rev().filter(|batch| batch.end() < end).nth(random.below(10))?;
@@ -112,6 +121,11 @@ fn damage(folder: &Path, history: &PartitionHistory, end: Offset, random: &mut R
     let is_batch = |found: &[u8]| found[..8] == batch.base.0.to_be_bytes() && found[16..] == batch.bytes[16..];
     segments.into_iter().rev().find_map(|(path, mut bytes)| {
         let (start, inside) = (bytes.windows(batch.bytes.len()).position(is_batch)?, random.below(reach));
+        if random.one_in(4) {
+            bytes[start + inside..start + batch.bytes.len()].fill(0);
+            std::fs::write(path, bytes).expect("the image can be changed");
+            return Some(format!("zeros from byte {inside} of the batch at {}", batch.base));
+        }
         let byte = &mut bytes[start + inside];
         // A bit that is cleared can leave a sector of zeros.
         *byte = Some(*byte ^ (1 << random.below(8_usize))).filter(|flipped| *flipped != 0)?;

@@ -200,11 +200,17 @@ impl DiskWatcher for Recorder {
                 return state.events.extend(ids.map(|id| Event::Sync { id, covers: SYNC_START.get() }));
             }
             Change::Rename { from, to } => {
+                let is_folder = to.is_dir();
                 let (from, to) = (self.locate(&state, from), self.locate(&state, to));
-                assert_eq!(from.0, to.0, "files are never moved to another directory");
                 let id = state.names.remove(&from).expect("the renamed file exists");
                 state.names.insert(to.clone(), id);
-                Event::Rename { folder: from.0, from: from.1, to: to.1 }
+                if from.0 == to.0 {
+                    Event::Rename { folder: from.0, from: from.1, to: to.1 }
+                } else {
+                    // Each directory needs its own sync.
+                    state.events.push(Event::Create { folder: to.0, name: to.1, id, is_folder });
+                    Event::Remove { folder: from.0, name: from.1 }
+                }
             }
             Change::RemoveFile(path) | Change::RemoveFolder(path) => {
                 let place = self.locate(&state, path);

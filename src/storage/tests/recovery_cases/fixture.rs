@@ -140,6 +140,14 @@ pub(super) fn set_aside(disk: &Disk) -> Vec<(String, u64)> {
     disk.files(".lost").iter().map(|path| (name(path), logical_bytes(path))).collect()
 }
 
+/// The segments in the only directory that was set aside.
+pub(super) fn pending(disk: &Disk) -> Vec<PathBuf> {
+    let [aside] = &crate::SetAside::all(disk.root.path()).unwrap()[..] else { panic!("expected one directory") };
+    assert!(aside.is_pending() && aside.topic_id().is_some());
+    let files = crate::set_aside::segment_files(&disk.root.path().join(&aside.name)).unwrap();
+    files.into_iter().map(|(_, path)| path).collect()
+}
+
 /// Overwrites the log below the recovery point, except for the batches after the last index entry.
 pub(super) fn scribble_below(disk: &Disk) {
     let (path, _, end) = place_of(disk, POINT - 6);
