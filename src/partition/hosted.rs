@@ -282,6 +282,11 @@ impl Partition {
         self.log.epoch_starts().pop()
     }
 
+    /// The end of the records that a consumer can have read in this leader epoch.
+    pub fn end_of_reads_in(&self, epoch: LeaderEpoch) -> Option<Offset> {
+        self.log.end_offset_for_epoch(self.log.epoch_shared_with(epoch)).map(|(_, end)| end)
+    }
+
     /// The number of batches from producers, including rejected ones.
     pub fn produced(&self) -> &Counter {
         &self.produced

@@ -46,6 +46,7 @@ pub struct PartitionManager {
     pub(super) clock: Clock,
     pub(super) disk: Disk,
     may_have_lost_records: bool,
+    has_recent_loss: bool,
     was_cleanly_stopped: bool,
     /// `None` after [`close`](PartitionManager::close).
     pub(super) directory: Mutex<Option<DataDirectory>>,
@@ -98,6 +99,7 @@ impl PartitionManager {
         PartitionManager {
             local: config.node_id,
             config: watch::Sender::new(config),
+            has_recent_loss: directory.has_recent_loss(clock.now()),
             clock,
             disk: directory.disk().clone(),
             was_cleanly_stopped: directory.provenance().is_clean(),
@@ -182,6 +184,11 @@ impl PartitionManager {
     /// Whether this process has started after a power failure, or from a copy of the data directory.
     pub fn may_have_lost_records(&self) -> bool {
         self.may_have_lost_records
+    }
+
+    /// Whether consumers may still have positions from before a power failure or a restore.
+    pub fn has_recent_loss(&self) -> bool {
+        self.has_recent_loss
     }
 
     /// Frees another part of the startup reserve. Returns `false` if the disk is not full, or nothing is left. Blocks on the disk.

@@ -53,6 +53,7 @@ const NOT_SETTINGS: &[&str] = &[
     "normalize.schemas",
     "klamm.boot",
     "klamm.epochs",
+    "klamm.loss",
     "klamm.deleted",
     "klamm.bucket",
     "cluster.json",

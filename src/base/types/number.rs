@@ -44,6 +44,13 @@ number! {
 impl LeaderEpoch {
     /// "Unknown" in the protocol, and in batches that were not appended by a leader.
     pub const NONE: LeaderEpoch = LeaderEpoch(-1);
+    /// Each kind of restore skips at least so many epochs, because it may have undone elections.
+    pub const SKIPPED_MIN: i32 = 1000;
+
+    /// How many more a restore skips, so that two restores of one backup get different epochs.
+    pub fn skipped_extra(now: TimestampMs) -> i32 {
+        now.0.rem_euclid(5000) as i32
+    }
 }
 
 /// A position in a replicated log: an offset, and the leader epoch of the record before it (`OffsetAndEpoch`).

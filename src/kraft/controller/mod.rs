@@ -432,7 +432,7 @@ impl Controller {
     pub async fn record_restore(&self, node: BrokerId, backup: Option<BackupStamp>) -> Result<Decided<()>, Error> {
         self.decide(|image| {
             let note = backup.and_then(|backup| image.note_restore(backup));
-            Ok((note.into_iter().chain([image.skip_producer_ids(node, 1)]).collect(), ()))
+            Ok((note.into_iter().chain([image.skip_producer_ids(node, 1, self.clock.now())]).collect(), ()))
         })
         .await
     }
@@ -451,7 +451,10 @@ impl Controller {
     /// # Errors
     /// The quorum could not commit the change.
     pub async fn skip_used_epochs(&self, broker: BrokerId) -> Result<Decided<()>, Error> {
-        self.decide(|image| Ok((cluster::registration::skip_used_epochs(image, broker, self.clock.now()), ()))).await
+        self.decide(|image| {
+            Ok((cluster::registration::skip_used_epochs(image, broker, |_| false, self.clock.now()), ()))
+        })
+        .await
     }
 
     /// Decides a user's request, within the limits for one.

@@ -178,9 +178,9 @@ impl Recovery {
     /// The records that skip the producer ids and the epochs of partitions that the lost voters may have used.
     fn skipping_records(&self, skips: i32, now: TimestampMs) -> Vec<MetadataRecord> {
         let (mut image, own) = (self.image().clone(), self.config.node_id);
-        // An earlier recovery of the same log has skipped as many, but at another time.
+        // An earlier recovery of the same log has skipped as many, but at another time. This keeps their order.
         image.next_producer_id.0 = image.next_producer_id.0.max(now.0.saturating_mul(PRODUCER_IDS_PER_MS));
-        let mut records = vec![image.skip_producer_ids(own, skips)];
+        let mut records = vec![image.skip_producer_ids(own, skips, TimestampMs(0))];
         image.apply(now, &self.additions).expect("the additions were derived from this image");
         records.extend(self.additions.iter().cloned());
         let is_alone = image.brokers.keys().all(|id| *id == own);
@@ -189,7 +189,7 @@ impl Recovery {
         for topic in image.topics() {
             for (index, partition) in (0..).map(PartitionIndex).zip(&topic.partitions) {
                 let mut record = partition.to_record(topic.id, index);
-                skip_epochs(&mut record, SKIPPED_EPOCHS.saturating_mul(skips));
+                skip_epochs(&mut record, SKIPPED_EPOCHS.saturating_mul(skips) + LeaderEpoch::skipped_extra(now));
                 record.leader = Some(own).filter(|_| is_alone && record.replicas == [own]);
                 record.isr = Vec::from_iter(record.leader);
                 (record.eligible_leader_replicas, record.last_known_elr) = (None, None);

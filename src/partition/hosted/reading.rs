@@ -344,7 +344,8 @@ impl Partition {
         if found.is_none() && uncopied.is_some() && self.is_end_unknown(Bound::HighWatermark) {
             return Err(ReadError::HighWatermarkUnknown);
         }
-        Ok(found.or(uncopied).map(|(epoch, end)| EpochEnd { epoch, end }))
+        let undone = || self.log.end_offset_for_epoch(self.log.epoch_shared_with(epoch));
+        Ok(found.or(uncopied).or_else(undone).map(|(epoch, end)| EpochEnd { epoch, end }))
     }
 
     /// The end of an epoch that a mirror's source has begun after the last copied record: `end`, with the last epoch here.

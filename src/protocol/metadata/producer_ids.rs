@@ -5,7 +5,7 @@
 
 use super::image::ClusterImage;
 use super::records::{MetadataRecord, ProducerIdsRecord};
-use crate::types::{BrokerEpoch, BrokerId, ProducerId};
+use crate::types::{BrokerEpoch, BrokerId, ProducerId, TimestampMs};
 
 /// More ids than the lost part of a log can have allocated.
 const GAP: i64 = 100_000_000;
@@ -30,9 +30,11 @@ impl ClusterImage {
         id.0 / RANGE == self.next_producer_id.0 / RANGE
     }
 
-    /// The record that leaves `count` gaps.
-    pub fn skip_producer_ids(&self, broker_id: BrokerId, count: i32) -> MetadataRecord {
-        let next_producer_id = ProducerId(self.next_producer_id.0.saturating_add(GAP * i64::from(count)));
+    /// The record that leaves `count` gaps, and a part of another. That varies with the time, because a backup can be restored twice.
+    pub fn skip_producer_ids(&self, broker_id: BrokerId, count: i32, now: TimestampMs) -> MetadataRecord {
+        // The factor takes close times far apart.
+        let extra = now.0.rem_euclid(GAP) * 61_803_399 % GAP;
+        let next_producer_id = ProducerId(self.next_producer_id.0.saturating_add(GAP * i64::from(count) + extra));
         ProducerIdsRecord { broker_id, broker_epoch: BrokerEpoch(-1), next_producer_id }.into()
     }
 
@@ -55,7 +57,7 @@ impl ClusterImage {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::types::{ClusterId, TimestampMs};
+    use crate::types::ClusterId;
 
     #[test]
     fn an_id_precedes_exactly_the_later_restores_in_any_order_with_the_first_mirror() {
@@ -69,7 +71,7 @@ mod tests {
                     image.leave_common_producer_ids(random).unwrap()
                 } else {
                     outdated = ids.len();
-                    image.skip_producer_ids(BrokerId(1), 1)
+                    image.skip_producer_ids(BrokerId(1), 1, TimestampMs(1))
                 };
                 image.apply(TimestampMs(0), &[record]).unwrap();
                 for (place, id) in ids.iter().chain([&image.next_producer_id]).enumerate() {

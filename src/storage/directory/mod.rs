@@ -27,6 +27,7 @@ mod opening;
 pub(super) mod partition_directory;
 pub(super) mod properties;
 pub(super) mod provenance;
+pub(crate) mod recent_loss;
 pub(super) mod registration;
 mod removals;
 mod replacement;
@@ -240,6 +241,9 @@ impl DataDirectory {
     /// # Errors
     /// A file or directory cannot be changed, or the journal is damaged.
     pub fn begin(&self) -> Result<(), Error> {
+        if self.follows_loss() {
+            self.record_loss()?;
+        }
         if self.provenance.is_clean() {
             checkpoint::remove(&self.shared.disk, &self.path.join(clean_shutdown::FILE_NAME))?;
             checkpoint::sync_directory(&self.shared.disk, &self.path)?;
@@ -481,6 +485,9 @@ impl DataDirectory {
 /// Takes the first file that exists, not the newest: one that is rarely replaced may have its time from a clock that was ahead.
 fn last_written(directory: &Path) -> Option<TimestampMs> {
     let names = [clean_shutdown::FILE_NAME, HIGH_WATERMARKS, boot::FILE_NAME];
-    let modified = names.iter().find_map(|name| directory.join(name).metadata().ok()?.modified().ok())?;
-    Some(TimestampMs(milliseconds(modified.duration_since(UNIX_EPOCH).ok()?)))
+    names.iter().find_map(|name| modified(&directory.join(name)))
+}
+
+fn modified(path: &Path) -> Option<TimestampMs> {
+    Some(TimestampMs(milliseconds(path.metadata().ok()?.modified().ok()?.duration_since(UNIX_EPOCH).ok()?)))
 }

@@ -153,6 +153,7 @@ impl StoppedDirectory {
             position::FILE_NAME,
             crate::summary::FILE_NAME,
             crate::directory::applied::FILE_NAME,
+            crate::directory::recent_loss::FILE_NAME,
             directory::FILE_NAME,
         ] {
             checkpoint::remove(&self.disk, &self.path.join(ours))?;

@@ -366,10 +366,21 @@ fn a_restore_continues_in_leader_epochs_that_the_original_has_not_used() {
         brokers[at].restart();
         epoch(&brokers[at]);
     }
-    let site = quick_cluster();
+    let site = quick_cluster().on_brokers(["offsets.topic.replication.factor=2", "offsets.topic.num.partitions=1"]);
     let _controller = site.node(CONTROLLER).in_directory(metadata).start();
     let restored = concurrently([(1, one), (2, two)], |(id, backup)| site.node(id).in_directory(backup).start());
-    assert!(epoch(&restored[0]) > epoch(&brokers[0]));
+    assert!((epoch(&brokers[0]) + 1..6100).contains(&epoch(&restored[0])), "only one broker skips");
+    // Consumers of another restore have read further, in a later epoch.
+    let leader = nodes::partitions(&mut restored[0].client(), &topic)[0].leader_id.0 as usize;
+    requests::produce_at(&mut restored[leader - 1].client(), &topic, 0, Batch::of(&["new"]).build(), 0);
+    for offset in [1, 2] {
+        let group = format!("at-{offset}");
+        let find = kafka_protocol::messages::FindCoordinatorRequest::default().with_key(requests::text(&group));
+        let coordinator = || restored[0].client().call(&find, 3).node_id.0;
+        crate::support::wait_until("the group has a coordinator", || coordinator() > 0);
+        let client = &mut restored[coordinator() as usize - 1].client();
+        assert_eq!(super::epochs::commit_in(client, &group, &topic, 9999, offset), 0);
+    }
 }
 
 #[test]

@@ -7,13 +7,17 @@ use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData
 use kafka_protocol::messages::offset_for_leader_epoch_request::{OffsetForLeaderPartition, OffsetForLeaderTopic};
 use kafka_protocol::messages::{BrokerId, DescribeQuorumRequest, OffsetForLeaderEpochRequest};
 
+use crate::disk::commits::{commit_request, committed};
 use crate::support::batch::Batch;
-use crate::support::broker::Broker;
+use crate::support::broker::{Broker, DATA};
 use crate::support::files::damage::{before_power_failure, simulate_machine_crash};
+use crate::support::files::directory::copy;
 use crate::support::programs::shell::Shell;
+use crate::support::random::{Random, seed};
 use crate::support::raw::Client;
 use crate::support::requests::{
-    Topic, batches, fetch_request, metadata_request, produce_at, the_partition, topic_name, values, wait_until_led,
+    Topic, batches, fetch_request, metadata_request, new_group, new_producer, produce_at, the_partition, topic_name,
+    values, wait_until_led,
 };
 use crate::support::wait_until;
 
@@ -139,4 +143,53 @@ fn a_share_group_that_was_reset_to_lost_records_lacks_the_new_ones() {
     produce_at(&mut Client::connect(broker.address()), &topic, 0, Batch::of(&["new"]).build(), 1);
     let shell = Shell::new(broker.address());
     wait_until("the new record is unfinished", || shell.run("klamm lag g --max 0").errors.contains("1 record behind"));
+}
+
+/// Commits an offset that was read in an epoch. Returns the offset that the group then has.
+pub(super) fn commit_in(client: &mut Client, group: &str, topic: &Topic, epoch: i32, offset: i64) -> i64 {
+    let mut request = commit_request(group, topic, offset);
+    request.topics[0].partitions[0].committed_leader_epoch = epoch;
+    committed(client, group, topic);
+    assert_eq!(client.call(&request, 7).topics[0].partitions[0].error_code, 0);
+    committed(client, group, topic)
+}
+
+#[test]
+fn consumers_of_earlier_restores_return_to_the_end_of_the_copy_whatever_restarts_follow() {
+    let random = &mut Random::new(seed(), 0);
+    let mut original = Broker::start_ours(&["offsets.topic.num.partitions=1"]);
+    let (topic, kept) = (Topic::create(&mut original.client(), 1, &[]), random.below(3_usize) as i64);
+    let append = |broker: &Broker, at| produce_at(&mut broker.client(), &topic, 0, Batch::of(&["a"]).build(), at);
+    (0..kept).for_each(|at| append(&original, at));
+    new_group(&mut original.client());
+    original.stop();
+    // The second is ahead of all restores.
+    let (mut read_in, mut producers) = (vec![0, 9999], Vec::new());
+    for _ in 0..4 {
+        let directory = tempfile::tempdir().unwrap();
+        copy(&original.data(), &directory.path().join(DATA));
+        let mut broker = Broker::start_in(directory, &[]);
+        let (first, end) = (epoch_now(&mut broker.client(), &topic), kept + 1 + random.below(3_usize) as i64);
+        for at in kept..end {
+            append(&broker, at);
+            if random.one_in(2) {
+                broker.kill()
+            } else {
+                broker.stop();
+            }
+            broker.start_again(&[]);
+        }
+        let client = &mut broker.client();
+        let (used, producer) = (first..=epoch_now(client, &topic), new_producer(client));
+        for epoch in read_in.iter().filter(|epoch| !used.contains(epoch)) {
+            let offset = kept + 1 + random.below(4_usize) as i64;
+            assert_eq!(end_of(client, &topic, *epoch).1, kept);
+            assert_eq!(commit_in(client, &format!("in-{epoch}"), &topic, *epoch, offset), kept);
+        }
+        assert_eq!(end_of(client, &topic, 1_000_000), (-1, -1), "the epoch of a mirror");
+        assert_eq!(commit_in(client, "new", &topic, first, kept + 1), kept + 1);
+        assert!(!producers.contains(&producer));
+        producers.push(producer);
+        read_in.extend((!read_in.contains(&first)).then_some(first));
+    }
 }

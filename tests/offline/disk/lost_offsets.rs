@@ -170,9 +170,7 @@ fn open_log_late(History { topic, .. }: &History, path: &Path, earlier_starts: u
     commit(client, "with-epoch", topic, RECORDS);
     std::fs::remove_dir(obstacle).unwrap();
     append_new_records(client, topic);
-    if earlier_starts == 0 {
-        commit_with_epoch_0(client, "with-epoch", topic, RECORDS);
-    }
+    commit_with_epoch_0(client, "with-epoch", topic, RECORDS);
     broker.stop();
 }
 
@@ -200,7 +198,7 @@ fn open_offsets_late(History { topic, .. }: &History, path: &Path) {
 /// Checks the offsets after a power failure at event `at`. Returns whether it has taken records that the groups had read.
 fn check(history: &History, at: usize, path: &Path, random: &mut Random) -> bool {
     let History { topic, producer, .. } = history;
-    let is_first_start = std::fs::read_to_string(path.join("klamm.boot")).unwrap().contains("an-earlier-boot");
+    (0..random.below(2_usize)).for_each(|_| start(path, Disk::system(), &[]).0.stop());
     let (broker, mut client) = start(path, Disk::system(), &[]);
     let client = &mut client;
     let left = values(&fetch(client, 12, topic, 0, 0)).iter().filter(|value| *value == "old").count() as i64;
@@ -216,10 +214,8 @@ fn check(history: &History, at: usize, path: &Path, random: &mut Random) -> bool
     let log_end = values(&fetch(client, 12, topic, 0, 0)).len() as i64;
     if log_end == left && left < RECORDS {
         assert_eq!(commit_with_epoch_0(client, "with-epoch", topic, RECORDS), left);
-        if is_first_start {
-            commit(client, "plain", topic, RECORDS);
-            assert_eq!(committed(client, "plain", topic), left);
-        }
+        commit(client, "plain", topic, RECORDS);
+        assert_eq!(committed(client, "plain", topic), left);
     }
     let found = committed(client, "transactional", topic);
     assert!(found <= left.min(before(&history.ending)), "{found} is pending, or beyond {left}");
@@ -234,18 +230,16 @@ fn check(history: &History, at: usize, path: &Path, random: &mut Random) -> bool
     if is_open {
         assert_eq!(ended, if is_commit { acknowledged.min(left) } else { found });
     }
-    if is_first_start {
-        check_commits_after_new_records(client, topic, log_end);
-    }
+    check_commits_after_new_records(client, topic, left, log_end);
     broker.stop();
     left < acknowledged
 }
 
 /// An old position is known by its epoch even if new records have passed it. A client that always sends epoch 0 still advances.
-fn check_commits_after_new_records(client: &mut Client, topic: &Topic, log_end: i64) {
+fn check_commits_after_new_records(client: &mut Client, topic: &Topic, left: i64, log_end: i64) {
     assert_eq!(produce(client, 9, topic, 0, Batch::of(&["new"; 3]).build()).error_code, 0);
     for _ in 0..2 {
-        assert_eq!(commit_with_epoch_0(client, "late", topic, log_end + 2), log_end);
+        assert_eq!(commit_with_epoch_0(client, "late", topic, log_end + 2), left);
     }
     assert_eq!(commit_with_epoch_0(client, "late", topic, log_end + 3), log_end + 3);
 }

@@ -11,7 +11,7 @@ mod broker_cuts;
 mod cleaning;
 mod cluster;
 mod cold;
-mod commits;
+pub mod commits;
 mod failed_syncs;
 mod failpoints;
 mod failures;

@@ -5,13 +5,15 @@
 
 use super::{epoch_before_loss, own_partition};
 use crate::GroupCoordinator;
+use crate::group::schema::CommittedOffset;
 use crate::group::shard::{Commit, Groups};
+use crate::partition::Partition;
 use crate::types::{GroupId, LeaderEpoch, Offset, TopicPartition};
 use klamm_base::runtime::logging::warn;
 use parking_lot::Mutex;
 use std::collections::HashMap;
 
-/// The first offset with an old leader epoch that each group has committed for a partition since the power failure.
+/// The first offset with an old leader epoch that each group has committed for a partition in this process.
 ///
 /// A later offset proves that the client reads on, and only fills in a wrong epoch. Some always send 0, and their groups must not stand still.
 #[derive(Debug, Default)]
@@ -48,7 +50,7 @@ impl GroupCoordinator {
     /// the logs whose replica on this broker is in sync, because it has all records that a consumer can have read.
     fn check_beyond_end(&self, shard: &Groups, group: &GroupId, commits: &mut [Commit], kind: CommitKind) {
         let hosted = self.runtime.partitions().hosted();
-        let follows_failure = self.runtime.partitions().may_have_lost_records();
+        let follows_failure = self.runtime.partitions().has_recent_loss();
         for Commit { topic, partition, committed } in commits {
             let Some(found) = hosted.topic(topic.as_str()).and_then(|topic| topic.partition(*partition).ok()) else {
                 continue;
@@ -62,28 +64,19 @@ impl GroupCoordinator {
             if !(is_beyond_end || follows_failure) || !is_in_sync() {
                 continue;
             }
-            // Each loss begins a leader epoch. A commit without an epoch is suspect only until the next restart.
-            let is_after_loss = |(epoch, start): &(LeaderEpoch, Offset)| {
-                if *epoch == LeaderEpoch(0) || committed.offset <= *start || found.leadership().replicas.len() > 1 {
-                    return false;
-                }
-                let has_older_epoch = committed.leader_epoch.is_some_and(|read_in| read_in < *epoch);
-                let is_old_position = kind.trusts(committed.leader_epoch)
-                    && has_older_epoch
-                    && follows_failure
-                    && self.old_positions.includes(group, found.topic_partition(), committed.offset);
-                is_old_position || (is_beyond_end && (has_older_epoch || follows_failure))
-            };
-            let Some((epoch, survivors_end)) = found.latest_epoch_start().filter(is_after_loss) else {
+            let stored =
+                shard.committed_offset(group, topic, *partition).filter(|stored| stored.has_topic_of(committed));
+            let Some(survivors_end) = self.survivors_end(group, found, (stored, committed), kind) else {
                 committed.was_beyond_end = is_beyond_end;
                 continue;
             };
             // The group may have read new records meanwhile.
-            let stored =
-                shard.committed_offset(group, topic, *partition).filter(|stored| stored.has_topic_of(committed));
-            let stored = stored.filter(|stored| stored.committed_in.is_none_or(|then| then.0 >= epoch.0 - 1));
-            let stored = stored.map(|stored| stored.offset).filter(|stored| *stored <= log_end);
-            let lowered = stored.map_or(survivors_end, |stored| stored.max(survivors_end));
+            let read_end = stored.map(|stored| {
+                let end =
+                    stored.committed_in.and_then(|then| found.end_of_reads_in(LeaderEpoch(then.0.saturating_add(1))));
+                end.map_or(stored.offset, |end| end.min(stored.offset))
+            });
+            let lowered = read_end.filter(|end| *end <= log_end).map_or(survivors_end, |end| end.max(survivors_end));
             if lowered < committed.offset {
                 warn!(
                     %group, %topic, %partition, offset = %committed.offset, log_end = %lowered,
@@ -94,11 +87,47 @@ impl GroupCoordinator {
         }
     }
 
+    /// The end of the records that an only replica has kept, if the commit may come from a consumer that has read lost ones.
+    fn survivors_end(
+        &self,
+        group: &GroupId,
+        found: &Partition,
+        (stored, committed): (Option<&CommittedOffset>, &CommittedOffset),
+        kind: CommitKind,
+    ) -> Option<Offset> {
+        // Each loss begins a leader epoch.
+        let (epoch, start) = found.latest_epoch_start().filter(|(epoch, _)| *epoch > LeaderEpoch(0))?;
+        if found.leadership().replicas.len() > 1 {
+            return None;
+        }
+        let follows_failure = self.runtime.partitions().has_recent_loss();
+        let read_in = committed.leader_epoch;
+        if follows_failure
+            && kind.trusts(read_in)
+            && let Some(end) = read_in.filter(|read_in| *read_in != epoch).and_then(|one| found.end_of_reads_in(one))
+        {
+            // An earlier process has seen this client read on with a wrong epoch.
+            let was_accepted = |stored: &CommittedOffset| {
+                stored.leader_epoch == read_in
+                    && stored.offset > end
+                    && stored.committed_in >= Some(LeaderEpoch(epoch.0 - 1))
+            };
+            if committed.offset > end
+                && !stored.is_some_and(was_accepted)
+                && self.old_positions.includes(group, found.topic_partition(), committed.offset)
+            {
+                return Some(end);
+            }
+        }
+        let is_suspect = follows_failure || read_in.is_some_and(|read_in| read_in < epoch);
+        (is_suspect && committed.offset > found.positions().log_end.offset).then_some(start)
+    }
+
     /// Gives each commit the leader epoch of its partition.
     fn set_commit_epochs(&self, shard: &Groups, group: &GroupId, commits: &mut [Commit], kind: CommitKind) {
         let image = self.images.load();
         let is_single_broker = self.runtime.partitions().config().cluster.is_none();
-        let follows_failure = self.runtime.partitions().may_have_lost_records();
+        let follows_failure = self.runtime.partitions().has_recent_loss();
         for Commit { topic, partition, committed } in commits {
             let Some(found) = own_partition(&image, topic.as_str(), *partition) else { continue };
             if is_single_broker {
@@ -113,6 +142,8 @@ impl GroupCoordinator {
             // Nothing is read in an epoch without a leader.
             let current = LeaderEpoch(found.leader_epoch.0 - i32::from(found.leader.is_none()));
             committed.committed_in = committed.leader_epoch.max(Some(current));
+            // A later epoch can be from another restore.
+            committed.was_beyond_end &= committed.leader_epoch <= Some(found.leader_epoch);
             // A consumer that has survived the failure may commit its old position only now.
             if let Some(read_in) = committed.leader_epoch.filter(|read_in| follows_failure && *read_in < current)
                 && kind.trusts(Some(read_in))
@@ -123,6 +154,7 @@ impl GroupCoordinator {
                 )
             {
                 let stored = shard.committed_offset(group, topic, *partition).and_then(|stored| stored.committed_in);
+                let stored = stored.filter(|epoch| *epoch <= found.leader_epoch);
                 // Some clients always send epoch 0.
                 if let Some(epoch) = stored.max(Some(read_in).filter(|epoch| *epoch > LeaderEpoch(0))) {
                     committed.committed_in = Some(epoch);

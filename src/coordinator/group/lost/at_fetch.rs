@@ -84,8 +84,11 @@ impl GroupCoordinator {
             unconfirmed.retain(|name| !ends.contains_key(name));
             for (topic, index, committed) in offsets {
                 let end = ends.get(&(topic.to_owned(), index)).copied().flatten();
-                if let Some(end) = end.filter(|end| *end < committed.offset) {
-                    *committed = committed.lowered_to(end);
+                // Java's consumer would wait for such an epoch.
+                let is_ahead =
+                    || committed.leader_epoch > own_partition(&image, topic, index).map(|one| one.leader_epoch);
+                if let Some(end) = end.filter(|end| *end < committed.offset || is_ahead()) {
+                    *committed = committed.lowered_to(end.min(committed.offset));
                 }
             }
         }
@@ -131,7 +134,12 @@ impl GroupCoordinator {
 
 impl EpochQuery {
     fn may_follow_loss(self) -> bool {
-        self.current > self.after_commit
+        self.current > self.after_commit || self.is_ahead()
+    }
+
+    /// Whether the consumer has read in an epoch that the partition has not reached, as before the second restore of a backup.
+    fn is_ahead(self) -> bool {
+        self.after_commit.0 - 1 > self.current.0
     }
 }
 
@@ -145,7 +153,7 @@ async fn surviving_ends(
     for ((topic, index), query) in queries {
         let partition = OffsetForLeaderPartition::default()
             .with_partition(index.0)
-            .with_leader_epoch(query.after_commit.min(query.current).0)
+            .with_leader_epoch(if query.may_follow_loss() { query.after_commit.0 } else { query.current.0 })
             .with_current_leader_epoch(query.current.0);
         topics.entry(topic.as_str()).or_default().push(partition);
     }

@@ -56,6 +56,7 @@ use kafka_protocol::messages::{
 use parking_lot::Mutex;
 use request_error::RequestError;
 use sessions::Sessions;
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -103,6 +104,8 @@ pub(super) struct ClusterState {
     /// The brokers rejected as duplicates since the last registration. They retry until the session of their previous process has ended.
     duplicates: Mutex<RepeatedErrors>,
     is_restoring: AtomicBool,
+    /// The registrations for which this process has skipped leader epochs. Its metadata cannot have gone back since.
+    restored: Mutex<BTreeMap<BrokerId, BrokerEpoch>>,
 }
 
 impl ClusterState {
@@ -117,6 +120,7 @@ impl ClusterState {
             reported_logs: Mutex::default(),
             duplicates: Mutex::default(),
             is_restoring: AtomicBool::new(false),
+            restored: Mutex::default(),
         }
     }
 
@@ -181,7 +185,15 @@ impl Controller {
             if request.unknown_tagged_fields.contains_key(&BACKUP_TAG) && !is_repeated {
                 let mut registered = image.clone();
                 registered.apply(now, &records).expect("the records were decided on this image");
-                records.extend(registration::skip_used_epochs(&registered, id, self.clock.now()));
+                let mut restored = self.cluster.restored.lock();
+                let is_registered = |id: &BrokerId, epoch: &mut BrokerEpoch| {
+                    image.brokers.get(id).is_some_and(|broker| broker.epoch >= *epoch)
+                };
+                // A decision can fail to commit.
+                restored.retain(is_registered);
+                let has_skipped = |id: &BrokerId| restored.contains_key(id);
+                records.extend(registration::skip_used_epochs(&registered, id, has_skipped, self.clock.now()));
+                restored.entry(id).or_insert(epoch);
             }
             records.extend(backup.and_then(|backup| image.note_restore(backup)));
             Ok((records, epoch))

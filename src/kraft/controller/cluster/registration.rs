@@ -20,7 +20,7 @@ use crate::metadata::{
     Broker, ClusterImage, Endpoint, KRAFT_VERSION, METADATA_VERSION, METADATA_VERSION_4_4, PartitionRegistration,
     SecurityProtocol, SupportedFeature, Topic, directory_id,
 };
-use crate::types::{BrokerEpoch, BrokerId, PartitionIndex, TimestampMs};
+use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, PartitionIndex, TimestampMs};
 use crate::wire::ErrorCode;
 use crate::wire::error::CONTROLLER_ID_NOT_REGISTERED;
 use crate::wire::extensions::RETAINED_RECORDS_TAG;
@@ -299,19 +299,24 @@ pub(super) fn decide_controller(
 }
 
 /// Skips the leader epochs that the partitions of a restored broker may have used since its backup. Otherwise a replica or a consumer from
-/// that time could take new records for old ones. The count varies with the time, because a backup can be restored twice.
+/// that time could take new records for old ones.
+///
+/// A partition skips only for the first of its brokers, so that the last skip in its log marks the end of the backup.
 pub(in crate::controller) fn skip_used_epochs(
     image: &ClusterImage,
     id: BrokerId,
+    has_skipped: impl Fn(&BrokerId) -> bool,
     now: TimestampMs,
 ) -> Vec<MetadataRecord> {
-    const COUNT_MIN: i64 = 1000;
-    let count = (COUNT_MIN + now.0.rem_euclid(COUNT_MIN)) as i32;
+    let count = LeaderEpoch::SKIPPED_MIN + LeaderEpoch::skipped_extra(now);
     let mut records = Vec::new();
     for topic in image.topics() {
         for (index, partition) in (0..).map(PartitionIndex).zip(&topic.partitions) {
             // A recovery has skipped them already.
-            if partition.replicas.contains(&id) && !partition.awaits_copies() {
+            if partition.replicas.contains(&id)
+                && !partition.replicas.iter().any(&has_skipped)
+                && !partition.awaits_copies()
+            {
                 let mut record = partition.to_record(topic.id, index);
                 record.leader_epoch.0 = record.leader_epoch.0.saturating_add(count);
                 record.partition_epoch.0 += 1;
