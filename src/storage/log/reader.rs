@@ -139,11 +139,12 @@ impl Log {
         if self.is_offline() {
             return Err(LogReadError::Offline);
         }
-        let positions = self.positions();
         let reader = FileReader::new(&self.shared.disk, ReadMode::Disk);
-        self.retry_unless_deleted(positions.log_start, || {
+        self.retry_unless_deleted(self.positions().log_start, || {
             let directory = self.directory();
             let segments = self.segments.load();
+            // After the segments: the cleaner may have removed all records below an earlier bound.
+            let positions = self.positions();
             for (i, segment) in segments.iter().enumerate() {
                 let is_active = i + 1 == segments.len();
                 if self.largest_of(segment)?.0 < at && !is_active {
