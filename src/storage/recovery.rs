@@ -26,7 +26,7 @@
 //! | zeros-in-closed-segment | zeros after the last batch of a segment, and the next segment continues | trim |
 //! | bad-crc-above-killed | killed; an invalid batch above the recovery point, others follow | offline |
 //! | bad-crc-above-lost | lost; the same, and no [`unsynced`] write explains it | offline |
-//! | hole-lost | lost; a batch lacks bytes, others follow | cut before it, set aside with all later segments, log |
+//! | hole-lost | lost; a batch lacks bytes, others follow | cut before it, set aside with all later segments, log; offline if the journal has later ones |
 //! | bad-crc-below | an invalid batch far below the recovery point | not read; a consumer gets an error |
 //! | bad-header-below | an invalid header on the way to the recovery point | offline |
 //! | short-below | the log ends below the recovery point | offline |
@@ -127,6 +127,8 @@ pub(super) struct LogCheckpoints {
     pub(super) cleaned: Option<Offset>,
     /// No machine failure explains damage below this offset, although the other files may lag behind the batches.
     pub(super) backup_end: Option<Offset>,
+    /// The same, according to the journal.
+    pub(super) durable_end: Option<Offset>,
 }
 
 impl LogCheckpoints {

@@ -227,6 +227,7 @@ impl CheckpointFiles {
             high_watermark: of(&self.high_watermarks),
             cleaned: of(&self.cleaned),
             backup_end: of(&self.backup_ends),
+            durable_end: None,
         }
     }
 

@@ -112,6 +112,9 @@ impl Journal {
                 warn!(path = %path.display(), "ignoring damage in the journal of a copy; recovery checks the segments");
             }
         }
+        if target == Target::Original {
+            self.state().unplaced.lock().durable_ends.extend(contents.durable_ends());
+        }
         let logs = contents.segments.keys().map(SegmentId::log_key).collect();
         if !contents.segments.is_empty() {
             let unplaced = self.restore(&contents, target).inspect_err(|_| self.remove_copies())?;

@@ -391,3 +391,14 @@ fn the_entries_of_a_deleted_topic_need_no_space_at_a_start() {
     disk.open_watched(Arc::new(NoRoomForJournal)).unwrap().save_boot_record(Vec::new).unwrap();
     assert!(files(&disk).is_empty());
 }
+
+#[test]
+fn zeros_before_an_entry_are_damage_also_at_later_starts() {
+    let disk = Setup::new().lose_power();
+    File::options().write(true).open(&disk.files(".log")[0]).unwrap().write_all_at(&[0; 100], 0).unwrap();
+    for _ in 0..2 {
+        let directory = disk.open_watched(Arc::new(FailingSyncs::default())).unwrap();
+        assert!(disk.open_log(&directory).is_err_and(|error| error.is_damage()));
+        directory.save_boot_record(Vec::new).unwrap();
+    }
+}

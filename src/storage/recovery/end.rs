@@ -136,6 +136,8 @@ impl Recovery<'_> {
             Some("and the machine has not restarted since this was written")
         } else if Some(offset) < self.checkpoints.backup_end {
             Some("but the backup had these records")
+        } else if Some(offset) < self.checkpoints.durable_end {
+            Some("but the journal shows that these records were on disk")
         } else {
             self.is_damaged(segment, checked, after)?.then_some("and no power failure explains that")
         };

@@ -131,6 +131,8 @@ pub(super) struct Reporter<'a> {
     on_event: &'a mut dyn FnMut(VerifierEvent<'_>),
     /// From this offset on, a power failure explains most findings.
     pub(super) unsynced_from: Option<Offset>,
+    /// But it explains no damaged batch below this one.
+    pub(super) durable_end: Option<Offset>,
     /// Recovery will end the log before the current place.
     pub(super) is_cut: bool,
     problems: u64,
@@ -140,7 +142,15 @@ pub(super) struct Reporter<'a> {
 
 impl<'a> Reporter<'a> {
     pub(super) fn new(root: &'a Path, on_event: &'a mut dyn FnMut(VerifierEvent<'_>)) -> Reporter<'a> {
-        Reporter { root, on_event, unsynced_from: None, is_cut: false, problems: 0, found: BTreeMap::new() }
+        Reporter {
+            root,
+            on_event,
+            unsynced_from: None,
+            durable_end: None,
+            is_cut: false,
+            problems: 0,
+            found: BTreeMap::new(),
+        }
     }
 
     pub(super) fn is_unsynced(&self, offset: Offset) -> bool {
