@@ -88,7 +88,8 @@ impl Partition {
         let (log, SetAsideOutline { last_offset, last_epoch, damaged }) = (self.log(), outline);
         let (committed_end, log_end) = (log.high_watermark(), log.positions().log_end.offset);
         let is_ready = || self.role().is_acting() && self.damage().is_empty();
-        if !is_ready() || (committed_end..log_end).contains(last_offset) {
+        let may_arrive = *last_offset < log_end || self.config().is_read_only();
+        if !is_ready() || (*last_offset >= committed_end && may_arrive) {
             return Comparison::Undecided;
         }
         // Logs with the same epoch at an offset are equal up to there. So the partition has deleted the records below its start.

@@ -217,8 +217,11 @@ impl SetAside {
     pub fn settle(&self, disk: &Disk, unclean_epoch: Option<LeaderEpoch>, is_replaced: bool) -> Result<(), Error> {
         let suffix = suffix_for(&self.path, unclean_epoch, if is_replaced { STRAY } else { PENDING });
         let Some(stem) = self.name.strip_suffix(PENDING).filter(|_| suffix != PENDING) else { return Ok(()) };
-        disk.rename(&self.path, &self.path.with_file_name(format!("{stem}{suffix}")))
-            .map_err(Error::io("rename", &self.path))
+        match disk.rename(&self.path, &self.path.with_file_name(format!("{stem}{suffix}"))) {
+            // Another thread has settled it.
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(()),
+            other => other.map_err(Error::io("rename", &self.path)),
+        }
     }
 
     fn spare_name(&self) -> Option<String> {

@@ -2,10 +2,11 @@
 
 use super::LocalData;
 use super::query::{Findings, Obstacle};
+use super::spares::list_settled;
 use crate::client::admin::partition_key;
 use crate::partition::{ActiveProducer, Partition, Suspension};
 use crate::record::HEADER_BYTES;
-use crate::storage::{self, SetAside};
+use crate::storage;
 use std::sync::Arc;
 
 /// Most transactions end sooner, so that their coordinators need not be asked.
@@ -21,8 +22,9 @@ impl LocalData {
             damaged: damaged
                 .map(|(name, online)| (partition_key(&name), online.map(offsets).unwrap_or_default()))
                 .collect(),
-            set_aside: SetAside::directories(&config.data_dir)?
-                .iter()
+            set_aside: list_settled(&self.partitions)?
+                .into_iter()
+                .map(|one| self.with_whole_name(one))
                 .map(|one| (partition_key(&one.partition), one.kind))
                 .collect(),
             has_bucket: config.tier.url.is_some(),

@@ -89,7 +89,7 @@ impl Repairs {
 }
 
 /// The directories that were set aside, after an attempt to settle the [pending](SetAside::is_pending) ones. Blocks on the disk.
-fn list_settled(partitions: &PartitionManager) -> Result<Vec<SetAside>, storage::Error> {
+pub(super) fn list_settled(partitions: &PartitionManager) -> Result<Vec<SetAside>, storage::Error> {
     let list = || SetAside::directories(&partitions.config().data_dir);
     let all = list()?;
     for aside in all.iter().filter(|aside| aside.is_pending()) {

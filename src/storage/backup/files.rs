@@ -80,6 +80,15 @@ impl OpenFiles {
         })
     }
 
+    /// Copies files that no longer change, with their damage. Returns their size.
+    pub(super) fn copy_whole(self, to: &Path) -> Result<u64, Error> {
+        let copy = |one: &OpenFile| {
+            let target = to.join(&one.name);
+            copy_range(&one.file, &target, 0, u64::MAX).map_err(Error::io("write", &target))
+        };
+        self.files.iter().map(copy).sum()
+    }
+
     /// Copies whatever differs from the `earlier` copy in the directory `to`.
     pub(super) fn copy(self, disk: &Disk, to: &Path, earlier: &CopiedFiles) -> Result<CopiedFiles, Error> {
         for copied in &earlier.files {

@@ -31,7 +31,7 @@ use crate::metadata_log::directory;
 use crate::metadata_log::synced_end::{self, SyncedEndFile};
 use crate::runtime::Disk;
 use crate::types::{BrokerId, ClusterId, IsoTime, TopicPartition};
-use crate::{Error, system};
+use crate::{Error, SetAside, SetAsideKind, system};
 use cluster::{ClusterAccess, Judgement, Node, Obstacle, Verdict};
 use files::{CopiedFiles, OpenFiles};
 use partitions::{CopiedPartitions, Topics};
@@ -119,6 +119,8 @@ pub fn back_up(from: &Path, to: &Path, now: SystemTime, guarantee: BackupTransac
     let journal = needed_journal(from);
     let source = Provenance::read(from);
     let was_stopped = lock::shared(from).is_ok();
+    // Before the logs, into which a put-back can move them.
+    let aside_bytes = copy_set_aside(&disk, from, to)?;
     let mut copy = CopiedPartitions::new(&disk, from, to);
     copy.make_pass()?;
     if let Some(node) = node.filter(|node| was_running || node.is_running()) {
@@ -153,7 +155,7 @@ pub fn back_up(from: &Path, to: &Path, now: SystemTime, guarantee: BackupTransac
     {
         copy.remove_deleted(&copied.topic_ids)?;
     }
-    let bytes = copy.logs.values().chain([&metadata_copy]).map(CopiedFiles::bytes).sum();
+    let bytes = copy.logs.values().chain([&metadata_copy]).map(CopiedFiles::bytes).sum::<u64>() + aside_bytes;
     let failed = read_boot()?.map(|boot| boot.failed).unwrap_or_default();
     let partitions = copy.logs.len();
     copy.write_checkpoints(source?, &failed)?;
@@ -164,6 +166,20 @@ pub fn back_up(from: &Path, to: &Path, now: SystemTime, guarantee: BackupTransac
     let (cluster_id, node_id) = (meta.cluster_id.clone(), meta.node_id);
     MetaProperties { may_have_journal, ..meta }.write(&disk, &to.join(FILE_NAME))?;
     Ok(Backup { cluster_id, node_id, partitions, bytes, warning })
+}
+
+/// Copies the records that were set aside, and that their partitions may lack. Returns their size.
+fn copy_set_aside(disk: &Disk, from: &Path, to: &Path) -> Result<u64, Error> {
+    let mut bytes = 0;
+    for aside in SetAside::directories(from)?.iter().filter(|one| one.kind == SetAsideKind::Missing || one.is_pending())
+    {
+        if let Some(files) = OpenFiles::open(&from.join(&aside.name), || Ok(()))? {
+            let target = to.join(&aside.name);
+            disk.create_folder(&target).map_err(Error::io("create", &target))?;
+            bytes += files.copy_whole(&target)?;
+        }
+    }
+    Ok(bytes)
 }
 
 /// Repeats the passes until neither a transaction nor an ISR has changed during one. `None` if the transactions do not pause.

@@ -164,5 +164,6 @@ pub(crate) fn unique_name(topic_partition: &TopicPartition, suffix: &str) -> Str
     const FILE_NAME_BYTES_MAX: usize = 255;
     let tail = format!("-{}.{}{suffix}", topic_partition.partition, uuid::Uuid::new_v4().simple());
     let topic = topic_partition.topic.as_str();
-    format!("{}{tail}", &topic[..topic.len().min(FILE_NAME_BYTES_MAX - tail.len())])
+    let growth = if suffix == PENDING { TRUNCATED.len() - PENDING.len() } else { 0 };
+    format!("{}{tail}", &topic[..topic.len().min(FILE_NAME_BYTES_MAX - tail.len() - growth)])
 }

@@ -142,7 +142,7 @@ fn a_missing_directory_of_a_partition_does_not_become_an_empty_log() {
 }
 
 #[test]
-fn records_after_zeros_are_reported_after_a_power_failure_and_come_back() {
+fn records_after_zeros_are_reported_after_a_power_failure_and_come_back_from_a_backup() {
     let (mut broker, _) = with_orders();
     broker.kill();
     let log = broker.data().join(format!("orders-0/{:020}.log", 0));
@@ -150,6 +150,7 @@ fn records_after_zeros_are_reported_after_a_power_failure_and_come_back() {
     crate::support::remove_journal(&broker.data());
     crate::support::files::damage::simulate_machine_crash(&broker.data());
     broker.start_again(&[]);
+    let broker = Broker::start_in(crate::support::nodes::back_up(&broker, &[]).0, &[]);
     let shell = Shell::new(broker.address());
     follow(&shell, &wait_for_finding(&shell, "were set aside")).expect_success("put back");
     assert_eq!(shell.output(READ), "two\nthree\n");

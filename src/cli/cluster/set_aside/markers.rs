@@ -42,6 +42,14 @@ impl Markers {
         self.next(batch.producer_id, batch.base_offset).map(|(end, _)| end)
     }
 
+    /// Whether damage may have taken the beginning of the transaction at an offset, or have cut it off from the rest.
+    pub(super) fn may_lack_beginning(&self, producer: ProducerId, offset: Offset) -> bool {
+        let before = self.damaged[..self.damaged.partition_point(|damage| damage.end <= offset)].last();
+        let has_no_marker =
+            |damage: &Range<Offset>| self.intact.range((producer, damage.end)..=(producer, offset)).next().is_none();
+        before.is_some_and(has_no_marker)
+    }
+
     /// Ends the transactions that hang in the partition because their markers are here.
     pub(super) async fn end_hanging(&self, cluster: &Cluster, Found { listed, .. }: &Found) -> Result<(), Error> {
         if self.intact.is_empty() || listed.kind != SetAsideKind::Missing {
@@ -50,7 +58,11 @@ impl Markers {
         let (admin, (topic, index)) = (cluster.admin(), &listed.partition);
         let leader = cluster.router().find(Destination::Leader(topic, *index)).await?;
         for open in admin.open_transactions(leader, &listed.partition).await? {
-            if let Some((end, epoch)) = self.next(ProducerId(open.producer_id), Offset(open.first_offset))
+            let (producer, from) = (ProducerId(open.producer_id), Offset(open.first_offset));
+            // An abort counts even behind damage: otherwise the producer's next commit would include these records.
+            let abort =
+                self.first(producer, from).map(|(_, marker)| marker).filter(|(end, _)| *end == TransactionEnd::Abort);
+            if let Some((end, epoch)) = self.next(producer, from).or(abort)
                 && (0..=1).contains(&(i32::from(epoch.0) - open.producer_epoch))
             {
                 admin.coordinated_transactions().await.complete()?;
@@ -64,9 +76,14 @@ impl Markers {
 
     /// The producer's first marker after an offset, unless damage may hide an earlier one.
     fn next(&self, producer: ProducerId, from: Offset) -> Option<(TransactionEnd, ProducerEpoch)> {
-        let ((_, offset), marker) = self.intact.range((producer, from)..=(producer, Offset(i64::MAX))).next()?;
+        let (offset, marker) = self.first(producer, from)?;
         let damage = self.damaged.get(self.damaged.partition_point(|damage| damage.end <= from));
-        damage.is_none_or(|damage| damage.start > *offset).then_some(*marker)
+        damage.is_none_or(|damage| damage.start > offset).then_some(marker)
+    }
+
+    fn first(&self, producer: ProducerId, from: Offset) -> Option<(Offset, (TransactionEnd, ProducerEpoch))> {
+        let ((_, offset), marker) = self.intact.range((producer, from)..=(producer, Offset(i64::MAX))).next()?;
+        Some((*offset, *marker))
     }
 }
 
@@ -82,6 +99,10 @@ mod tests {
         assert_eq!(
             [0, 2, 4, 7].map(|from| markers.next(ProducerId(7), Offset(from))),
             [Some(commit), None, Some(commit), None]
+        );
+        assert_eq!(
+            [0, 2, 4, 7].map(|at| markers.may_lack_beginning(ProducerId(7), Offset(at))),
+            [false, false, true, false]
         );
     }
 }

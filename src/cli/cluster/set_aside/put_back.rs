@@ -1,7 +1,8 @@
 //! Moves records that were set aside to the leader of their partition, and those that it does not take to another topic.
 //!
 //! Invariants:
-//! * aborted records are dropped. Those of a transaction without a marker never return to their partition, where they would look committed;
+//! * aborted records are dropped. Those of a transaction without a marker never return to their partition, where they would look committed.
+//!   Nor does the rest of a transaction that damage has split;
 //! * a transaction that hangs in the partition gets its marker back;
 //! * a record that several replicas have set aside is appended once in a run.
 
@@ -64,7 +65,10 @@ pub(super) async fn run(cluster: &mut Cluster, found: &[Found], target: Option<&
                 is_complete = false;
             } else if has_damage {
                 ask::<()>(&cluster.router(), one.broker, &Query::KeepAsSpare(one.listed.name.clone())).await?;
-                eprintln!("klamm: the rest is damaged, and stays on the disk; see `klamm cluster set-aside`");
+                eprintln!(
+                    "klamm: the rest is damaged, and stays on the disk; see `klamm cluster set-aside`. With a bucket, \
+                     `klamm tier status` shows whether that has a copy"
+                );
             } else {
                 one.remove(&cluster.router()).await?;
             }
@@ -140,8 +144,14 @@ impl Mover<'_> {
                 .filter(is_live)
                 .map(|batch| (markers.end_of(batch.info()), batch));
             let batches: Vec<_> = batches.filter(|(end, _)| *end != Some(TransactionEnd::Abort)).collect();
+            let is_whole = |end: &Option<_>, batch: &BatchView<'_>| {
+                let info = batch.info();
+                end.is_some()
+                    && !(info.attributes.is_transactional()
+                        && markers.may_lack_beginning(info.producer_id, info.base_offset))
+            };
             let committed: Vec<_> =
-                batches.iter().filter(|(end, _)| end.is_some()).map(|(_, batch)| batch.bytes()).collect();
+                batches.iter().filter(|(end, batch)| is_whole(end, batch)).map(|(_, batch)| batch.bytes()).collect();
             let lacking = if has_partition {
                 Some(offer(&self.cluster, &found.listed.partition, found.listed.topic_id, committed.concat()).await?)
             } else {
@@ -149,7 +159,8 @@ impl Mover<'_> {
             };
             for (end, batch) in &batches {
                 let info = batch.info();
-                if end.is_some() && lacking.as_ref().is_some_and(|lacking| !lacking.contains(&info.base_offset)) {
+                if is_whole(end, batch) && lacking.as_ref().is_some_and(|lacking| !lacking.contains(&info.base_offset))
+                {
                     outcome.in_partition += i64::from(info.record_count);
                 } else {
                     outcome.elsewhere += i64::from(info.record_count);
