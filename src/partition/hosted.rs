@@ -284,7 +284,7 @@ impl Partition {
 
     /// The end of the records that a consumer can have read in this leader epoch.
     pub fn end_of_reads_in(&self, epoch: LeaderEpoch) -> Option<Offset> {
-        self.log.end_offset_for_epoch(self.log.epoch_shared_with(epoch)).map(|(_, end)| end)
+        self.log.end_offset_for_epoch(epoch).map(|(_, end)| end)
     }
 
     /// The number of batches from producers, including rejected ones.

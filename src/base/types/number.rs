@@ -47,6 +47,12 @@ impl LeaderEpoch {
     /// Each kind of restore skips at least so many epochs, because it may have undone elections.
     pub const SKIPPED_MIN: i32 = 1000;
 
+    /// Whether a client's epoch comes from an earlier restore, which has skipped more than the one that led to the `current` epoch.
+    pub fn is_from_other_restore(self, current: LeaderEpoch) -> bool {
+        // A client that is further ahead has read from a mirror.
+        current.0 >= LeaderEpoch::SKIPPED_MIN && (1..500_000).contains(&self.0.saturating_sub(current.0))
+    }
+
     /// How many more a restore skips, so that two restores of one backup get different epochs.
     pub fn skipped_extra(now: TimestampMs) -> i32 {
         now.0.rem_euclid(5000) as i32

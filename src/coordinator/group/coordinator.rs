@@ -6,7 +6,6 @@ use super::GroupContext;
 use super::classic::{ClassicGroupContext, PendingReply};
 use super::completion::GroupResult;
 use super::error::GroupError;
-use super::lost::OldPositions;
 use super::shard::Groups;
 use crate::config::GroupsConfig;
 use crate::metadata::ClusterImage;
@@ -39,9 +38,8 @@ pub struct GroupCoordinator {
     pub(super) followed: watch::Sender<Offset>,
     /// Held while the states of a share group change; the hash of its id selects one.
     pub(super) share_state_locks: [tokio::sync::Mutex<()>; 32],
-    pub(super) old_positions: OldPositions,
-    /// When the log last named a partition whose offsets are withheld.
-    pub(super) warned_of_offline_at: Mutex<Option<Instant>>,
+    /// When the log last named a partition whose offsets are withheld or refused.
+    pub(super) warned_of_loss_at: Mutex<Option<Instant>>,
 }
 
 impl GroupCoordinator {
@@ -56,8 +54,7 @@ impl GroupCoordinator {
             runtime: Arc::new(Runtime::new(clock, partitions, images.clone(), config.commit_timeout)),
             config,
             images,
-            old_positions: OldPositions::default(),
-            warned_of_offline_at: Mutex::new(None),
+            warned_of_loss_at: Mutex::new(None),
             matching: BlockingPermits::new(1),
             unknown_members_rejoin: AtomicBool::new(false),
             followed: watch::Sender::new(Offset::ZERO),

@@ -8,12 +8,12 @@ use crate::{Error, checkpoint};
 
 pub(crate) const FILE_NAME: &str = "klamm.loss";
 /// As long as a group keeps its offsets by default. The check ends, because clients that send wrong epochs read records again.
-const RECENT_MS: i64 = 7 * 24 * 3_600_000;
+const RECENT_MS: u64 = 7 * 24 * 3_600_000;
 
 impl DataDirectory {
     /// Whether this start, or one in the last week, may have lacked records that consumers had read.
     pub fn has_recent_loss(&self, now: TimestampMs) -> bool {
-        self.follows_loss() || modified(&self.path.join(FILE_NAME)).is_some_and(|at| now.0 - at.0 < RECENT_MS)
+        self.follows_loss() || modified(&self.path.join(FILE_NAME)).is_some_and(|at| now.0.abs_diff(at.0) < RECENT_MS)
     }
 
     /// Tells later starts that records may have been lost now. The next sync of the directory makes that durable.

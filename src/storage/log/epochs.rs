@@ -19,8 +19,6 @@ use std::path::{Path, PathBuf};
 
 /// The name of the file.
 pub(crate) const FILE_NAME: &str = "leader-epoch-checkpoint";
-/// No restore skips so many epochs. A client that is further ahead has read from a mirror.
-const AHEAD_MAX: i32 = 500_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct EpochStart {
@@ -173,19 +171,6 @@ impl LeaderEpochs {
         let end = self.entries.get(next)?.start;
         let floor = next.checked_sub(1).map_or(epoch, |i| self.entries[i].epoch);
         Some((floor, end))
-    }
-
-    /// The epoch with which this log can answer for one in which a consumer has read. An epoch beyond the latest is from another restore
-    /// of the same backup, and shares only the records before the last skip.
-    pub(super) fn shared_with(&self, read_in: LeaderEpoch) -> LeaderEpoch {
-        let is_ahead = |latest: EpochStart| (1..AHEAD_MAX).contains(&read_in.0.saturating_sub(latest.epoch.0));
-        if !self.latest().is_some_and(is_ahead) {
-            return read_in;
-        }
-        let epochs = || self.entries.iter().rev().map(|entry| entry.epoch.0);
-        let mut steps = epochs().zip(epochs().skip(1).chain([0]));
-        let skip = steps.find(|(epoch, previous)| epoch - previous >= LeaderEpoch::SKIPPED_MIN);
-        skip.map_or(read_in, |(_, previous)| LeaderEpoch(previous))
     }
 
     /// The epoch of the record at `offset`.

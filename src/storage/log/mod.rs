@@ -356,11 +356,6 @@ impl Log {
         self.epochs.read().end_offset(epoch, self.positions().log_end.offset)
     }
 
-    /// The epoch whose end applies to a consumer that has read in this one. They differ only if a backup was restored twice.
-    pub fn epoch_shared_with(&self, read_in: LeaderEpoch) -> LeaderEpoch {
-        self.epochs.read().shared_with(read_in)
-    }
-
     /// The latest leader epoch.
     pub fn latest_epoch(&self) -> Option<LeaderEpoch> {
         self.epochs.read().latest().map(|latest| latest.epoch)

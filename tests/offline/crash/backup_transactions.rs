@@ -370,7 +370,7 @@ fn a_restore_continues_in_leader_epochs_that_the_original_has_not_used() {
     let _controller = site.node(CONTROLLER).in_directory(metadata).start();
     let restored = concurrently([(1, one), (2, two)], |(id, backup)| site.node(id).in_directory(backup).start());
     assert!((epoch(&brokers[0]) + 1..6100).contains(&epoch(&restored[0])), "only one broker skips");
-    // Consumers of another restore have read further, in a later epoch.
+    // Consumers of another restore have read further, in a later or an earlier epoch.
     let leader = nodes::partitions(&mut restored[0].client(), &topic)[0].leader_id.0 as usize;
     requests::produce_at(&mut restored[leader - 1].client(), &topic, 0, Batch::of(&["new"]).build(), 0);
     for offset in [1, 2] {
@@ -379,7 +379,8 @@ fn a_restore_continues_in_leader_epochs_that_the_original_has_not_used() {
         let coordinator = || restored[0].client().call(&find, 3).node_id.0;
         crate::support::wait_until("the group has a coordinator", || coordinator() > 0);
         let client = &mut restored[coordinator() as usize - 1].client();
-        assert_eq!(super::epochs::commit_in(client, &group, &topic, 9999, offset), 0);
+        assert_eq!(super::epochs::commit_in(client, &group, &topic, 9999, offset), -1);
+        assert_eq!(super::epochs::commit_in(client, &group, &topic, 500, offset), 0);
     }
 }
 

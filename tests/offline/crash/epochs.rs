@@ -150,18 +150,21 @@ pub(super) fn commit_in(client: &mut Client, group: &str, topic: &Topic, epoch: 
     let mut request = commit_request(group, topic, offset);
     request.topics[0].partitions[0].committed_leader_epoch = epoch;
     committed(client, group, topic);
-    assert_eq!(client.call(&request, 7).topics[0].partitions[0].error_code, 0);
+    let code = client.call(&request, 7).topics[0].partitions[0].error_code;
+    let is_ahead = epoch > crate::support::nodes::partitions(client, topic)[0].leader_epoch;
+    assert_eq!(code, if is_ahead { ResponseError::CoordinatorLoadInProgress.code() } else { 0 });
     committed(client, group, topic)
 }
 
 #[test]
-fn consumers_of_earlier_restores_return_to_the_end_of_the_copy_whatever_restarts_follow() {
+fn consumers_of_earlier_restores_skip_no_record_whatever_restarts_follow() {
     let random = &mut Random::new(seed(), 0);
     let mut original = Broker::start_ours(&["offsets.topic.num.partitions=1"]);
     let (topic, kept) = (Topic::create(&mut original.client(), 1, &[]), random.below(3_usize) as i64);
     let append = |broker: &Broker, at| produce_at(&mut broker.client(), &topic, 0, Batch::of(&["a"]).build(), at);
     (0..kept).for_each(|at| append(&original, at));
     new_group(&mut original.client());
+    commit_in(&mut original.client(), "in-0", &topic, 0, kept);
     original.stop();
     // The second is ahead of all restores.
     let (mut read_in, mut producers) = (vec![0, 9999], Vec::new());
@@ -183,13 +186,20 @@ fn consumers_of_earlier_restores_return_to_the_end_of_the_copy_whatever_restarts
         let (used, producer) = (first..=epoch_now(client, &topic), new_producer(client));
         for epoch in read_in.iter().filter(|epoch| !used.contains(epoch)) {
             let offset = kept + 1 + random.below(4_usize) as i64;
-            assert_eq!(end_of(client, &topic, *epoch).1, kept);
-            assert_eq!(commit_in(client, &format!("in-{epoch}"), &topic, *epoch, offset), kept);
+            let (position, commit) = if epoch > used.end() { (0, -1) } else { (kept, kept) };
+            assert_eq!(end_of(client, &topic, *epoch).1, position);
+            assert_eq!(fetch_at(client, &topic, offset, -1, *epoch).diverging_epoch.end_offset, position);
+            assert_eq!(commit_in(client, &format!("in-{epoch}"), &topic, *epoch, offset), commit);
         }
         assert_eq!(end_of(client, &topic, 1_000_000), (-1, -1), "the epoch of a mirror");
         assert_eq!(commit_in(client, "new", &topic, first, kept + 1), kept + 1);
         assert!(!producers.contains(&producer));
         producers.push(producer);
         read_in.extend((!read_in.contains(&first)).then_some(first));
+        // A client that always sends 0 is doubted only once.
+        (end..kept + 5).for_each(|at| append(&broker, at));
+        broker.stop();
+        broker.start_again(&[]);
+        assert_eq!(commit_in(&mut broker.client(), "in-0", &topic, 0, kept + 5), kept + 5);
     }
 }

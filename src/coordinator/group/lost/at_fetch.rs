@@ -84,11 +84,8 @@ impl GroupCoordinator {
             unconfirmed.retain(|name| !ends.contains_key(name));
             for (topic, index, committed) in offsets {
                 let end = ends.get(&(topic.to_owned(), index)).copied().flatten();
-                // Java's consumer would wait for such an epoch.
-                let is_ahead =
-                    || committed.leader_epoch > own_partition(&image, topic, index).map(|one| one.leader_epoch);
-                if let Some(end) = end.filter(|end| *end < committed.offset || is_ahead()) {
-                    *committed = committed.lowered_to(end.min(committed.offset));
+                if let Some(end) = end.filter(|end| *end < committed.offset) {
+                    *committed = committed.lowered_to(end);
                 }
             }
         }
@@ -119,10 +116,18 @@ impl GroupCoordinator {
         if query.may_follow_loss() || !has_all_records { Check::Response(leader, query) } else { Check::Nothing }
     }
 
-    fn warn_of_offline(&self, topic: &str, partition: PartitionIndex) {
-        let mut warned_at = self.warned_of_offline_at.lock();
-        if warned_at.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
+    /// Allows one warning a minute, because clients repeat their requests.
+    pub(super) fn may_warn_of_loss(&self) -> bool {
+        let mut warned_at = self.warned_of_loss_at.lock();
+        let is_due = warned_at.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL);
+        if is_due {
             *warned_at = Some(Instant::now());
+        }
+        is_due
+    }
+
+    fn warn_of_offline(&self, topic: &str, partition: PartitionIndex) {
+        if self.may_warn_of_loss() {
             warn!(
                 topic, %partition,
                 "consumers cannot start while their partition is offline, because it may have lost records that they have read; \
@@ -134,12 +139,7 @@ impl GroupCoordinator {
 
 impl EpochQuery {
     fn may_follow_loss(self) -> bool {
-        self.current > self.after_commit || self.is_ahead()
-    }
-
-    /// Whether the consumer has read in an epoch that the partition has not reached, as before the second restore of a backup.
-    fn is_ahead(self) -> bool {
-        self.after_commit.0 - 1 > self.current.0
+        self.current > self.after_commit
     }
 }
 
@@ -153,7 +153,7 @@ async fn surviving_ends(
     for ((topic, index), query) in queries {
         let partition = OffsetForLeaderPartition::default()
             .with_partition(index.0)
-            .with_leader_epoch(if query.may_follow_loss() { query.after_commit.0 } else { query.current.0 })
+            .with_leader_epoch(query.after_commit.min(query.current).0)
             .with_current_leader_epoch(query.current.0);
         topics.entry(topic.as_str()).or_default().push(partition);
     }

@@ -13,7 +13,7 @@ mod at_commit;
 mod at_fetch;
 mod at_start;
 
-pub(super) use at_commit::{CommitKind, OldPositions};
+pub(super) use at_commit::CommitKind;
 pub use at_fetch::OffsetReader;
 
 use crate::config::Mirrored;

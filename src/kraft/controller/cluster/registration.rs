@@ -301,7 +301,7 @@ pub(super) fn decide_controller(
 /// Skips the leader epochs that the partitions of a restored broker may have used since its backup. Otherwise a replica or a consumer from
 /// that time could take new records for old ones.
 ///
-/// A partition skips only for the first of its brokers, so that the last skip in its log marks the end of the backup.
+/// A partition skips only for the first of its brokers, so that no epoch of another restore lies between two of its own.
 pub(in crate::controller) fn skip_used_epochs(
     image: &ClusterImage,
     id: BrokerId,
