@@ -99,6 +99,16 @@ pub fn catch_up(newer: Option<&DataDirectory>, image: &ClusterImage) -> Result<V
         // With too few partitions, coordinators would look for their state in the wrong ones.
         let has_wrong_size = name.is_internal() && indexes(partitions).count() > partitions.len();
         if let Some(topic) = known.filter(|topic| partitions.values().any(|found| found.belongs_to(topic.id))) {
+            for (index, found) in partitions {
+                // The same metadata may have been recovered before.
+                if let Some(known) = topic.partition(*index)
+                    && let Some(leader_epoch) = found.last_epoch()?.filter(|last| *last > known.leader_epoch)
+                {
+                    records.push(
+                        PartitionRegistration { leader_epoch, ..known.clone() }.to_record(topic.id, *index).into(),
+                    );
+                }
+            }
             records.extend(partition_records(topic.id, partitions, &brokers)?.into_iter().skip(topic.partitions.len()));
         } else if !is_copy && !has_wrong_size {
             records.extend(known.map(|deleted| RemoveTopicRecord { topic_id: deleted.id }.into()));

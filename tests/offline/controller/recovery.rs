@@ -84,8 +84,8 @@ fn the_only_voter_skips_leader_epochs_each_time_that_it_is_recovered() {
     let [two] = start_in(&site, [(2, survivor)]);
     let epochs: Vec<i32> =
         partitions(&mut Client::connect(two.address()), &topic).iter().map(|one| one.leader_epoch).collect();
-    // The second of three voters skips 20,000 epochs, and an only one 10,000.
-    assert!(!epochs.is_empty() && epochs.iter().all(|epoch| (40_000..41_000).contains(epoch)), "{epochs:?}");
+    // The second of three voters skips 20,000 epochs, and an only one 10,000. Each recovery adds up to 5,000.
+    assert!(!epochs.is_empty() && epochs.iter().all(|epoch| (40_000..56_000).contains(epoch)), "{epochs:?}");
 }
 
 #[test]

@@ -156,3 +156,19 @@ fn records_after_zeros_are_reported_after_a_power_failure_and_come_back_from_a_b
     assert_eq!(shell.output(READ), "two\nthree\n");
     shell.output("klamm cluster health");
 }
+
+#[test]
+fn each_recovery_from_the_same_backup_continues_above_the_epochs_of_the_logs() {
+    let (mut broker, shell) = with_orders();
+    let (data, mut epoch) = (broker.data().display().to_string(), 0);
+    shell.output(&format!("klamm backup {data} monday"));
+    for _ in 0..2 {
+        broker.stop();
+        shell.output(&format!("klamm cluster recover --yes --data-dir {data} --from monday"));
+        broker.start_again(&[]);
+        Shell::new(broker.address()).output("echo more | klamm produce orders");
+        let listed = shell.output(&format!("tail -1 {data}/orders-0/leader-epoch-checkpoint | cut -d' ' -f1"));
+        let before = std::mem::replace(&mut epoch, listed.trim().parse().unwrap());
+        assert!(epoch >= before + 10_000, "{epoch} after {before}");
+    }
+}
