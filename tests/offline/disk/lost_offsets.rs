@@ -238,7 +238,6 @@ fn check(history: &History, at: usize, path: &Path, random: &mut Random) -> bool
 /// An old position is known by its epoch even if new records have passed it. A client that always sends epoch 0 still advances.
 fn check_commits_after_new_records(client: &mut Client, topic: &Topic, left: i64, log_end: i64) {
     assert_eq!(produce(client, 9, topic, 0, Batch::of(&["new"; 3]).build()).error_code, 0);
-    commit(client, "late", topic, 0);
     for _ in 0..2 {
         assert_eq!(commit_with_epoch_0(client, "late", topic, log_end + 2), left);
     }

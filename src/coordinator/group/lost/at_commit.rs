@@ -120,9 +120,7 @@ impl GroupCoordinator {
         let trusted = old_epoch.filter(|read_in| follows_failure && kind.trusts(*read_in));
         let stored_in_end =
             stored.and_then(|stored| found.end_of_reads_in(LeaderEpoch(stored.committed_in?.0.saturating_add(1))));
-        // A wrong 0 could take a new group back to the first crash of its partition.
-        let read_in_end =
-            trusted.filter(|one| one.0 > 0 || stored.is_some()).and_then(|one| found.end_of_reads_in(one));
+        let read_in_end = trusted.and_then(|read_in| found.end_of_reads_in(read_in));
         let survivors_end = read_in_end.or(stored_in_end).map_or(start, |end| end.min(start));
         let is_old =
             committed.offset > survivors_end && trusted.is_some_and(|one| committed.keeps_old_position(one, stored));
