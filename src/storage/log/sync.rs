@@ -266,7 +266,7 @@ impl Log {
     fn copy_first_epoch(&self) -> Result<(), Error> {
         if self.recovery_point() > self.first_base_offset()
             || self.segments.load().len() == 1
-            || self.directory().join(checksums::FILE_NAME).exists()
+            || Checksums::read(&self.directory()).is_ok_and(|copy| copy.is_some_and(|copy| !copy.epochs.is_empty()))
         {
             return Ok(());
         }

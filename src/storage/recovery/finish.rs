@@ -125,6 +125,8 @@ impl Recovery<'_> {
         if !segments.iter().any(is_changed) {
             return Ok(found.fingerprint());
         }
+        // The first epoch shows the loss of the first segment.
+        let end = epochs.entries().first().map_or(end, |first| end.max(first.start.plus(1)));
         let checksums = Checksums::for_log(segments, epochs.entries(), end);
         match checksums.write(self.directory.disk, self.directory.path) {
             Err(error) if error.is_disk_full() => Ok(found.fingerprint()),

@@ -109,7 +109,10 @@ fn damage(folder: &Path, history: &PartitionHistory, end: Offset, random: &mut R
     if random.one_in(3) && segments.len() > 1 {
         std::fs::read(folder.join("leader-epoch-checkpoint")).ok().filter(|epochs| epochs.starts_with(b"0\n"))?;
         std::fs::remove_file(&segments[0].0).expect("the image can be changed");
-        if random.one_in(2) && segments[1].0 < folder.join(format!("{:020}.log", end.0)) {
+        // If the power has failed during its replacement, both copies of the epochs would be gone.
+        let is_torn =
+            std::fs::read(folder.join("klamm.checksums")).is_ok_and(|copy| copy.is_empty() || copy.contains(&0));
+        if random.one_in(2) && !is_torn && segments[1].0 < folder.join(format!("{:020}.log", end.0)) {
             std::fs::remove_file(folder.join("leader-epoch-checkpoint")).expect("the image can be changed");
             return Some("no first segment, and no epochs".into());
         }
