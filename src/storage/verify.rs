@@ -41,7 +41,7 @@ use crate::directory::provenance::{LastStop, Provenance};
 use crate::directory::{checkpoint_files, lock, partition_directory};
 use crate::journal::replay::JournalContents;
 use crate::system;
-use crate::types::{ClusterId, Offset, PartitionIndex, TopicId, TopicPartition};
+use crate::types::{ClusterId, Offset, TopicId, TopicPartition};
 use crate::{Error, StoredMetadata, checkpoint, epochs_mark};
 use context::PartitionContext;
 use findings::{Reporter, reason};
@@ -83,7 +83,7 @@ struct Offsets {
     high_watermarks: BTreeMap<TopicPartition, Offset>,
     backup_ends: BTreeMap<TopicPartition, Offset>,
     /// From the journal.
-    durable_ends: BTreeMap<(TopicId, PartitionIndex), Offset>,
+    durable_ends: BTreeMap<TopicPartition, Offset>,
     /// How far logs were compacted. Below, offsets may be missing.
     cleaned: BTreeMap<TopicPartition, Offset>,
 }
@@ -113,11 +113,15 @@ impl Verifier {
         let provenance = Provenance::for_directory(path, boot.as_ref());
         let mut backup_ends = read(boot::BACKUP_ENDS);
         backup_ends.retain(|name, _| boot.as_ref().is_none_or(|boot| boot.keeps_backup_end(name)));
+        let mut durable_ends = read(checkpoint_files::DURABLE_ENDS);
+        if provenance == Provenance::PowerLoss
+            && let Ok(journal) = JournalContents::read_directory(path)
+        {
+            durable_ends.extend(journal.durable_ends(path));
+        }
         let offsets = Offsets {
             backup_ends,
-            durable_ends: JournalContents::read_directory(path)
-                .map(|journal| journal.durable_ends())
-                .unwrap_or_default(),
+            durable_ends,
             recovery_points: read(checkpoint_files::RECOVERY_POINTS),
             log_starts: read(checkpoint_files::LOG_STARTS),
             high_watermarks: read(checkpoint_files::HIGH_WATERMARKS),
@@ -239,10 +243,8 @@ impl Verifier {
         let mut reporter = Reporter::new(&self.path, on_event);
         if last_stop == LastStop::Lost && !self.is_copy && backup_end.is_none() {
             reporter.unsynced_from = Some(recovery_point.unwrap_or(Offset::ZERO));
-            let topic_id = partition_directory::read_topic_id(directory).ok().flatten();
-            reporter.durable_end =
-                topic_id.and_then(|id| self.offsets.durable_ends.get(&(id, topic_partition.partition)).copied());
         }
+        reporter.durable_end = self.offsets.durable_ends.get(topic_partition).copied();
         if epochs_mark::exists(directory) {
             reporter.report(Finding::problem(
                 directory,

@@ -52,6 +52,7 @@ const NOT_SETTINGS: &[&str] = &[
     "metadata.recovery.strategy",
     "normalize.schemas",
     "klamm.boot",
+    "klamm.durable",
     "klamm.epochs",
     "klamm.loss",
     "klamm.deleted",

@@ -134,8 +134,12 @@ pub fn back_up(from: &Path, to: &Path, now: SystemTime, guarantee: BackupTransac
         Verdict::FitsThisStop => Some(SAME_STOP.into()),
         Verdict::Fits | Verdict::FitsAt(_) => None,
     };
+    let journal = journal?;
+    if source.as_ref().is_ok_and(|source| *source == Provenance::PowerLoss) && was_stopped && meta.may_have_journal {
+        copy.checkpoints.durable_ends.extend(journal.durable_ends(to));
+    }
     // A journal without this mark shows the next start that an earlier version has changed the segments.
-    let may_have_journal = journal?.write_to_backup(&disk, to)? && meta.may_have_journal;
+    let may_have_journal = journal.write_to_backup(&disk, to)? && meta.may_have_journal;
     if may_have_journal && was_stopped && lock::shared(from).is_err() {
         return Err(refuse(
             "a broker has started meanwhile, so the journal is outdated. Delete the copy, and try again",

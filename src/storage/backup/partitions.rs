@@ -26,7 +26,7 @@ pub(super) struct CopiedPartitions<'a> {
     from: &'a Path,
     to: &'a Path,
     original_checkpoints: CheckpointCache,
-    checkpoints: CheckpointFiles,
+    pub(super) checkpoints: CheckpointFiles,
     pub(super) logs: BTreeMap<TopicPartition, CopiedFiles>,
 }
 

@@ -23,6 +23,7 @@ pub(crate) const RECOVERY_POINTS: &str = "recovery-point-offset-checkpoint";
 pub(crate) const LOG_STARTS: &str = "log-start-offset-checkpoint";
 pub(crate) const HIGH_WATERMARKS: &str = "replication-offset-checkpoint";
 pub(crate) const CLEANED: &str = "cleaner-offset-checkpoint";
+pub(crate) const DURABLE_ENDS: &str = "klamm.durable";
 const UNCONFIRMED: &str = "klamm.unconfirmed";
 
 /// The offset of one partition in each file; `None` if it has no line there.
@@ -34,6 +35,7 @@ pub(super) struct Lines {
     pub(super) cleaned: Option<Offset>,
     pub(super) unconfirmed: Option<Offset>,
     pub(super) backup_end: Option<Offset>,
+    pub(super) durable_end: Option<Offset>,
 }
 
 impl Lines {
@@ -50,6 +52,7 @@ impl Lines {
             cleaned: log.cleaned(),
             unconfirmed: log.unconfirmed_end(),
             backup_end: None,
+            durable_end: None,
         }
     }
 
@@ -62,6 +65,7 @@ impl Lines {
             cleaned: lower(self.cleaned),
             unconfirmed: lower(self.unconfirmed),
             backup_end: lower(self.backup_end),
+            durable_end: lower(self.durable_end),
         }
     }
 }
@@ -95,6 +99,8 @@ pub(crate) struct CheckpointFiles {
     pub(super) unconfirmed: Offsets,
     /// For the logs of a backup that have not opened since: the offset below which all records were copied and synced.
     pub(crate) backup_ends: Offsets,
+    /// For the logs that have not opened since a power failure: the offset up to which the journal has shown them synced.
+    pub(crate) durable_ends: Offsets,
     /// The logs that were removed. The next change drops their lines, so that creating many of them again takes one write.
     pub(crate) removed: HashSet<TopicPartition>,
 }
@@ -132,6 +138,8 @@ impl CheckpointFiles {
         Ok(CheckpointFiles {
             predates_checksums,
             backup_ends,
+            // An earlier version leaves the lines of logs that it truncates.
+            durable_ends: offsets(read(DURABLE_ENDS)?).filter(|_| !predates_checksums).unwrap_or_default(),
             recovery_points: offsets(recovery_points),
             log_starts: log_starts.unwrap_or_default(),
             log_starts_file,
@@ -185,6 +193,7 @@ impl CheckpointFiles {
             (CLEANED, &mut self.cleaned, now.cleaned),
             (UNCONFIRMED, &mut self.unconfirmed, now.unconfirmed),
             (BACKUP_ENDS, &mut self.backup_ends, now.backup_ends),
+            (DURABLE_ENDS, &mut self.durable_ends, now.durable_ends),
         ];
         for (name, known, now) in files {
             let is_outdated =
@@ -227,7 +236,7 @@ impl CheckpointFiles {
             high_watermark: of(&self.high_watermarks),
             cleaned: of(&self.cleaned),
             backup_end: of(&self.backup_ends),
-            durable_end: None,
+            durable_end: of(&self.durable_ends),
         }
     }
 
@@ -239,6 +248,7 @@ impl CheckpointFiles {
             log_start: of(&self.log_starts),
             cleaned: of(&self.cleaned),
             backup_end: of(&self.backup_ends),
+            durable_end: of(&self.durable_ends),
             unconfirmed: of(&self.unconfirmed),
         }
     }
@@ -256,6 +266,7 @@ impl CheckpointFiles {
         copy(&mut self.cleaned, &before.cleaned);
         copy(&mut self.unconfirmed, &before.unconfirmed);
         copy(&mut self.backup_ends, &before.backup_ends);
+        copy(&mut self.durable_ends, &before.durable_ends);
     }
 
     /// Lowers the offsets of each partition to at most its end, durably, before its log is truncated there.
@@ -314,12 +325,20 @@ impl CheckpointFiles {
         write(CLEANED, &mut self.cleaned, |lines| lines.cleaned)?;
         write(UNCONFIRMED, &mut self.unconfirmed, |lines| lines.unconfirmed)?;
         write(BACKUP_ENDS, &mut self.backup_ends, |lines| lines.backup_end)?;
+        write(DURABLE_ENDS, &mut self.durable_ends, |lines| lines.durable_end)?;
         self.removed.clear();
         Ok(())
     }
 
     fn all(&self) -> impl Iterator<Item = &Offsets> {
-        let others = [&self.log_starts, &self.high_watermarks, &self.cleaned, &self.unconfirmed, &self.backup_ends];
+        let others = [
+            &self.log_starts,
+            &self.high_watermarks,
+            &self.cleaned,
+            &self.unconfirmed,
+            &self.backup_ends,
+            &self.durable_ends,
+        ];
         others.into_iter().chain(&self.recovery_points)
     }
 
@@ -331,6 +350,7 @@ impl CheckpointFiles {
         self.cleaned.remove(topic_partition);
         self.unconfirmed.remove(topic_partition);
         self.backup_ends.remove(topic_partition);
+        self.durable_ends.remove(topic_partition);
     }
 }
 

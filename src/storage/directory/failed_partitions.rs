@@ -18,15 +18,13 @@ pub(crate) struct FailedPartitions {
     stops: BTreeMap<TopicPartition, FailedIn>,
     /// These need recovery, but were closed for a repair: their epochs show the start, and their recovery points the end.
     pub(super) closed: BTreeSet<TopicPartition>,
-    /// The next process has no journal, and would take their damage for an unfinished write.
-    pub(super) damaged_below_journal: BTreeSet<TopicPartition>,
 }
 
 impl FailedPartitions {
     /// The partitions listed in `klamm.boot`.
     pub(super) fn from_boot_record(listed: &BTreeMap<TopicPartition, LastStop>) -> FailedPartitions {
         let stops = listed.iter().map(|(name, stop)| (name.clone(), FailedIn::EarlierProcess(*stop))).collect();
-        FailedPartitions { stops, ..FailedPartitions::default() }
+        FailedPartitions { stops, closed: BTreeSet::new() }
     }
 
     /// How the process that last wrote to a partition ended; `None` if that was the previous process.
@@ -42,7 +40,6 @@ impl FailedPartitions {
     /// This process has opened the partition after an earlier failure.
     pub(super) fn mark_opened(&mut self, topic_partition: &TopicPartition) {
         self.closed.remove(topic_partition);
-        self.damaged_below_journal.remove(topic_partition);
         if let Some(failed) = self.stops.get_mut(topic_partition)
             && let FailedIn::ThisProcess(stop) = *failed
         {
@@ -53,14 +50,12 @@ impl FailedPartitions {
     /// The partition was deleted.
     pub(crate) fn remove(&mut self, topic_partition: &TopicPartition) {
         self.closed.remove(topic_partition);
-        self.damaged_below_journal.remove(topic_partition);
         self.stops.remove(topic_partition);
     }
 
     /// The partitions that this process could not open.
     pub(super) fn failed_in_this_process(&self) -> impl Iterator<Item = (&TopicPartition, LastStop)> {
         self.stops.iter().filter_map(|(name, failed)| match failed {
-            FailedIn::ThisProcess(_) if self.damaged_below_journal.contains(name) => Some((name, LastStop::Killed)),
             FailedIn::ThisProcess(stop) => Some((name, *stop)),
             FailedIn::EarlierProcess(_) => None,
         })

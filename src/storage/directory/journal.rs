@@ -3,9 +3,10 @@
 //! Invariant: while the journal has entries, `meta.properties` has a format version that releases without a journal refuse.
 
 use super::DataDirectory;
+use super::checkpoint_files::Lines;
 use super::properties::{self, MetaProperties};
 use super::registration::RegistrationFile;
-use crate::journal::replay::Target;
+use crate::journal::replay::{JournalContents, Target};
 use crate::runtime::logging::warn;
 use crate::types::{Offset, TopicId, TopicPartition};
 use crate::{Error, Journal, Log};
@@ -27,7 +28,24 @@ impl DataDirectory {
             (false, false) => Target::Original,
         };
         let is_live_copy = self.boot.lock().as_ref().is_some_and(|boot| boot.may_be_live_copy(self.boot_id.as_deref()));
-        self.with_startup_reserve(|| Journal::new(&self.shared).recover(is_live_copy, target))
+        // In a copy, the journal can be newer than the segments.
+        let has_proof = target == Target::Original && self.provenance.may_lack_records();
+        let inspect = |journal: &JournalContents| if has_proof { self.save_durable_ends(journal) } else { Ok(()) };
+        self.with_startup_reserve(|| Journal::new(&self.shared).recover(is_live_copy, target, inspect))
+    }
+
+    /// Keeps what the journal proves until the logs have opened, which may take further starts.
+    fn save_durable_ends(&self, journal: &JournalContents) -> Result<(), Error> {
+        let (ends, mut checkpoints) = (journal.durable_ends(&self.path), self.checkpoints.lock());
+        let lines = Vec::from_iter(ends.iter().map(|(name, end)| {
+            let before = checkpoints.lines(name);
+            (name, Lines { durable_end: before.durable_end.max(Some(*end)), ..before })
+        }));
+        match checkpoints.change(self.disk(), &self.path, &lines) {
+            // A start must not need space. Recovery then sets the records behind a hole aside.
+            Err(error) if error.is_disk_full() => Ok(()),
+            other => other,
+        }
     }
 
     /// Drops the entries that the opened `logs` no longer need. After an error, those that a replay could overwrite are offline.

@@ -39,10 +39,8 @@ impl DataDirectory {
         let last_stop = self.last_stop_of(topic_partition);
         let lacks_recovery_point = self.checkpoints.lock().recovery_points.is_none();
         let opened = self.recover_log(topic_partition, topic_id, config.into(), clock, Source::EarlierProcess);
-        let (journal, key) = (Journal::new(&self.shared), (topic_id, topic_partition.partition));
         match &opened {
             Ok(log) => {
-                journal.forget_durable_end(key);
                 self.failed.lock().mark_opened(topic_partition);
                 let unconfirmed_end = match last_stop {
                     LastStop::Clean => self.checkpoints.lock().unconfirmed.get(topic_partition).copied(),
@@ -55,10 +53,6 @@ impl DataDirectory {
             // The next start would read a recovery point of 0, and truncate the log at the damage.
             Err(error) if error.is_damage() && lacks_recovery_point => {
                 self.failed.lock().mark_failed(topic_partition, LastStop::Killed)
-            }
-            Err(Error::Damaged { offset, .. }) if Some(*offset) < journal.durable_end(key) => {
-                self.mark_failed(topic_partition);
-                self.failed.lock().damaged_below_journal.insert(topic_partition.clone());
             }
             Err(_) => self.mark_failed(topic_partition),
         }
@@ -163,7 +157,6 @@ impl DataDirectory {
             Some(found) => return Err(Error::OtherTopic { path: directory, found, expected: topic_id }),
         }
         let mut checkpoints = self.checkpoints.lock().for_partition(topic_partition);
-        checkpoints.durable_end = journal.durable_end((topic_id, topic_partition.partition));
         if start.is_some() {
             (checkpoints.log_start, checkpoints.recovery_point) = (start, start);
         }

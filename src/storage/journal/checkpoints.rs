@@ -99,8 +99,13 @@ impl Journal {
     }
 
     /// Writes the entries that an earlier process has left to their segments, and removes its files. Refuses damage, unless the
-    /// directory [`is_live_copy`](crate::directory::boot::BootRecord::may_be_live_copy).
-    pub(crate) fn recover(&self, is_live_copy: bool, target: Target) -> Result<(), Error> {
+    /// directory [`is_live_copy`](crate::directory::boot::BootRecord::may_be_live_copy). `inspect` gets the entries first.
+    pub(crate) fn recover(
+        &self,
+        is_live_copy: bool,
+        target: Target,
+        inspect: impl Fn(&JournalContents) -> Result<(), Error>,
+    ) -> Result<(), Error> {
         let directory = &self.state().directory;
         let paths = file::list(directory)?;
         let mut contents = JournalContents::read(&paths)?;
@@ -112,9 +117,7 @@ impl Journal {
                 warn!(path = %path.display(), "ignoring damage in the journal of a copy; recovery checks the segments");
             }
         }
-        if target == Target::Original {
-            self.state().unplaced.lock().durable_ends.extend(contents.durable_ends());
-        }
+        inspect(&contents)?;
         let logs = contents.segments.keys().map(SegmentId::log_key).collect();
         if !contents.segments.is_empty() {
             let unplaced = self.restore(&contents, target).inspect_err(|_| self.remove_copies())?;

@@ -5,9 +5,9 @@
 //! * it creates no file, and reports the entries that have [no place](super::unplaced);
 //! * it runs before the recovery of a log, which then finds the records as if the segment had been synced.
 
-use super::LogKey;
 use super::file::{self, DAMAGED};
 use super::format::{self, Entry, Round, SegmentId};
+use crate::checkpoint::Offsets;
 use crate::directory::partition_directory;
 use crate::record::BatchInfo;
 use crate::runtime::Disk;
@@ -112,15 +112,24 @@ impl JournalContents {
         self.segments.keys().map(|id| (&id.partition, id.topic_id))
     }
 
-    /// For each log, the offset at which its last consecutive entries begin. The segments were synced up to there.
-    pub(crate) fn durable_ends(&self) -> BTreeMap<LogKey, Offset> {
+    /// For each log in a data directory, the offset at which its last consecutive entries begin. Its segments were synced up to there.
+    pub(crate) fn durable_ends(&self, directory: &Path) -> Offsets {
+        let is_there = |id: &SegmentId| {
+            partition_directory::read_topic_id(&directory.join(id.partition.to_string()))
+                .is_ok_and(|found| found == Some(id.topic_id))
+        };
         let start = |runs: &Runs| {
             let last = runs.0.chunk_by(|(at, bytes), (next, _)| at + bytes.len() as u64 >= *next).next_back()?;
             Some(BatchInfo::parse_header(&last[0].1).ok()?.base_offset)
         };
         let mut ends = BTreeMap::new();
         // A later segment replaces an earlier one.
-        ends.extend(self.segments.iter().filter_map(|(id, runs)| Some((id.log_key(), start(runs)?))));
+        ends.extend(
+            self.segments
+                .iter()
+                .filter(|(id, _)| is_there(id))
+                .filter_map(|(id, runs)| Some((id.partition.clone(), start(runs)?))),
+        );
         ends
     }
 

@@ -393,12 +393,19 @@ fn the_entries_of_a_deleted_topic_need_no_space_at_a_start() {
 }
 
 #[test]
-fn zeros_before_an_entry_are_damage_also_at_later_starts() {
-    let disk = Setup::new().lose_power();
-    File::options().write(true).open(&disk.files(".log")[0]).unwrap().write_all_at(&[0; 100], 0).unwrap();
-    for _ in 0..2 {
-        let directory = disk.open_watched(Arc::new(FailingSyncs::default())).unwrap();
-        assert!(disk.open_log(&directory).is_err_and(|error| error.is_damage()));
-        directory.save_boot_record(Vec::new).unwrap();
+fn zeros_before_an_entry_are_damage_also_after_failed_starts_and_in_a_backup() {
+    for (starts, is_backup) in [(0, false), (0, true), (1, false), (1, true)] {
+        let mut disk = Setup::new().lose_power();
+        File::options().write(true).open(&disk.files(".log")[0]).unwrap().write_all_at(&[0; 100], 0).unwrap();
+        let open = |disk: &Disk| disk.open_watched(Arc::new(FailingSyncs::default())).unwrap();
+        (0..starts).for_each(|_| drop(open(&disk)));
+        if is_backup {
+            replace_by_backup(&mut disk);
+        }
+        for _ in 0..2 {
+            let directory = open(&disk);
+            assert!(disk.open_log(&directory).is_err_and(|error| error.to_string().contains("the journal shows")));
+            directory.save_boot_record(Vec::new).unwrap();
+        }
     }
 }

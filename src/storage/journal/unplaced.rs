@@ -18,7 +18,7 @@ use crate::record::BatchInfo;
 use crate::runtime::logging::warn;
 use crate::types::{Offset, TopicId, TopicPartition};
 use crate::{Error, Log, checkpoint, segment};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::path::PathBuf;
 
@@ -31,24 +31,12 @@ pub(super) struct Unplaced {
     expected: BTreeSet<LogKey>,
     /// The logs whose entries in the files differ from `contents`.
     unsaved: BTreeSet<LogKey>,
-    /// What the replay has shown about the logs that have not opened.
-    pub(super) durable_ends: BTreeMap<LogKey, Offset>,
 }
 
 impl Journal {
     /// Keeps the unplaced entries of a log, from the first attempt to open it until that succeeds.
     pub(crate) fn expect_log(&self, key: LogKey) {
         self.state().unplaced.lock().expected.insert(key);
-    }
-
-    /// The offset below which the last process had all records of a log on disk, as far as its journal has shown.
-    pub(crate) fn durable_end(&self, key: LogKey) -> Option<Offset> {
-        self.state().unplaced.lock().durable_ends.get(&key).copied()
-    }
-
-    /// To be called when the log has opened, and may be truncated.
-    pub(crate) fn forget_durable_end(&self, key: LogKey) {
-        self.state().unplaced.lock().durable_ends.remove(&key);
     }
 
     /// Gives up the unplaced entries of a log that was deleted.

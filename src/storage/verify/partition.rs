@@ -141,6 +141,7 @@ fn check_checkpoints(context: &PartitionContext<'_>, log_end: Offset, reporter: 
     let above_end = |what: &str, offset: Offset| {
         format!("{}: the {what}, {offset}, is above the log end, {log_end}", context.topic_partition)
     };
+    let durable_end = reporter.durable_end;
     let mut report = |severity: Severity, name: &str, what: String| {
         reporter.report(Finding::new(severity, &PathBuf::from(name), what));
     };
@@ -149,6 +150,9 @@ fn check_checkpoints(context: &PartitionContext<'_>, log_end: Offset, reporter: 
     }
     if let Some(offset) = context.backup_end.filter(|offset| *offset > log_end) {
         report(Severity::Problem, boot::BACKUP_ENDS, above_end("end of the backup", offset));
+    }
+    if let Some(offset) = durable_end.filter(|offset| *offset > log_end) {
+        report(Severity::Problem, super::JOURNAL, above_end("start of the journal's records", offset));
     }
     // A machine failure may have lost these records. Otherwise they existed.
     let severity = match context.last_stop {
