@@ -368,6 +368,39 @@ proptest! {
 }
 
 #[test]
+fn no_flipped_bit_in_the_only_list_of_leader_epochs_makes_a_batch_count_as_damaged() {
+    const LIST: &str = "0\n5\n0 0\n2 10\n3 11\n4 14\n12 15\n";
+    let mut wrong = Vec::new();
+    for bit in 0..LIST.len() * 8 {
+        let disk = Disk::unmapped(1000);
+        let (directory, log) = open_and_lead(&disk);
+        // With one batch for each epoch, no second one contradicts the list.
+        for (epoch, records) in [(0, 10), (2, 1), (3, 3), (4, 1), (12, 2)] {
+            log.lock().assign_epoch(LeaderEpoch(epoch)).unwrap();
+            append(&log, &[batch(records, 20)]);
+        }
+        let expected = (log.epoch_starts(), read_each(&log));
+        directory.close(&[log]).unwrap();
+        fs::remove_file(&disk.files(".checksums")[0]).unwrap();
+        let path = &disk.files("leader-epoch-checkpoint")[0];
+        let mut bytes = fs::read(path).unwrap();
+        assert_eq!(bytes, LIST.as_bytes());
+        bytes[bit / 8] ^= 1 << (bit % 8);
+        fs::write(path, &bytes).unwrap();
+        let directory = disk.open_directory();
+        let is_right = match disk.open_log(&directory) {
+            Ok(log) => {
+                check_all(&log);
+                (log.epoch_starts(), read_each(&log)) == expected
+            }
+            Err(error) => matches!(error, Error::NewerFormat { .. }),
+        };
+        wrong.extend((!is_right).then(|| bytes.escape_ascii().to_string()));
+    }
+    assert!(wrong.is_empty(), "{wrong:#?}");
+}
+
+#[test]
 fn wrong_leader_epochs_are_found_anywhere_in_a_segment_and_cost_no_record() {
     for wrong in [0..1, 0..3, 3..5, 5..8, 7..8] {
         let (disk, size) = (Disk::unmapped(1000), batch(2, 20).len() as u64);

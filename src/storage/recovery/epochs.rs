@@ -30,15 +30,19 @@ impl LogPart<'_> {
         let is_readable = opened.as_ref().is_ok_and(|epochs| !epochs.saved().is_empty());
         // A crash can undo a deletion of records that the copy no longer has.
         let copied_start = checksums.epochs.first().map_or(checksums.end, |first| first.start).max(log_start);
+        // A wrong digit can put an entry out of order, so that only the file has it.
+        let is_refuted = |epochs: &LeaderEpochs| {
+            self.refutes(epochs.entries(), log_start, |batch| {
+                may_have_wrong_digit(epochs.entries(), batch) || may_have_wrong_digit(epochs.saved(), batch)
+            })
+        };
         let damage = match opened {
             // After a truncation, the copy can be outdated in the same way.
             Ok(epochs) if !epochs.saved().is_sorted_by_key(|entry| entry.epoch) => Some("its epochs fall".to_owned()),
             Ok(epochs) if !agree(epochs.entries(), &checksums.epochs, copied_start..checksums.end.min(self.end)) => {
                 Some("it differs from its copy".to_owned())
             }
-            Ok(epochs) if checksums.are_lost && self.refutes(epochs.entries(), log_start, may_have_wrong_digit)? => {
-                Some("it differs from the batches".to_owned())
-            }
+            Ok(epochs) if checksums.are_lost && is_refuted(&epochs)? => Some("it differs from the batches".to_owned()),
             Ok(epochs) if epochs.latest().is_some() => return Ok(epochs),
             Ok(_) => None,
             Err(Error::Corrupt { what, .. }) => Some(what),
@@ -52,7 +56,7 @@ impl LogPart<'_> {
             checkpoint::remove(disk, &path)?;
         }
         let mut epochs = LeaderEpochs::open(disk, path)?;
-        if is_copy_current && !self.refutes(&checksums.epochs, log_start, |_, _| false)? {
+        if is_copy_current && !self.refutes(&checksums.epochs, log_start, |_| false)? {
             checksums.epochs.iter().for_each(|entry| _ = epochs.assign_in_memory(entry.epoch, entry.start));
             self.add_oldest_epochs(&mut epochs, log_start)?;
             // Retention may have deleted records since the copy was made.
@@ -77,7 +81,7 @@ impl LogPart<'_> {
         &self,
         entries: &[EpochStart],
         log_start: Offset,
-        explains: fn(&[EpochStart], &BatchInfo) -> bool,
+        explains: impl Fn(&BatchInfo) -> bool,
     ) -> Result<bool, Error> {
         let (mut differing, mut falls, mut previous) = (Vec::new(), false, LeaderEpoch(0));
         self.read_headers(self.segments[0].base_offset..self.end, |batch, _| {
@@ -88,7 +92,7 @@ impl LogPart<'_> {
             falls |= std::mem::replace(&mut previous, batch.leader_epoch) > batch.leader_epoch;
             Ok(())
         })?;
-        Ok(!falls && (differing.len() > 1 || differing.iter().any(|only| explains(entries, only))))
+        Ok(!falls && (differing.len() > 1 || differing.iter().any(explains)))
     }
 
     /// Adds the epochs of the batches before the first entry. A crash can undo a deletion of records, but not that of their epochs.

@@ -2,6 +2,7 @@
 //! also after the next restart, or is refused. The same holds if the checksums of that file are lost with it.
 
 use std::collections::BTreeSet;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -63,7 +64,8 @@ fn damage_each_file(original: &Path, histories: &[PartitionHistory], random: &mu
         cases[at].iter().for_each(|(path, damage)| damage.apply(&damaged.path().join(path)));
         for start in ["first", "second"] {
             let case = format!("{:?}, {start} start", cases[at]);
-            match observe(damaged.path(), histories) {
+            let observed = catch_unwind(AssertUnwindSafe(|| observe(damaged.path(), histories)));
+            match observed.unwrap_or_else(|_| panic!("{case}")) {
                 Ok(found) => {
                     let difference = found.iter().zip(&expected).find(|(found, expected)| found != expected);
                     assert_eq!((difference, found.len()), (None, expected.len()), "{case}");
