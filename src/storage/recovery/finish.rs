@@ -5,7 +5,7 @@
 
 use super::directory::Files;
 use super::{LogContents, Recovery, aborted, set_aside};
-use crate::checksums::Checksums;
+use crate::checksums::{self, Checksums};
 use crate::directory::provenance::LastStop;
 use crate::log::Recovered;
 use crate::log::epochs::LeaderEpochs;
@@ -122,13 +122,22 @@ impl Recovery<'_> {
         let is_changed = |segment: &Arc<Segment>| {
             found.segments.get(&segment.base_offset).is_some_and(|checksums| *checksums != segment.checksums())
         };
-        if !segments.iter().any(is_changed) {
+        // The first epoch shows the loss of the first segment. A crash can undo a deletion of records that the copy no longer has.
+        let first = epochs.entries().first();
+        let lacks_first = first.zip(found.epochs.first()).is_some_and(|(first, copied)| first.start < copied.start);
+        if !lacks_first && !segments.iter().any(is_changed) {
             return Ok(found.fingerprint());
         }
-        // The first epoch shows the loss of the first segment.
-        let end = epochs.entries().first().map_or(end, |first| end.max(first.start.plus(1)));
+        let end = first.map_or(end, |first| end.max(first.start.plus(1)));
         let checksums = Checksums::for_log(segments, epochs.entries(), end);
-        match checksums.write(self.directory.disk, self.directory.path) {
+        let (disk, path) = (self.directory.disk, self.directory.path);
+        let mut written = checksums.write(disk, path);
+        if lacks_first {
+            written = written
+                .and_then(|()| checkpoint::sync_file(disk, &path.join(checksums::FILE_NAME)))
+                .and_then(|()| checkpoint::sync_directory(disk, path));
+        }
+        match written {
             Err(error) if error.is_disk_full() => Ok(found.fingerprint()),
             other => other.map(|()| checksums.fingerprint()),
         }

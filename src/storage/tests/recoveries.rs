@@ -253,3 +253,25 @@ fn missing_and_damaged_leader_epochs_are_rebuilt_from_the_batches() {
         }
     }
 }
+
+#[test]
+fn a_deletion_that_a_kill_has_undone_does_not_hide_a_lost_first_segment() {
+    let disk = Disk::new(6000);
+    let (directory, log) = open_and_lead(&disk);
+    fill(&log);
+    directory.close(&[log]).unwrap();
+    // After this, recovery changes no index, and so has no other reason to write the checksums.
+    kill(disk.open());
+    let (directory, log) = open_and_lead(&disk);
+    directory.save_boot_record(|| vec![log.clone()]).unwrap();
+    log.advance_log_start(log.active_start()).unwrap();
+    log.save_checksums(log.recovery_point()).unwrap();
+    kill((directory, log));
+    let opened = disk.open();
+    assert_eq!(opened.1.log_start(), Offset::ZERO);
+    kill(opened);
+    for ending in [".log", ".index", ".timeindex", "leader-epoch-checkpoint"] {
+        fs::remove_file(&disk.files(ending)[0]).unwrap();
+    }
+    assert!(disk.open_log(&disk.open_directory()).is_err_and(|error| error.is_damage()));
+}
