@@ -125,7 +125,7 @@ Write large integers without an exponent. For example, `id=9.007199254740993e15`
 would match another ID.
 
 In the JSONPath functions `match()` and `search()`, the regular expression must be a constant. Conditions also have
-[limits](../operations/security.md#limits-for-text-from-users).
+[limits](limits.md#text-from-users).
 
 ## Times
 
