@@ -134,14 +134,13 @@ fn each_metric_of_the_bucket_is_documented() {
     let bucket = Bucket::new();
     let broker = bucket.backup_node().with_console().start();
     create_offloaded(&broker, "events", 1);
-    let manual =
-        std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/operations/monitoring.md")).unwrap();
+    let manual = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/reference/metrics.md")).unwrap();
     let page = Console::of(&broker).get("/metrics").1;
     let mut names: Vec<_> = page.lines().filter_map(|line| line.split('{').next()).collect();
     names.retain(|name| name.starts_with("klamm_tier_"));
     assert!(!names.is_empty());
     names.retain(|name| !manual.contains(name));
-    assert_eq!(names, [""; 0], "docs/operations/monitoring.md lacks these metrics");
+    assert_eq!(names, [""; 0], "docs/reference/metrics.md lacks these metrics");
 }
 
 #[test]
