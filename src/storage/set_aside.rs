@@ -17,8 +17,8 @@ const CHUNK_BYTES: usize = 1 << 20;
 /// A read that selects few batches returns after scanning this much.
 const SCANNED_BYTES_MAX: u64 = 64 << 20;
 /// A longer name of a topic may not fit into that of the directory, which then has it in [`TOPIC_FILE`].
-pub(crate) const UNCUT_NAME_BYTES_MAX: usize = 190;
-pub(crate) const TOPIC_FILE: &str = "klamm.topic";
+const UNCUT_NAME_BYTES_MAX: usize = 190;
+const TOPIC_FILE: &str = "klamm.topic";
 
 /// Why records were set aside.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -202,7 +202,8 @@ impl SetAside {
     /// It cannot be renamed.
     pub fn keep_as_spare(&self, disk: &Disk) -> Result<(), Error> {
         let Some(name) = self.spare_name() else { return Ok(()) };
-        disk.rename(&self.path, &self.path.with_file_name(name)).map_err(Error::io("rename", &self.path))
+        disk.rename(&self.path, &self.path.with_file_name(name)).map_err(Error::io("rename", &self.path))?;
+        self.sync_name(disk)
     }
 
     /// Whether it is spare only if the remaining replicas last until it is replaced.
@@ -234,10 +235,28 @@ impl SetAside {
     /// It cannot be deleted.
     pub fn remove(&self, disk: &Disk) -> Result<(), Error> {
         if self.path.is_dir() && !self.path.is_symlink() {
-            return disk.remove_folder(&self.path).map_err(Error::io("remove", &self.path));
+            disk.remove_folder(&self.path).map_err(Error::io("remove", &self.path))?;
+        } else {
+            checkpoint::remove(disk, &self.path)?;
         }
-        checkpoint::remove(disk, &self.path)
+        self.sync_name(disk)
     }
+
+    /// Otherwise a power failure would bring its alarm back.
+    fn sync_name(&self, disk: &Disk) -> Result<(), Error> {
+        self.path
+            .parent()
+            .filter(|parent| parent.exists())
+            .map_or(Ok(()), |parent| checkpoint::sync_directory(disk, parent))
+    }
+}
+
+/// Stores the name of the topic in a directory that is set aside, if the directory's own name may cut it.
+pub(crate) fn keep_topic_name(disk: &Disk, directory: &Path, topic: &TopicName) -> Result<(), Error> {
+    if topic.as_str().len() <= UNCUT_NAME_BYTES_MAX {
+        return Ok(());
+    }
+    checkpoint::replace(disk, &directory.join(TOPIC_FILE), topic.as_str().as_bytes())
 }
 
 /// Lets the copy of a closed log's epochs confirm a deletion, before the log loses its line in the checkpoint.

@@ -5,7 +5,7 @@ use crate::directory::partition_directory::{self, DELETE, FoundPartition, METADA
 use crate::log::Log;
 use crate::runtime::Disk;
 use crate::runtime::logging::{info, warn};
-use crate::set_aside::{TOPIC_FILE, UNCUT_NAME_BYTES_MAX, confirm_deleted, suffix_for};
+use crate::set_aside::{confirm_deleted, keep_topic_name, suffix_for};
 use crate::system;
 use crate::types::{LeaderEpoch, TimestampMs, TopicId, TopicPartition};
 use crate::{Error, Journal, checkpoint};
@@ -138,9 +138,6 @@ impl DataDirectory {
         unclean_epoch: Option<LeaderEpoch>,
     ) -> Result<(), Error> {
         let TopicPartition { topic, partition } = &found.topic_partition;
-        if topic.as_str().len() > UNCUT_NAME_BYTES_MAX {
-            checkpoint::replace(self.disk(), &found.path.join(TOPIC_FILE), topic.as_str().as_bytes())?;
-        }
         self.keep_log_start(&found.topic_partition, &found.path);
         let renamed = self.rename(
             &found.path,
@@ -192,6 +189,9 @@ impl DataDirectory {
 
     /// Renames a directory to a [unique name](Self::unique_path). Not synced, because that would take 3 ms for each partition of a topic.
     fn rename(&self, directory: &Path, topic_partition: &TopicPartition, suffix: &str) -> Result<PathBuf, Error> {
+        if suffix != DELETE {
+            keep_topic_name(self.disk(), directory, &topic_partition.topic)?;
+        }
         self.found_ids.lock().remove(topic_partition);
         let renamed = self.unique_path(topic_partition, suffix);
         match self.disk().rename(directory, &renamed) {

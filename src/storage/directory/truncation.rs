@@ -23,6 +23,7 @@ use crate::log::cut::Cut;
 use crate::runtime::logging::{info, warn};
 use crate::runtime::{Clock, Parallel, in_parallel};
 use crate::segment::LOST;
+use crate::set_aside::keep_topic_name;
 use crate::types::{Offset, TopicPartition};
 use crate::{Error, checkpoint};
 use std::path::{Path, PathBuf};
@@ -221,6 +222,7 @@ impl DataDirectory {
         let (disk, aside) = (self.disk(), self.unique_path(log.topic_partition(), suffix));
         disk.create_folder(&aside).map_err(Error::io("create", &aside))?;
         let copied = partition_directory::write_topic_id(disk, &aside, log.topic_id())
+            .and_then(|()| keep_topic_name(disk, &aside, &log.topic_partition().topic))
             .and_then(|()| cut.copy_to(disk, log, &aside))
             .and_then(|()| checkpoint::sync_directory(disk, &self.path));
         if copied.is_err() {

@@ -16,6 +16,7 @@ use super::{Journal, LogKey};
 use crate::directory::partition_directory;
 use crate::record::BatchInfo;
 use crate::runtime::logging::warn;
+use crate::set_aside::keep_topic_name;
 use crate::types::{Offset, TopicId, TopicPartition};
 use crate::{Error, Log, checkpoint, segment};
 use std::collections::BTreeSet;
@@ -128,6 +129,7 @@ impl Journal {
             .join(partition_directory::unique_name(&id.partition, partition_directory::TRUNCATED));
         disk.create_folder(&directory).map_err(Error::io("create", &directory))?;
         partition_directory::write_topic_id(disk, &directory, id.topic_id)
+            .and_then(|()| keep_topic_name(disk, &directory, &id.partition.topic))
             .and_then(|()| {
                 checkpoint::replace(disk, &segment::file_path(&directory, offsets.start, segment::LOG), &batches)
             })

@@ -12,6 +12,7 @@ use crate::directory::partition_directory::{METADATA, PENDING, unique_name};
 use crate::log::epochs;
 use crate::runtime::Disk;
 use crate::segment::{self, Segment};
+use crate::set_aside::keep_topic_name;
 use crate::system::FileExt;
 use crate::types::{Offset, TopicPartition};
 use crate::{Error, checkpoint};
@@ -55,6 +56,7 @@ pub(super) fn set_records_aside(
         for file in [METADATA, epochs::FILE_NAME] {
             checkpoint::replace(disk, &aside.join(file), &checkpoint::read_or_empty(&path.join(file))?)?;
         }
+        keep_topic_name(disk, &aside, &name.topic)?;
         copy_part(disk, &segment.path(path, segment::LOG), part, &segment::file_path(&aside, offset, segment::LOG))?;
         path.parent().map_or(Ok(()), |data| checkpoint::sync_directory(disk, data))
     };
