@@ -26,6 +26,8 @@ pub struct LogFiles {
     /// After a clean stop, it ends there.
     pub(crate) is_end_exact: bool,
     pub(crate) recovery_point: Offset,
+    /// The log has not opened since a power failure or a copy, so its other files can lag behind the batches above the recovery point.
+    pub(crate) may_lack_unsynced: bool,
     /// The segments below this offset have had checksums.
     pub(crate) checksummed_end: Offset,
     pub(crate) is_compacted: bool,

@@ -89,6 +89,7 @@ impl LogFiles {
         let has_snapshot = |at: &usize| snapshot::read(&self.path(bases[*at], segment::SNAPSHOT)).is_ok();
         context.transactions.lacks_first_snapshot =
             self.directory.join(tiered::FILE_NAME).exists() && bases.first() > Some(&Offset::ZERO) && !has_snapshot(&0);
+        context.transactions.unsynced_from = self.may_lack_unsynced.then_some(self.recovery_point);
         let (mut plan, mut unread) = (Vec::new(), 0);
         for (at, base) in bases.iter().enumerate() {
             let offsets = *base..bases.get(at + 1).copied().unwrap_or(Offset(i64::MAX));

@@ -216,6 +216,33 @@ proptest! {
     }
 
     #[test]
+    fn after_a_power_failure_a_skip_takes_no_unlisted_abort_for_a_commit(
+        steps in prop::collection::vec((0..3_i64, 0..5_usize), 30),
+        (at, length) in (any::<prop::sample::Index>(), 1..200_usize),
+    ) {
+        let disk = Disk::unmapped(6000);
+        let (directory, log) = open_and_lead(&disk);
+        directory.checkpoint(std::slice::from_ref(&log)).unwrap();
+        append_transactions(&log, steps);
+        let mut expected = outcomes(&log);
+        drop((log, directory));
+        let lost = disk.files(".txnindex").into_iter().chain([disk.root.path().join("klamm.boot")]);
+        lost.filter(|path| path.exists()).for_each(|path| fs::remove_file(path).unwrap());
+        let path = disk.files(".log").remove(0);
+        // The last batches stay intact.
+        let at = at.index(crate::tests::logical_bytes(&path) as usize - 400);
+        fs::File::options().write(true).open(&path).unwrap().write_all_at(&vec![b'?'; length], at as u64).unwrap();
+        match try_skip(&disk, &disk.open_directory(), None, UnknownOutcomes::Refuse) {
+            Ok((log, skipped)) => {
+                commit_all(&mut log.lock());
+                expected.retain(|offset, _| !skipped.iter().any(|offsets| offsets.contains(&Offset(*offset))));
+                prop_assert_eq!(outcomes(&log), expected);
+            }
+            Err(error) => prop_assert!(matches!(error, Error::UnknownOutcome(_)), "{}", error),
+        }
+    }
+
+    #[test]
     fn skipping_a_lost_segment_commits_no_aborted_record(
         steps in prop::collection::vec((0..3_i64, 0..5_usize), 30),
         file in any::<prop::sample::Index>(),

@@ -2,7 +2,7 @@
 //!
 //! The transaction index has the aborts. A transaction was committed in the damage if it was open before, is not aborted, has no commit
 //! marker afterwards, and has ended in the next producer snapshot. If the index is damaged too, or that snapshot is needed and lost,
-//! the outcome is only a guess.
+//! the outcome is only a guess. So it is above the recovery point after a power failure, which can take the newest entries of the index.
 
 use super::remains::Remains;
 use super::scanner::{Scanned, Scanner, Span};
@@ -23,6 +23,8 @@ pub(super) struct Transactions {
     are_aborts_verified: bool,
     /// Above this offset, the checksums do not list the aborts of lost segments.
     checksums_end: Option<Offset>,
+    /// From this offset on, the index may lack aborts although it matches its checksums.
+    pub(super) unsynced_from: Option<Offset>,
     /// If so, transactions that began in the bucket are unknown.
     pub(super) lacks_first_snapshot: bool,
     /// The start of the first span that needed a guess, in this segment or an earlier one.
@@ -115,14 +117,17 @@ impl Transactions {
     fn infer_markers(&mut self, span: &Span, named: Option<ProducerId>) -> BTreeMap<Offset, EndMarker> {
         let end = if self.has_all_aborts { TransactionEnd::Commit } else { TransactionEnd::Abort };
         let later = self.at_end.as_ref().filter(|(end, _)| *end >= span.offsets.end).map(|(_, open)| open);
-        let is_verified =
-            self.are_aborts_verified && !(span.bytes.is_empty() && Some(span.offsets.end) > self.checksums_end);
+        let is_unsynced = |at: Offset| self.unsynced_from.is_some_and(|from| at >= from);
+        let is_verified = self.are_aborts_verified
+            && !(span.bytes.is_empty() && Some(span.offsets.end) > self.checksums_end)
+            && !is_unsynced(span.offsets.end.plus(-1));
         let (mut ended, mut is_guess) = (Vec::new(), self.lacks_first_snapshot);
         for (&id, &(first, _)) in &self.open {
             if later.and_then(|open| open.get(&id)).is_some_and(|began| *began <= first) {
                 continue;
             }
             let is_committed = match self.markers.range((id, span.offsets.start)..=(id, Offset(i64::MAX))).next() {
+                Some(((_, at), TransactionEnd::Abort)) if is_unsynced(*at) && !self.aborted.contains_key(at) => None,
                 // The index omits an abort without records.
                 Some(((_, at), TransactionEnd::Abort)) => {
                     Some(self.aborted.get(at).is_none_or(|one| one.first > first))

@@ -92,6 +92,7 @@ impl DataDirectory {
                 .filter(|_| !checkpoints.predates_checksums)
                 .unwrap_or(Offset::ZERO),
             recovery_point: checkpoints.recovery_point.unwrap_or(Offset::ZERO),
+            may_lack_unsynced: !was_closed && self.last_stop_of(name) == LastStop::Lost,
             known_end: checkpoints
                 .recovery_point
                 .max(checkpoints.high_watermark)
