@@ -127,7 +127,7 @@ pub(super) struct LogCheckpoints {
     pub(super) cleaned: Option<Offset>,
     /// No machine failure explains damage below this offset, although the other files may lag behind the batches.
     pub(super) backup_end: Option<Offset>,
-    /// The same, according to the journal.
+    /// The same, according to the journal, or to the leader epochs of a log without segments.
     pub(super) durable_end: Option<Offset>,
 }
 

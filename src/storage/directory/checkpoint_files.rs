@@ -99,7 +99,7 @@ pub(crate) struct CheckpointFiles {
     pub(super) unconfirmed: Offsets,
     /// For the logs of a backup that have not opened since: the offset below which all records were copied and synced.
     pub(crate) backup_ends: Offsets,
-    /// For the logs that have not opened since a power failure: the offset up to which the journal has shown them synced.
+    /// For the logs that have not opened since a start: the offset up to which the journal or their epochs have shown records.
     pub(crate) durable_ends: Offsets,
     /// The logs that were removed. The next change drops their lines, so that creating many of them again takes one write.
     pub(crate) removed: HashSet<TopicPartition>,

@@ -3,7 +3,6 @@
 //! Invariant: while the journal has entries, `meta.properties` has a format version that releases without a journal refuse.
 
 use super::DataDirectory;
-use super::checkpoint_files::Lines;
 use super::properties::{self, MetaProperties};
 use super::registration::RegistrationFile;
 use crate::journal::replay::{JournalContents, Target};
@@ -30,22 +29,10 @@ impl DataDirectory {
         let is_live_copy = self.boot.lock().as_ref().is_some_and(|boot| boot.may_be_live_copy(self.boot_id.as_deref()));
         // In a copy, the journal can be newer than the segments.
         let has_proof = target == Target::Original && self.provenance.may_lack_records();
-        let inspect = |journal: &JournalContents| if has_proof { self.save_durable_ends(journal) } else { Ok(()) };
+        let inspect = |journal: &JournalContents| {
+            if has_proof { self.save_durable_ends(&journal.durable_ends(&self.path)) } else { Ok(()) }
+        };
         self.with_startup_reserve(|| Journal::new(&self.shared).recover(is_live_copy, target, inspect))
-    }
-
-    /// Keeps what the journal proves until the logs have opened, which may take further starts.
-    fn save_durable_ends(&self, journal: &JournalContents) -> Result<(), Error> {
-        let (ends, mut checkpoints) = (journal.durable_ends(&self.path), self.checkpoints.lock());
-        let lines = Vec::from_iter(ends.iter().map(|(name, end)| {
-            let before = checkpoints.lines(name);
-            (name, Lines { durable_end: before.durable_end.max(Some(*end)), ..before })
-        }));
-        match checkpoints.change(self.disk(), &self.path, &lines) {
-            // A start must not need space. Recovery then sets the records behind a hole aside.
-            Err(error) if error.is_disk_full() => Ok(()),
-            other => other,
-        }
     }
 
     /// Drops the entries that the opened `logs` no longer need. After an error, those that a replay could overwrite are offline.

@@ -1,6 +1,9 @@
 //! Opens the logs of a data directory.
 
 use super::DataDirectory;
+use super::checkpoint_files::Lines;
+use crate::checkpoint::Offsets;
+use crate::cleaner::swap::SWAP;
 use crate::config::LogConfig;
 use crate::damage::{exchange, gaps};
 use crate::directory::partition_directory;
@@ -10,7 +13,7 @@ use crate::recovery::{self, Opening};
 use crate::runtime::Clock;
 use crate::runtime::logging::warn;
 use crate::types::{Offset, TopicId, TopicPartition};
-use crate::{Error, Journal, LogReadError, checksums};
+use crate::{Error, Journal, LogReadError, checksums, segment};
 use std::io::ErrorKind;
 use std::sync::Arc;
 
@@ -114,6 +117,20 @@ impl DataDirectory {
         }
     }
 
+    /// Keeps the proof that records were on disk until their logs have opened, which may take further starts.
+    pub(super) fn save_durable_ends(&self, ends: &Offsets) -> Result<(), Error> {
+        let mut checkpoints = self.checkpoints.lock();
+        let lines = Vec::from_iter(ends.iter().map(|(name, end)| {
+            let before = checkpoints.lines(name);
+            (name, Lines { durable_end: before.durable_end.max(Some(*end)), ..before })
+        }));
+        match checkpoints.change(self.disk(), &self.path, &lines) {
+            // A start must not need space. Recovery then sets the records behind a hole aside.
+            Err(error) if error.is_disk_full() => Ok(()),
+            other => other,
+        }
+    }
+
     /// Opens a log, or creates it.
     pub(super) fn recover_log(
         &self,
@@ -156,11 +173,19 @@ impl DataDirectory {
             }
             Some(found) => return Err(Error::OtherTopic { path: directory, found, expected: topic_id }),
         }
+        let names = exchange::resume(disk, &directory, listed.unwrap_or_default())?;
+        if source == Source::EarlierProcess
+            && !is_new
+            && !names.iter().any(|name| segment::parse_file_name(name, segment::LOG).is_some() || name.ends_with(SWAP))
+            && let Some(end) = recovery::epochs::end_by_epochs(&directory)
+        {
+            // Recovery creates an empty segment, which the next start could not tell from a log without records.
+            self.save_durable_ends(&Offsets::from([(topic_partition.clone(), end)]))?;
+        }
         let mut checkpoints = self.checkpoints.lock().for_partition(topic_partition);
         if start.is_some() {
             (checkpoints.log_start, checkpoints.recovery_point) = (start, start);
         }
-        let names = exchange::resume(disk, &directory, listed.unwrap_or_default())?;
         if names.iter().any(|name| gaps::is_file_name(name)) {
             checkpoints.mark_compacted();
             if self.provenance == Provenance::Copy && last_stop == LastStop::Lost {
@@ -231,7 +256,7 @@ impl DataDirectory {
         {
             warn!(%topic, %partition, %error, "could not restore the high watermark");
         }
-        if names.iter().any(|name| name.ends_with(crate::cleaner::swap::SWAP)) {
+        if names.iter().any(|name| name.ends_with(SWAP)) {
             log.complete_indexes();
         }
         if names.iter().any(|name| name == crate::damage::FILE_NAME) {

@@ -1,5 +1,6 @@
 //! Decides whether a log ends in a checked segment, and cuts off what a crash has left after its last valid batch.
 
+use super::epochs::end_by_epochs;
 use super::scan::CheckedSegment;
 use super::tail::{self, Tail};
 use super::unsynced::InvalidBatch;
@@ -175,7 +176,8 @@ impl Recovery<'_> {
 
     /// Fails if a log that ends at `position` of `segment` lacks records that certainly existed.
     pub(super) fn check_complete(&self, segment: &Segment, position: u64, log_end: Offset) -> Result<(), Error> {
-        let LogCheckpoints { recovery_point, log_start, high_watermark, backup_end, .. } = self.checkpoints;
+        let LogCheckpoints { recovery_point, log_start, high_watermark, backup_end, durable_end, .. } =
+            self.checkpoints;
         let (known, why) = match self.last_stop {
             LastStop::Killed => {
                 let known = [recovery_point, log_start, high_watermark].into_iter().flatten().max();
@@ -184,7 +186,9 @@ impl Recovery<'_> {
             LastStop::Clean => (recovery_point.or(log_start.max(high_watermark)), "were on disk"),
             LastStop::Lost => (recovery_point, "were on disk"),
         };
-        match known.max(backup_end).filter(|known| log_end < *known) {
+        // A directory without leader epochs may have been created in the place of one that was set aside.
+        let durable_end = durable_end.filter(|end| log_end < *end && end_by_epochs(self.directory.path).is_some());
+        match known.max(backup_end).max(durable_end).filter(|known| log_end < *known) {
             None => Ok(()),
             Some(known) => {
                 let path = segment.path(self.directory.path, segment::LOG);

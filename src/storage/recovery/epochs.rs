@@ -209,6 +209,13 @@ pub(crate) fn missing_front(directory: &Path, requested_start: Option<Offset>, f
     oldest.max(requested_start.unwrap_or(oldest))..first
 }
 
+/// The offset that the records of a directory have reached at least, if it has leader epochs.
+pub(crate) fn end_by_epochs(directory: &Path) -> Option<Offset> {
+    let listed = epochs::read_entries(&directory.join(epochs::FILE_NAME)).unwrap_or_default();
+    let copy = Checksums::read(directory).ok().flatten().filter(|copy| !copy.epochs.is_empty());
+    listed.last().map(|last| last.start.plus(1)).max(copy.map(|copy| copy.end))
+}
+
 /// Whether both lists give each of these offsets the same epoch.
 fn agree(found: &[EpochStart], copy: &[EpochStart], offsets: Range<Offset>) -> bool {
     let starts = found.iter().chain(copy).map(|entry| entry.start).chain([offsets.start]);

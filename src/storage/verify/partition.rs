@@ -10,7 +10,7 @@ use crate::directory::provenance::LastStop;
 use crate::directory::{boot, checkpoint_files, partition_directory};
 use crate::log::tiered;
 use crate::producer::snapshot;
-use crate::recovery::epochs::missing_front;
+use crate::recovery::epochs::{end_by_epochs, missing_front};
 use crate::segment::{self, DELETED, LOST};
 use crate::types::Offset;
 use std::path::PathBuf;
@@ -29,8 +29,9 @@ pub(super) fn verify(context: &PartitionContext<'_>, reporter: &mut Reporter<'_>
     check_topic_id(context, reporter);
     check_stray_files(context, &names, &bases, reporter);
     let Some(first) = bases.first() else {
-        reporter.report(Finding::new(
-            if context.backup_end > Some(Offset::ZERO) {
+        let known_end = end_by_epochs(context.directory).max(context.recovery_point).max(context.backup_end);
+        reporter.report_unexplained(Finding::new(
+            if known_end > context.log_start.or(Some(Offset::ZERO)) {
                 Severity::Problem
             } else {
                 Severity::after_stop(context.last_stop)

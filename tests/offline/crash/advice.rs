@@ -172,3 +172,21 @@ fn each_recovery_from_the_same_backup_continues_above_the_epochs_of_the_logs() {
         assert!(epoch >= before + 10_000, "{epoch} after {before}");
     }
 }
+
+#[test]
+fn a_young_log_without_its_segments_stays_offline_until_the_skip() {
+    let (mut broker, shell) = with_orders();
+    broker.kill();
+    let data = broker.data().display().to_string();
+    shell.output(&format!("rm {data}/orders-0/0*"));
+    shell.fails(&format!("klamm log verify {data} >&2"), 1, "the partition has no segments");
+    for _ in 0..2 {
+        broker.start_again(&[]);
+        wait_for_finding(&Shell::new(broker.address()), "orders-0 is damaged");
+        broker.stop();
+    }
+    broker.start_again(&[]);
+    let shell = Shell::new(broker.address());
+    follow(&shell, &wait_for_finding(&shell, "orders-0 is damaged")).expect_success("skip");
+    assert_eq!(shell.output("echo four | klamm produce orders; klamm consume orders -e | tail -1"), "four\n");
+}

@@ -102,10 +102,15 @@ fn a_flipped_bit_or_a_lost_first_segment_does_not_pass_for_a_power_failure() {
     assert!(refusals.into_inner() > 0 || point().is_some());
 }
 
-/// Removes the first segment, or flips a bit or writes zeros in a batch that ends before `end`. `None` if nothing could show that.
+/// Removes the first segment or all, or flips a bit or writes zeros in a batch that ends before `end`. `None` if nothing could show that.
 fn damage(folder: &Path, history: &PartitionHistory, end: Offset, random: &mut Random) -> Option<String> {
     let mut segments = Vec::from_iter(contents(folder));
     segments.retain(|(path, _)| path.extension().is_some_and(|ending| ending == "log"));
+    if random.one_in(8) {
+        std::fs::read(folder.join("leader-epoch-checkpoint")).ok().filter(|epochs| epochs.starts_with(b"0\n"))?;
+        segments.iter().for_each(|(path, _)| std::fs::remove_file(path).expect("the image can be changed"));
+        return Some("no segments".into());
+    }
     if random.one_in(3) && segments.len() > 1 {
         std::fs::read(folder.join("leader-epoch-checkpoint")).ok().filter(|epochs| epochs.starts_with(b"0\n"))?;
         std::fs::remove_file(&segments[0].0).expect("the image can be changed");
