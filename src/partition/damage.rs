@@ -16,7 +16,9 @@ use crate::record::BatchView;
 use crate::runtime::Watched;
 use crate::runtime::logging::warn;
 use crate::runtime::metrics::Counter;
-use crate::storage::{self, Damage, DataDirectory, Download, LogFiles, SetAside, Survey, UnknownOutcomes};
+use crate::storage::{
+    self, Damage, DataDirectory, Download, LogFiles, SetAside, SetAsideKind, Survey, UnknownOutcomes,
+};
 use crate::types::{Offset, TopicId, TopicPartition};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
@@ -308,6 +310,15 @@ impl PartitionManager {
         self.log_health.send_replace(());
         self.applied.send_modify(|_| {});
         is_online
+    }
+
+    /// The partitions that may lack records which are set aside here, if the power has failed recently. Blocks on the disk.
+    pub fn recently_cut(&self) -> Vec<TopicPartition> {
+        if !self.has_recent_loss() {
+            return Vec::new();
+        }
+        let all = SetAside::directories(&self.config().data_dir).unwrap_or_default().into_iter();
+        all.filter(|one| one.kind == SetAsideKind::Missing || one.is_pending()).map(|one| one.partition).collect()
     }
 
     /// [Settles](SetAside::settle) a pending replica by the state of its partition. Blocks on the disk.

@@ -26,7 +26,7 @@
 //! | zeros-in-closed-segment | zeros after the last batch of a segment, and the next segment continues | trim |
 //! | bad-crc-above-killed | killed; an invalid batch above the recovery point, others follow | offline |
 //! | bad-crc-above-lost | lost; the same, and no [`unsynced`] write explains it | offline |
-//! | hole-lost | lost; a batch lacks bytes, others follow | cut before it, set aside with all later segments, log; offline if the journal has later ones |
+//! | hole-lost | lost; a batch lacks bytes, others follow | cut before it, set aside with all later segments, log; offline if the journal or a commit shows later ones on disk |
 //! | bad-crc-below | an invalid batch far below the recovery point | not read; a consumer gets an error |
 //! | bad-header-below | an invalid header on the way to the recovery point | offline |
 //! | short-below | the log ends below the recovery point | offline |
@@ -150,6 +150,8 @@ pub(super) struct Opening<'a> {
     pub(super) last_stop: LastStop,
     /// The last process has kept the leader epochs at the log start.
     pub(super) has_current_epochs: bool,
+    /// A commit marker proves that the records of its transaction were on disk.
+    pub(super) are_commits_proof: bool,
     pub(super) checkpoints: LogCheckpoints,
     /// Stands for files that have not changed since a clean stop.
     pub(super) summary: Option<&'a Summary>,
@@ -225,6 +227,7 @@ pub(super) fn recover(opening: Opening<'_>) -> Result<Recovered, Error> {
         } else {
             checkpoints.backup_end.is_some() || opening.has_current_epochs
         },
+        are_commits_proof: opening.are_commits_proof,
         checkpoints,
         rules: ScanRules { gaps_below, is_compacted, interval_bytes, bytes: checked_bytes },
     };
@@ -254,6 +257,7 @@ struct Recovery<'a> {
     last_stop: LastStop,
     /// Retention has trimmed the leader epochs before it removed a segment.
     epochs_show_start: bool,
+    are_commits_proof: bool,
     checkpoints: LogCheckpoints,
     rules: ScanRules<'a>,
 }

@@ -42,6 +42,8 @@ pub struct Tuning {
     pub journal_file_bytes_max: u64,
     /// A log with this many new bytes is synced in place, so that they are written only once.
     pub journal_below_bytes: u64,
+    /// Whether each commit marker was written after the records of its transaction were on this disk. A follower copies both at once.
+    pub syncs_before_commits: bool,
     /// Whether segments are preallocated. Without preallocation there is no memory map.
     pub allocation: Allocation,
     /// Disk space that records of users leave free.
@@ -64,7 +66,13 @@ impl Tuning {
             SyncMode::Acks => 64 << 20,
             SyncMode::Background => 0,
         };
-        Tuning { journal_file_bytes_max, reserve_bytes: config.storage.reserve_bytes, ..Tuning::default() }
+        let syncs_before_commits = config.storage.sync == SyncMode::Acks && config.cluster.is_none();
+        Tuning {
+            journal_file_bytes_max,
+            syncs_before_commits,
+            reserve_bytes: config.storage.reserve_bytes,
+            ..Tuning::default()
+        }
     }
 }
 
@@ -86,6 +94,7 @@ impl Default for Tuning {
             summarized_logs_min: 500,
             journal_file_bytes_max: 0,
             journal_below_bytes: 128 << 10,
+            syncs_before_commits: false,
             allocation: Allocation::Ahead,
             reserve_bytes: 0,
         }

@@ -3,7 +3,10 @@
 //! A power failure may lose the record that adds a partition to a transaction, but not the records that the producer wrote to the
 //! partition. Such a transaction is aborted as a whole, and its producer is fenced. Otherwise the producer could commit the rest of it.
 //!
-//! It may also lose epochs that partitions have seen. The coordinator continues after these. Otherwise the partitions would refuse its
+//! The same holds for an open transaction in a partition whose end was set aside. That end may have its records, or the marker of an
+//! earlier abort.
+//!
+//! A power failure may also lose epochs that partitions have seen. The coordinator continues after these. Otherwise the partitions would refuse its
 //! markers, and take the batches of the next producer for duplicates.
 
 use super::{ProducerIdAndEpoch, Transaction, TransactionCoordinator, TransactionError, TransactionState};
@@ -12,7 +15,7 @@ use crate::record::{EndMarker, TransactionEnd};
 use crate::types::{OFFSETS_TOPIC, ProducerEpoch, ProducerId, TopicPartition, TransactionalId};
 use klamm_base::runtime::logging::warn;
 use klamm_base::runtime::spawn;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinHandle;
@@ -57,6 +60,17 @@ impl TransactionCoordinator {
                     warn!(%topic, %partition, %producer_id, "fencing an epoch of a producer that its coordinator does not know");
                 }
                 unknown.entry(producer.id).or_default().push((topic_partition.clone(), producer));
+            }
+        }
+        let cut = BTreeSet::from_iter(self.runtime.partitions().recently_cut());
+        for (producer_id, (_, transaction)) in
+            known.iter().filter(|(_, (_, one))| one.state == TransactionState::Ongoing)
+        {
+            if let Some(TopicPartition { topic, partition }) =
+                transaction.partitions.iter().find(|one| cut.contains(one))
+            {
+                warn!(%topic, %partition, %producer_id, "aborting an open transaction whose records may have been set aside");
+                unknown.entry(*producer_id).or_default();
             }
         }
         Some(Comparison { known, unknown })

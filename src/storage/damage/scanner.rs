@@ -9,7 +9,7 @@
 use super::gaps::Gaps;
 use crate::Error;
 use crate::log::epochs::{EpochStart, epoch_at};
-use crate::record::{BatchInfo, HEADER_BYTES, record_size};
+use crate::record::{BatchInfo, BatchView, EndMarker, HEADER_BYTES, record_size};
 use crate::recovery::WIDE_GAP_MIN;
 use crate::system::{self, FileExt};
 use crate::types::{LeaderEpoch, Offset};
@@ -142,6 +142,13 @@ impl Scanner {
             bytes.start += length;
         }
         Ok(())
+    }
+
+    /// The marker in an intact control batch.
+    pub(crate) fn read_marker(&mut self, batch: Range<u64>) -> Result<Option<EndMarker>, Error> {
+        let mut bytes = Vec::new();
+        self.read(batch, |piece| bytes.extend(piece))?;
+        Ok(BatchView::parse(&bytes).and_then(|view| EndMarker::read(&view)).ok().flatten())
     }
 
     /// The header at a position, if its batch would end inside the scanned range.

@@ -9,7 +9,7 @@ use super::scanner::{Scanned, Scanner, Span};
 use crate::checksums::Checksums;
 use crate::producer::aborted_transactions::{AbortedTransaction, parse_index};
 use crate::producer::snapshot;
-use crate::record::{BatchInfo, BatchView, EndMarker, TransactionEnd};
+use crate::record::{BatchInfo, EndMarker, TransactionEnd};
 use crate::types::{Offset, ProducerEpoch, ProducerId};
 use crate::{Error, checkpoint, segment};
 use std::collections::BTreeMap;
@@ -71,9 +71,7 @@ impl Transactions {
             if let Scanned::Batch(place, batch) = scanned
                 && batch.attributes.is_control()
             {
-                let mut bytes = Vec::new();
-                scanner.read(place, |piece| bytes.extend(piece))?;
-                let marker = BatchView::parse(&bytes).and_then(|view| EndMarker::read(&view)).ok().flatten();
+                let marker = scanner.read_marker(place)?;
                 markers.extend(marker.map(|marker| ((batch.producer_id, batch.base_offset), marker.end)));
             }
         }

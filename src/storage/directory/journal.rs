@@ -26,13 +26,12 @@ impl DataDirectory {
             (false, true) => Target::Copy,
             (false, false) => Target::Original,
         };
-        let is_live_copy = self.boot.lock().as_ref().is_some_and(|boot| boot.may_be_live_copy(self.boot_id.as_deref()));
         // In a copy, the journal can be newer than the segments.
         let has_proof = target == Target::Original && self.provenance.may_lack_records();
         let inspect = |journal: &JournalContents| {
             if has_proof { self.save_durable_ends(&journal.durable_ends(&self.path)) } else { Ok(()) }
         };
-        self.with_startup_reserve(|| Journal::new(&self.shared).recover(is_live_copy, target, inspect))
+        self.with_startup_reserve(|| Journal::new(&self.shared).recover(self.is_live_copy(), target, inspect))
     }
 
     /// Drops the entries that the opened `logs` no longer need. After an error, those that a replay could overwrite are offline.

@@ -101,6 +101,10 @@ impl DataDirectory {
         self.failed.lock().last_stop_of(topic_partition).unwrap_or(self.provenance.last_stop())
     }
 
+    pub(super) fn is_live_copy(&self) -> bool {
+        self.boot.lock().as_ref().is_some_and(|boot| boot.may_be_live_copy(self.boot_id.as_deref()))
+    }
+
     /// Warns if the checkpoints list records of a partition that has no directory, and that this process has not removed.
     fn warn_about_missing_directory(&self, topic_partition: &TopicPartition) {
         let checkpoints = self.checkpoints.lock();
@@ -196,6 +200,9 @@ impl DataDirectory {
         let (directory_path, checked_bytes) = (&*directory, &self.checked_bytes);
         let summary = self.summaries.take(topic_partition, &directory, &names).filter(|_| last_stop == LastStop::Clean);
         let was_closed = self.failed.lock().closed.contains(topic_partition);
+        // A live copy can have a marker that is newer than the bytes before it.
+        let are_commits_proof = self.shared.tuning.syncs_before_commits
+            && !(config.is_read_only() || checkpoints.predates_checksums || self.is_live_copy());
         let opening = Opening {
             disk,
             topic_partition,
@@ -204,6 +211,7 @@ impl DataDirectory {
             config: &config,
             last_stop,
             has_current_epochs: self.has_current_epochs || was_closed,
+            are_commits_proof,
             checkpoints,
             summary: summary.as_ref(),
             checked_bytes,

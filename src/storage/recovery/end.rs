@@ -8,14 +8,16 @@ use super::{LogCheckpoints, Recovery, WIDE_GAP_MIN, set_aside};
 use crate::damage::gaps::{self, Gaps};
 use crate::damage::scanner::{Scanned, Scanner};
 use crate::directory::provenance::LastStop;
+use crate::record::TransactionEnd;
 use crate::runtime::logging::{info, warn};
 use crate::segment::index::relative;
 use crate::segment::{self, Segment};
 use crate::set_aside::last_batch;
 use crate::types::{Offset, TopicPartition};
 use crate::{Error, checkpoint};
+use std::collections::BTreeSet;
 use std::ops::Range;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 impl Recovery<'_> {
@@ -133,12 +135,16 @@ impl Recovery<'_> {
             || after.first().map_or(String::new(), |next| format!("the next segment begins at {}", next.base_offset));
         let what = checked.fault.clone().unwrap_or_else(gap);
         let path = segment.path(self.directory.path, segment::LOG);
+        let later =
+            Vec::from_iter(after.iter().map(|one| (one.base_offset, one.path(self.directory.path, segment::LOG))));
         let objection = if self.last_stop == LastStop::Killed {
             Some("and the machine has not restarted since this was written")
         } else if Some(offset) < self.checkpoints.backup_end {
             Some("but the backup had these records")
         } else if Some(offset) < self.checkpoints.durable_end {
             Some("but the journal shows that these records were on disk")
+        } else if self.are_commits_proof && has_committed_records(&path, position, offset, &later)? {
+            Some("but a later commit shows that these records were on disk")
         } else {
             self.is_damaged(segment, checked, after)?.then_some("and no power failure explains that")
         };
@@ -147,8 +153,6 @@ impl Recovery<'_> {
         }
         let intact_end = end_of_last_batch(&path, position..content_end, offset)?;
         let end = intact_end.unwrap_or(0).max(content_end);
-        let later =
-            Vec::from_iter(after.iter().map(|one| (one.base_offset, one.path(self.directory.path, segment::LOG))));
         let kept_in = if intact_end.is_some() || last_batch(&later)?.is_some() {
             set_aside::set_records_aside(
                 &self.directory,
@@ -207,6 +211,36 @@ impl Recovery<'_> {
         segment.set_end(length);
         Ok(())
     }
+}
+
+/// Whether the invalid batch at `position`, or a batch after it, is of a transaction whose commit marker follows.
+fn has_committed_records(
+    path: &Path,
+    position: u64,
+    offset: Offset,
+    later: &[(Offset, PathBuf)],
+) -> Result<bool, Error> {
+    let mut scanner = Scanner::open(path, offset)?;
+    let damaged =
+        scanner.header_at(position)?.filter(|one| one.attributes.is_transactional() && !one.attributes.is_control());
+    let mut open = BTreeSet::from_iter(damaged.map(|batch| batch.producer_id));
+    scanner.bytes.start = position;
+    for scanner in [Ok(scanner)].into_iter().chain(later.iter().map(|(base, path)| Scanner::open(path, *base))) {
+        let mut scanner = scanner?;
+        while let Some(scanned) = scanner.next()? {
+            let Scanned::Batch(place, batch) = scanned else { continue };
+            if batch.attributes.is_control() {
+                if open.remove(&batch.producer_id)
+                    && scanner.read_marker(place)?.is_some_and(|marker| marker.end == TransactionEnd::Commit)
+                {
+                    return Ok(true);
+                }
+            } else if batch.attributes.is_transactional() {
+                open.insert(batch.producer_id);
+            }
+        }
+    }
+    Ok(false)
 }
 
 /// The end of the last intact batch that begins in `damaged`. It can lie beyond, because its last bytes are usually zeros.

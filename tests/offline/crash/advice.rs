@@ -3,6 +3,9 @@
 use std::fs;
 use std::os::unix::fs::FileExt;
 
+use kafka_protocol::ResponseError;
+use klamm::internal::record::BatchView;
+
 use crate::support::broker::{Broker, DATA, command};
 use crate::support::programs::advice::{follow, follow_last_line, wait_for_finding};
 use crate::support::programs::shell::Shell;
@@ -141,15 +144,42 @@ fn a_missing_directory_of_a_partition_does_not_become_an_empty_log() {
     assert_eq!(shell.output("echo four | klamm produce orders; klamm consume orders -e -f '%o %s'"), "3 four");
 }
 
-#[test]
-fn records_after_zeros_are_reported_after_a_power_failure_and_come_back_from_a_backup() {
-    let (mut broker, _) = with_orders();
+/// The disk loses the header of a synced batch, and the power fails.
+fn zero_header_and_lose_power(broker: &mut Broker, topic: &str, batch: usize) {
     broker.kill();
-    let log = broker.data().join(format!("orders-0/{:020}.log", 0));
-    fs::File::options().write(true).open(log).unwrap().write_all_at(&[0; 64], 0).unwrap();
+    let log = broker.data().join(format!("{topic}-0/{:020}.log", 0));
+    let start = BatchView::parse_all(&fs::read(&log).unwrap()).take(batch).map(|one| one.bytes().len() as u64).sum();
+    fs::File::options().write(true).open(log).unwrap().write_all_at(&[0; 64], start).unwrap();
     crate::support::remove_journal(&broker.data());
     crate::support::files::damage::simulate_machine_crash(&broker.data());
     broker.start_again(&[]);
+}
+
+#[test]
+fn zeros_before_a_committed_transaction_are_damage_and_its_records_stay() {
+    let (mut broker, _) = with_orders();
+    let topic = Topic::create(&mut broker.client(), 1, &[]);
+    abort_commit_and_begin(&mut broker.client(), &topic);
+    zero_header_and_lose_power(&mut broker, topic.name.as_str(), 0);
+    let shell = Shell::new(broker.address());
+    follow(&shell, &wait_for_finding(&shell, "is damaged")).expect_success("skip");
+    assert_eq!(shell.output(&format!("klamm consume {} -n 1", topic.name.as_str())), "committed\n");
+}
+
+#[test]
+fn a_transaction_cannot_commit_after_its_records_were_set_aside() {
+    let (mut broker, _) = with_orders();
+    let topic = Topic::create(&mut broker.client(), 1, &[]);
+    let producer = abort_commit_and_begin(&mut broker.client(), &topic);
+    Shell::new(broker.address()).output(&format!("echo later | klamm produce {}", topic.name.as_str()));
+    zero_header_and_lose_power(&mut broker, topic.name.as_str(), 4);
+    assert_eq!(broker.client().call(&producer.end(true), 3).error_code, ResponseError::ProducerFenced.code());
+}
+
+#[test]
+fn records_after_zeros_are_reported_after_a_power_failure_and_come_back_from_a_backup() {
+    let (mut broker, _) = with_orders();
+    zero_header_and_lose_power(&mut broker, "orders", 0);
     let broker = Broker::start_in(crate::support::nodes::back_up(&broker, &[]).0, &[]);
     let shell = Shell::new(broker.address());
     follow(&shell, &wait_for_finding(&shell, "were set aside")).expect_success("put back");
