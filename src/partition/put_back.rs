@@ -2,7 +2,8 @@
 //!
 //! Invariants:
 //! * a batch is appended only at its own offsets, in the current leader epoch, and without its producer;
-//! * a batch that the log has is not appended again, so a request can be repeated.
+//! * a batch that the log has is not appended again, so a request can be repeated;
+//! * in a compacted log, no batch is appended after newer ones, whose values it would replace.
 
 use super::hosted::Partition;
 use crate::record::{BatchInfo, BatchView, fillers, without_producer};
@@ -18,7 +19,7 @@ const GAP_MAX: i64 = 1 << 42;
 
 /// Batches to put back.
 pub struct PutBack<'a> {
-    /// Intact batches with committed records.
+    /// Intact batches with committed records. A request that continues another one repeats its last batch.
     pub batches: &'a [u8],
     /// From this epoch on, they belong to the history of the partition, whatever it has deleted since. `None` if they are of another topic.
     pub clean_since: Option<LeaderEpoch>,
@@ -62,16 +63,21 @@ impl Partition {
         let may_append = matches!(self.role(), Role::Leader(_)) && !self.topic_partition().topic.is_internal();
         let end = self.positions().log_end.offset;
         let (mut next, mut new, mut lacking) = (end, Vec::new(), Vec::new());
+        let mut newer_epoch = self.log().epoch_at(end.plus(-1)).filter(|_| self.config().compaction.is_some());
         for batch in BatchView::parse_all(request.batches) {
             let info = batch.info();
+            let is_overtaken = newer_epoch > Some(info.leader_epoch);
             let has_gaps = info.base_offset > next || info.record_count <= info.last_offset_delta;
             let is_free = (next..next.plus(GAP_MAX)).contains(&info.base_offset) && (request.allows_gaps || !has_gaps);
-            if may_append && is_free && (request.clean_since.is_some() || self.would_keep(info)) {
+            if may_append && is_free && !is_overtaken && (request.clean_since.is_some() || self.would_keep(info)) {
                 new.extend(fillers(next..info.base_offset, info.leader_epoch, info.max_timestamp));
                 new.push(without_producer(&batch));
                 next = info.next_offset();
             } else if info.base_offset >= end || !self.has_had(&batch, request.clean_since) {
                 lacking.push(info.base_offset);
+            } else if info.next_offset() == end {
+                // The log ends with a batch that was put back.
+                newer_epoch = None;
             }
         }
         let header = |bytes| BatchInfo::parse_header(bytes).expect("the batch was just built");

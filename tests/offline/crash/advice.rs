@@ -220,3 +220,26 @@ fn a_young_log_without_its_segments_stays_offline_until_the_skip() {
     follow(&shell, &wait_for_finding(&shell, "orders-0 is damaged")).expect_success("skip");
     assert_eq!(shell.output("echo four | klamm produce orders; klamm consume orders -e | tail -1"), "four\n");
 }
+
+#[test]
+fn records_return_to_a_compacted_topic_with_any_name_unless_it_has_newer_ones() {
+    for (newer, in_topic, elsewhere) in
+        [("true", "b c d e ", ""), ("echo e:new | klamm produce $T -K :", "e ", "b c d e ")]
+    {
+        let (mut broker, shell) = with_orders();
+        let topic = "t".repeat(249);
+        // The batches need several requests.
+        shell.output(&format!(
+            "T={topic}; klamm topic create $T -p 1 -c cleanup.policy=compact; klamm topic create set-aside -p 1
+             for key in a b c d e; do printf '%s:%0600000d\\n' $key 0 | klamm produce $T -K :; done"
+        ));
+        zero_header_and_lose_power(&mut broker, &topic, 0);
+        let shell = Shell::new(broker.address());
+        let report = wait_for_finding(&shell, "were set aside");
+        assert_eq!(shell.output(&format!("cat {}/*-stray/klamm.topic", broker.data().display())), topic);
+        shell.output(&format!("T={topic}; {newer}"));
+        follow(&shell, &report).expect_success("put back");
+        let keys = |topic: &str| shell.output(&format!("klamm consume {topic} -e -f '%k '"));
+        assert_eq!([keys(&topic), keys("set-aside")], [in_topic, elsewhere]);
+    }
+}

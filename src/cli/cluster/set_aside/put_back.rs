@@ -134,6 +134,7 @@ impl Mover<'_> {
         let markers = Markers::read(&router, found).await?;
         let has_partition = partition_count(&self.cluster, &found.listed.partition.0).await? > found.listed.partition.1;
         let (mut outcome, mut next) = (Outcome::default(), Some((0, 0)));
+        let mut previous = Vec::new();
         while let Some(from) = next {
             let chunk = found.read(&router, from, Selection::Records).await?;
             (next, outcome.has_damage) = (chunk.next, outcome.has_damage || !chunk.damaged.is_empty());
@@ -152,8 +153,10 @@ impl Mover<'_> {
             };
             let committed: Vec<_> =
                 batches.iter().filter(|(end, batch)| is_whole(end, batch)).map(|(_, batch)| batch.bytes()).collect();
+            let offered = [&previous[..], &committed.concat()].concat();
+            previous = committed.last().map_or(previous, |last| last.to_vec());
             let lacking = if has_partition {
-                Some(offer(&self.cluster, &found.listed.partition, found.listed.topic_id, committed.concat()).await?)
+                Some(offer(&self.cluster, &found.listed.partition, found.listed.topic_id, offered).await?)
             } else {
                 None
             };
