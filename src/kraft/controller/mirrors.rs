@@ -8,7 +8,7 @@
 
 use super::TopicError;
 use crate::config::{MirrorState, Mirrored};
-use crate::metadata::{Broker, ClusterImage, MIRRORS, PartitionRegistration};
+use crate::metadata::{Broker, ClusterImage, MIRRORS};
 use crate::types::TopicId;
 use std::collections::BTreeMap;
 
@@ -56,13 +56,6 @@ pub(super) fn check_new_partitions(configs: &Configs) -> Result<(), TopicError> 
             "The topic is a read-only copy of another cluster's. Add the partitions there, or run `klamm mirror promote {mirror}`."
         ))),
         None => Ok(()),
-    }
-}
-
-/// Gives the new partitions of a topic their first leader epoch.
-pub(super) fn set_first_epoch(configs: &Configs, partitions: &mut [PartitionRegistration]) {
-    if let Some(mirrored) = Mirrored::from_configs(configs) {
-        partitions.iter_mut().for_each(|partition| partition.leader_epoch = mirrored.first_epoch);
     }
 }
 

@@ -3,7 +3,7 @@
 //! The checks, their order and their messages are those of Kafka's `ReplicationControlManager.createPartitions`.
 
 use super::error::quota_exceeded;
-use super::placement::{led, place};
+use super::placement::{led, place, set_first_epoch};
 use super::topic::check_assignment;
 use super::{Decision, TopicError, limits, mirrors};
 use crate::metadata::records::MetadataRecord;
@@ -88,7 +88,7 @@ fn decide_topic(
         Some(assignments) => assigned(image, topic, assignments)?,
         None => chosen(image, topic, count)?,
     };
-    mirrors::set_first_epoch(&topic.configs, &mut added);
+    set_first_epoch(image, &topic.configs, &mut added);
     let numbered = (present..).zip(added).map(|(index, partition)| {
         let index = PartitionIndex(i32::try_from(index).expect("the count was an i32"));
         partition.to_record(topic.id, index).into()

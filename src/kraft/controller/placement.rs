@@ -13,6 +13,7 @@
 //! has enough others.
 
 use super::TopicError;
+use crate::config::Mirrored;
 use crate::metadata::{Broker, ClusterImage, PartitionRegistration, Placement, directory_id};
 use crate::types::{BrokerId, LeaderEpoch, PartitionEpoch, Random};
 use std::collections::BTreeMap;
@@ -152,6 +153,24 @@ impl Racks {
         for ring in self.racks.iter_mut().flat_map(Rack::rings) {
             self.random.shuffle(&mut ring.brokers);
         }
+    }
+}
+
+/// Gives the new partitions of a topic their first leader epoch.
+///
+/// A restore may have undone partitions of the same name, and consumers may still have positions with their epochs. It has skipped the
+/// epochs of all other topics, so any one of them shows that.
+pub(super) fn set_first_epoch(
+    image: &ClusterImage,
+    configs: &BTreeMap<String, String>,
+    partitions: &mut [PartitionRegistration],
+) {
+    let skipped = || {
+        let mut epochs = image.topics().filter_map(|topic| Some(topic.partitions.first()?.leader_epoch));
+        epochs.find(|epoch| epoch.0 < LeaderEpoch::MIRRORED_MIN).filter(|epoch| epoch.0 >= LeaderEpoch::SKIPPED_MIN)
+    };
+    if let Some(epoch) = Mirrored::from_configs(configs).map(|mirrored| mirrored.first_epoch).or_else(skipped) {
+        partitions.iter_mut().for_each(|partition| partition.leader_epoch = epoch);
     }
 }
 

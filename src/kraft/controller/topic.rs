@@ -4,7 +4,7 @@
 //! checks of whole requests. Klamm is stricter in one respect: names in the same request must not collide either.
 
 use super::error::quota_exceeded;
-use super::placement::{led, place};
+use super::placement::{led, place, set_first_epoch};
 use super::{ConfigCheck, Decision, Defaults, TopicError, limits, mirrors};
 use crate::config::StartTopic;
 use crate::config::{BrokerConfig, Mirrored};
@@ -182,7 +182,7 @@ fn decide_topic(
     } else {
         place_by_assignment(image, topic)?
     };
-    mirrors::set_first_epoch(&configs, &mut partitions);
+    set_first_epoch(image, &configs, &mut partitions);
     if !taken.insert(name.collision_key()) {
         return Err(TopicError::InvalidTopic(format!("Topic '{name}' collides with another topic of the request")));
     }

@@ -203,3 +203,16 @@ fn consumers_of_earlier_restores_skip_no_record_whatever_restarts_follow() {
         assert_eq!(commit_in(&mut broker.client(), "in-0", &topic, 0, kept + 5), kept + 5);
     }
 }
+
+#[test]
+fn a_partition_that_is_created_again_after_a_restore_does_not_repeat_its_epoch() {
+    let original = Broker::start_ours(&[]);
+    Shell::new(original.address()).output("klamm topic create grown -p 1");
+    let restored = Broker::start_in(crate::support::nodes::back_up(&original, &[]).0, &[]);
+    let [before, after] = [original, restored].map(|broker| {
+        Shell::new(broker.address()).output("klamm topic add-partitions grown -p 2; klamm topic create later -p 2");
+        ["grown", "later"]
+            .map(|name| wait_until_led(&mut broker.client(), &topic_name(name)).partitions[1].leader_epoch)
+    });
+    assert!(before == [0, 0] && after.iter().all(|epoch| *epoch >= 1000), "{before:?}, then {after:?}");
+}
