@@ -373,14 +373,14 @@ fn a_restore_continues_in_leader_epochs_that_the_original_has_not_used() {
     // Consumers of another restore have read further, in a later or an earlier epoch.
     let leader = nodes::partitions(&mut restored[0].client(), &topic)[0].leader_id.0 as usize;
     requests::produce_at(&mut restored[leader - 1].client(), &topic, 0, Batch::of(&["new"]).build(), 0);
-    for offset in [1, 2] {
-        let group = format!("at-{offset}");
+    for (offset, read_in) in [(1, 500), (2, 500), (1, 0)] {
+        let group = format!("at-{offset}-in-{read_in}");
         let find = kafka_protocol::messages::FindCoordinatorRequest::default().with_key(requests::text(&group));
         let coordinator = || restored[0].client().call(&find, 3).node_id.0;
         crate::support::wait_until("the group has a coordinator", || coordinator() > 0);
         let client = &mut restored[coordinator() as usize - 1].client();
         assert_eq!(super::epochs::commit_in(client, &group, &topic, 9999, offset), -1);
-        assert_eq!(super::epochs::commit_in(client, &group, &topic, 500, offset), 0);
+        assert_eq!(super::epochs::commit_in(client, &group, &topic, read_in, offset), 0);
     }
 }
 
