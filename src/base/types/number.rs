@@ -46,13 +46,13 @@ impl LeaderEpoch {
     pub const NONE: LeaderEpoch = LeaderEpoch(-1);
     /// Each kind of restore skips at least so many epochs, because it may have undone elections.
     pub const SKIPPED_MIN: i32 = 1000;
-    /// Only a mirror leaps so far ahead.
-    pub const MIRRORED_MIN: i32 = 500_000;
+    /// After a restore, new partitions begin here: above those that it may have undone, and too low to pass for another restore.
+    pub const FIRST_AFTER_RESTORE: LeaderEpoch = LeaderEpoch(500);
 
     /// Whether a client's epoch comes from an earlier restore, which has skipped more than the one that led to the `current` epoch.
     pub fn is_from_other_restore(self, current: LeaderEpoch) -> bool {
-        current.0 >= LeaderEpoch::SKIPPED_MIN
-            && (1..LeaderEpoch::MIRRORED_MIN).contains(&self.0.saturating_sub(current.0))
+        // A client that is further ahead has read from a mirror.
+        current.0 >= LeaderEpoch::SKIPPED_MIN && (1..500_000).contains(&self.0.saturating_sub(current.0))
     }
 
     /// How many more a restore skips, so that two restores of one backup get different epochs.

@@ -158,18 +158,14 @@ impl Racks {
 
 /// Gives the new partitions of a topic their first leader epoch.
 ///
-/// A restore may have undone partitions of the same name, and consumers may still have positions with their epochs. It has skipped the
-/// epochs of all other topics, so any one of them shows that.
+/// A restore may have undone partitions of the same name, and consumers may still have positions with their epochs.
 pub(super) fn set_first_epoch(
     image: &ClusterImage,
     configs: &BTreeMap<String, String>,
     partitions: &mut [PartitionRegistration],
 ) {
-    let skipped = || {
-        let mut epochs = image.topics().filter_map(|topic| Some(topic.partitions.first()?.leader_epoch));
-        epochs.find(|epoch| epoch.0 < LeaderEpoch::MIRRORED_MIN).filter(|epoch| epoch.0 >= LeaderEpoch::SKIPPED_MIN)
-    };
-    if let Some(epoch) = Mirrored::from_configs(configs).map(|mirrored| mirrored.first_epoch).or_else(skipped) {
+    let after_restore = image.was_restored().then_some(LeaderEpoch::FIRST_AFTER_RESTORE);
+    if let Some(epoch) = Mirrored::from_configs(configs).map(|mirrored| mirrored.first_epoch).or(after_restore) {
         partitions.iter_mut().for_each(|partition| partition.leader_epoch = epoch);
     }
 }

@@ -52,6 +52,11 @@ impl ClusterImage {
             self.precedes_gap(id)
         }
     }
+
+    /// Whether the cluster was ever restored or recovered, or has given out as many ids as that skips.
+    pub fn was_restored(&self) -> bool {
+        self.precedes_restore(ProducerId(-1))
+    }
 }
 
 #[cfg(test)]

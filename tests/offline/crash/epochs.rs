@@ -206,13 +206,16 @@ fn consumers_of_earlier_restores_skip_no_record_whatever_restarts_follow() {
 
 #[test]
 fn a_partition_that_is_created_again_after_a_restore_does_not_repeat_its_epoch() {
-    let original = Broker::start_ours(&[]);
-    Shell::new(original.address()).output("klamm topic create grown -p 1");
-    let restored = Broker::start_in(crate::support::nodes::back_up(&original, &[]).0, &[]);
-    let [before, after] = [original, restored].map(|broker| {
-        Shell::new(broker.address()).output("klamm topic add-partitions grown -p 2; klamm topic create later -p 2");
-        ["grown", "later"]
-            .map(|name| wait_until_led(&mut broker.client(), &topic_name(name)).partitions[1].leader_epoch)
-    });
-    assert!(before == [0, 0] && after.iter().all(|epoch| *epoch >= 1000), "{before:?}, then {after:?}");
+    for (before, after) in
+        [("true", "klamm topic create t -p 2"), ("klamm topic create t -p 1", "klamm topic add-partitions t -p 2")]
+    {
+        let original = Broker::start_ours(&[]);
+        Shell::new(original.address()).output(before);
+        let restored = Broker::start_in(crate::support::nodes::back_up(&original, &[]).0, &[]);
+        let epochs = [original, restored].map(|broker| {
+            Shell::new(broker.address()).output(after);
+            wait_until_led(&mut broker.client(), &topic_name("t")).partitions[1].leader_epoch
+        });
+        assert_eq!(epochs, [0, 500], "{after}");
+    }
 }

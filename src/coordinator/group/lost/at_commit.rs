@@ -160,7 +160,7 @@ impl GroupCoordinator {
             {
                 let stored = stored().and_then(|stored| stored.committed_in);
                 // Some clients always send epoch 0. But after a restore, it is likely the true one.
-                let is_credible = read_in > LeaderEpoch(0) || current.0 >= LeaderEpoch::SKIPPED_MIN;
+                let is_credible = read_in > LeaderEpoch(0) || current >= LeaderEpoch::FIRST_AFTER_RESTORE;
                 if let Some(epoch) = stored.max(is_credible.then_some(read_in)) {
                     committed.committed_in = Some(epoch);
                     committed.was_beyond_end = false;
