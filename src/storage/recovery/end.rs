@@ -3,7 +3,7 @@
 use super::epochs::end_by_epochs;
 use super::scan::CheckedSegment;
 use super::tail::{self, Tail};
-use super::unsynced::InvalidBatch;
+use super::unsynced::{InvalidBatch, has_records};
 use super::{LogCheckpoints, Recovery, WIDE_GAP_MIN, set_aside};
 use crate::damage::gaps::{self, Gaps};
 use crate::damage::scanner::{Scanned, Scanner};
@@ -221,8 +221,9 @@ fn has_committed_records(
     later: &[(Offset, PathBuf)],
 ) -> Result<bool, Error> {
     let mut scanner = Scanner::open(path, offset)?;
-    let damaged =
-        scanner.header_at(position)?.filter(|one| one.attributes.is_transactional() && !one.attributes.is_control());
+    // If the header's second sector is missing, its producer id reads as 0.
+    let header = if has_records(&mut scanner, position)? { scanner.header_at(position)? } else { None };
+    let damaged = header.filter(|one| one.attributes.is_transactional() && !one.attributes.is_control());
     let mut open = BTreeSet::from_iter(damaged.map(|batch| batch.producer_id));
     scanner.bytes.start = position;
     for scanner in [Ok(scanner)].into_iter().chain(later.iter().map(|(base, path)| Scanner::open(path, *base))) {
@@ -255,4 +256,33 @@ fn end_of_last_batch(path: &Path, damaged: Range<u64>, offset: Offset) -> Result
         }
     }
     Ok(end)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::record::{BatchBuilder, EndMarker};
+    use crate::tests::NOW;
+    use crate::types::{ProducerEpoch, ProducerId, Sequence};
+
+    #[test]
+    fn a_commit_proves_only_a_torn_batch_of_its_own_producer() {
+        let (producer_id, producer_epoch) = (ProducerId(0), ProducerEpoch(0));
+        let end = TransactionEnd::Commit;
+        let mut marker = EndMarker { producer_id, producer_epoch, end, coordinator_epoch: 0, needs_new_epoch: false }
+            .build(NOW)
+            .to_vec();
+        marker[7] = 1;
+        for (writer, kept_bytes) in [0, 1].into_iter().flat_map(|writer| (0..200).map(move |kept| (writer, kept))) {
+            let mut batch = BatchBuilder::new(Offset::ZERO)
+                .producer(ProducerId(writer), producer_epoch, Sequence(0))
+                .transactional();
+            let mut torn = batch.append(NOW, None, Some(&[b'v'; 300]), &[]).build().to_vec();
+            torn[kept_bytes..].fill(0);
+            let file = tempfile::NamedTempFile::new().unwrap();
+            std::fs::write(&file, [&torn[..], &marker].concat()).unwrap();
+            let is_proven = has_committed_records(file.path(), 0, Offset::ZERO, &[]).unwrap();
+            assert_eq!(is_proven, writer == 0 && kept_bytes > crate::record::HEADER_BYTES, "{writer}, {kept_bytes}");
+        }
+    }
 }

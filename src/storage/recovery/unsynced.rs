@@ -129,7 +129,7 @@ fn sector_at(position: u64, batch: &Range<u64>) -> Range<u64> {
 }
 
 /// Records are stored after their header, and begin with a nonzero byte.
-fn has_records(scanner: &mut Scanner, batch: u64) -> Result<bool, Error> {
+pub(super) fn has_records(scanner: &mut Scanner, batch: u64) -> Result<bool, Error> {
     scanner.has_contents(batch + HEADER_BYTES as u64..batch + HEADER_BYTES as u64 + 1)
 }
 

@@ -174,6 +174,11 @@ fn a_transaction_cannot_commit_after_its_records_were_set_aside() {
     Shell::new(broker.address()).output(&format!("echo later | klamm produce {}", topic.name.as_str()));
     zero_header_and_lose_power(&mut broker, topic.name.as_str(), 4);
     assert_eq!(broker.client().call(&producer.end(true), 3).error_code, ResponseError::ProducerFenced.code());
+
+    let later = abort_commit_and_begin(&mut broker.client(), &topic);
+    broker.stop();
+    broker.start_again(&[]);
+    assert_eq!(broker.client().call(&later.end(true), 3).error_code, 0);
 }
 
 #[test]
