@@ -6,8 +6,8 @@
 //! The same holds for an open transaction in a partition whose end was set aside. That end may have its records, or the marker of an
 //! earlier abort.
 //!
-//! A power failure may also lose epochs that partitions have seen. The coordinator continues after these. Otherwise the partitions would refuse its
-//! markers, and take the batches of the next producer for duplicates.
+//! A power failure may also lose epochs that partitions have seen. The coordinator continues after these. Otherwise the partitions would
+//! refuse its markers, and take the batches of the next producer for duplicates.
 
 use super::{ProducerIdAndEpoch, Transaction, TransactionCoordinator, TransactionError, TransactionState};
 use crate::partition::ActiveProducer;

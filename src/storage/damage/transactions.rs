@@ -2,7 +2,7 @@
 //!
 //! The transaction index has the aborts. A transaction was committed in the damage if it was open before, is not aborted, has no commit
 //! marker afterwards, and has ended in the next producer snapshot. If the index is damaged too, or that snapshot is needed and lost,
-//! the outcome is only a guess. So it is above the recovery point after a power failure, which can take the newest entries of the index.
+//! the outcome is only a guess. The same holds above the recovery point after a power failure, which can take the index's newest entries.
 
 use super::remains::Remains;
 use super::scanner::{Scanned, Scanner, Span};
