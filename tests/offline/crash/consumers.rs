@@ -63,7 +63,9 @@ impl Workload {
                 *member = self.member(&format!("{}'", member.id.as_str()));
                 return;
             }
-            let Some(answer) = client.call_unless_killed(&member.heartbeat(), HEARTBEAT) else { return };
+            let Some(answer) = client.call_unless_killed(&member.heartbeat(), HEARTBEAT) else {
+                return member.lose_response();
+            };
             member.apply(&answer).unwrap_or_else(|code| panic!("{}: error {code}", member.id.as_str()));
             self.update(member);
             for (_, partition) in member.partitions.clone() {

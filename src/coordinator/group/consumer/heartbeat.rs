@@ -153,6 +153,9 @@ impl ConsumerGroup {
             None => Cow::Owned(CurrentAssignment::default()),
         };
         let has_reported = from.former.is_none() && from.known.is_some_and(|known| known.has_reported(request));
+        let is_full = request.rebalance_timeout.is_some()
+            && (request.topics.is_some() || request.expression.is_some())
+            && request.owned.is_some();
         let next = if current.is_reconciled(target_epoch) && !has_new_topics {
             current
         } else {
@@ -161,8 +164,16 @@ impl ConsumerGroup {
             let owned = request.owned.as_ref();
             let joins = request.action == HeartbeatAction::Join;
             let (target, confirmed) = (&*target, epoch);
-            let to =
-                Reconciliation { epoch: target_epoch, target, owned, confirmed, has_new_topics, joins, has_reported };
+            let to = Reconciliation {
+                epoch: target_epoch,
+                target,
+                owned,
+                confirmed,
+                has_new_topics,
+                joins,
+                has_reported,
+                is_full,
+            };
             let is_free = |topic, index| {
                 let reader = self.variant.readers.get(&(topic, index));
                 reader.is_none_or(|reader| *reader == from.id || Some(reader) == from.former)
@@ -172,13 +183,9 @@ impl ConsumerGroup {
         let has_changed = before.is_none_or(|before| *before != *next);
         let has_reported = has_reported && !(has_changed && before.is_some_and(|before| next.has_more_than(before)));
         let ack = ack_after(request, epoch, from.known, &next);
-        let is_full_request = request.rebalance_timeout.is_some()
-            && (request.topics.is_some() || request.expression.is_some())
-            && request.owned.is_some();
         let is_waiting = next.state == MemberState::Waiting || target_epoch != self.epoch_after(&records);
         let interval = cx.times.heartbeat_interval;
-        let sends_assignment =
-            request.action == HeartbeatAction::Join || is_full_request || ack != AssignmentAck::Received;
+        let sends_assignment = request.action == HeartbeatAction::Join || is_full || ack != AssignmentAck::Received;
         let reply = HeartbeatReply {
             member_id: from.id.clone(),
             epoch: next.epoch,

@@ -202,6 +202,15 @@ fn reads(member: &str, epoch: i32, owned: &Partitions) -> HeartbeatRequest {
     HeartbeatRequest { owned: Some(owned.clone()), ..beat(member, epoch) }
 }
 
+/// The heartbeat of a member whose last one has failed.
+fn full(member: &str, epoch: i32, topics: &[&str], owned: &Partitions) -> HeartbeatRequest {
+    HeartbeatRequest {
+        action: HeartbeatAction::Stay(MemberEpoch(epoch)),
+        owned: Some(owned.clone()),
+        ..join(member, topics)
+    }
+}
+
 fn count(partitions: &Partitions) -> usize {
     partitions.values().map(std::collections::BTreeSet::len).sum()
 }
@@ -259,6 +268,25 @@ fn a_member_that_has_not_reported_its_partitions_revokes_them_in_a_new_epoch() {
     }
     world.heartbeat(&reads("a", 3, &nothing)).unwrap();
     assert_eq!(count(&world.heartbeat(&beat("b", 3)).unwrap().assignment.unwrap()), 2);
+}
+
+#[test]
+fn a_member_need_not_revoke_a_partition_that_it_has_never_received() {
+    let (mut world, kept, given) = with_two_members();
+    world.pass(2 * SECOND);
+    world.put_topic("t", 6);
+    assert_eq!(count(&world.heartbeat(&beat("a", 3)).unwrap().assignment.unwrap()), 3, "this response is lost");
+    world.pass(2 * SECOND);
+    world.heartbeat(&join("c", &["t"])).unwrap();
+    let reply = world.heartbeat(&full("a", 3, &["t"], &kept)).unwrap();
+    assert_eq!((reply.epoch, reply.assignment), (MemberEpoch(5), Some(kept)), "a sees no change, and will not report");
+    world.heartbeat(&reads("b", 3, &given)).unwrap();
+    let before = world.group.members["c"].current.held().count();
+    world.heartbeat(&beat("c", 5)).unwrap();
+    assert_eq!(world.group.members["c"].current.held().count(), before, "a may be about to read it");
+    world.reload();
+    world.heartbeat(&beat("a", 5)).unwrap();
+    assert_eq!(count(&world.heartbeat(&beat("c", 5)).unwrap().assignment.unwrap()), 2);
 }
 
 /// KAFKA-19222, KAFKA-19233, KAFKA-19235.

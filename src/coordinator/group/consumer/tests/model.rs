@@ -4,7 +4,7 @@ use super::*;
 use crate::types::Random;
 use std::collections::{BTreeMap, BTreeSet};
 
-const CASES: u64 = 100;
+const CASES: u64 = 400;
 const STEPS: usize = 120;
 const TOPICS: [&str; 3] = ["t", "u", "v"];
 
@@ -18,13 +18,20 @@ struct Client {
     target: Option<Partitions>,
     topics: Vec<&'static str>,
     instance: Option<Arc<str>>,
+    /// It has worked on an assignment since its last report.
+    must_report: bool,
+    /// Its last request has had no response.
+    has_failed: bool,
 }
 
 impl Client {
-    fn heartbeat(&self, id: &str, random: &mut Random) -> HeartbeatRequest {
+    /// Like real clients, it reports its partitions only after it has worked on a new assignment, and sends all fields after a failure.
+    fn heartbeat(&self, id: &str) -> HeartbeatRequest {
         let request = if !self.is_in {
             join(id, &self.topics)
-        } else if random.one_in(2) {
+        } else if self.has_failed {
+            full(id, self.epoch, &self.topics, &self.reads)
+        } else if self.must_report {
             reads(id, self.epoch, &self.reads)
         } else {
             beat(id, self.epoch)
@@ -36,7 +43,9 @@ impl Client {
         match response {
             Ok(reply) => {
                 (self.is_in, self.epoch) = (true, reply.epoch.0);
-                if let Some(assignment) = reply.assignment {
+                (self.must_report, self.has_failed) = (false, false);
+                let known = self.target.as_ref().unwrap_or(&self.reads);
+                if let Some(assignment) = reply.assignment.filter(|assignment| assignment != known) {
                     self.target = Some(assignment);
                 }
             }
@@ -50,6 +59,7 @@ impl Client {
     /// heartbeat.
     fn follow(&mut self) {
         let Some(target) = &self.target else { return };
+        self.must_report = true;
         let is_target =
             |topic: &TopicId, index: &PartitionIndex| target.get(topic).is_some_and(|all| all.contains(index));
         let must_leave = self.reads.iter().any(|(topic, all)| all.iter().any(|index| !is_target(topic, index)));
@@ -98,7 +108,7 @@ fn run(seed: u64) {
                 let client = clients.remove(id).unwrap();
                 // Otherwise the client crashes without leaving.
                 if client.is_in && random.one_in(2) {
-                    let request = client.heartbeat(id, &mut random);
+                    let request = client.heartbeat(id);
                     let is_back = client.instance.is_some() && random.one_in(2);
                     let leaving = if is_back { HeartbeatAction::LeaveForNow } else { HeartbeatAction::Leave };
                     let _ = world.heartbeat(&HeartbeatRequest { action: leaving, ..request });
@@ -120,8 +130,10 @@ fn run(seed: u64) {
             _ => {
                 let id = random.pick(&ids);
                 let client = clients.get_mut(id).unwrap();
-                let response = world.heartbeat(&client.heartbeat(id, &mut random));
-                if !random.one_in(5) {
+                client.must_report |= random.one_in(4);
+                let response = world.heartbeat(&client.heartbeat(id));
+                client.has_failed = random.one_in(5);
+                if !client.has_failed {
                     client.handle(response);
                 }
             }
@@ -130,17 +142,18 @@ fn run(seed: u64) {
         for (id, client) in &mut clients {
             let is_late = world.group.members.get(id.as_str()).and_then(|member| member.expires_at);
             if client.is_in && is_late.is_some_and(|at| at < world.now.instant + 5 * SECOND) {
-                client.handle(world.heartbeat(&beat_of(id, client)));
+                client.handle(world.heartbeat(&client.heartbeat(id)));
             }
         }
         check_alone(&clients, seed);
     }
-    for _ in 0..12 {
+    for round in 0..12 {
         world.pass(10 * SECOND);
         for (id, client) in &mut clients {
             for _ in 0..3 {
-                let request = if client.is_in { beat_of(id, client) } else { client.heartbeat(id, &mut random) };
-                client.handle(world.heartbeat(&request));
+                let response = world.heartbeat(&client.heartbeat(id));
+                assert!(round == 0 || response.is_ok(), "seed {seed}: {id} was removed although it obeys: {client:?}");
+                client.handle(response);
                 client.follow();
             }
         }
@@ -151,8 +164,4 @@ fn run(seed: u64) {
     let read: usize = clients.values().map(|client| count(&client.reads)).sum();
     assert_eq!(read, there.sum::<usize>(), "seed {seed}: {clients:#?}");
     assert!(clients.is_empty() || world.group.state() == "Stable", "seed {seed}: {}", world.group.state());
-}
-
-fn beat_of(id: &str, client: &Client) -> HeartbeatRequest {
-    HeartbeatRequest { instance: client.instance.clone(), ..reads(id, client.epoch, &client.reads) }
 }
