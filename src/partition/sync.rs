@@ -51,6 +51,7 @@ impl Partition {
         let log_end = self.log.positions().log_end;
         if self.log.synced() >= log_end.offset {
             // The log may have been synced for another reason, such as a checkpoint of the journal.
+            self.request_checkpoint_of_sync();
             return self.finish_sync(Ok(log_end));
         }
         let recovery_point = self.log.recovery_point();
@@ -64,10 +65,22 @@ impl Partition {
             SyncNeed::NotDue => self.log.flush(),
         };
         if self.log.recovery_point() > recovery_point {
-            self.mark_for(Chore::Checkpoint);
-            self.background.recovery_points.notify_one();
+            self.request_checkpoint();
         }
+        self.request_checkpoint_of_sync();
         self.finish_sync(flushed)
+    }
+
+    /// Lets recovery tell synced records that the disk has lost from those that a power failure has left unwritten.
+    fn request_checkpoint_of_sync(&self) {
+        if self.background.rounds.is_some() && self.log.synced() > self.log.recovery_point() {
+            self.request_checkpoint();
+        }
+    }
+
+    pub(super) fn request_checkpoint(&self) {
+        self.mark_for(Chore::Checkpoint);
+        self.background.recovery_points.notify_one();
     }
 
     /// As [`sync`](Partition::sync), and advances the recovery point, which the caller must write to its checkpoint file. Blocks on the

@@ -164,7 +164,11 @@ impl Opening<'_> {
     pub(super) fn without_checkpoints(self) -> Self {
         let is_compacted = self.config.compaction.is_some() || self.checkpoints.cleaned.is_some();
         let recovery_point = if is_compacted { None } else { Some(Offset::ZERO) };
-        Opening { checkpoints: LogCheckpoints { recovery_point, high_watermark: None, ..self.checkpoints }, ..self }
+        // For a log without segments, it comes from the leader epochs.
+        let has_segments = self.names.iter().any(|name| segment::parse_file_name(name, segment::LOG).is_some());
+        let durable_end = self.checkpoints.durable_end.filter(|_| !has_segments);
+        let checkpoints = LogCheckpoints { recovery_point, high_watermark: None, durable_end, ..self.checkpoints };
+        Opening { checkpoints, ..self }
     }
 
     /// The checksums for the segments with these base offsets.

@@ -117,7 +117,7 @@ impl Verifier {
         if provenance == Provenance::PowerLoss
             && let Ok(journal) = JournalContents::read_directory(path)
         {
-            durable_ends.extend(journal.durable_ends(path));
+            journal.raise_durable_ends(path, &mut durable_ends);
         }
         let offsets = Offsets {
             backup_ends,

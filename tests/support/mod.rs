@@ -50,10 +50,10 @@ pub fn mark_as_original(data: &Path) {
     fs::write(&path, lines.join("\n") + "\n").expect("the file can be written");
 }
 
-/// Removes the journal of a killed broker, which would undo changes to its segments.
+/// Removes the journal of a killed broker, and its other proof of syncs, so that a test can take records for unsynced ones.
 pub fn remove_journal(data: &Path) {
     for entry in fs::read_dir(data).expect("the directory can be listed").flatten() {
-        if ["klamm.journal.", "klamm.required."]
+        if ["klamm.journal.", "klamm.required.", "klamm.durable"]
             .iter()
             .any(|name| entry.file_name().to_string_lossy().starts_with(name))
         {

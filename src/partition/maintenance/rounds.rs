@@ -209,9 +209,12 @@ pub(super) async fn make_room(maintenance: Arc<Maintenance>, rounds: Arc<RoundQu
         }
         let journal = rounds.journal.clone();
         let made = on_blocking_pool(move || journal.make_room()).await;
-        if rounds.journal.take_moved_recovery_points() {
-            maintenance.partitions.background.recovery_points.notify_one();
-        }
+        let hosted = maintenance.partitions.hosted();
+        let synced = rounds.journal.take_synced_logs().into_iter();
+        synced
+            .filter_map(|(topic, index)| hosted.topic_by_id(topic)?.partition(index).ok())
+            .for_each(|one| one.request_checkpoint());
+        drop(hosted);
         if !made
             .inspect_err(|error| warn!(%error, "could not make room in the journal; syncing each log instead"))
             .unwrap_or(false)

@@ -189,7 +189,7 @@ async fn sync_old(maintenance: Arc<Maintenance>) {
     }
 }
 
-/// Writes a checkpoint when recovery points have moved after large flushes, and in a cluster when logs were opened or removed.
+/// Writes a checkpoint when recovery points or the ends of synced records have moved, and in a cluster when logs were opened or removed.
 async fn checkpoint_recovery_points(maintenance: Arc<Maintenance>) {
     loop {
         maintenance.recovery_points_moved().await;

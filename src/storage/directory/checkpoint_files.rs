@@ -43,8 +43,9 @@ impl Lines {
         if !log.has_files() {
             return Lines { cleaned: log.cleaned(), ..Lines::default() };
         }
+        let recovery_point = log.recovery_point();
         Lines {
-            recovery_point: Some(log.recovery_point()),
+            recovery_point: Some(recovery_point),
             high_watermark: Some(log.high_watermark()),
             // Unlike in Kafka, a line stays when the segments below it are gone: a power failure may bring them back, and an election must
             // tell a requested deletion from a replica's own retention.
@@ -52,7 +53,7 @@ impl Lines {
             cleaned: log.cleaned(),
             unconfirmed: log.unconfirmed_end(),
             backup_end: None,
-            durable_end: None,
+            durable_end: Some(log.synced()).filter(|synced| log.has_journal() && *synced > recovery_point),
         }
     }
 
@@ -99,7 +100,7 @@ pub(crate) struct CheckpointFiles {
     pub(super) unconfirmed: Offsets,
     /// For the logs of a backup that have not opened since: the offset below which all records were copied and synced.
     pub(crate) backup_ends: Offsets,
-    /// For the logs that have not opened since a start: the offset up to which the journal or their epochs have shown records.
+    /// For logs with synced records above the recovery point: the end of these. Below it, a hole is not the work of a power failure.
     pub(crate) durable_ends: Offsets,
     /// The logs that were removed. The next change drops their lines, so that creating many of them again takes one write.
     pub(crate) removed: HashSet<TopicPartition>,
@@ -167,6 +168,7 @@ impl CheckpointFiles {
             high_watermarks: file(|lines| lines.high_watermark),
             cleaned: file(|lines| lines.cleaned),
             unconfirmed: file(|lines| lines.unconfirmed),
+            durable_ends: file(|lines| lines.durable_end),
             ..CheckpointFiles::default()
         }
     }

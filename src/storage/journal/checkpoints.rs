@@ -234,8 +234,9 @@ impl Journal {
             listed.values().filter_map(|one| one.log.upgrade()).filter(|log| !log.is_offline()).collect();
         let logs: Vec<&Log> = logs.iter().map(AsRef::as_ref).collect();
         for (log, flushed) in logs.iter().zip(Log::flush_together(&logs)) {
-            if !log.is_offline() && flushed?.offset == log.recovery_point() {
-                self.state().has_moved_recovery_points.store(true, Ordering::Relaxed);
+            if !log.is_offline() {
+                flushed?;
+                self.state().synced.lock().insert((log.topic_id(), log.topic_partition.partition));
             }
         }
         listed.retain(is_unsynced);

@@ -28,7 +28,7 @@ use checkpoints::IdleFiles;
 use file::JournalFile;
 use format::{ENTRY_HEADER_BYTES_MAX, Entry, Round, SegmentId};
 use parking_lot::Mutex;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Weak};
@@ -49,7 +49,8 @@ pub(crate) struct JournalState {
     /// Files may be created and written.
     is_running: AtomicBool,
     needs_room: AtomicBool,
-    has_moved_recovery_points: AtomicBool,
+    /// The logs that checkpoints have synced, until their caller takes them.
+    synced: Mutex<BTreeSet<LogKey>>,
     /// No name is used twice, so that a removal that has failed can be repeated.
     numbers: AtomicU32,
     /// Locked during a round.
@@ -128,9 +129,9 @@ impl Journal {
         self.state().needs_room.load(Ordering::Relaxed)
     }
 
-    /// Whether the syncs of a checkpoint have moved a recovery point since the last call.
-    pub fn take_moved_recovery_points(&self) -> bool {
-        self.state().has_moved_recovery_points.swap(false, Ordering::Relaxed)
+    /// The logs that checkpoints have synced since the last call. Their entries no longer prove that.
+    pub fn take_synced_logs(&self) -> BTreeSet<(TopicId, PartitionIndex)> {
+        std::mem::take(&mut self.state().synced.lock())
     }
 
     /// Marks the last round as complete. To be called when no further one has followed for a while. Blocks.

@@ -133,6 +133,13 @@ impl JournalContents {
         ends
     }
 
+    /// Raises `ends` to the [durable ends](Self::durable_ends).
+    pub(crate) fn raise_durable_ends(&self, directory: &Path, ends: &mut Offsets) {
+        for (name, end) in self.durable_ends(directory) {
+            ends.entry(name).and_modify(|known| *known = end.max(*known)).or_insert(end);
+        }
+    }
+
     /// The size of all batches.
     pub(crate) fn size_bytes(&self) -> usize {
         self.segments.values().flat_map(|runs| &runs.0).map(|(_, bytes)| bytes.len()).sum()

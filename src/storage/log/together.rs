@@ -51,6 +51,11 @@ impl Log {
         }
     }
 
+    /// Whether its directory has a journal, so that acknowledgements can depend on its syncs.
+    pub(crate) fn has_journal(&self) -> bool {
+        self.shared.tuning.journal_file_bytes_max > 0
+    }
+
     /// Whether so few bytes are not durable that writing them twice is cheaper than a sync of their own.
     pub fn has_little_to_sync(&self) -> bool {
         self.positions().log_end.bytes.saturating_sub(self.durability.durable_bytes())

@@ -142,7 +142,7 @@ impl Recovery<'_> {
         } else if Some(offset) < self.checkpoints.backup_end {
             Some("but the backup had these records")
         } else if Some(offset) < self.checkpoints.durable_end {
-            Some("but the journal shows that these records were on disk")
+            Some("but these records were on disk")
         } else if self.are_commits_proof && has_committed_records(&path, position, offset, &later)? {
             Some("but a later commit shows that these records were on disk")
         } else {

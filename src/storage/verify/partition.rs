@@ -153,7 +153,7 @@ fn check_checkpoints(context: &PartitionContext<'_>, log_end: Offset, reporter: 
         report(Severity::Problem, boot::BACKUP_ENDS, above_end("end of the backup", offset));
     }
     if let Some(offset) = durable_end.filter(|offset| *offset > log_end) {
-        report(Severity::Problem, super::JOURNAL, above_end("start of the journal's records", offset));
+        report(Severity::Problem, checkpoint_files::DURABLE_ENDS, above_end("end of the synced records", offset));
     }
     // A machine failure may have lost these records. Otherwise they existed.
     let severity = match context.last_stop {

@@ -199,6 +199,35 @@ fn an_incomplete_last_batch_is_the_only_loss() {
 }
 
 #[test]
+fn zeros_in_a_batch_that_was_synced_in_its_segment_do_not_pass_for_a_power_failure() {
+    // The large batch is synced at once, and the small ones when the journal is full.
+    for (count, value_bytes) in [(1, 200_000), (5, 60_000)] {
+        let mut broker = Broker::start();
+        let mut client = Client::connect(broker.address());
+        let topic = Topic::create(&mut client, 1, &[]);
+        let value = "y".repeat(value_bytes);
+        for offset in 0..=count {
+            requests::produce_at(&mut client, &topic, 0, Batch::of(&[&value]).build(), offset);
+        }
+        wait_until("a checkpoint has a later sync than the first", || {
+            let text = fs::read_to_string(broker.data().join("klamm.durable")).unwrap_or_default();
+            let ends = text.lines().filter_map(|line| line.strip_prefix(topic.name.as_str())?.strip_prefix(" 0 "));
+            ends.filter_map(|end| end.parse::<i64>().ok()).any(|end| end > 1)
+        });
+        broker.kill();
+        let durable = fs::read(broker.data().join("klamm.durable")).expect("the file can be read");
+        crate::support::remove_journal(&broker.data());
+        fs::write(broker.data().join("klamm.durable"), durable).expect("the file can be written");
+        let log = broker.data().join(format!("{}-0/{:020}.log", topic.name.as_str(), 0));
+        open(&log).write_all_at(&[0; 8192], value_bytes as u64 + 8192).expect("the segment can be written");
+        simulate_machine_crash(&broker.data());
+        broker.start_again(&[]);
+        let answer = fetch(&mut Client::connect(broker.address()), 12, &topic, 0, 0);
+        assert_eq!(answer.error_code, ResponseError::KafkaStorageError.code(), "{value_bytes}");
+    }
+}
+
+#[test]
 fn a_log_truncated_after_a_clean_stop_is_offline() {
     let mut random = Random::seeded();
     let filled = Filled::left_by(End::Stopped);

@@ -190,9 +190,10 @@ fn files(data: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
 }
 
 /// Kinds of files, by the end of their path.
-const KINDS: [&str; 17] = [
+const KINDS: [&str; 18] = [
     "meta.properties",
     "klamm.boot",
+    "klamm.durable",
     ".kafka_cleanshutdown",
     ".lock",
     ".ballast",
@@ -233,11 +234,11 @@ fn expected(end: End, kind: &str, damage: Damage) -> Outcome {
         ("__cluster_metadata-0", Damage::Missing, _) => Outcome::Refused,
         // The checkpoint shows that records were on disk which are now missing.
         // After a crash, the start also needs the committed offsets.
-        ("recovery-point-offset-checkpoint", Damage::Newer, End::Killed) => Outcome::Refused,
-        ("recovery-point-offset-checkpoint", Damage::Newer, _) => Outcome::Offline,
-        ("log-start-offset-checkpoint" | "replication-offset-checkpoint", Damage::Newer, End::Killed) => {
-            Outcome::Offline
+        ("recovery-point-offset-checkpoint" | "replication-offset-checkpoint", Damage::Newer, End::Killed) => {
+            Outcome::Refused
         }
+        ("recovery-point-offset-checkpoint", Damage::Newer, _) => Outcome::Offline,
+        ("log-start-offset-checkpoint", Damage::Newer, End::Killed) => Outcome::Offline,
         _ => Outcome::Complete,
     }
 }

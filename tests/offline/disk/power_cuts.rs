@@ -80,7 +80,9 @@ fn a_flipped_bit_or_a_lost_first_segment_does_not_pass_for_a_power_failure() {
         let directory = workload::open_directory(image.path(), Disk::system()).expect("the directory opens");
         match workload::open_log(&directory, history, &Clock::manual(BEGIN)) {
             Ok(log) => {
-                // Zeros can pass for an unfinished write, so the later records need only be listed.
+                let proven = history.proven_at(at);
+                assert!(log.positions().log_end.offset >= proven, "{case}: a checkpoint had seen {proven} synced");
+                // Above that, zeros can pass for an unfinished write, so the later records need only be listed.
                 let aside = SetAside::directories(image.path()).expect("the image can be read");
                 let ends = aside.iter().filter(|one| fault.starts_with("zeros") && one.partition == history.partition);
                 let ends = ends.map(|one| one.extent().expect("the image can be read").0.end);

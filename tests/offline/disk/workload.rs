@@ -80,6 +80,8 @@ pub struct PartitionHistory {
     pub starts: Vec<(usize, Offset)>,
     /// Durable offsets, each from an event on.
     pub durable: Vec<(usize, Offset)>,
+    /// The same for the records that were synced in their segments before a checkpoint.
+    pub proven: Vec<(usize, Offset)>,
     /// The log is offline after a disk error.
     pub is_offline: bool,
     /// The next sequence of each producer.
@@ -108,6 +110,11 @@ impl PartitionHistory {
     /// The offset up to which records are durable after the first `at` events.
     pub fn durable_at(&self, at: usize) -> Offset {
         self.durable.iter().rev().find(|(since, _)| *since <= at).map_or(Offset::ZERO, |(_, end)| *end)
+    }
+
+    /// The offset below which a hole cannot pass for an unfinished write after the first `at` events.
+    pub fn proven_at(&self, at: usize) -> Offset {
+        self.proven.iter().rev().find(|(since, _)| *since <= at).map_or(Offset::ZERO, |(_, end)| *end)
     }
 
     /// The highest possible log start offset after the first `at` events.
@@ -312,6 +319,7 @@ impl Workload {
             batches: Vec::new(),
             starts: Vec::new(),
             durable: Vec::new(),
+            proven: Vec::new(),
             is_offline: false,
             next: [0; WRITERS as usize],
         });
@@ -451,6 +459,11 @@ impl Workload {
     fn checkpoint(&mut self) {
         let logs: Vec<Arc<Log>> = self.logs.values().cloned().collect();
         let written = self.directory.as_ref().expect("the directory is open").checkpoint(&logs);
+        if written.is_ok() {
+            for (place, log) in &self.logs {
+                self.histories[*place].proven.push((self.recorder.count(), log.synced()));
+            }
+        }
         self.tolerate(None, written);
     }
 
