@@ -5,6 +5,7 @@
 use super::{Lifecycle, StartingBroker};
 use crate::client::Transport;
 use crate::config::{BrokerConfig, Password};
+use crate::controllers::metadata_log::OpenController;
 use crate::kraft::controller::{
     BrokerRegistration, ClusterSettings, Controller, Created, Decided, Error, Membership, Mode, NewTopic, QuorumState,
 };
@@ -18,8 +19,7 @@ use crate::quota::MutationQuota;
 use crate::runtime::Clock;
 use crate::runtime::logging::info;
 use crate::server::api::{ClusterAccess, ControllerRoute, describe_active_quorum};
-use crate::storage::DataDirectory;
-use crate::types::{BrokerEpoch, BrokerId, TopicId};
+use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, TimestampMs, TopicId};
 use crate::wire::api::NodeRole;
 use crate::{lost_offsets, users};
 use futures_util::future::{BoxFuture, ready};
@@ -70,10 +70,10 @@ pub(crate) fn cluster_settings(node_id: BrokerId, stored: &ClusterImage) -> Clus
 
 /// Registers the broker of this process, and gives it the leadership of its partitions.
 pub(crate) async fn register(
-    controller: &Controller,
-    directory: &DataDirectory,
+    OpenController { directory, controller, unused_since }: &OpenController,
     registration: BrokerRegistration,
     first_users: Vec<(String, Password)>,
+    now: TimestampMs,
 ) -> Result<(), crate::Error> {
     let id = registration.id;
     // In the metadata of a cluster, a feature without a level is disabled.
@@ -91,10 +91,14 @@ pub(crate) async fn register(
     // With its own controller listener, the broker gave up its leaderships when it stopped.
     controller.elect_missing_leaders().await?;
     users::create(controller, first_users).await?;
+    let has_crashed = !directory.provenance().is_clean();
+    let skipped = unused_since.map_or(0, |since| LeaderEpoch::skipped_after_pause(since, now));
     if directory.provenance().is_restored() {
         controller.record_restore(id, None).await?;
-        controller.skip_used_epochs(id).await?;
-    } else if !directory.provenance().is_clean() && controller.image().topics().len() > 0 {
+        controller.skip_used_epochs(id, LeaderEpoch::skipped_after_restore(now)).await?;
+    } else if skipped > 0 {
+        controller.skip_used_epochs(id, skipped + i32::from(has_crashed)).await?;
+    } else if has_crashed && controller.image().topics().len() > 0 {
         // After a power failure, lost records may be replaced by others with the same offsets. Readers detect that by the epoch (KIP-320).
         info!("unclean shutdown detected; starting a new leader epoch for every partition");
         controller.bump_leader_epochs(id).await?;

@@ -446,15 +446,12 @@ impl Controller {
         self.decide(|image| Ok(broker::decide_next_leader_epochs(image, broker))).await
     }
 
-    /// The same after a restore, which may have undone many elections.
+    /// Raises them by `count`, after a restore or a return to a snapshot, which may have undone many elections.
     ///
     /// # Errors
     /// The quorum could not commit the change.
-    pub async fn skip_used_epochs(&self, broker: BrokerId) -> Result<Decided<()>, Error> {
-        self.decide(|image| {
-            Ok((cluster::registration::skip_used_epochs(image, broker, |_| false, self.clock.now()), ()))
-        })
-        .await
+    pub async fn skip_used_epochs(&self, broker: BrokerId, count: i32) -> Result<Decided<()>, Error> {
+        self.decide(|image| Ok((cluster::registration::skip_used_epochs(image, broker, |_| false, count), ()))).await
     }
 
     /// Decides a user's request, within the limits for one.

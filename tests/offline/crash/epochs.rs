@@ -219,3 +219,21 @@ fn a_partition_that_is_created_again_after_a_restore_does_not_repeat_its_epoch()
         assert_eq!(epochs, [0, 500], "{after}");
     }
 }
+
+#[test]
+fn a_broker_that_crashes_repeatedly_counts_the_age_of_its_files_once() {
+    let mut broker = Broker::start();
+    let mut client = Client::connect(broker.address());
+    let topic = Topic::create(&mut client, 1, &[]);
+    produce_at(&mut client, &topic, 0, Batch::of(&["a"]).build(), 0);
+    let an_hour_ago = std::time::SystemTime::now() - std::time::Duration::from_secs(3600);
+    let old = ["klamm.boot", "replication-offset-checkpoint", "__cluster_metadata-0/klamm.synced"];
+    for (aged, epoch) in [(&old[..], 61), (&old[..2], 62)] {
+        broker.kill();
+        for file in aged.iter().filter_map(|name| std::fs::File::open(broker.data().join(name)).ok()) {
+            file.set_modified(an_hour_ago).expect("the time can be set");
+        }
+        broker.start_again(&[]);
+        assert_eq!(epoch_now(&mut Client::connect(broker.address()), &topic), epoch);
+    }
+}

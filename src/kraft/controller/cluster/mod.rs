@@ -34,7 +34,7 @@ use crate::membership::{IsrExit, RepeatedErrors};
 use crate::metadata::records::MetadataRecord;
 use crate::metadata::{CLUSTER_FEATURES, ClusterImage, Feature};
 use crate::runtime::logging::info;
-use crate::types::{BrokerEpoch, BrokerId, Offset, TimestampMs};
+use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, TimestampMs};
 use crate::wire::ErrorCode;
 use crate::wire::extensions::{ACCEPTED_LOGS_TAG, BACKUP_TAG, CLOCKS_TAG, COPIES_TAG, REPLICA_LOGS_TAG, json};
 use crate::wire::messages::{UnregisterControllerRequest, UnregisterControllerResponse};
@@ -192,7 +192,8 @@ impl Controller {
                 // A decision can fail to commit.
                 restored.retain(is_registered);
                 let has_skipped = |id: &BrokerId| restored.contains_key(id);
-                records.extend(registration::skip_used_epochs(&registered, id, has_skipped, self.clock.now()));
+                let count = LeaderEpoch::skipped_after_restore(self.clock.now());
+                records.extend(registration::skip_used_epochs(&registered, id, has_skipped, count));
                 restored.entry(id).or_insert(epoch);
             }
             records.extend(backup.and_then(|backup| image.note_restore(backup)));

@@ -20,7 +20,7 @@ use crate::metadata::{
     Broker, ClusterImage, Endpoint, KRAFT_VERSION, METADATA_VERSION, METADATA_VERSION_4_4, PartitionRegistration,
     SecurityProtocol, SupportedFeature, Topic, directory_id,
 };
-use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, PartitionIndex, TimestampMs};
+use crate::types::{BrokerEpoch, BrokerId, PartitionIndex};
 use crate::wire::ErrorCode;
 use crate::wire::error::CONTROLLER_ID_NOT_REGISTERED;
 use crate::wire::extensions::RETAINED_RECORDS_TAG;
@@ -306,9 +306,8 @@ pub(in crate::controller) fn skip_used_epochs(
     image: &ClusterImage,
     id: BrokerId,
     has_skipped: impl Fn(&BrokerId) -> bool,
-    now: TimestampMs,
+    count: i32,
 ) -> Vec<MetadataRecord> {
-    let count = LeaderEpoch::SKIPPED_MIN + LeaderEpoch::skipped_extra(now);
     let mut records = Vec::new();
     for topic in image.topics() {
         for (index, partition) in (0..).map(PartitionIndex).zip(&topic.partitions) {
