@@ -21,8 +21,6 @@ pub struct GroupMember {
     pub partitions: BTreeSet<(Uuid, i32)>,
     /// The next heartbeat must list the owned partitions, because they changed.
     pub must_report: bool,
-    /// The next heartbeat must have all fields, because the last one has failed.
-    has_failed: bool,
     /// The time until the next heartbeat.
     pub interval: Duration,
 }
@@ -37,7 +35,6 @@ impl GroupMember {
             epoch: 0,
             partitions: BTreeSet::new(),
             must_report: true,
-            has_failed: false,
             interval: Duration::ZERO,
         }
     }
@@ -48,18 +45,13 @@ impl GroupMember {
             .with_group_id(self.group.clone())
             .with_member_id(self.id.clone())
             .with_member_epoch(self.epoch);
-        if self.epoch != 0 && !self.has_failed {
-            return request.with_topic_partitions(self.must_report.then(|| self.owned()));
-        }
-        request
-            .with_rebalance_timeout_ms(i32::try_from(self.rebalance_timeout.as_millis()).unwrap_or(i32::MAX))
-            .with_subscribed_topic_names(Some(self.topics.clone()))
-            .with_topic_partitions(Some(self.owned()))
-    }
-
-    /// Notes that the last heartbeat has had no response.
-    pub fn lose_response(&mut self) {
-        self.has_failed = true;
+        let request = match self.epoch {
+            0 => request
+                .with_rebalance_timeout_ms(i32::try_from(self.rebalance_timeout.as_millis()).unwrap_or(i32::MAX))
+                .with_subscribed_topic_names(Some(self.topics.clone())),
+            _ => request,
+        };
+        request.with_topic_partitions(self.must_report.then(|| self.owned()))
     }
 
     /// The request that leaves the group.
@@ -92,7 +84,6 @@ impl GroupMember {
             ResponseError::NotCoordinator,
         ];
         let code = answer.error_code;
-        self.has_failed = code != 0;
         if LATER.iter().any(|error| error.code() == code) {
             return Ok(());
         }

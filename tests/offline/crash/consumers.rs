@@ -63,9 +63,7 @@ impl Workload {
                 *member = self.member(&format!("{}'", member.id.as_str()));
                 return;
             }
-            let Some(answer) = client.call_unless_killed(&member.heartbeat(), HEARTBEAT) else {
-                return member.lose_response();
-            };
+            let Some(answer) = client.call_unless_killed(&member.heartbeat(), HEARTBEAT) else { return };
             member.apply(&answer).unwrap_or_else(|code| panic!("{}: error {code}", member.id.as_str()));
             self.update(member);
             for (_, partition) in member.partitions.clone() {

@@ -12,8 +12,6 @@
 //! * A partition that a member owns or is revoking belongs to no other member.
 //! * A revocation is complete when the member confirms it in the epoch that requested it. As in Kafka, the member keeps its epoch until
 //!   then, but only if it has reported its partitions. Otherwise, a report without them may mean that it is about to read them.
-//! * A member that has lost a response may never have heard of the partitions. It then sees no change, and sends no further report. So if
-//!   its full request lacks them, it is `Waiting`, and confirming the epoch is enough.
 //!
 //! Source: `CurrentAssignmentBuilder`, `ConsumerGroupMember`.
 
@@ -32,7 +30,7 @@ pub enum MemberState {
     Stable,
     /// It must revoke partitions before it gets others.
     Revoking,
-    /// Other members must first revoke some of its target partitions, or it must confirm its epoch to give up ones that it does not own.
+    /// Other members must first revoke some of its target partitions.
     Waiting,
     /// A state written by a newer version.
     Unknown,
@@ -95,8 +93,6 @@ pub(super) struct Reconciliation<'a> {
     pub joins: bool,
     /// The member has reported that it owns all partitions that it was assigned.
     pub has_reported: bool,
-    /// The heartbeat has all fields, as after a lost response.
-    pub is_full: bool,
 }
 
 impl CurrentAssignment {
@@ -143,16 +139,11 @@ impl CurrentAssignment {
         is_free: impl Fn(TopicId, PartitionIndex) -> bool,
     ) -> CurrentAssignment {
         let owns = |partitions: &Assigned| to.owned.is_none_or(|owned| overlap(owned, partitions));
-        let still_owns = to.owned.map_or(self.state != MemberState::Waiting, |owned| overlap(owned, &self.revoking));
         // A member that has not confirmed the epoch of the revocation may be about to read the partitions.
-        let has_revoked = (to.joins || to.confirmed == self.epoch) && !still_owns;
+        let has_revoked = (to.joins || to.confirmed == self.epoch) && !owns(&self.revoking);
         let is_revoking = !self.revoking.is_empty() && !has_revoked;
-        let state_while = |revoking: &Assigned| {
-            if to.is_full && !owns(revoking) { MemberState::Waiting } else { MemberState::Revoking }
-        };
         if is_revoking && !to.has_new_topics {
-            let state = if to.owned.is_some() { state_while(&self.revoking) } else { self.state };
-            return CurrentAssignment { state, ..self.clone() };
+            return self.clone();
         }
         let mut assigned = Assigned::new();
         let mut revoking = if is_revoking { self.revoking.clone() } else { Assigned::new() };
@@ -168,7 +159,7 @@ impl CurrentAssignment {
         if !revoking.is_empty() && (!to.joins || owns(&revoking)) {
             let keeps_epoch = to.has_reported && self.epoch > MemberEpoch::FIRST;
             let (epoch, previous) = if keeps_epoch { (self.epoch, self.previous) } else { (to.epoch, previous) };
-            return CurrentAssignment { epoch, previous, state: state_while(&revoking), assigned, revoking };
+            return CurrentAssignment { epoch, previous, state: MemberState::Revoking, assigned, revoking };
         }
         let mut state = MemberState::Stable;
         for (topic, target) in to.target {

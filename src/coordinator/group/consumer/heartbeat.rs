@@ -3,6 +3,9 @@
 //! When a response was lost, Kafka may fence the member that repeats its request. Here the member may repeat it with the previous epoch,
 //! even without its partitions, and gets its assignment again.
 //!
+//! Clients report their partitions only after a change. One that has never received a partition would see none in its revocation, and never
+//! confirm that. So a revocation waits until the member has acknowledged its assignment, or has been sent it several times.
+//!
 //! Source: `GroupMetadataManager.consumerGroupHeartbeat`.
 
 use super::assignment::{CurrentAssignment, MemberState, Reconciliation};
@@ -25,6 +28,9 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use uuid::Uuid;
+
+/// A member acknowledges nothing if it had its assignment before the group was loaded, so the wait must end.
+const REPEATS_BEFORE_REVOCATION: u8 = 4;
 
 /// The member that sends a request.
 pub(super) struct Requester<'a> {
@@ -153,9 +159,6 @@ impl ConsumerGroup {
             None => Cow::Owned(CurrentAssignment::default()),
         };
         let has_reported = from.former.is_none() && from.known.is_some_and(|known| known.has_reported(request));
-        let is_full = request.rebalance_timeout.is_some()
-            && (request.topics.is_some() || request.expression.is_some())
-            && request.owned.is_some();
         let next = if current.is_reconciled(target_epoch) && !has_new_topics {
             current
         } else {
@@ -164,28 +167,39 @@ impl ConsumerGroup {
             let owned = request.owned.as_ref();
             let joins = request.action == HeartbeatAction::Join;
             let (target, confirmed) = (&*target, epoch);
-            let to = Reconciliation {
-                epoch: target_epoch,
-                target,
-                owned,
-                confirmed,
-                has_new_topics,
-                joins,
-                has_reported,
-                is_full,
-            };
+            let to =
+                Reconciliation { epoch: target_epoch, target, owned, confirmed, has_new_topics, joins, has_reported };
             let is_free = |topic, index| {
                 let reader = self.variant.readers.get(&(topic, index));
                 reader.is_none_or(|reader| *reader == from.id || Some(reader) == from.former)
             };
-            Cow::Owned(current.reconcile(&to, is_free))
+            let next = current.reconcile(&to, is_free);
+            let begins_revocation = current.revoking.is_empty() && !next.revoking.is_empty();
+            let may_lack_assignment = from.known.is_some_and(|known| known.repeats < REPEATS_BEFORE_REVOCATION)
+                && ack_after(request, epoch, from.known, &current) != AssignmentAck::Received;
+            if begins_revocation && may_lack_assignment && !(has_reported || has_new_topics || joins) {
+                current
+            } else {
+                Cow::Owned(next)
+            }
         };
         let has_changed = before.is_none_or(|before| *before != *next);
         let has_reported = has_reported && !(has_changed && before.is_some_and(|before| next.has_more_than(before)));
         let ack = ack_after(request, epoch, from.known, &next);
-        let is_waiting = next.state == MemberState::Waiting || target_epoch != self.epoch_after(&records);
+        let is_full_request = request.rebalance_timeout.is_some()
+            && (request.topics.is_some() || request.expression.is_some())
+            && request.owned.is_some();
+        let is_waiting = match next.state {
+            MemberState::Waiting => true,
+            MemberState::Stable if next.epoch != target_epoch => true,
+            MemberState::Stable | MemberState::Revoking | MemberState::Unknown => {
+                target_epoch != self.epoch_after(&records)
+            }
+        };
+        let repeats = from.known.filter(|_| !has_changed).map_or(0, |known| known.repeats.saturating_add(1));
         let interval = cx.times.heartbeat_interval;
-        let sends_assignment = request.action == HeartbeatAction::Join || is_full || ack != AssignmentAck::Received;
+        let sends_assignment =
+            request.action == HeartbeatAction::Join || is_full_request || ack != AssignmentAck::Received;
         let reply = HeartbeatReply {
             member_id: from.id.clone(),
             epoch: next.epoch,
@@ -196,7 +210,7 @@ impl ConsumerGroup {
             debug!(group = %self.id, member = %from.id, member_epoch = %next.epoch, state = ?next.state, "updated member assignment");
             records.push(ConsumerGroupRecord::Current(from.id.clone(), Some(next.into_owned())));
         }
-        let renewal = SessionRenewal::Heartbeat { member: from.id, ack, has_reported };
+        let renewal = SessionRenewal::Heartbeat { member: from.id, ack, has_reported, repeats };
         Ok(CoordinatorResult { records, reply, completion: ConsumerGroupCompletion::Renewal(renewal) })
     }
 

@@ -180,8 +180,10 @@ impl ConsumerGroup {
     /// Ends a member's request after its records have been applied.
     pub fn complete(&mut self, renewal: SessionRenewal, cx: &ConsumerGroupContext<'_>) {
         match renewal {
-            SessionRenewal::Heartbeat { member, ack, has_reported } => {
-                self.members.get_mut(&member).into_iter().for_each(|member| member.reported_all = has_reported);
+            SessionRenewal::Heartbeat { member, ack, has_reported, repeats } => {
+                if let Some(member) = self.members.get_mut(&member) {
+                    (member.reported_all, member.repeats) = (has_reported, repeats);
+                }
                 self.renew_session(&member, ack, cx);
                 self.follow_metadata(cx);
             }

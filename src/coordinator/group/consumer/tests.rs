@@ -271,22 +271,24 @@ fn a_member_that_has_not_reported_its_partitions_revokes_them_in_a_new_epoch() {
 }
 
 #[test]
-fn a_member_need_not_revoke_a_partition_that_it_has_never_received() {
-    let (mut world, kept, given) = with_two_members();
-    world.pass(2 * SECOND);
-    world.put_topic("t", 6);
-    assert_eq!(count(&world.heartbeat(&beat("a", 3)).unwrap().assignment.unwrap()), 3, "this response is lost");
-    world.pass(2 * SECOND);
-    world.heartbeat(&join("c", &["t"])).unwrap();
-    let reply = world.heartbeat(&full("a", 3, &["t"], &kept)).unwrap();
-    assert_eq!((reply.epoch, reply.assignment), (MemberEpoch(5), Some(kept)), "a sees no change, and will not report");
-    world.heartbeat(&reads("b", 3, &given)).unwrap();
-    let before = world.group.members["c"].current.held().count();
-    world.heartbeat(&beat("c", 5)).unwrap();
-    assert_eq!(world.group.members["c"].current.held().count(), before, "a may be about to read it");
-    world.reload();
-    world.heartbeat(&beat("a", 5)).unwrap();
-    assert_eq!(count(&world.heartbeat(&beat("c", 5)).unwrap().assignment.unwrap()), 2);
+fn a_member_receives_a_partition_before_it_must_revoke_it() {
+    for is_loaded in [false, true] {
+        let (mut world, kept, _) = with_two_members();
+        world.pass(2 * SECOND);
+        world.put_topic("t", 6);
+        let lost = world.heartbeat(&beat("a", 3)).unwrap().assignment.unwrap();
+        assert_eq!(count(&lost), 3);
+        world.pass(2 * SECOND);
+        world.heartbeat(&join("c", &["t"])).unwrap();
+        if is_loaded {
+            world.reload();
+        }
+        for again in [beat("a", 3), full("a", 3, &["t"], &kept)] {
+            assert_eq!(world.heartbeat(&again).unwrap().assignment.as_ref(), Some(&lost), "a would see no change");
+        }
+        let rest = world.heartbeat(&reads("a", 4, &lost)).unwrap().assignment.unwrap();
+        assert_eq!(count(&rest), 2);
+    }
 }
 
 /// KAFKA-19222, KAFKA-19233, KAFKA-19235.

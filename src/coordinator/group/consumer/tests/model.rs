@@ -5,6 +5,8 @@ use crate::types::Random;
 use std::collections::{BTreeMap, BTreeSet};
 
 const CASES: u64 = 400;
+/// After more, a member can be removed at its rebalance timeout.
+const LOSSES_MAX: u8 = 4;
 const STEPS: usize = 120;
 const TOPICS: [&str; 3] = ["t", "u", "v"];
 
@@ -20,8 +22,10 @@ struct Client {
     instance: Option<Arc<str>>,
     /// It has worked on an assignment since its last report.
     must_report: bool,
-    /// Its last request has had no response.
+    /// It has noticed that its last request has had no response. librdkafka does not after a timeout.
     has_failed: bool,
+    /// How many responses it has lost in a row.
+    losses: u8,
 }
 
 impl Client {
@@ -43,7 +47,7 @@ impl Client {
         match response {
             Ok(reply) => {
                 (self.is_in, self.epoch) = (true, reply.epoch.0);
-                (self.must_report, self.has_failed) = (false, false);
+                (self.must_report, self.has_failed, self.losses) = (false, false, 0);
                 let known = self.target.as_ref().unwrap_or(&self.reads);
                 if let Some(assignment) = reply.assignment.filter(|assignment| assignment != known) {
                     self.target = Some(assignment);
@@ -132,8 +136,10 @@ fn run(seed: u64) {
                 let client = clients.get_mut(id).unwrap();
                 client.must_report |= random.one_in(4);
                 let response = world.heartbeat(&client.heartbeat(id));
-                client.has_failed = random.one_in(5);
-                if !client.has_failed {
+                if client.losses < LOSSES_MAX && random.one_in(5) {
+                    client.has_failed |= random.one_in(2);
+                    client.losses += 1;
+                } else {
                     client.handle(response);
                 }
             }
