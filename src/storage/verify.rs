@@ -114,6 +114,8 @@ impl Verifier {
         let mut backup_ends = read(boot::BACKUP_ENDS);
         backup_ends.retain(|name, _| boot.as_ref().is_none_or(|boot| boot.keeps_backup_end(name)));
         let mut durable_ends = read(checkpoint_files::DURABLE_ENDS);
+        // In a plain copy, the file can be newer than the segments.
+        durable_ends.retain(|_, _| provenance != Provenance::Copy);
         if provenance == Provenance::PowerLoss
             && let Ok(journal) = JournalContents::read_directory(path)
         {
