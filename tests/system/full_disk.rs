@@ -271,3 +271,17 @@ fn the_broker_starts_eight_times_on_a_full_xfs() {
 fn the_broker_starts_eight_times_on_a_full_ext4() {
     starts_eight_times_and_deletes_a_topic("ext4");
 }
+
+#[test]
+fn a_broker_with_many_partitions_starts_on_a_full_disk_after_a_pause() {
+    let small = Small::mount();
+    let mut broker = Broker::start_in(small.folder(), &SETTINGS);
+    let topic = Topic::create(&mut broker.client(), 8000, &[]);
+    broker.kill();
+    crate::support::files::damage::backdate_last_use(&broker.data());
+    let rest = small.fill();
+    broker.start_again(&SETTINGS);
+    assert_eq!(count(&broker, "no disk space for new leader epochs"), 1);
+    std::fs::remove_file(rest).expect("the file can be removed");
+    wait_until("records are accepted", || can_produce(&mut broker.client(), &topic));
+}

@@ -65,12 +65,12 @@ impl LeaderEpoch {
         LeaderEpoch::SKIPPED_MIN + LeaderEpoch::skipped_extra(now)
     }
 
-    /// How many epochs a single broker skips if its files were last written at `since`: one for each minute, or else as many as a restore.
+    /// How many epochs a single broker skips if its files were last written at `since`: one for each minute.
     ///
     /// A return to a snapshot looks like a pause, and leaves no other trace. It is longer than the pauses of all starts that it has undone.
     pub fn skipped_after_pause(since: TimestampMs, now: TimestampMs) -> i32 {
-        let minutes = i32::try_from(now.0.saturating_sub(since.0).max(0) / 60_000).ok();
-        minutes.filter(|minutes| *minutes < LeaderEpoch::SKIPPED_MIN).unwrap_or(LeaderEpoch::skipped_after_restore(now))
+        // A wrong clock must not use up the epochs that a mirror leaves to its source.
+        (now.0.saturating_sub(since.0) / 60_000).clamp(0, 100_000) as i32
     }
 }
 

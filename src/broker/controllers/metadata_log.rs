@@ -15,7 +15,7 @@ use crate::membership::direct;
 use crate::metadata::ClusterImage;
 use crate::runtime::{Clock, Disk};
 use crate::storage::DataDirectory;
-use crate::types::{Offset, TimestampMs};
+use crate::types::Offset;
 use crate::{Error, controller, initial_metadata};
 use std::sync::Arc;
 
@@ -23,8 +23,6 @@ use std::sync::Arc;
 pub(crate) struct OpenController {
     pub(crate) directory: DataDirectory,
     pub(crate) controller: Arc<Controller>,
-    /// When an earlier process last wrote to the directory or the log.
-    pub(crate) unused_since: Option<TimestampMs>,
 }
 
 /// Opens the metadata log, or creates it. Other nodes reach the controller on `listeners`.
@@ -66,12 +64,11 @@ pub(crate) async fn open(
         None => None,
     };
     let cluster_id = quorum_config.cluster_id.clone();
-    let unused_since = directory.unused_since(&config.metadata_folder());
     let quorum = Quorum::open_for_cluster(&config.metadata_folder(), quorum_config, peers).await?;
     directory.format(&cluster_id)?;
     let controller = controller(config, quorum, clock).with_cluster_settings(settings).with_takeover(takeover);
     let controller = Arc::new(controller.with_initial_metadata(initial_metadata::read(config, &directory)?));
-    Ok(OpenController { directory, controller, unused_since })
+    Ok(OpenController { directory, controller })
 }
 
 /// Checks that the log has no other voters, which could not reach this node. Unregistering their brokers would not help.

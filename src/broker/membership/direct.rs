@@ -5,20 +5,21 @@
 use super::{Lifecycle, StartingBroker};
 use crate::client::Transport;
 use crate::config::{BrokerConfig, Password};
-use crate::controllers::metadata_log::OpenController;
 use crate::kraft::controller::{
     BrokerRegistration, ClusterSettings, Controller, Created, Decided, Error, Membership, Mode, NewTopic, QuorumState,
 };
 use crate::kraft::liveness::PeerHealth;
 use crate::kraft::membership::{BrokerState, Requester};
+use crate::kraft::quorum::ProposeError;
 use crate::metadata::{
     CLUSTER_FEATURES, ClusterImage, ELR_VERSION, Endpoint, Feature, MIRRORS, Published, RECORD_SELECTION,
     SupportedFeature,
 };
 use crate::quota::MutationQuota;
 use crate::runtime::Clock;
-use crate::runtime::logging::info;
+use crate::runtime::logging::{info, warn};
 use crate::server::api::{ClusterAccess, ControllerRoute, describe_active_quorum};
+use crate::storage::DataDirectory;
 use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, TimestampMs, TopicId};
 use crate::wire::api::NodeRole;
 use crate::{lost_offsets, users};
@@ -70,7 +71,8 @@ pub(crate) fn cluster_settings(node_id: BrokerId, stored: &ClusterImage) -> Clus
 
 /// Registers the broker of this process, and gives it the leadership of its partitions.
 pub(crate) async fn register(
-    OpenController { directory, controller, unused_since }: &OpenController,
+    controller: &Controller,
+    directory: &DataDirectory,
     registration: BrokerRegistration,
     first_users: Vec<(String, Password)>,
     now: TimestampMs,
@@ -91,19 +93,45 @@ pub(crate) async fn register(
     // With its own controller listener, the broker gave up its leaderships when it stopped.
     controller.elect_missing_leaders().await?;
     users::create(controller, first_users).await?;
-    let has_crashed = !directory.provenance().is_clean();
-    let skipped = unused_since.map_or(0, |since| LeaderEpoch::skipped_after_pause(since, now));
     if directory.provenance().is_restored() {
         controller.record_restore(id, None).await?;
         controller.skip_used_epochs(id, LeaderEpoch::skipped_after_restore(now)).await?;
-    } else if skipped > 0 {
-        controller.skip_used_epochs(id, skipped + i32::from(has_crashed)).await?;
-    } else if has_crashed && controller.image().topics().len() > 0 {
+        directory.end_pause(now);
+    } else if !skip_epochs_of_pause(controller, directory, id, now).await?
+        && !directory.provenance().is_clean()
+        && controller.image().topics().len() > 0
+    {
         // After a power failure, lost records may be replaced by others with the same offsets. Readers detect that by the epoch (KIP-320).
         info!("unclean shutdown detected; starting a new leader epoch for every partition");
         controller.bump_leader_epochs(id).await?;
     }
     Ok(())
+}
+
+/// Skips the leader epochs that a return to a snapshot may have undone, and one more after a crash. Returns whether it did.
+async fn skip_epochs_of_pause(
+    controller: &Controller,
+    directory: &DataDirectory,
+    id: BrokerId,
+    now: TimestampMs,
+) -> Result<bool, Error> {
+    let count = directory.last_written().map_or(0, |since| LeaderEpoch::skipped_after_pause(since, now));
+    if count == 0 {
+        return Ok(false);
+    }
+    // Without a start, nobody could delete a topic.
+    if directory.has_spare_space() {
+        match controller.skip_used_epochs(id, count + i32::from(!directory.provenance().is_clean())).await {
+            Err(Error::Quorum(ProposeError::NoRoom(_))) => {}
+            skipped => {
+                skipped?;
+                directory.end_pause(now);
+                return Ok(true);
+            }
+        }
+    }
+    warn!("no disk space for new leader epochs; if the disk has returned to a snapshot, restart all consumers");
+    Ok(false)
 }
 
 impl Lifecycle for DirectMembership {

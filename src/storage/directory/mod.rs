@@ -56,7 +56,7 @@ use crate::journal::JournalState;
 use crate::log::Log;
 use crate::log::segment_limits::milliseconds;
 use crate::metadata_log::directory::{self, MetadataDirectory};
-use crate::metadata_log::{position, synced_end};
+use crate::metadata_log::position;
 use crate::runtime::Disk;
 use crate::runtime::logging::warn;
 use crate::segment::file_cache::FileCache;
@@ -361,11 +361,6 @@ impl DataDirectory {
     /// When an earlier process last wrote a checkpoint, started or stopped; `None` if the directory is new.
     pub fn last_written(&self) -> Option<TimestampMs> {
         self.last_written
-    }
-
-    /// The same, or the time of the last change of the metadata log in this folder if that is later. Each start makes such a change.
-    pub fn unused_since(&self, metadata_folder: &Path) -> Option<TimestampMs> {
-        self.last_written.max(modified(&metadata_folder.join(synced_end::FILE_NAME)))
     }
 
     /// Whether the previous process left partitions that it had not closed.

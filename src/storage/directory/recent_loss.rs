@@ -1,10 +1,17 @@
-//! `klamm.loss`, an empty file whose time is that of the last start after a power failure or a restore.
+//! The times of files which show that consumers may have read records that are lost now.
 //!
-//! A consumer that has read lost records can commit its position much later, so a restart must not end the check of commits.
+//! * `klamm.loss` is empty, and has the time of the last start after a power failure or a restore. Such a consumer can commit its position
+//!   much later, so a restart must not end the check of commits.
+//! * A pause since the last write may be a return to a snapshot. It ends only when the broker has acted on it, so a start that fails does
+//!   not hide it, and a crash does not repeat it.
 
-use super::{DataDirectory, modified};
+use super::checkpoint_files::HIGH_WATERMARKS;
+use super::startup_reserve::RESERVE_BYTES;
+use super::{DataDirectory, boot, modified};
 use crate::types::TimestampMs;
 use crate::{Error, checkpoint};
+use std::fs::File;
+use std::time::{Duration, UNIX_EPOCH};
 
 pub(crate) const FILE_NAME: &str = "klamm.loss";
 /// As long as a group keeps its offsets by default. The check ends, because clients that send wrong epochs read records again.
@@ -24,6 +31,20 @@ impl DataDirectory {
         match checkpoint::replace_unsynced(self.disk(), &self.path.join(FILE_NAME), b"") {
             Err(error) if error.is_disk_full() => Ok(()),
             other => other,
+        }
+    }
+
+    /// Whether a start can afford writes that it does not need.
+    pub fn has_spare_space(&self) -> bool {
+        self.shared.disk_reserve.free_bytes() > RESERVE_BYTES
+    }
+
+    /// Sets the times that [`last_written`](Self::last_written) takes after a crash. These files are replaced only if they change.
+    pub fn end_pause(&self, now: TimestampMs) {
+        let time = UNIX_EPOCH + Duration::from_millis(now.0.max(0).unsigned_abs());
+        for name in [HIGH_WATERMARKS, boot::FILE_NAME] {
+            // After a failure, the next start may count the pause again, which does no harm.
+            let _ = File::options().write(true).open(self.path.join(name)).and_then(|file| file.set_modified(time));
         }
     }
 

@@ -13,7 +13,7 @@ use crate::runtime::logging::{debug, warn};
 use std::path::{Path, PathBuf};
 
 pub(crate) const FILE_NAME: &str = ".ballast";
-const RESERVE_BYTES: u64 = 8 * PART_BYTES;
+pub(super) const RESERVE_BYTES: u64 = 8 * PART_BYTES;
 /// The free space that one start needs. It writes little: an entry of the metadata log has one or two KiB, a vote less. But XFS creates no
 /// file unless about 190 KiB are free, or 290 KiB with the largest inodes.
 const PART_BYTES: u64 = 384 << 10;

@@ -10,7 +10,7 @@ use kafka_protocol::messages::{BrokerId, DescribeQuorumRequest, OffsetForLeaderE
 use crate::disk::commits::{commit_request, committed};
 use crate::support::batch::Batch;
 use crate::support::broker::{Broker, DATA};
-use crate::support::files::damage::{before_power_failure, simulate_machine_crash};
+use crate::support::files::damage::{backdate_last_use, before_power_failure, simulate_machine_crash};
 use crate::support::files::directory::copy;
 use crate::support::programs::shell::Shell;
 use crate::support::random::{Random, seed};
@@ -226,14 +226,11 @@ fn a_broker_that_crashes_repeatedly_counts_the_age_of_its_files_once() {
     let mut client = Client::connect(broker.address());
     let topic = Topic::create(&mut client, 1, &[]);
     produce_at(&mut client, &topic, 0, Batch::of(&["a"]).build(), 0);
-    let an_hour_ago = std::time::SystemTime::now() - std::time::Duration::from_secs(3600);
-    let old = ["klamm.boot", "replication-offset-checkpoint", "__cluster_metadata-0/klamm.synced"];
-    for (aged, epoch) in [(&old[..], 61), (&old[..2], 62)] {
-        broker.kill();
-        for file in aged.iter().filter_map(|name| std::fs::File::open(broker.data().join(name)).ok()) {
-            file.set_modified(an_hour_ago).expect("the time can be set");
-        }
+    broker.kill();
+    backdate_last_use(&broker.data());
+    for epoch in [61, 62] {
         broker.start_again(&[]);
         assert_eq!(epoch_now(&mut Client::connect(broker.address()), &topic), epoch);
+        broker.kill();
     }
 }

@@ -50,6 +50,15 @@ pub fn simulate_machine_crash(data: &Path) {
     fs::write(&path, lines.join("\n") + "\n").expect("klamm.boot can be written");
 }
 
+/// Makes the data directory of a killed broker look unused for an hour.
+pub fn backdate_last_use(data: &Path) {
+    let time = std::time::SystemTime::now() - std::time::Duration::from_secs(3600);
+    let names = ["klamm.boot", "replication-offset-checkpoint"];
+    for file in names.iter().filter_map(|name| fs::File::open(data.join(name)).ok()) {
+        file.set_modified(time).expect("the time can be set");
+    }
+}
+
 /// A broker with one record that survives the power failure and two that do not. Returns the segment and its surviving bytes.
 pub fn before_power_failure() -> (Broker, Topic, PathBuf, u64) {
     let broker = Broker::start();
