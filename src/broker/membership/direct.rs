@@ -115,7 +115,7 @@ async fn skip_epochs_of_pause(
     id: BrokerId,
     now: TimestampMs,
 ) -> Result<bool, Error> {
-    let count = directory.last_written().map_or(0, |since| LeaderEpoch::skipped_after_pause(since, now));
+    let count = directory.unused_since().map_or(0, |since| LeaderEpoch::skipped_after_pause(since, now));
     if count == 0 {
         return Ok(false);
     }

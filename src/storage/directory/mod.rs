@@ -245,6 +245,8 @@ impl DataDirectory {
             self.record_loss()?;
         }
         if self.provenance.is_clean() {
+            // Only the marker has the time of the stop.
+            self.last_written.into_iter().for_each(|stopped_at| self.end_pause(stopped_at));
             checkpoint::remove(&self.shared.disk, &self.path.join(clean_shutdown::FILE_NAME))?;
             checkpoint::sync_directory(&self.shared.disk, &self.path)?;
         }

@@ -5,7 +5,6 @@
 //! * A pause since the last write may be a return to a snapshot. It ends only when the broker has acted on it, so a start that fails does
 //!   not hide it, and a crash does not repeat it.
 
-use super::checkpoint_files::HIGH_WATERMARKS;
 use super::startup_reserve::RESERVE_BYTES;
 use super::{DataDirectory, boot, modified};
 use crate::types::TimestampMs;
@@ -39,13 +38,17 @@ impl DataDirectory {
         self.shared.disk_reserve.free_bytes() > RESERVE_BYTES
     }
 
-    /// Sets the times that [`last_written`](Self::last_written) takes after a crash. These files are replaced only if they change.
-    pub fn end_pause(&self, now: TimestampMs) {
-        let time = UNIX_EPOCH + Duration::from_millis(now.0.max(0).unsigned_abs());
-        for name in [HIGH_WATERMARKS, boot::FILE_NAME] {
-            // After a failure, the next start may count the pause again, which does no harm.
-            let _ = File::options().write(true).open(self.path.join(name)).and_then(|file| file.set_modified(time));
-        }
+    /// When an earlier process last stopped, wrote a checkpoint, or [ended a pause](Self::end_pause).
+    pub fn unused_since(&self) -> Option<TimestampMs> {
+        self.last_written.max(modified(&self.path.join(boot::FILE_NAME)))
+    }
+
+    /// Lets no later pause begin before `at`, by the time of `klamm.boot`.
+    pub fn end_pause(&self, at: TimestampMs) {
+        let time = UNIX_EPOCH + Duration::from_millis(at.0.max(0).unsigned_abs());
+        // After a failure, the next start may count the pause again, which only takes more epochs.
+        let _ =
+            File::options().write(true).open(self.path.join(boot::FILE_NAME)).and_then(|file| file.set_modified(time));
     }
 
     pub(super) fn follows_loss(&self) -> bool {

@@ -226,9 +226,16 @@ fn a_broker_that_crashes_repeatedly_counts_the_age_of_its_files_once() {
     let mut client = Client::connect(broker.address());
     let topic = Topic::create(&mut client, 1, &[]);
     produce_at(&mut client, &topic, 0, Batch::of(&["a"]).build(), 0);
+    // The time before a clean stop is no pause, although these files were last replaced then.
+    broker.stop();
+    backdate_last_use(&broker.data());
+    broker.start_again(&[]);
+    broker.kill_and_restart(&[]);
+    assert_eq!(epoch_now(&mut Client::connect(broker.address()), &topic), 1);
+
     broker.kill();
     backdate_last_use(&broker.data());
-    for epoch in [61, 62] {
+    for epoch in [62, 63] {
         broker.start_again(&[]);
         assert_eq!(epoch_now(&mut Client::connect(broker.address()), &topic), epoch);
         broker.kill();

@@ -50,7 +50,7 @@ pub fn simulate_machine_crash(data: &Path) {
     fs::write(&path, lines.join("\n") + "\n").expect("klamm.boot can be written");
 }
 
-/// Makes the data directory of a killed broker look unused for an hour.
+/// Dates back by an hour the files that show when a killed broker last used its data directory.
 pub fn backdate_last_use(data: &Path) {
     let time = std::time::SystemTime::now() - std::time::Duration::from_secs(3600);
     let names = ["klamm.boot", "replication-offset-checkpoint"];
