@@ -93,11 +93,13 @@ pub(crate) async fn register(
     // With its own controller listener, the broker gave up its leaderships when it stopped.
     controller.elect_missing_leaders().await?;
     users::create(controller, first_users).await?;
+    let paused = directory.unused_since().map_or(0, |since| LeaderEpoch::skipped_after_pause(since, now));
     if directory.provenance().is_restored() {
         controller.record_restore(id, None).await?;
-        controller.skip_used_epochs(id, LeaderEpoch::skipped_after_restore(now)).await?;
+        // The original may have paused for all the time since the copy.
+        controller.skip_used_epochs(id, LeaderEpoch::skipped_after_restore(now) + paused).await?;
         directory.end_pause(now);
-    } else if !skip_epochs_of_pause(controller, directory, id, now).await?
+    } else if !skip_epochs_of_pause(controller, directory, id, paused, now).await?
         && !directory.provenance().is_clean()
         && controller.image().topics().len() > 0
     {
@@ -113,9 +115,9 @@ async fn skip_epochs_of_pause(
     controller: &Controller,
     directory: &DataDirectory,
     id: BrokerId,
+    count: i32,
     now: TimestampMs,
 ) -> Result<bool, Error> {
-    let count = directory.unused_since().map_or(0, |since| LeaderEpoch::skipped_after_pause(since, now));
     if count == 0 {
         return Ok(false);
     }

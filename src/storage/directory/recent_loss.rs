@@ -5,9 +5,10 @@
 //! * A pause since the last write may be a return to a snapshot. It ends only when the broker has acted on it, so a start that fails does
 //!   not hide it, and a crash does not repeat it.
 
+use super::boot::Origin;
 use super::startup_reserve::RESERVE_BYTES;
 use super::{DataDirectory, boot, modified};
-use crate::types::TimestampMs;
+use crate::types::{TimestampMs, moment};
 use crate::{Error, checkpoint};
 use std::fs::File;
 use std::time::{Duration, UNIX_EPOCH};
@@ -38,8 +39,14 @@ impl DataDirectory {
         self.shared.disk_reserve.free_bytes() > RESERVE_BYTES
     }
 
-    /// When an earlier process last stopped, wrote a checkpoint, or [ended a pause](Self::end_pause).
+    /// When an earlier process last stopped, wrote a checkpoint, or [ended a pause](Self::end_pause); or when this backup was made.
     pub fn unused_since(&self) -> Option<TimestampMs> {
+        // A copy of a backup can have lost the times of its files.
+        if let Some(Origin::Backup(time, _)) = self.boot.lock().as_ref().map(|boot| &boot.origin)
+            && let Some(made_at) = moment(time, TimestampMs(0))
+        {
+            return Some(made_at);
+        }
         self.last_written.max(modified(&self.path.join(boot::FILE_NAME)))
     }
 

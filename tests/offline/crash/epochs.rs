@@ -241,3 +241,16 @@ fn a_broker_that_crashes_repeatedly_counts_the_age_of_its_files_once() {
         broker.kill();
     }
 }
+
+#[test]
+fn a_restore_passes_the_epochs_of_all_pauses_since_its_backup() {
+    let original = Broker::start_ours(&[]);
+    let topic = Topic::create(&mut original.client(), 1, &[]);
+    let backup = crate::support::nodes::back_up(&original, &[]).0;
+    let path = backup.path().join(DATA).join("klamm.boot");
+    let text = std::fs::read_to_string(&path).expect("a backup has this file");
+    let year = text.find("backup ").expect("the file has the time of the backup") + "backup ".len();
+    std::fs::write(&path, format!("{}2020{}", &text[..year], &text[year + 4..])).expect("the file can be written");
+    let restored = Broker::start_in(backup, &[]);
+    assert!((101_000..106_000).contains(&epoch_now(&mut restored.client(), &topic)));
+}
