@@ -32,9 +32,14 @@ pub fn processor_time(process_id: u32) -> Duration {
     Duration::from_millis((ticks(11) + ticks(12)) * 10)
 }
 
-/// The number of open file descriptors.
+/// The number of open file descriptors, without those that the journal and checkpoints open in the background.
 pub fn descriptors(process_id: u32) -> usize {
-    std::fs::read_dir(format!("/proc/{process_id}/fd")).expect("the process runs").count()
+    let open = std::fs::read_dir(format!("/proc/{process_id}/fd")).expect("the process runs");
+    let is_in_background = |target: &std::path::PathBuf| {
+        let name = target.file_name().unwrap_or_default().to_string_lossy();
+        target.is_dir() || name.starts_with("klamm.") || name.contains("-checkpoint")
+    };
+    open.filter_map(|entry| std::fs::read_link(entry.ok()?.path()).ok()).filter(|one| !is_in_background(one)).count()
 }
 
 /// Repeats an observation until it is right, for up to 15 seconds, and returns the last one.

@@ -16,7 +16,7 @@ use crate::support::batch::Batch;
 use crate::support::broker::Broker;
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, produce_at};
-use crate::support::vitals::{memory, observe};
+use crate::support::vitals::{descriptors, memory, observe};
 
 /// Passes the broker's address and the number of connections to the second process.
 const TASK: &str = "KLAMM_TEST_SECOND_PROCESS";
@@ -88,13 +88,6 @@ impl Connections {
         self.cut = self.open_with_half_a_request(count);
         longest
     }
-}
-
-/// The broker's file descriptors, without those of the journal, which it creates in the background.
-fn descriptors(process_id: u32) -> usize {
-    let open = std::fs::read_dir(format!("/proc/{process_id}/fd")).expect("the process runs");
-    let targets = open.filter_map(|entry| std::fs::read_link(entry.ok()?.path()).ok());
-    targets.filter(|target| !target.to_string_lossy().contains("klamm.journal")).count()
 }
 
 /// Reads the response to [`API_VERSIONS`].
