@@ -50,10 +50,10 @@ pub fn mark_as_original(data: &Path) {
     fs::write(&path, lines.join("\n") + "\n").expect("the file can be written");
 }
 
-/// Removes the journal of a killed broker, and its other proof of syncs, so that a test can take records for unsynced ones.
+/// Removes the journal of a killed broker, and the checkpoints that follow its syncs, so that a test can take records for unwritten ones.
 pub fn remove_journal(data: &Path) {
     for entry in fs::read_dir(data).expect("the directory can be listed").flatten() {
-        if ["klamm.journal.", "klamm.required.", "klamm.durable"]
+        if ["klamm.journal.", "klamm.required.", "klamm.durable", "replication-offset-checkpoint"]
             .iter()
             .any(|name| entry.file_name().to_string_lossy().starts_with(name))
         {
