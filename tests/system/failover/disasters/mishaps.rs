@@ -68,8 +68,10 @@ pub fn damage_records(plan: &Plan, cluster: &mut Deployment, count: usize) {
     cluster.end(stopped, End::Stop);
     let directory = cluster.node(plan.victim).data().join(format!("{topic}-0"));
     let good = crate::failover::ledger::batches(&directory);
+    let batch_bytes = logical_bytes(&directory.join(format!("{:020}.log", 0))) / 3;
+    let byte = plan.place % batch_bytes;
     for id in &replicas[..count] {
-        flip(&cluster.node(*id).data().join(format!("{topic}-0")), |length| length / 3 + plan.place % (length / 3));
+        flip(&cluster.node(*id).data().join(format!("{topic}-0")), |_| batch_bytes + byte);
     }
     cluster.start(stopped, plan.stagger);
     if count < IDS.len() {
@@ -80,7 +82,9 @@ pub fn damage_records(plan: &Plan, cluster: &mut Deployment, count: usize) {
         wait_for_finding(&cluster.shell(), "is damaged");
     }
     cluster.operate();
-    expect_values(cluster, &[&topic], if count < IDS.len() { "123" } else { "13" });
+    // The log's list of leader epochs is a good copy of that field.
+    let has_copy = count < IDS.len() || (12..16).contains(&byte);
+    expect_values(cluster, &[&topic], if has_copy { "123" } else { "13" });
 }
 
 /// Damages the metadata logs of these nodes. If they are all, the settings are lost.
