@@ -50,12 +50,16 @@ fn wait_until_stable(client: &mut Client, members: &mut [GroupMember]) {
 fn assert_members_continue(client: &mut Client, members: &mut [GroupMember]) {
     for member in members {
         let partitions = member.partitions.clone();
-        wait_until("the coordinator is available", || {
-            !NOT_YET.contains(&client.call(&member.heartbeat(), HEARTBEAT).error_code)
-        });
-        // Report the partitions: a response without an assignment means that the member keeps them.
+        // A heartbeat can time out after it has raised the epoch. Kafka accepts its repetition only with the member's partitions.
         member.must_report = true;
-        let answer = client.call(&member.heartbeat(), HEARTBEAT);
+        let mut answer = client.call(&member.heartbeat(), HEARTBEAT);
+        wait_until("the coordinator is available", || {
+            if NOT_YET.contains(&answer.error_code) {
+                answer = client.call(&member.heartbeat(), HEARTBEAT);
+            }
+            !NOT_YET.contains(&answer.error_code)
+        });
+        assert_eq!(answer.error_code, 0, "{}: {:?}", member.id.as_str(), answer.error_message);
         member.apply(&answer).expect("the heartbeat succeeds");
         assert_eq!((member.epoch > 0, &member.partitions), (true, &partitions), "{}", member.id.as_str());
     }
