@@ -25,8 +25,8 @@ fn wait_for_warning(broker: &Broker, limit: &str) {
     wait_until("the limit is logged", || broker.log().lines().any(is_warning));
 }
 
-/// Restarts a follower while clients hold `count` silent connections to its leader. Returns these connections.
-fn follower_returns(leader: &Broker, follower: &mut Broker, count: usize, limit: &str) -> Vec<TcpStream> {
+/// Restarts a follower while clients hold `count` silent connections to its leader. Returns all connections, so that none frees a place.
+fn follower_returns(leader: &Broker, follower: &mut Broker, count: usize, limit: &str) -> (Vec<TcpStream>, Client) {
     let mut client = leader.client();
     let topic = create_on(&mut client, new_name(), &[1, 2]);
     follower.stop();
@@ -36,7 +36,7 @@ fn follower_returns(leader: &Broker, follower: &mut Broker, count: usize, limit:
     wait_for_warning(leader, limit);
     follower.restart();
     wait_until("the follower is in sync", || partitions(&mut client, &topic)[0].isr_nodes.len() == 2);
-    leaked
+    (leaked, client)
 }
 
 fn with_internal_listener(protocol: &str) -> Cluster {
