@@ -37,7 +37,7 @@ impl PartitionRepeats {
 }
 
 /// Counts an occurrence of a key, and returns whether it is within the limit.
-pub(super) fn admit<K: Eq + Hash>(counts: &mut HashMap<K, usize>, key: K) -> bool {
+fn admit<K: Eq + Hash>(counts: &mut HashMap<K, usize>, key: K) -> bool {
     let count = counts.entry(key).or_default();
     *count += 1;
     *count <= REPEATS_MAX

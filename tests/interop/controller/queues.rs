@@ -19,6 +19,11 @@ use crate::support::raw::Client;
 use crate::support::requests::{Topic, text};
 use crate::support::wait_until;
 
+/// Apache Kafka sends the acknowledgements of several members to the coordinator together.
+const MEMBERS: u64 = 12;
+/// A later start offset covers a lost acknowledgement, so it shows only just before a move.
+const MOVES: usize = 20;
+
 #[test]
 fn apache_kafka_and_klamm_take_over_a_share_partition_from_each_other() {
     let cluster = quick_cluster().on_controllers(["broker.session.timeout.ms=9000"]);
@@ -41,6 +46,7 @@ fn apache_kafka_and_klamm_take_over_a_share_partition_from_each_other() {
     let all = [topic, &state_topic(), dead_letters];
     Queue { brokers, group: GROUP, topic, dead_letters, is_selecting: false }.run_with(
         seed(),
+        MEMBERS,
         Copies::Optional,
         |progress| {
             progress();
@@ -51,7 +57,7 @@ fn apache_kafka_and_klamm_take_over_a_share_partition_from_each_other() {
             ours.restart();
             all.into_iter().for_each(|one| wait_until_in_sync(&ours, one, 2));
             // Each of them leads the partition whose state the other one coordinates.
-            for (led, coordinated) in [([1, 2], [2, 1]), ([2, 1], [1, 2])] {
+            for (led, coordinated) in [([1, 2], [2, 1]), ([2, 1], [1, 2])].into_iter().cycle().take(MOVES) {
                 move_leader(&ours, topic, led);
                 move_leader(&ours, all[1], coordinated);
                 progress();

@@ -121,12 +121,12 @@ fn a_repeated_transaction_and_its_partition_are_described_four_times() {
 }
 
 #[test]
-fn each_share_state_gets_a_result_but_a_repeated_one_only_four() {
+fn each_share_state_gets_one_result() {
     let broker = Broker::start_ours(&[]);
     let partitions = (1..=10_001).chain([0; 100]).map(|index| PartitionData::default().with_partition(index));
     let topic = ReadStateData::default().with_partitions(partitions.collect());
     let request = ReadShareGroupStateRequest::default().with_group_id(text("g")).with_topics(vec![topic]);
-    assert_eq!(broker.client().call(&request, 0).results[0].partitions.len(), 10_005);
+    assert_eq!(broker.client().call(&request, 0).results[0].partitions.len(), 10_002);
 }
 
 #[test]

@@ -12,10 +12,11 @@ use crate::support::batch::Batch;
 use crate::support::broker::Broker;
 use crate::support::programs::shell::Shell;
 use crate::support::queues::queue::{REJECT, RELEASE, SELECTING, create_group, now_ms, timed_batch};
-use crate::support::queues::share_requests::describe_offsets;
+use crate::support::queues::share_requests::{StateKeys, describe_offsets};
 use crate::support::queues::share_session::{
     ACCEPT, Acquired, ShareSession, VERSION, acquired, settings_request, start_request,
 };
+use crate::support::random::{Random, seed};
 use crate::support::raw::Client;
 use crate::support::requests::{
     Topic, fetch, new_group, produce_at, set, text, values, wait_for_effect, wait_until_led,
@@ -448,4 +449,34 @@ fn a_dead_letter_without_content_is_sent_back_only_with_its_own_record() {
         "klamm topic delete {name} -y; klamm topic create {name} -p 1; echo other | klamm produce {name}"
     ));
     shell.fails(&redrive, 1, "its record no longer exists");
+}
+
+#[test]
+fn a_request_with_several_writes_of_a_state_succeeds_only_if_all_are_stored() {
+    const ACKNOWLEDGED: i8 = 2;
+    let (random, Fixture { mut client, topic, broker: _broker }) = (&mut Random::new(seed(), 0), Fixture::start(&[]));
+    for round in 0..20 {
+        let keys = StateKeys::new(&GroupId(text(&format!("group-{round}"))), &topic, &[0]);
+        let mut read = keys.read(0);
+        read.topics.extend(keys.read(1).topics);
+        client.call(&keys.find_coordinator(), 6);
+        wait_until("the state exists", || {
+            client.call(&keys.initialize(5, 0), 0).results[0].partitions[0].error_code == 0
+        });
+        client.call(&read, 0);
+
+        // The leader with epoch 0 is fenced.
+        let epochs: Vec<i32> = (0..=random.below(12)).map(|_: i32| i32::from(!random.one_in(10))).collect();
+        let writes = (0..).step_by(2).zip(&epochs);
+        let mut request = keys.write((5, 1), 0, &[]);
+        request.topics[0].partitions = writes
+            .clone()
+            .map(|(at, epoch)| keys.write((5, *epoch), 0, &[(at, at, ACKNOWLEDGED, 1)]).topics[0].partitions.remove(0))
+            .collect();
+        let results = client.call(&request, 1).results.remove(0).partitions;
+        assert_eq!(Vec::from_iter(results.iter().map(|one| one.error_code != 0)), [epochs.contains(&0)], "{epochs:?}");
+        let stored = client.call(&keys.read(1), 0).results[0].partitions.remove(0).state_batches;
+        let expected = writes.filter(|(_, epoch)| **epoch == 1).map(|(at, _)| at);
+        assert_eq!(Vec::from_iter(stored.iter().map(|batch| batch.first_offset)), Vec::from_iter(expected));
+    }
 }

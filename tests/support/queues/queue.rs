@@ -110,11 +110,11 @@ impl Queue<'_> {
     /// Runs the clients during `faults`, which gets a function that waits until more records are finished. Then lets them finish all records,
     /// and checks the history.
     pub fn run(&self, seed: u64, faults: impl FnOnce(&dyn Fn())) {
-        self.run_with(seed, Copies::Always, faults);
+        self.run_with(seed, MEMBERS, Copies::Always, faults);
     }
 
-    /// Like [`Queue::run`], with a rule for the content of dead letters.
-    pub fn run_with(&self, seed: u64, copies: Copies, faults: impl FnOnce(&dyn Fn())) {
+    /// Like [`Queue::run`], with a number of members and a rule for the content of dead letters.
+    pub fn run_with(&self, seed: u64, members: u64, copies: Copies, faults: impl FnOnce(&dyn Fn())) {
         let (ledger, stops) = (Mutex::new(Ledger::default()), [AtomicBool::new(false), AtomicBool::new(false)]);
         let read = || ledger.lock().expect("no client panics");
         std::thread::scope(|scope| {
@@ -122,7 +122,7 @@ impl Queue<'_> {
             let (ledger, [stop_producer, stop_members]) = (&ledger, &stops);
             let producer = scope
                 .spawn(move || repeat(stop_producer, seed, 0, |random| self.produce(ledger, stop_producer, random)));
-            for member in 1..=MEMBERS {
+            for member in 1..=members {
                 scope.spawn(move || {
                     repeat(stop_members, seed, member, |random| self.consume(ledger, stop_members, random))
                 });

@@ -3,13 +3,15 @@
 //!
 //! Brokers send them to the share coordinator. Each partition succeeds or fails on its own.
 //!
+//! Invariant: a partition has one result, which is an error if any of its entries has failed. Apache Kafka sends concurrent writes of a
+//! partition as entries of one request, and takes the first result for all of them.
+//!
 //! Versions:
 //! * 1: the number of finished records (KIP-1226)
 //!
 //! Source: `ShareCoordinatorService`.
 
 use super::{Refusal, code_and_message, standard, state_error};
-use crate::api::names::admit;
 use crate::api::{Call, Services};
 use crate::coordinator::share::{ShareCoordinator, ShareKey, ShareState, StateError, state_range};
 use crate::security::{Operation, Resource};
@@ -24,39 +26,48 @@ use crate::wire::messages::{
     read_share_group_state_summary_response as summary, write_share_group_state_response as write,
 };
 use futures_util::future::join_all;
-use std::collections::HashMap;
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::convert::identity;
 
-/// How many partitions of a topic wait for their replicas together.
-const PARTITIONS_AT_ONCE_MAX: usize = 10_000;
+/// How many entries of a topic wait for their replicas together.
+const ENTRIES_AT_ONCE_MAX: usize = 10_000;
 
-/// Builds the response to a request. `$result` computes the result of one partition, from the coordinator, the key and the request's
-/// partition.
+/// Builds the response to a request. `$select` takes the entries of a topic, and returns those that must be applied. `$result` computes
+/// the result of one entry, from the coordinator, the key and the entry.
 macro_rules! for_each_partition {
-    ($services:ident, $call:ident, $request:ident => $response:ty, $topic:ty, $result:expr) => {{
-        let mut results = Vec::new();
+    ($services:ident, $call:ident, $request:ident => $response:ty, $topic:ty, $select:expr, $result:expr) => {{
         let is_complete =
             !$request.group_id.is_empty() && $request.topics.iter().all(|topic| !topic.partitions.is_empty());
         let group = &GroupId::from($request.group_id.as_str());
-        let mut repeats = HashMap::new();
+        let mut topics = BTreeMap::<_, Vec<_>>::new();
         // As in Kafka, an incomplete request gets an empty response.
-        for mut topic in $request.topics.into_iter().filter(|_| is_complete) {
-            topic.partitions.retain(|partition| admit(&mut repeats, (topic.topic_id, partition.partition)));
-            let mut pending = topic.partitions.into_iter().map(|partition| async move {
-                let index = partition.partition;
-                let key =
-                    ShareKey { group: group.clone(), topic: TopicId(topic.topic_id), partition: PartitionIndex(index) };
-                let outcome = match check($call, &key) {
-                    Ok(()) => $result($services.shares.states().local(), &key, partition).await,
-                    Err(refusal) => Err(refusal),
-                };
+        for topic in $request.topics.into_iter().filter(|_| is_complete) {
+            topics.entry(topic.topic_id).or_default().extend(topic.partitions);
+        }
+        let mut results = Vec::new();
+        for (topic_id, entries) in topics {
+            let mut pending = $select(entries).into_iter().map(|entry| async move {
+                let index = entry.partition;
+                let key = ShareKey { group: group.clone(), topic: TopicId(topic_id), partition: PartitionIndex(index) };
+                match check($call, &key) {
+                    Ok(()) => (index, $result($services.shares.states().local(), &key, entry).await),
+                    Err(refusal) => (index, Err(refusal)),
+                }
+            });
+            let mut outcomes = BTreeMap::new();
+            while pending.len() > 0 {
+                for (index, outcome) in join_all(pending.by_ref().take(ENTRIES_AT_ONCE_MAX)).await {
+                    if outcomes.get(&index).is_none_or(Result::is_ok) {
+                        outcomes.insert(index, outcome);
+                    }
+                }
+            }
+            let partitions = outcomes.into_iter().map(|(index, outcome)| {
                 let (code, message) = code_and_message(&outcome);
                 outcome.unwrap_or_default().with_partition(index).with_error_code(code).with_error_message(message)
             });
-            let mut partitions = Vec::new();
-            while pending.len() > 0 {
-                partitions.extend(join_all(pending.by_ref().take(PARTITIONS_AT_ONCE_MAX)).await);
-            }
-            results.push(<$topic>::default().with_topic_id(topic.topic_id).with_partitions(partitions));
+            results.push(<$topic>::default().with_topic_id(topic_id).with_partitions(partitions.collect()));
         }
         <$response>::default().with_results(results)
     }};
@@ -80,7 +91,7 @@ pub(crate) async fn initialize(
             .map_err(|error| refusal(error, "Initialize"))?;
         Ok(initialize::PartitionResult::default())
     }
-    for_each_partition!(services, call, request => InitializeShareGroupStateResponse, initialize::InitializeStateResult, one)
+    for_each_partition!(services, call, request => InitializeShareGroupStateResponse, initialize::InitializeStateResult, identity, one)
 }
 
 pub(crate) async fn read(
@@ -89,6 +100,12 @@ pub(crate) async fn read(
     request: ReadShareGroupStateRequest,
 ) -> ReadShareGroupStateResponse {
     use crate::wire::messages::read_share_group_state_request::PartitionData;
+    /// A state can have megabytes, so it is read only once. That read fences the earlier leaders.
+    fn latest_leaders(mut entries: Vec<PartitionData>) -> Vec<PartitionData> {
+        entries.sort_unstable_by_key(|entry| (entry.partition, Reverse(entry.leader_epoch)));
+        entries.dedup_by_key(|entry| entry.partition);
+        entries
+    }
     async fn one(
         states: &ShareCoordinator,
         key: &ShareKey,
@@ -109,7 +126,7 @@ pub(crate) async fn read(
             .with_start_offset(state.start.map_or(-1, |start| start.0))
             .with_state_batches(batches.collect()))
     }
-    for_each_partition!(services, call, request => ReadShareGroupStateResponse, read::ReadStateResult, one)
+    for_each_partition!(services, call, request => ReadShareGroupStateResponse, read::ReadStateResult, latest_leaders, one)
 }
 
 pub(crate) async fn write(
@@ -145,7 +162,7 @@ pub(crate) async fn write(
             .map_err(|error| refusal(error, "Write"))?;
         Ok(write::PartitionResult::default())
     }
-    for_each_partition!(services, call, request => WriteShareGroupStateResponse, write::WriteStateResult, one)
+    for_each_partition!(services, call, request => WriteShareGroupStateResponse, write::WriteStateResult, identity, one)
 }
 
 pub(crate) async fn delete(
@@ -162,7 +179,7 @@ pub(crate) async fn delete(
         states.delete(key).await.map_err(|error| refusal(error, "Delete"))?;
         Ok(delete::PartitionResult::default())
     }
-    for_each_partition!(services, call, request => DeleteShareGroupStateResponse, delete::DeleteStateResult, one)
+    for_each_partition!(services, call, request => DeleteShareGroupStateResponse, delete::DeleteStateResult, identity, one)
 }
 
 pub(crate) async fn read_summary(
@@ -185,7 +202,7 @@ pub(crate) async fn read_summary(
             .with_start_offset(state.start.map_or(-1, |start| start.0))
             .with_delivery_complete_count(state.finished))
     }
-    for_each_partition!(services, call, request => ReadShareGroupStateSummaryResponse, summary::ReadStateSummaryResult, one)
+    for_each_partition!(services, call, request => ReadShareGroupStateSummaryResponse, summary::ReadStateSummaryResult, identity, one)
 }
 
 fn check(call: &Call<'_>, key: &ShareKey) -> Result<(), Refusal> {
