@@ -404,7 +404,10 @@ fn zeros_before_an_entry_are_damage_also_after_failed_starts_and_in_a_backup() {
         }
         for _ in 0..2 {
             let directory = open(&disk);
-            assert!(disk.open_log(&directory).is_err_and(|error| error.to_string().contains("were on disk")));
+            assert!(
+                disk.open_log(&directory)
+                    .is_err_and(|error| error.to_string().contains("but these records were on disk"))
+            );
             directory.save_boot_record(Vec::new).unwrap();
         }
     }

@@ -41,10 +41,10 @@ fn expect_values(cluster: &mut Deployment, topics: &[&str], expected: &str) {
 }
 
 /// Flips a bit in the first segment of a directory that has records.
-fn flip(directory: &Path, position: impl Fn(u64) -> u64) {
+fn flip(directory: &Path, at: u64) {
     let has_records = |path: &&std::path::PathBuf| path.extension() == Some("log".as_ref()) && logical_bytes(path) > 0;
     let path = entries_of(directory).iter().filter(has_records).min().expect("there are records").clone();
-    let (file, at) = (fs::File::options().read(true).write(true).open(&path).unwrap(), position(logical_bytes(&path)));
+    let file = fs::File::options().read(true).write(true).open(&path).unwrap();
     let mut byte = [0];
     file.read_exact_at(&mut byte, at)
         .and_then(|()| file.write_all_at(&[byte[0] ^ 4], at))
@@ -71,7 +71,7 @@ pub fn damage_records(plan: &Plan, cluster: &mut Deployment, count: usize) {
     let batch_bytes = logical_bytes(&directory.join(format!("{:020}.log", 0))) / 3;
     let byte = plan.place % batch_bytes;
     for id in &replicas[..count] {
-        flip(&cluster.node(*id).data().join(format!("{topic}-0")), |_| batch_bytes + byte);
+        flip(&cluster.node(*id).data().join(format!("{topic}-0")), batch_bytes + byte);
     }
     cluster.start(stopped, plan.stagger);
     if count < IDS.len() {
@@ -92,7 +92,7 @@ pub fn damage_metadata(plan: &Plan, cluster: &mut Deployment, damaged: &[u8]) {
     end_all(plan, cluster, &[]);
     for id in damaged {
         let log = cluster.node(*id).data().join(METADATA_LOG);
-        if plan.place % 3 == u64::from(*id) { fs::remove_dir_all(log).unwrap() } else { flip(&log, |_| 30) }
+        if plan.place % 3 == u64::from(*id) { fs::remove_dir_all(log).unwrap() } else { flip(&log, 30) }
     }
     start_all(plan, cluster);
     cluster.operate();
