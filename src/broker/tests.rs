@@ -84,7 +84,7 @@ async fn start_with_a_silent_replica(config: BrokerConfig, topics: &[(&str, &[i3
 }
 
 async fn create(broker: &Broker, name: &str, configs: &[(&str, &str)]) {
-    let controller = controller(&broker.config, broker.quorum().clone(), &Clock::system());
+    let controller = controller(&broker.config, broker.quorum().clone(), &broker.broker_services().clock);
     let configs = configs.iter().map(|(name, value)| ((*name).into(), Some((*value).into())));
     let topic = controller::NewTopic {
         name: name.into(),

@@ -81,7 +81,8 @@ impl Starting<'_> {
         let voter_directory = formatted(config).and_then(|owner| owner.voter_directory);
         let directory_id = voter_directory.or(directory.directory_id()).unwrap_or_else(TopicId::random).0;
         let quorum_config = QuorumConfig { node_id: config.node_id, cluster_id, directory_id, disk: self.disk.clone() };
-        let stored = Quorum::read(&folder, &quorum_config)?;
+        let (stored, changed_at) = Quorum::read(&folder, &quorum_config)?;
+        directory.date_by_metadata(&folder, changed_at);
         let mut identity = Identity { directory, quorum_config, stored };
         if was_formatted && self.may_change_cluster(&identity)? {
             self.take_cluster_of_others(&mut identity).await?;

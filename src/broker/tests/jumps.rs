@@ -87,3 +87,19 @@ async fn a_return_to_a_snapshot_repeats_no_leader_epoch() {
         broker.shutdown().await.unwrap();
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn files_that_have_lost_their_times_are_as_old_as_their_metadata() {
+    let data = tempfile::tempdir().unwrap();
+    // The files get the time of the system, as if they were copied now.
+    let yesterday = Clock::manual(TimestampMs(Clock::system().now().0 - 86_400_000));
+    let broker = Broker::start_with(config(&data), yesterday, Disk::system()).await.unwrap();
+    create(&broker, "t", &[]).await;
+    broker.shutdown().await.unwrap();
+
+    for start in ["first", "second"] {
+        let broker = Broker::start(config(&data)).await.unwrap();
+        assert_eq!(partition(&broker, "t").leadership().epoch, LeaderEpoch(1440), "{start} start");
+        broker.shutdown().await.unwrap();
+    }
+}

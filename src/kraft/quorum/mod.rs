@@ -201,19 +201,20 @@ impl Quorum {
         store::creation::create(path, config, image, 0, epoch.max(image.position.epoch))
     }
 
-    /// Builds the image in the metadata log of a single broker that has stopped. Changes nothing.
+    /// Builds the image in the metadata log of a single broker that has stopped, and finds the time of its last change. Changes nothing.
     ///
     /// # Errors
     /// As [`Quorum::open_for_cluster`].
-    pub fn read(path: &Path, config: &QuorumConfig) -> Result<ClusterImage, Error> {
+    pub fn read(path: &Path, config: &QuorumConfig) -> Result<(ClusterImage, Option<TimestampMs>), Error> {
         if let Some(image) = store::json_log::read(path, config)? {
-            return Ok(image);
+            return Ok((image, None));
         }
         let mut files = read_files(path, config)?;
         for stored in files.entries.values() {
             files.snapshot.apply(&stored.entry, files.leaders.appender(&stored.entry.log_id))?;
         }
-        Ok(files.snapshot.replay.image().clone())
+        let replay = files.snapshot.replay;
+        Ok((replay.image().clone(), Some(replay.last_time()).filter(|time| time.0 > 0)))
     }
 
     /// The voters in the metadata log of a node that has stopped. Changes nothing.

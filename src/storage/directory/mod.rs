@@ -99,6 +99,8 @@ pub struct DataDirectory {
     new_id: TopicId,
     provenance: Provenance,
     last_written: Option<TimestampMs>,
+    /// The last change of the metadata, if the files have lost their times.
+    dated_by_metadata: Option<TimestampMs>,
     /// Whether `klamm.epochs` held when the directory was opened.
     has_current_epochs: bool,
     /// The last process has created the directories of all partitions in its metadata.
@@ -199,6 +201,7 @@ impl DataDirectory {
             new_id: TopicId::random(),
             provenance,
             last_written: last_written(path),
+            dated_by_metadata: None,
             has_applied_all: false,
             has_current_epochs: epochs_mark::holds(path, provenance),
             has_opened_logs: AtomicBool::new(false),

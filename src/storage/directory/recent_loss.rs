@@ -7,10 +7,11 @@
 
 use super::boot::Origin;
 use super::startup_reserve::RESERVE_BYTES;
-use super::{DataDirectory, boot, modified};
+use super::{DataDirectory, boot, modified, partition_directory};
 use crate::types::{TimestampMs, moment};
 use crate::{Error, checkpoint};
 use std::fs::File;
+use std::path::Path;
 use std::time::{Duration, UNIX_EPOCH};
 
 pub(crate) const FILE_NAME: &str = "klamm.loss";
@@ -39,15 +40,22 @@ impl DataDirectory {
         self.shared.disk_reserve.free_bytes() > RESERVE_BYTES
     }
 
+    /// Lets the pause begin at the last change of the metadata log in `folder` if the files have lost their times, as in `cp -r`.
+    pub fn date_by_metadata(&mut self, folder: &Path, changed_at: Option<TimestampMs>) {
+        // This file is written before the first change, and never again.
+        let created_at = modified(&folder.join(partition_directory::METADATA));
+        self.dated_by_metadata = changed_at.filter(|_| created_at > changed_at);
+    }
+
     /// When an earlier process last stopped, wrote a checkpoint, or [ended a pause](Self::end_pause); or when this backup was made.
     pub fn unused_since(&self) -> Option<TimestampMs> {
-        // A copy of a backup can have lost the times of its files.
         if let Some(Origin::Backup(time, _)) = self.boot.lock().as_ref().map(|boot| &boot.origin)
             && let Some(made_at) = moment(time, TimestampMs(0))
         {
             return Some(made_at);
         }
-        self.last_written.max(modified(&self.path.join(boot::FILE_NAME)))
+        let by_files = self.last_written.max(modified(&self.path.join(boot::FILE_NAME)));
+        by_files.into_iter().chain(self.dated_by_metadata).min()
     }
 
     /// Lets no later pause begin before `at`, by the time of `klamm.boot`.
