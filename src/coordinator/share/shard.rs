@@ -166,7 +166,7 @@ impl Stored {
         if change.start >= self.summary.start {
             (self.summary.start, self.summary.finished) = (change.start, change.finished);
         }
-        change.ranges.into_iter().for_each(|range| combine(&mut self.ranges, range));
+        combine(&mut self.ranges, change.ranges);
         if let (Some(start), Some((first, _))) = (self.summary.start, self.ranges.first_range_value())
             && first.start < start
         {

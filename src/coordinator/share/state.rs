@@ -123,12 +123,16 @@ pub fn state_range(first: i64, last: i64, code: i8, count: i16) -> Option<StateR
     (!offsets.is_empty()).then_some((offsets, Delivery { count, state, backoff_ends: None }))
 }
 
-/// Adds a range to others.
-pub(super) fn combine(ranges: &mut RangeMap<Offset, Delivery>, (offsets, delivery): StateRange) {
-    let higher = ranges.overlapping(&offsets).filter(|(_, known)| **known > delivery);
-    let higher: Vec<StateRange> = higher.map(|(offsets, known)| (offsets.clone(), *known)).collect();
-    ranges.insert(offsets, delivery);
-    ranges.extend(higher);
+/// Adds ranges to others.
+pub(super) fn combine(ranges: &mut RangeMap<Offset, Delivery>, mut added: Vec<StateRange>) {
+    // With their own overlaps removed, they do not visit the same known ranges again and again.
+    added.sort_unstable_by_key(|(_, delivery)| *delivery);
+    for (offsets, delivery) in RangeMap::from_iter(added) {
+        let higher = ranges.overlapping(&offsets).filter(|(_, known)| **known > delivery);
+        let higher: Vec<StateRange> = higher.map(|(offsets, known)| (offsets.clone(), *known)).collect();
+        ranges.insert(offsets, delivery);
+        ranges.extend(higher);
+    }
 }
 
 /// The ranges, with adjacent finished ones joined. Otherwise they would accumulate without limit behind a record that waits.

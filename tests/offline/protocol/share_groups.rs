@@ -10,6 +10,7 @@ use klamm::internal::wire::share_status::{ShareStatus, Unfinished};
 
 use crate::support::batch::Batch;
 use crate::support::broker::Broker;
+use crate::support::files::damage::{files_in, logical_bytes};
 use crate::support::programs::shell::Shell;
 use crate::support::queues::queue::{REJECT, RELEASE, SELECTING, create_group, now_ms, timed_batch};
 use crate::support::queues::share_requests::{StateKeys, describe_offsets};
@@ -452,7 +453,7 @@ fn a_dead_letter_without_content_is_sent_back_only_with_its_own_record() {
 }
 
 #[test]
-fn a_request_with_several_writes_of_a_state_succeeds_only_if_all_are_stored() {
+fn a_request_with_several_writes_of_a_state_stores_all_or_fails() {
     const ACKNOWLEDGED: i8 = 2;
     let (random, Fixture { mut client, topic, broker: _broker }) = (&mut Random::new(seed(), 0), Fixture::start(&[]));
     for round in 0..20 {
@@ -476,7 +477,25 @@ fn a_request_with_several_writes_of_a_state_succeeds_only_if_all_are_stored() {
         let results = client.call(&request, 1).results.remove(0).partitions;
         assert_eq!(Vec::from_iter(results.iter().map(|one| one.error_code != 0)), [epochs.contains(&0)], "{epochs:?}");
         let stored = client.call(&keys.read(1), 0).results[0].partitions.remove(0).state_batches;
-        let expected = writes.filter(|(_, epoch)| **epoch == 1).map(|(at, _)| at);
+        let expected = writes.filter(|_| !epochs.contains(&0)).map(|(at, _)| at);
         assert_eq!(Vec::from_iter(stored.iter().map(|batch| batch.first_offset)), Vec::from_iter(expected));
     }
+}
+
+#[test]
+fn overlapping_writes_of_a_state_take_no_more_time_and_space_than_their_request() {
+    const RANGES: i64 = 5000;
+    let Fixture { mut client, topic, broker } = Fixture::start(&[]);
+    let keys = StateKeys::new(&GroupId(text(&"g".repeat(10_000))), &topic, &[0]);
+    wait_until("the state exists", || client.call(&keys.initialize(5, 0), 0).results[0].partitions[0].error_code == 0);
+    let apart = Vec::from_iter((0..RANGES).map(|at| (2 * at, 2 * at, 0, 2)));
+    let mut overlapping = keys.write((5, 0), 0, &[(0, 2 * RANGES, 0, 1)]);
+    overlapping.topics[0].partitions = vec![overlapping.topics[0].partitions[0].clone(); apart.len()];
+    // If each entry visited all ranges, the client would not wait for the response.
+    for request in [keys.write((5, 0), 0, &apart), overlapping] {
+        assert_eq!(client.call(&request, 1).results[0].partitions[0].error_code, 0);
+    }
+    assert_eq!(client.call(&keys.read(0), 0).results[0].partitions[0].state_batches.len(), 2 * apart.len());
+    let stored_bytes: u64 = files_in(&broker.data(), ".log").iter().map(|file| logical_bytes(file)).sum();
+    assert!((200_000..1_000_000).contains(&stored_bytes), "{stored_bytes}");
 }

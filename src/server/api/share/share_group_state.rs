@@ -3,8 +3,8 @@
 //!
 //! Brokers send them to the share coordinator. Each partition succeeds or fails on its own.
 //!
-//! Invariant: a partition has one result, which is an error if any of its entries has failed. Apache Kafka sends concurrent writes of a
-//! partition as entries of one request, and takes the first result for all of them.
+//! Invariant: all entries for a partition become one operation, with one result. Apache Kafka sends the concurrent writes of a partition
+//! in one request, and takes the first result for all of them.
 //!
 //! Versions:
 //! * 1: the number of finished records (KIP-1226)
@@ -26,48 +26,47 @@ use crate::wire::messages::{
     read_share_group_state_summary_response as summary, write_share_group_state_response as write,
 };
 use futures_util::future::join_all;
-use std::cmp::Reverse;
+use std::cmp::max_by_key;
 use std::collections::BTreeMap;
-use std::convert::identity;
 
-/// How many entries of a topic wait for their replicas together.
-const ENTRIES_AT_ONCE_MAX: usize = 10_000;
+/// How many partitions of a topic wait for their replicas together.
+const PARTITIONS_AT_ONCE_MAX: usize = 10_000;
 
-/// Builds the response to a request. `$select` takes the entries of a topic, and returns those that must be applied. `$result` computes
-/// the result of one entry, from the coordinator, the key and the entry.
+/// Builds the response to a request. `$merge` adds an entry to the earlier ones of its partition. `$result` computes the result of one
+/// partition, from the coordinator, the key and the merged entry.
 macro_rules! for_each_partition {
-    ($services:ident, $call:ident, $request:ident => $response:ty, $topic:ty, $select:expr, $result:expr) => {{
+    ($services:ident, $call:ident, $request:ident => $response:ty, $topic:ty, $merge:expr, $result:expr) => {{
         let is_complete =
             !$request.group_id.is_empty() && $request.topics.iter().all(|topic| !topic.partitions.is_empty());
         let group = &GroupId::from($request.group_id.as_str());
-        let mut topics = BTreeMap::<_, Vec<_>>::new();
+        let mut topics = BTreeMap::<_, BTreeMap<_, _>>::new();
         // As in Kafka, an incomplete request gets an empty response.
         for topic in $request.topics.into_iter().filter(|_| is_complete) {
-            topics.entry(topic.topic_id).or_default().extend(topic.partitions);
+            let entries = topics.entry(topic.topic_id).or_default();
+            for entry in topic.partitions {
+                let merged = match entries.remove(&entry.partition) {
+                    Some(earlier) => $merge(earlier, entry),
+                    None => entry,
+                };
+                entries.insert(merged.partition, merged);
+            }
         }
         let mut results = Vec::new();
         for (topic_id, entries) in topics {
-            let mut pending = $select(entries).into_iter().map(|entry| async move {
-                let index = entry.partition;
+            let mut pending = entries.into_iter().map(|(index, entry)| async move {
                 let key = ShareKey { group: group.clone(), topic: TopicId(topic_id), partition: PartitionIndex(index) };
-                match check($call, &key) {
-                    Ok(()) => (index, $result($services.shares.states().local(), &key, entry).await),
-                    Err(refusal) => (index, Err(refusal)),
-                }
-            });
-            let mut outcomes = BTreeMap::new();
-            while pending.len() > 0 {
-                for (index, outcome) in join_all(pending.by_ref().take(ENTRIES_AT_ONCE_MAX)).await {
-                    if outcomes.get(&index).is_none_or(Result::is_ok) {
-                        outcomes.insert(index, outcome);
-                    }
-                }
-            }
-            let partitions = outcomes.into_iter().map(|(index, outcome)| {
+                let outcome = match check($call, &key) {
+                    Ok(()) => $result($services.shares.states().local(), &key, entry).await,
+                    Err(refusal) => Err(refusal),
+                };
                 let (code, message) = code_and_message(&outcome);
                 outcome.unwrap_or_default().with_partition(index).with_error_code(code).with_error_message(message)
             });
-            results.push(<$topic>::default().with_topic_id(topic_id).with_partitions(partitions.collect()));
+            let mut partitions = Vec::new();
+            while pending.len() > 0 {
+                partitions.extend(join_all(pending.by_ref().take(PARTITIONS_AT_ONCE_MAX)).await);
+            }
+            results.push(<$topic>::default().with_topic_id(topic_id).with_partitions(partitions));
         }
         <$response>::default().with_results(results)
     }};
@@ -79,6 +78,9 @@ pub(crate) async fn initialize(
     request: InitializeShareGroupStateRequest,
 ) -> InitializeShareGroupStateResponse {
     use crate::wire::messages::initialize_share_group_state_request::PartitionData;
+    fn merge(earlier: PartitionData, later: PartitionData) -> PartitionData {
+        max_by_key(earlier, later, |data| data.state_epoch)
+    }
     async fn one(
         states: &ShareCoordinator,
         key: &ShareKey,
@@ -91,7 +93,7 @@ pub(crate) async fn initialize(
             .map_err(|error| refusal(error, "Initialize"))?;
         Ok(initialize::PartitionResult::default())
     }
-    for_each_partition!(services, call, request => InitializeShareGroupStateResponse, initialize::InitializeStateResult, identity, one)
+    for_each_partition!(services, call, request => InitializeShareGroupStateResponse, initialize::InitializeStateResult, merge, one)
 }
 
 pub(crate) async fn read(
@@ -100,11 +102,9 @@ pub(crate) async fn read(
     request: ReadShareGroupStateRequest,
 ) -> ReadShareGroupStateResponse {
     use crate::wire::messages::read_share_group_state_request::PartitionData;
-    /// A state can have megabytes, so it is read only once. That read fences the earlier leaders.
-    fn latest_leaders(mut entries: Vec<PartitionData>) -> Vec<PartitionData> {
-        entries.sort_unstable_by_key(|entry| (entry.partition, Reverse(entry.leader_epoch)));
-        entries.dedup_by_key(|entry| entry.partition);
-        entries
+    /// The read of the latest leader fences the others.
+    fn merge(earlier: PartitionData, later: PartitionData) -> PartitionData {
+        max_by_key(earlier, later, |data| data.leader_epoch)
     }
     async fn one(
         states: &ShareCoordinator,
@@ -126,7 +126,7 @@ pub(crate) async fn read(
             .with_start_offset(state.start.map_or(-1, |start| start.0))
             .with_state_batches(batches.collect()))
     }
-    for_each_partition!(services, call, request => ReadShareGroupStateResponse, read::ReadStateResult, latest_leaders, one)
+    for_each_partition!(services, call, request => ReadShareGroupStateResponse, read::ReadStateResult, merge, one)
 }
 
 pub(crate) async fn write(
@@ -135,6 +135,15 @@ pub(crate) async fn write(
     request: WriteShareGroupStateRequest,
 ) -> WriteShareGroupStateResponse {
     use crate::wire::messages::write_share_group_state_request::PartitionData;
+    /// All ranges are stored, or none if any writer is fenced.
+    fn merge(mut all: PartitionData, next: PartitionData) -> PartitionData {
+        all.state_epoch = all.state_epoch.min(next.state_epoch);
+        all.leader_epoch = all.leader_epoch.min(next.leader_epoch);
+        (all.start_offset, all.delivery_complete_count) =
+            (all.start_offset, all.delivery_complete_count).max((next.start_offset, next.delivery_complete_count));
+        all.state_batches.extend(next.state_batches);
+        all
+    }
     async fn one(
         states: &ShareCoordinator,
         key: &ShareKey,
@@ -162,7 +171,7 @@ pub(crate) async fn write(
             .map_err(|error| refusal(error, "Write"))?;
         Ok(write::PartitionResult::default())
     }
-    for_each_partition!(services, call, request => WriteShareGroupStateResponse, write::WriteStateResult, identity, one)
+    for_each_partition!(services, call, request => WriteShareGroupStateResponse, write::WriteStateResult, merge, one)
 }
 
 pub(crate) async fn delete(
@@ -179,7 +188,7 @@ pub(crate) async fn delete(
         states.delete(key).await.map_err(|error| refusal(error, "Delete"))?;
         Ok(delete::PartitionResult::default())
     }
-    for_each_partition!(services, call, request => DeleteShareGroupStateResponse, delete::DeleteStateResult, identity, one)
+    for_each_partition!(services, call, request => DeleteShareGroupStateResponse, delete::DeleteStateResult, |same, _| same, one)
 }
 
 pub(crate) async fn read_summary(
@@ -202,7 +211,7 @@ pub(crate) async fn read_summary(
             .with_start_offset(state.start.map_or(-1, |start| start.0))
             .with_delivery_complete_count(state.finished))
     }
-    for_each_partition!(services, call, request => ReadShareGroupStateSummaryResponse, summary::ReadStateSummaryResult, identity, one)
+    for_each_partition!(services, call, request => ReadShareGroupStateSummaryResponse, summary::ReadStateSummaryResult, |same, _| same, one)
 }
 
 fn check(call: &Call<'_>, key: &ShareKey) -> Result<(), Refusal> {

@@ -131,6 +131,11 @@ pub fn write(run: &mut Run) {
     run.step("no leader epoch", &keys.write((5, -1), 20, &[]));
     run.step("no state epoch", &keys.write((-1, 1), 20, &[]));
     run.read("the last state", &keys.read(1), 0);
+    let mut together = keys.write((5, 1), 3, &[]);
+    let entry = |at| keys.write((5, 1), 3, &[(at, at, ACKNOWLEDGED, 1)]).topics[0].partitions.remove(0);
+    together.topics[0].partitions = (20..26).map(entry).collect();
+    run.step("six entries of a partition", &together);
+    run.read("the state with all six", &keys.read(1), 0);
     other_partitions(run, &topic, |keys| keys.write((0, 0), 0, &[]));
 }
 
