@@ -3,6 +3,9 @@
 //! Writes the markers that end a transaction to partitions. Coordinators on other brokers send it, and administrators who abort a
 //! hanging transaction.
 //!
+//! Invariant: a producer has one result, with the partitions of all its entries. After leaders have moved, Apache Kafka sends several
+//! entries for a transaction, and would wait for ever for the partitions that its last result lacks.
+//!
 //! Versions:
 //! * 2: the `transaction.version` of the transaction (KIP-1228); from level 2 on, the marker has an epoch that has written no records
 //!
@@ -19,10 +22,11 @@ use crate::wire::ErrorCode;
 use crate::wire::error::code_of;
 use crate::wire::messages::{WriteTxnMarkersRequest, write_txn_markers_request::WritableTxnMarkerTopic};
 use futures_util::future::join_all;
-use kafka_protocol::messages::WriteTxnMarkersResponse;
+use indexmap::IndexMap;
 use kafka_protocol::messages::write_txn_markers_response::{
     WritableTxnMarkerPartitionResult, WritableTxnMarkerResult, WritableTxnMarkerTopicResult,
 };
+use kafka_protocol::messages::{TopicName, WriteTxnMarkersResponse};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -34,6 +38,9 @@ const BATCH_ACKNOWLEDGED_WITHIN: Duration = Duration::from_secs(4);
 
 /// The first level of `transaction.version` at which every transaction has its own epoch.
 const LEVEL_EPOCH_PER_TRANSACTION: i8 = 2;
+
+/// The first error of each partition, or 0.
+type Codes = IndexMap<i32, i16>;
 
 pub(crate) async fn handle(
     services: &Services,
@@ -67,28 +74,33 @@ pub(crate) async fn handle(
         partition.wait_until_acknowledged(end, Acks::All, deadline).await.map_err(unacknowledged)
     });
     let mut outcomes = join_all(waits).await.into_iter();
-    let mut results = Vec::with_capacity(request.markers.len());
+    let mut results = IndexMap::<_, IndexMap<_, Codes>>::new();
     for asked in request.markers {
-        let mut topics = Vec::with_capacity(asked.topics.len());
+        let topics = results.entry(asked.producer_id).or_default();
         for WritableTxnMarkerTopic { name, partition_indexes, .. } in asked.topics {
-            let partitions = partition_indexes.into_iter().zip(&mut outcomes).map(|(index, written)| {
-                WritableTxnMarkerPartitionResult::default()
-                    .with_partition_index(index)
-                    .with_error_code(code_of(&written))
-            });
-            let partitions: Vec<_> = partitions.collect();
+            let codes = partition_indexes.into_iter().zip(&mut outcomes);
+            let codes = Vec::from_iter(codes.map(|(index, written)| (index, code_of(&written))));
             if !asked.transaction_result && !call.client_id.is_some_and(is_node_client_id) {
-                call.log_partition_changes(
-                    "aborted transaction",
-                    &name,
-                    partitions.iter().map(|one| (one.partition_index, one.error_code)),
-                );
+                call.log_partition_changes("aborted transaction", &name, codes.iter().copied());
             }
-            topics.push(WritableTxnMarkerTopicResult::default().with_name(name).with_partitions(partitions));
+            let known = topics.entry(name).or_default();
+            for (index, code) in codes {
+                let known = known.entry(index).or_default();
+                *known = if *known == 0 { code } else { *known };
+            }
         }
-        results.push(WritableTxnMarkerResult::default().with_producer_id(asked.producer_id).with_topics(topics));
     }
-    WriteTxnMarkersResponse::default().with_markers(results)
+    let markers = results.into_iter().map(|(producer_id, topics)| {
+        let topics = topics.into_iter().map(topic_result).collect();
+        WritableTxnMarkerResult::default().with_producer_id(producer_id).with_topics(topics)
+    });
+    WriteTxnMarkersResponse::default().with_markers(markers.collect())
+}
+
+fn topic_result((name, codes): (TopicName, Codes)) -> WritableTxnMarkerTopicResult {
+    let result =
+        |(index, code)| WritableTxnMarkerPartitionResult::default().with_partition_index(index).with_error_code(code);
+    WritableTxnMarkerTopicResult::default().with_name(name).with_partitions(codes.into_iter().map(result).collect())
 }
 
 /// Returns the partition, and its log end offset after the marker.

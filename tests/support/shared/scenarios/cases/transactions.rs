@@ -266,6 +266,10 @@ pub fn write_markers(run: &mut Run) {
         WriteTxnMarkersRequest::default().with_markers(vec![marker])
     };
     run.step("an unknown topic", &marker(&unknown, writer.epoch));
+    let mut in_parts = marker(&unknown, writer.epoch);
+    in_parts.markers.push(in_parts.markers[0].clone());
+    in_parts.markers[1].topics[0].partition_indexes = vec![1];
+    run.step("two entries of a producer", &in_parts);
     let of_level_2 = |epoch: i16| {
         let mut request = marker(&topic, epoch);
         request.markers[0].transaction_version = 2;
