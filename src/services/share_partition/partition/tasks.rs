@@ -127,6 +127,11 @@ impl SharePartition {
                 Some(settings) => dead_letters::write(&self.cx, &source, settings, &failed).await,
                 None => Err("the group no longer has a dead-letter topic".into()),
             };
+            // Only the leader can read the records. Its successor writes their dead letters.
+            if written.is_err() && !self.partition.role().may_answer() {
+                sleep(RETRY_PAUSE).await;
+                continue;
+            }
             attempts += 1;
             let holds = settings.is_some_and(|settings| {
                 settings.on_failure == DeadLetterFailure::Hold || attempts < DEAD_LETTER_ATTEMPTS
