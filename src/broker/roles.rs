@@ -59,7 +59,7 @@ impl Node<'_> {
         }
         let role = if config.roles().contains(&"broker") { NodeRole::Broker } else { NodeRole::Controller };
         let listeners = if role == NodeRole::Broker { &for_nodes } else { self.listeners };
-        let OpenController { directory, controller } = self.start_controller(disk, listeners).await?;
+        let OpenController { directory, controller, .. } = self.start_controller(disk, listeners).await?;
         let Some(cluster) = &config.cluster else {
             let membership = DirectMembership::new(config, self.clock, controller.clone(), role);
             return Ok(Roles {
@@ -132,7 +132,7 @@ impl Node<'_> {
             None => {
                 let mut registration = registration(config, self.listeners);
                 registration.features.extend(config.tier.url.as_ref().map(|_| (&crate::metadata::BUCKET).into()));
-                direct::register(&opened.controller, &opened.directory, registration, users, clock.now()).await?
+                direct::register(&opened, registration, users, clock.now()).await?
             }
         }
         let quorum = opened.controller.quorum().clone();

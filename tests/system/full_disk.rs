@@ -278,7 +278,7 @@ fn a_broker_with_many_partitions_starts_on_a_full_disk_after_a_pause() {
     let mut broker = Broker::start_in(small.folder(), &SETTINGS);
     let topic = Topic::create(&mut broker.client(), 8000, &[]);
     broker.kill();
-    crate::support::files::damage::backdate_last_use(&broker.data());
+    crate::support::files::damage::backdate_last_use(&broker.data(), 60);
     let rest = small.fill();
     broker.start_again(&SETTINGS);
     assert_eq!(count(&broker, "no disk space for new leader epochs"), 1);

@@ -5,6 +5,7 @@
 use super::{Lifecycle, StartingBroker};
 use crate::client::Transport;
 use crate::config::{BrokerConfig, Password};
+use crate::controllers::metadata_log::OpenController;
 use crate::kraft::controller::{
     BrokerRegistration, ClusterSettings, Controller, Created, Decided, Error, Membership, Mode, NewTopic, QuorumState,
 };
@@ -71,13 +72,15 @@ pub(crate) fn cluster_settings(node_id: BrokerId, stored: &ClusterImage) -> Clus
 
 /// Registers the broker of this process, and gives it the leadership of its partitions.
 pub(crate) async fn register(
-    controller: &Controller,
-    directory: &DataDirectory,
+    OpenController { directory, controller, unused_since }: &OpenController,
     registration: BrokerRegistration,
     first_users: Vec<(String, Password)>,
     now: TimestampMs,
 ) -> Result<(), crate::Error> {
     let id = registration.id;
+    // First, because any other change of the metadata would end the pause.
+    let paused = unused_since.map_or(0, |since| LeaderEpoch::skipped_after_pause(since, now));
+    let has_skipped = skip_epochs(controller, directory, id, paused, now).await?;
     // In the metadata of a cluster, a feature without a level is disabled.
     if !controller.image().controllers.contains_key(&id) {
         controller.finalize_initial_features().await?;
@@ -93,16 +96,9 @@ pub(crate) async fn register(
     // With its own controller listener, the broker gave up its leaderships when it stopped.
     controller.elect_missing_leaders().await?;
     users::create(controller, first_users).await?;
-    let paused = directory.unused_since().map_or(0, |since| LeaderEpoch::skipped_after_pause(since, now));
     if directory.provenance().is_restored() {
         controller.record_restore(id, None).await?;
-        // The original may have paused for all the time since the copy.
-        controller.skip_used_epochs(id, LeaderEpoch::skipped_after_restore(now) + paused).await?;
-        directory.end_pause(now);
-    } else if !skip_epochs_of_pause(controller, directory, id, paused, now).await?
-        && !directory.provenance().is_clean()
-        && controller.image().topics().len() > 0
-    {
+    } else if !has_skipped && !directory.provenance().is_clean() && controller.image().topics().len() > 0 {
         // After a power failure, lost records may be replaced by others with the same offsets. Readers detect that by the epoch (KIP-320).
         info!("unclean shutdown detected; starting a new leader epoch for every partition");
         controller.bump_leader_epochs(id).await?;
@@ -110,26 +106,26 @@ pub(crate) async fn register(
     Ok(())
 }
 
-/// Skips the leader epochs that a return to a snapshot may have undone, and one more after a crash. Returns whether it did.
-async fn skip_epochs_of_pause(
+/// Skips the leader epochs that a restore or a return to a snapshot may have undone, and one more after a crash. Returns whether it did.
+async fn skip_epochs(
     controller: &Controller,
     directory: &DataDirectory,
     id: BrokerId,
-    count: i32,
+    paused: i32,
     now: TimestampMs,
 ) -> Result<bool, Error> {
-    if count == 0 {
+    if directory.provenance().is_restored() {
+        controller.skip_used_epochs(id, paused + LeaderEpoch::skipped_after_restore(now)).await?;
+        return Ok(true);
+    }
+    if paused == 0 {
         return Ok(false);
     }
     // Without a start, nobody could delete a topic.
     if directory.has_spare_space() {
-        match controller.skip_used_epochs(id, count + i32::from(!directory.provenance().is_clean())).await {
+        match controller.skip_used_epochs(id, paused + i32::from(!directory.provenance().is_clean())).await {
             Err(Error::Quorum(ProposeError::NoRoom(_))) => {}
-            skipped => {
-                skipped?;
-                directory.end_pause(now);
-                return Ok(true);
-            }
+            skipped => return skipped.map(|_| true),
         }
     }
     warn!("no disk space for new leader epochs; if the disk has returned to a snapshot, restart all consumers");

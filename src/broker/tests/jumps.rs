@@ -78,11 +78,14 @@ async fn a_return_to_a_snapshot_repeats_no_leader_epoch() {
 
     // To a broker, a snapshot from ten minutes ago is a directory that nobody has used since.
     let mut epoch = 0;
-    for (pause_ms, skipped) in [(600_000, 10), (0, 0), (-YEAR_MS, 0), (86_400_000, 1440), (50 * YEAR_MS, 100_000)] {
-        let clock = Clock::manual(TimestampMs(Clock::system().now().0 + pause_ms + 1000));
+    let stopped_at = Clock::system().now().0 + 1000;
+    let wrong_clocks = [(-YEAR_MS, 0), (50 * YEAR_MS, 100_000)];
+    for (later_ms, skipped) in [(600_000, 10), (600_000, 0)].into_iter().chain(wrong_clocks).chain([(87_000_000, 1440)])
+    {
+        let clock = Clock::manual(TimestampMs(stopped_at + later_ms));
         let broker = Broker::start_with(config(&data), clock, Disk::system()).await.unwrap();
         let before = std::mem::replace(&mut epoch, partition(&broker, "t").leadership().epoch.0);
-        assert_eq!(epoch - before, skipped, "{pause_ms} ms");
+        assert_eq!(epoch - before, skipped, "{later_ms} ms");
         assert_eq!(partition(&broker, "t").end_of_reads_in(LeaderEpoch((epoch - 1).max(0))), Some(Offset(1)));
         broker.shutdown().await.unwrap();
     }

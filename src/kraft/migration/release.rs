@@ -97,7 +97,7 @@ pub(super) fn inspect(directory: &StoppedDirectory) -> Result<(Option<ClusterIma
         );
         return Err(Error::Unservable(vec![reason]));
     }
-    let (image, _) = Quorum::read(&metadata, &config)?;
+    let image = Quorum::read(&metadata, &config)?;
     image
         .check_no_mirrors()
         .and_then(|()| image.check_no_tiering())

@@ -42,7 +42,7 @@ pub use store::committed_log::Fetched;
 
 use crate::metadata::records::MetadataRecord;
 use crate::metadata::{ClusterImage, Published};
-use crate::record::BatchBuilder;
+use crate::record::{BatchBuilder, BatchView};
 use crate::runtime::Disk;
 use crate::runtime::metrics::{Distribution, Histogram};
 use crate::storage::{self, QuorumStateFile, StoredMetadata};
@@ -201,20 +201,34 @@ impl Quorum {
         store::creation::create(path, config, image, 0, epoch.max(image.position.epoch))
     }
 
-    /// Builds the image in the metadata log of a single broker that has stopped, and finds the time of its last change. Changes nothing.
+    /// Builds the image in the metadata log of a single broker that has stopped. Changes nothing.
     ///
     /// # Errors
     /// As [`Quorum::open_for_cluster`].
-    pub fn read(path: &Path, config: &QuorumConfig) -> Result<(ClusterImage, Option<TimestampMs>), Error> {
+    pub fn read(path: &Path, config: &QuorumConfig) -> Result<ClusterImage, Error> {
+        Ok(Quorum::read_with_time(path, config, TimestampMs(0))?.0)
+    }
+
+    /// Like [`Quorum::read`], with the latest time of a change. Times after `now` are from a wrong clock, and do not count.
+    ///
+    /// # Errors
+    /// As [`Quorum::open_for_cluster`].
+    pub fn read_with_time(
+        path: &Path,
+        config: &QuorumConfig,
+        now: TimestampMs,
+    ) -> Result<(ClusterImage, Option<TimestampMs>), Error> {
         if let Some(image) = store::json_log::read(path, config)? {
             return Ok((image, None));
         }
         let mut files = read_files(path, config)?;
+        let mut times = vec![files.snapshot.replay.last_time()];
         for stored in files.entries.values() {
-            files.snapshot.apply(&stored.entry, files.leaders.appender(&stored.entry.log_id))?;
+            let (_, batch) = files.snapshot.apply(&stored.entry, files.leaders.appender(&stored.entry.log_id))?;
+            times.extend(BatchView::parse(&batch).map(|batch| batch.info().max_timestamp));
         }
-        let replay = files.snapshot.replay;
-        Ok((replay.image().clone(), Some(replay.last_time()).filter(|time| time.0 > 0)))
+        let changed_at = times.into_iter().filter(|time| (1..=now.0).contains(&time.0)).max();
+        Ok((files.snapshot.replay.image().clone(), changed_at))
     }
 
     /// The voters in the metadata log of a node that has stopped. Changes nothing.

@@ -186,10 +186,14 @@ impl Recovery {
         let is_alone = image.brokers.keys().all(|id| *id == own);
         let others = image.brokers.values().filter(|_| !is_alone);
         records.extend(others.map(|broker| MetadataRecord::from(&Broker { fenced: true, ..broker.clone() })));
+        // These records hide the age of the log from the next start, which would skip the epochs of a single broker's pauses.
+        let paused =
+            if is_alone { LeaderEpoch::skipped_after_pause(self.files.snapshot.replay.last_time(), now) } else { 0 };
+        let skipped = SKIPPED_EPOCHS.saturating_mul(skips) + LeaderEpoch::skipped_extra(now) + paused;
         for topic in image.topics() {
             for (index, partition) in (0..).map(PartitionIndex).zip(&topic.partitions) {
                 let mut record = partition.to_record(topic.id, index);
-                skip_epochs(&mut record, SKIPPED_EPOCHS.saturating_mul(skips) + LeaderEpoch::skipped_extra(now));
+                skip_epochs(&mut record, skipped);
                 record.leader = Some(own).filter(|_| is_alone && record.replicas == [own]);
                 record.isr = Vec::from_iter(record.leader);
                 (record.eligible_leader_replicas, record.last_known_elr) = (None, None);

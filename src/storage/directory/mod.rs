@@ -99,8 +99,6 @@ pub struct DataDirectory {
     new_id: TopicId,
     provenance: Provenance,
     last_written: Option<TimestampMs>,
-    /// The last change of the metadata, if the files have lost their times.
-    dated_by_metadata: Option<TimestampMs>,
     /// Whether `klamm.epochs` held when the directory was opened.
     has_current_epochs: bool,
     /// The last process has created the directories of all partitions in its metadata.
@@ -201,7 +199,6 @@ impl DataDirectory {
             new_id: TopicId::random(),
             provenance,
             last_written: last_written(path),
-            dated_by_metadata: None,
             has_applied_all: false,
             has_current_epochs: epochs_mark::holds(path, provenance),
             has_opened_logs: AtomicBool::new(false),
@@ -248,8 +245,6 @@ impl DataDirectory {
             self.record_loss()?;
         }
         if self.provenance.is_clean() {
-            // Only the marker has the time of the stop.
-            self.last_written.into_iter().for_each(|stopped_at| self.end_pause(stopped_at));
             checkpoint::remove(&self.shared.disk, &self.path.join(clean_shutdown::FILE_NAME))?;
             checkpoint::sync_directory(&self.shared.disk, &self.path)?;
         }

@@ -228,13 +228,13 @@ fn a_broker_that_crashes_repeatedly_counts_the_age_of_its_files_once() {
     produce_at(&mut client, &topic, 0, Batch::of(&["a"]).build(), 0);
     // The time before a clean stop is no pause, although these files were last replaced then.
     broker.stop();
-    backdate_last_use(&broker.data());
+    backdate_last_use(&broker.data(), 60);
     broker.start_again(&[]);
     broker.kill_and_restart(&[]);
     assert_eq!(epoch_now(&mut Client::connect(broker.address()), &topic), 1);
 
     broker.kill();
-    backdate_last_use(&broker.data());
+    backdate_last_use(&broker.data(), 60);
     for epoch in [62, 63] {
         broker.start_again(&[]);
         assert_eq!(epoch_now(&mut Client::connect(broker.address()), &topic), epoch);
@@ -243,14 +243,38 @@ fn a_broker_that_crashes_repeatedly_counts_the_age_of_its_files_once() {
 }
 
 #[test]
-fn a_restore_passes_the_epochs_of_all_pauses_since_its_backup() {
-    let original = Broker::start_ours(&[]);
-    let topic = Topic::create(&mut original.client(), 1, &[]);
-    let backup = crate::support::nodes::back_up(&original, &[]).0;
-    let path = backup.path().join(DATA).join("klamm.boot");
-    let text = std::fs::read_to_string(&path).expect("a backup has this file");
-    let year = text.find("backup ").expect("the file has the time of the backup") + "backup ".len();
-    std::fs::write(&path, format!("{}2020{}", &text[..year], &text[year + 4..])).expect("the file can be written");
-    let restored = Broker::start_in(backup, &[]);
-    assert!((101_000..106_000).contains(&epoch_now(&mut restored.client(), &topic)));
+fn a_restore_passes_the_epochs_of_all_pauses_since_its_copy() {
+    let random = &mut Random::new(seed(), 0);
+    for (is_backup, is_recovered) in [(false, false), (true, false), (random.one_in(2), true)] {
+        let mut original = Broker::start_ours(&[]);
+        let topic = Topic::create(&mut original.client(), 1, &[]);
+        // Each is longer than the epochs that every restore skips.
+        let mut pause = || 7000 + random.below(10_000_usize) as u32;
+        original.kill();
+        backdate_last_use(&original.data(), pause());
+        let directory = tempfile::tempdir().unwrap();
+        let data = directory.path().join(DATA);
+        if is_backup {
+            Shell::new(original.address()).output(&format!(
+                "klamm backup {} {}",
+                original.data().display(),
+                data.display()
+            ));
+        } else {
+            copy(&original.data(), &data);
+        }
+        let mut used = 0;
+        for minutes in [0, pause(), 0, pause()] {
+            [&original.data(), &data].into_iter().for_each(|data| backdate_last_use(data, minutes));
+            original.start_again(&[]);
+            used = epoch_now(&mut original.client(), &topic);
+            original.kill();
+        }
+        if is_recovered {
+            Shell::new(original.address())
+                .output(&format!("klamm cluster recover --yes --data-dir {}", data.display()));
+        }
+        let first = epoch_now(&mut Broker::start_in(directory, &[]).client(), &topic);
+        assert!((used + 1..used + if is_recovered { 21_100 } else { 6100 }).contains(&first), "{first} after {used}");
+    }
 }

@@ -32,7 +32,7 @@ fn check(image: &ClusterImage, (release, users, metadata_version): (&str, usize,
 async fn the_old_files_stay_until_the_next_clean_stop() {
     for release in RELEASES {
         let (directory, config) = released(release.0);
-        let (before, _) = Quorum::read(directory.path(), &config).unwrap();
+        let before = Quorum::read(directory.path(), &config).unwrap();
         check(&before, release);
         let quorum = Quorum::open(directory.path(), config.clone()).await.unwrap();
         check(&quorum.image(), release);
