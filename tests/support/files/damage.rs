@@ -71,7 +71,7 @@ pub fn backdate_last_use(data: &Path, minutes: u32) {
         [data.join("klamm.boot"), data.join("replication-offset-checkpoint"), metadata.join("partition.metadata")];
     for file in paths.iter().filter_map(|path| fs::File::open(path).ok()) {
         let time = file.metadata().and_then(|file| file.modified()).expect("the file has a time");
-        file.set_modified(time - std::time::Duration::from_mins(minutes.into())).expect("the time can be set");
+        file.set_modified(time - std::time::Duration::from_secs(60 * u64::from(minutes))).expect("the time can be set");
     }
 }
 
