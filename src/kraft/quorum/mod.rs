@@ -42,7 +42,7 @@ pub use store::committed_log::Fetched;
 
 use crate::metadata::records::MetadataRecord;
 use crate::metadata::{ClusterImage, Published};
-use crate::record::{BatchBuilder, BatchView};
+use crate::record::BatchBuilder;
 use crate::runtime::Disk;
 use crate::runtime::metrics::{Distribution, Histogram};
 use crate::storage::{self, QuorumStateFile, StoredMetadata};
@@ -209,7 +209,7 @@ impl Quorum {
         Ok(Quorum::read_with_time(path, config, TimestampMs(0))?.0)
     }
 
-    /// Like [`Quorum::read`], with the latest time of a change. Times after `now` are from a wrong clock, and do not count.
+    /// Like [`Quorum::read`], with the time of the latest change up to `now`.
     ///
     /// # Errors
     /// As [`Quorum::open_for_cluster`].
@@ -222,12 +222,7 @@ impl Quorum {
             return Ok((image, None));
         }
         let mut files = read_files(path, config)?;
-        let mut times = vec![files.snapshot.replay.last_time()];
-        for stored in files.entries.values() {
-            let (_, batch) = files.snapshot.apply(&stored.entry, files.leaders.appender(&stored.entry.log_id))?;
-            times.extend(BatchView::parse(&batch).map(|batch| batch.info().max_timestamp));
-        }
-        let changed_at = times.into_iter().filter(|time| (1..=now.0).contains(&time.0)).max();
+        let changed_at = files.apply_entries()?.latest(now);
         Ok((files.snapshot.replay.image().clone(), changed_at))
     }
 

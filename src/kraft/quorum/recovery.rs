@@ -14,7 +14,7 @@
 use super::engine::{Entry, Membership, Proposal, Voter, node_id};
 use super::error::Error;
 use super::store::batches::{log_id, to_batch};
-use super::store::files::{OpenedFiles, read_files_unchecked};
+use super::store::files::{ChangeTimes, OpenedFiles, read_files_unchecked};
 use super::{History, QuorumConfig};
 use crate::metadata::records::{MetadataRecord, PartitionRecord};
 use crate::metadata::{Broker, ClusterImage, PartitionRegistration};
@@ -38,6 +38,7 @@ pub struct Recovery {
     config: QuorumConfig,
     /// Its state has all entries applied.
     files: OpenedFiles,
+    change_times: ChangeTimes,
     additions: Vec<MetadataRecord>,
 }
 
@@ -61,16 +62,14 @@ impl Recovery {
     /// The log is damaged or empty, or its cluster was handed over to Apache Kafka.
     pub fn read(directory: &Path, mut config: QuorumConfig) -> Result<Recovery, Error> {
         let mut files = read_files_unchecked(directory, &config)?;
-        for stored in files.entries.values() {
-            files.snapshot.apply(&stored.entry, files.leaders.appender(&stored.entry.log_id))?;
-        }
+        let change_times = files.apply_entries()?;
         if files.voters.is_empty() || files.snapshot.ending.is_some() {
             return Err(Error::NoQuorum { path: directory.to_owned() });
         }
         if let Some(id) = files.state.klamm.as_ref().and_then(|owner| owner.voter_directory) {
             config.directory_id = id.0;
         }
-        Ok(Recovery { directory: directory.to_owned(), config, files, additions: Vec::new() })
+        Ok(Recovery { directory: directory.to_owned(), config, files, change_times, additions: Vec::new() })
     }
 
     /// Adds the records of [`catch_up`].
@@ -187,8 +186,8 @@ impl Recovery {
         let others = image.brokers.values().filter(|_| !is_alone);
         records.extend(others.map(|broker| MetadataRecord::from(&Broker { fenced: true, ..broker.clone() })));
         // These records hide the age of the log from the next start, which would skip the epochs of a single broker's pauses.
-        let paused =
-            if is_alone { LeaderEpoch::skipped_after_pause(self.files.snapshot.replay.last_time(), now) } else { 0 };
+        let changed_at = self.change_times.latest(now).filter(|_| is_alone);
+        let paused = changed_at.map_or(0, |since| LeaderEpoch::skipped_after_pause(since, now));
         let skipped = SKIPPED_EPOCHS.saturating_mul(skips) + LeaderEpoch::skipped_extra(now) + paused;
         for topic in image.topics() {
             for (index, partition) in (0..).map(PartitionIndex).zip(&topic.partitions) {
