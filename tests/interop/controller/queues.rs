@@ -1,23 +1,18 @@
 //! Leaders and share coordinators change between Klamm and Apache Kafka, under load.
 
-use kafka_protocol::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
+use kafka_protocol::messages::UpdateFeaturesRequest;
 use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
-use kafka_protocol::messages::{
-    AlterPartitionReassignmentsRequest, BrokerId, ElectLeadersRequest, UpdateFeaturesRequest,
-};
 
 use crate::external::apache_kafka::{ApacheKafka, CLUSTER_ID};
-use crate::support::broker::Broker;
 use crate::support::cluster::CONTROLLER;
 use crate::support::files::memory_directory;
-use crate::support::nodes::{partitions, quick_cluster, wait_until_in_sync};
+use crate::support::nodes::{quick_cluster, wait_until_in_sync};
 use crate::support::queues::queue::{Copies, Queue, SELECTING, create_group, settings};
-use crate::support::queues::share_nodes::{GROUP, internal_topics, start_broker, state_topic, topics};
+use crate::support::queues::share_nodes::{GROUP, internal_topics, move_leader, start_broker, state_topic, topics};
 use crate::support::queues::share_session::settings_request;
 use crate::support::random::seed;
 use crate::support::raw::Client;
-use crate::support::requests::{Topic, text};
-use crate::support::wait_until;
+use crate::support::requests::text;
 
 /// Apache Kafka sends the acknowledgements of several members to the coordinator together.
 const MEMBERS: u64 = 12;
@@ -65,19 +60,4 @@ fn apache_kafka_and_klamm_take_over_a_share_partition_from_each_other() {
             drop(kafka.stop());
         },
     );
-}
-
-/// Makes the first of these replicas the leader of partition 0.
-fn move_leader(broker: &Broker, topic: &Topic, replicas: [i32; 2]) {
-    let mut client = Client::connect(broker.address());
-    let partition = ReassignablePartition::default().with_replicas(Some(replicas.map(BrokerId).into()));
-    let reassigned = ReassignableTopic::default().with_name(topic.name.clone()).with_partitions(vec![partition]);
-    assert_eq!(
-        client.call(&AlterPartitionReassignmentsRequest::default().with_topics(vec![reassigned]), 0).error_code,
-        0
-    );
-    wait_until("the leader has moved", || {
-        client.call(&ElectLeadersRequest::default().with_topic_partitions(None), 2);
-        partitions(&mut client, topic)[0].leader_id.0 == replicas[0]
-    });
 }

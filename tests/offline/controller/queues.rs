@@ -1,9 +1,10 @@
 //! Share groups in a cluster: leaders and share coordinators change under load.
 
+use crate::support::broker::Broker;
 use crate::support::cluster::CONTROLLER;
 use crate::support::nodes::{id_of, partitions, quick_cluster, wait_until_in_sync};
 use crate::support::queues::queue::{Queue, create_group, settings};
-use crate::support::queues::share_nodes::{GROUP, start_broker, state_topic, topics};
+use crate::support::queues::share_nodes::{GROUP, move_leader, start_broker, state_topic, topics};
 use crate::support::queues::share_session::settings_request;
 use crate::support::random::seed;
 use crate::support::raw::Client;
@@ -29,6 +30,25 @@ fn delays_and_order_per_key_hold_while_leaders_and_share_coordinators_are_killed
             node.restart();
         }
     });
+}
+
+#[test]
+fn a_planned_move_raises_no_alarm_for_dead_letters() {
+    let cluster = quick_cluster();
+    let _controller = cluster.node(CONTROLLER).start();
+    let nodes = [1, 2].map(|id| start_broker(&cluster, id, 2));
+    let [topic, dead_letters] = &topics(&nodes[0], 2);
+    let brokers = &nodes.each_ref().map(|node| node.address().to_owned());
+    create_group(brokers, GROUP, topic, &settings(dead_letters, false));
+    Queue { brokers, group: GROUP, topic, dead_letters, is_selecting: false }.run(seed(), |progress| {
+        for replicas in [[1, 2], [2, 1]].into_iter().cycle().take(20) {
+            progress();
+            move_leader(&nodes[0], topic, replicas);
+        }
+    });
+    for log in nodes.iter().map(Broker::log) {
+        assert!(!log.contains("could not write dead letters"), "{log}");
+    }
 }
 
 #[test]
