@@ -73,7 +73,7 @@ fn a_single_broker_becomes_the_first_of_a_cluster_and_keeps_its_data() {
     let Err((directory, error)) = Broker::try_start_in(single.into_directory(), ALONE) else {
         panic!("a released broker must not start without controllers")
     };
-    assert!(error.contains("If the directory belongs to a broker of a cluster, set process.roles=broker"), "{error}");
+    assert!(error.contains("set process.roles=broker and controller.quorum.bootstrap.servers"), "{error}");
 
     let controller = controller.start();
     let mut ours = Node::broker(1, controller.controller()).set(ALONE).in_directory(directory).start();
