@@ -219,6 +219,7 @@ def slow_the_last_volume_is_recovered_during_maintenance() -> None:
         cluster.apply(render({}))
         cluster.start(2, 1)
         cluster.start(0)
+        cluster.pods[0].execute("klamm cluster elect --yes")
         orders.check()
 
 
