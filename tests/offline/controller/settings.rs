@@ -2,21 +2,20 @@
 
 use std::fs;
 
-use kafka_protocol::messages::UpdateFeaturesRequest;
 use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
+use kafka_protocol::messages::{TopicName, UpdateFeaturesRequest};
 
 use crate::support::broker::Broker;
 use crate::support::cluster::{CONTROLLER, Cluster, Node, concurrently};
 use crate::support::nodes::{COMBINED_SETTINGS, klamm, quick_cluster, replicated, wait_until_in_sync, write};
 use crate::support::raw::Client;
-use crate::support::requests::{feature_levels, metadata_request, new_name};
+use crate::support::requests::{feature_levels, metadata_request, new_name, topic_name};
 use crate::support::wait_until;
 
 /// The numbers of partitions and replicas of a topic that this broker creates automatically.
-fn automatic_topic(broker: &Broker) -> (usize, usize) {
-    let name = new_name();
+fn automatic_topic(broker: &Broker, name: &TopicName) -> (usize, usize) {
     let mut client = Client::connect(broker.address());
-    let request = metadata_request(&[&name]).with_allow_auto_topic_creation(true);
+    let request = metadata_request(&[name]).with_allow_auto_topic_creation(true);
     wait_until("the topic exists", || client.call(&request, 12).topics[0].error_code == 0);
     let partitions = client.call(&request, 12).topics.remove(0).partitions;
     (partitions.len(), partitions[0].replica_nodes.len())
@@ -28,9 +27,16 @@ fn an_automatic_topic_gets_the_defaults_of_the_broker_that_sets_them() {
     let [_controller, without] = cluster.start([CONTROLLER, 1]);
     let with =
         cluster.node(2).set(["num.partitions=3", "default.replication.factor=2", "min.insync.replicas=2"]).start();
-    assert_eq!(automatic_topic(&with), (3, 2));
-    assert_eq!(automatic_topic(&without), (2, 1));
+    assert_eq!(automatic_topic(&with, &new_name()), (3, 2));
+    assert_eq!(automatic_topic(&without, &new_name()), (2, 1));
     assert!(with.log().contains("min.insync.replicas=2 has no effect, because the cluster has the value 1"));
+}
+
+#[test]
+fn metadata_creates_an_internal_topic_with_its_own_settings() {
+    let cluster = quick_cluster().on_brokers(["offsets.topic.num.partitions=3", "offsets.topic.replication.factor=2"]);
+    let [_controller, broker, _other] = cluster.start([CONTROLLER, 1, 2]);
+    assert_eq!(automatic_topic(&broker, &topic_name("__consumer_offsets")), (3, 2));
 }
 
 #[test]
