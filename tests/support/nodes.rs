@@ -3,8 +3,9 @@
 use std::process::Command;
 use std::time::Duration;
 
-use kafka_protocol::messages::TopicName;
+use kafka_protocol::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
 use kafka_protocol::messages::metadata_response::MetadataResponsePartition;
+use kafka_protocol::messages::{AlterPartitionReassignmentsRequest, BrokerId, TopicName};
 use tempfile::TempDir;
 
 use super::batch::Batch;
@@ -111,4 +112,14 @@ pub fn create_on(leader: &mut Client, name: TopicName, replicas: &[i32]) -> Topi
     let request = create_request_on(&name, &[replicas], &[("min.insync.replicas", "1")]);
     assert_eq!(leader.call(&request, 7).topics[0].error_code, 0);
     Topic { id: wait_until_led(leader, &name).topic_id, name }
+}
+
+/// Gives partition 0 these replicas.
+pub fn reassign(client: &mut Client, topic: &Topic, replicas: &[i32]) {
+    let partition =
+        ReassignablePartition::default().with_replicas(Some(replicas.iter().copied().map(BrokerId).collect()));
+    let of_topic = ReassignableTopic::default().with_name(topic.name.clone()).with_partitions(vec![partition]);
+    let response = client.call(&AlterPartitionReassignmentsRequest::default().with_topics(vec![of_topic]), 0);
+    assert_eq!(response.error_code, 0);
+    assert_eq!(response.responses[0].partitions[0].error_code, 0);
 }

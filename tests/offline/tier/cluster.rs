@@ -1,7 +1,6 @@
 //! Tiered partitions with replicas, and the restore of a whole cluster.
 
-use kafka_protocol::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
-use kafka_protocol::messages::{AlterPartitionReassignmentsRequest, BrokerId, ElectLeadersRequest};
+use kafka_protocol::messages::ElectLeadersRequest;
 
 use super::bucket::{Bucket, flip_bit, in_memory, put};
 use super::{assert_log, claim, consume, hours_ago, offset, shell, wait_until_healthy, write_and_offload, write_at};
@@ -10,7 +9,7 @@ use crate::support::broker::Broker;
 use crate::support::cluster::{CONTROLLER, Cluster, concurrently};
 use crate::support::files::cleaner::segments;
 use crate::support::files::directory::LATEST;
-use crate::support::nodes::{COMBINED_SETTINGS, id_of, partitions, quick_cluster, wait_until_in_sync};
+use crate::support::nodes::{COMBINED_SETTINGS, id_of, partitions, quick_cluster, reassign, wait_until_in_sync};
 use crate::support::requests::{Topic, create_request_on, new_producer, produce_at, set, topic_name};
 use crate::support::tiered::{
     LATEST_TIERED, SMALL_SEGMENTS, TIERED, flush, list_offset, value, wait_until_offloaded, with_backup, with_bucket,
@@ -40,13 +39,10 @@ pub fn create_on(leader: &Broker, name: &str, replicas: &[i32], settings: &[(&st
 /// Gives a partition the replicas 1 to `count`, and waits until all are in sync and this broker leads it.
 fn elect(leader: &Broker, topic: &Topic, count: i32) {
     let id = id_of(leader);
-    let mut replicas: Vec<_> = (1..=count).map(BrokerId).collect();
-    replicas.sort_by_key(|replica| replica.0 != id);
-    let partition = ReassignablePartition::default().with_replicas(Some(replicas));
-    let of_topic = ReassignableTopic::default().with_name(topic.name.clone()).with_partitions(vec![partition]);
+    let mut replicas = Vec::from_iter(1..=count);
+    replicas.sort_by_key(|replica| *replica != id);
     let mut client = leader.client();
-    let response = client.call(&AlterPartitionReassignmentsRequest::default().with_topics(vec![of_topic]), 0);
-    assert_eq!(response.responses[0].partitions[0].error_code, 0);
+    reassign(&mut client, topic, &replicas);
     wait_until_in_sync(leader, topic, count as usize);
     wait_until("the broker leads the partition", || {
         client.call(&ElectLeadersRequest::default().with_topic_partitions(None), 2);

@@ -1,11 +1,10 @@
 //! Brokers and topics for share groups in a cluster.
 
-use kafka_protocol::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
-use kafka_protocol::messages::{AlterPartitionReassignmentsRequest, BrokerId, ElectLeadersRequest};
+use kafka_protocol::messages::ElectLeadersRequest;
 
 use crate::support::broker::Broker;
 use crate::support::cluster::{Cluster, reserve_address};
-use crate::support::nodes::partitions;
+use crate::support::nodes::{partitions, reassign};
 use crate::support::raw::Client;
 use crate::support::requests::{Topic, create_request, topic_name};
 use crate::support::wait_until;
@@ -48,12 +47,7 @@ pub fn state_topic() -> Topic {
 /// Makes the first of these replicas the leader of partition 0.
 pub fn move_leader(broker: &Broker, topic: &Topic, replicas: [i32; 2]) {
     let mut client = Client::connect(broker.address());
-    let partition = ReassignablePartition::default().with_replicas(Some(replicas.map(BrokerId).into()));
-    let reassigned = ReassignableTopic::default().with_name(topic.name.clone()).with_partitions(vec![partition]);
-    assert_eq!(
-        client.call(&AlterPartitionReassignmentsRequest::default().with_topics(vec![reassigned]), 0).error_code,
-        0
-    );
+    reassign(&mut client, topic, &replicas);
     wait_until("the leader has moved", || {
         client.call(&ElectLeadersRequest::default().with_topic_partitions(None), 2);
         partitions(&mut client, topic)[0].leader_id.0 == replicas[0]
