@@ -315,7 +315,7 @@ impl PartitionManager {
     /// The partitions that may lack records which are set aside here, after a power failure. A kill may have interrupted the start that
     /// followed it. Blocks on the disk.
     pub fn recently_cut(&self) -> Vec<TopicPartition> {
-        if !self.has_recent_loss() || self.was_cleanly_stopped() {
+        if self.was_cleanly_stopped() {
             return Vec::new();
         }
         let all = SetAside::directories(&self.config().data_dir).unwrap_or_default().into_iter();

@@ -38,7 +38,6 @@ pub(super) async fn commit(broker: &Broker, group: &str, topic: &str, offset: i6
         committed_at: Clock::system().now(),
         expires_at: None,
         was_beyond_end: false,
-        old_position: None,
         committed_in: None,
         topic_id: None,
     };

@@ -17,7 +17,6 @@ use crate::runtime::{Done, Runtime, Slot};
 use crate::types::{GroupId, Offset, PartitionIndex};
 use arc_swap::ArcSwap;
 use klamm_base::runtime::{BlockingPermits, Clock, spawn};
-use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::watch;
@@ -38,8 +37,8 @@ pub struct GroupCoordinator {
     pub(super) followed: watch::Sender<Offset>,
     /// Held while the states of a share group change; the hash of its id selects one.
     pub(super) share_state_locks: [tokio::sync::Mutex<()>; 32],
-    /// When the log last named a partition whose offsets are withheld or refused.
-    pub(super) warned_of_loss_at: Mutex<Option<Instant>>,
+    /// When the broker had opened its logs.
+    pub(super) started_at: Instant,
 }
 
 impl GroupCoordinator {
@@ -54,7 +53,7 @@ impl GroupCoordinator {
             runtime: Arc::new(Runtime::new(clock, partitions, images.clone(), config.commit_timeout)),
             config,
             images,
-            warned_of_loss_at: Mutex::new(None),
+            started_at: Instant::now(),
             matching: BlockingPermits::new(1),
             unknown_members_rejoin: AtomicBool::new(false),
             followed: watch::Sender::new(Offset::ZERO),

@@ -12,7 +12,7 @@ use super::streams::record::StreamsGroupRecord;
 use crate::metadata::ClusterImage;
 use crate::runtime::record_table::{Versions, record_table};
 use crate::runtime::shard::LogRecord;
-use crate::types::{GroupId, LeaderEpoch, Offset, OffsetAndEpoch, PartitionIndex, TimestampMs, TopicId, TopicName};
+use crate::types::{GroupId, LeaderEpoch, Offset, PartitionIndex, TimestampMs, TopicId, TopicName};
 use crate::wire::codec::{DecodeError, Field, Reader, WithTags, Writer};
 use bytes::BufMut;
 
@@ -66,8 +66,6 @@ pub struct CommittedOffset {
     /// The partition's leader epoch at the commit; one less on a single broker, so it can be −1. The coordinator sets this too, and
     /// stores it in the same way.
     pub committed_in: Option<LeaderEpoch>,
-    /// The first commit with the same old leader epoch after a loss. The coordinator sets and stores this too.
-    pub old_position: Option<Box<OffsetAndEpoch>>,
     /// The topic for which it was committed. Earlier versions of Klamm and of Kafka did not store it.
     pub topic_id: Option<TopicId>,
 }
@@ -133,7 +131,7 @@ const VERSION_LEADER_EPOCH: i16 = 3;
 const TOPIC_ID_TAG: u32 = 0;
 const BEYOND_END_TAG: u32 = 10_000;
 const COMMITTED_IN_TAG: u32 = 10_001;
-const OLD_POSITION_TAG: u32 = 10_002;
+// Release bc0de13f wrote the tag 10,002, so no other field may have it.
 
 impl Field for CommittedOffset {
     fn read(reader: &mut Reader<'_>) -> Result<CommittedOffset, DecodeError> {
@@ -147,7 +145,6 @@ impl Field for CommittedOffset {
             expires_at: if version == VERSION_EXPIRY { reader.read()? } else { None },
             topic_id: if version == VERSION_EXPIRY { topic_id(reader) } else { None },
             was_beyond_end: false,
-            old_position: None,
             committed_in: None,
         };
         if committed.topic_id.is_some() {
@@ -163,10 +160,6 @@ impl Field for CommittedOffset {
             }
             if tag == COMMITTED_IN_TAG {
                 committed.committed_in = Some(LeaderEpoch(content.read()?));
-            }
-            if tag == OLD_POSITION_TAG {
-                let (offset, epoch) = (content.read()?, LeaderEpoch(content.read()?));
-                committed.old_position = Some(Box::new(OffsetAndEpoch { offset, epoch }));
             }
             committed.was_beyond_end |= tag == BEYOND_END_TAG;
         }
@@ -195,8 +188,7 @@ impl Field for CommittedOffset {
         writer.tagged_fields(
             u32::from(self.topic_id.is_some())
                 + u32::from(self.was_beyond_end)
-                + u32::from(self.committed_in.is_some())
-                + u32::from(self.old_position.is_some()),
+                + u32::from(self.committed_in.is_some()),
         );
         if let Some(id) = self.topic_id {
             writer.raw_tagged_field(TOPIC_ID_TAG, id.0.as_bytes());
@@ -206,12 +198,6 @@ impl Field for CommittedOffset {
         }
         if let Some(epoch) = self.committed_in {
             writer.raw_tagged_field(COMMITTED_IN_TAG, &epoch.0.to_be_bytes());
-        }
-        if let Some(old) = &self.old_position {
-            writer.raw_tagged_field(
-                OLD_POSITION_TAG,
-                &[&old.offset.0.to_be_bytes()[..], &old.epoch.0.to_be_bytes()].concat(),
-            );
         }
     }
 }

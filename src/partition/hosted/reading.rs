@@ -125,8 +125,6 @@ impl Partition {
             let is_there = read.from >= positions.log_start;
             let found = self.log.end_offset_for_epoch(last_fetched);
             let found = found.or_else(|| self.end_of_uncopied_epoch(last_fetched, positions.log_end.offset));
-            let found =
-                found.or_else(|| self.end_of_undone_epoch(last_fetched).filter(|_| read.bound != Bound::LogEnd));
             let Some((epoch, end)) = found.filter(|_| is_there) else {
                 return Err(ReadError::OutOfRange { log_start: positions.log_start, end: positions.log_end.offset });
             };
@@ -346,15 +344,7 @@ impl Partition {
         if found.is_none() && uncopied.is_some() && self.is_end_unknown(Bound::HighWatermark) {
             return Err(ReadError::HighWatermarkUnknown);
         }
-        Ok(found.or(uncopied).or_else(|| self.end_of_undone_epoch(epoch)).map(|(epoch, end)| EpochEnd { epoch, end }))
-    }
-
-    /// Nothing shows which backup another restore began with, so its consumers return to the log start. Without an answer, they could
-    /// skip to the end.
-    fn end_of_undone_epoch(&self, epoch: LeaderEpoch) -> Option<(LeaderEpoch, Offset)> {
-        let (current, start) = (self.leadership.load().epoch, self.positions().log_start);
-        let is_undone = self.role().is_acting() && epoch.is_from_other_restore(current);
-        is_undone.then(|| (self.log.epoch_at(start).unwrap_or(current), start))
+        Ok(found.or(uncopied).map(|(epoch, end)| EpochEnd { epoch, end }))
     }
 
     /// The end of an epoch that a mirror's source has begun after the last copied record: `end`, with the last epoch here.

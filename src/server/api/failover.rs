@@ -74,6 +74,11 @@ impl Software {
         self.name == FRANZ_GO_NAME
     }
 
+    /// Whether the client is librdkafka or one of its wrappers, as far as its name and version say so.
+    pub(super) fn is_librdkafka(&self) -> bool {
+        [&self.name, &self.version].iter().any(|text| text.contains("rdkafka") || text.starts_with("confluent-kafka"))
+    }
+
     fn is_recent_librdkafka(&self) -> bool {
         self.librdkafka_version().is_some_and(|version| version >= LIBRDKAFKA_DROPS_BROKERS)
     }

@@ -66,14 +66,6 @@ pub const ACCEPTED: &[Difference] = &[
         "-1",
         "a rejected batch needs no log start offset",
     ),
-    accepted(
-        "txn-offset-commit",
-        "before the end, stable",
-        "groups[0].topics[0].partitions[0].committed_offset",
-        "-1",
-        "-1000",
-        "with -1, librdkafka resets its position if its assignment has changed meanwhile",
-    ),
     accepted("write-txn-markers", "of an earlier epoch", "*", "*", "*", FAILS),
     accepted(
         "describe-producers",

@@ -7,14 +7,11 @@
 //! |---|---|
 //! | `at_fetch` | each returned offset, to the end of the leader epoch that its commit names |
 //! | `at_start` | the stored offsets of an only broker, also those that an earlier version has committed without an epoch |
-//! | `at_commit` | the position of a consumer that has survived the failure |
+//! | `at_commit` | the position of a consumer that has run through the failure, while it is beyond the log end |
 
 mod at_commit;
 mod at_fetch;
 mod at_start;
-
-pub(super) use at_commit::CommitKind;
-pub use at_fetch::OffsetReader;
 
 use crate::config::Mirrored;
 use crate::metadata::{ClusterImage, PartitionRegistration};

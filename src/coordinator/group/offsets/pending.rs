@@ -99,7 +99,6 @@ mod tests {
             committed_at: TimestampMs(0),
             expires_at: None,
             was_beyond_end: false,
-            old_position: None,
             committed_in: None,
             topic_id: None,
         }

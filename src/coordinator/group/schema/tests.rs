@@ -18,7 +18,6 @@ fn committed(expires_at: Option<TimestampMs>) -> CommittedOffset {
         committed_at: TimestampMs(9),
         expires_at,
         was_beyond_end: false,
-        old_position: None,
         committed_in: None,
         topic_id: None,
     }

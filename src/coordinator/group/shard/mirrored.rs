@@ -24,7 +24,6 @@ impl CommittedOffset {
             committed_at: now,
             expires_at,
             was_beyond_end: false,
-            old_position: None,
             committed_in: None,
             topic_id: Some(topic_id),
         }

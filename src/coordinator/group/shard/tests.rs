@@ -33,7 +33,6 @@ fn new_commit(topic: &str, offset: i64, now: Now) -> Commit {
         committed_at: now.time,
         expires_at: None,
         was_beyond_end: false,
-        old_position: None,
         committed_in: None,
         topic_id: None,
     };

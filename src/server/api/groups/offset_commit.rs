@@ -77,7 +77,6 @@ fn committed(
         committed_at: now,
         expires_at,
         was_beyond_end: false,
-        old_position: None,
         committed_in: None,
         topic_id: Some(topic_id),
     }

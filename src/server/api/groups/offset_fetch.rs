@@ -15,8 +15,8 @@
 use super::conversions::text;
 use crate::api::errors::group_error;
 use crate::api::names::{PartitionRepeats, limit_repeats, wire_name};
-use crate::api::{Call, Services};
-use crate::coordinator::{CommittedOffset, GroupError, OffsetReader, Stability, Unavailable};
+use crate::api::{Call, Services, Software};
+use crate::coordinator::{CommittedOffset, GroupError, Stability, Unavailable};
 use crate::metadata::ClusterImage;
 use crate::security::{Operation, Resource};
 use crate::types::{GroupId, LeaderEpoch, MemberEpoch, MemberId, PartitionIndex, TopicId, TopicName, TopicPartition};
@@ -27,35 +27,21 @@ use kafka_protocol::messages::offset_fetch_response::{
     OffsetFetchResponseTopics,
 };
 use kafka_protocol::messages::{OffsetFetchResponse, TopicName as WireName};
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, HashMap};
 
-const VERSION_STABILITY: i16 = 7;
 const VERSION_SEVERAL_GROUPS: i16 = 8;
 const VERSION_TOPIC_IDS: i16 = 10;
 /// The first version with an error code for the whole response. Earlier versions return it for each partition.
 const VERSION_RESPONSE_ERROR: i16 = 2;
 /// If its assignment has changed meanwhile, librdkafka starts at the offset that comes with UNSTABLE_OFFSET_COMMIT. Kafka's −1 makes it
-/// apply `auto.offset.reset`; this one, its `RD_KAFKA_OFFSET_STORED`, makes it repeat the request.
+/// apply `auto.offset.reset`; this one, its `RD_KAFKA_OFFSET_STORED`, makes it repeat the request. All other clients get −1.
 const FETCH_AGAIN: i64 = -1000;
 
 /// The requested partitions of each topic.
 type Wanted = Vec<(WireName, Vec<i32>)>;
 /// The committed offset or error of each partition of a topic.
-type Partitions = Vec<(i32, Result<Option<CommittedOffset>, PartitionError>)>;
+type Partitions = Vec<(i32, Result<Option<CommittedOffset>, ErrorCode>)>;
 type Found = Vec<(WireName, Partitions)>;
-
-/// The error of a partition, with the offset for clients that use it nevertheless.
-#[derive(Clone, Copy)]
-struct PartitionError {
-    code: ErrorCode,
-    offset: i64,
-}
-
-impl From<ErrorCode> for PartitionError {
-    fn from(code: ErrorCode) -> PartitionError {
-        PartitionError { code, offset: if code == ErrorCode::UnstableOffsetCommit { FETCH_AGAIN } else { -1 } }
-    }
-}
 
 pub(crate) async fn handle(services: &Services, call: &Call<'_>, request: OffsetFetchRequest) -> OffsetFetchResponse {
     let stability = if request.require_stable { Stability::Awaited } else { Stability::AsIs };
@@ -65,7 +51,7 @@ pub(crate) async fn handle(services: &Services, call: &Call<'_>, request: Offset
             topics.into_iter().map(|t| (t.name.clone(), repeats.limit(&t.name, t.partition_indexes))).collect()
         });
         let found = find(services, call, request.group_id.as_str(), topics.as_ref(), stability).await;
-        return one_group(call.version, topics, found);
+        return one_group(call, topics, found);
     }
     let mut groups = Vec::with_capacity(request.groups.len());
     let mut repeats = HashMap::<_, PartitionRepeats>::new();
@@ -91,13 +77,13 @@ pub(crate) async fn handle(services: &Services, call: &Call<'_>, request: Offset
             Err(code) => Err(code),
         };
         let answer = match found {
-            Ok((found, code)) => {
-                let mut topics: Vec<_> = found.into_iter().map(group_topic).collect();
+            Ok(found) => {
+                let mut topics: Vec<_> = found.into_iter().map(|topic| group_topic(call, topic)).collect();
                 if call.version >= VERSION_TOPIC_IDS {
                     topics = with_ids(&image, topics);
-                    topics.extend(unknown.into_iter().map(unknown_topic));
+                    topics.extend(unknown.into_iter().map(|topic| unknown_topic(call, topic)));
                 }
-                answer.with_topics(topics).with_error_code(code)
+                answer.with_topics(topics)
             }
             Err(code) => answer.with_error_code(code.code()),
         };
@@ -136,10 +122,9 @@ fn with_ids(image: &ClusterImage, topics: Vec<OffsetFetchResponseTopics>) -> Vec
     topics.into_iter().filter_map(with_id).collect()
 }
 
-fn unknown_topic(topic: OffsetFetchRequestTopics) -> OffsetFetchResponseTopics {
-    let partitions =
-        topic.partition_indexes.into_iter().map(|index| (index, Err(ErrorCode::UnknownTopicId.into()))).collect();
-    group_topic((WireName::default(), partitions)).with_topic_id(topic.topic_id)
+fn unknown_topic(call: &Call<'_>, topic: OffsetFetchRequestTopics) -> OffsetFetchResponseTopics {
+    let partitions = topic.partition_indexes.into_iter().map(|index| (index, Err(ErrorCode::UnknownTopicId))).collect();
+    group_topic(call, (WireName::default(), partitions)).with_topic_id(topic.topic_id)
 }
 
 /// The error code of a failed lookup. Consumers retry on NOT_COORDINATOR; Java consumers before 3.9 fail on COORDINATOR_NOT_AVAILABLE,
@@ -151,14 +136,14 @@ fn offsets_error(error: GroupError) -> ErrorCode {
     }
 }
 
-/// The offsets, and the error code of the group that accompanies them.
+/// The offsets, lowered where their partitions have lost records.
 async fn find(
     services: &Services,
     call: &Call<'_>,
     group: &str,
     topics: Option<&Wanted>,
     stability: Stability,
-) -> Result<(Found, i16), ErrorCode> {
+) -> Result<Found, ErrorCode> {
     let mut found = find_stored(services, call, group, topics, stability).await?;
     let mut offsets = Vec::new();
     for (topic, partitions) in &mut found {
@@ -168,38 +153,8 @@ async fn find(
             }
         }
     }
-    // Consumers name their partitions.
-    let reader =
-        if topics.is_none() && stability == Stability::AsIs { OffsetReader::Tool } else { OffsetReader::Consumer };
-    let unconfirmed = services.groups.lower_to_surviving_records(&services.router, offsets, reader).await;
-    let code = if unconfirmed.is_empty() { 0 } else { withhold(&mut found, &unconfirmed, stability, call.version) };
-    Ok((found, code))
-}
-
-/// Replaces offsets by errors that clients retry. Returns the error code of the group.
-///
-/// Unless a client asks for stable offsets, the group and all partitions fail: Java's admin client and older consumers retry only the
-/// former, and librdkafka only the latter once its assignment has changed.
-fn withhold(
-    found: &mut Found,
-    unconfirmed: &BTreeSet<(String, PartitionIndex)>,
-    stability: Stability,
-    version: i16,
-) -> i16 {
-    let code = ErrorCode::CoordinatorLoadInProgress;
-    let fails_all = stability == Stability::AsIs;
-    for (topic, partitions) in found {
-        for (index, result) in partitions {
-            let Ok(committed) = result else { continue };
-            if version < VERSION_STABILITY {
-                // A client that ignores the error must not take it for a missing offset.
-                *result = Err(PartitionError { code, offset: committed.as_ref().map_or(-1, |one| one.offset.0) });
-            } else if fails_all || unconfirmed.contains(&(topic.to_string(), PartitionIndex(*index))) {
-                *result = Err(ErrorCode::UnstableOffsetCommit.into());
-            }
-        }
-    }
-    if fails_all && version >= VERSION_RESPONSE_ERROR { code.code() } else { 0 }
+    services.groups.lower_to_surviving_records(&services.router, offsets).await;
+    Ok(found)
 }
 
 async fn find_stored(
@@ -217,7 +172,7 @@ async fn find_stored(
         let mut refused: BTreeMap<TopicName, Partitions> = BTreeMap::new();
         for TopicPartition { topic, partition: index } in unstable {
             all.get_mut(&topic).map(|partitions| partitions.remove(&index));
-            refused.entry(topic).or_default().push((index.0, Err(ErrorCode::UnstableOffsetCommit.into())));
+            refused.entry(topic).or_default().push((index.0, Err(ErrorCode::UnstableOffsetCommit)));
         }
         for topic in refused.keys() {
             all.entry(topic.clone()).or_default();
@@ -249,7 +204,7 @@ async fn find_stored(
                 false if may_see(topic.as_str()) => Ok(None),
                 false => Err(ErrorCode::TopicAuthorizationFailed),
             };
-            (*index, committed.map_err(PartitionError::from))
+            (*index, committed)
         });
         (topic.clone(), found.collect())
     };
@@ -257,23 +212,27 @@ async fn find_stored(
 }
 
 /// The offset, leader epoch, metadata and error code for a response.
-fn fields(found: Result<Option<CommittedOffset>, PartitionError>) -> (i64, i32, String, i16) {
+fn fields(call: &Call<'_>, found: Result<Option<CommittedOffset>, ErrorCode>) -> (i64, i32, String, i16) {
     match found {
         Ok(Some(committed)) => {
             let epoch = committed.leader_epoch.unwrap_or(LeaderEpoch::NONE);
             (committed.offset.0, epoch.0, committed.metadata.into(), 0)
         }
         Ok(None) => (-1, -1, String::new(), 0),
-        Err(PartitionError { code, offset }) => (offset, -1, String::new(), code.code()),
+        Err(code) => {
+            let is_librdkafka = || call.client.software.lock().as_ref().is_some_and(Software::is_librdkafka);
+            let offset = if code == ErrorCode::UnstableOffsetCommit && is_librdkafka() { FETCH_AGAIN } else { -1 };
+            (offset, -1, String::new(), code.code())
+        }
     }
 }
 
-fn one_group(version: i16, wanted: Option<Wanted>, found: Result<(Found, i16), ErrorCode>) -> OffsetFetchResponse {
+fn one_group(call: &Call<'_>, wanted: Option<Wanted>, found: Result<Found, ErrorCode>) -> OffsetFetchResponse {
     let (found, code) = match found {
-        Ok(found) => found,
-        Err(code) if version < VERSION_RESPONSE_ERROR => {
+        Ok(found) => (found, 0),
+        Err(code) if call.version < VERSION_RESPONSE_ERROR => {
             let failed = |(topic, partitions): (WireName, Vec<i32>)| {
-                (topic, partitions.into_iter().map(|index| (index, Err(code.into()))).collect())
+                (topic, partitions.into_iter().map(|index| (index, Err(code))).collect())
             };
             (wanted.unwrap_or_default().into_iter().map(failed).collect(), 0)
         }
@@ -281,7 +240,7 @@ fn one_group(version: i16, wanted: Option<Wanted>, found: Result<(Found, i16), E
     };
     let topic = |(topic, partitions): (WireName, Partitions)| {
         let partitions = partitions.into_iter().map(|(index, found)| {
-            let (offset, epoch, metadata, code) = fields(found);
+            let (offset, epoch, metadata, code) = fields(call, found);
             OffsetFetchResponsePartition::default()
                 .with_partition_index(index)
                 .with_committed_offset(offset)
@@ -294,9 +253,9 @@ fn one_group(version: i16, wanted: Option<Wanted>, found: Result<(Found, i16), E
     OffsetFetchResponse::default().with_topics(found.into_iter().map(topic).collect()).with_error_code(code)
 }
 
-fn group_topic((topic, partitions): (WireName, Partitions)) -> OffsetFetchResponseTopics {
+fn group_topic(call: &Call<'_>, (topic, partitions): (WireName, Partitions)) -> OffsetFetchResponseTopics {
     let partitions = partitions.into_iter().map(|(index, found)| {
-        let (offset, epoch, metadata, code) = fields(found);
+        let (offset, epoch, metadata, code) = fields(call, found);
         OffsetFetchResponsePartitions::default()
             .with_partition_index(index)
             .with_committed_offset(offset)

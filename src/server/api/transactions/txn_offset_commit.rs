@@ -138,7 +138,6 @@ fn committed(topic_id: TopicId, partition: &TxnOffsetCommitRequestPartition, now
         committed_at: now,
         expires_at: None,
         was_beyond_end: false,
-        old_position: None,
         committed_in: None,
         topic_id: Some(topic_id),
     }
