@@ -59,7 +59,7 @@ impl Node<'_> {
         }
         let role = if config.roles().contains(&"broker") { NodeRole::Broker } else { NodeRole::Controller };
         let listeners = if role == NodeRole::Broker { &for_nodes } else { self.listeners };
-        let OpenController { directory, controller, .. } = self.start_controller(disk, listeners).await?;
+        let OpenController { directory, controller } = self.start_controller(disk, listeners).await?;
         let Some(cluster) = &config.cluster else {
             let membership = DirectMembership::new(config, self.clock, controller.clone(), role);
             return Ok(Roles {

@@ -46,7 +46,6 @@ pub struct PartitionManager {
     pub(super) clock: Clock,
     pub(super) disk: Disk,
     may_have_lost_records: bool,
-    has_recent_loss: bool,
     was_cleanly_stopped: bool,
     /// `None` after [`close`](PartitionManager::close).
     pub(super) directory: Mutex<Option<DataDirectory>>,
@@ -99,11 +98,10 @@ impl PartitionManager {
         PartitionManager {
             local: config.node_id,
             config: watch::Sender::new(config),
-            has_recent_loss: directory.has_recent_loss(clock.now()),
             clock,
             disk: directory.disk().clone(),
             was_cleanly_stopped: directory.provenance().is_clean(),
-            may_have_lost_records: directory.provenance().may_lack_records() && directory.last_written().is_some(),
+            may_have_lost_records: directory.may_have_lost_records(),
             log_health: directory.log_failures(),
             directory: Mutex::new(Some(directory)),
             registration: Mutex::new(None),
@@ -181,14 +179,9 @@ impl PartitionManager {
         self.was_cleanly_stopped
     }
 
-    /// Whether this process has started after a power failure, or from a copy of the data directory.
+    /// Whether this process has started after a power failure or a restore.
     pub fn may_have_lost_records(&self) -> bool {
         self.may_have_lost_records
-    }
-
-    /// Whether consumers may still have positions from before a power failure or a restore.
-    pub fn has_recent_loss(&self) -> bool {
-        self.has_recent_loss
     }
 
     /// Frees another part of the startup reserve. Returns `false` if the disk is not full, or nothing is left. Blocks on the disk.

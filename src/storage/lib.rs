@@ -82,7 +82,7 @@ pub use damage::survey::{Survey, UNKNOWN_END};
 pub use damage::{Damage, SegmentCheck};
 pub use directory::disk_reserve::DiskReserve;
 pub use directory::partition_directory::FoundPartition;
-pub use directory::provenance::{Completeness, Provenance};
+pub use directory::provenance::{Completeness, CopyKind, Provenance};
 pub use directory::registration::{Registration, RegistrationFile};
 pub use directory::seed::Seed;
 pub use directory::unreplayed::UnreplayedJournals;

@@ -45,15 +45,7 @@ impl LeaderEpoch {
     /// "Unknown" in the protocol, and in batches that were not appended by a leader.
     pub const NONE: LeaderEpoch = LeaderEpoch(-1);
     /// Each kind of restore skips at least so many epochs, because it may have undone elections.
-    pub const SKIPPED_MIN: i32 = 1000;
-    /// After a restore, new partitions begin here: above those that it may have undone, and too low to pass for another restore.
-    pub const FIRST_AFTER_RESTORE: LeaderEpoch = LeaderEpoch(500);
-
-    /// Whether a client's epoch comes from an earlier restore, which has skipped more than the one that led to the `current` epoch.
-    pub fn is_from_other_restore(self, current: LeaderEpoch) -> bool {
-        // A client that is further ahead has read from a mirror.
-        current.0 >= LeaderEpoch::SKIPPED_MIN && (1..500_000).contains(&self.0.saturating_sub(current.0))
-    }
+    const SKIPPED_MIN: i32 = 1000;
 
     /// How many more a restore skips, so that two restores of one backup get different epochs.
     pub fn skipped_extra(now: TimestampMs) -> i32 {
@@ -63,14 +55,6 @@ impl LeaderEpoch {
     /// How many epochs a restore skips.
     pub fn skipped_after_restore(now: TimestampMs) -> i32 {
         LeaderEpoch::SKIPPED_MIN + LeaderEpoch::skipped_extra(now)
-    }
-
-    /// How many epochs a single broker skips if its files were last written at `since`: one for each minute.
-    ///
-    /// A return to a snapshot looks like a pause, and leaves no other trace. It is longer than the pauses of all starts that it has undone.
-    pub fn skipped_after_pause(since: TimestampMs, now: TimestampMs) -> i32 {
-        // A wrong clock must not use up the epochs that a mirror leaves to its source.
-        (now.0.saturating_sub(since.0) / 60_000).clamp(0, 100_000) as i32
     }
 }
 

@@ -31,7 +31,7 @@ pub(crate) struct ClusterController {
     registration: BrokerRegistration,
     /// The users to create when this controller becomes active.
     first_users: Vec<(String, Password)>,
-    /// Present if the metadata log is from a backup, and this controller has not been active since.
+    /// Present if the metadata log is a copy, and this controller has not been active since.
     restored: Option<RestoreMark>,
 }
 
@@ -101,7 +101,7 @@ impl ClusterController {
             if let Some(mark) = &self.restored
                 && !controller.image().features.is_empty()
             {
-                controller.record_restore(leader.id, mark.stamp).await?;
+                controller.record_copy(leader.id, mark.kind, mark.stamp).await?;
             }
             self.remove_restore_mark(controller);
             controller.activate().await?;
@@ -114,7 +114,7 @@ impl ClusterController {
         if response.error_code != 0 {
             return Err(Error::Cluster(format!("the active controller returned {}", name_of(response.error_code))));
         }
-        // The leader has skipped the ids, or was not restored. A later gap would fence the transactional producers for nothing.
+        // The leader has skipped the ids, or was not restored. A later restore record would fence the transactional producers for nothing.
         self.remove_restore_mark(controller);
         Ok(())
     }

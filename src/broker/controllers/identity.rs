@@ -14,15 +14,14 @@ use crate::kraft::quorum::{self, Found, PeerSettings, Quorum, QuorumConfig};
 use crate::listeners::Opened;
 use crate::membership::bootstrap_address::expect_no_other_controller;
 use crate::metadata::ClusterImage;
+use crate::runtime::Disk;
 use crate::runtime::logging::warn;
-use crate::runtime::{Clock, Disk};
 use crate::storage::{self, DataDirectory, MetadataOwner, QuorumStateFile, StoredMetadata, Tuning};
-use crate::types::{ClusterId, Offset, TimestampMs, TopicId};
+use crate::types::{ClusterId, Offset, TopicId};
 
 /// A controller that has not opened its metadata log.
 pub(crate) struct Starting<'a> {
     pub(crate) config: &'a BrokerConfig,
-    pub(crate) clock: &'a Clock,
     pub(crate) disk: &'a Disk,
     pub(crate) peers: &'a PeerSettings,
     pub(crate) listeners: &'a [Opened],
@@ -34,8 +33,6 @@ pub(crate) struct Identity {
     pub(crate) quorum_config: QuorumConfig,
     /// The metadata in the log.
     pub(crate) stored: ClusterImage,
-    /// See [`DataDirectory::unused_since`].
-    pub(crate) unused_since: Option<TimestampMs>,
 }
 
 impl Starting<'_> {
@@ -84,10 +81,8 @@ impl Starting<'_> {
         let voter_directory = formatted(config).and_then(|owner| owner.voter_directory);
         let directory_id = voter_directory.or(directory.directory_id()).unwrap_or_else(TopicId::random).0;
         let quorum_config = QuorumConfig { node_id: config.node_id, cluster_id, directory_id, disk: self.disk.clone() };
-        let now = self.clock.now();
-        let (stored, changed_at) = Quorum::read_with_time(&folder, &quorum_config, now)?;
-        let unused_since = directory.unused_since(&folder, changed_at, now);
-        let mut identity = Identity { directory, quorum_config, stored, unused_since };
+        let stored = Quorum::read(&folder, &quorum_config)?;
+        let mut identity = Identity { directory, quorum_config, stored };
         if was_formatted && self.may_change_cluster(&identity)? {
             self.take_cluster_of_others(&mut identity).await?;
         }

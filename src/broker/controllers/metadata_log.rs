@@ -15,7 +15,7 @@ use crate::membership::direct;
 use crate::metadata::ClusterImage;
 use crate::runtime::{Clock, Disk};
 use crate::storage::DataDirectory;
-use crate::types::{Offset, TimestampMs};
+use crate::types::Offset;
 use crate::{Error, controller, initial_metadata};
 use std::sync::Arc;
 
@@ -23,8 +23,6 @@ use std::sync::Arc;
 pub(crate) struct OpenController {
     pub(crate) directory: DataDirectory,
     pub(crate) controller: Arc<Controller>,
-    /// See [`DataDirectory::unused_since`].
-    pub(crate) unused_since: Option<TimestampMs>,
 }
 
 /// Opens the metadata log, or creates it. Other nodes reach the controller on `listeners`.
@@ -35,8 +33,8 @@ pub(crate) async fn open(
     listeners: &[Opened],
     mut peers: PeerSettings,
 ) -> Result<OpenController, Error> {
-    let Identity { mut directory, quorum_config, stored, unused_since } =
-        Starting { config, clock, disk: &disk, peers: &peers, listeners }.identify().await?;
+    let Identity { mut directory, quorum_config, stored } =
+        Starting { config, disk: &disk, peers: &peers, listeners }.identify().await?;
     if !config.roles().contains(&"broker") && stored.brokers.contains_key(&config.node_id) {
         return Err(Error::OfBroker { path: config.data_dir.clone() });
     }
@@ -70,7 +68,7 @@ pub(crate) async fn open(
     directory.format(&cluster_id)?;
     let controller = controller(config, quorum, clock).with_cluster_settings(settings).with_takeover(takeover);
     let controller = Arc::new(controller.with_initial_metadata(initial_metadata::read(config, &directory)?));
-    Ok(OpenController { directory, controller, unused_since })
+    Ok(OpenController { directory, controller })
 }
 
 /// Checks that the log has no other voters, which could not reach this node. Unregistering their brokers would not help.

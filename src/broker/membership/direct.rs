@@ -11,16 +11,14 @@ use crate::kraft::controller::{
 };
 use crate::kraft::liveness::PeerHealth;
 use crate::kraft::membership::{BrokerState, Requester};
-use crate::kraft::quorum::ProposeError;
 use crate::metadata::{
     CLUSTER_FEATURES, ClusterImage, ELR_VERSION, Endpoint, Feature, MIRRORS, Published, RECORD_SELECTION,
     SupportedFeature,
 };
 use crate::quota::MutationQuota;
 use crate::runtime::Clock;
-use crate::runtime::logging::{info, warn};
+use crate::runtime::logging::info;
 use crate::server::api::{ClusterAccess, ControllerRoute, describe_active_quorum};
-use crate::storage::DataDirectory;
 use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, TimestampMs, TopicId};
 use crate::wire::api::NodeRole;
 use crate::{lost_offsets, users};
@@ -72,15 +70,16 @@ pub(crate) fn cluster_settings(node_id: BrokerId, stored: &ClusterImage) -> Clus
 
 /// Registers the broker of this process, and gives it the leadership of its partitions.
 pub(crate) async fn register(
-    OpenController { directory, controller, unused_since }: &OpenController,
+    OpenController { directory, controller }: &OpenController,
     registration: BrokerRegistration,
     first_users: Vec<(String, Password)>,
     now: TimestampMs,
 ) -> Result<(), crate::Error> {
     let id = registration.id;
-    // First, because any other change of the metadata would end the pause.
-    let paused = unused_since.map_or(0, |since| LeaderEpoch::skipped_after_pause(since, now));
-    let has_skipped = skip_epochs(controller, directory, id, paused, now).await?;
+    let copy = directory.provenance().copy_kind();
+    if copy.is_some() {
+        controller.skip_used_epochs(id, LeaderEpoch::skipped_after_restore(now)).await?;
+    }
     // In the metadata of a cluster, a feature without a level is disabled.
     if !controller.image().controllers.contains_key(&id) {
         controller.finalize_initial_features().await?;
@@ -96,40 +95,14 @@ pub(crate) async fn register(
     // With its own controller listener, the broker gave up its leaderships when it stopped.
     controller.elect_missing_leaders().await?;
     users::create(controller, first_users).await?;
-    if directory.provenance().is_restored() {
-        controller.record_restore(id, None).await?;
-    } else if !has_skipped && !directory.provenance().is_clean() && controller.image().topics().len() > 0 {
+    if let Some(kind) = copy {
+        controller.record_copy(id, kind, None).await?;
+    } else if !directory.provenance().is_clean() && controller.image().topics().len() > 0 {
         // After a power failure, lost records may be replaced by others with the same offsets. Readers detect that by the epoch (KIP-320).
         info!("unclean shutdown detected; starting a new leader epoch for every partition");
         controller.bump_leader_epochs(id).await?;
     }
     Ok(())
-}
-
-/// Skips the leader epochs that a restore or a return to a snapshot may have undone, and one more after a crash. Returns whether it did.
-async fn skip_epochs(
-    controller: &Controller,
-    directory: &DataDirectory,
-    id: BrokerId,
-    paused: i32,
-    now: TimestampMs,
-) -> Result<bool, Error> {
-    if directory.provenance().is_restored() {
-        controller.skip_used_epochs(id, paused + LeaderEpoch::skipped_after_restore(now)).await?;
-        return Ok(true);
-    }
-    if paused == 0 {
-        return Ok(false);
-    }
-    // Without a start, nobody could delete a topic.
-    if directory.has_spare_space() {
-        match controller.skip_used_epochs(id, paused + i32::from(!directory.provenance().is_clean())).await {
-            Err(Error::Quorum(ProposeError::NoRoom(_))) => {}
-            skipped => return skipped.map(|_| true),
-        }
-    }
-    warn!("no disk space for new leader epochs; if the disk has returned to a snapshot, restart all consumers");
-    Ok(false)
 }
 
 impl Lifecycle for DirectMembership {

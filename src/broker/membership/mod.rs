@@ -205,7 +205,7 @@ pub(super) fn identity(
             let topics = if may_lack_records { RetainedTopics::Synced(synced_topics) } else { RetainedTopics::All };
             RetainedRecords { incarnation, topics }
         }),
-        is_restored: directory.provenance().is_restored(),
+        is_copy: directory.provenance().copy_kind().is_some(),
         backup: directory.backup_stamp(),
         endpoints: registration.endpoints,
         listener: cluster.to_brokers.listener.clone(),

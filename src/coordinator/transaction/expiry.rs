@@ -15,14 +15,15 @@ use tokio::time::{Instant, sleep};
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 impl TransactionCoordinator {
-    /// Aborts transactions that have not ended within their timeouts. Never returns.
+    /// Aborts transactions that have not ended within their timeouts, or that a restore has left open. Never returns.
     pub(super) async fn expire(self: Arc<Self>) {
         loop {
             let Wake::Due(id) = self.runtime.timers.next().await else { continue };
             let Ok(slot) = self.runtime.hosted_slot(&id) else { continue };
             let protocol = self.protocol();
             let expired = self.runtime.update(&slot, Some(&id), |shard, now| {
-                let fenced = shard.expired(&id, now.instant).map(|known| known.fenced(protocol, now.time));
+                let expired = shard.expired(&id, now.instant, |producer| self.is_fenced_by_restore(producer));
+                let fenced = expired.map(|known| known.fenced(protocol, now.time));
                 let is_fenced = fenced.is_some();
                 Ok::<_, TransactionError>(result(&id, fenced, is_fenced))
             });

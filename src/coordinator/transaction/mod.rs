@@ -115,6 +115,9 @@ impl TransactionCoordinator {
     async fn load(self: &Arc<Self>, mut on_decided: impl FnMut(BoxFuture<'static, ()>)) {
         for (slot, loading) in self.runtime.host() {
             loading.await.unwrap_or_else(|e| std::panic::resume_unwind(e.into_panic()));
+            // These can never commit, and would block consumers until their timeouts.
+            let fenced = slot.read(|shard, _| shard.open(|producer| self.is_fenced_by_restore(producer)));
+            fenced.into_iter().flatten().for_each(|id| self.runtime.timers.add(Instant::now(), id));
             let ending = slot.read(|shard, _| shard.inherited()).unwrap_or_default();
             // The previous coordinator may not have replicated a decision.
             let end = slot.partition.positions().log_end.offset;
@@ -169,6 +172,10 @@ impl TransactionCoordinator {
     fn protocol(&self) -> TransactionProtocol {
         let level = self.groups.images.load().features.get("transaction.version").copied();
         TransactionProtocol::from_level(level.unwrap_or_default())
+    }
+
+    fn is_fenced_by_restore(&self, producer: ProducerId) -> bool {
+        self.groups.images.load().is_fenced_by_restore(producer)
     }
 
     /// Handles AddPartitionsToTxn of a client, which sends it before it writes to the partitions.
@@ -256,22 +263,24 @@ impl TransactionCoordinator {
         self.update_and_end(id, |shard, now| {
             let known = shard.get(id).ok_or(TransactionError::InvalidProducerIdMapping)?;
             // The backup may lack a part of the transaction, or have one open that the producer has aborted since.
-            if end == TransactionEnd::Commit && self.groups.images.load().precedes_restore(producer.id) {
-                warn!(transactional_id = %id, "fencing a producer from before a restore or a move of the data; restart it");
-                return Err(TransactionError::ProducerFenced);
+            if end == TransactionEnd::Commit && self.is_fenced_by_restore(producer.id) {
+                warn!(transactional_id = %id, "fencing a producer from before a restore; restart it");
+                let is_open = known.state == TransactionState::Ongoing && known.producer.id == producer.id;
+                let aborted = is_open.then(|| known.fenced(self.protocol(), now.time));
+                return Ok((aborted, Err(TransactionError::ProducerFenced)));
             }
             let may_be_late = protocol == TransactionProtocol::V1 && shard.may_have_begun_after(id, sent_after);
             match known.ended(producer, end, protocol, new_id, now.time)? {
-                EndOutcome::Already(producer) => Ok((None, producer)),
+                EndOutcome::Already(producer) => Ok((None, Ok(producer))),
                 EndOutcome::Prepared(_) if may_be_late => Err(TransactionError::MayBeLate),
                 EndOutcome::Prepared(_) if self.current_hold().is_some() => Err(TransactionError::Concurrent),
                 EndOutcome::Prepared(next) => {
                     let producer = next.completed(now.time).map_or(producer, |completed| completed.producer);
-                    Ok((Some(next), producer))
+                    Ok((Some(next), Ok(producer)))
                 }
             }
         })
-        .await
+        .await?
     }
 
     /// Like [`update`](TransactionCoordinator::update), but also waits a moment for the markers.

@@ -115,10 +115,21 @@ impl Transactions {
         self.by_id.values().any(|entry| entry.transaction.state == TransactionState::PrepareCommit)
     }
 
-    /// The transaction, if it has timed out.
-    pub(super) fn expired(&self, id: &TransactionalId, now: Instant) -> Option<&Transaction> {
-        let entry = self.by_id.get(id)?;
-        entry.deadline.filter(|deadline| deadline.at <= now).map(|_| &entry.transaction)
+    /// The transaction, if it has timed out or its producer is fenced.
+    pub(super) fn expired(
+        &self,
+        id: &TransactionalId,
+        now: Instant,
+        is_fenced: impl Fn(ProducerId) -> bool,
+    ) -> Option<&Transaction> {
+        let Entry { transaction, deadline, .. } = self.by_id.get(id)?;
+        deadline.filter(|deadline| deadline.at <= now || is_fenced(transaction.producer.id)).map(|_| transaction)
+    }
+
+    /// The ids that have an open transaction of one of these producers.
+    pub(super) fn open(&self, is_selected: impl Fn(ProducerId) -> bool) -> Vec<TransactionalId> {
+        let open = self.by_id.iter().filter(|(_, entry)| entry.transaction.state == TransactionState::Ongoing);
+        open.filter(|(_, entry)| is_selected(entry.transaction.producer.id)).map(|(id, _)| id.clone()).collect()
     }
 
     /// The ids whose transactions were decided, but not completed, when the shard was loaded. Later decisions complete themselves.

@@ -57,6 +57,7 @@ use crate::metadata::{Acl, ClusterImage};
 use crate::quorum::Change;
 use crate::quota::MutationQuota;
 use crate::runtime::Clock;
+use crate::storage::CopyKind;
 use crate::types::{BackupStamp, BrokerEpoch, BrokerId, Offset, TimestampMs, TopicId};
 use cluster::ClusterState;
 use risky_elections::{RiskyElection, RiskyElections};
@@ -424,15 +425,25 @@ impl Controller {
         Ok(self.decide(|image| broker::decide_producer_ids(image, broker)).await?.reply)
     }
 
-    /// Skips the producer ids that may have been allocated after a backup of the metadata was made. Producers may still use them, and the
-    /// partitions of a later backup may contain them. Also records the backup's stamp, so that brokers can be checked against it.
+    /// Skips the producer ids that may have been allocated after the metadata was copied. Producers may still use them, and the
+    /// partitions of a later backup may contain them. A restore also fences the producers, and records the stamp of its backup, so that
+    /// brokers can be checked against it.
     ///
     /// # Errors
     /// The quorum could not commit the change.
-    pub async fn record_restore(&self, node: BrokerId, backup: Option<BackupStamp>) -> Result<Decided<()>, Error> {
+    pub async fn record_copy(
+        &self,
+        node: BrokerId,
+        kind: CopyKind,
+        backup: Option<BackupStamp>,
+    ) -> Result<Decided<()>, Error> {
         self.decide(|image| {
-            let note = backup.and_then(|backup| image.note_restore(backup));
-            Ok((note.into_iter().chain([image.skip_producer_ids(node, 1, self.clock.now())]).collect(), ()))
+            let mut records = Vec::from_iter(backup.and_then(|backup| image.note_restore(backup)));
+            match kind {
+                CopyKind::Move => records.push(image.skip_producer_ids(node, 1, self.clock.now())),
+                CopyKind::Restore => records.extend(image.skip_and_fence_producer_ids(node, 1, self.clock.now())),
+            }
+            Ok((records, ()))
         })
         .await
     }
@@ -446,7 +457,7 @@ impl Controller {
         self.decide(|image| Ok(broker::decide_next_leader_epochs(image, broker))).await
     }
 
-    /// Raises them by `count`, after a restore or a return to a snapshot, which may have undone many elections.
+    /// Raises them by `count`, after a start from a copy, whose original may have had many elections.
     ///
     /// # Errors
     /// The quorum could not commit the change.

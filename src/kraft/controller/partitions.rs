@@ -88,7 +88,7 @@ fn decide_topic(
         Some(assignments) => assigned(image, topic, assignments)?,
         None => chosen(image, topic, count)?,
     };
-    set_first_epoch(image, &topic.configs, &mut added);
+    set_first_epoch(&topic.configs, &mut added);
     let numbered = (present..).zip(added).map(|(index, partition)| {
         let index = PartitionIndex(i32::try_from(index).expect("the count was an i32"));
         partition.to_record(topic.id, index).into()

@@ -156,16 +156,9 @@ impl Racks {
     }
 }
 
-/// Gives the new partitions of a topic their first leader epoch.
-///
-/// A restore may have undone partitions of the same name, and consumers may still have positions with their epochs.
-pub(super) fn set_first_epoch(
-    image: &ClusterImage,
-    configs: &BTreeMap<String, String>,
-    partitions: &mut [PartitionRegistration],
-) {
-    let after_restore = image.was_restored().then_some(LeaderEpoch::FIRST_AFTER_RESTORE);
-    if let Some(epoch) = Mirrored::from_configs(configs).map(|mirrored| mirrored.first_epoch).or(after_restore) {
+/// Gives the new partitions of a mirrored topic their first leader epoch.
+pub(super) fn set_first_epoch(configs: &BTreeMap<String, String>, partitions: &mut [PartitionRegistration]) {
+    if let Some(epoch) = Mirrored::from_configs(configs).map(|mirrored| mirrored.first_epoch) {
         partitions.iter_mut().for_each(|partition| partition.leader_epoch = epoch);
     }
 }

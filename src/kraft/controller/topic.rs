@@ -182,7 +182,7 @@ fn decide_topic(
     } else {
         place_by_assignment(image, topic)?
     };
-    set_first_epoch(image, &configs, &mut partitions);
+    set_first_epoch(&configs, &mut partitions);
     if !taken.insert(name.collision_key()) {
         return Err(TopicError::InvalidTopic(format!("Topic '{name}' collides with another topic of the request")));
     }

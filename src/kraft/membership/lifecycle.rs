@@ -285,7 +285,7 @@ impl Lifecycle {
                     .with_max_supported_version(*feature.levels.end())
             });
         let retained = self.membership.retained.iter().map(|retained| (RETAINED_RECORDS_TAG, retained.encode()));
-        let backup = self.membership.is_restored.then(|| (BACKUP_TAG, json::encode(&self.membership.backup)));
+        let backup = self.membership.is_copy.then(|| (BACKUP_TAG, json::encode(&self.membership.backup)));
         BrokerRegistrationRequest::default()
             .with_unknown_tagged_fields(retained.chain(backup).collect())
             .with_broker_id(messages::BrokerId(node_id.0))

@@ -85,7 +85,7 @@ pub struct MembershipConfig {
     /// The records that are certainly left if the previous process has crashed.
     pub retained: Option<RetainedRecords>,
     /// Whether it starts from a backup or another copy.
-    pub is_restored: bool,
+    pub is_copy: bool,
     /// The backup from which it starts.
     pub backup: Option<BackupStamp>,
     /// The addresses for clients and other brokers.

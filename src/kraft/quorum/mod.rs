@@ -206,24 +206,12 @@ impl Quorum {
     /// # Errors
     /// As [`Quorum::open_for_cluster`].
     pub fn read(path: &Path, config: &QuorumConfig) -> Result<ClusterImage, Error> {
-        Ok(Quorum::read_with_time(path, config, TimestampMs(0))?.0)
-    }
-
-    /// Like [`Quorum::read`], with the time of the latest change up to `now`.
-    ///
-    /// # Errors
-    /// As [`Quorum::open_for_cluster`].
-    pub fn read_with_time(
-        path: &Path,
-        config: &QuorumConfig,
-        now: TimestampMs,
-    ) -> Result<(ClusterImage, Option<TimestampMs>), Error> {
         if let Some(image) = store::json_log::read(path, config)? {
-            return Ok((image, None));
+            return Ok(image);
         }
         let mut files = read_files(path, config)?;
-        let changed_at = files.apply_entries()?.latest(now);
-        Ok((files.snapshot.replay.image().clone(), changed_at))
+        files.apply_entries()?;
+        Ok(files.snapshot.replay.image().clone())
     }
 
     /// The voters in the metadata log of a node that has stopped. Changes nothing.

@@ -14,7 +14,7 @@
 use super::engine::{Entry, Membership, Proposal, Voter, node_id};
 use super::error::Error;
 use super::store::batches::{log_id, to_batch};
-use super::store::files::{ChangeTimes, OpenedFiles, read_files_unchecked};
+use super::store::files::{OpenedFiles, read_files_unchecked};
 use super::{History, QuorumConfig};
 use crate::metadata::records::{MetadataRecord, PartitionRecord};
 use crate::metadata::{Broker, ClusterImage, PartitionRegistration};
@@ -38,7 +38,6 @@ pub struct Recovery {
     config: QuorumConfig,
     /// Its state has all entries applied.
     files: OpenedFiles,
-    change_times: ChangeTimes,
     additions: Vec<MetadataRecord>,
 }
 
@@ -62,14 +61,14 @@ impl Recovery {
     /// The log is damaged or empty, or its cluster was handed over to Apache Kafka.
     pub fn read(directory: &Path, mut config: QuorumConfig) -> Result<Recovery, Error> {
         let mut files = read_files_unchecked(directory, &config)?;
-        let change_times = files.apply_entries()?;
+        files.apply_entries()?;
         if files.voters.is_empty() || files.snapshot.ending.is_some() {
             return Err(Error::NoQuorum { path: directory.to_owned() });
         }
         if let Some(id) = files.state.klamm.as_ref().and_then(|owner| owner.voter_directory) {
             config.directory_id = id.0;
         }
-        Ok(Recovery { directory: directory.to_owned(), config, files, change_times, additions: Vec::new() })
+        Ok(Recovery { directory: directory.to_owned(), config, files, additions: Vec::new() })
     }
 
     /// Adds the records of [`catch_up`].
@@ -179,16 +178,13 @@ impl Recovery {
         let (mut image, own) = (self.image().clone(), self.config.node_id);
         // An earlier recovery of the same log has skipped as many, but at another time. This keeps their order.
         image.next_producer_id.0 = image.next_producer_id.0.max(now.0.saturating_mul(PRODUCER_IDS_PER_MS));
-        let mut records = vec![image.skip_producer_ids(own, skips, TimestampMs(0))];
+        let mut records = Vec::from(image.skip_and_fence_producer_ids(own, skips, TimestampMs(0)));
         image.apply(now, &self.additions).expect("the additions were derived from this image");
         records.extend(self.additions.iter().cloned());
         let is_alone = image.brokers.keys().all(|id| *id == own);
         let others = image.brokers.values().filter(|_| !is_alone);
         records.extend(others.map(|broker| MetadataRecord::from(&Broker { fenced: true, ..broker.clone() })));
-        // These records hide the age of the log from the next start, which would skip the epochs of a single broker's pauses.
-        let changed_at = self.change_times.latest(now).filter(|_| is_alone);
-        let paused = changed_at.map_or(0, |since| LeaderEpoch::skipped_after_pause(since, now));
-        let skipped = SKIPPED_EPOCHS.saturating_mul(skips) + LeaderEpoch::skipped_extra(now) + paused;
+        let skipped = SKIPPED_EPOCHS.saturating_mul(skips) + LeaderEpoch::skipped_extra(now);
         for topic in image.topics() {
             for (index, partition) in (0..).map(PartitionIndex).zip(&topic.partitions) {
                 let mut record = partition.to_record(topic.id, index);

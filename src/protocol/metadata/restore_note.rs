@@ -66,9 +66,7 @@ impl ClusterImage {
                 Note { id, offset, backup, incarnations }
             }
         };
-        let (resource_name, name) = (RESOURCE.into(), KEY.into());
-        let value = Some(serde_json::to_string(&note).expect("a note is valid JSON"));
-        Some(ConfigRecord { resource_type: resource_type::GROUP, resource_name, name, value }.into())
+        Some(setting(KEY, serde_json::to_string(&note).expect("a note is valid JSON")))
     }
 
     /// Why a broker must not join the restored cluster with this backup.
@@ -94,6 +92,16 @@ impl ClusterImage {
     }
 
     fn restore_note(&self) -> Option<Note> {
-        serde_json::from_str(self.group_configs.get(RESOURCE)?.get(KEY)?).ok()
+        serde_json::from_str(self.restore_setting(KEY)?).ok()
     }
+
+    pub(super) fn restore_setting(&self, name: &str) -> Option<&str> {
+        Some(self.group_configs.get(RESOURCE)?.get(name)?)
+    }
+}
+
+/// The record that stores a fact about the last restore.
+pub(super) fn setting(name: &str, value: String) -> MetadataRecord {
+    let (resource_name, name, value) = (RESOURCE.into(), name.into(), Some(value));
+    ConfigRecord { resource_type: resource_type::GROUP, resource_name, name, value }.into()
 }

@@ -24,7 +24,7 @@ impl ProducerIds {
         let mut block = self.block.lock().await;
         // The source of a mirror may use the ids of an older block, and those from before a restore cannot commit.
         let (image, next) = (membership.image(), ProducerId(block.start));
-        if block.is_empty() || !image.is_own_producer_id(next) || image.precedes_restore(next) {
+        if block.is_empty() || !image.is_own_producer_id(next) || image.is_fenced_by_restore(next) {
             *block = membership.allocate_producer_ids().await?;
         }
         let id = block.start;

@@ -22,10 +22,11 @@ use crate::original;
 use crate::runtime::Disk;
 use crate::runtime::logging::{info, warn};
 use crate::system::FileStatus;
-use crate::types::{BackupStamp, PartitionIndex, TopicName, TopicPartition};
+use crate::types::{BackupStamp, IsoTime, PartitionIndex, TopicName, TopicPartition};
 use crate::{Error, checkpoint};
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::time::SystemTime;
 
 /// The name of the file.
 pub(crate) const FILE_NAME: &str = "klamm.boot";
@@ -51,7 +52,7 @@ pub(crate) enum Origin {
 /// What a backup states about itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum BackupFormat {
-    /// An earlier version has made it.
+    /// An earlier version or `klamm restore` has made it.
     Plain,
     /// It has `klamm.backup-ends`.
     WithEnds(Option<BackupStamp>),
@@ -102,6 +103,11 @@ impl BootRecord {
         failed: BTreeMap<TopicPartition, LastStop>,
     ) -> BootRecord {
         BootRecord { boot_id: BACKUP.into(), origin: Origin::Backup(time, BackupFormat::WithEnds(stamp)), failed }
+    }
+
+    pub(super) fn for_restore(now: SystemTime) -> BootRecord {
+        let origin = Origin::Backup(IsoTime::format_utc(now, 0), BackupFormat::Plain);
+        BootRecord { boot_id: BACKUP.into(), origin, failed: BTreeMap::new() }
     }
 
     /// Fails if the directory is a backup that can no longer show whether its logs are complete.

@@ -27,7 +27,6 @@ mod opening;
 pub(super) mod partition_directory;
 pub(super) mod properties;
 pub(super) mod provenance;
-pub(crate) mod recent_loss;
 pub(super) mod registration;
 mod removals;
 mod replacement;
@@ -75,11 +74,13 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::sync::watch;
 
 /// A file that is written and removed to check whether the disk works.
 const CHECK: &str = "klamm.check";
+/// Files of release bc0de13f.
+pub(crate) const OBSOLETE: [&str; 1] = ["klamm.loss"];
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A directory of logs, locked by this process.
@@ -241,8 +242,8 @@ impl DataDirectory {
     /// # Errors
     /// A file or directory cannot be changed, or the journal is damaged.
     pub fn begin(&self) -> Result<(), Error> {
-        if self.follows_loss() {
-            self.record_loss()?;
+        if self.provenance == Provenance::Moved {
+            self.accept_move()?;
         }
         if self.provenance.is_clean() {
             checkpoint::remove(&self.shared.disk, &self.path.join(clean_shutdown::FILE_NAME))?;
@@ -251,9 +252,29 @@ impl DataDirectory {
         if self.path.join(summary::FILE_NAME).is_file() {
             checkpoint::remove(self.disk(), &self.path.join(summary::FILE_NAME))?;
         }
+        for path in OBSOLETE.iter().map(|name| self.path.join(name)).filter(|path| path.is_file()) {
+            checkpoint::remove(self.disk(), &path)?;
+        }
         self.remove_leftovers()?;
         self.replay_journal()?;
         self.begin_journal()
+    }
+
+    /// Makes `klamm.boot` an original again. Otherwise a kill during this start would leave what looks like the copy of a running node.
+    fn accept_move(&self) -> Result<(), Error> {
+        let written = self.boot.lock().as_ref().map(|boot| boot.write(self.disk(), &self.path.join(boot::FILE_NAME)));
+        match written {
+            Some(Err(error)) if !error.is_disk_full() => Err(error),
+            Some(_) | None => Ok(()),
+        }
+    }
+
+    /// Lets the next start count as a restore.
+    ///
+    /// # Errors
+    /// `klamm.boot` cannot be written.
+    pub fn mark_restored(&self, now: SystemTime) -> Result<(), Error> {
+        BootRecord::for_restore(now).write(self.disk(), &self.path.join(boot::FILE_NAME))
     }
 
     /// Whether it has neither an owner nor a partition, and the metadata log belongs elsewhere.
@@ -353,6 +374,12 @@ impl DataDirectory {
         self.provenance
     }
 
+    /// Whether clients may have written or read records that it lacks.
+    pub fn may_have_lost_records(&self) -> bool {
+        let provenance = self.provenance();
+        self.last_written.is_some() && (provenance.may_lack_records() || provenance == Provenance::CleanBackup)
+    }
+
     /// The stamp of a backup whose logs have not been opened yet.
     pub fn backup_stamp(&self) -> Option<BackupStamp> {
         self.boot.lock().as_ref()?.stamp()
@@ -378,7 +405,9 @@ impl DataDirectory {
         if self.may_be_overwritten(crashed.as_ref()) || self.lacks_directories() {
             return Completeness { may_lack_records: true, ..Completeness::default() };
         }
-        let stopped_in = clean_shutdown::broker_epoch(&self.path);
+        // A backup has no marker of its own.
+        let stopped_in =
+            clean_shutdown::broker_epoch(&self.path).filter(|_| self.provenance != Provenance::CleanBackup);
         Completeness { stopped_in, crashed, may_lack_records: self.provenance.may_lack_records() }
     }
 
@@ -395,7 +424,7 @@ impl DataDirectory {
         if is_changed && !self.provenance.is_unclean_copy() {
             warn!(
                 path = %self.path.display(),
-                "another program has changed files in the data directory, or their owner or mode; its replicas do not count as complete"
+                "another program has changed files in the data directory; its replicas do not count as complete"
             );
         }
         is_changed

@@ -4,16 +4,16 @@
 //! |---|---|---|
 //! | is the original, of this boot | `Clean` | `Killed` |
 //! | is of another boot, damaged or missing | `Clean` | `PowerLoss` |
-//! | is a copy | `CleanCopy` | `Copy` |
-//! | names a backup | `CleanCopy` | `Backup` |
+//! | is a copy | `Moved` | `Copy` |
+//! | names a backup | `CleanBackup` | `Backup` |
 //!
-//! A copy over the original can leave `klamm.boot` as it was. But each stop creates a new marker, and a backdated one means `CleanCopy` too.
+//! The times of files prove nothing: `chown -R` changes them too. So files that are copied over the originals can pass for them.
 
 use crate::directory::boot::{self, BootRecord, Origin};
 use crate::directory::clean_shutdown;
 use crate::directory::registration::Registration;
 use crate::types::BrokerEpoch;
-use crate::{Error, original, system};
+use crate::{Error, system};
 use std::path::Path;
 
 /// How the previous process ended.
@@ -36,12 +36,23 @@ pub enum Provenance {
     Killed,
     /// The machine has restarted, or that is unknown.
     PowerLoss,
-    /// It is a copy of a stopped node, which may have continued since.
-    CleanCopy,
+    /// It is a copy of a cleanly stopped node. Usually nothing is lost, but the original may have continued since.
+    Moved,
     /// It is a copy of a running node, so its files may be from different moments.
     Copy,
     /// `klamm backup` has written it. The files of each log are from one moment.
     Backup,
+    /// The same, or the result of `klamm restore`, with the marker of a clean stop.
+    CleanBackup,
+}
+
+/// What a start from a copy of the data directory means for clients.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CopyKind {
+    /// Nothing: they continue as after a restart.
+    Move,
+    /// Records may be missing that they have written or read.
+    Restore,
 }
 
 /// Which acknowledged records of its previous process a broker of a cluster certainly has.
@@ -59,7 +70,6 @@ pub struct Completeness {
 #[derive(Clone, Copy)]
 struct Evidence<'a> {
     has_clean_marker: bool,
-    is_marker_backdated: bool,
     boot: Option<&'a BootRecord>,
     boot_id: Option<&'a str>,
 }
@@ -72,21 +82,20 @@ impl Provenance {
     pub(crate) fn for_directory(path: &Path, boot: Option<&BootRecord>) -> Provenance {
         Provenance::from_evidence(Evidence {
             has_clean_marker: clean_shutdown::exists(path),
-            is_marker_backdated: original::is_backdated(&path.join(clean_shutdown::FILE_NAME)),
             boot,
             boot_id: system::boot_id().as_deref(),
         })
     }
 
-    fn from_evidence(Evidence { has_clean_marker, is_marker_backdated, boot, boot_id }: Evidence<'_>) -> Provenance {
-        let is_copy = boot.is_some_and(|boot| matches!(boot.origin, Origin::Copied | Origin::Backup(..)));
-        match (has_clean_marker, is_copy || is_marker_backdated) {
-            (true, false) => Provenance::Clean,
-            (true, true) => Provenance::CleanCopy,
-            (false, true) if boot.is_some_and(|boot| matches!(boot.origin, Origin::Backup(..))) => Provenance::Backup,
-            (false, true) => Provenance::Copy,
-            (false, false) if boot.is_some_and(|boot| boot.is_from_boot(boot_id)) => Provenance::Killed,
-            (false, false) => Provenance::PowerLoss,
+    fn from_evidence(Evidence { has_clean_marker, boot, boot_id }: Evidence<'_>) -> Provenance {
+        match (boot.map(|boot| &boot.origin), has_clean_marker) {
+            (Some(Origin::Backup(..)), true) => Provenance::CleanBackup,
+            (Some(Origin::Backup(..)), false) => Provenance::Backup,
+            (Some(Origin::Copied), true) => Provenance::Moved,
+            (Some(Origin::Copied), false) => Provenance::Copy,
+            (Some(Origin::Here | Origin::Unknown) | None, true) => Provenance::Clean,
+            (_, false) if boot.is_some_and(|boot| boot.is_from_boot(boot_id)) => Provenance::Killed,
+            (Some(Origin::Here | Origin::Unknown) | None, false) => Provenance::PowerLoss,
         }
     }
 
@@ -100,19 +109,23 @@ impl Provenance {
         self.last_stop() == LastStop::Lost
     }
 
-    /// Whether the cluster may have continued beyond the state of this directory.
-    pub fn is_restored(self) -> bool {
-        matches!(self, Provenance::CleanCopy | Provenance::Copy | Provenance::Backup)
+    /// `None` for an original. Otherwise the cluster may have continued beyond the state of this directory.
+    pub fn copy_kind(self) -> Option<CopyKind> {
+        match self {
+            Provenance::Clean | Provenance::Killed | Provenance::PowerLoss => None,
+            Provenance::Moved => Some(CopyKind::Move),
+            Provenance::Copy | Provenance::Backup | Provenance::CleanBackup => Some(CopyKind::Restore),
+        }
     }
 
     /// Whether it is a copy whose logs need recovery.
     pub(super) fn is_unclean_copy(self) -> bool {
-        self.is_restored() && !self.is_clean()
+        self.copy_kind().is_some() && !self.is_clean()
     }
 
     pub(crate) fn last_stop(self) -> LastStop {
         match self {
-            Provenance::Clean | Provenance::CleanCopy => LastStop::Clean,
+            Provenance::Clean | Provenance::Moved | Provenance::CleanBackup => LastStop::Clean,
             Provenance::Killed => LastStop::Killed,
             Provenance::PowerLoss | Provenance::Copy | Provenance::Backup => LastStop::Lost,
         }
@@ -131,16 +144,11 @@ mod tests {
             (Some(("this", Origin::Unknown)), [Clean, Killed]),
             (Some(("other", Origin::Here)), [Clean, PowerLoss]),
             (None, [Clean, PowerLoss]),
-            (Some(("this", Origin::Copied)), [CleanCopy, Copy]),
-            (Some(("backup", Origin::Backup("monday".into(), boot::BackupFormat::Plain))), [CleanCopy, Backup]),
+            (Some(("this", Origin::Copied)), [Moved, Copy]),
+            (Some(("backup", Origin::Backup("monday".into(), boot::BackupFormat::Plain))), [CleanBackup, Backup]),
         ] {
             let boot = boot.map(|(id, origin)| BootRecord { boot_id: id.into(), origin, failed: Default::default() });
-            let evidence = |has_clean_marker| Evidence {
-                has_clean_marker,
-                is_marker_backdated: false,
-                boot: boot.as_ref(),
-                boot_id: Some("this"),
-            };
+            let evidence = |has_clean_marker| Evidence { has_clean_marker, boot: boot.as_ref(), boot_id: Some("this") };
             assert_eq!([true, false].map(evidence).map(Provenance::from_evidence), expected, "{boot:?}");
         }
     }

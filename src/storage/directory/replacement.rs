@@ -79,7 +79,7 @@ impl DataDirectory {
 
     /// Whether the metadata may lack topics and partitions of this directory that nobody has deleted.
     pub fn may_have_older_metadata(&self) -> bool {
-        self.provenance.is_restored() || self.path.join(MARK).exists()
+        self.provenance.copy_kind().is_some() || self.path.join(MARK).exists()
     }
 
     /// Records that each partition that the metadata lacks has been set aside.

@@ -154,9 +154,11 @@ impl StoppedDirectory {
             position::FILE_NAME,
             crate::summary::FILE_NAME,
             crate::directory::applied::FILE_NAME,
-            crate::directory::recent_loss::FILE_NAME,
             directory::FILE_NAME,
-        ] {
+        ]
+        .into_iter()
+        .chain(crate::directory::OBSOLETE)
+        {
             checkpoint::remove(&self.disk, &self.path.join(ours))?;
         }
         let (directory_id, formatted_by) = (Some(self.directory_id), FormattedBy::Kafka);

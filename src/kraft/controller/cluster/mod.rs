@@ -158,7 +158,7 @@ impl Controller {
         .await
     }
 
-    /// Lets registrations wait while the restore of this controller is not [recorded](Controller::record_restore).
+    /// Lets registrations wait while the restore of this controller is not [recorded](Controller::record_copy).
     pub fn set_restoring(&self, is_restoring: bool) {
         self.cluster.is_restoring.store(is_restoring, Ordering::Release);
     }

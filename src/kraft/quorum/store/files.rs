@@ -10,9 +10,8 @@ use crate::quorum::engine::{LogId, Retention, StoredMembership, Vote, node_id, v
 use crate::quorum::error::Error;
 use crate::quorum::settings::PeerSettings;
 use crate::quorum::supervision::Failure;
-use crate::record::BatchView;
 use crate::storage::{self, MetadataOwner, QuorumStateFile, StoredMetadata};
-use crate::types::{BrokerId, TimestampMs};
+use crate::types::BrokerId;
 use openraft::entry::RaftPayload;
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -32,25 +31,13 @@ pub(in crate::quorum) struct OpenedFiles {
     pub(in crate::quorum) entries: BTreeMap<u64, StoredEntry>,
 }
 
-/// When the metadata has changed.
-pub(in crate::quorum) struct ChangeTimes(Vec<TimestampMs>);
-
-impl ChangeTimes {
-    /// Times after `now` are from a wrong clock, and do not count.
-    pub(in crate::quorum) fn latest(&self, now: TimestampMs) -> Option<TimestampMs> {
-        self.0.iter().copied().filter(|time| (1..=now.0).contains(&time.0)).max()
-    }
-}
-
 impl OpenedFiles {
     /// Applies all entries to the state of the snapshot, committed or not.
-    pub(in crate::quorum) fn apply_entries(&mut self) -> Result<ChangeTimes, Error> {
-        let mut times = vec![self.snapshot.replay.last_time()];
+    pub(in crate::quorum) fn apply_entries(&mut self) -> Result<(), Error> {
         for stored in self.entries.values() {
-            let (_, batch) = self.snapshot.apply(&stored.entry, self.leaders.appender(&stored.entry.log_id))?;
-            times.extend(BatchView::parse(&batch).map(|batch| batch.info().max_timestamp));
+            self.snapshot.apply(&stored.entry, self.leaders.appender(&stored.entry.log_id))?;
         }
-        Ok(ChangeTimes(times))
+        Ok(())
     }
 }
 

@@ -17,6 +17,7 @@ use crate::types::{
     BrokerId, LeaderEpoch, METADATA_FOLDER, OFFSETS_TOPIC, PartitionIndex, TimestampMs, TopicId, TopicPartition,
 };
 use std::collections::BTreeMap;
+use std::time::SystemTime;
 
 /// More elections than the lost cluster can have held after its last upload. Up to as many are added at random, to tell restores apart.
 const EPOCH_GAP: i32 = 100_000;
@@ -48,7 +49,9 @@ impl Restore<'_> {
             logs.values().filter(|one| !one.plan.name.topic.is_internal()).map(|one| one.plan.cut_off).sum();
         notes.extend((cut_off > 0).then(|| format!("{cut_off} offsets after the last consistent cut are left out, so that transactions are whole. --newest has \
                  them, and `klamm tier claim --force` sets them aside")));
-        image.apply(clock.now(), &[image.skip_producer_ids(BrokerId(-1), 2, clock.now())]).expect("the ids rise");
+        image
+            .apply(clock.now(), &image.skip_and_fence_producer_ids(BrokerId(-1), 2, clock.now()))
+            .expect("the ids rise");
         notes.extend(logs.values().filter(|_| self.state == State::Current).flat_map(RestoredLog::notes));
         notes.extend(
             (!image.acls.is_empty())
@@ -67,7 +70,7 @@ impl Restore<'_> {
             .chunk_by(|one, next| one.plan.manifest.topic_id == next.plan.manifest.topic_id)
             .map(|logs| summarize(logs, backup.as_ref()))
             .collect();
-        directory.record_loss()?;
+        directory.mark_restored(SystemTime::now())?;
         directory.close(&all.iter().map(|restored| restored.log.clone()).collect::<Vec<_>>())?;
         Ok(Restored { topics, losses: Vec::new(), notes })
     }
