@@ -60,8 +60,9 @@ impl DataDirectory {
         if self.broker_epoch < 0 {
             return Ok(());
         }
-        // The broker epoch replaces this proof. Unlike the proof, it survives a move of the directory and a change of its owner.
-        checkpoint::remove(self.disk(), &self.path.join(registration::FILE_NAME))
+        // The broker epoch replaces this proof, and survives a move of the directory. Both together would prove nothing.
+        checkpoint::remove(self.disk(), &self.path.join(registration::FILE_NAME))?;
+        checkpoint::sync_directory(self.disk(), &self.path)
     }
 }
 

@@ -4,7 +4,6 @@
 
 use super::DataDirectory;
 use super::properties::{self, MetaProperties};
-use super::registration::RegistrationFile;
 use crate::journal::replay::{JournalContents, Target};
 use crate::runtime::logging::warn;
 use crate::types::{Offset, TopicId, TopicPartition};
@@ -82,11 +81,6 @@ impl DataDirectory {
     }
 
     fn replace_meta(&self, meta: &MetaProperties) -> Result<(), Error> {
-        // It is valid only together with the file that is replaced.
-        let registration = self.previous_registration();
-        meta.write(self.disk(), &self.path.join(properties::FILE_NAME))?;
-        registration.map_or(Ok(()), |found| {
-            RegistrationFile::new(self.disk().clone(), self.path.clone(), found.incarnation).save(found.synced_topics)
-        })
+        meta.write(self.disk(), &self.path.join(properties::FILE_NAME))
     }
 }

@@ -413,8 +413,7 @@ impl DataDirectory {
 
     /// The previous process, if it was a broker of a cluster and has used this very directory.
     pub(crate) fn previous_registration(&self) -> Option<Registration> {
-        let checkpoints = self.checkpoints.lock();
-        Registration::read(&self.path, |partition| checkpoints.high_watermarks.contains_key(partition))
+        Registration::read(&self.path)
     }
 
     /// Whether files may have been copied over those of the [`previous`](DataDirectory::previous_registration) process. If so, this is

@@ -3,29 +3,26 @@
 //!
 //! Invariants:
 //! * a topic is listed only while all of its acknowledged records are on disk;
-//! * a file that is missing, damaged or a copy proves nothing, nor does one beside files that were [copied over](original) the originals;
-//! * a clean stop removes the file, so that a copy of the running broker's directory is detected after such a stop too.
+//! * a file that is missing, damaged or a [copy](original) proves nothing;
+//! * a clean stop removes the file. Beside the marker of such a stop, it shows that files were copied over those of a stopped node.
 //!
 //! | line | contents |
 //! |---|---|
 //! | 1 | version, 0 |
 //! | 2 | number of lines that follow |
-//! | 3 | the incarnation id of the process, the inode number, and the ctime of `meta.properties` |
+//! | 3 | the incarnation id of the process, and the inode number. Earlier versions add a time, which is ignored |
 //! | 4– | a topic id |
 //!
 //! The proof can fail without a loss: after a kill within about a second of the removal of a partition, after a second
 //! crash before the partitions were open, and after a power failure before a new topic was listed.
 
-use crate::directory::checkpoint_files::HIGH_WATERMARKS;
-use crate::directory::{partition_directory, properties};
+use crate::directory::clean_shutdown;
 use crate::original;
-use crate::parallel_reads::read_each;
 use crate::runtime::Disk;
 use crate::system::FileStatus;
-use crate::types::{TopicId, TopicPartition};
+use crate::types::TopicId;
 use crate::{Error, checkpoint};
 use std::collections::BTreeSet;
-use std::io;
 use std::path::{Path, PathBuf};
 use uuid::Uuid;
 
@@ -43,17 +40,13 @@ pub struct Registration {
 
 impl Registration {
     /// Reads the file of a data directory; `None` if it proves nothing.
-    pub(crate) fn read(
-        directory: &Path,
-        is_in_checkpoint: impl Fn(&TopicPartition) -> bool + Sync,
-    ) -> Option<Registration> {
+    pub(crate) fn read(directory: &Path) -> Option<Registration> {
         let path = directory.join(FILE_NAME);
         let lines = checkpoint::read_lines(&path).ok()?;
         let (first, topics) = lines.split_first()?;
-        let [incarnation, identity, stamp] = first.split(' ').collect::<Vec<_>>()[..] else { return None };
-        let file = FileStatus::at(&path).ok()?;
-        let is_original = original::has_identity(&file, identity) && stamp == directory_stamp(directory).ok()?;
-        if !is_original || has_copied_directory(directory, file.modified_at, is_in_checkpoint)? {
+        let [incarnation, identity, ..] = first.split(' ').collect::<Vec<_>>()[..] else { return None };
+        let is_original = original::has_identity(&FileStatus::at(&path).ok()?, identity);
+        if !is_original || clean_shutdown::broker_epoch(directory).is_some() {
             return None;
         }
         let synced_topics = topics.iter().map(|id| id.parse().ok().map(TopicId)).collect::<Option<_>>()?;
@@ -92,7 +85,7 @@ impl RegistrationFile {
         }
         checkpoint::replace_by(&self.disk, &self.directory.join(FILE_NAME), |file| {
             let identity = original::identity(&FileStatus::of(file)?);
-            let mut lines = vec![format!("{} {identity} {}", self.incarnation, directory_stamp(&self.directory)?)];
+            let mut lines = vec![format!("{} {identity}", self.incarnation)];
             lines.extend(synced_topics.iter().map(|topic| topic.0.to_string()));
             Ok(checkpoint::format_lines(lines.into_iter()).into_bytes())
         })?;
@@ -111,47 +104,10 @@ impl RegistrationFile {
     }
 }
 
-/// Changes if the whole directory is overwritten. A file cannot contain its own ctime, and a running broker never writes this one.
-fn directory_stamp(directory: &Path) -> io::Result<String> {
-    Ok(FileStatus::at(&directory.join(properties::FILE_NAME))?.changed_at.to_string())
-}
-
-/// Whether another program has written the directory of a partition after `since`; `None` if the directories cannot be listed.
-fn has_copied_directory(
-    directory: &Path,
-    since: i128,
-    is_in_checkpoint: impl Fn(&TopicPartition) -> bool + Sync,
-) -> Option<bool> {
-    // A partition enters the checkpoint after its directory was created.
-    let listed_at = FileStatus::at(&directory.join(HIGH_WATERMARKS)).map_or(since, |file| file.changed_at);
-    let is_copied = |name: &String| {
-        let Some(partition) = partition_directory::parse_directory_name(name) else { return false };
-        let path = directory.join(name);
-        original::was_restored(&path, since)
-            || (is_in_checkpoint(&partition) && original::was_created(&path, listed_at.max(since)))
-    };
-    let names = partition_directory::directories(directory).ok()?;
-    Some(read_each(&names, |name| name != partition_directory::CLUSTER_METADATA && is_copied(name)).contains(&true))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::fs::{self, File};
-    use std::time::{Instant, SystemTime};
-
-    const SEGMENT: &str = "a-0/00000000000000000000.log";
-    const TOPIC_ID: &str = "a-0/partition.metadata";
-
-    /// A directory with one partition.
-    fn directory() -> tempfile::TempDir {
-        let root = tempfile::tempdir().unwrap();
-        fs::create_dir(root.path().join("a-0")).unwrap();
-        for name in [properties::FILE_NAME, SEGMENT, TOPIC_ID, HIGH_WATERMARKS] {
-            fs::write(root.path().join(name), "x").unwrap();
-        }
-        root
-    }
+    use std::fs;
 
     fn register(directory: &Path) -> (RegistrationFile, Registration) {
         let written = Registration { incarnation: Uuid::new_v4(), synced_topics: [TopicId::random()].into() };
@@ -160,50 +116,35 @@ mod tests {
         (file, written)
     }
 
-    fn read(directory: &Path) -> Option<Registration> {
-        Registration::read(directory, |_| true)
-    }
-
-    /// Waits until the coarse clock of the file system has passed all earlier changes.
-    fn next_tick(directory: &Path) {
-        let tick = || {
-            fs::write(directory.join("clock"), "x").unwrap();
-            FileStatus::at(&directory.join("clock")).unwrap().changed_at
-        };
-        let (first, since) = (tick(), Instant::now());
-        while tick() == first {
-            assert!(since.elapsed().as_secs() < 20, "the clock does not advance");
-        }
-    }
-
     #[test]
     fn only_the_original_file_proves_anything() {
-        let [original, copy] = [(); 2].map(|()| directory());
-        assert_eq!(read(original.path()), None);
+        let [original, copy] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        assert_eq!(Registration::read(original.path()), None);
         let (mut file, written) = register(original.path());
-        assert_eq!(read(original.path()), Some(written));
+        assert_eq!(Registration::read(original.path()), Some(written));
         fs::copy(original.path().join(FILE_NAME), copy.path().join(FILE_NAME)).unwrap();
-        assert_eq!(read(copy.path()), None);
+        assert_eq!(Registration::read(copy.path()), None);
         file.remove().unwrap();
-        assert_eq!(read(original.path()), None);
+        assert_eq!(Registration::read(original.path()), None);
     }
 
     #[test]
-    fn files_that_were_overwritten_in_place_prove_nothing() {
-        let overwrite: fn(&Path) = |path| fs::write(path, "x").unwrap();
-        let backdate: fn(&Path) = |path| File::open(path).unwrap().set_modified(SystemTime::UNIX_EPOCH).unwrap();
-        for (name, restore) in
-            [(properties::FILE_NAME, overwrite), (TOPIC_ID, overwrite), (SEGMENT, backdate), ("a-0", backdate)]
-        {
-            let root = directory();
-            register(root.path());
-            next_tick(root.path());
-            restore(&root.path().join(name));
-            assert_eq!(read(root.path()), None, "{name}");
-            let (_, next) = register(root.path());
-            next_tick(root.path());
-            fs::write(root.path().join(SEGMENT), "more records").unwrap();
-            assert_eq!(read(root.path()), Some(next), "the next process is not affected by {name}");
-        }
+    fn the_time_of_an_earlier_version_is_ignored() {
+        let root = tempfile::tempdir().unwrap();
+        let (path, (_, written)) = (root.path().join(FILE_NAME), register(root.path()));
+        let mut lines = checkpoint::read_lines(&path).unwrap();
+        lines[0] += " 1798923639954000000";
+        fs::write(&path, checkpoint::format_lines(lines.into_iter())).unwrap();
+        assert_eq!(Registration::read(root.path()), Some(written));
+    }
+
+    #[test]
+    fn it_proves_nothing_beside_the_marker_that_should_have_replaced_it() {
+        let root = tempfile::tempdir().unwrap();
+        let (_, written) = register(root.path());
+        clean_shutdown::write(&Disk::system(), root.path(), -1).unwrap();
+        assert_eq!(Registration::read(root.path()), Some(written));
+        clean_shutdown::write(&Disk::system(), root.path(), 7).unwrap();
+        assert_eq!(Registration::read(root.path()), None);
     }
 }
