@@ -24,7 +24,7 @@ use crate::metadata::{self, ClusterImage};
 use crate::runtime::logging::{error, warn};
 use crate::runtime::metrics::Counter;
 use crate::runtime::{Clock, Disk, Space, Watched};
-use crate::storage::{self, DataDirectory, FoundPartition, RegistrationFile};
+use crate::storage::{self, DataDirectory, FoundPartition, Provenance, RegistrationFile};
 use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionIndex, TimestampMs, TopicId};
 use arc_swap::{ArcSwap, Guard};
 use parking_lot::Mutex;
@@ -46,7 +46,7 @@ pub struct PartitionManager {
     pub(super) clock: Clock,
     pub(super) disk: Disk,
     may_have_lost_records: bool,
-    was_cleanly_stopped: bool,
+    provenance: Provenance,
     /// `None` after [`close`](PartitionManager::close).
     pub(super) directory: Mutex<Option<DataDirectory>>,
     /// `None` on a single broker.
@@ -100,7 +100,7 @@ impl PartitionManager {
             config: watch::Sender::new(config),
             clock,
             disk: directory.disk().clone(),
-            was_cleanly_stopped: directory.provenance().is_clean(),
+            provenance: directory.provenance(),
             may_have_lost_records: directory.may_have_lost_records(),
             log_health: directory.log_failures(),
             directory: Mutex::new(Some(directory)),
@@ -176,7 +176,12 @@ impl PartitionManager {
 
     /// Whether the previous process stopped cleanly, with all logs online and synced.
     pub fn was_cleanly_stopped(&self) -> bool {
-        self.was_cleanly_stopped
+        self.provenance.is_clean()
+    }
+
+    /// Whether this process has started from a copy of a cleanly stopped data directory.
+    pub fn was_moved(&self) -> bool {
+        self.provenance == Provenance::Moved
     }
 
     /// Whether this process has started after a power failure or a restore.

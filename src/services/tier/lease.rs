@@ -23,6 +23,9 @@ pub(super) struct Lease {
     pub(super) stage: Stage,
     /// The token that the bucket had last, and the one that replaces it. `None` in a copy.
     pub(super) tokens: Option<[TopicId; 2]>,
+    /// The tokens of the stopped directory that was moved here. They allow no write, but show that it has not run since.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) tokens_before_move: Option<[TopicId; 2]>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -41,17 +44,35 @@ struct Stored {
     lease: Lease,
 }
 
+impl Stored {
+    fn read(directory: &Path) -> io::Result<Option<Stored>> {
+        match fs::read(directory.join(FILE_NAME)) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+            other => Ok(serde_json::from_slice(&other?).ok()),
+        }
+    }
+}
+
 impl Lease {
+    pub(super) fn new(bucket_id: TopicId, stage: Stage, tokens: Option<[TopicId; 2]>) -> Lease {
+        Lease { bucket_id, stage, tokens, tokens_before_move: None }
+    }
+
     /// `None` if the file is missing or damaged.
     pub(super) fn read(directory: &Path) -> io::Result<Option<Lease>> {
-        let path = directory.join(FILE_NAME);
-        let bytes = match fs::read(&path) {
-            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
-            other => other?,
-        };
-        let Ok(Stored { inode, lease }) = serde_json::from_slice(&bytes) else { return Ok(None) };
-        let is_original = FileStatus::at(&path)?.number == inode;
-        Ok(Some(Lease { tokens: lease.tokens.filter(|_| is_original), ..lease }))
+        let Some(Stored { inode, lease }) = Stored::read(directory)? else { return Ok(None) };
+        let is_original = FileStatus::at(&directory.join(FILE_NAME))?.number == inode;
+        Ok(Some(if is_original { lease } else { Lease::new(lease.bucket_id, lease.stage, None) }))
+    }
+
+    /// Keeps the tokens of a moved directory. Later starts could not tell it from the copy of a running broker.
+    pub(super) fn record_move(disk: &Disk, directory: &Path) -> io::Result<()> {
+        let Some(Stored { inode, lease }) = Stored::read(directory)? else { return Ok(()) };
+        if FileStatus::at(&directory.join(FILE_NAME))?.number == inode {
+            return Ok(());
+        }
+        let tokens_before_move = lease.tokens.or(lease.tokens_before_move);
+        Lease { tokens: None, tokens_before_move, ..lease }.write(disk, directory)
     }
 
     pub(super) fn write(&self, disk: &Disk, directory: &Path) -> io::Result<()> {

@@ -97,7 +97,11 @@ impl Tier {
     /// # Errors
     /// The data directory needs a bucket.
     pub fn new(store: Option<Arc<Store>>, local: LocalBroker) -> Result<Option<Tier>, Failure> {
-        let lease = Lease::read(&local.partitions.config().data_dir).map_err(Failure::Lease)?;
+        let data = &local.partitions.config().data_dir;
+        if local.partitions.was_moved() {
+            Lease::record_move(local.partitions.disk(), data).map_err(Failure::Lease)?;
+        }
+        let lease = Lease::read(data).map_err(Failure::Lease)?;
         let is_restored = lease.as_ref().is_some_and(|lease| lease.stage == Stage::Restored);
         let Some(store) = store else {
             if let Some(partition) = local.partitions.online().iter().find(|one| one.stored_log().has_offloaded()) {

@@ -183,8 +183,7 @@ impl Ownership {
             let may_found = cx.is_custodian() && replies.iter().all(Option::is_some);
             return if may_found { Ok((self.new_record(1), Condition::Absent)) } else { Err(Failure::Waiting) };
         };
-        let tokens = lease.as_ref().and_then(|lease| lease.tokens);
-        if tokens.zip(record.members.get(&cx.node_id)).is_some_and(|(tokens, token)| tokens.contains(token)) {
+        if self.has_token(lease.as_ref().and_then(|lease| lease.tokens), &record) {
             // Before it has registered, it could be a second process for a running broker.
             let is_known = cx.is_serving() || cx.access().generation().is_some();
             return if is_known { Ok((record, Condition::Unchanged(version))) } else { Err(Failure::Waiting) };
@@ -220,9 +219,14 @@ impl Ownership {
         let is_restored = |reply: &Option<Reply>| matches!(reply, Some(Reply::Vouch { is_restored: true, .. }));
         if is_new && self.ask_others().await.is_ok_and(|replies| replies.iter().any(is_restored)) {
             self.cx.local.partitions.holds_retention.store(true, Ordering::Relaxed);
-            self.save(Lease { bucket_id: TopicId::NONE, stage: Stage::Restored, tokens: None }).await?;
+            self.save(Lease::new(TopicId::NONE, Stage::Restored, None)).await?;
         }
         Ok(())
+    }
+
+    /// Whether the bucket has one of these tokens for this broker.
+    fn has_token(&self, tokens: Option<[TopicId; 2]>, record: &ClusterRecord) -> bool {
+        tokens.zip(record.members.get(&self.cx.node_id)).is_some_and(|(tokens, token)| tokens.contains(token))
     }
 
     fn has_lease(&self) -> bool {
@@ -291,7 +295,7 @@ impl Ownership {
             Some(_) | None => [TopicId::random(); 2],
         };
         let stage = before.map_or(Stage::Founding, |lease| lease.stage);
-        let lease = Lease { bucket_id: record.bucket_id, stage, tokens: Some(tokens) };
+        let lease = Lease::new(record.bucket_id, stage, Some(tokens));
         self.save(lease.clone()).await?;
         record.members.insert(cx.node_id, tokens[1]);
         record.backs_up &= cx.config.backup;
@@ -347,7 +351,9 @@ impl Ownership {
             return Ok(vec!["The bucket has no cluster.json, so the URL may be wrong.".into()]);
         };
         let mut warnings = Vec::new();
-        if cx.access().generation() != Some(record.generation) && record.is_within_pause(record.written_at, cx.now()) {
+        let moved = self.lease.lock().as_ref().and_then(|lease| lease.tokens_before_move);
+        let is_last_writer = cx.access().generation() == Some(record.generation) || self.has_token(moved, &record);
+        if !is_last_writer && record.is_within_pause(record.written_at, cx.now()) {
             let seconds = super::context::elapsed(record.written_at, cx.now()).as_secs();
             warnings.push(format!(
                 "Another broker wrote to the bucket {seconds} s ago. If it still runs, its backups and uploads end."

@@ -144,7 +144,7 @@ impl Restore<'_> {
     }
 
     fn write_lease(&self, bucket_id: TopicId, stage: Stage) -> Result<(), Error> {
-        let written = Lease { bucket_id, stage, tokens: None }.write(&Disk::system(), self.path);
+        let written = Lease::new(bucket_id, stage, None).write(&Disk::system(), self.path);
         written.map_err(|error| Error::Directory(self.path.to_owned(), error))
     }
 
