@@ -431,6 +431,7 @@ impl Partition {
             let appended = log.append(batches, now).map_err(AppendError::from);
             if matches!(appended, Err(AppendError::DiskFull(_))) {
                 self.refused_in.set(leadership.epoch);
+                self.mark_for(Chore::Producers);
             }
             if acks == Acks::All {
                 self.durability.set_acks_all_end(log.positions().log_end.offset);

@@ -4,6 +4,7 @@ use crate::config::LogConfig;
 use crate::log::positions::Positions;
 use crate::log::segment_limits::{SegmentLimits, milliseconds, segment_bytes};
 use crate::producer::producers::{PendingProducers, Producers};
+use crate::producer::refused::RefusedBatches;
 use crate::producer::unstable_transactions::UnstableTransactions;
 use crate::segment::Segment;
 use crate::segment::index::IndexProgress;
@@ -19,6 +20,7 @@ pub(crate) struct AppendState {
     pub(crate) producers: Producers,
     /// Changes to the producers that take effect when the current append is stored.
     pub(crate) pending: PendingProducers,
+    pub(super) refused: RefusedBatches,
     pub(crate) unstable: UnstableTransactions,
     /// The stored headers of the batches in the current append. Kept between appends to reuse the memory.
     pub(crate) headers: Vec<u8>,

@@ -75,6 +75,27 @@ impl<'a> Appender<'a> {
         if let Some(bytes) = sizes.find(|bytes| *bytes > segment_bytes) {
             return Err(AppendError::LargerThanSegment { bytes, segment_bytes });
         }
+        let appended = self.append_groups(batches, now);
+        if appended.is_err() {
+            self.record_refusal(batches, now);
+        }
+        appended
+    }
+
+    #[cold]
+    fn record_refusal<'b>(&mut self, batches: &mut [impl AsMut<LeaderBatch<'b>>], now: TimestampMs) {
+        let state = &mut *self.state;
+        for batch in batches.iter_mut().map(AsMut::as_mut).filter(|batch| matches!(batch.outcome, Outcome::Pending)) {
+            state.refused.add(&state.producers, &batch.info, now);
+        }
+    }
+
+    #[inline(always)]
+    fn append_groups<'b>(
+        &mut self,
+        batches: &mut [impl AsMut<LeaderBatch<'b>>],
+        now: TimestampMs,
+    ) -> Result<(), AppendError> {
         if !self.log.has_files() {
             self.create_files_for_append(now)?;
         }
@@ -163,6 +184,12 @@ impl<'a> Appender<'a> {
                 Err(refusal) => return Verdict::Refuse(refusal),
             },
         };
+        if !state.refused.is_empty()
+            && state.producers.find(&state.pending, batch.info.producer_id).is_none()
+            && let Err(refusal) = state.refused.check(&batch.info)
+        {
+            return Verdict::Refuse(refusal);
+        }
         state.producers.check(&state.pending, &batch.info, verified)
     }
 

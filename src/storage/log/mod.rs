@@ -178,6 +178,7 @@ impl Log {
             first_timestamp: recovered.first_timestamp,
             created: clock.now(),
             jitter: random_jitter(),
+            refused: Default::default(),
             has_unsaved_epoch: false,
             has_directory: true,
             transactional_end: positions.log_end.offset,
@@ -394,12 +395,15 @@ impl Log {
 
     /// Removes idempotent producers that wrote nothing for `age_max` (`producer.id.expiration.ms`). Returns how many.
     pub fn expire_producers(&self, now: TimestampMs, age_max: Duration) -> usize {
-        self.state.lock().producers.expire(now, age_max)
+        let state = &mut *self.state.lock();
+        state.refused.expire(&state.producers, now, age_max);
+        state.producers.expire(now, age_max)
     }
 
     /// Whether it has the state of any idempotent producer.
     pub fn has_producers(&self) -> bool {
-        !self.state.lock().producers.is_empty()
+        let state = self.state.lock();
+        !state.producers.is_empty() || !state.refused.is_empty()
     }
 
     pub fn first_base_offset(&self) -> Offset {

@@ -2,6 +2,7 @@
 
 pub(super) mod aborted_transactions;
 pub(super) mod producers;
+pub(super) mod refused;
 pub(super) mod replay;
 pub(super) mod snapshot;
 pub(super) mod unstable_transactions;

@@ -8,7 +8,7 @@
 //! * there is no I/O and no clock here.
 //!
 //! Source: Kafka's `ProducerAppendInfo`, `ProducerStateEntry`, `ProducerStateManager` (KIP-98, KIP-360). As there, an unknown producer (new
-//! or expired) may begin with any sequence number.
+//! or expired) may begin with any sequence number, but it cannot pass a batch of its own that was [refused](super::refused).
 
 use crate::record::{BatchInfo, EndMarker};
 use crate::types::{Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
@@ -216,12 +216,17 @@ impl Producers {
         if !batch.is_idempotent() {
             return Verdict::Append;
         }
-        let waiting = pending.entries.iter().find(|(id, _)| *id == batch.producer_id).map(|(_, entry)| entry);
-        let entry = waiting.or_else(|| self.entries.get(&batch.producer_id));
-        match entry {
+        match self.find(pending, batch.producer_id) {
             Some(entry) => entry.check(batch, verified),
             None => Self::check_first(batch, verified),
         }
+    }
+
+    /// The state of a producer after the batches in `pending`.
+    #[inline(always)]
+    pub(crate) fn find<'a>(&'a self, pending: &'a PendingProducers, id: ProducerId) -> Option<&'a ProducerState> {
+        let waiting = pending.entries.iter().find(|(other, _)| *other == id).map(|(_, entry)| entry);
+        waiting.or_else(|| self.entries.get(&id))
     }
 
     /// Checks the first batch of an unknown producer.
