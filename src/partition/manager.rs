@@ -45,7 +45,9 @@ pub struct PartitionManager {
     config: watch::Sender<Arc<BrokerConfig>>,
     pub(super) clock: Clock,
     pub(super) disk: Disk,
-    may_have_lost_records: bool,
+    may_have_lost_records: AtomicBool,
+    /// The start has taken a loss of power for a kill, and the controllers still believe that.
+    pub(super) has_unreported_loss: AtomicBool,
     provenance: Provenance,
     /// `None` after [`close`](PartitionManager::close).
     pub(super) directory: Mutex<Option<DataDirectory>>,
@@ -101,7 +103,8 @@ impl PartitionManager {
             clock,
             disk: directory.disk().clone(),
             provenance: directory.provenance(),
-            may_have_lost_records: directory.may_have_lost_records(),
+            may_have_lost_records: AtomicBool::new(directory.may_have_lost_records()),
+            has_unreported_loss: AtomicBool::new(false),
             log_health: directory.log_failures(),
             directory: Mutex::new(Some(directory)),
             registration: Mutex::new(None),
@@ -186,7 +189,7 @@ impl PartitionManager {
 
     /// Whether this process has started after a power failure or a restore.
     pub fn may_have_lost_records(&self) -> bool {
-        self.may_have_lost_records
+        self.may_have_lost_records.load(Ordering::Relaxed)
     }
 
     /// Frees another part of the startup reserve. Returns `false` if the disk is not full, or nothing is left. Blocks on the disk.
@@ -280,6 +283,9 @@ impl PartitionManager {
         }
         let changed: Vec<_> = image.topics().filter(|topic| unchanged(topic).is_none()).collect();
         topics.extend(self.host(directory, &changed, &before));
+        if directory.may_have_lost_records() && !self.may_have_lost_records.swap(true, Ordering::Relaxed) {
+            self.has_unreported_loss.store(true, Ordering::Relaxed);
+        }
         self.publish(directory, topics);
         if self.config().roles().contains(&"controller") && image.brokers.keys().eq([&self.local]) {
             directory.save_applied(image.position);

@@ -2,7 +2,8 @@
 //!
 //! Invariants:
 //! * a topic is listed after `flush.messages=1` applies to all its logs, and these were synced;
-//! * it is removed from the list before another value applies to any of them.
+//! * it is removed from the list before another value applies to any of them;
+//! * the file does not name a process whose registration has claimed records that are missing.
 
 use super::hosted_topics::{HostedPartition, HostedTopic, HostedTopics};
 use super::manager::PartitionManager;
@@ -10,6 +11,7 @@ use crate::config::LogConfig;
 use crate::runtime::logging::{debug, error};
 use crate::storage::RegistrationFile;
 use crate::types::TopicId;
+use std::sync::atomic::Ordering;
 use uuid::Uuid;
 
 impl PartitionManager {
@@ -18,6 +20,18 @@ impl PartitionManager {
     pub fn set_incarnation(&self, incarnation: Uuid) {
         let file = RegistrationFile::new(self.disk.clone(), self.config().data_dir.clone(), incarnation);
         *self.registration.lock() = Some(file);
+    }
+
+    /// Whether the logs have shown that a failure took more than the registration of this process has said.
+    pub fn has_unreported_loss(&self) -> bool {
+        self.has_unreported_loss.load(Ordering::Relaxed)
+    }
+
+    /// Records that the controllers have the corrected registration. Blocks on the disk.
+    pub fn set_loss_reported(&self) {
+        let _directory = self.directory.lock();
+        self.has_unreported_loss.store(false, Ordering::Relaxed);
+        self.save_registration(&self.hosted.load_full());
     }
 
     /// Must be called before these settings apply to a topic. Blocks on the disk.
@@ -34,6 +48,9 @@ impl PartitionManager {
     /// Lists the topics that sync each record. Blocks on the disk.
     pub(super) fn save_registration(&self, hosted: &HostedTopics) {
         let Some(file) = &mut *self.registration.lock() else { return };
+        if self.has_unreported_loss() {
+            return;
+        }
         let synced = hosted.topics().filter(|topic| file.lists(topic.id) || sync_if_required(topic));
         if let Err(error) = file.save(synced.map(|topic| topic.id).collect()) {
             debug!(%error, "could not write klamm.registration; after a crash, the replicas will count as incomplete");

@@ -11,7 +11,8 @@
 //!   are those within a segment of a compacted log, which a follower copies from its leader, and those that no index can span.
 //!
 //! The clean-shutdown marker shows whether the last process stopped cleanly. If not, the kernel's boot id ([`boot`](super::directory::boot)) shows
-//! whether it was *killed* during this boot, so that everything it wrote is in the page cache, or *lost* with its machine.
+//! whether it was *killed* during this boot, so that everything it wrote is in the page cache, or *lost* with its machine. A volume that fails loses
+//! its page cache too. So if a kill does not explain a log and a loss does, the [directory](super::directory::provenance) counts as lost.
 //! Each case has a test of its name in `tests/recovery_cases.rs`:
 //!
 //! | case | found | action |
@@ -165,10 +166,13 @@ impl Opening<'_> {
         let is_compacted = self.config.compaction.is_some() || self.checkpoints.cleaned.is_some();
         let recovery_point = if is_compacted { None } else { Some(Offset::ZERO) };
         // For a log without segments, it comes from the leader epochs.
-        let has_segments = self.names.iter().any(|name| segment::parse_file_name(name, segment::LOG).is_some());
-        let durable_end = self.checkpoints.durable_end.filter(|_| !has_segments);
+        let durable_end = self.checkpoints.durable_end.filter(|_| !self.has_segments());
         let checkpoints = LogCheckpoints { recovery_point, high_watermark: None, durable_end, ..self.checkpoints };
         Opening { checkpoints, ..self }
+    }
+
+    pub(super) fn has_segments(&self) -> bool {
+        self.names.iter().any(|name| segment::parse_file_name(name, segment::LOG).is_some())
     }
 
     /// The checksums for the segments with these base offsets.

@@ -11,6 +11,7 @@ use crate::metadata_updates::resign_lost_partitions;
 use crate::quota::MutationQuota;
 use crate::replication::{Replication, await_confirmation};
 use crate::runtime::logging::warn;
+use crate::runtime::on_blocking_pool;
 use crate::server::api::Forwarder;
 use crate::types::{BrokerEpoch, LeaderEpoch};
 use crate::wire::ErrorCode;
@@ -49,6 +50,19 @@ impl KraftMembership {
             cluster,
             is_replicating: AtomicBool::new(false),
         }
+    }
+
+    /// Keeps the controllers from electing replicas as complete whose volume has lost records.
+    async fn correct_registration(&self, broker: StartingBroker<'_>) -> Result<(), crate::Error> {
+        let partitions = broker.services.partitions.clone();
+        if partitions.has_unreported_loss() {
+            tokio::select! {
+                () = self.member.report_lost_records() => {}
+                why = self.member.failed() => return Err(crate::Error::Cluster(why)),
+            }
+            on_blocking_pool(move || partitions.set_loss_reported()).await;
+        }
+        Ok(())
     }
 
     /// Starts replication, and waits until the controllers let this broker lead partitions. Does nothing the second time.
@@ -120,6 +134,7 @@ impl Lifecycle for KraftMembership {
 
     fn recover<'a>(&'a self, broker: StartingBroker<'a>) -> BoxFuture<'a, Result<(), crate::Error>> {
         Box::pin(async move {
+            self.correct_registration(broker).await?;
             let checks_offsets = lost_offsets::may_exist(&self.member, broker.services);
             let checks_transactions = lost_transactions::may_exist(&self.member, &broker.services.partitions);
             if checks_offsets || checks_transactions {

@@ -36,10 +36,9 @@ use crate::runtime::logging::{debug, info, warn};
 use crate::runtime::{Clock, Disk};
 use crate::server::Server;
 use crate::server::api::Services;
-use crate::storage::{self, Completeness, DataDirectory, MetadataOwner, Registration, StoredMetadata};
+use crate::storage::{self, Completeness, DataDirectory, MetadataOwner, StoredMetadata};
 use crate::types::{BrokerEpoch, ClusterId, Offset, TopicId};
 use crate::wire::ErrorCode;
-use crate::wire::replica_logs::{RetainedRecords, RetainedTopics};
 use futures_util::future::BoxFuture;
 use std::collections::HashSet;
 use std::time::Duration;
@@ -201,10 +200,7 @@ pub(super) fn identity(
         applied: directory.metadata_position()?,
         may_lack_records,
         previous_epoch: stopped_in,
-        retained: crashed.map(|Registration { incarnation, synced_topics }| {
-            let topics = if may_lack_records { RetainedTopics::Synced(synced_topics) } else { RetainedTopics::All };
-            RetainedRecords { incarnation, topics }
-        }),
+        crashed,
         is_copy: directory.provenance().copy_kind().is_some(),
         backup: directory.backup_stamp(),
         endpoints: registration.endpoints,

@@ -11,16 +11,13 @@
 use super::controllers::{ControllerChannel, ControllerUnavailable};
 use super::heartbeats::Heartbeats;
 use super::{DiskReport, MembershipConfig, RepeatedErrors, join_errors};
-use crate::client::text;
-use crate::metadata::{BUCKET, CLUSTER_FEATURES, IGNORES_CASE, LINK_PROBES, LOG_REPORTS, MIRRORS, RECORD_SELECTION};
-use crate::metadata::{Broker, LEASES, MARKER_BATCHES, Published};
+use crate::metadata::{Broker, Published};
 use crate::runtime::logging::{debug, info, warn};
 use crate::runtime::{Watched, take_current};
 use crate::types::{BrokerEpoch, Offset};
-use crate::wire::extensions::{BACKUP_TAG, RETAINED_RECORDS_TAG, json};
+use crate::wire::extensions::{BACKUP_TAG, json};
 use crate::wire::{ErrorCode, name_of};
-use kafka_protocol::messages::broker_registration_request::{Feature, Listener};
-use kafka_protocol::messages::{self, BrokerHeartbeatRequest, BrokerHeartbeatResponse, BrokerRegistrationRequest};
+use kafka_protocol::messages::{self, BrokerHeartbeatRequest, BrokerHeartbeatResponse};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -215,7 +212,10 @@ impl Lifecycle {
         let mut is_logged = false;
         let mut repeated_errors = RepeatedErrors::default();
         loop {
-            let result = self.controllers.send(REQUEST_TIMEOUT, |_| self.registration()).await;
+            let result = self
+                .controllers
+                .send(REQUEST_TIMEOUT, |_| self.membership.registration(self.membership.retained()))
+                .await;
             let code = match result {
                 Ok(response) if response.error_code == 0 => {
                     let epoch = BrokerEpoch(response.broker_epoch);
@@ -256,46 +256,6 @@ impl Lifecycle {
             let is_early = since.elapsed() < Duration::from_secs(1);
             sleep(if is_early { TRANSITION_INTERVAL } else { Duration::from_millis(500) }).await;
         }
-    }
-
-    fn registration(&self) -> BrokerRegistrationRequest {
-        let MembershipConfig {
-            node_id, cluster_id, directory_id, incarnation, previous_epoch, endpoints, rack, ..
-        } = &*self.membership;
-        let listeners = endpoints.iter().map(|endpoint| {
-            Listener::default()
-                .with_name(text(&endpoint.name))
-                .with_host(text(&endpoint.host))
-                .with_port(endpoint.port)
-                .with_security_protocol(endpoint.protocol.code())
-        });
-        let case = self.membership.ignores_case.then_some(&IGNORES_CASE);
-        let bucket = self.membership.has_bucket.then_some(&BUCKET);
-        let probes = self.membership.probes_links.then_some([&LINK_PROBES, &LEASES]);
-        let features = CLUSTER_FEATURES
-            .iter()
-            .chain([&RECORD_SELECTION, &LOG_REPORTS, &MARKER_BATCHES, &MIRRORS])
-            .chain(case)
-            .chain(probes.into_iter().flatten())
-            .chain(bucket)
-            .map(|feature| {
-                Feature::default()
-                    .with_name(text(feature.name))
-                    .with_min_supported_version(*feature.levels.start())
-                    .with_max_supported_version(*feature.levels.end())
-            });
-        let retained = self.membership.retained.iter().map(|retained| (RETAINED_RECORDS_TAG, retained.encode()));
-        let backup = self.membership.is_copy.then(|| (BACKUP_TAG, json::encode(&self.membership.backup)));
-        BrokerRegistrationRequest::default()
-            .with_unknown_tagged_fields(retained.chain(backup).collect())
-            .with_broker_id(messages::BrokerId(node_id.0))
-            .with_cluster_id(text(&cluster_id.0))
-            .with_incarnation_id(*incarnation)
-            .with_listeners(listeners.collect())
-            .with_features(features.collect())
-            .with_rack(rack.as_deref().map(text))
-            .with_log_dirs(vec![*directory_id])
-            .with_previous_broker_epoch(previous_epoch.map_or(-1, |epoch| epoch.0))
     }
 
     fn heartbeat(&self, epoch: BrokerEpoch, desired: DesiredState) -> BrokerHeartbeatRequest {

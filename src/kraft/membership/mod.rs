@@ -23,6 +23,7 @@ mod log_reader;
 mod observer;
 mod own_controller;
 mod peers;
+mod registration;
 mod repeated_errors;
 mod stored_log;
 mod tail;
@@ -42,6 +43,7 @@ use crate::client::{Connections, Settings};
 use crate::metadata::{ClusterImage, Endpoint, Published, Replay};
 use crate::runtime::Watched;
 use crate::runtime::logging::warn;
+use crate::storage::Registration;
 use crate::types::{BackupStamp, BrokerEpoch, BrokerId, ClusterId, Offset, OffsetAndEpoch};
 use crate::wire::replica_logs::{RetainedRecords, RetainedTopics};
 use controllers::ControllerChannel;
@@ -82,8 +84,8 @@ pub struct MembershipConfig {
     pub may_lack_records: bool,
     /// The broker epoch of the previous process after a clean shutdown, which means that no acknowledged record is missing (KIP-966).
     pub previous_epoch: Option<BrokerEpoch>,
-    /// The records that are certainly left if the previous process has crashed.
-    pub retained: Option<RetainedRecords>,
+    /// The previous process, if it has crashed and its files are the originals.
+    pub crashed: Option<Registration>,
     /// Whether it starts from a backup or another copy.
     pub is_copy: bool,
     /// The backup from which it starts.
@@ -411,7 +413,7 @@ impl ClusterMembership {
         let registered = image.brokers.get(&membership.node_id)?;
         let all_records = RetainedRecords { incarnation: registered.incarnation, topics: RetainedTopics::All };
         let is_proven =
-            membership.previous_epoch == Some(registered.epoch) || membership.retained.as_ref() == Some(&all_records);
+            membership.previous_epoch == Some(registered.epoch) || membership.retained() == Some(all_records);
         is_proven.then_some(registered.epoch)
     }
 

@@ -26,7 +26,7 @@ impl DataDirectory {
             (false, false) => Target::Original,
         };
         // In a copy, the journal can be newer than the segments.
-        let has_proof = target == Target::Original && self.provenance.may_lack_records();
+        let has_proof = target == Target::Original;
         let inspect = |journal: &JournalContents| {
             if has_proof { self.save_durable_ends(&journal.durable_ends(&self.path)) } else { Ok(()) }
         };

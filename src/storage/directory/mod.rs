@@ -98,7 +98,10 @@ pub struct DataDirectory {
     meta_damage: Option<String>,
     /// The id that the directory gets if it is new.
     new_id: TopicId,
+    /// What the files showed before any log was opened.
     provenance: Provenance,
+    /// Recovery has found that unsynced bytes are missing after a kill.
+    has_lost_writes: AtomicBool,
     last_written: Option<TimestampMs>,
     /// Whether `klamm.epochs` held when the directory was opened.
     has_current_epochs: bool,
@@ -199,6 +202,7 @@ impl DataDirectory {
             meta_damage,
             new_id: TopicId::random(),
             provenance,
+            has_lost_writes: AtomicBool::new(false),
             last_written: last_written(path),
             has_applied_all: false,
             has_current_epochs: epochs_mark::holds(path, provenance),
@@ -369,9 +373,9 @@ impl DataDirectory {
         Ok(())
     }
 
-    /// How the directory got into the state in which this process has found it.
+    /// How the directory got into the state in which this process has found it. Opening its logs can turn a kill into a loss of power.
     pub fn provenance(&self) -> Provenance {
-        self.provenance
+        if self.has_lost_writes.load(Ordering::Relaxed) { Provenance::PowerLoss } else { self.provenance }
     }
 
     /// Whether clients may have written or read records that it lacks.

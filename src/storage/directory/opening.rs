@@ -16,6 +16,7 @@ use crate::types::{Offset, TopicId, TopicPartition};
 use crate::{Error, Journal, LogReadError, checksums, segment};
 use std::io::ErrorKind;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 /// Which process has last written the files of a log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -98,11 +99,19 @@ impl DataDirectory {
     }
 
     pub(super) fn last_stop_of(&self, topic_partition: &TopicPartition) -> LastStop {
-        self.failed.lock().last_stop_of(topic_partition).unwrap_or(self.provenance.last_stop())
+        self.failed.lock().last_stop_of(topic_partition).unwrap_or(self.provenance().last_stop())
     }
 
     pub(super) fn is_live_copy(&self) -> bool {
         self.boot.lock().as_ref().is_some_and(|boot| boot.may_be_live_copy(self.boot_id.as_deref()))
+    }
+
+    /// Whether a log that no kill explains may be on a volume that has failed. That takes no segment which a checkpoint has covered.
+    fn may_be_remounted(&self, opening: &Opening<'_>) -> bool {
+        opening.last_stop == LastStop::Killed
+            && self.failed.lock().last_stop_of(opening.topic_partition).is_none()
+            && !self.has_opened_logs.load(Ordering::Relaxed)
+            && opening.has_segments()
     }
 
     /// Warns if the checkpoints list records of a partition that has no directory, and that this process has not removed.
@@ -221,6 +230,18 @@ impl DataDirectory {
             Err(Error::Damaged { what, .. }) if self.provenance == Provenance::Copy && last_stop == LastStop::Lost => {
                 warn!(%topic, %partition, error = what, "copied files do not match the checkpoints; checking the whole log");
                 recovery::recover(opening.without_checkpoints())?
+            }
+            Err(Error::Damaged { what, .. }) if source == Source::EarlierProcess && self.may_be_remounted(&opening) => {
+                let recovered = recovery::recover(Opening { last_stop: LastStop::Lost, ..opening })?;
+                if !self.has_lost_writes.swap(true, Ordering::Relaxed) {
+                    // The checkpoints may cover lost records, as those of another boot do.
+                    *self.boot.lock() = None;
+                    warn!(
+                        %topic, %partition, error = what,
+                        "unsynced writes are missing, as after a failure of the volume; recovering as after a power failure"
+                    );
+                }
+                recovered
             }
             other => other?,
         };

@@ -7,6 +7,8 @@
 //! | is a copy | `Moved` | `Copy` |
 //! | names a backup | `CleanBackup` | `Backup` |
 //!
+//! A volume can fail and be mounted again during one boot. So `Killed` becomes `PowerLoss` if recovery finds that unsynced bytes are missing.
+//!
 //! The times of files prove nothing: `chown -R` changes them too. So files that are copied over the originals can pass for them.
 
 use crate::directory::boot::{self, BootRecord, Origin};

@@ -138,7 +138,7 @@ impl Recovery<'_> {
         let later =
             Vec::from_iter(after.iter().map(|one| (one.base_offset, one.path(self.directory.path, segment::LOG))));
         let objection = if self.last_stop == LastStop::Killed {
-            Some("and the machine has not restarted since this was written")
+            Some("and no kill explains that")
         } else if Some(offset) < self.checkpoints.backup_end {
             Some("but the backup had these records")
         } else if Some(offset) < self.checkpoints.durable_end {
@@ -185,7 +185,7 @@ impl Recovery<'_> {
         let (known, why) = match self.last_stop {
             LastStop::Killed => {
                 let known = [recovery_point, log_start, high_watermark].into_iter().flatten().max();
-                (known, "existed, and the machine has not restarted since")
+                (known, "were written")
             }
             LastStop::Clean => (recovery_point.or(log_start.max(high_watermark)), "were on disk"),
             LastStop::Lost => (recovery_point, "were on disk"),

@@ -67,13 +67,16 @@ pub(super) fn decide_broker(
         .and_then(|()| mirrors::check_broker(image, &broker))
         .and_then(|()| tiering::check_broker(image, &broker))
         .map_err(|text| RequestError::new(ErrorCode::UnsupportedVersion, text))?;
-    if known == Some(&broker) {
+    // A broker finds that its volume has lost records only when it opens its logs, and then corrects its registration.
+    let is_correction = known.is_some_and(|broker| broker.fenced)
+        && retained_records(request).is_some_and(|retained| retained.incarnation == request.incarnation_id);
+    if known == Some(&broker) && !is_correction {
         return Ok((Vec::new(), epoch));
     }
     let record = MetadataRecord::from(record);
     check_size(image, &record)?;
     let mut changes = Changes::new(image, settings);
-    if known.is_none() {
+    if known.is_none() || is_correction {
         remove_replicas(&mut changes, registered, request);
     }
     changes.push(record);
@@ -125,10 +128,8 @@ pub(super) fn check_move(
 fn remove_replicas(changes: &mut Changes<'_>, previous: Option<&Broker>, request: &BrokerRegistrationRequest) {
     let id = BrokerId(request.broker_id.0);
     let stopped_cleanly = previous.is_some_and(|broker| broker.epoch.0 == request.previous_broker_epoch);
-    let retained =
-        request.unknown_tagged_fields.get(&RETAINED_RECORDS_TAG).and_then(|field| RetainedRecords::decode(field));
-    let retained =
-        retained.filter(|retained| previous.is_some_and(|broker| broker.incarnation == retained.incarnation));
+    let retained = retained_records(request)
+        .filter(|retained| previous.is_some_and(|broker| broker.incarnation == retained.incarnation));
     let has_lost_nothing = |topic: &Topic, partition: &PartitionRegistration| match partition.directory(id) {
         // The log has failed, and the page cache may have dropped what could not be written.
         Some(directory_id::LOST) => stopped_cleanly,
@@ -143,6 +144,10 @@ fn remove_replicas(changes: &mut Changes<'_>, previous: Option<&Broker>, request
     if let Some(previous) = previous.filter(|broker| broker.reports_logs() && broker.log_dirs != request.log_dirs) {
         directories::locate_failed_logs(changes, previous);
     }
+}
+
+fn retained_records(request: &BrokerRegistrationRequest) -> Option<RetainedRecords> {
+    RetainedRecords::decode(request.unknown_tagged_fields.get(&RETAINED_RECORDS_TAG)?)
 }
 
 fn check_identity(image: &ClusterImage, request: &BrokerRegistrationRequest) -> Result<(), RequestError> {

@@ -125,7 +125,7 @@ impl ReplicaLog {
 /// The acknowledged records of a broker's previous process that its data directory certainly still has.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RetainedRecords {
-    /// The incarnation id of that process.
+    /// The incarnation id of that process. A broker names itself when it corrects its registration.
     pub incarnation: Uuid,
     /// The topics that have lost nothing.
     pub topics: RetainedTopics,
