@@ -4,8 +4,7 @@
 //!
 //! Invariants:
 //! * the cleaner stores a gap before it replaces the segments, and drops outdated gaps only afterwards;
-//! * the file does not count if another program has compacted the log further;
-//! * no batch shows what the cleaner has removed, so the file has a copy. Opening the log restores each from the other.
+//! * the file does not count if another program has compacted the log further.
 
 use super::scanner::{Scanned, Scanner};
 use crate::recovery::WIDE_GAP_MIN;
@@ -19,7 +18,9 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-const FILE_NAMES: [&str; 2] = ["klamm.gaps", "klamm.gaps.copy"];
+pub(crate) const FILE_NAME: &str = "klamm.gaps";
+/// A file of release bc0de13f.
+pub(crate) const OBSOLETE_COPY: &str = "klamm.gaps.copy";
 
 /// The contents of the file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -49,29 +50,20 @@ impl Gaps {
         Ok(Gaps { cleaned, allowed })
     }
 
-    /// Writes both files if one is lost or outdated.
+    /// Writes the file if it is lost or outdated.
     pub(crate) fn restore(log: &Log, cleaned: Offset) -> Result<(), Error> {
-        let directory = log.directory();
-        let [first, copy] = FILE_NAMES.map(|name| Gaps::read_file(&directory.join(name), cleaned));
-        let segments = log.segments.load();
-        let gaps = match (first?, copy?) {
-            (Some(first), Some(copy)) if first == copy => return Ok(()),
-            (Some(gaps), _) | (None, Some(gaps)) => gaps,
-            (None, None) if segments.len() == 1 => return Ok(()),
-            (None, None) => Gaps::possible(&segments, cleaned),
-        };
-        match gaps.write(&log.shared.disk, &directory) {
+        let (directory, segments) = (log.directory(), log.segments.load());
+        if segments.len() == 1 || Gaps::stored(&directory, cleaned)?.is_some() {
+            return Ok(());
+        }
+        match Gaps::possible(&segments, cleaned).write(&log.shared.disk, &directory) {
             Err(error) if error.is_disk_full() => Ok(()),
             other => other,
         }
     }
 
     pub(crate) fn stored(directory: &Path, cleaned: Offset) -> Result<Option<Gaps>, Error> {
-        FILE_NAMES.iter().find_map(|name| Gaps::read_file(&directory.join(name), cleaned).transpose()).transpose()
-    }
-
-    fn read_file(path: &Path, cleaned: Offset) -> Result<Option<Gaps>, Error> {
-        let bytes = checkpoint::read_or_empty(path)?;
+        let bytes = checkpoint::read_or_empty(&directory.join(FILE_NAME))?;
         Ok(checkpoint::without_checksum(&bytes).and_then(Gaps::parse).filter(|gaps| gaps.cleaned >= cleaned))
     }
 
@@ -93,8 +85,7 @@ impl Gaps {
     pub(crate) fn write(&self, disk: &Disk, directory: &Path) -> Result<(), Error> {
         let mut text = format!("{}\n", self.cleaned);
         text.extend(self.allowed.iter().map(|gap| format!("{} {}\n", gap.start, gap.end)));
-        let text = checkpoint::with_checksum(text);
-        FILE_NAMES.iter().try_for_each(|name| checkpoint::replace(disk, &directory.join(name), text.as_bytes()))
+        checkpoint::replace(disk, &directory.join(FILE_NAME), checkpoint::with_checksum(text).as_bytes())
     }
 
     fn parse(text: &str) -> Option<Gaps> {
@@ -105,16 +96,12 @@ impl Gaps {
     }
 }
 
-pub(crate) fn is_file_name(name: &str) -> bool {
-    FILE_NAMES.contains(&name)
-}
-
 pub(crate) fn exist(directory: &Path) -> bool {
-    FILE_NAMES.iter().any(|name| directory.join(name).exists())
+    directory.join(FILE_NAME).exists()
 }
 
 pub(crate) fn remove(disk: &Disk, directory: &Path) -> Result<(), Error> {
-    FILE_NAMES.iter().try_for_each(|name| checkpoint::remove(disk, &directory.join(name)))
+    checkpoint::remove(disk, &directory.join(FILE_NAME))
 }
 
 impl Log {

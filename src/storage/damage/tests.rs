@@ -301,7 +301,6 @@ proptest! {
         keys in prop::collection::vec(0..60_u8, 80),
         (file, kept) in any::<(prop::sample::Index, Option<prop::sample::Index>)>(),
         (is_cleaned, is_upgraded, loses_checkpoint) in any::<(bool, bool, bool)>(),
-        lost_lists in prop::collection::vec(prop::sample::select(vec![".gaps", ".gaps.copy"]), 0..3),
     ) {
         let disk = Disk::compacted(600);
         let (directory, log) = open_and_lead(&disk);
@@ -323,11 +322,6 @@ proptest! {
             gaps::remove(&crate::runtime::Disk::system(), &disk.directory()).unwrap();
             let (directory, log) = open_and_lead(&disk);
             directory.close(&[log]).unwrap();
-        }
-        for ending in lost_lists {
-            let (directory, log) = open_and_lead(&disk);
-            directory.close(&[log]).unwrap();
-            disk.files(ending).iter().for_each(|path| fs::remove_file(path).unwrap());
         }
         disk.format();
         let is_named = |one: &Finding| one.severity == Severity::Problem && one.to_string().contains("does not continue");

@@ -13,7 +13,7 @@ use crate::recovery::{self, Opening};
 use crate::runtime::Clock;
 use crate::runtime::logging::warn;
 use crate::types::{Offset, TopicId, TopicPartition};
-use crate::{Error, Journal, LogReadError, checksums, segment};
+use crate::{Error, Journal, LogReadError, checkpoint, checksums, segment};
 use std::io::ErrorKind;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -199,7 +199,10 @@ impl DataDirectory {
         if start.is_some() {
             (checkpoints.log_start, checkpoints.recovery_point) = (start, start);
         }
-        if names.iter().any(|name| gaps::is_file_name(name)) {
+        if names.iter().any(|name| name == gaps::OBSOLETE_COPY) {
+            checkpoint::remove(disk, &directory.join(gaps::OBSOLETE_COPY))?;
+        }
+        if names.iter().any(|name| name == gaps::FILE_NAME) {
             checkpoints.mark_compacted();
             if self.provenance == Provenance::Copy && last_stop == LastStop::Lost {
                 // It may have been copied in another round of the cleaner than the segments.
