@@ -3,8 +3,8 @@
 //! Invariants:
 //! * below the recovery point only one batch and a few headers are read: those that lead to it ([`synced_part`]) and those of the last 16 MiB
 //!   ([`state`]). Above it, every batch is checked: length, magic, CRC and consecutive offsets;
-//! * *records are never lost silently*. If data that was on disk, or in the page cache of a machine that still runs, is damaged, the
-//!   partition stays offline and its files stay unchanged. Only what a machine failure can explain is cut off. It is kept under another
+//! * *records are never lost silently*. If data that was on disk is damaged, the partition stays offline and its files stay
+//!   unchanged. Only what the failure of a machine or a volume can explain is cut off. It is kept under another
 //!   name ([`set_aside`]) and logged;
 //! * offsets are missing above the recovery point only if records were lost: compaction first moves the recovery point beyond what it
 //!   writes. Up to the end of the last compaction, missing offsets are accepted anyway, because the checkpoint may be older. So
@@ -21,21 +21,22 @@
 //! | clean-stop-short | marker; the log ends below its recovery point | offline |
 //! | torn-tail-killed | killed; the last batch is incomplete, nothing follows | cut it off |
 //! | torn-tail-lost | lost; the last batch is incomplete, nothing follows | cut it off |
-//! | garbage-tail-killed | killed; after the last batch there is data that no interrupted write leaves | offline |
+//! | garbage-tail-killed | killed; after the last batch there is data that no interrupted write leaves | as if lost |
 //! | garbage-tail-lost | lost; the same | cut it off, set aside, log |
 //! | preallocated-zeros | zeros after the last batch | keep them, the next append uses the space |
 //! | zeros-in-closed-segment | zeros after the last batch of a segment, and the next segment continues | trim |
 //! | bad-crc-above-killed | killed; an invalid batch above the recovery point, others follow | offline |
 //! | bad-crc-above-lost | lost; the same, and no [`unsynced`] write explains it | offline |
 //! | hole-lost | lost; a batch lacks bytes, others follow | cut before it, set aside with all later segments, log; offline if the journal or a commit shows later ones on disk |
+//! | hole-killed | killed; the same | as if lost |
 //! | bad-crc-below | an invalid batch far below the recovery point | not read; a consumer gets an error |
 //! | bad-header-below | an invalid header on the way to the recovery point | offline |
 //! | short-below | the log ends below the recovery point | offline |
-//! | gap-killed | killed; offsets are missing above the recovery point | offline |
+//! | gap-killed | killed; offsets are missing above the recovery point | as if lost |
 //! | gap-lost | lost; the same | cut before the gap, set aside, log |
 //! | log-start-beyond | lost; the log ends below its start, and none of it was on disk | set aside, start an empty log at the log start |
 //! | log-start-wrong | marker; the checkpoint has a log start above the log end | ignore the checkpoint |
-//! | end-below-high-watermark | killed; the log ends below the high watermark or log start in a checkpoint | offline |
+//! | end-below-high-watermark | killed; the log ends below the high watermark in a checkpoint | as if lost; offline if it ends below its start |
 //! | index-missing | the segment with the recovery point has no index files | read its headers, rebuild the index |
 //! | index-short | its index files end before the recovery point | read the remaining headers, complete the index |
 //! | index-corrupt | its index files do not match the log | read its headers, rebuild the index |
@@ -169,6 +170,12 @@ impl Opening<'_> {
         let durable_end = self.checkpoints.durable_end.filter(|_| !self.has_segments());
         let checkpoints = LogCheckpoints { recovery_point, high_watermark: None, durable_end, ..self.checkpoints };
         Opening { checkpoints, ..self }
+    }
+
+    /// For a log that no kill explains. A log start beyond its end is more likely wrong than a sign of lost writes.
+    pub(super) fn after_lost_writes(self) -> Self {
+        let durable_end = self.checkpoints.durable_end.max(self.checkpoints.log_start);
+        Opening { last_stop: LastStop::Lost, checkpoints: LogCheckpoints { durable_end, ..self.checkpoints }, ..self }
     }
 
     pub(super) fn has_segments(&self) -> bool {

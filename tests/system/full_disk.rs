@@ -20,7 +20,7 @@ use crate::support::broker::Broker;
 use crate::support::process::works;
 use crate::support::raw::Client;
 use crate::support::refusal::refusal;
-use crate::support::requests::{Topic, batches, fetch, produce};
+use crate::support::requests::{Topic, batches, fetch, new_producer, produce};
 use crate::support::wait_until;
 
 const SETTINGS: [&str; 3] =
@@ -273,15 +273,19 @@ fn the_broker_starts_eight_times_on_a_full_ext4() {
 }
 
 #[test]
-fn a_broker_with_many_partitions_starts_on_a_full_disk_after_a_pause() {
+fn a_small_batch_does_not_overtake_the_refused_first_one_of_its_producer() {
     let small = Small::mount();
-    let mut broker = Broker::start_in(small.folder(), &SETTINGS);
-    let topic = Topic::create(&mut broker.client(), 8000, &[]);
-    broker.kill();
-    crate::support::files::damage::backdate_last_use(&broker.data(), 60);
+    let broker = Broker::start_in(small.folder(), &SETTINGS);
+    let client = &mut broker.client();
+    let (topic, producer) = (Topic::create(client, 1, &[]), new_producer(client));
+    assert_eq!(produce(client, 9, &topic, 0, Batch::of(&["old"]).build()).error_code, 0);
     let rest = small.fill();
-    broker.start_again(&SETTINGS);
-    assert_eq!(count(&broker, "no disk space for new leader epochs"), 1);
+    let batches = [Batch::of(&[&"x".repeat(900_000)]).by(producer, 0, 0), Batch::of(&["small"]).by(producer, 0, 1)];
+    let mut send = |batch: &Batch| produce(client, 9, &topic, 0, batch.build()).error_code;
+    let refusals = [ResponseError::KafkaStorageError, ResponseError::OutOfOrderSequenceNumber];
+    assert_eq!(batches.each_ref().map(&mut send), refusals.map(|error| error.code()));
     std::fs::remove_file(rest).expect("the file can be removed");
-    wait_until("records are accepted", || can_produce(&mut broker.client(), &topic));
+    wait_until("the first batch is accepted", || send(&batches[0]) == 0);
+    assert_eq!(send(&batches[1]), 0);
+    assert_eq!(send(&Batch::of(&["unknown"]).by(producer + 1, 0, 7)), 0);
 }

@@ -1,9 +1,9 @@
-//! The effect of system clock changes on retention and leader epochs.
+//! The effect of system clock changes on retention.
 
 use super::flush::partition;
 use super::*;
 use crate::runtime::Disk;
-use crate::types::{LeaderEpoch, Offset, TimestampMs};
+use crate::types::{Offset, TimestampMs};
 
 const MINUTE: Duration = Duration::from_secs(60);
 const YEAR_MS: i64 = 365 * 24 * 60 * 60_000;
@@ -63,46 +63,4 @@ async fn a_start_long_after_the_last_stop_deletes_nothing_for_an_hour_or_the_ret
         assert_eq!(["short", "day", "long"].map(|topic| partition(&broker, topic).log_start().0), log_starts);
     }
     broker.shutdown().await.unwrap();
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_return_to_a_snapshot_repeats_no_leader_epoch() {
-    let data = tempfile::tempdir().unwrap();
-    let broker = Broker::start(config(&data)).await.unwrap();
-    create(&broker, "t", &[]).await;
-    let mut stream = connect(&broker).await;
-    stream.write_all(&produce(1, "t", -1, 20_000, "a")).await.unwrap();
-    assert_eq!(produced(answer(&mut stream).await.1).0, NONE);
-    drop(stream);
-    broker.shutdown().await.unwrap();
-
-    // To a broker, a snapshot from ten minutes ago is a directory that nobody has used since.
-    let mut epoch = 0;
-    let stopped_at = Clock::system().now().0 + 1000;
-    let wrong_clocks = [(-YEAR_MS, 0), (50 * YEAR_MS, 100_000)];
-    for (later_ms, skipped) in [(600_000, 10), (600_000, 0)].into_iter().chain(wrong_clocks).chain([(87_000_000, 1440)])
-    {
-        let clock = Clock::manual(TimestampMs(stopped_at + later_ms));
-        let broker = Broker::start_with(config(&data), clock, Disk::system()).await.unwrap();
-        let before = std::mem::replace(&mut epoch, partition(&broker, "t").leadership().epoch.0);
-        assert_eq!(epoch - before, skipped, "{later_ms} ms");
-        assert_eq!(partition(&broker, "t").end_of_reads_in(LeaderEpoch((epoch - 1).max(0))), Some(Offset(1)));
-        broker.shutdown().await.unwrap();
-    }
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn files_that_have_lost_their_times_are_as_old_as_their_metadata() {
-    let data = tempfile::tempdir().unwrap();
-    // The files get the time of the system, as if they were copied now.
-    let yesterday = Clock::manual(TimestampMs(Clock::system().now().0 - 86_400_000));
-    let broker = Broker::start_with(config(&data), yesterday, Disk::system()).await.unwrap();
-    create(&broker, "t", &[]).await;
-    broker.shutdown().await.unwrap();
-
-    for start in ["first", "second"] {
-        let broker = Broker::start(config(&data)).await.unwrap();
-        assert_eq!(partition(&broker, "t").leadership().epoch, LeaderEpoch(1440), "{start} start");
-        broker.shutdown().await.unwrap();
-    }
 }

@@ -235,7 +235,7 @@ impl DataDirectory {
                 recovery::recover(opening.without_checkpoints())?
             }
             Err(Error::Damaged { what, .. }) if source == Source::EarlierProcess && self.may_be_remounted(&opening) => {
-                let recovered = recovery::recover(Opening { last_stop: LastStop::Lost, ..opening })?;
+                let recovered = recovery::recover(opening.after_lost_writes())?;
                 if !self.has_lost_writes.swap(true, Ordering::Relaxed) {
                     // The checkpoints may cover lost records, as those of another boot do.
                     *self.boot.lock() = None;

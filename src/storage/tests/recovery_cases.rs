@@ -3,6 +3,7 @@
 mod fixture;
 
 use super::*;
+use crate::Provenance;
 use fixture::*;
 use std::fs::{self, File};
 use std::io::Write;
@@ -56,13 +57,12 @@ cases! {
         }
     }
 
-    "garbage-tail-killed" data_that_no_interrupted_write_leaves_is_refused_after_a_kill {
+    "garbage-tail-killed" data_that_no_interrupted_write_leaves_shows_a_failed_volume {
         let disk = log_after(Ended::Killed, ONE_SEGMENT);
         let (path, _, end) = place_of(&disk, END - 1);
         write_at(&path, end, &[0xa7; 100]);
-        let message = refused(&disk);
-        assert!(message.contains(&format!("at byte {end}, offset {END}: ")), "{message}");
-        assert!(message.contains("the machine has not restarted"), "{message}");
+        assert_eq!(served_to(&disk, END).0.provenance(), Provenance::PowerLoss);
+        assert_eq!(set_aside(&disk), [(format!("{END:020}.log.lost"), 100)]);
     }
 
     "garbage-tail-lost" invalid_data_is_set_aside_after_a_machine_failure {
@@ -139,6 +139,19 @@ cases! {
         drop(served_to(&disk, POINT + 3));
     }
 
+    "hole-killed" a_hole_after_a_kill_shows_a_failed_volume_unless_its_records_were_synced {
+        let disk = log_after(Ended::Killed, ONE_SEGMENT);
+        assert_eq!(disk.open().0.provenance(), Provenance::Killed);
+        make_hole(&disk, POINT + 8);
+        assert_eq!(served_to(&disk, POINT + 8).0.provenance(), Provenance::PowerLoss);
+        assert_eq!(pending(&disk).len(), 1);
+
+        let disk = log_after(Ended::Killed, ONE_SEGMENT);
+        make_hole(&disk, POINT + 8);
+        fs::write(disk.root.path().join("klamm.durable"), format!("0\n1\norders 0 {}\n", POINT + 9)).unwrap();
+        assert!(refused(&disk).contains("these records were on disk"));
+    }
+
     "bad-crc-below" records_below_the_recovery_point_are_not_read {
         for ended in [Ended::Killed, Ended::Lost] {
             let disk = log_after(ended, ONE_SEGMENT);
@@ -180,12 +193,12 @@ cases! {
         }
     }
 
-    "gap-killed" missing_offsets_are_refused_after_a_kill {
+    "gap-killed" missing_offsets_after_a_kill_show_a_failed_volume {
         let disk = log_after(Ended::Killed, SEGMENTS);
         let (path, start, _) = place_of(&disk, POINT + 4);
         cut_to(&path, start);
-        let message = refused(&disk);
-        assert!(message.contains(&format!("offset {}: the next segment begins at", POINT + 4)), "{message}");
+        assert_eq!(served_to(&disk, POINT + 4).0.provenance(), Provenance::PowerLoss);
+        assert!(!pending(&disk).is_empty());
     }
 
     "gap-lost" missing_offsets_end_the_log_after_a_machine_failure {
@@ -227,15 +240,18 @@ cases! {
         assert_eq!(set_aside(&disk), []);
     }
 
-    "end-below-high-watermark" a_log_that_lacks_committed_records_is_refused_after_a_kill {
-        let disk = log_after(Ended::Killed, ONE_SEGMENT);
-        let (path, start, _) = place_of(&disk, END - 1);
-        fs::write(disk.root.path().join("replication-offset-checkpoint"), format!("0\n1\norders 0 {END}\n")).unwrap();
-        cut_to(&path, start + 20);
-        let message = refused(&disk);
-        assert!(message.contains("records up to offset 40 existed, and the machine"), "{message}");
-        lose_machine(&disk);
-        drop(served_to(&disk, END - 1));
+    "end-below-high-watermark" a_log_that_lacks_committed_records_after_a_kill_shows_a_failed_volume {
+        let shortened = |checkpoint: &str| {
+            let disk = log_after(Ended::Killed, ONE_SEGMENT);
+            let (path, start, _) = place_of(&disk, END - 1);
+            fs::write(disk.root.path().join(checkpoint), format!("0\n1\norders 0 {END}\n")).unwrap();
+            cut_to(&path, start + 20);
+            disk
+        };
+        let disk = shortened("replication-offset-checkpoint");
+        assert_eq!(served_to(&disk, END - 1).0.provenance(), Provenance::PowerLoss);
+        let message = refused(&shortened("log-start-offset-checkpoint"));
+        assert!(message.contains("records up to offset 40 were"), "{message}");
     }
 
     "index-missing" a_missing_index_is_rebuilt_from_the_headers {

@@ -88,4 +88,20 @@ def each_record_has_one_result_whatever_is_aborted() -> None:
     exactly_once.check([(message.key(), message.value()) for message in results[:-1]])
 
 
+@case
+def a_consumer_whose_assignment_grows_waits_for_pending_offsets() -> None:
+    """If the offset with UNSTABLE_OFFSET_COMMIT is −1, librdkafka applies `auto.offset.reset` here."""
+    topic, group, client = created_topic(2), new_topic(), transactor(new_topic())
+    delivered(producer(), topic, [b"copied", b"next"])
+    reader: Consumer = consumer(group_id=group, auto_offset_reset="earliest")
+    client.begin_transaction()
+    client.send_offsets_to_transaction([TopicPartition(topic, 0, 1)], reader.consumer_group_metadata(), SECONDS)
+    for partition in range(2):
+        reader.incremental_assign([TopicPartition(topic, partition)])
+        assert reader.poll(1.5) is None
+    client.commit_transaction(SECONDS)
+    assert next_messages(reader, 1)[0].value() == b"next"
+    reader.close()
+
+
 main()

@@ -1,6 +1,7 @@
 //! All brokers fail, and not all of them return as they were.
 
 use std::fs;
+use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
@@ -10,7 +11,7 @@ use serde_json::{Value, json};
 
 use crate::support::broker::Broker;
 use crate::support::cluster::{CONTROLLER, concurrently};
-use crate::support::nodes::{partitions, quick_cluster, wait_until_in_sync, write};
+use crate::support::nodes::{batch, partitions, quick_cluster, wait_until_in_sync, write};
 use crate::support::process::run;
 use crate::support::raw::Client;
 use crate::support::requests::{
@@ -184,6 +185,44 @@ fn a_replica_that_was_overwritten_with_an_older_copy_is_not_complete() {
     cluster.start_again(2);
     cluster.start_again(1);
     cluster.expect_records(&topic, &["first", "second"]);
+}
+
+#[test]
+fn a_replica_stays_complete_when_its_files_get_another_mode() {
+    let mut cluster = Cluster::start();
+    let topic = cluster.create(&[]);
+    cluster.kill(1, &topic, 2);
+    cluster.kill(2, &topic, 1);
+    cluster.brokers[2].kill();
+    assert!(Command::new("chmod").args(["-R", "g+w"]).arg(cluster.broker(2).data()).status().unwrap().success());
+    cluster.start_again(2);
+    cluster.start_again(1);
+    cluster.expect_records(&topic, &["first"]);
+}
+
+#[test]
+fn a_replica_whose_volume_has_lost_writes_starts_and_is_not_complete() {
+    let nodes = quick_cluster();
+    let controller = nodes.node(CONTROLLER).start();
+    let brokers = [1, 2, 3].map(|id| nodes.node(id).env("KLAMM_STORAGE_FLUSH_DELAY", "0ms").start());
+    let mut cluster = Cluster { controller, brokers };
+    let topic = cluster.create(&[]);
+    ["second", "third"].into_iter().for_each(|value| write(&cluster.brokers.each_ref(), &topic, value));
+    cluster.kill(1, &topic, 2);
+    cluster.brokers[2].signal(rustix::process::Signal::STOP);
+    cluster.brokers[1..].iter_mut().for_each(Broker::kill);
+    let data = cluster.broker(3).data();
+    let segment = fs::File::options().write(true).open(data.join(format!("{}-0/{:020}.log", topic.name.as_str(), 0)));
+    segment.unwrap().write_all_at(&vec![0; batch("second").len()], batch("first").len() as u64).unwrap();
+    crate::support::remove_journal(&data);
+    cluster.start_again(3);
+    assert!(cluster.broker(3).log().contains("recovering as after a power failure"));
+    cluster.wait_for_warning();
+    cluster.start_again(2);
+    cluster.start_again(1);
+    wait_until_in_sync(cluster.broker(1), &topic, 3);
+    let leader = cluster.broker(cluster.leader(&topic) as usize);
+    assert_eq!(values(&fetch(&mut leader.client(), 12, &topic, 0, 0)), ["first", "second", "third"]);
 }
 
 #[test]

@@ -289,24 +289,35 @@ fn a_restore_refuses_each_backup_from_another_round_unless_it_is_forced() {
 
 #[test]
 fn a_producer_from_before_a_restore_cannot_commit_what_the_backup_has_of_its_transaction() {
-    let copy_stopped = |broker: &mut Broker| {
-        let directory = tempfile::tempdir().unwrap();
+    let back_up_stopped = |broker: &mut Broker| {
         broker.stop();
+        let directory = back_up(broker);
+        // As if it were copied over the files of a stopped broker.
+        std::fs::copy(broker.data().join(".kafka_cleanshutdown"), directory.path().join("data/.kafka_cleanshutdown"))
+            .unwrap();
+        directory
+    };
+    let copy_killed = |broker: &mut Broker| {
+        let directory = tempfile::tempdir().unwrap();
+        broker.kill();
         super::backup::copy(&broker.data(), &directory.path().join("data"));
         directory
     };
     let recover = |broker: &mut Broker| {
-        let directory = back_up(broker);
+        let directory = tempfile::tempdir().unwrap();
         let data = directory.path().join("data");
+        broker.stop();
+        super::backup::copy(&broker.data(), &data);
         let output = broker::program().args(["cluster", "recover", "--yes", "--data-dir"]).arg(data).output().unwrap();
         assert!(output.status.success(), "{output:?}");
         directory
     };
-    for copy in [|broker: &mut Broker| back_up(broker), copy_stopped, recover] {
+    for copy in [|broker: &mut Broker| back_up(broker), back_up_stopped, copy_killed, recover] {
         let mut broker = Broker::start_ours(&SETTINGS[..1]);
         let topic = Topic::create(&mut broker.client(), 4, &[]);
         let producer = abort_commit_and_begin(&mut broker.client(), &topic);
         let mut restored = Broker::start_in(copy(&mut broker), &[]);
+        wait_until("the open transaction is aborted", || is_stable(&restored, &topic));
         for _ in 0..2 {
             assert_eq!(restored.client().call(&producer.end(true), 3).error_code, ResponseError::ProducerFenced.code());
             restored.kill_and_restart(&[]);
@@ -318,24 +329,37 @@ fn a_producer_from_before_a_restore_cannot_commit_what_the_backup_has_of_its_tra
     }
 }
 
+fn is_stable(broker: &Broker, topic: &Topic) -> bool {
+    let found = requests::fetch(&mut broker.client(), 12, topic, 0, 0);
+    found.last_stable_offset == found.high_watermark
+}
+
 #[test]
-fn a_copy_over_the_original_fences_its_producers_and_a_change_of_mode_does_not() {
-    for (command, error) in
-        [(&["chmod", "-R", "g+w", "data"], 0), (&["cp", "-a", "copy/.", "data"], ResponseError::ProducerFenced.code())]
+fn a_transaction_that_begins_after_a_restore_is_aborted_when_its_old_producer_is_fenced() {
+    let original = Broker::start_ours(&SETTINGS[..1]);
+    let topic = Topic::create(&mut original.client(), 4, &[]);
+    let producer = begin(&mut [original.client()], "pay");
+    let restored = Broker::start_in(back_up(&original), &[]);
+    write(&mut [restored.client()], &producer, &topic, 0);
+    assert!(!is_stable(&restored, &topic));
+    assert_eq!(restored.client().call(&producer.end(true), 3).error_code, ResponseError::ProducerFenced.code());
+    wait_until("the transaction is aborted", || is_stable(&restored, &topic));
+}
+
+#[test]
+fn a_transaction_continues_after_a_move_or_a_change_of_mode() {
+    for script in
+        ["chmod -R g+w data", "cp -a data copy && cp -a copy/. data", "cp -a data copy && rm -r data && mv copy data"]
     {
         let mut broker = Broker::start_ours(&SETTINGS[..1]);
         let topic = Topic::create(&mut broker.client(), 1, &[]);
         let producer = abort_commit_and_begin(&mut broker.client(), &topic);
-        let root = broker.directory().to_owned();
-        let run = |words: &[&str]| {
-            assert!(Command::new(words[0]).args(&words[1..]).current_dir(&root).status().unwrap().success())
-        };
         broker.stop();
-        run(&["cp", "-a", "data", "copy"]);
-        run(&["touch", "-d", "1 minute ago", "copy/.kafka_cleanshutdown"]);
-        run(command);
+        assert!(Command::new("sh").args(["-c", script]).current_dir(broker.directory()).status().unwrap().success());
         broker.restart();
-        assert_eq!(broker.client().call(&producer.end(true), 3).error_code, error, "{command:?}");
+        broker.kill_and_restart(&[]);
+        let moved_again = super::epochs::start_copy(&mut broker);
+        assert_eq!(moved_again.client().call(&producer.end(true), 3).error_code, 0, "{script}");
     }
 }
 
@@ -370,17 +394,16 @@ fn a_restore_continues_in_leader_epochs_that_the_original_has_not_used() {
     let _controller = site.node(CONTROLLER).in_directory(metadata).start();
     let restored = concurrently([(1, one), (2, two)], |(id, backup)| site.node(id).in_directory(backup).start());
     assert!((epoch(&brokers[0]) + 1..6100).contains(&epoch(&restored[0])), "only one broker skips");
-    // Consumers of another restore have read further, in a later or an earlier epoch.
+    // The epoch of a client changes no commit, in a cluster either.
     let leader = nodes::partitions(&mut restored[0].client(), &topic)[0].leader_id.0 as usize;
     requests::produce_at(&mut restored[leader - 1].client(), &topic, 0, Batch::of(&["new"]).build(), 0);
-    for (offset, read_in) in [(1, 500), (2, 500), (1, 0)] {
-        let group = format!("at-{offset}-in-{read_in}");
+    for read_in in [0, 500, 9999] {
+        let group = format!("in-{read_in}");
         let find = kafka_protocol::messages::FindCoordinatorRequest::default().with_key(requests::text(&group));
         let coordinator = || restored[0].client().call(&find, 3).node_id.0;
         crate::support::wait_until("the group has a coordinator", || coordinator() > 0);
         let client = &mut restored[coordinator() as usize - 1].client();
-        assert_eq!(super::epochs::commit_in(client, &group, &topic, 9999, offset), -1);
-        assert_eq!(super::epochs::commit_in(client, &group, &topic, read_in, offset), 0);
+        assert_eq!(super::epochs::commit_in(client, &group, &topic, read_in, 1), 1);
     }
 }
 

@@ -10,8 +10,9 @@ use kafka_protocol::messages::{BrokerId, DescribeQuorumRequest, OffsetForLeaderE
 use crate::disk::commits::{commit_request, committed};
 use crate::support::batch::Batch;
 use crate::support::broker::{Broker, DATA};
-use crate::support::files::damage::{backdate_last_use, before_power_failure, simulate_machine_crash};
+use crate::support::files::damage::{before_power_failure, simulate_machine_crash};
 use crate::support::files::directory::copy;
+use crate::support::nodes::back_up;
 use crate::support::programs::shell::Shell;
 use crate::support::random::{Random, seed};
 use crate::support::raw::Client;
@@ -150,131 +151,60 @@ pub(super) fn commit_in(client: &mut Client, group: &str, topic: &Topic, epoch: 
     let mut request = commit_request(group, topic, offset);
     request.topics[0].partitions[0].committed_leader_epoch = epoch;
     committed(client, group, topic);
-    let code = client.call(&request, 7).topics[0].partitions[0].error_code;
-    let is_ahead = epoch > crate::support::nodes::partitions(client, topic)[0].leader_epoch;
-    assert_eq!(code, if is_ahead { ResponseError::CoordinatorLoadInProgress.code() } else { 0 });
+    assert_eq!(client.call(&request, 7).topics[0].partitions[0].error_code, 0);
     committed(client, group, topic)
 }
 
 #[test]
-fn consumers_of_earlier_restores_skip_no_record_whatever_restarts_follow() {
+fn a_commit_within_the_log_is_stored_as_it_was_sent_after_any_start() {
     let random = &mut Random::new(seed(), 0);
-    let mut original = Broker::start_ours(&["offsets.topic.num.partitions=1"]);
-    let (topic, kept) = (Topic::create(&mut original.client(), 1, &[]), random.below(3_usize) as i64);
-    let append = |broker: &Broker, at| produce_at(&mut broker.client(), &topic, 0, Batch::of(&["a"]).build(), at);
-    (0..kept).for_each(|at| append(&original, at));
-    new_group(&mut original.client());
-    commit_in(&mut original.client(), "in-0", &topic, 0, kept);
-    original.stop();
-    // The second is ahead of all restores.
-    let (mut read_in, mut producers) = (vec![0, 9999], Vec::new());
-    for _ in 0..4 {
-        let directory = tempfile::tempdir().unwrap();
-        copy(&original.data(), &directory.path().join(DATA));
-        let mut broker = Broker::start_in(directory, &[]);
-        let (first, end) = (epoch_now(&mut broker.client(), &topic), kept + 1 + random.below(3_usize) as i64);
-        for at in kept..end {
-            append(&broker, at);
-            if random.one_in(2) {
-                broker.kill()
-            } else {
-                broker.stop();
+    let mut broker = Broker::start_ours(&["offsets.topic.num.partitions=1"]);
+    let (mut topics, mut producers) = (Vec::new(), Vec::new());
+    new_group(&mut broker.client());
+    for round in 0..8 {
+        topics.push((Topic::create(&mut broker.client(), 1, &[]), 0));
+        for (topic, end) in &mut topics {
+            produce_at(&mut broker.client(), topic, 0, Batch::of(&["a"; 10]).build(), *end);
+            *end += 10;
+            for group in ["old", &format!("new-{round}")] {
+                let (epoch, offset) = (*random.pick(&[-1, 0, 0, 1, 999, 9999]), *end - random.below(10_usize) as i64);
+                assert_eq!(commit_in(&mut broker.client(), group, topic, epoch, offset), offset, "{round}, {epoch}");
             }
-            broker.start_again(&[]);
         }
-        let client = &mut broker.client();
-        let (used, producer) = (first..=epoch_now(client, &topic), new_producer(client));
-        for epoch in read_in.iter().filter(|epoch| !used.contains(epoch)) {
-            let offset = kept + 1 + random.below(4_usize) as i64;
-            let (position, commit) = if epoch > used.end() { (0, -1) } else { (kept, kept) };
-            assert_eq!(end_of(client, &topic, *epoch).1, position);
-            assert_eq!(fetch_at(client, &topic, offset, -1, *epoch).diverging_epoch.end_offset, position);
-            assert_eq!(commit_in(client, &format!("in-{epoch}"), &topic, *epoch, offset), commit);
-        }
-        assert_eq!(end_of(client, &topic, 1_000_000), (-1, -1), "the epoch of a mirror");
-        assert_eq!(commit_in(client, "new", &topic, first, kept + 1), kept + 1);
+        let producer = new_producer(&mut broker.client());
         assert!(!producers.contains(&producer));
         producers.push(producer);
-        read_in.extend((!read_in.contains(&first)).then_some(first));
-        // A client that always sends 0 is doubted only once.
-        (end..kept + 5).for_each(|at| append(&broker, at));
-        broker.stop();
-        broker.start_again(&[]);
-        assert_eq!(commit_in(&mut broker.client(), "in-0", &topic, 0, kept + 5), kept + 5);
+        broker = match round % 4 {
+            0 => start_copy(&mut broker),
+            1 => Broker::start_in(back_up(&broker, &[]).0, &[]),
+            failure => {
+                broker.kill();
+                (failure == 3).then(|| simulate_machine_crash(&broker.data()));
+                Broker::start_in(broker.into_directory(), &[])
+            }
+        };
     }
 }
 
 #[test]
-fn a_partition_that_is_created_again_after_a_restore_does_not_repeat_its_epoch() {
-    for (before, after) in
-        [("true", "klamm topic create t -p 2"), ("klamm topic create t -p 1", "klamm topic add-partitions t -p 2")]
-    {
-        let original = Broker::start_ours(&[]);
-        Shell::new(original.address()).output(before);
-        let restored = Broker::start_in(crate::support::nodes::back_up(&original, &[]).0, &[]);
-        let epochs = [original, restored].map(|broker| {
-            Shell::new(broker.address()).output(after);
-            wait_until_led(&mut broker.client(), &topic_name("t")).partitions[1].leader_epoch
-        });
-        assert_eq!(epochs, [0, 500], "{after}");
+fn a_commit_beyond_the_log_end_is_lowered_after_a_restore_and_not_after_a_move() {
+    let mut original = Broker::start_ours(&["offsets.topic.num.partitions=1"]);
+    let old = Topic::create(&mut original.client(), 1, &[]);
+    produce_at(&mut original.client(), &old, 0, Batch::of(&["a"; 2]).build(), 0);
+    new_group(&mut original.client());
+    let restored = Broker::start_in(back_up(&original, &[]).0, &[]);
+    for (broker, expected) in [(restored, 2), (start_copy(&mut original), 42)] {
+        let client = &mut broker.client();
+        let new = Topic::create(client, 1, &[]);
+        assert_eq!([&old, &new].map(|topic| commit_in(client, "g", topic, 0, 42)), [expected, 42]);
+        assert_eq!(broker.log().contains("lowered it"), expected == 2);
     }
 }
 
-#[test]
-fn a_broker_that_crashes_repeatedly_counts_the_age_of_its_files_once() {
-    let mut broker = Broker::start();
-    let mut client = Client::connect(broker.address());
-    let topic = Topic::create(&mut client, 1, &[]);
-    produce_at(&mut client, &topic, 0, Batch::of(&["a"]).build(), 0);
-    // The time before a clean stop is no pause, although these files were last replaced then.
-    broker.stop();
-    backdate_last_use(&broker.data(), 60);
-    broker.start_again(&[]);
-    broker.kill_and_restart(&[]);
-    assert_eq!(epoch_now(&mut Client::connect(broker.address()), &topic), 1);
-
-    broker.kill();
-    backdate_last_use(&broker.data(), 60);
-    for epoch in [62, 63] {
-        broker.start_again(&[]);
-        assert_eq!(epoch_now(&mut Client::connect(broker.address()), &topic), epoch);
-        broker.kill();
-    }
-}
-
-#[test]
-fn a_restore_passes_the_epochs_of_all_pauses_since_its_copy() {
-    let random = &mut Random::new(seed(), 0);
-    for (is_backup, is_recovered) in [(false, false), (true, false), (random.one_in(2), true)] {
-        let mut original = Broker::start_ours(&[]);
-        let topic = Topic::create(&mut original.client(), 1, &[]);
-        // Each is longer than the epochs that every restore skips.
-        let mut pause = || 7000 + random.below(10_000_usize) as u32;
-        original.kill();
-        backdate_last_use(&original.data(), pause());
-        let directory = tempfile::tempdir().unwrap();
-        let data = directory.path().join(DATA);
-        if is_backup {
-            Shell::new(original.address()).output(&format!(
-                "klamm backup {} {}",
-                original.data().display(),
-                data.display()
-            ));
-        } else {
-            copy(&original.data(), &data);
-        }
-        let mut used = 0;
-        for minutes in [0, pause(), 0, pause()] {
-            [&original.data(), &data].into_iter().for_each(|data| backdate_last_use(data, minutes));
-            original.start_again(&[]);
-            used = epoch_now(&mut original.client(), &topic);
-            original.kill();
-        }
-        if is_recovered {
-            Shell::new(original.address())
-                .output(&format!("klamm cluster recover --yes --data-dir {}", data.display()));
-        }
-        let first = epoch_now(&mut Broker::start_in(directory, &[]).client(), &topic);
-        assert!((used + 1..used + if is_recovered { 21_100 } else { 6100 }).contains(&first), "{first} after {used}");
-    }
+/// Stops a broker, and starts another one from a copy of its directory.
+pub(super) fn start_copy(original: &mut Broker) -> Broker {
+    assert!(original.stop().0.success());
+    let directory = tempfile::tempdir().unwrap();
+    copy(&original.data(), &directory.path().join(DATA));
+    Broker::start_in(directory, &[])
 }

@@ -234,9 +234,7 @@ fn expected(end: End, kind: &str, damage: Damage) -> Outcome {
         ("__cluster_metadata-0", Damage::Missing, _) => Outcome::Refused,
         // The checkpoint shows that records were on disk which are now missing.
         // After a crash, the start also needs the committed offsets.
-        ("recovery-point-offset-checkpoint" | "replication-offset-checkpoint", Damage::Newer, End::Killed) => {
-            Outcome::Refused
-        }
+        ("recovery-point-offset-checkpoint", Damage::Newer, End::Killed) => Outcome::Refused,
         ("recovery-point-offset-checkpoint", Damage::Newer, _) => Outcome::Offline,
         ("log-start-offset-checkpoint", Damage::Newer, End::Killed) => Outcome::Offline,
         _ => Outcome::Complete,

@@ -4,7 +4,7 @@ use std::fs::{self, File};
 
 use kafka_protocol::messages::{FindCoordinatorRequest, OffsetCommitRequest};
 
-use super::commits::{assert_withheld, commit_request, committed};
+use super::commits::{commit_request, committed};
 use crate::support::batch::Batch;
 use crate::support::broker::Broker;
 use crate::support::cluster::{Cluster, concurrently};
@@ -56,26 +56,26 @@ fn no_group_skips_the_records_that_replace_those_which_all_replicas_have_lost() 
         (0..5).for_each(|_| write(&nodes.each_ref(), &topic, "x"));
     };
     append(&nodes);
-    for (group, offset) in [("behind", 1), ("ahead", 5), ("survivor", 1), ("beyond", 50)] {
+    for (group, offset) in [("behind", 1), ("ahead", 5), ("epoch-0", 1), ("beyond", 50)] {
         commit(&nodes, &commit_request(group, &topic, offset));
     }
     commit(&nodes, &commit_request("retained", &topic, 5).with_retention_time_ms(3_600_000));
     cut_power(&mut nodes, &topic);
     concurrently(nodes.each_mut(), Broker::restart);
     append(&nodes);
-    let mut late = commit_request("survivor", &topic, 5);
+    let mut late = commit_request("epoch-0", &topic, 5);
     late.topics[0].partitions[0].committed_leader_epoch = 0;
     let client = &mut commit(&nodes, &late);
     assert_eq!(
-        ["behind", "ahead", "survivor", "retained", "beyond"].map(|group| committed(client, group, &topic)),
-        [1, 2, 2, 2, 50]
+        ["behind", "ahead", "epoch-0", "retained", "beyond"].map(|group| committed(client, group, &topic)),
+        [1, 2, 5, 2, 50]
     );
     let client = &mut commit(&nodes, &commit_request("ahead", &topic, 5));
     assert_eq!(committed(client, "ahead", &topic), 5, "it has read the new records");
 }
 
 #[test]
-fn no_consumer_starts_in_a_partition_whose_broker_has_not_returned() {
+fn an_offset_is_returned_while_its_broker_is_away_and_lowered_when_that_has_lost_records() {
     let mut nodes = start_nodes();
     let topic = create_on(&mut nodes[2].client(), new_name(), &[3]);
     let request = produce_request(9, &topic, &[(0, Batch::of(&["x"]).build())]).with_acks(1);
@@ -87,12 +87,12 @@ fn no_consumer_starts_in_a_partition_whose_broker_has_not_returned() {
     let other = commit_request("other", &topic, 0);
     // A silent broker keeps a partition without a successor until its session ends.
     nodes[2].signal(rustix::process::Signal::STOP);
-    assert_withheld(&mut commit(&nodes[..2], &other), "ahead", &topic);
+    assert_eq!(committed(&mut commit(&nodes[..2], &other), "ahead", &topic), 5);
     cut_power(&mut nodes[2..], &topic);
     wait_until("the partition has no leader", || {
         nodes[..2].iter().all(|node| partitions(&mut node.client(), &topic)[0].leader_id.0 < 0)
     });
-    assert_withheld(&mut commit(&nodes[..2], &other), "ahead", &topic);
+    assert_eq!(committed(&mut commit(&nodes[..2], &other), "ahead", &topic), 5);
     nodes[2].restart();
     append(&nodes[2]);
     assert_eq!(committed(&mut commit(&nodes, &other), "ahead", &topic), 2);

@@ -1,4 +1,4 @@
-//! Power failures and kills of a complete broker. Records acknowledged with `acks=all` survive, and so do records that a consumer
+//! Power failures, failed volumes and kills of a complete broker. Records acknowledged with `acks=all` survive, and so do records that a consumer
 //! has read. Topics survive, and deleted topics stay deleted.
 //!
 //! One broker runs on a recorded disk, including its metadata log. Other brokers start on what a crash might have left.
@@ -167,7 +167,7 @@ fn acknowledged_records_and_topics_survive_power_failures() {
     for attempt in 0..count {
         let random = &mut Random::new(seed, 1 + attempt as u64);
         let at = random.below(events.len() + 1);
-        let crash = if random.one_in(4) { Crash::Kill } else { Crash::PowerCut };
+        let crash = *random.pick(&[Crash::Kill, Crash::Remount, Crash::PowerCut, Crash::PowerCut]);
         let image = tempfile::tempdir_in(memory_directory()).expect("a temporary directory can be made");
         image::make(&events[..at], events.get(at), crash, random, image.path());
         let checked = std::panic::catch_unwind(|| check(&topics, producer, at, image.path()));

@@ -23,29 +23,6 @@ fn fetch_request(group: &str, topic: &Topic) -> OffsetFetchRequest {
     OffsetFetchRequest::default().with_group_id(GroupId(text(group))).with_topics(Some(vec![of]))
 }
 
-/// Checks that tools can list the offset of a group, but that consumers get errors which they retry.
-pub fn assert_withheld(client: &mut Client, group: &str, topic: &Topic) {
-    const COORDINATOR_LOAD_IN_PROGRESS: i16 = 14;
-    const UNSTABLE_OFFSET_COMMIT: i16 = 88;
-    let request = fetch_request(group, topic);
-    wait_until("the offset is listed", || {
-        let listed = client.call(&request.clone().with_topics(None), 5);
-        listed.topics.first().is_some_and(|topic| topic.partitions[0].committed_offset > 0)
-    });
-    let refused = client.call(&request, 7);
-    assert_eq!(refused.error_code, COORDINATOR_LOAD_IN_PROGRESS);
-    assert_eq!(refused.topics[0].partitions[0].committed_offset, -1000, "librdkafka would reset its position");
-    assert_eq!(client.call(&request, 1).topics[0].partitions[0].error_code, COORDINATOR_LOAD_IN_PROGRESS);
-    wait_until("the commits are replicated", || {
-        let stable = client.call(&request.clone().with_require_stable(true), 7);
-        stable
-            .topics
-            .first()
-            .inspect(|topic| assert_eq!(topic.partitions[0].error_code, UNSTABLE_OFFSET_COMMIT))
-            .is_some()
-    });
-}
-
 /// The committed offset of a group, or −1.
 pub fn committed(client: &mut Client, group: &str, topic: &Topic) -> i64 {
     let request = fetch_request(group, topic);

@@ -78,7 +78,7 @@ fn damage_each_file(original: &Path, histories: &[PartitionHistory], random: &mu
 }
 
 fn is_derived(path: &Path) -> bool {
-    ["index", ".snapshot", "klamm.checksums", "klamm.gaps", "klamm.gaps.copy"]
+    ["index", ".snapshot", "klamm.checksums", "klamm.gaps"]
         .iter()
         .any(|ending| path.to_string_lossy().ends_with(ending))
 }

@@ -24,6 +24,8 @@ pub enum Crash {
     Kill,
     /// A power failure of the machine.
     PowerCut,
+    /// The volume fails, and is mounted again without a restart of the machine.
+    Remount,
 }
 
 /// Fills the empty directory `target` with a possible state after `events` and `crash`. `next` is the event that would have followed.
@@ -36,7 +38,7 @@ pub fn make(events: &[Event], next: Option<&Event>, crash: Crash, random: &mut R
     tree.put(ROOT, target);
     match crash {
         Crash::PowerCut => simulate_reboot(&target.join("klamm.boot")),
-        Crash::Kill => mark_as_original(target),
+        Crash::Kill | Crash::Remount => mark_as_original(target),
     }
 }
 
@@ -102,7 +104,7 @@ impl Tree {
             let durable = split(id, changes);
             let all: Vec<&Event> = changes.iter().map(|(_, change)| *change).collect();
             let mut bytes = bytes_left(&all, durable, random);
-            for (_, unwritten) in failed.iter().filter(|(file, _)| file == id && crash == Crash::PowerCut) {
+            for (_, unwritten) in failed.iter().filter(|(file, _)| file == id && crash != Crash::Kill) {
                 undo_failed_pages(&mut bytes, &changes[..durable], unwritten);
             }
             tree.files.insert(*id, bytes);

@@ -14,7 +14,7 @@ use klamm::internal::runtime::{Change, Clock, Disk, DiskWatcher};
 use tempfile::TempDir;
 
 use super::broker::{InProcess, config};
-use super::commits::{assert_withheld, commit, commit_request, committed};
+use super::commits::{commit, commit_request, committed};
 use super::image::{self, Crash};
 use super::recorder::{Event, Recorder};
 use super::{memory_directory, path_of, rounds};
@@ -164,13 +164,12 @@ fn open_log_late(History { topic, .. }: &History, path: &Path, earlier_starts: u
     (0..earlier_starts).for_each(|_| start(path, Disk::system(), &[]).0.stop());
     let broker = InProcess::start(config(path, &SETTINGS), Disk::system());
     let client = &mut Client::connect(broker.address());
-    assert_withheld(client, "plain", topic);
+    assert!(committed(client, "plain", topic) > 0, "no offset is withheld");
     assert_eq!(committed(client, "far-ahead", topic), FAR_AHEAD);
     // A consumer that has survived the failure is closed.
     commit(client, "with-epoch", topic, RECORDS);
     std::fs::remove_dir(obstacle).unwrap();
     append_new_records(client, topic);
-    commit_with_epoch_0(client, "with-epoch", topic, RECORDS);
     broker.stop();
 }
 
@@ -195,10 +194,16 @@ fn open_offsets_late(History { topic, .. }: &History, path: &Path) {
     obstacles.iter().for_each(|obstacle| std::fs::remove_dir(obstacle).unwrap());
 }
 
+fn was_killed(path: &Path) -> bool {
+    let boot_id = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap();
+    std::fs::read_to_string(path.join("klamm.boot")).is_ok_and(|text| text.contains(boot_id.trim()))
+}
+
 /// Checks the offsets after a power failure at event `at`. Returns whether it has taken records that the groups had read.
 fn check(history: &History, at: usize, path: &Path, random: &mut Random) -> bool {
     let History { topic, producer, .. } = history;
     (0..random.below(2_usize)).for_each(|_| start(path, Disk::system(), &[]).0.stop());
+    let follows_loss = !path.join(".kafka_cleanshutdown").exists() && !was_killed(path);
     let (broker, mut client) = start(path, Disk::system(), &[]);
     let client = &mut client;
     let left = values(&fetch(client, 12, topic, 0, 0)).iter().filter(|value| *value == "old").count() as i64;
@@ -212,7 +217,7 @@ fn check(history: &History, at: usize, path: &Path, random: &mut Random) -> bool
     assert_eq!(committed(client, "far-ahead", topic), FAR_AHEAD);
     // Consumers that have survived commit their old positions again.
     let log_end = values(&fetch(client, 12, topic, 0, 0)).len() as i64;
-    if log_end == left && left < RECORDS {
+    if follows_loss && log_end == left && left < RECORDS {
         assert_eq!(commit_with_epoch_0(client, "with-epoch", topic, RECORDS), left);
         commit(client, "plain", topic, RECORDS);
         assert_eq!(committed(client, "plain", topic), left);
@@ -230,18 +235,15 @@ fn check(history: &History, at: usize, path: &Path, random: &mut Random) -> bool
     if is_open {
         assert_eq!(ended, if is_commit { acknowledged.min(left) } else { found });
     }
-    check_commits_after_new_records(client, topic, left, log_end);
+    check_commits_after_new_records(client, topic, log_end);
     broker.stop();
     left < acknowledged
 }
 
-/// An old position is known by its epoch even if new records have passed it. A client that always sends epoch 0 still advances.
-fn check_commits_after_new_records(client: &mut Client, topic: &Topic, left: i64, log_end: i64) {
+/// A client that always sends epoch 0 may have read the new records.
+fn check_commits_after_new_records(client: &mut Client, topic: &Topic, log_end: i64) {
     assert_eq!(produce(client, 9, topic, 0, Batch::of(&["new"; 3]).build()).error_code, 0);
-    for _ in 0..2 {
-        assert_eq!(commit_with_epoch_0(client, "late", topic, log_end + 2), left);
-    }
-    assert_eq!(commit_with_epoch_0(client, "late", topic, log_end + 3), log_end + 3);
+    assert_eq!(commit_with_epoch_0(client, "late", topic, log_end + 2), log_end + 2);
 }
 
 /// Returns the offset that the group then has.
@@ -263,7 +265,8 @@ fn no_committed_offset_lies_beyond_records_that_a_power_failure_took() {
         let at = first + random.below(events.len() + 1 - first);
         println!("crash {attempt} after event {at}");
         let mut image = directory();
-        image::make(&events[..at], events.get(at), Crash::PowerCut, random, image.path());
+        let crash = if random.one_in(4) { Crash::Remount } else { Crash::PowerCut };
+        image::make(&events[..at], events.get(at), crash, random, image.path());
         match random.below(6) {
             0 | 1 => image = crash_again(&history, image.path(), random),
             2 => open_log_late(&history, image.path(), random.below(3)),

@@ -242,7 +242,7 @@ impl CrashCheck<'_> {
         let found = read_all(log, positions.log_start, positions.log_end.offset);
         let guaranteed = match self.crash {
             Crash::Kill => history.appended_at(self.at),
-            Crash::PowerCut => history.durable_at(self.at),
+            Crash::PowerCut | Crash::Remount => history.durable_at(self.at),
         };
         assert!(
             positions.log_end.offset >= guaranteed,

@@ -121,7 +121,8 @@ fn commit_after_power_failures(sync: SyncMode, settings: &[(&str, &str)]) {
             .find(|(since, _)| *since <= at)
             .expect("the first record was acknowledged before");
         let image = tempfile::tempdir_in(memory_directory()).expect("a temporary directory can be made");
-        image::make(&events[..at], events.get(at), Crash::PowerCut, random, image.path());
+        let crash = if random.one_in(4) { Crash::Remount } else { Crash::PowerCut };
+        image::make(&events[..at], events.get(at), crash, random, image.path());
         let broker = InProcess::start(config(image.path(), &SETTINGS), klamm::internal::runtime::Disk::system());
         let mut client = Client::connect(broker.address());
         let is_committed = commit(&mut client, &transaction.writer).error_code == 0;

@@ -54,6 +54,26 @@ fn a_copy_of_the_data_directory_only_reads_the_bucket() {
 }
 
 #[test]
+fn a_moved_broker_claims_its_bucket_without_force_and_the_copy_of_a_killed_one_does_not() {
+    let bucket = Bucket::new();
+    let mut original = bucket.backup_node().start();
+    let topic = create_offloaded(&original, "events", 3);
+    let mut moved = bucket.backup_node().in_directory(stop_and_copy(&mut original)).start();
+    moved.stop();
+    moved.restart();
+    wait_for_problem(&moved, "was moved");
+    shell(&moved).output("klamm tier claim --yes");
+    write_and_offload(&moved, &topic, 3..6);
+
+    moved.kill();
+    let directory = memory_directory::make();
+    copy(&moved.data(), &directory.path().join(DATA));
+    let other = bucket.backup_node().in_directory(directory).start();
+    wait_for_problem(&other, "only reads");
+    shell(&other).fails("klamm tier claim --yes", 1, "Another broker wrote");
+}
+
+#[test]
 fn a_mistaken_claim_is_undone_by_a_claim_of_the_right_cluster() {
     let bucket = Bucket::new();
     let mut original = bucket.backup_node().start();

@@ -50,31 +50,6 @@ pub fn simulate_machine_crash(data: &Path) {
     fs::write(&path, lines.join("\n") + "\n").expect("klamm.boot can be written");
 }
 
-/// Lets minutes pass for the directory of a single broker that was killed: dates back its metadata and the files that show its last use.
-pub fn backdate_last_use(data: &Path, minutes: u32) {
-    let metadata = data.join("__cluster_metadata-0");
-    for path in entries_of(&metadata).into_iter().filter(|path| path.extension() == Some("log".as_ref())) {
-        let (mut bytes, mut at) = (fs::read(&path).expect("the log can be read"), 0);
-        while let Some(length) = bytes.get(at + 8..).and_then(<[u8]>::first_chunk).copied() {
-            let batch = &mut bytes[at..][..12 + u32::from_be_bytes(length) as usize];
-            for time in batch[27..43].as_chunks_mut().0.iter_mut().filter(|time| **time != [0; 8]) {
-                *time = (i64::from_be_bytes(*time) - i64::from(minutes) * 60_000).to_be_bytes();
-            }
-            let checksum = crc32c::crc32c(&batch[21..]);
-            batch[17..21].copy_from_slice(&checksum.to_be_bytes());
-            at += batch.len();
-        }
-        let file = fs::File::options().write(true).open(&path).expect("the log can be opened");
-        std::os::unix::fs::FileExt::write_all_at(&file, &bytes, 0).expect("the log can be written");
-    }
-    let paths =
-        [data.join("klamm.boot"), data.join("replication-offset-checkpoint"), metadata.join("partition.metadata")];
-    for file in paths.iter().filter_map(|path| fs::File::open(path).ok()) {
-        let time = file.metadata().and_then(|file| file.modified()).expect("the file has a time");
-        file.set_modified(time - std::time::Duration::from_secs(60 * u64::from(minutes))).expect("the time can be set");
-    }
-}
-
 /// A broker with one record that survives the power failure and two that do not. Returns the segment and its surviving bytes.
 pub fn before_power_failure() -> (Broker, Topic, PathBuf, u64) {
     let broker = Broker::start();
