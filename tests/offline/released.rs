@@ -2,7 +2,8 @@
 //!
 //! `tests/data/released` has one directory for each release. That release wrote it and stopped cleanly.
 //! `aced647` has format 1 of the directory and 2 of the metadata log, `cc37901` format 3 of the metadata log, and `401efa2` format 4.
-//! `f1ea16c8` is the last one without checksums for its small files. To add one:
+//! `f1ea16c8` is the last one without checksums for its small files. `bc0de13f-killed` was killed instead, and has format 2 of the
+//! directory, with a journal. To add one:
 //!
 //! ```sh
 //! KLAMM_TEST_RELEASE=cc37901 KLAMM_TEST_BINARY=/path/to/klamm cargo test --test offline released:: -- --ignored
@@ -13,6 +14,7 @@ use std::path::{Path, PathBuf};
 use crate::support::batch::{Batch, Record, ZSTD};
 use crate::support::broker::Broker;
 use crate::support::files::cleaner::wait_until_cleaned;
+use crate::support::files::damage::{FileDamage, logical_bytes, simulate_machine_crash};
 use crate::support::files::directory::{EARLIEST, OF_TOPIC, config, contents, copy, offset, records, topic};
 use crate::support::raw::Client;
 use crate::support::requests::{self, Topic, text, topic_name};
@@ -34,6 +36,7 @@ const SETTINGS: &[&str] = &[
     "log.cleaner.backoff.ms=20",
 ];
 const FIRST: &str = "aced647";
+const KILLED: &str = "-killed";
 const SCRAM_SHA_256: i8 = 1;
 const TIME: i64 = 1_795_500_000_000;
 const HOUR_MS: i64 = 3_600_000;
@@ -122,20 +125,32 @@ fn write_the_directory() {
         assert_eq!(client.call(&request, 0).results[0].error_code, 0);
     }
 
-    assert!(broker.stop().0.success());
+    if release.ends_with(KILLED) {
+        broker.kill();
+    } else {
+        assert!(broker.stop().0.success());
+    }
     let _ = std::fs::remove_dir_all(directory_of(&release));
     copy(&broker.data(), &directory_of(&release));
     // The reserve file has a megabyte of zeros, and each start creates the lock files.
     for name in [".ballast", ".lock", "__cluster_metadata-0/.lock"] {
         let _ = std::fs::remove_file(directory_of(&release).join(name));
     }
-    let bytes: usize = contents(&directory_of(&release)).values().map(Vec::len).sum();
+    // Preallocated zeros take no space in Git.
+    let bytes = contents(&directory_of(&release)).values().flatten().filter(|byte| **byte != 0).count();
     assert!(bytes < 100_000, "{bytes} bytes are too many for the repository");
 }
 
 fn start_with_copy(release: &str) -> Broker {
     let folder: TempDir = tempfile::tempdir().unwrap();
-    copy(&directory_of(release), &folder.path().join("data"));
+    let data = folder.path().join("data");
+    copy(&directory_of(release), &data);
+    if release.ends_with(KILLED) {
+        // After this power failure, only the journal has the last batch of a partition.
+        simulate_machine_crash(&data);
+        let segment = data.join(format!("orders-0/{:020}.log", 0));
+        FileDamage::CutTo(logical_bytes(&segment) as usize - 70).apply(&segment);
+    }
     Broker::start_in(folder, SETTINGS)
 }
 
@@ -201,6 +216,16 @@ fn the_directory_of_the_third_release_is_complete_and_survives_restarts_and_kill
 #[test]
 fn the_directory_of_the_fourth_release_is_complete_and_survives_restarts_and_kills() {
     open_stop_and_kill("f1ea16c8", [33, 1], &["alice"]);
+}
+
+#[test]
+fn the_directory_of_the_fifth_release_is_complete_and_survives_restarts_and_kills() {
+    open_stop_and_kill("bc0de13f", [33, 1], &["alice"]);
+}
+
+#[test]
+fn the_directory_of_the_killed_fifth_release_is_complete_by_its_journal() {
+    open_stop_and_kill("bc0de13f-killed", [33, 1], &["alice"]);
 }
 
 fn open_stop_and_kill(release: &str, metadata_and_streams_versions: [i16; 2], expected_users: &[&str]) {
