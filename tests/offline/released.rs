@@ -110,8 +110,11 @@ fn write_the_directory() {
     assert_eq!(client.call(&request, 2).topics[0].partitions[0].error_code, 0);
 
     requests::new_group(&mut client);
-    let committed = client.call(&requests::commit_request(&group(), &orders, COMMITTED), 7);
-    assert_eq!(committed.topics[0].partitions[0].error_code, 0);
+    // Only the second goes through a journal.
+    for offset in [COMMITTED - 1, COMMITTED] {
+        let committed = client.call(&requests::commit_request(&group(), &orders, offset), 7);
+        assert_eq!(committed.topics[0].partitions[0].error_code, 0);
+    }
 
     let entity = EntityData::default().with_entity_type(text("client-id")).with_entity_name(Some(text("loader")));
     let quota = OpData::default().with_key(text("consumer_byte_rate")).with_value(5000.0);
@@ -146,10 +149,10 @@ fn start_with_copy(release: &str) -> Broker {
     let data = folder.path().join("data");
     copy(&directory_of(release), &data);
     if release.ends_with(KILLED) {
-        // After this power failure, only the journal has the last batch of a partition.
+        // After this power failure, only the journal has the last commit.
         simulate_machine_crash(&data);
-        let segment = data.join(format!("orders-0/{:020}.log", 0));
-        FileDamage::CutTo(logical_bytes(&segment) as usize - 70).apply(&segment);
+        let segment = data.join(format!("__consumer_offsets-0/{:020}.log", 0));
+        FileDamage::CutTo(logical_bytes(&segment) as usize - 20).apply(&segment);
     }
     Broker::start_in(folder, SETTINGS)
 }

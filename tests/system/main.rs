@@ -11,6 +11,7 @@ mod helm;
 mod installations;
 mod ipv6;
 mod loop_device;
+mod ordinary_days;
 mod owners;
 mod page_cache;
 mod power;

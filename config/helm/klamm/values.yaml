@@ -101,7 +101,7 @@ resources:
 podSecurityContext:
   runAsNonRoot: true
   fsGroup: 1000
-  # A change of owners at each start would make the data directory look like a copy.
+  # Changing the owner of every file at each start is slow with many partitions.
   fsGroupChangePolicy: OnRootMismatch
   seccompProfile: { type: RuntimeDefault }
 podAnnotations: {}

@@ -53,6 +53,10 @@ impl Worker {
         wait_until_within(timeout, "the client makes progress", || self.done.load(Relaxed) > before + by);
     }
 
+    pub fn is_running(&mut self) -> bool {
+        self.process.try_wait().expect("the client can be awaited").is_none()
+    }
+
     /// Ends the program like a crash.
     pub fn kill(mut self) {
         self.process.kill().expect("the client can be killed");
