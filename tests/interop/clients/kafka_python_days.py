@@ -70,6 +70,8 @@ def read(group: str, seconds: float, servers: str) -> None:
     while not FINISH.wait(PAUSE_SECONDS):
         with suppress(*UNREACHABLE):
             client = KafkaConsumer(ORDERS, LOGS, **reading, **settings(servers))
+            # Without metadata, it assigns nothing and joins again. If `poll` returns during that join, the library never completes it.
+            client.topics()
             be_member(client, ledger, seconds)
             client.close()
             report(next(members))
