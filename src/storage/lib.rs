@@ -19,7 +19,6 @@
 //! | syncs and the recovery point | `log/sync.rs`, `log/durability.rs` |
 //! | one sync for many logs | `journal/mod.rs` |
 //! | what happens after a crash | `recovery.rs` |
-//! | a quick start with many logs | `summary/mod.rs` |
 //! | retention and compaction | `log/retention.rs`, `cleaner/` |
 //! | damage inside segments | `damage/mod.rs` |
 //! | copying a running broker | `backup/mod.rs` |
@@ -60,7 +59,6 @@ mod segment;
 mod set_aside;
 mod shared;
 mod stray_files;
-mod summary;
 #[cfg(test)]
 mod tests;
 mod tuning;

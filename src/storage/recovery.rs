@@ -65,7 +65,7 @@
 //! the first invalid batch, and deletes everything after it.
 //!
 //! After a clean stop, Klamm normally reads only a few batch headers, and verifies no CRCs of batches. If it finds a
-//! damaged header in the active segment, it checks that log as it would after a crash. With a [`Summary`], it reads none.
+//! damaged header in the active segment, it checks that log as it would after a crash.
 //!
 //! Recovery treats a log as compacted if its topic is compacted, or if the log is listed in
 //! `cleaner-offset-checkpoint`. Before a follower copies offset gaps from its leader, it lists its log in that file.
@@ -79,7 +79,6 @@ mod finish;
 pub(super) mod scan;
 pub(super) mod set_aside;
 mod state;
-mod summary;
 mod synced_part;
 pub(super) mod tail;
 pub(super) mod unsynced;
@@ -99,7 +98,6 @@ use crate::runtime::logging::warn;
 use crate::segment::headers::Headers;
 use crate::segment::index_files::IndexFiles;
 use crate::segment::{self, Segment};
-use crate::summary::Summary;
 use crate::types::{Offset, TopicPartition};
 use crate::{Error, checkpoint, epochs_mark};
 use aborted::Aborted;
@@ -155,8 +153,6 @@ pub(super) struct Opening<'a> {
     /// A commit marker proves that the records of its transaction were on disk.
     pub(super) are_commits_proof: bool,
     pub(super) checkpoints: LogCheckpoints,
-    /// Stands for files that have not changed since a clean stop.
-    pub(super) summary: Option<&'a Summary>,
     /// Counts the bytes that were checked.
     pub(super) checked_bytes: &'a AtomicU64,
 }
@@ -184,9 +180,6 @@ impl Opening<'_> {
 
     /// The checksums for the segments with these base offsets.
     fn checksums(&self, bases: &[Offset]) -> Result<Checksums, Error> {
-        if let Some(summary) = self.summary {
-            return Ok(summary.checksums.clone());
-        }
         let has_file = self.names.iter().any(|name| name == checksums::FILE_NAME);
         if has_file && let Some(found) = Checksums::read(self.directory)? {
             return Ok(found);
@@ -251,7 +244,7 @@ pub(super) fn recover(opening: Opening<'_>) -> Result<Recovered, Error> {
         recovery.directory.create_segment(base)?;
         files.bases.push(base);
     }
-    let recovered = recovery.run(&files, opening.summary);
+    let recovered = recovery.run(&files);
     match &recovered {
         // The next start may be unable to tell, and would take the loss for retention.
         Err(error) if error.is_damage() && !was_refused && has_epochs() && recovery.lost_from(&files).is_some() => {
@@ -291,7 +284,7 @@ struct LogContents {
 }
 
 impl Recovery<'_> {
-    fn run(&self, files: &Files, summary: Option<&Summary>) -> Result<Recovered, Error> {
+    fn run(&self, files: &Files) -> Result<Recovered, Error> {
         let mut segments: Vec<Arc<Segment>> = Vec::new();
         for base in &files.bases {
             let path = segment::file_path(self.directory.path, *base, segment::LOG);
@@ -300,9 +293,15 @@ impl Recovery<'_> {
             segment.set_checksums(self.directory.checksums.of_segment(*base));
             segments.push(Arc::new(segment));
         }
-        let contents = match summary.filter(|summary| self.has_ends_of(summary, files)) {
-            Some(summary) => self.use_summary(segments, summary, files)?,
-            None => self.read_log(segments, files)?,
+        let clean = match self.last_stop {
+            LastStop::Clean => self.read_clean_segment(segments.last().expect("there is at least one"))?,
+            LastStop::Killed | LastStop::Lost => None,
+        };
+        // No checksum was verified yet, so an end beyond the recovery point may be a damaged header.
+        let is_expected = |end| self.checkpoints.recovery_point.is_none_or(|point| end <= point);
+        let contents = match clean.filter(|(active, _)| is_expected(active.progress.next_offset)) {
+            Some(active) => self.read_clean_log(segments, active, files)?,
+            None => self.check_log(segments, files)?,
         };
         let log_end = contents.active.progress.next_offset;
         match self.checkpoints.log_start.filter(|log_start| *log_start > log_end) {
@@ -324,19 +323,6 @@ impl Recovery<'_> {
         }
         let lost = epochs::missing_front(self.directory.path, self.checkpoints.log_start, files.bases[0]);
         (!lost.is_empty()).then_some(lost.start)
-    }
-
-    fn read_log(&self, segments: Vec<Arc<Segment>>, files: &Files) -> Result<LogContents, Error> {
-        let clean = match self.last_stop {
-            LastStop::Clean => self.read_clean_segment(segments.last().expect("there is at least one"))?,
-            LastStop::Killed | LastStop::Lost => None,
-        };
-        // No checksum was verified yet, so an end beyond the recovery point may be a damaged header.
-        let is_expected = |end| self.checkpoints.recovery_point.is_none_or(|point| end <= point);
-        match clean.filter(|(active, _)| is_expected(active.progress.next_offset)) {
-            Some(active) => self.read_clean_log(segments, active, files),
-            None => self.check_log(segments, files),
-        }
     }
 
     /// The log start according to the checkpoint, including the records that only a bucket has.

@@ -36,8 +36,6 @@ pub struct Tuning {
     /// At least this many logs share one sync of the file system after a crash, and when their recovery points move. It also waits for
     /// the data of other programs.
     pub synced_together_min: usize,
-    /// With at least this many logs, a clean stop writes their state into one file for the next start.
-    pub summarized_logs_min: usize,
     /// The size up to which each of the journal's two files grows. With 0, there is no journal.
     pub journal_file_bytes_max: u64,
     /// A log with this many new bytes is synced in place, so that they are written only once.
@@ -91,7 +89,6 @@ impl Default for Tuning {
             merged_segments_max: (descriptors / 64).max(2),
             recovery_bytes_max: 64 << 20,
             synced_together_min: 500,
-            summarized_logs_min: 500,
             journal_file_bytes_max: 0,
             journal_below_bytes: 128 << 10,
             syncs_before_commits: false,

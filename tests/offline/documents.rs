@@ -62,7 +62,6 @@ const NOT_SETTINGS: &[&str] = &[
     "klamm.topic",
     "klamm.check",
     "klamm.created",
-    "klamm.summary",
     "klamm.checked",
     "klamm.checksums",
     "klamm.gaps",

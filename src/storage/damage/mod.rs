@@ -121,9 +121,6 @@ impl Log {
         let segments = self.segments.load();
         let at = index_of(&segments, offset);
         let (segment, next_segment) = (segments[at].clone(), segments.get(at + 1).map(|next| next.base_offset));
-        if next_segment.is_none() {
-            self.check_summarized_files();
-        }
         let mut scanner = Scanner::open(&segment.path(&self.directory(), segment::LOG), segment.base_offset)?;
         scanner.bytes.end = segment.end_below(log_end.bytes);
         scanner.end_offset = Some(next_segment.map_or(log_end.offset, |next| next.min(log_end.offset)));

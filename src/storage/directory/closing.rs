@@ -4,7 +4,6 @@ use super::{DataDirectory, PROGRESS_INTERVAL, clean_shutdown, registration};
 use crate::parallel_reads::DESCRIPTORS_PER_THREAD;
 use crate::runtime::logging::{info, warn};
 use crate::runtime::{Parallel, in_parallel};
-use crate::summary::Summaries;
 use crate::{Error, Journal, Log, checkpoint, system};
 use std::sync::Arc;
 
@@ -51,8 +50,7 @@ impl DataDirectory {
             }
             None => self.mark_epochs_current(logs).and_then(|()| self.mark_cleanly_stopped()),
         };
-        let stopped = if is_journal_removed { stopped.and(self.allow_earlier_versions()) } else { stopped };
-        stopped.map(|()| Summaries::write(&self.shared, &self.path, logs))
+        if is_journal_removed { stopped.and(self.allow_earlier_versions()) } else { stopped }
     }
 
     fn mark_cleanly_stopped(&self) -> Result<(), Error> {

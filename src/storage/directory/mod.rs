@@ -61,7 +61,6 @@ use crate::runtime::logging::warn;
 use crate::segment::file_cache::FileCache;
 use crate::segment::own_files::OwnFiles;
 use crate::shared::Shared;
-use crate::summary::{self, Summaries};
 use crate::system;
 use crate::types::{
     BackupStamp, BrokerEpoch, BrokerId, ClusterId, LeaderEpoch, Offset, OffsetAndEpoch, TimestampMs, TopicId,
@@ -80,7 +79,7 @@ use tokio::sync::watch;
 /// A file that is written and removed to check whether the disk works.
 const CHECK: &str = "klamm.check";
 /// Files of release bc0de13f.
-pub(crate) const OBSOLETE: [&str; 1] = ["klamm.loss"];
+pub(crate) const OBSOLETE: [&str; 2] = ["klamm.loss", "klamm.summary"];
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A directory of logs, locked by this process.
@@ -120,7 +119,6 @@ pub struct DataDirectory {
     checkpoints: Mutex<CheckpointFiles>,
     /// The result of [`DataDirectory::partitions`], for the logs that have not been opened since.
     found_ids: Mutex<BTreeMap<TopicPartition, TopicId>>,
-    summaries: Summaries,
     shared: Arc<Shared>,
     /// Directories of removed partitions.
     removals: PendingDeletions,
@@ -190,8 +188,6 @@ impl DataDirectory {
             boot.log_origin(path);
         }
         let failed = boot.as_ref().map(|boot| FailedPartitions::from_boot_record(&boot.failed));
-        let summaries =
-            (provenance == Provenance::Clean).then(|| Summaries::read(path, checkpoints.high_watermarks.len()));
         let tuning = Tuning { allocation: allocation_for(path, tuning.allocation), ..tuning };
         Ok(DataDirectory {
             path: system::literal_path(path),
@@ -214,7 +210,6 @@ impl DataDirectory {
             checked_bytes: AtomicU64::new(0),
             checkpoints: Mutex::new(checkpoints),
             found_ids: Mutex::default(),
-            summaries: summaries.flatten().unwrap_or_default(),
             startup_reserve: Mutex::new(StartupReserve::find(&disk, path)),
             shared: Arc::new(Shared {
                 disk_reserve: Arc::new(DiskReserve::new(disk.clone(), path, tuning.reserve_bytes)),
@@ -252,9 +247,6 @@ impl DataDirectory {
         if self.provenance.is_clean() {
             checkpoint::remove(&self.shared.disk, &self.path.join(clean_shutdown::FILE_NAME))?;
             checkpoint::sync_directory(&self.shared.disk, &self.path)?;
-        }
-        if self.path.join(summary::FILE_NAME).is_file() {
-            checkpoint::remove(self.disk(), &self.path.join(summary::FILE_NAME))?;
         }
         for path in OBSOLETE.iter().map(|name| self.path.join(name)).filter(|path| path.is_file()) {
             checkpoint::remove(self.disk(), &path)?;
@@ -462,7 +454,7 @@ impl DataDirectory {
     /// # Errors
     /// A directory cannot be read.
     pub fn partitions(&self) -> Result<Vec<FoundPartition>, Error> {
-        let found = partition_directory::partitions_with(&self.path, |name, path| self.summaries.topic_id(name, path))?;
+        let found = partition_directory::partitions(&self.path)?;
         let topic_ids = found.iter().filter_map(|one| Some((one.topic_partition.clone(), one.topic_id?))).collect();
         *self.found_ids.lock() = topic_ids;
         Ok(found)
@@ -479,7 +471,6 @@ impl DataDirectory {
     /// # Errors
     /// The file cannot be replaced. After a kill, the next start then assumes that the machine restarted.
     pub fn save_boot_record(&self, logs: impl Fn() -> Vec<Arc<Log>>) -> Result<(), Error> {
-        self.summaries.clear();
         self.prune_journal(&logs)?;
         let Some(boot_id) = self.boot_id.clone() else { return Ok(()) };
         let failed = self.failed.lock().failed_in_this_process().map(|(name, stop)| (name.clone(), stop)).collect();

@@ -210,7 +210,6 @@ impl DataDirectory {
             }
         }
         let (directory_path, checked_bytes) = (&*directory, &self.checked_bytes);
-        let summary = self.summaries.take(topic_partition, &directory, &names).filter(|_| last_stop == LastStop::Clean);
         let was_closed = self.failed.lock().closed.contains(topic_partition);
         // A live copy can have a marker that is newer than the bytes before it.
         let are_commits_proof = self.shared.tuning.syncs_before_commits
@@ -225,7 +224,6 @@ impl DataDirectory {
             has_current_epochs: self.has_current_epochs || was_closed,
             are_commits_proof,
             checkpoints,
-            summary: summary.as_ref(),
             checked_bytes,
         };
         let TopicPartition { topic, partition } = topic_partition;

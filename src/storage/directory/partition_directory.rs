@@ -53,19 +53,10 @@ impl FoundPartition {
 
 /// The partitions in a data directory.
 pub(crate) fn partitions(directory: &Path) -> Result<Vec<FoundPartition>, Error> {
-    partitions_with(directory, |_, _| None)
-}
-
-/// The same, without reading the topic ids that `known_id` returns.
-pub(super) fn partitions_with(
-    directory: &Path,
-    known_id: impl Fn(&TopicPartition, &Path) -> Option<TopicId> + Sync,
-) -> Result<Vec<FoundPartition>, Error> {
     let find = |name: &String| {
         let topic_partition = parse_directory_name(name).filter(|_| name != CLUSTER_METADATA)?;
         let path = directory.join(name);
-        let topic_id = known_id(&topic_partition, &path).map_or_else(|| known_topic_id(&path), |id| Ok(Some(id)));
-        Some(topic_id.map(|topic_id| FoundPartition { topic_partition, topic_id, path }))
+        Some(known_topic_id(&path).map(|topic_id| FoundPartition { topic_partition, topic_id, path }))
     };
     read_each(&directories(directory)?, find).into_iter().flatten().collect()
 }

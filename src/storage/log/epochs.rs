@@ -58,17 +58,13 @@ pub(crate) fn epoch_at(entries: &[EpochStart], offset: Offset) -> Option<LeaderE
 impl LeaderEpochs {
     /// Reads the file; a missing file has no entries. As in Kafka, entries that do not rise are dropped.
     pub(crate) fn open(disk: &Disk, path: PathBuf) -> Result<LeaderEpochs, Error> {
-        read_entries(&path).map(|saved| LeaderEpochs::with_saved(disk, path, saved))
-    }
-
-    /// The same for a file whose entries are known.
-    pub(crate) fn with_saved(disk: &Disk, path: PathBuf, saved: Vec<EpochStart>) -> LeaderEpochs {
+        let saved = read_entries(&path)?;
         let mut epochs =
             LeaderEpochs { entries: Vec::with_capacity(saved.len()), saved, ..LeaderEpochs::empty(disk, path) };
         for at in 0..epochs.saved.len() {
             epochs.insert(epochs.saved[at]);
         }
-        epochs
+        Ok(epochs)
     }
 
     /// For a log that has no such file.

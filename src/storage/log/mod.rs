@@ -80,9 +80,7 @@ pub struct Log {
     pub(super) durability: Durability,
     pub(super) aborted: AbortedTransactions,
     /// The [fingerprint](crate::checksums::Checksums::fingerprint) of `klamm.checksums`.
-    pub(super) saved_checksums: AtomicU32,
-    /// The next start must read the files instead of a [summary](crate::summary).
-    pub(super) has_suspect_files: AtomicBool,
+    saved_checksums: AtomicU32,
     /// Files of segments that left the log.
     pub(super) deletions: PendingDeletions,
     pub(super) damage: KnownDamage,
@@ -197,7 +195,6 @@ impl Log {
             durability,
             aborted: recovered.aborted,
             saved_checksums: AtomicU32::new(recovered.saved_checksums),
-            has_suspect_files: AtomicBool::new(false),
             deletions: PendingDeletions::default(),
             damage: KnownDamage::default(),
             has_files: AtomicBool::new(true),

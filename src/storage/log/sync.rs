@@ -454,9 +454,7 @@ impl Log {
         let is_written = length == appender.state().active.end() && is_indexed && has_snapshot;
         let changed = appender.state().writer.is_some() || !is_written;
         if changed {
-            let keeps_snapshot = has_snapshot
-                && !self.durability.is_recovery_point_stuck()
-                && !self.has_suspect_files.load(Ordering::Relaxed);
+            let keeps_snapshot = has_snapshot && !self.durability.is_recovery_point_stuck();
             let mut closed = appender.close_active().and_then(|()| self.aborted.save(disk, &directory, &self.segments));
             if !keeps_snapshot {
                 closed = closed.and_then(|()| snapshot::write(disk, &snapshot_path, &appender.state().producers));

@@ -152,7 +152,6 @@ impl StoppedDirectory {
             registration::FILE_NAME,
             startup_reserve::FILE_NAME,
             position::FILE_NAME,
-            crate::summary::FILE_NAME,
             crate::directory::applied::FILE_NAME,
             directory::FILE_NAME,
         ]

@@ -87,7 +87,7 @@ pub(crate) enum Verdict {
 /// A batch of a producer in the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct StoredBatch {
-    pub(crate) base_sequence: Sequence,
+    pub(super) base_sequence: Sequence,
     pub(crate) last_sequence: Sequence,
     pub(crate) base_offset: Offset,
     pub(crate) last_offset: Offset,

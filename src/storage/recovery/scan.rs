@@ -19,7 +19,7 @@ use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 /// The state of a segment that batches can be appended to.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub(crate) struct ActiveSegment {
     pub(crate) index: Index,
     pub(crate) progress: IndexProgress,

@@ -41,7 +41,7 @@ pub(crate) struct Index {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct IndexProgress {
     /// The number of bytes since the start of the last batch with an entry.
-    pub(crate) bytes_since_entry: u64,
+    pub(super) bytes_since_entry: u64,
     /// The largest timestamp so far, and the last offset of the first batch with it.
     pub(crate) largest: (TimestampMs, Offset),
     /// The offset after the batch.

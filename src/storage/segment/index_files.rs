@@ -68,13 +68,6 @@ pub(crate) struct IndexFiles {
 }
 
 impl IndexFiles {
-    /// Files that have exactly these entries.
-    pub(crate) fn with_entries(index: Index) -> IndexFiles {
-        let offset_bytes = index.offsets.len() as u64 * OFFSET_ENTRY_BYTES;
-        let time_bytes = index.times.len() as u64 * TIME_ENTRY_BYTES;
-        IndexFiles { index, offset_bytes, time_bytes, is_damaged: false }
-    }
-
     /// The entries from which the index can be completed. Only the log after the last offset entry is read for that, so a damaged time index
     /// counts as empty: a lost entry may have had the largest timestamp.
     pub(crate) fn usable(&self) -> Index {

@@ -142,8 +142,7 @@ fn a_follower_stores_the_bytes_and_dates_segments_and_producers_by_the_records()
 
 #[test]
 fn a_producer_from_the_snapshot_of_an_earlier_release_is_dated() {
-    // That release writes no summary.
-    let disk = Disk { tuning: Tuning::default(), ..Disk::new(1 << 20) };
+    let disk = Disk::new(1 << 20);
     let (directory, log) = disk.open();
     let idempotent = BatchBuilder::new(Offset(0)).producer(ProducerId(7), ProducerEpoch(0), Sequence(0));
     let sent = [undated(idempotent, NOW.0)];

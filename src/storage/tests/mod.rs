@@ -60,8 +60,7 @@ impl Disk {
     pub(super) fn new(segment_bytes: u32) -> Disk {
         let config = LogConfig { segment_bytes, ..LogConfig::default() };
         let root = tempfile::tempdir().unwrap();
-        let tuning = Tuning { summarized_logs_min: 1, ..Tuning::default() };
-        Disk { root, config, tuning, clock: Clock::manual(NOW), id: TopicId::random() }
+        Disk { root, config, tuning: Tuning::default(), clock: Clock::manual(NOW), id: TopicId::random() }
     }
 
     /// Maps segments from the first byte on, so that small tests use both ways of writing.

@@ -71,7 +71,6 @@ fn a_thousand_idle_partitions_are_cheap_and_start_quickly() {
     let (status, took) = broker.stop();
     assert!(status.success());
     println!("with records: stopped in {} ms, then {} MiB of disk", took.as_millis(), disk_bytes(&broker.data()) >> 20);
-    assert!(broker.data().join("klamm.summary").exists());
     println!("with records, after a clean stop: ready in {} ms", milliseconds(&broker.start_again(&[])));
     let mut client = Client::connect(broker.address());
     for partition in [0, 1, PARTITIONS / 2, PARTITIONS - 1] {
