@@ -11,9 +11,9 @@
 mod offloaded;
 mod reading;
 
+use super::acknowledgeable::{ALL_SYNCED, Acknowledgeable, SyncNeed};
 use super::availability::{AtomicEpoch, Availability};
 use super::chores::{Chore, Chores, Key, Marks};
-use super::durability::{ALL_SYNCED, Durability, SyncNeed};
 use super::leadership::Leadership;
 use super::maintenance::flushes::{FlushQueue, FlushState, Flushable};
 use super::maintenance::rounds::{RoundMarks, RoundQueue};
@@ -74,8 +74,8 @@ pub struct Partition {
     produced: Counter,
     /// Notifies producers that wait for an acknowledgement, and a follower that waits for a sync.
     pub(super) may_be_acknowledged: Notify,
-    pub(super) durability: Durability,
-    /// When the oldest record that is not on disk was appended, or [`ALL_SYNCED`](super::durability::ALL_SYNCED). Changed under the append
+    pub(super) acknowledgeable: Acknowledgeable,
+    /// When the oldest record that is not on disk was appended, or [`ALL_SYNCED`](super::acknowledgeable::ALL_SYNCED). Changed under the append
     /// lock.
     pub(super) unsynced_since: AtomicI64,
     flush_state: Mutex<FlushState>,
@@ -150,7 +150,7 @@ impl Partition {
         metadata: &metadata::PartitionRegistration,
         local: BrokerId,
     ) -> Result<Partition, storage::Error> {
-        let durability = Durability::new(log.positions().high_watermark);
+        let acknowledgeable = Acknowledgeable::new(log.positions().high_watermark);
         let partition = Partition {
             topic_partition,
             topic_id,
@@ -160,7 +160,7 @@ impl Partition {
             waits: Waits::default(),
             produced: Counter::default(),
             may_be_acknowledged: Notify::new(),
-            durability,
+            acknowledgeable,
             unsynced_since: AtomicI64::new(ALL_SYNCED),
             flush_state: Mutex::default(),
             round_marks: RoundMarks::default(),
@@ -237,7 +237,7 @@ impl Partition {
                 self.electable_in.set(leadership.epoch);
             }
             self.leadership.store(Arc::new(leadership));
-            self.move_durable_end(&log);
+            self.move_acknowledgeable_end(&log);
             self.advance_high_watermark(&mut log);
             if is_new_leader && metadata.leader_epoch.0 > 0 && metadata.replicas.len() > 1 {
                 self.background.isr.fetches.record_election();
@@ -434,12 +434,12 @@ impl Partition {
                 self.mark_for(Chore::Producers);
             }
             if acks == Acks::All {
-                self.durability.set_acks_all_end(log.positions().log_end.offset);
+                self.acknowledgeable.set_acks_all_end(log.positions().log_end.offset);
             }
             // Even after an error: batches that were appended before it are acknowledged.
-            let sync = self.move_durable_end(&log);
+            let sync = self.move_acknowledgeable_end(&log);
             if leadership.is_alone() {
-                log.set_high_watermark_at(self.durability.end_position());
+                log.set_high_watermark_at(self.acknowledgeable.end_position());
             } else {
                 self.advance_high_watermark(&mut log);
             }
@@ -481,9 +481,9 @@ impl Partition {
         self.may_be_acknowledged.notify_waiters();
     }
 
-    /// Advances the high watermark. Without other replicas, it follows the records that are durable on the leader.
+    /// Advances the high watermark. Without other replicas, it follows the records that are acknowledgeable.
     pub(super) fn advance_high_watermark(&self, log: &mut storage::Appender<'_>) {
-        let end = self.durability.end_position();
+        let end = self.acknowledgeable.end_position();
         if self.is_alone() {
             log.set_high_watermark_at(end);
         } else {
@@ -539,7 +539,7 @@ impl Partition {
     pub fn is_acknowledged(&self, end: Offset, acks: Acks) -> bool {
         match acks {
             Acks::None => true,
-            Acks::Leader => self.durability.end() >= end && self.role().is_acting(),
+            Acks::Leader => self.acknowledgeable.end() >= end && self.role().is_acting(),
             Acks::All => self.log.high_watermark() >= end,
         }
     }

@@ -20,11 +20,11 @@
 
 #![forbid(unsafe_code)]
 
+mod acknowledgeable;
 mod availability;
 mod chores;
 mod damage;
 mod deletion;
-mod durability;
 mod error;
 mod full_disk;
 mod hosted;

@@ -251,7 +251,7 @@ fn sync_recovered(opened: &[HostedPartition]) {
     let online =
         opened.iter().filter_map(|hosted| if let HostedPartition::Online(one) = hosted { Some(one) } else { None });
     let waiting: Vec<_> =
-        online.filter(|one| one.durability.is_awaiting() && one.leadership().replicas.len() == 1).collect();
+        online.filter(|one| one.acknowledgeable.is_awaiting() && one.leadership().replicas.len() == 1).collect();
     let logs: Vec<_> = waiting.iter().map(|partition| &**partition.log()).collect();
     for (partition, flushed) in waiting.iter().zip(storage::Log::flush_together(&logs)) {
         // A log that fails logs the cause itself.

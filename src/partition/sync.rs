@@ -9,8 +9,8 @@
 //!
 //! Appends request syncs, and `maintenance` performs them. See `docs/internals/decisions/0009-group-commit.md`.
 
+use super::acknowledgeable::{ALL_SYNCED, SyncNeed};
 use super::chores::Chore;
-use super::durability::{ALL_SYNCED, SyncNeed};
 use super::hosted::Partition;
 use super::maintenance::flushes::{Due, FlushState, Flushable};
 use crate::config::LogConfig;
@@ -29,10 +29,10 @@ impl Partition {
             let mut log = self.log.lock();
             let before = log.positions();
             if config.flush_records > log.config().flush_records {
-                self.durability.require_sync(before.log_end.offset);
+                self.acknowledgeable.require_sync(before.log_end.offset);
             }
             log.set_config(config);
-            let sync = self.move_durable_end(&log);
+            let sync = self.move_acknowledgeable_end(&log);
             self.advance_high_watermark(&mut log);
             (before, log.positions(), sync)
         };
@@ -123,7 +123,7 @@ impl Partition {
     pub(super) fn sync_if_old(self: &Arc<Self>, now: TimestampMs) -> Option<Duration> {
         let age_max = self.log.config().flush_age_max?;
         let log_end = self.log.positions().log_end.offset;
-        if self.log.durable() >= log_end {
+        if self.log.journaled() >= log_end {
             return Some(age_max);
         }
         let elapsed = now.0.saturating_sub(self.log.last_sync().0);
@@ -158,7 +158,7 @@ impl Partition {
     /// Requests the syncs that the rounds have left out during a sync in place.
     pub(super) fn rejoin_rounds(self: &Arc<Self>) {
         if self.background.rounds.is_some() {
-            if !self.durability.covers(self.log.positions().log_end.offset) {
+            if !self.acknowledgeable.covers(self.log.positions().log_end.offset) {
                 self.request_sync();
             }
             if self.unsynced_since().is_some() {
@@ -180,25 +180,25 @@ impl Partition {
     /// Whether acknowledgements or readers wait for a sync of the log.
     pub(super) fn awaited_sync(&self) -> SyncNeed {
         let log_end = self.log.positions().log_end.offset;
-        if self.durability.is_awaiting() {
+        if self.acknowledgeable.is_awaiting() {
             return SyncNeed::Due;
         }
-        self.durability.awaited(log_end, self.log.durable(), self.log.config().flush_records)
+        self.acknowledgeable.awaited(log_end, self.log.journaled(), self.log.config().flush_records)
     }
 
     /// Makes the end of the log readable, unless it must be synced first.
-    pub(super) fn move_durable_end(&self, log: &Appender<'_>) -> SyncNeed {
-        let durable = self.log.durable();
+    pub(super) fn move_acknowledgeable_end(&self, log: &Appender<'_>) -> SyncNeed {
+        let journaled = self.log.journaled();
         if self.background.rounds.is_some() {
-            if log.transactional_end() > durable {
-                self.durability.await_sync(log.transactional_end());
+            if log.transactional_end() > journaled {
+                self.acknowledgeable.await_sync(log.transactional_end());
             }
-            if self.durability.acks_all_end() > durable && self.does_acks_all_wait() {
-                self.durability.await_sync(self.durability.acks_all_end());
+            if self.acknowledgeable.acks_all_end() > journaled && self.does_acks_all_wait() {
+                self.acknowledgeable.await_sync(self.acknowledgeable.acks_all_end());
             }
         }
-        let sync = self.durability.appended(log.positions().log_end, durable, log.config().flush_records);
-        if self.durability.is_awaiting() { SyncNeed::Due } else { sync }
+        let sync = self.acknowledgeable.appended(log.positions().log_end, journaled, log.config().flush_records);
+        if self.acknowledgeable.is_awaiting() { SyncNeed::Due } else { sync }
     }
 
     fn does_acks_all_wait(&self) -> bool {
@@ -234,7 +234,7 @@ impl Partition {
 
     /// Updates the age of the oldest unsynced record. Only for the holder of the append lock.
     fn mark_synced(self: &Arc<Self>, log: &Appender<'_>) {
-        if self.log.durable() >= log.positions().log_end.offset {
+        if self.log.journaled() >= log.positions().log_end.offset {
             self.unsynced_since.store(ALL_SYNCED, Ordering::Relaxed);
         } else {
             self.set_unsynced_since(self.log.last_sync());
@@ -246,11 +246,11 @@ impl Partition {
         let (before, after, sync) = {
             let mut log = self.log.lock();
             let before = log.positions();
-            self.durability.synced(position);
+            self.acknowledgeable.synced(position);
             if self.is_alone() {
                 log.set_high_watermark_at(position);
             }
-            let sync = self.move_durable_end(&log);
+            let sync = self.move_acknowledgeable_end(&log);
             self.advance_high_watermark(&mut log);
             self.mark_synced(&log);
             (before, log.positions(), sync)

@@ -16,7 +16,7 @@
 //! | the parts of a log, and the order of its locks | `log/mod.rs` |
 //! | the path of a Produce | `log/appender.rs`, `segment/writer.rs` |
 //! | the path of a Fetch | `log/reader.rs`, `segment/reader.rs` |
-//! | syncs and the recovery point | `log/sync.rs`, `log/durability.rs` |
+//! | syncs and the recovery point | `log/sync.rs`, `log/sync_state.rs` |
 //! | one sync for many logs | `journal/mod.rs` |
 //! | what happens after a crash | `recovery.rs` |
 //! | retention and compaction | `log/retention.rs`, `cleaner/` |

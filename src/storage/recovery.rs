@@ -128,7 +128,7 @@ pub(super) struct LogCheckpoints {
     /// No machine failure explains damage below this offset, although the other files may lag behind the batches.
     pub(super) backup_end: Option<Offset>,
     /// The same, according to the journal, or to the leader epochs of a log without segments.
-    pub(super) durable_end: Option<Offset>,
+    pub(super) synced_end: Option<Offset>,
 }
 
 impl LogCheckpoints {
@@ -163,15 +163,15 @@ impl Opening<'_> {
         let is_compacted = self.config.compaction.is_some() || self.checkpoints.cleaned.is_some();
         let recovery_point = if is_compacted { None } else { Some(Offset::ZERO) };
         // For a log without segments, it comes from the leader epochs.
-        let durable_end = self.checkpoints.durable_end.filter(|_| !self.has_segments());
-        let checkpoints = LogCheckpoints { recovery_point, high_watermark: None, durable_end, ..self.checkpoints };
+        let synced_end = self.checkpoints.synced_end.filter(|_| !self.has_segments());
+        let checkpoints = LogCheckpoints { recovery_point, high_watermark: None, synced_end, ..self.checkpoints };
         Opening { checkpoints, ..self }
     }
 
     /// For a log that no kill explains. A log start beyond its end is more likely wrong than a sign of lost writes.
     pub(super) fn after_lost_writes(self) -> Self {
-        let durable_end = self.checkpoints.durable_end.max(self.checkpoints.log_start);
-        Opening { last_stop: LastStop::Lost, checkpoints: LogCheckpoints { durable_end, ..self.checkpoints }, ..self }
+        let synced_end = self.checkpoints.synced_end.max(self.checkpoints.log_start);
+        Opening { last_stop: LastStop::Lost, checkpoints: LogCheckpoints { synced_end, ..self.checkpoints }, ..self }
     }
 
     pub(super) fn has_segments(&self) -> bool {

@@ -83,7 +83,7 @@ struct Offsets {
     high_watermarks: BTreeMap<TopicPartition, Offset>,
     backup_ends: BTreeMap<TopicPartition, Offset>,
     /// From the journal.
-    durable_ends: BTreeMap<TopicPartition, Offset>,
+    synced_ends: BTreeMap<TopicPartition, Offset>,
     /// How far logs were compacted. Below, offsets may be missing.
     cleaned: BTreeMap<TopicPartition, Offset>,
 }
@@ -113,17 +113,17 @@ impl Verifier {
         let provenance = Provenance::for_directory(path, boot.as_ref());
         let mut backup_ends = read(boot::BACKUP_ENDS);
         backup_ends.retain(|name, _| boot.as_ref().is_none_or(|boot| boot.keeps_backup_end(name)));
-        let mut durable_ends = read(checkpoint_files::DURABLE_ENDS);
+        let mut synced_ends = read(checkpoint_files::SYNCED_ENDS);
         // In a plain copy, the file can be newer than the segments.
-        durable_ends.retain(|_, _| provenance != Provenance::Copy);
+        synced_ends.retain(|_, _| provenance != Provenance::Copy);
         if provenance == Provenance::PowerLoss
             && let Ok(journal) = JournalContents::read_directory(path)
         {
-            journal.raise_durable_ends(path, &mut durable_ends);
+            journal.raise_synced_ends(path, &mut synced_ends);
         }
         let offsets = Offsets {
             backup_ends,
-            durable_ends,
+            synced_ends,
             recovery_points: read(checkpoint_files::RECOVERY_POINTS),
             log_starts: read(checkpoint_files::LOG_STARTS),
             high_watermarks: read(checkpoint_files::HIGH_WATERMARKS),
@@ -246,7 +246,7 @@ impl Verifier {
         if last_stop == LastStop::Lost && !self.is_copy && backup_end.is_none() {
             reporter.unsynced_from = Some(recovery_point.unwrap_or(Offset::ZERO));
         }
-        reporter.durable_end = self.offsets.durable_ends.get(topic_partition).copied();
+        reporter.synced_end = self.offsets.synced_ends.get(topic_partition).copied();
         if epochs_mark::exists(directory) {
             reporter.report(Finding::problem(
                 directory,

@@ -56,9 +56,9 @@ impl Maintenance {
             if !self.checkpoint() {
                 return;
             }
-            for (claim, durable) in claims.iter().zip(prepared) {
+            for (claim, recovery_point) in claims.iter().zip(prepared) {
                 let partition = &claim.partition;
-                let cleaned = durable.and_then(|durable| self.clean(partition, durable));
+                let cleaned = recovery_point.and_then(|recovery_point| self.clean(partition, recovery_point));
                 partition.mark_changed();
                 match cleaned {
                     Ok(true) => {}
@@ -112,14 +112,14 @@ impl Maintenance {
         }))
     }
 
-    /// Cleans a log once, below the recovery point `durable`. Returns `false` if that is not possible now.
-    fn clean(&self, partition: &Partition, durable: Offset) -> Result<bool, storage::Error> {
+    /// Cleans a log once, below its `recovery_point`. Returns `false` if that is not possible now.
+    fn clean(&self, partition: &Partition, recovery_point: Offset) -> Result<bool, storage::Error> {
         let Some(cleaner) = self.partitions.config().storage.cleaner else { return Ok(false) };
         let Ok(_compacting) = partition.compacting.try_lock() else { return Ok(false) };
         let log = partition.log();
         log.keep_tombstones_from(partition.full_copy_end());
         let Some(mut cleanable) = self.partitions.cleanable(partition) else { return Ok(false) };
-        cleanable.end = cleanable.end.min(durable).min(Offset(partition.compaction_end.load(Ordering::Relaxed)));
+        cleanable.end = cleanable.end.min(recovery_point).min(Offset(partition.compaction_end.load(Ordering::Relaxed)));
         let (since, now) = (Instant::now(), self.partitions.clock.settled());
         // The clock is not trusted, and tombstones would get wrong delete horizons.
         if now == TimestampMs(0) {

@@ -6,7 +6,7 @@
 //! * a partition that the journal leaves out goes to the [queue of syncs in place](super::flushes), and returns after its sync.
 
 use super::Maintenance;
-use crate::durability::SyncNeed;
+use crate::acknowledgeable::SyncNeed;
 use crate::hosted::Partition;
 use crate::runtime::logging::warn;
 use crate::runtime::{on_blocking_pool, with_awaited_syncs};
@@ -153,18 +153,18 @@ impl Maintenance {
             let logs: Vec<_> = partitions.iter().map(|partition| partition.log()).collect();
             let oldest = partitions.iter().filter_map(|partition| partition.unsynced_since()).min();
             let began = Instant::now();
-            let durable = match need {
+            let journaled = match need {
                 SyncNeed::Due => with_awaited_syncs(|| rounds.journal.sync(&logs)),
                 SyncNeed::NotDue => rounds.journal.sync(&logs),
             };
-            if let Some(oldest) = oldest.filter(|_| durable.iter().any(Option::is_some)) {
+            if let Some(oldest) = oldest.filter(|_| journaled.iter().any(Option::is_some)) {
                 flushes.check_age(self.age(oldest));
                 if need == SyncNeed::Due {
                     rounds.check_duration(began.elapsed(), SLOW);
                 }
             }
-            for (partition, durable) in partitions.iter().zip(durable) {
-                match durable {
+            for (partition, journaled) in partitions.iter().zip(journaled) {
+                match journaled {
                     Some(position) => _ = partition.finish_sync(Ok(position)),
                     None if partition.awaited_sync() == SyncNeed::Due => flushes.request(partition),
                     None => flushes.request_overdue(partition),

@@ -17,7 +17,7 @@
 //! Source: `Partition.appendRecordsToFollowerOrFutureReplica`, `ReplicaFetcherThread`, `AbstractFetcherThread` (KIP-101, KIP-279, KIP-595).
 
 use super::full_copy::{self, FullCopy};
-use crate::durability::SyncNeed;
+use crate::acknowledgeable::SyncNeed;
 use crate::hosted::Partition;
 use crate::manager::PartitionManager;
 use crate::record::BatchView;
@@ -115,12 +115,12 @@ pub enum Continuation {
 
 impl Partition {
     /// Waits until the next fetch may acknowledge the whole log, or this replica no longer follows.
-    pub async fn wait_until_durable(&self) {
+    pub async fn wait_until_acknowledgeable(&self) {
         loop {
             let synced = self.may_be_acknowledged.notified();
             let leadership = self.leadership();
             let is_following = !leadership.is_local && !leadership.replicas.is_empty() && !self.log().is_offline();
-            if !is_following || self.durability.covers(self.positions().log_end.offset) {
+            if !is_following || self.acknowledgeable.covers(self.positions().log_end.offset) {
                 return;
             }
             synced.await;
@@ -131,7 +131,8 @@ impl Partition {
     pub fn fetch_state(&self, local: BrokerId) -> Option<FetchState> {
         let leadership = self.leadership();
         let leader = leadership.remote_leader()?;
-        let positions = Some(self.positions()).filter(|positions| self.durability.covers(positions.log_end.offset))?;
+        let positions =
+            Some(self.positions()).filter(|positions| self.acknowledgeable.covers(positions.log_end.offset))?;
         let last = positions.log_end.offset.0.checked_sub(1).filter(|last| *last >= positions.log_start.0);
         let last_epoch = match last {
             Some(last) => self.log().epoch_at(Offset(last)),
@@ -248,8 +249,8 @@ impl Partition {
         self.mark_changed();
         let is_refused = matches!(appended, Err(FollowError::Append(AppendError::DiskFull { .. })));
         self.refused_in.set(if is_refused { epoch } else { LeaderEpoch::NONE });
-        self.durability.set_acks_all_end(log.positions().log_end.offset);
-        if self.move_durable_end(log) == SyncNeed::Due {
+        self.acknowledgeable.set_acks_all_end(log.positions().log_end.offset);
+        if self.move_acknowledgeable_end(log) == SyncNeed::Due {
             self.request_sync();
         }
         if log.positions().log_end.offset > end {

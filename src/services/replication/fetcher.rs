@@ -176,7 +176,7 @@ impl Fetcher {
         applied: &mut watch::Receiver<Offset>,
     ) -> Result<(), Error> {
         for partition in self.changed.iter().filter_map(|key| self.partitions.get(key)) {
-            partition.wait_until_durable().await;
+            partition.wait_until_acknowledgeable().await;
         }
         self.throttle();
         self.check_log_starts();

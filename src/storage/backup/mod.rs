@@ -136,7 +136,7 @@ pub fn back_up(from: &Path, to: &Path, now: SystemTime, guarantee: BackupTransac
     };
     let journal = journal?;
     if source.as_ref().is_ok_and(|source| *source == Provenance::PowerLoss) && was_stopped && meta.may_have_journal {
-        journal.raise_durable_ends(to, &mut copy.checkpoints.durable_ends);
+        journal.raise_synced_ends(to, &mut copy.checkpoints.synced_ends);
     }
     // A journal without this mark shows the next start that an earlier version has changed the segments.
     let may_have_journal = journal.write_to_backup(&disk, to)? && meta.may_have_journal;

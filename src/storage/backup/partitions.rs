@@ -92,7 +92,7 @@ impl<'a> CopiedPartitions<'a> {
         let is_backup = source == Provenance::Backup
             || (!self.original_checkpoints.now(self.from)?.backup_ends.is_empty() && failed.is_empty());
         // In a plain copy, they can be newer than the segments.
-        self.checkpoints.durable_ends.retain(|_, _| source != Provenance::Copy);
+        self.checkpoints.synced_ends.retain(|_, _| source != Provenance::Copy);
         let is_complete = is_backup || !source.may_lack_records();
         let has_current_epochs = epochs_mark::holds(self.from, source);
         for (name, copy) in self.logs.iter().filter(|(name, _)| !failed.contains_key(name)) {

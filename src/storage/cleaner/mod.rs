@@ -123,18 +123,18 @@ impl Log {
         self.tombstones_kept_from.store(offset.map_or(i64::MAX, |offset| offset.0), Ordering::Relaxed);
     }
 
-    /// Runs one cleaning round, as far as the memory for keys allows. `durable` is a recovery point of this log that is on disk: above
+    /// Runs one cleaning round, as far as the memory for keys allows. The `recovery_point` must be on disk: above
     /// it, recovery would take missing offsets for lost records. Returns `None` if there was nothing to clean.
     ///
     /// # Errors
     /// The log went offline, the disk is full, or a segment cannot be read. Segments that were replaced before the error stay replaced.
     pub fn clean(
         &self,
-        durable: Offset,
+        recovery_point: Offset,
         limits: &CleanerLimits,
         now: TimestampMs,
     ) -> Result<Option<CompactionResult>, Error> {
-        self.clean_within(&Cleanable { end: durable, ..Cleanable::all(self.config().clone()) }, limits, now)
+        self.clean_within(&Cleanable { end: recovery_point, ..Cleanable::all(self.config().clone()) }, limits, now)
     }
 
     /// The same within limits, whose end is at most such a recovery point.
@@ -202,7 +202,12 @@ impl Log {
     }
 
     /// The closed segments that may be cleaned; `None` if none of them is dirty.
-    fn cleanable(&self, compaction: &Compaction, durable: Offset, now: TimestampMs) -> Result<Option<Range>, Error> {
+    fn cleanable(
+        &self,
+        compaction: &Compaction,
+        recovery_point: Offset,
+        now: TimestampMs,
+    ) -> Result<Option<Range>, Error> {
         self.check_online()?;
         if self.has_offloaded() {
             return Ok(None);
@@ -210,7 +215,7 @@ impl Log {
         let (segments, positions) = (self.segments.load_full(), self.positions());
         let cleaned = self.cleaned().filter(|to| *to >= positions.log_start && *to <= positions.log_end.offset);
         let first_dirty = cleaned.unwrap_or(positions.log_start);
-        let bound = positions.last_stable.offset.min(durable);
+        let bound = positions.last_stable.offset.min(recovery_point);
         let youngest = TimestampMs(now.0.saturating_sub(milliseconds(compaction.lag_min)));
         let (mut count, mut end) = (0, first_dirty);
         for pair in segments.windows(2) {

@@ -69,7 +69,7 @@ impl Log {
     pub(super) fn replace(&self, old: &[Arc<Segment>], new: CleanedSegment) -> Result<u64, Error> {
         let removals = self.segments.lock_removals();
         // A sync has its own list of segments, and closes their files.
-        let syncs = self.durability.lock();
+        let syncs = self.sync_state.lock();
         self.check_online()?;
         let listed = self.segments.load_full();
         let Some(at) = listed.iter().position(|s| Arc::ptr_eq(s, &old[0])) else {
@@ -105,7 +105,7 @@ impl Log {
         })();
         swapped.inspect_err(|error| self.take_offline(error))?;
         self.shared.files.remove(old[0].key);
-        self.durability.record_new_file();
+        self.sync_state.record_new_file();
         {
             // Appends may have added segments at the end, which does not change `at`.
             let _appender = self.state.lock();

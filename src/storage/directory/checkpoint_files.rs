@@ -23,7 +23,7 @@ pub(crate) const RECOVERY_POINTS: &str = "recovery-point-offset-checkpoint";
 pub(crate) const LOG_STARTS: &str = "log-start-offset-checkpoint";
 pub(crate) const HIGH_WATERMARKS: &str = "replication-offset-checkpoint";
 pub(crate) const CLEANED: &str = "cleaner-offset-checkpoint";
-pub(crate) const DURABLE_ENDS: &str = "klamm.durable";
+pub(crate) const SYNCED_ENDS: &str = "klamm.durable";
 const UNCONFIRMED: &str = "klamm.unconfirmed";
 
 /// The offset of one partition in each file; `None` if it has no line there.
@@ -35,7 +35,7 @@ pub(super) struct Lines {
     pub(super) cleaned: Option<Offset>,
     pub(super) unconfirmed: Option<Offset>,
     pub(super) backup_end: Option<Offset>,
-    pub(super) durable_end: Option<Offset>,
+    pub(super) synced_end: Option<Offset>,
 }
 
 impl Lines {
@@ -53,7 +53,7 @@ impl Lines {
             cleaned: log.cleaned(),
             unconfirmed: log.unconfirmed_end(),
             backup_end: None,
-            durable_end: Some(log.synced()).filter(|synced| log.has_journal() && *synced > recovery_point),
+            synced_end: Some(log.synced()).filter(|synced| log.has_journal() && *synced > recovery_point),
         }
     }
 
@@ -66,7 +66,7 @@ impl Lines {
             cleaned: lower(self.cleaned),
             unconfirmed: lower(self.unconfirmed),
             backup_end: lower(self.backup_end),
-            durable_end: lower(self.durable_end),
+            synced_end: lower(self.synced_end),
         }
     }
 }
@@ -101,7 +101,7 @@ pub(crate) struct CheckpointFiles {
     /// For the logs of a backup that have not opened since: the offset below which all records were copied and synced.
     pub(crate) backup_ends: Offsets,
     /// For logs with synced records above the recovery point: the end of these. Below it, a hole is not the work of a power failure.
-    pub(crate) durable_ends: Offsets,
+    pub(crate) synced_ends: Offsets,
     /// The logs that were removed. The next change drops their lines, so that creating many of them again takes one write.
     pub(crate) removed: HashSet<TopicPartition>,
 }
@@ -140,7 +140,7 @@ impl CheckpointFiles {
             predates_checksums,
             backup_ends,
             // An earlier version leaves the lines of logs that it truncates.
-            durable_ends: offsets(read(DURABLE_ENDS)?).filter(|_| !predates_checksums).unwrap_or_default(),
+            synced_ends: offsets(read(SYNCED_ENDS)?).filter(|_| !predates_checksums).unwrap_or_default(),
             recovery_points: offsets(recovery_points),
             log_starts: log_starts.unwrap_or_default(),
             log_starts_file,
@@ -168,7 +168,7 @@ impl CheckpointFiles {
             high_watermarks: file(|lines| lines.high_watermark),
             cleaned: file(|lines| lines.cleaned),
             unconfirmed: file(|lines| lines.unconfirmed),
-            durable_ends: file(|lines| lines.durable_end),
+            synced_ends: file(|lines| lines.synced_end),
             ..CheckpointFiles::default()
         }
     }
@@ -195,7 +195,7 @@ impl CheckpointFiles {
             (CLEANED, &mut self.cleaned, now.cleaned),
             (UNCONFIRMED, &mut self.unconfirmed, now.unconfirmed),
             (BACKUP_ENDS, &mut self.backup_ends, now.backup_ends),
-            (DURABLE_ENDS, &mut self.durable_ends, now.durable_ends),
+            (SYNCED_ENDS, &mut self.synced_ends, now.synced_ends),
         ];
         for (name, known, now) in files {
             let is_outdated =
@@ -238,7 +238,7 @@ impl CheckpointFiles {
             high_watermark: of(&self.high_watermarks),
             cleaned: of(&self.cleaned),
             backup_end: of(&self.backup_ends),
-            durable_end: of(&self.durable_ends),
+            synced_end: of(&self.synced_ends),
         }
     }
 
@@ -250,7 +250,7 @@ impl CheckpointFiles {
             log_start: of(&self.log_starts),
             cleaned: of(&self.cleaned),
             backup_end: of(&self.backup_ends),
-            durable_end: of(&self.durable_ends),
+            synced_end: of(&self.synced_ends),
             unconfirmed: of(&self.unconfirmed),
         }
     }
@@ -268,7 +268,7 @@ impl CheckpointFiles {
         copy(&mut self.cleaned, &before.cleaned);
         copy(&mut self.unconfirmed, &before.unconfirmed);
         copy(&mut self.backup_ends, &before.backup_ends);
-        copy(&mut self.durable_ends, &before.durable_ends);
+        copy(&mut self.synced_ends, &before.synced_ends);
     }
 
     /// Lowers the offsets of each partition to at most its end, durably, before its log is truncated there.
@@ -327,7 +327,7 @@ impl CheckpointFiles {
         write(CLEANED, &mut self.cleaned, |lines| lines.cleaned)?;
         write(UNCONFIRMED, &mut self.unconfirmed, |lines| lines.unconfirmed)?;
         write(BACKUP_ENDS, &mut self.backup_ends, |lines| lines.backup_end)?;
-        write(DURABLE_ENDS, &mut self.durable_ends, |lines| lines.durable_end)?;
+        write(SYNCED_ENDS, &mut self.synced_ends, |lines| lines.synced_end)?;
         self.removed.clear();
         Ok(())
     }
@@ -339,7 +339,7 @@ impl CheckpointFiles {
             &self.cleaned,
             &self.unconfirmed,
             &self.backup_ends,
-            &self.durable_ends,
+            &self.synced_ends,
         ];
         others.into_iter().chain(&self.recovery_points)
     }
@@ -352,7 +352,7 @@ impl CheckpointFiles {
         self.cleaned.remove(topic_partition);
         self.unconfirmed.remove(topic_partition);
         self.backup_ends.remove(topic_partition);
-        self.durable_ends.remove(topic_partition);
+        self.synced_ends.remove(topic_partition);
     }
 }
 

@@ -28,7 +28,7 @@ impl DataDirectory {
         // In a copy, the journal can be newer than the segments.
         let has_proof = target == Target::Original;
         let inspect = |journal: &JournalContents| {
-            if has_proof { self.save_durable_ends(&journal.durable_ends(&self.path)) } else { Ok(()) }
+            if has_proof { self.save_synced_ends(&journal.synced_ends(&self.path)) } else { Ok(()) }
         };
         self.with_startup_reserve(|| Journal::new(&self.shared).recover(self.is_live_copy(), target, inspect))
     }

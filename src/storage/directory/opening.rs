@@ -131,11 +131,11 @@ impl DataDirectory {
     }
 
     /// Keeps the proof that records were on disk until their logs have opened, which may take further starts.
-    pub(super) fn save_durable_ends(&self, ends: &Offsets) -> Result<(), Error> {
+    pub(super) fn save_synced_ends(&self, ends: &Offsets) -> Result<(), Error> {
         let mut checkpoints = self.checkpoints.lock();
         let lines = Vec::from_iter(ends.iter().map(|(name, end)| {
             let before = checkpoints.lines(name);
-            (name, Lines { durable_end: before.durable_end.max(Some(*end)), ..before })
+            (name, Lines { synced_end: before.synced_end.max(Some(*end)), ..before })
         }));
         match checkpoints.change(self.disk(), &self.path, &lines) {
             // A start must not need space. Recovery then sets the records behind a hole aside.
@@ -193,7 +193,7 @@ impl DataDirectory {
             && let Some(end) = recovery::epochs::end_by_epochs(&directory)
         {
             // Recovery creates an empty segment, which the next start could not tell from a log without records.
-            self.save_durable_ends(&Offsets::from([(topic_partition.clone(), end)]))?;
+            self.save_synced_ends(&Offsets::from([(topic_partition.clone(), end)]))?;
         }
         let mut checkpoints = self.checkpoints.lock().for_partition(topic_partition);
         if start.is_some() {
@@ -259,13 +259,13 @@ impl DataDirectory {
             gaps::Gaps::restore(&log, cleaned)?;
         }
         if is_new || last_stop != LastStop::Clean {
-            log.durability.record_new_directory();
+            log.sync_state.record_new_directory();
         }
         // An empty segment can have a snapshot that no recovery point has covered.
         let log_end = log.positions().log_end;
         let is_proven = log.recovery_point() >= log_end.offset && log.active_start() < log_end.offset;
         if source == Source::EarlierProcess && last_stop != LastStop::Clean && !is_new && !is_proven {
-            log.durability.set_unproven_end(Some(log_end.bytes));
+            log.sync_state.set_unproven_end(Some(log_end.bytes));
         }
         if !is_new && last_stop != LastStop::Clean && checkpoints.recovery_point.is_none() {
             // The whole log was checked, and missing offsets were accepted. With a recovery point, the next start can do better.

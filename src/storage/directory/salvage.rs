@@ -97,7 +97,7 @@ impl DataDirectory {
                 .recovery_point
                 .max(checkpoints.high_watermark)
                 .max(checkpoints.backup_end)
-                .max(checkpoints.durable_end)
+                .max(checkpoints.synced_end)
                 .unwrap_or(Offset::ZERO),
             is_compacted: config.compaction.is_some() || checkpoints.cleaned.is_some(),
             is_mirrored: config.is_read_only(),

@@ -193,7 +193,7 @@ impl DataDirectory {
             log.flush()?;
             self.release_from_journal(log.topic_partition(), log.topic_id())?;
         }
-        let (_removals, _syncs) = (log.segments.lock_removals(), log.durability.lock());
+        let (_removals, _syncs) = (log.segments.lock_removals(), log.sync_state.lock());
         // The new log continues with the files of this one.
         log.prepare_sync()?;
         let cut = Cut::find(log, end)?;
@@ -208,7 +208,7 @@ impl DataDirectory {
         cut.apply(self.disk(), log, aside.as_deref())?;
         let truncated = self.reopen(log, None, clock)?;
         // After a sync that found the disk full, the index files must be written again.
-        truncated.durability.set_recovery_point_stuck(log.durability.is_recovery_point_stuck());
+        truncated.sync_state.set_recovery_point_stuck(log.sync_state.is_recovery_point_stuck());
         // Committed records stay committed, and deleted ones deleted. If this fails, the leader sends both offsets again.
         let _ = truncated.lock().set_high_watermark(high_watermark);
         let _ = truncated.advance_log_start(log.requested_start());

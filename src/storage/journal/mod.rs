@@ -91,9 +91,9 @@ impl Journal {
         Journal { shared: shared.clone() }
     }
 
-    /// Makes the records of these logs durable. Returns the durable position of each; `None` if it needs [`Log::flush`]. Blocks.
+    /// Makes the records of these logs durable. Returns the journaled position of each; `None` if it needs [`Log::flush`]. Blocks.
     pub fn sync(&self, logs: &[&Arc<Log>]) -> Vec<Option<Position>> {
-        let mut durable = vec![None; logs.len()];
+        let mut journaled = vec![None; logs.len()];
         let mut active = self.state().active.lock();
         let mut rest = logs.iter().enumerate().peekable();
         while rest.peek().is_some() && self.is_running() {
@@ -102,8 +102,8 @@ impl Journal {
             let mut copied = Vec::new();
             while let Some((at, log)) = rest.next_if(|_| round.size_bytes() < ROUND_BYTES_MAX) {
                 let log_end = log.positions().log_end;
-                if log.durable() >= log_end.offset {
-                    durable[at] = Some(log_end);
+                if log.journaled() >= log_end.offset {
+                    journaled[at] = Some(log_end);
                 } else {
                     copied.extend(self.copy(log, &mut round, room_bytes).map(|(end, began)| (at, end, began)));
                 }
@@ -114,14 +114,14 @@ impl Journal {
                 copied.clear();
             }
             for (at, end, began) in copied {
-                logs[at].durability.set_durable(end, began);
-                durable[at] = Some(end);
+                logs[at].sync_state.set_journaled(end, began);
+                journaled[at] = Some(end);
             }
             if file.room_bytes() < file.length / 4 {
                 self.state().needs_room.store(true, Ordering::Relaxed);
             }
         }
-        durable
+        journaled
     }
 
     /// Whether [`make_room`](Journal::make_room) is due.
@@ -144,11 +144,11 @@ impl Journal {
     /// Adds the bytes of a log that are not durable to a round. Returns their end, and when they were taken.
     fn copy(&self, log: &Arc<Log>, round: &mut Round, room_bytes: u64) -> Option<(Position, TimestampMs)> {
         // A running sync has taken the marks of unsynced names.
-        let _syncs = log.durability.try_lock()?;
+        let _syncs = log.sync_state.try_lock()?;
         let began = log.clock.steady();
         let end = log.positions().log_end;
         let segment = log.only_unsynced_segment().filter(|_| log.has_little_to_sync())?;
-        let position = log.durability.durable_bytes().checked_sub(segment.base_bytes)?;
+        let position = log.sync_state.journaled_bytes().checked_sub(segment.base_bytes)?;
         let size = end.bytes.checked_sub(segment.base_bytes + position)?;
         if (round.size_bytes() + ENTRY_HEADER_BYTES_MAX) as u64 + size > room_bytes {
             self.state().needs_room.store(true, Ordering::Relaxed);

@@ -113,7 +113,7 @@ impl JournalContents {
     }
 
     /// For each log in a data directory, the offset at which its last consecutive entries begin. Its segments were synced up to there.
-    pub(crate) fn durable_ends(&self, directory: &Path) -> Offsets {
+    pub(crate) fn synced_ends(&self, directory: &Path) -> Offsets {
         let is_there = |id: &SegmentId| {
             partition_directory::read_topic_id(&directory.join(id.partition.to_string()))
                 .is_ok_and(|found| found == Some(id.topic_id))
@@ -133,9 +133,9 @@ impl JournalContents {
         ends
     }
 
-    /// Raises `ends` to the [durable ends](Self::durable_ends).
-    pub(crate) fn raise_durable_ends(&self, directory: &Path, ends: &mut Offsets) {
-        for (name, end) in self.durable_ends(directory) {
+    /// Raises `ends` to the [synced ends](Self::synced_ends).
+    pub(crate) fn raise_synced_ends(&self, directory: &Path, ends: &mut Offsets) {
+        for (name, end) in self.synced_ends(directory) {
             ends.entry(name).and_modify(|known| *known = end.max(*known)).or_insert(end);
         }
     }

@@ -57,7 +57,7 @@ impl Setup {
         assert!(!setup.append_in_round(100), "the name of the segment is not on disk");
         setup.log.flush().unwrap();
         assert!((0..3).all(|_| setup.append_in_round(100)));
-        assert_eq!((setup.log.synced(), setup.log.durable()), (Offset(1), Offset(4)));
+        assert_eq!((setup.log.synced(), setup.log.journaled()), (Offset(1), Offset(4)));
         setup
     }
 
@@ -212,7 +212,7 @@ fn a_failed_round_makes_nothing_durable_and_its_file_is_replaced() {
     assert!(!setup.append_in_round(100));
     *setup.failing.0.lock() = None;
     assert!(!setup.append_in_round(100));
-    assert_eq!(setup.log.durable(), Offset(4));
+    assert_eq!(setup.log.journaled(), Offset(4));
     assert!(setup.directory.journal().unwrap().make_room().unwrap());
     assert!(!failed[0].exists() && setup.append_in_round(100));
 }

@@ -359,7 +359,7 @@ impl<'a> Appender<'a> {
         let progress = index::IndexProgress::new(base_offset);
         let active = Arc::new(Segment::active(base_offset, base_bytes, 0, Index::default(), &progress));
         self.log.shared.own_files.set(&active, file.clone());
-        self.log.durability.record_new_file();
+        self.log.sync_state.record_new_file();
         self.log.segments.push(active.clone());
         closed.age.record_close(self.state.progress.largest);
         closed.set_map(None);

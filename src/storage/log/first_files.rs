@@ -70,7 +70,7 @@ impl Appender<'_> {
             self.state().has_directory = shared.disk.remove_folder(&directory).is_err();
         })?;
         self.set_file(file);
-        log.durability.record_new_directory();
+        log.sync_state.record_new_directory();
         log.has_files.store(true, Ordering::Release);
         Ok(())
     }

@@ -19,7 +19,6 @@ mod append_state;
 pub(super) mod appender;
 pub(super) mod cleanable;
 pub(super) mod cut;
-pub(super) mod durability;
 pub(super) mod epochs;
 mod first_files;
 pub(super) mod follower;
@@ -31,6 +30,7 @@ mod retention;
 pub(super) mod segment_limits;
 pub(super) mod segment_list;
 mod sync;
+pub(super) mod sync_state;
 pub(super) mod tiered;
 pub(super) mod together;
 mod unproven;
@@ -40,11 +40,11 @@ use crate::config::LogConfig;
 use crate::damage::KnownDamage;
 use crate::deletions::PendingDeletions;
 use crate::log::append_state::{AppendState, random_jitter};
-use crate::log::durability::Durability;
 use crate::log::epochs::LeaderEpochs;
 use crate::log::positions::{Position, Positions, Published};
 use crate::log::segment_limits::milliseconds;
 use crate::log::segment_list::SegmentList;
+use crate::log::sync_state::SyncState;
 use crate::producer::aborted_transactions::{AbortedTransaction, AbortedTransactions};
 use crate::producer::producers::{PendingProducers, ProducerState, Producers, Verification};
 use crate::producer::unstable_transactions::UnstableTransactions;
@@ -77,7 +77,7 @@ pub struct Log {
     pub(super) segments: SegmentList,
     pub(super) epochs: DiskRwLock<LeaderEpochs>,
     pub(super) state: DiskMutex<AppendState>,
-    pub(super) durability: Durability,
+    pub(super) sync_state: SyncState,
     pub(super) aborted: AbortedTransactions,
     /// The [fingerprint](crate::checksums::Checksums::fingerprint) of `klamm.checksums`.
     saved_checksums: AtomicU32,
@@ -162,7 +162,7 @@ impl Log {
     ) -> Log {
         let LogIdentity { topic_partition, topic_id, directory } = identity;
         let Recovered { segments, positions, recovery_point, saved_index, snapshots, .. } = recovered;
-        let durability = Durability::new(recovery_point, saved_index, snapshots, clock.steady());
+        let sync_state = SyncState::new(recovery_point, saved_index, snapshots, clock.steady());
         let state = AppendState {
             config: config.clone(),
             positions,
@@ -192,7 +192,7 @@ impl Log {
             segments: SegmentList::new(segments),
             epochs: DiskRwLock::new(recovered.epochs),
             state: DiskMutex::new(state),
-            durability,
+            sync_state,
             aborted: recovered.aborted,
             saved_checksums: AtomicU32::new(recovered.saved_checksums),
             deletions: PendingDeletions::default(),
@@ -309,24 +309,24 @@ impl Log {
 
     /// Records below this offset survive a power failure: they are [synced](Log::synced), or in the [journal](crate::Journal).
     #[inline]
-    pub fn durable(&self) -> Offset {
-        self.durability.durable()
+    pub fn journaled(&self) -> Offset {
+        self.sync_state.journaled()
     }
 
     /// Records below this offset are on disk in their segments.
     pub fn synced(&self) -> Offset {
-        self.durability.synced()
+        self.sync_state.synced()
     }
 
     /// Recovery reads nothing below this offset: everything it needs was written there. At or below [`synced`](Log::synced).
     pub fn recovery_point(&self) -> Offset {
-        self.durability.recovery_point()
+        self.sync_state.recovery_point()
     }
 
     /// When the last sync began, or when the log was opened, by the steady clock. Records that are not synced were appended later, or
     /// before the log was opened.
     pub fn last_sync(&self) -> TimestampMs {
-        self.durability.last_sync()
+        self.sync_state.last_sync()
     }
 
     /// The clock of the log.
@@ -336,7 +336,7 @@ impl Log {
 
     /// The number of syncs since the log was opened.
     pub fn syncs(&self) -> u64 {
-        self.durability.syncs()
+        self.sync_state.syncs()
     }
 
     /// The log is compacted up to this offset; `None` if it was never compacted.
@@ -429,7 +429,7 @@ impl Log {
     /// The transaction index cannot be written.
     pub(super) fn append_aborted(&self, aborted: AbortedTransaction, base_offset: Offset) -> Result<(), Error> {
         let index = segment::file_path(&self.directory(), base_offset, segment::TRANSACTION_INDEX);
-        self.aborted.append(aborted, &index, &self.shared.disk, &self.durability)
+        self.aborted.append(aborted, &index, &self.shared.disk, &self.sync_state)
     }
 
     /// Fails if the log is offline.
@@ -463,7 +463,7 @@ pub struct HeldSyncs<'a> {
 impl Log {
     /// Delays all syncs.
     pub fn hold_syncs(&self) -> HeldSyncs<'_> {
-        HeldSyncs { _lock: self.durability.lock() }
+        HeldSyncs { _lock: self.sync_state.lock() }
     }
 
     /// Makes the next sync fail: a pipe cannot be synced.
@@ -477,6 +477,6 @@ impl Log {
 
     /// Whether the names of the log's files would survive a power cut.
     pub fn has_synced_names(&self) -> bool {
-        self.durability.has_synced_names()
+        self.sync_state.has_synced_names()
     }
 }

@@ -140,7 +140,7 @@ impl Log {
         let sync = || {
             self.sync_file_if_present(&directory.join(epochs::FILE_NAME))?;
             {
-                let _syncs = self.durability.lock();
+                let _syncs = self.sync_state.lock();
                 self.save_checksums(self.recovery_point().max(self.log_start().plus(1)))?;
             }
             self.sync_checksums()?;
@@ -356,7 +356,7 @@ impl Appender<'_> {
         }
         if log.synced() < first_kept.base_offset {
             // If a power failure brought back a segment without its end, recovery would cut off the later ones.
-            log.durability.record_new_file();
+            log.sync_state.record_new_file();
         }
         Ok(count)
     }

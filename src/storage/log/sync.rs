@@ -50,7 +50,7 @@ impl Log {
     /// # Errors
     /// The log is offline, or the disk failed, which takes it offline. If [`Error::can_repeat_sync`], the log stays online.
     pub fn flush(&self) -> Result<Position, Error> {
-        let mut saved = self.durability.lock();
+        let mut saved = self.sync_state.lock();
         self.prepare_sync()?;
         let began = self.clock.steady();
         let log_end = self.positions().log_end;
@@ -62,7 +62,7 @@ impl Log {
     }
 
     pub(super) fn is_recovery_point_far(&self, log_end: Position) -> bool {
-        log_end.bytes - self.durability.recovery_point_bytes() >= self.shared.tuning.recovery_bytes_max
+        log_end.bytes - self.sync_state.recovery_point_bytes() >= self.shared.tuning.recovery_bytes_max
     }
 
     /// As [`flush`](Log::flush), but always moves the recovery point. If the disk is too full for that, the recovery point stays where
@@ -71,7 +71,7 @@ impl Log {
     /// # Errors
     /// As `flush`.
     pub fn flush_and_move_recovery_point(&self) -> Result<Position, Error> {
-        let mut saved = self.durability.lock();
+        let mut saved = self.sync_state.lock();
         self.prepare_sync()?;
         let log_end = self.positions().log_end;
         if self.has_files() { self.move_recovery_point(&mut saved) } else { Ok(log_end) }
@@ -97,7 +97,7 @@ impl Log {
 
     /// Writes everything that a recovery point at the log end needs, without a sync.
     fn begin_move(&self) -> Option<PendingMove> {
-        let saved = self.durability.lock();
+        let saved = self.sync_state.lock();
         // The snapshot at the recovery point must not be written again.
         let has_moved = self.recovery_point() >= self.positions().log_end.offset;
         if has_moved || self.is_offline() || !self.shared.file_system.contains(&self.directory()) {
@@ -115,11 +115,11 @@ impl Log {
     }
 
     fn complete_move(&self, pending: PendingMove) -> Option<Position> {
-        let mut saved = self.durability.lock();
+        let mut saved = self.sync_state.lock();
         self.complete_shared_sync(pending.position, pending.began).ok()?;
         if self.recovery_point() < pending.position.offset {
             *saved = pending.saved;
-            self.durability.set_recovery_point(pending.position);
+            self.sync_state.set_recovery_point(pending.position);
         }
         Some(pending.position)
     }
@@ -130,10 +130,10 @@ impl Log {
         let state = self.copy_recovery_state(saved);
         let position = state.position;
         match self.write_recovery_state(&state).and_then(|()| self.sync_recovery_state(&state)) {
-            Ok(()) => _ = self.durability.set_recovery_point_stuck(false),
+            Ok(()) => _ = self.sync_state.set_recovery_point_stuck(false),
             Err(error) if error.is_disk_full() => {
                 let TopicPartition { topic, partition } = &self.topic_partition;
-                if !self.durability.set_recovery_point_stuck(true) {
+                if !self.sync_state.set_recovery_point_stuck(true) {
                     warn!(%topic, %partition, %error, "disk full; the recovery point cannot advance");
                 }
                 self.sync_to(position, began).inspect_err(|error| self.fail_sync(error))?;
@@ -149,12 +149,12 @@ impl Log {
         synced.inspect_err(|error| self.fail_sync(error))?;
         *saved = state.unsaved.saved_with();
         if self.epochs.read().is_saved() {
-            self.durability.set_recovery_point(position);
+            self.sync_state.set_recovery_point(position);
         }
         Ok(position)
     }
 
-    /// To be called under the lock of [`Durability`](super::durability::Durability), before anything is synced.
+    /// To be called under the lock of [`SyncState`](super::sync_state::SyncState), before anything is synced.
     pub(crate) fn prepare_sync(&self) -> Result<(), Error> {
         self.check_online()?;
         self.rewrite_unproven().inspect_err(|error| self.fail_sync(error))
@@ -185,7 +185,7 @@ impl Log {
     fn write_recovery_state(&self, state: &RecoveryState) -> Result<(), Error> {
         let (disk, directory) = (&self.shared.disk, self.directory());
         self.aborted.save(disk, &directory, &self.segments)?;
-        if self.durability.is_recovery_point_stuck() {
+        if self.sync_state.is_recovery_point_stuck() {
             // It may have been a sync that found the disk full.
             self.rewrite_index_files()?;
         }
@@ -193,7 +193,7 @@ impl Log {
         let snapshot_path = segment::file_path(&directory, state.position.offset, segment::SNAPSHOT);
         state.unsaved.append(disk, &path(segment::INDEX), &path(segment::TIME_INDEX))?;
         disk.write_file(&snapshot_path, &state.producers).map_err(Error::io("write", &snapshot_path))?;
-        self.durability.add_snapshot(state.position.offset);
+        self.sync_state.add_snapshot(state.position.offset);
         self.extend_checksums()?;
         self.save_checksums(state.position.offset)
     }
@@ -234,7 +234,7 @@ impl Log {
 
     /// Syncs the files, but not the name of the new snapshot.
     fn sync_recovery_state(&self, state: &RecoveryState) -> Result<(), Error> {
-        self.durability.record_new_file();
+        self.sync_state.record_new_file();
         let directory = self.directory();
         let path = |ending| state.active.path(&directory, ending);
         let snapshot_path = segment::file_path(&directory, state.position.offset, segment::SNAPSHOT);
@@ -258,7 +258,7 @@ impl Log {
         self.copy_first_epoch()?;
         self.sync_names()?;
         self.epochs.write().sync()?;
-        self.durability.set_synced(position, began);
+        self.sync_state.set_synced(position, began);
         Ok(())
     }
 
@@ -270,7 +270,7 @@ impl Log {
         {
             return Ok(());
         }
-        self.durability.record_new_file();
+        self.sync_state.record_new_file();
         match self.save_checksums(self.log_start().plus(1)).and_then(|()| self.sync_checksums()) {
             Err(error) if error.is_disk_full() || error.lacks_descriptors() => Ok(()),
             other => other,
@@ -335,7 +335,7 @@ impl Log {
         match self.sync_if_present(base_offset, segment::SNAPSHOT) {
             // Deleting is the way out of a full disk.
             Err(error) if error.is_disk_full() => {
-                self.durability.set_recovery_point_stuck(true);
+                self.sync_state.set_recovery_point_stuck(true);
                 Ok(())
             }
             other => other.inspect_err(|error| self.fail_sync(error)),
@@ -344,7 +344,7 @@ impl Log {
 
     fn sync_final_state(&self) -> Result<(), Error> {
         // The close may have created these files.
-        self.durability.record_new_file();
+        self.sync_state.record_new_file();
         self.sync_checksums()?;
         self.sync_if_present(self.positions().log_end.offset, segment::SNAPSHOT)?;
         segment::INDEX_ENDINGS.iter().try_for_each(|ending| self.sync_if_present(self.active_start(), ending))
@@ -366,7 +366,7 @@ impl Log {
     /// Makes the names of new files, and of a new directory, durable.
     fn sync_names(&self) -> Result<(), Error> {
         let directory = self.directory();
-        if self.durability.has_unsynced_directory() {
+        if self.sync_state.has_unsynced_directory() {
             // Without its topic id, the directory could be taken for that of a later topic with the same name.
             checkpoint::sync_file(&self.shared.disk, &directory.join(partition_directory::METADATA))?;
             if self.config().flush_records <= 1 {
@@ -378,15 +378,15 @@ impl Log {
                 checkpoint::sync_file(&self.shared.disk, &directory.join(epochs::FILE_NAME))?;
             }
         }
-        if self.durability.take_unsynced_files() {
+        if self.sync_state.take_unsynced_files() {
             checkpoint::sync_directory(&self.shared.disk, &directory)
-                .inspect_err(|_| self.durability.record_new_file())?;
+                .inspect_err(|_| self.sync_state.record_new_file())?;
         }
-        if self.durability.take_unsynced_directory()
+        if self.sync_state.take_unsynced_directory()
             && let Some(parent) = directory.parent()
         {
             checkpoint::sync_directory(&self.shared.disk, parent)
-                .inspect_err(|_| self.durability.record_new_directory())?;
+                .inspect_err(|_| self.sync_state.record_new_directory())?;
         }
         Ok(())
     }
@@ -394,7 +394,7 @@ impl Log {
     /// Deletes the snapshots that a checkpoint on disk has made obsolete: recovery starts at `recovery_point` or later. Snapshots at the
     /// start of a segment stay as long as the segment.
     pub(crate) fn remove_passed_snapshots(&self, recovery_point: Offset) {
-        let passed = self.durability.take_snapshots_below(recovery_point);
+        let passed = self.sync_state.take_snapshots_below(recovery_point);
         if passed.is_empty() {
             return;
         }
@@ -415,9 +415,9 @@ impl Log {
         // Wait for the cleaner, which renames files.
         let _removals = self.segments.lock_removals();
         let saved = {
-            let saved = self.durability.lock();
+            let saved = self.sync_state.lock();
             self.prepare_sync()?;
-            if self.durability.is_recovery_point_stuck() {
+            if self.sync_state.is_recovery_point_stuck() {
                 // It may have been a sync that found the disk full.
                 match self.rewrite_index_files() {
                     Err(error) if error.is_disk_full() => {}
@@ -454,7 +454,7 @@ impl Log {
         let is_written = length == appender.state().active.end() && is_indexed && has_snapshot;
         let changed = appender.state().writer.is_some() || !is_written;
         if changed {
-            let keeps_snapshot = has_snapshot && !self.durability.is_recovery_point_stuck();
+            let keeps_snapshot = has_snapshot && !self.sync_state.is_recovery_point_stuck();
             let mut closed = appender.close_active().and_then(|()| self.aborted.save(disk, &directory, &self.segments));
             if !keeps_snapshot {
                 closed = closed.and_then(|()| snapshot::write(disk, &snapshot_path, &appender.state().producers));
@@ -474,19 +474,19 @@ impl Log {
     /// Moves the recovery point to the log end after [`close`](Self::close) and a sync of the file system. Returns `false` if the log still
     /// needs [`sync_closed_log`](Self::sync_closed_log).
     pub(crate) fn complete_close(&self) -> bool {
-        let _lock = self.durability.lock();
+        let _lock = self.sync_state.lock();
         let is_durable = self.epochs.read().is_saved() && self.shared.file_system.contains(&self.directory());
         if is_durable {
             let log_end = self.positions().log_end;
-            self.durability.set_synced(log_end, self.clock.steady());
-            self.durability.set_recovery_point(log_end);
+            self.sync_state.set_synced(log_end, self.clock.steady());
+            self.sync_state.set_recovery_point(log_end);
         }
         is_durable
     }
 
     /// Syncs a log after [`close`](Self::close).
     pub(crate) fn sync_closed_log(&self) -> Result<(), Error> {
-        let _lock = self.durability.lock();
+        let _lock = self.sync_state.lock();
         let log_end = self.positions().log_end;
         let synced = self
             .sync_segments()
@@ -498,8 +498,8 @@ impl Log {
         if !self.epochs.read().is_saved() {
             return Err(self.epochs.read().no_room());
         }
-        self.durability.set_synced(log_end, self.clock.steady());
-        self.durability.set_recovery_point(log_end);
+        self.sync_state.set_synced(log_end, self.clock.steady());
+        self.sync_state.set_recovery_point(log_end);
         Ok(())
     }
 }

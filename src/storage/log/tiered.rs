@@ -202,7 +202,7 @@ impl Log {
     /// The log is offline, or a file cannot be written.
     pub fn restore_offloaded_epochs(&self, in_bucket: &[(LeaderEpoch, Offset)]) -> Result<(), Error> {
         let _removals = self.segments.lock_removals();
-        let _syncs = self.durability.lock();
+        let _syncs = self.sync_state.lock();
         self.check_online()?;
         {
             let mut epochs = self.epochs.write();

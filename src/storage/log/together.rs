@@ -28,7 +28,7 @@ impl Log {
         }
         sync_each(&covered, |(log, covered)| match *covered {
             Some((end, began)) => {
-                let _syncs = log.durability.lock();
+                let _syncs = log.sync_state.lock();
                 log.complete_shared_sync(end, began).map(|()| end)
             }
             None => log.flush(),
@@ -38,15 +38,15 @@ impl Log {
     /// If many logs were recovered after a crash, syncs their directories, topic ids and leader epochs together. Otherwise the first sync of
     /// each log does that. Blocks.
     pub fn sync_directories_together(logs: &[Arc<Log>]) {
-        let unsynced = Vec::from_iter(logs.iter().filter(|log| log.durability.has_unsynced_directory()));
+        let unsynced = Vec::from_iter(logs.iter().filter(|log| log.sync_state.has_unsynced_directory()));
         if let Some(shared) = unsynced.first().map(|log| &log.shared)
             && unsynced.len() >= shared.tuning.synced_together_min
             && shared.file_system.is_reliable()
             && shared.file_system.sync(&shared.disk)
         {
             for log in unsynced.iter().filter(|log| shared.file_system.contains(&log.directory())) {
-                let _syncs = log.durability.lock();
-                log.durability.take_unsynced_directory();
+                let _syncs = log.sync_state.lock();
+                log.sync_state.take_unsynced_directory();
             }
         }
     }
@@ -58,7 +58,7 @@ impl Log {
 
     /// Whether so few bytes are not durable that writing them twice is cheaper than a sync of their own.
     pub fn has_little_to_sync(&self) -> bool {
-        self.positions().log_end.bytes.saturating_sub(self.durability.durable_bytes())
+        self.positions().log_end.bytes.saturating_sub(self.sync_state.journaled_bytes())
             < self.shared.tuning.journal_below_bytes
     }
 
@@ -66,15 +66,15 @@ impl Log {
     pub(crate) fn only_unsynced_segment(&self) -> Option<Arc<Segment>> {
         let active = self.segments.load().last()?.clone();
         let is_all = self.synced() >= active.base_offset
-            && self.durability.has_synced_names()
-            && self.durability.unproven_bytes().is_none()
+            && self.sync_state.has_synced_names()
+            && self.sync_state.unproven_bytes().is_none()
             && self.epochs.read().is_synced();
         is_all.then_some(active)
     }
 
     /// The end of the records that a sync of the file system will cover, and the time.
     fn begin_shared_sync(&self) -> Option<(Position, TimestampMs)> {
-        let _syncs = self.durability.lock();
+        let _syncs = self.sync_state.lock();
         self.prepare_sync().ok()?;
         let began = self.clock.steady();
         let end = self.positions().log_end;
@@ -87,12 +87,12 @@ impl Log {
         self.check_online()?;
         if end.bytes > 0 {
             // It is older than the records.
-            self.durability.take_unsynced_directory();
+            self.sync_state.take_unsynced_directory();
         }
         let active = self.segments.load().last().expect("a log has an active segment").clone();
         if (active.base_offset..end.offset).contains(&self.synced()) {
             active.record_sync(active.end_below(end.bytes));
-            self.durability.set_synced(end, began);
+            self.sync_state.set_synced(end, began);
         }
         // Otherwise, this releases the files of closed segments.
         self.sync_to(end, began).inspect_err(|error| self.fail_sync(error))

@@ -22,10 +22,10 @@ impl Log {
     /// # Errors
     /// The files cannot be written, or the kernel has meanwhile dropped pages that the disk lacks.
     pub(crate) fn rewrite_unproven(&self) -> Result<(), Error> {
-        let Some(bytes) = self.durability.unproven_bytes() else { return Ok(()) };
+        let Some(bytes) = self.sync_state.unproven_bytes() else { return Ok(()) };
         match self.rewrite_segments(bytes).and_then(|()| self.rewrite_small_files()) {
             Ok(()) => {
-                self.durability.set_unproven_end(None);
+                self.sync_state.set_unproven_end(None);
                 Ok(())
             }
             // A file system that copies on write needs space even for this.

@@ -146,7 +146,7 @@ impl StoppedDirectory {
         // Kafka does not use them. If Klamm gets the directory back, it must not continue from an old metadata position.
         for ours in [
             boot::BACKUP_ENDS,
-            crate::directory::checkpoint_files::DURABLE_ENDS,
+            crate::directory::checkpoint_files::SYNCED_ENDS,
             boot::FILE_NAME,
             epochs_mark::FILE_NAME,
             registration::FILE_NAME,

@@ -8,8 +8,8 @@
 //!
 //! Source: Kafka's `AbortedTxn`, `TransactionIndex`.
 
-use crate::log::durability::Durability;
 use crate::log::segment_list::SegmentList;
+use crate::log::sync_state::SyncState;
 use crate::runtime::{Disk, DiskRwLock};
 use crate::types::{Offset, ProducerId};
 use crate::{Error, checkpoint, segment};
@@ -125,7 +125,7 @@ impl AbortedTransactions {
         transaction: AbortedTransaction,
         index: &Path,
         disk: &Disk,
-        durability: &Durability,
+        sync_state: &SyncState,
     ) -> Result<(), Error> {
         let mut entries = self.entries.write();
         entries.push(transaction);
@@ -135,7 +135,7 @@ impl AbortedTransactions {
         let length = index.metadata().map_or(0, |found| found.len()) / ENTRY_BYTES as u64 * ENTRY_BYTES as u64;
         let file = match length {
             0 => {
-                durability.record_new_file();
+                sync_state.record_new_file();
                 disk.create(index)
             }
             _ => disk.open(index),

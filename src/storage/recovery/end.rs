@@ -141,7 +141,7 @@ impl Recovery<'_> {
             Some("and no kill explains that")
         } else if Some(offset) < self.checkpoints.backup_end {
             Some("but the backup had these records")
-        } else if Some(offset) < self.checkpoints.durable_end {
+        } else if Some(offset) < self.checkpoints.synced_end {
             Some("but these records were on disk")
         } else if self.are_commits_proof && has_committed_records(&path, position, offset, &later)? {
             Some("but a later commit shows that these records were on disk")
@@ -180,8 +180,7 @@ impl Recovery<'_> {
 
     /// Fails if a log that ends at `position` of `segment` lacks records that certainly existed.
     pub(super) fn check_complete(&self, segment: &Segment, position: u64, log_end: Offset) -> Result<(), Error> {
-        let LogCheckpoints { recovery_point, log_start, high_watermark, backup_end, durable_end, .. } =
-            self.checkpoints;
+        let LogCheckpoints { recovery_point, log_start, high_watermark, backup_end, synced_end, .. } = self.checkpoints;
         let (known, why) = match self.last_stop {
             LastStop::Killed => {
                 let known = [recovery_point, log_start, high_watermark].into_iter().flatten().max();
@@ -191,8 +190,8 @@ impl Recovery<'_> {
             LastStop::Lost => (recovery_point, "were on disk"),
         };
         // A directory without leader epochs may have been created in the place of one that was set aside.
-        let durable_end = durable_end.filter(|end| log_end < *end && end_by_epochs(self.directory.path).is_some());
-        match known.max(backup_end).max(durable_end).filter(|known| log_end < *known) {
+        let synced_end = synced_end.filter(|end| log_end < *end && end_by_epochs(self.directory.path).is_some());
+        match known.max(backup_end).max(synced_end).filter(|known| log_end < *known) {
             None => Ok(()),
             Some(known) => {
                 let path = segment.path(self.directory.path, segment::LOG);

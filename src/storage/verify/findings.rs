@@ -132,7 +132,7 @@ pub(super) struct Reporter<'a> {
     /// From this offset on, a power failure explains most findings.
     pub(super) unsynced_from: Option<Offset>,
     /// But it explains no damaged batch below this one.
-    pub(super) durable_end: Option<Offset>,
+    pub(super) synced_end: Option<Offset>,
     /// Recovery will end the log before the current place.
     pub(super) is_cut: bool,
     problems: u64,
@@ -146,7 +146,7 @@ impl<'a> Reporter<'a> {
             root,
             on_event,
             unsynced_from: None,
-            durable_end: None,
+            synced_end: None,
             is_cut: false,
             problems: 0,
             found: BTreeMap::new(),

@@ -142,7 +142,7 @@ fn check_checkpoints(context: &PartitionContext<'_>, log_end: Offset, reporter: 
     let above_end = |what: &str, offset: Offset| {
         format!("{}: the {what}, {offset}, is above the log end, {log_end}", context.topic_partition)
     };
-    let durable_end = reporter.durable_end;
+    let synced_end = reporter.synced_end;
     let mut report = |severity: Severity, name: &str, what: String| {
         reporter.report(Finding::new(severity, &PathBuf::from(name), what));
     };
@@ -152,8 +152,8 @@ fn check_checkpoints(context: &PartitionContext<'_>, log_end: Offset, reporter: 
     if let Some(offset) = context.backup_end.filter(|offset| *offset > log_end) {
         report(Severity::Problem, boot::BACKUP_ENDS, above_end("end of the backup", offset));
     }
-    if let Some(offset) = durable_end.filter(|offset| *offset > log_end) {
-        report(Severity::Problem, checkpoint_files::DURABLE_ENDS, above_end("end of the synced records", offset));
+    if let Some(offset) = synced_end.filter(|offset| *offset > log_end) {
+        report(Severity::Problem, checkpoint_files::SYNCED_ENDS, above_end("end of the synced records", offset));
     }
     // A machine failure may have lost these records. Otherwise they existed.
     let severity = match context.last_stop {

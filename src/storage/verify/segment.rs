@@ -266,7 +266,7 @@ impl<'b> Check<'_, 'b, '_> {
 
     fn report_damage(&mut self, damage: &Damage, severity: Severity, what: String) {
         let finding = Finding::new(severity, &self.path, what).at(damage.start).offset(damage.offset);
-        let is_unfinished = damage.is_unfinished && Some(damage.offset) >= self.reporter.durable_end;
+        let is_unfinished = damage.is_unfinished && Some(damage.offset) >= self.reporter.synced_end;
         self.reporter.is_cut |= is_unfinished && severity == Severity::Problem;
         if is_unfinished { self.reporter.report(finding) } else { self.reporter.report_unexplained(finding) }
     }

@@ -1,9 +1,9 @@
 //! Delays acknowledgements and reads until records are synced, as `flush.messages` and `sync` in `[storage]` demand.
 //!
 //! Invariants:
-//! * fewer than `flush.messages` records below [`end`](Durability::end) are not on disk: with 1, none;
+//! * fewer than `flush.messages` records below [`end`](Acknowledgeable::end) are not on disk: with 1, none;
 //! * records that were appended under a stricter setting still wait for their sync after the setting has changed;
-//! * the high watermark also stays below unsynced records that were [awaited](Durability::await_sync). `acks=1` does not wait for those;
+//! * the high watermark also stays below unsynced records that were [awaited](Acknowledgeable::await_sync). `acks=1` does not wait for those;
 //! * `end` never decreases. Only the holder of the append lock moves it; any thread may read it.
 //!
 //! Source: Kafka's `UnifiedLog.append` syncs within the append that reaches `flush.messages`. Here the append returns, and its
@@ -30,7 +30,7 @@ pub(super) enum SyncNeed {
 }
 
 #[derive(Debug)]
-pub(super) struct Durability {
+pub(super) struct Acknowledgeable {
     end: AtomicI64,
     /// The bytes below `end`, for the holder of the append lock.
     end_bytes: AtomicU64,
@@ -45,11 +45,11 @@ pub(super) struct Durability {
     synced_bytes: AtomicU64,
 }
 
-impl Durability {
+impl Acknowledgeable {
     /// The state of a log whose records below `readable` are already visible to consumers.
-    pub(super) fn new(readable: Position) -> Durability {
+    pub(super) fn new(readable: Position) -> Acknowledgeable {
         let (end, end_bytes) = (AtomicI64::new(readable.offset.0), AtomicU64::new(readable.bytes));
-        Durability {
+        Acknowledgeable {
             end,
             end_bytes,
             required: AtomicI64::new(0),
@@ -77,7 +77,7 @@ impl Durability {
         self.end() >= log_end && !self.is_awaiting()
     }
 
-    /// Whether [awaited](Durability::await_sync) records are not on disk yet.
+    /// Whether [awaited](Acknowledgeable::await_sync) records are not on disk yet.
     pub(super) fn is_awaiting(&self) -> bool {
         self.synced.load(Ordering::Acquire) < self.awaited_end.load(Ordering::Acquire)
     }
@@ -148,65 +148,65 @@ mod tests {
     }
 
     /// A log of a hundred records, all of them on disk.
-    fn durability() -> Durability {
-        Durability::new(at(100))
+    fn acknowledgeable() -> Acknowledgeable {
+        Acknowledgeable::new(at(100))
     }
 
     #[test]
     fn without_flush_messages_nothing_waits_for_the_disk() {
-        let durability = Durability::new(at(0));
-        assert_eq!(durability.appended(at(100), Offset(0), NEVER), SyncNeed::NotDue);
-        assert_eq!(durability.end(), Offset(100));
+        let acknowledgeable = Acknowledgeable::new(at(0));
+        assert_eq!(acknowledgeable.appended(at(100), Offset(0), NEVER), SyncNeed::NotDue);
+        assert_eq!(acknowledgeable.end(), Offset(100));
     }
 
     #[test]
     fn with_flush_messages_1_every_record_waits_for_a_sync() {
-        let durability = durability();
-        assert_eq!(durability.appended(at(101), Offset(100), 1), SyncNeed::Due);
-        assert_eq!(durability.appended(at(105), Offset(100), 1), SyncNeed::Due);
-        assert_eq!(durability.end(), Offset(100));
-        durability.synced(at(101));
-        assert_eq!(durability.appended(at(105), Offset(101), 1), SyncNeed::Due);
-        assert_eq!(durability.end(), Offset(101), "records that arrive during a sync wait for the next one");
-        durability.synced(at(105));
-        assert_eq!(durability.appended(at(105), Offset(105), 1), SyncNeed::NotDue);
-        assert_eq!(durability.end(), Offset(105));
+        let acknowledgeable = acknowledgeable();
+        assert_eq!(acknowledgeable.appended(at(101), Offset(100), 1), SyncNeed::Due);
+        assert_eq!(acknowledgeable.appended(at(105), Offset(100), 1), SyncNeed::Due);
+        assert_eq!(acknowledgeable.end(), Offset(100));
+        acknowledgeable.synced(at(101));
+        assert_eq!(acknowledgeable.appended(at(105), Offset(101), 1), SyncNeed::Due);
+        assert_eq!(acknowledgeable.end(), Offset(101), "records that arrive during a sync wait for the next one");
+        acknowledgeable.synced(at(105));
+        assert_eq!(acknowledgeable.appended(at(105), Offset(105), 1), SyncNeed::NotDue);
+        assert_eq!(acknowledgeable.end(), Offset(105));
     }
 
     #[test]
     fn with_a_larger_value_fewer_records_than_that_may_be_unsynced() {
-        let durability = durability();
-        assert_eq!(durability.appended(at(109), Offset(100), 10), SyncNeed::NotDue);
-        assert_eq!(durability.end(), Offset(109));
-        assert_eq!(durability.appended(at(110), Offset(100), 10), SyncNeed::Due);
-        assert_eq!(durability.appended(at(114), Offset(100), 10), SyncNeed::Due);
-        assert_eq!(durability.end(), Offset(109));
-        durability.synced(at(110));
-        assert_eq!(durability.appended(at(114), Offset(110), 10), SyncNeed::NotDue);
-        assert_eq!(durability.end(), Offset(114));
+        let acknowledgeable = acknowledgeable();
+        assert_eq!(acknowledgeable.appended(at(109), Offset(100), 10), SyncNeed::NotDue);
+        assert_eq!(acknowledgeable.end(), Offset(109));
+        assert_eq!(acknowledgeable.appended(at(110), Offset(100), 10), SyncNeed::Due);
+        assert_eq!(acknowledgeable.appended(at(114), Offset(100), 10), SyncNeed::Due);
+        assert_eq!(acknowledgeable.end(), Offset(109));
+        acknowledgeable.synced(at(110));
+        assert_eq!(acknowledgeable.appended(at(114), Offset(110), 10), SyncNeed::NotDue);
+        assert_eq!(acknowledgeable.end(), Offset(114));
     }
 
     #[test]
     fn records_that_wait_for_a_sync_get_it_after_the_setting_was_removed() {
-        let durability = durability();
-        durability.appended(at(105), Offset(100), 1);
-        durability.require_sync(Offset(105));
-        assert_eq!(durability.appended(at(108), Offset(100), NEVER), SyncNeed::Due);
-        assert_eq!(durability.end(), Offset(100));
-        durability.synced(at(108));
-        assert_eq!(durability.appended(at(120), Offset(108), NEVER), SyncNeed::NotDue);
-        assert_eq!(durability.end(), Offset(120));
-        durability.require_sync(Offset(120));
-        assert_eq!(durability.appended(at(121), Offset(108), NEVER), SyncNeed::NotDue, "nothing waited");
+        let acknowledgeable = acknowledgeable();
+        acknowledgeable.appended(at(105), Offset(100), 1);
+        acknowledgeable.require_sync(Offset(105));
+        assert_eq!(acknowledgeable.appended(at(108), Offset(100), NEVER), SyncNeed::Due);
+        assert_eq!(acknowledgeable.end(), Offset(100));
+        acknowledgeable.synced(at(108));
+        assert_eq!(acknowledgeable.appended(at(120), Offset(108), NEVER), SyncNeed::NotDue);
+        assert_eq!(acknowledgeable.end(), Offset(120));
+        acknowledgeable.require_sync(Offset(120));
+        assert_eq!(acknowledgeable.appended(at(121), Offset(108), NEVER), SyncNeed::NotDue, "nothing waited");
     }
 
     #[test]
     fn a_stricter_setting_asks_for_a_sync_and_hides_no_record() {
-        let durability = durability();
-        durability.appended(at(120), Offset(100), NEVER);
-        assert_eq!(durability.appended(at(120), Offset(100), 1), SyncNeed::Due);
-        assert_eq!(durability.end(), Offset(120));
-        durability.synced(at(110));
-        assert_eq!(durability.end(), Offset(120));
+        let acknowledgeable = acknowledgeable();
+        acknowledgeable.appended(at(120), Offset(100), NEVER);
+        assert_eq!(acknowledgeable.appended(at(120), Offset(100), 1), SyncNeed::Due);
+        assert_eq!(acknowledgeable.end(), Offset(120));
+        acknowledgeable.synced(at(110));
+        assert_eq!(acknowledgeable.end(), Offset(120));
     }
 }

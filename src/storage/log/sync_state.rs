@@ -1,8 +1,8 @@
 //! Which part of a log is on disk, and where recovery starts to read.
 //!
 //! Invariants:
-//! * recovery point ≤ synced offset ≤ durable offset ≤ log end;
-//! * only the holder of the lock ([`Durability::lock`]) syncs and moves the first two. The journal moves the durable offset too.
+//! * recovery point ≤ synced offset ≤ journaled offset ≤ log end;
+//! * only the holder of the lock ([`SyncState::lock`]) syncs and moves the first two. The journal moves the journaled offset too.
 //!
 //! This file only keeps the state; [`sync`](super::sync) does the work.
 
@@ -14,10 +14,10 @@ use std::ops::Range;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 
 #[derive(Debug)]
-pub(crate) struct Durability {
+pub(crate) struct SyncState {
     synced: AtomicI64,
-    durable: AtomicI64,
-    durable_bytes: AtomicU64,
+    journaled: AtomicI64,
+    journaled_bytes: AtomicU64,
     recovery_point: AtomicI64,
     /// The bytes appended below the recovery point, counted as in [`Position`].
     recovery_point_bytes: AtomicU64,
@@ -38,17 +38,17 @@ pub(crate) struct Durability {
     has_unsynced_directory: AtomicBool,
 }
 
-impl Durability {
+impl SyncState {
     pub(crate) fn new(
         recovery_point: Position,
         saved_index: SavedIndex,
         snapshots: Vec<Offset>,
         opened: TimestampMs,
-    ) -> Durability {
-        Durability {
+    ) -> SyncState {
+        SyncState {
             synced: AtomicI64::new(recovery_point.offset.0),
-            durable: AtomicI64::new(recovery_point.offset.0),
-            durable_bytes: AtomicU64::new(recovery_point.bytes),
+            journaled: AtomicI64::new(recovery_point.offset.0),
+            journaled_bytes: AtomicU64::new(recovery_point.bytes),
             recovery_point: AtomicI64::new(recovery_point.offset.0),
             recovery_point_bytes: AtomicU64::new(recovery_point.bytes),
             unproven_end: Mutex::new(None),
@@ -109,25 +109,25 @@ impl Durability {
 
     /// Records below `to` are on disk, thanks to a sync that began at `began`.
     pub(super) fn set_synced(&self, to: Position, began: TimestampMs) {
-        self.set_durable(to, began);
+        self.set_journaled(to, began);
         self.syncs.fetch_add(1, Ordering::Relaxed);
         self.synced.store(to.offset.0, Ordering::Release);
     }
 
     /// Records below `to` are in the synced part of the segments or in the journal.
-    pub(crate) fn set_durable(&self, to: Position, began: TimestampMs) {
+    pub(crate) fn set_journaled(&self, to: Position, began: TimestampMs) {
         self.last_sync.fetch_max(began.0, Ordering::Relaxed);
-        self.durable_bytes.fetch_max(to.bytes, Ordering::Release);
-        self.durable.fetch_max(to.offset.0, Ordering::Release);
+        self.journaled_bytes.fetch_max(to.bytes, Ordering::Release);
+        self.journaled.fetch_max(to.offset.0, Ordering::Release);
     }
 
     #[inline]
-    pub(super) fn durable(&self) -> Offset {
-        Offset(self.durable.load(Ordering::Acquire))
+    pub(super) fn journaled(&self) -> Offset {
+        Offset(self.journaled.load(Ordering::Acquire))
     }
 
-    pub(crate) fn durable_bytes(&self) -> u64 {
-        self.durable_bytes.load(Ordering::Acquire)
+    pub(crate) fn journaled_bytes(&self) -> u64 {
+        self.journaled_bytes.load(Ordering::Acquire)
     }
 
     /// Everything that recovery needs to start at `position` is on disk.
