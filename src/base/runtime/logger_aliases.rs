@@ -21,6 +21,7 @@ const RENAMED: &[(&str, &str)] = &[
     ("coordinator::classic_group", "coordinator::group::classic"),
     ("coordinator::consumer_group", "coordinator::group::consumer"),
     ("coordinator::consumer_group_requests", "coordinator::group::consumer_requests"),
+    ("coordinator::journal", "coordinator::runtime::shard_log"),
     ("coordinator::share_group", "coordinator::group::share"),
     ("coordinator::share_group_requests", "coordinator::group::share_requests"),
     ("coordinator::share_state", "coordinator::share"),
@@ -47,7 +48,6 @@ const REGROUPED: &[(&str, &str, &[&str])] = &[
     ("broker", "broker::controllers", &["cluster_controller", "takeover"]),
     ("broker", "broker", &["membership"]),
     ("coordinator", "coordinator::group", &["expiry"]),
-    ("coordinator", "coordinator::runtime", &["journal"]),
     ("coordinator", "coordinator", &["runtime"]),
     ("handlers", "server::api::configs", &["alter_configs"]),
     ("handlers", "server::api::topics", &["create_partitions", "create_topics", "delete_topics", "metadata"]),
@@ -131,6 +131,8 @@ pub(super) fn current_name(target: &str) -> String {
 
 /// Adds the directives that give former names their effect. Of two directives with the same target, the filter uses the last.
 pub(super) fn translate(text: &str) -> String {
+    // The tables have one former name for each module, and this one has had two.
+    let text = &text.replace("coordinator::runtime::journal", "coordinator::runtime::shard_log");
     let directives: Vec<Directive> = text.split(',').filter(|item| !item.is_empty()).map(Directive::parse).collect();
     if !directives.iter().any(|directive| directive.target.starts_with("klamm::")) {
         return text.to_owned();

@@ -9,7 +9,7 @@ use super::shard::{Commit, Groups, ShardContext};
 use crate::partition::{Partition, ProducerError, TransactionRole};
 use crate::record::EndMarker;
 use crate::runtime::Done;
-use crate::runtime::journal::Writer;
+use crate::runtime::shard_log::Writer;
 use crate::types::{GroupId, Offset, PartitionIndex, ProducerIdAndEpoch, TopicName, TopicPartition};
 use crate::{GroupCoordinator, GroupError, Unavailable};
 use std::sync::Arc;

@@ -13,8 +13,8 @@ use super::share::{DescribedShareGroup, ShareGroup, ShareGroupContext, ShareHear
 use crate::config::{LogConfig, RecordSelection};
 use crate::metadata::ClusterImage;
 use crate::runtime::Done;
-use crate::runtime::journal::Writer;
 use crate::runtime::result::CoordinatorResult;
+use crate::runtime::shard_log::Writer;
 use crate::share::{ShareKey, ShareState, StateError, StateStore};
 use crate::types::{GroupId, MemberEpoch, Offset, PartitionIndex, TopicId};
 use crate::{DetailedGroupError, GroupCoordinator, GroupError, Unavailable};

@@ -4,7 +4,7 @@ use super::schema::Record;
 use super::shard::Groups;
 use crate::metadata::ClusterImage;
 use crate::runtime::Slot;
-use crate::runtime::journal::Writer;
+use crate::runtime::shard_log::Writer;
 use crate::types::{Offset, TopicId, TopicName, TopicPartition};
 use crate::{GroupCoordinator, Unavailable};
 use klamm_base::runtime::Task;

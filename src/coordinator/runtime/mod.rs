@@ -19,11 +19,11 @@
 #[cfg(test)]
 pub(super) mod golden;
 pub(super) mod grace;
-pub(super) mod journal;
 pub(super) mod record_table;
 pub(super) mod result;
 pub(super) mod retries;
 pub(super) mod shard;
+pub(super) mod shard_log;
 mod standby;
 pub(super) mod timers;
 
@@ -32,12 +32,12 @@ use crate::partition::{Acks, Bound, Partition, PartitionManager, ProducerError, 
 use crate::record::EndMarker;
 use crate::types::{BrokerId, LeaderEpoch, Offset, PartitionIndex, TopicPartition};
 use arc_swap::{ArcSwap, Guard};
-use journal::Writer;
 use klamm_base::runtime::logging::{error, info};
 use klamm_base::runtime::{Clock, DiskMutex, Task, spawn_blocking};
 use parking_lot::{Mutex, MutexGuard};
 use result::CoordinatorResult;
 use shard::{JavaHash, Now, Shard, Unavailable};
+use shard_log::Writer;
 use standby::Standbys;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -94,7 +94,7 @@ impl ShardLog<'_> {
         if records.is_empty() {
             return Ok(());
         }
-        journal::append(self.partition, self.epoch, &records, writer, self.now.time)?;
+        shard_log::append(self.partition, self.epoch, &records, writer, self.now.time)?;
         let producer = writer.producer();
         records.into_iter().for_each(|record| shard.apply(record, producer, self.now));
         Ok(())
@@ -109,7 +109,7 @@ impl ShardLog<'_> {
         shard: &mut S,
         marker: &EndMarker,
     ) -> Result<Result<(), ProducerError>, Unavailable> {
-        let appended = journal::append_marker(self.partition, self.epoch, marker, self.now.time)?;
+        let appended = shard_log::append_marker(self.partition, self.epoch, marker, self.now.time)?;
         if appended.is_ok() {
             shard.end_transaction(marker, self.now);
         }
@@ -248,7 +248,7 @@ impl<S: Shard> Runtime<S> {
         // The high watermark of a new leader may still be behind. All records of its log will be committed, so all of them are applied.
         // Reads return them at once, because the previous coordinator may have acknowledged any of them.
         let earlier = self.standbys.take(&slot.partition);
-        let replayed = match journal::load(&slot.partition, Bound::LogEnd, earlier, self.now()) {
+        let replayed = match shard_log::load(&slot.partition, Bound::LogEnd, earlier, self.now()) {
             Ok(replayed) => replayed,
             Err(error) => {
                 error!(%topic, %partition, %error, "could not load coordinator state; its groups or transactions are unavailable");

@@ -5,8 +5,8 @@
 //! * it is dropped if the log was truncated or replaced, or if records that it lacks were deleted or compacted;
 //! * without a followed partition, nothing runs.
 
-use super::journal::{self, Replayed};
 use super::shard::{Now, Shard};
+use super::shard_log::{self, Replayed};
 use crate::partition::{Bound, Partition, PartitionManager};
 use crate::types::{LeaderEpoch, PartitionIndex, TopicPartition};
 use klamm_base::runtime::logging::debug;
@@ -110,7 +110,7 @@ impl<S: Shard> Standby<S> {
         if partition.role().is_elected() {
             return;
         }
-        match journal::load(partition, Bound::HighWatermark, state.replayed.take(), now) {
+        match shard_log::load(partition, Bound::HighWatermark, state.replayed.take(), now) {
             Ok(replayed) => state.replayed = Some(replayed),
             Err(error) => {
                 let TopicPartition { topic, partition } = partition.topic_partition();

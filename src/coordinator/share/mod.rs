@@ -25,7 +25,7 @@ pub use restored::RestoredStarts;
 pub use state::{Delivery, RecordState, ShareKey, ShareState, StateRange, state_range};
 pub use store::StateStore;
 
-use super::runtime::journal::Writer;
+use super::runtime::shard_log::Writer;
 use super::runtime::{Done, Runtime, Slot};
 use crate::config::ShareGroupsConfig;
 use crate::metadata::ClusterImage;

@@ -13,7 +13,7 @@ pub enum Failure {
     #[error(transparent)]
     Read(#[from] ReadError),
     #[error("could not access klamm.bucket in the data directory: {0}")]
-    Lease(std::io::Error),
+    BucketMark(std::io::Error),
     #[error("`klamm restore` was interrupted here. Run it again, so that it continues")]
     UnfinishedRestore,
     #[error("the old records of {0} are only in a bucket. Set its url in [tier], or KLAMM_TIER_URL")]

@@ -27,6 +27,7 @@
 //! Before a broker deletes a local segment, it checks only the sizes of the segment's objects. Checksums are verified
 //! at each download. After its first download, a restore retries each failed HTTP request for up to two minutes.
 
+mod bucket_mark;
 mod context;
 pub(crate) mod copies;
 mod custodian;
@@ -34,7 +35,6 @@ mod cut;
 mod deletions;
 mod failure;
 mod history;
-mod lease;
 mod manifests;
 mod memory;
 mod ownership;
@@ -56,8 +56,8 @@ use crate::config::BrokerConfig;
 use crate::remote::{Folder, Store};
 use crate::runtime::Task;
 use crate::types::TopicId;
+use bucket_mark::{BucketMark, Stage};
 use context::Context;
-use lease::{Lease, Stage};
 use ownership::Ownership;
 use query::{Query, Reply};
 use report::Report;
@@ -79,7 +79,7 @@ pub struct Tier {
 /// The settings of the store are invalid, or the data directory is an unfinished restore.
 pub fn open_store(config: &BrokerConfig) -> Result<Option<Arc<Store>>, Failure> {
     // A directory that cannot be read is reported when it is opened.
-    if Lease::read(&config.data_dir).is_ok_and(|lease| lease.is_some_and(|lease| lease.stage == Stage::Restoring)) {
+    if BucketMark::read(&config.data_dir).is_ok_and(|mark| mark.is_some_and(|mark| mark.stage == Stage::Restoring)) {
         return Err(Failure::UnfinishedRestore);
     }
     let url = config.tier.url.as_deref().filter(|_| config.roles().contains(&"broker"));
@@ -88,7 +88,7 @@ pub fn open_store(config: &BrokerConfig) -> Result<Option<Arc<Store>>, Failure> 
 
 /// Whether a broker with a bucket has run in this data directory.
 pub(crate) fn has_used_bucket(data: &std::path::Path) -> bool {
-    data.join(lease::FILE_NAME).exists()
+    data.join(bucket_mark::FILE_NAME).exists()
 }
 
 impl Tier {
@@ -99,10 +99,10 @@ impl Tier {
     pub fn new(store: Option<Arc<Store>>, local: LocalBroker) -> Result<Option<Tier>, Failure> {
         let data = &local.partitions.config().data_dir;
         if local.partitions.was_moved() {
-            Lease::record_move(local.partitions.disk(), data).map_err(Failure::Lease)?;
+            BucketMark::record_move(local.partitions.disk(), data).map_err(Failure::BucketMark)?;
         }
-        let lease = Lease::read(data).map_err(Failure::Lease)?;
-        let is_restored = lease.as_ref().is_some_and(|lease| lease.stage == Stage::Restored);
+        let mark = BucketMark::read(data).map_err(Failure::BucketMark)?;
+        let is_restored = mark.as_ref().is_some_and(|mark| mark.stage == Stage::Restored);
         let Some(store) = store else {
             if let Some(partition) = local.partitions.online().iter().find(|one| one.stored_log().has_offloaded()) {
                 return Err(Failure::NoBucket(partition.topic_partition().clone()));
@@ -111,7 +111,7 @@ impl Tier {
         };
         local.partitions.holds_retention.store(is_restored, Ordering::Relaxed);
         let cx = Arc::new(Context::new(store, local));
-        Ok(Some(Tier { ownership: Arc::new(Ownership::new(cx.clone(), lease)), cx }))
+        Ok(Some(Tier { ownership: Arc::new(Ownership::new(cx.clone(), mark)), cx }))
     }
 
     pub fn tasks(&self) -> Vec<Task> {

@@ -6,11 +6,11 @@
 //! * a member confirms that this very process is registered in its cluster;
 //! * the operator claims the bucket, which removes all other members and begins a new generation.
 
+use super::bucket_mark::{BucketMark, Stage};
 use super::context::{Access, Context};
 use super::custodian::Custodian;
 use super::deletions::Deletions;
 use super::failure::Failure;
-use super::lease::{Lease, Stage};
 use super::query::{self, Query, Reply};
 use super::removals::Removals;
 use crate::remote::{self, ClusterRecord, Condition, Folder};
@@ -34,7 +34,7 @@ const VOUCH_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub(super) struct Ownership {
     cx: Arc<Context>,
-    lease: Mutex<Option<Lease>>,
+    mark: Mutex<Option<BucketMark>>,
     deletions: Deletions,
     removals: Removals,
     /// Held during a renewal or a claim.
@@ -42,12 +42,12 @@ pub(super) struct Ownership {
 }
 
 impl Ownership {
-    pub(super) fn new(cx: Arc<Context>, lease: Option<Lease>) -> Ownership {
+    pub(super) fn new(cx: Arc<Context>, mark: Option<BucketMark>) -> Ownership {
         Ownership {
             deletions: Deletions::read(&cx),
             removals: Removals::default(),
             cx,
-            lease: Mutex::new(lease),
+            mark: Mutex::new(mark),
             custodian: tokio::sync::Mutex::default(),
         }
     }
@@ -172,7 +172,7 @@ impl Ownership {
         let cx = &*self.cx;
         self.notice_restored_cluster().await?;
         cx.local.membership.image().check_all_have_buckets().map_err(Failure::MixedCluster)?;
-        let lease = self.lease.lock().clone();
+        let mark = self.mark.lock().clone();
         let Some((record, version)) = ClusterRecord::read(&cx.store).await? else {
             let replies = self.ask_others().await?;
             let is_used = |reply: &Option<Reply>| matches!(reply, Some(Reply::Vouch { has_lease: true, .. }));
@@ -183,7 +183,7 @@ impl Ownership {
             let may_found = cx.is_custodian() && replies.iter().all(Option::is_some);
             return if may_found { Ok((self.new_record(1), Condition::Absent)) } else { Err(Failure::Waiting) };
         };
-        if self.has_token(lease.as_ref().and_then(|lease| lease.tokens), &record) {
+        if self.has_token(mark.as_ref().and_then(|mark| mark.tokens), &record) {
             // Before it has registered, it could be a second process for a running broker.
             let is_known = cx.is_serving() || cx.access().generation().is_some();
             return if is_known { Ok((record, Condition::Unchanged(version))) } else { Err(Failure::Waiting) };
@@ -194,15 +194,15 @@ impl Ownership {
         if replies.iter().any(|reply| matches!(reply, Some(Reply::Vouch { access, .. }) if *access == wanted)) {
             return Ok((record, Condition::Unchanged(version)));
         }
-        if lease.as_ref().is_some_and(|lease| lease.bucket_id == TopicId::NONE) {
+        if mark.as_ref().is_some_and(|mark| mark.bucket_id == TopicId::NONE) {
             return Err(Failure::Unconfirmed);
         }
         self.check_related(&record)?;
-        Err(Failure::ReadOnly(match lease {
-            Some(Lease { stage: Stage::Restored, .. }) => "it was restored from there; retention is suspended too",
+        Err(Failure::ReadOnly(match mark {
+            Some(BucketMark { stage: Stage::Restored, .. }) => "it was restored from there; retention is suspended too",
             // Its first write has failed, and the broker that had confirmed it is gone.
-            Some(Lease { stage: Stage::Founding, .. }) => return Err(Failure::Unconfirmed),
-            Some(Lease { tokens: Some(_), .. }) => {
+            Some(BucketMark { stage: Stage::Founding, .. }) => return Err(Failure::Unconfirmed),
+            Some(BucketMark { tokens: Some(_), .. }) => {
                 "another cluster has claimed it, or the disk or the bucket is from an earlier time"
             }
             Some(_) => "its data directory is a copy or was moved",
@@ -215,11 +215,11 @@ impl Ownership {
 
     /// Suspends the retention of a new broker that has joined a restored one. The store may be unreachable.
     async fn notice_restored_cluster(&self) -> Result<(), Failure> {
-        let is_new = self.lease.lock().is_none();
+        let is_new = self.mark.lock().is_none();
         let is_restored = |reply: &Option<Reply>| matches!(reply, Some(Reply::Vouch { is_restored: true, .. }));
         if is_new && self.ask_others().await.is_ok_and(|replies| replies.iter().any(is_restored)) {
             self.cx.local.partitions.holds_retention.store(true, Ordering::Relaxed);
-            self.save(Lease::new(TopicId::NONE, Stage::Restored, None)).await?;
+            self.save(BucketMark::new(TopicId::NONE, Stage::Restored, None)).await?;
         }
         Ok(())
     }
@@ -230,7 +230,7 @@ impl Ownership {
     }
 
     fn has_lease(&self) -> bool {
-        self.lease.lock().as_ref().is_some_and(|lease| lease.stage != Stage::Founding)
+        self.mark.lock().as_ref().is_some_and(|mark| mark.stage != Stage::Founding)
     }
 
     /// The replies of the other running brokers.
@@ -258,7 +258,7 @@ impl Ownership {
     }
 
     fn check_related(&self, record: &ClusterRecord) -> Result<(), Failure> {
-        let has_used_it = self.lease.lock().as_ref().is_some_and(|lease| lease.bucket_id == record.bucket_id);
+        let has_used_it = self.mark.lock().as_ref().is_some_and(|mark| mark.bucket_id == record.bucket_id);
         let is_related = has_used_it || record.cluster_id == self.cx.local.membership.image().cluster_id;
         if is_related { Ok(()) } else { Err(Failure::OtherCluster(record.cluster_id.clone())) }
     }
@@ -286,17 +286,17 @@ impl Ownership {
             let topics = Folder::topics(&cx.store).await?;
             *cx.listed_topics.lock() = Some(topics.into_iter().collect());
         }
-        let before = self.lease.lock().clone();
+        let before = self.mark.lock().clone();
         let held = record.members.get(&cx.node_id).copied();
-        let tokens = match before.as_ref().and_then(|lease| lease.tokens) {
+        let tokens = match before.as_ref().and_then(|mark| mark.tokens) {
             Some([_, last]) if held == Some(last) => [last, TopicId::random()],
             // The last write may still arrive, with its token.
             Some(tokens) if held == Some(tokens[0]) || condition == Condition::Absent => tokens,
             Some(_) | None => [TopicId::random(); 2],
         };
-        let stage = before.map_or(Stage::Founding, |lease| lease.stage);
-        let lease = Lease::new(record.bucket_id, stage, Some(tokens));
-        self.save(lease.clone()).await?;
+        let stage = before.map_or(Stage::Founding, |mark| mark.stage);
+        let mark = BucketMark::new(record.bucket_id, stage, Some(tokens));
+        self.save(mark.clone()).await?;
         record.members.insert(cx.node_id, tokens[1]);
         record.backs_up &= cx.config.backup;
         record.written_at = cx.now();
@@ -304,7 +304,7 @@ impl Ownership {
         record.write(&cx.store, condition).await?;
         *cx.published_cut_at.lock() = record.backup.as_ref().and_then(|backup| Some(backup.cut.as_ref()?.at));
         if stage != Stage::Member {
-            self.save(Lease { stage: Stage::Member, ..lease }).await?;
+            self.save(BucketMark { stage: Stage::Member, ..mark }).await?;
         }
         cx.local.partitions.holds_retention.store(false, Ordering::Relaxed);
         if self.set_access(Access::Write { bucket_id: record.bucket_id, generation: record.generation }) {
@@ -313,12 +313,11 @@ impl Ownership {
         Ok(())
     }
 
-    async fn save(&self, lease: Lease) -> Result<(), Failure> {
+    async fn save(&self, mark: BucketMark) -> Result<(), Failure> {
         let partitions = self.cx.local.partitions.clone();
         let saved =
-            on_blocking_pool(move || lease.write(partitions.disk(), &partitions.config().data_dir).map(|()| lease))
-                .await;
-        *self.lease.lock() = Some(saved.map_err(Failure::Lease)?);
+            on_blocking_pool(move || mark.write(partitions.disk(), &partitions.config().data_dir).map(|()| mark)).await;
+        *self.mark.lock() = Some(saved.map_err(Failure::BucketMark)?);
         Ok(())
     }
 
@@ -351,7 +350,7 @@ impl Ownership {
             return Ok(vec!["The bucket has no cluster.json, so the URL may be wrong.".into()]);
         };
         let mut warnings = Vec::new();
-        let moved = self.lease.lock().as_ref().and_then(|lease| lease.tokens_before_move);
+        let moved = self.mark.lock().as_ref().and_then(|mark| mark.tokens_before_move);
         let is_last_writer = cx.access().generation() == Some(record.generation) || self.has_token(moved, &record);
         if !is_last_writer && record.is_within_pause(record.written_at, cx.now()) {
             let seconds = super::context::elapsed(record.written_at, cx.now()).as_secs();

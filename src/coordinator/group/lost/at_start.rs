@@ -15,7 +15,7 @@ use crate::group::shard::Groups;
 use crate::group::shard::lost::Correction;
 use crate::group::tasks::RECORDS_PER_APPEND;
 use crate::partition::{LookupError, Partition, TransactionRole};
-use crate::runtime::journal::Writer;
+use crate::runtime::shard_log::Writer;
 use crate::runtime::{ShardLog, Slot};
 use crate::types::{OFFSETS_TOPIC, PartitionIndex, ProducerId, TopicName, TopicPartition};
 use crate::{GroupCoordinator, Unavailable};

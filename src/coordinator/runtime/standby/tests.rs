@@ -112,7 +112,7 @@ impl Follower {
         self.elect(9, &[LOCAL, OTHER]);
         let partition = self.partition();
         let now = Now { instant: Instant::now(), time: NOW };
-        let replayed = journal::load(&partition, Bound::LogEnd, self.standbys.take(&partition), now).unwrap();
+        let replayed = shard_log::load(&partition, Bound::LogEnd, self.standbys.take(&partition), now).unwrap();
         (replayed.shard.0, replayed.read_from.0)
     }
 }

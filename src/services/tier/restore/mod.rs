@@ -18,8 +18,8 @@ pub mod topic;
 pub use error::Error;
 pub use plan::State;
 
+use super::bucket_mark::{self, BucketMark, Stage};
 use super::context::belongs_in_backup;
-use super::lease::{self, Lease, Stage};
 use crate::config::{BrokerConfig, DynamicSettings, LogConfig};
 use crate::kraft::rebuild::config_record;
 use crate::metadata::records::RemoveTopicRecord;
@@ -115,12 +115,12 @@ impl Restore<'_> {
 
     /// The bucket of an interrupted restore; `None` if the directory is empty.
     fn unfinished(&self) -> Result<Option<TopicId>, Error> {
-        if self.contents()?.iter().all(|path| path.ends_with(LOCK) || path.ends_with(lease::FILE_NAME)) {
+        if self.contents()?.iter().all(|path| path.ends_with(LOCK) || path.ends_with(bucket_mark::FILE_NAME)) {
             return Ok(None);
         }
-        let lease = Lease::read(self.path).map_err(|error| Error::Directory(self.path.to_owned(), error))?;
-        let lease = lease.filter(|lease| lease.stage == Stage::Restoring);
-        lease.map(|lease| Some(lease.bucket_id)).ok_or_else(|| Error::NotEmpty(self.path.to_owned()))
+        let mark = BucketMark::read(self.path).map_err(|error| Error::Directory(self.path.to_owned(), error))?;
+        let mark = mark.filter(|mark| mark.stage == Stage::Restoring);
+        mark.map(|mark| Some(mark.bucket_id)).ok_or_else(|| Error::NotEmpty(self.path.to_owned()))
     }
 
     /// Opens the directory. Of an earlier run, it keeps only the logs that are still wanted.
@@ -132,7 +132,7 @@ impl Restore<'_> {
         }
         self.write_lease(bucket_id, Stage::Restoring)?;
         let names =
-            plans.iter().map(|(plan, _)| plan.name.to_string()).chain([LOCK, lease::FILE_NAME].map(String::from));
+            plans.iter().map(|(plan, _)| plan.name.to_string()).chain([LOCK, bucket_mark::FILE_NAME].map(String::from));
         let kept = HashSet::<PathBuf>::from_iter(names.map(|name| self.path.join(name)));
         for path in self.contents()?.into_iter().filter(|path| !kept.contains(path)) {
             fs::remove_dir_all(&path)
@@ -144,7 +144,7 @@ impl Restore<'_> {
     }
 
     fn write_lease(&self, bucket_id: TopicId, stage: Stage) -> Result<(), Error> {
-        let written = Lease::new(bucket_id, stage, None).write(&Disk::system(), self.path);
+        let written = BucketMark::new(bucket_id, stage, None).write(&Disk::system(), self.path);
         written.map_err(|error| Error::Directory(self.path.to_owned(), error))
     }
 

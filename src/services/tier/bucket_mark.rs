@@ -18,7 +18,7 @@ pub(super) const FILE_NAME: &str = "klamm.bucket";
 const FILE_BYTES: usize = 512;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Lease {
+pub(super) struct BucketMark {
     pub(super) bucket_id: TopicId,
     pub(super) stage: Stage,
     /// The token that the bucket had last, and the one that replaces it. `None` in a copy.
@@ -41,7 +41,8 @@ pub(super) enum Stage {
 #[derive(Serialize, Deserialize)]
 struct Stored {
     inode: u64,
-    lease: Lease,
+    #[serde(rename = "lease")]
+    mark: BucketMark,
 }
 
 impl Stored {
@@ -53,33 +54,33 @@ impl Stored {
     }
 }
 
-impl Lease {
-    pub(super) fn new(bucket_id: TopicId, stage: Stage, tokens: Option<[TopicId; 2]>) -> Lease {
-        Lease { bucket_id, stage, tokens, tokens_before_move: None }
+impl BucketMark {
+    pub(super) fn new(bucket_id: TopicId, stage: Stage, tokens: Option<[TopicId; 2]>) -> BucketMark {
+        BucketMark { bucket_id, stage, tokens, tokens_before_move: None }
     }
 
     /// `None` if the file is missing or damaged.
-    pub(super) fn read(directory: &Path) -> io::Result<Option<Lease>> {
-        let Some(Stored { inode, lease }) = Stored::read(directory)? else { return Ok(None) };
+    pub(super) fn read(directory: &Path) -> io::Result<Option<BucketMark>> {
+        let Some(Stored { inode, mark }) = Stored::read(directory)? else { return Ok(None) };
         let is_original = FileStatus::at(&directory.join(FILE_NAME))?.number == inode;
-        Ok(Some(if is_original { lease } else { Lease::new(lease.bucket_id, lease.stage, None) }))
+        Ok(Some(if is_original { mark } else { BucketMark::new(mark.bucket_id, mark.stage, None) }))
     }
 
     /// Keeps the tokens of a moved directory. Later starts could not tell it from the copy of a running broker.
     pub(super) fn record_move(disk: &Disk, directory: &Path) -> io::Result<()> {
-        let Some(Stored { inode, lease }) = Stored::read(directory)? else { return Ok(()) };
+        let Some(Stored { inode, mark }) = Stored::read(directory)? else { return Ok(()) };
         if FileStatus::at(&directory.join(FILE_NAME))?.number == inode {
             return Ok(());
         }
-        let tokens_before_move = lease.tokens.or(lease.tokens_before_move);
-        Lease { tokens: None, tokens_before_move, ..lease }.write(disk, directory)
+        let tokens_before_move = mark.tokens.or(mark.tokens_before_move);
+        BucketMark { tokens: None, tokens_before_move, ..mark }.write(disk, directory)
     }
 
     pub(super) fn write(&self, disk: &Disk, directory: &Path) -> io::Result<()> {
         let path = directory.join(FILE_NAME);
         let is_new = !path.try_exists()?;
         let file = if is_new { disk.create(&path)? } else { disk.open(&path)? };
-        let mut bytes = serde_json::to_vec(&Stored { inode: FileStatus::of(&file)?.number, lease: self.clone() })?;
+        let mut bytes = serde_json::to_vec(&Stored { inode: FileStatus::of(&file)?.number, mark: self.clone() })?;
         bytes.resize(FILE_BYTES.max(file.metadata()?.len() as usize), b' ');
         disk.write_at(&file, &bytes, 0)?;
         disk.sync_data(&file)?;
