@@ -5,8 +5,8 @@
 #[cfg(feature = "cli")]
 use super::values::ServiceState;
 use super::values::Usage;
-use procfs::process::{LimitValue, Process};
-use procfs::{ProcResult, boot_time_secs, page_size, ticks_per_second};
+use rustix::param::{clock_ticks_per_second, page_size};
+use rustix::process::{Resource, getrlimit};
 use std::fs;
 use std::time::Duration;
 
@@ -32,25 +32,38 @@ pub fn boot_id() -> Option<String> {
 
 /// The resources that this process uses; `None` if the system does not report them.
 pub fn process_usage() -> Option<Usage> {
-    read_usage().ok()
+    let [stat, io, machine] = ["/proc/self/stat", "/proc/self/io", "/proc/stat"].map(fs::read);
+    let (stat, io, machine) = (stat.ok()?, io.ok()?, machine.ok()?);
+    let ticks = clock_ticks_per_second() as f64;
+    Some(Usage {
+        open_files: open_files()?,
+        open_files_max: getrlimit(Resource::Nofile).current,
+        resident_bytes: stat_field(&stat, 24)? * page_size() as u64,
+        processor_seconds: (stat_field(&stat, 14)? + stat_field(&stat, 15)?) as f64 / ticks,
+        started_at_seconds: line_value(&machine, "btime ")? as f64 + stat_field(&stat, 22)? as f64 / ticks,
+        disk_read_bytes: line_value(&io, "read_bytes: ")?,
+        disk_written_bytes: line_value(&io, "write_bytes: ")?,
+    })
 }
 
-fn read_usage() -> ProcResult<Usage> {
-    let process = Process::myself()?;
-    let (stat, io, ticks) = (process.stat()?, process.io()?, ticks_per_second() as f64);
-    let open_files_max = match process.limits()?.max_open_files.soft_limit {
-        LimitValue::Value(limit) => Some(limit),
-        LimitValue::Unlimited => None,
-    };
-    Ok(Usage {
-        open_files: process.fd_count()? as u64,
-        open_files_max,
-        resident_bytes: stat.rss * page_size(),
-        processor_seconds: (stat.utime + stat.stime) as f64 / ticks,
-        started_at_seconds: boot_time_secs()? as f64 + stat.starttime as f64 / ticks,
-        disk_read_bytes: io.read_bytes,
-        disk_written_bytes: io.write_bytes,
-    })
+fn open_files() -> Option<u64> {
+    const DESCRIPTORS: &str = "/proc/self/fd";
+    // Since Linux 6.2, the size is the count.
+    match fs::metadata(DESCRIPTORS).ok()?.len() {
+        0 => Some(fs::read_dir(DESCRIPTORS).ok()?.count() as u64),
+        count => Some(count),
+    }
+}
+
+/// The field with this number in `proc_pid_stat(5)`. The second is the program's name in parentheses, which can contain any byte.
+fn stat_field(stat: &[u8], number: usize) -> Option<u64> {
+    let after_name = stat.rsplit(|byte| *byte == b')').next()?;
+    str::from_utf8(after_name).ok()?.split_ascii_whitespace().nth(number - 3)?.parse().ok()
+}
+
+/// The number on the line that starts with `label`.
+fn line_value(text: &[u8], label: &str) -> Option<u64> {
+    str::from_utf8(text).ok()?.lines().find_map(|line| line.strip_prefix(label))?.parse().ok()
 }
 
 /// Tells systemd, if it has asked for that.
@@ -68,4 +81,23 @@ pub fn notify_service_manager(state: ServiceState<'_>) -> std::io::Result<()> {
 #[cfg(feature = "cli")]
 pub fn watchdog_interval() -> Option<Duration> {
     sd_notify::watchdog_enabled()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::time::UNIX_EPOCH;
+
+    #[test]
+    fn the_usage_of_this_process_is_plausible() {
+        let (usage, now) = (process_usage().unwrap(), UNIX_EPOCH.elapsed().unwrap().as_secs_f64());
+        assert!((now - 3600.0..now + 2.0).contains(&usage.started_at_seconds), "{usage:?}");
+        assert!(usage.open_files >= 3 && usage.open_files_max > Some(usage.open_files), "{usage:?}");
+        assert!((1 << 20..1 << 33).contains(&usage.resident_bytes), "{usage:?}");
+    }
+
+    #[test]
+    fn the_name_of_the_program_does_not_shift_the_fields() {
+        assert_eq!(stat_field(b"7 (a) 9 \xff) S 41 42\n", 5), Some(42));
+    }
 }

@@ -11,16 +11,7 @@ use std::path::{Path, PathBuf};
 
 #[test]
 fn only_the_module_system_depends_on_the_operating_system() {
-    let found = files_with(&[
-        "target_os",
-        "os::unix",
-        "os::windows",
-        "cfg(unix",
-        "cfg(windows",
-        "libc::",
-        "rustix::",
-        "procfs::",
-    ]);
+    let found = files_with(&["target_os", "os::unix", "os::windows", "cfg(unix", "cfg(windows", "libc::", "rustix::"]);
     let (in_system, others): (Vec<_>, Vec<_>) = found.into_iter().partition(|path| path.contains("/system/"));
     assert!(!in_system.is_empty());
     assert_eq!(others, [""; 0]);
