@@ -3,7 +3,7 @@
 //! | module | has |
 //! |---|---|
 //! | [`system`] | the calls that differ between Linux, macOS and Windows |
-//! | [`types`] | offsets, epochs, ids and names |
+//! | [`types`] | offsets, epochs, ids and names; JSONPaths and regular expressions from users |
 //! | [`runtime`] | clock, disk, log lines, metrics, and permits for blocking work |
 //! | [`record`] | record batches: parse, validate, build, compress, compact |
 //!

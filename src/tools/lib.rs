@@ -7,8 +7,7 @@
 //! depth and its number of messages and values. For Avro, Klamm has its own codec, because the limits of the `apache-avro` crate are global
 //! to the process.
 //!
-//! `tools::filter` applies conditions to a record's JSON. It has its own JSONPath implementation, because the `serde_json_path` crate does
-//! not limit the steps of a query. That crate is used only to mask fields of records in the console.
+//! `tools::filter` applies conditions to a record's JSON, with the JSONPaths of `base`.
 //!
 //! `balance` plans the moves that balance a cluster, and does no I/O: `cli` and `http` give it an `Overview` of the cluster.
 

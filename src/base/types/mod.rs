@@ -9,6 +9,7 @@ mod backup_stamp;
 mod batch;
 mod duration;
 mod group;
+pub mod json_path;
 pub mod moment;
 mod name;
 mod number;

@@ -2,14 +2,12 @@
 //!
 //! The console masks a whole value if it cannot apply a JSONPath: for invalid JSON, more than a million objects and
 //! arrays, data that it cannot decode with a schema, a Protobuf `Any` of an unknown type, or a path with the branch
-//! name of an Avro union. An invalid regular expression in `match()` or `search()` masks even plain text. A path has at
-//! most 16 levels. Masking a field sorts the value's fields, and rounds numbers that do not fit into 64 bits.
+//! name of an Avro union. So it does if a path takes too much work. A path beyond the limits of the parser, or without a valid
+//! regular expression in quotes in `match()` or `search()`, masks even plain text.
+//!
+//! Masking a field sorts the value's fields, and rounds numbers that do not fit into 64 bits.
 
-use regex::Regex;
-use serde_json_path::JsonPath;
-
-/// The parser of JSONPaths is recursive, and its time grows exponentially with nested filters.
-const NESTING_MAX: usize = 16;
+use crate::types::json_path::{JsonPath, SyntaxError};
 
 /// A rule that masks a part of records.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -62,55 +60,18 @@ impl Mask {
             ("value", _) => MaskedField::Value,
             (_, Some(name)) if name.contains([',', ' ']) => return Err(invalid("separate rules with semicolons")),
             (_, Some(name)) if !name.is_empty() => MaskedField::Header(name.to_owned()),
-            _ if nesting(field) > NESTING_MAX => {
-                return Err(invalid(&format!("use at most {NESTING_MAX} levels of brackets and parentheses")));
-            }
-            _ if field.starts_with('$') => {
-                let path = JsonPath::parse(field).map_err(|error| {
-                    invalid(&format!("the JSONPath is invalid ({error}); separate rules with semicolons"))
-                })?;
-                // Such a pattern matches nothing. An error would stop a broker that started before an upgrade.
-                if has_invalid_pattern(field) { MaskedField::Value } else { MaskedField::Path(path) }
-            }
+            _ if field.starts_with('$') => match JsonPath::parse(field) {
+                Ok(path) => MaskedField::Path(path),
+                Err(error @ SyntaxError::Expected { .. }) => {
+                    return Err(invalid(&format!("the JSONPath is invalid ({error}); separate rules with semicolons")));
+                }
+                // An error would stop a broker that started before an upgrade.
+                Err(_) => MaskedField::Value,
+            },
             _ => return Err(invalid("write key, value, header.NAME or a JSONPath such as $.customer.email")),
         };
         Ok(Mask { topics: topics.to_owned(), field })
     }
-}
-
-/// Whether a valid JSONPath passes an invalid regular expression to `match()` or `search()`, the only functions with two arguments.
-fn has_invalid_pattern(path: &str) -> bool {
-    let strings =
-        Regex::new(r#"(,\s*)?(?:'((?:\\.|[^'\\])*)'|"((?:\\.|[^"\\])*)")(\s*\))?"#).expect("the expression is valid");
-    let arguments = strings.captures_iter(path).filter(|found| found.get(1).is_some() && found.get(4).is_some());
-    let mut patterns = arguments.filter_map(|found| found.get(2).or(found.get(3))).map(|text| unescape(text.as_str()));
-    patterns.any(|pattern| pattern.is_none_or(|pattern| Regex::new(&format!("({pattern})")).is_err()))
-}
-
-/// The value of a string in a JSONPath, whose escapes differ from JSON's only in the quotes.
-fn unescape(text: &str) -> Option<String> {
-    let json = text.replace(r"\\", r"\u005c").replace(r"\'", "'").replace(r#"\""#, "\"").replace('"', r#"\""#);
-    serde_json::from_str(&format!("\"{json}\"")).ok()
-}
-
-/// The deepest nesting of brackets and parentheses in a JSONPath, outside its strings.
-fn nesting(path: &str) -> usize {
-    let mut bytes = path.bytes();
-    let mut quote = None;
-    let mut depth = 0_usize;
-    let mut deepest = 0;
-    while let Some(byte) = bytes.next() {
-        match (quote, byte) {
-            (Some(_), b'\\') => _ = bytes.next(),
-            (Some(open), _) if open == byte => quote = None,
-            (None, b'"' | b'\'') => quote = Some(byte),
-            (None, b'[' | b'(') => depth += 1,
-            (None, b']' | b')') => depth = depth.saturating_sub(1),
-            _ => {}
-        }
-        deepest = deepest.max(depth);
-    }
-    deepest
 }
 
 #[cfg(test)]
@@ -128,12 +89,12 @@ mod tests {
     }
 
     #[test]
-    fn a_deeply_nested_path_is_rejected() {
-        let parse =
-            |levels| Mask::parse_all(&format!("$[?{}@.a{}]", r"(@.b=='\')' && ".repeat(levels), ")".repeat(levels)));
-        assert!(parse(NESTING_MAX - 1).is_ok());
-        for levels in [NESTING_MAX, 5000] {
-            assert!(parse(levels).unwrap_err().contains("at most 16 levels"));
+    fn a_path_beyond_the_limits_masks_the_whole_value() {
+        let nested = |levels| format!("$[?{}@.a{}]", r"(@.b=='\')' && ".repeat(levels), ")".repeat(levels));
+        let field = |path: &str| Mask::parse(path).unwrap().field;
+        assert!(matches!(field(&nested(15)), MaskedField::Path(_)));
+        for path in [&nested(16), &nested(5000), "$[?match(@.a, @.b)]", "$[?@.a == 123456789012345678901234567890]"] {
+            assert_eq!(field(path), MaskedField::Value, "{path}");
         }
     }
 
@@ -144,7 +105,7 @@ mod tests {
             assert_eq!(field(wrong), MaskedField::Value, "{wrong}");
         }
         for right in
-            [r#"match(@.a, '\\["\'')"#, r#"match(@.a, "\\\\\"'")"#, "match('[', @.a)", "(@.a == '[')", "@['a', '[']"]
+            [r#"match(@.a, '\\["\'')"#, r#"match(@.a, "\\\\\"'")"#, "match('[', 'a')", "(@.a == '[')", "@['a', '[']"]
         {
             assert!(matches!(field(right), MaskedField::Path(_)), "{right}");
         }

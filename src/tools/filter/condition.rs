@@ -2,11 +2,8 @@
 //!
 //! Invariant: all terms of a condition share one parsed value and one limit of work.
 
-use super::compare::{Operator, constant};
-use super::error::TooExpensive;
-use super::path::{Budget, Document, JsonPath};
-use super::pattern::Pattern;
 use crate::record::RecordView;
+use crate::types::json_path::{Budget, Document, JsonPath, Operator, Pattern, TooExpensive, constant};
 use serde_json::Value;
 use std::cell::OnceCell;
 

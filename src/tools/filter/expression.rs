@@ -2,12 +2,8 @@
 //!
 //! Invariant: the parser takes linear time, and recurses at most [`DEPTH_MAX`] levels.
 
-use super::compare::{Operator, constant};
 use super::condition::{Condition, Subject, Term, Test, number};
-use super::error::SyntaxError;
-use super::path::JsonPath;
-use super::pattern::{Pattern, WEIGHT_MAX};
-use super::syntax::DEPTH_MAX;
+use crate::types::json_path::{DEPTH_MAX, JsonPath, Operator, Pattern, SyntaxError, WEIGHT_MAX, constant};
 use serde_json::Value;
 
 const AND: [&str; 2] = ["and", "&&"];

@@ -16,27 +16,19 @@
 //!
 //! Invariant: no text causes a panic or deep recursion, and the memory and time that it takes are limited, unless it is trusted.
 
-mod compare;
 mod condition;
-mod error;
 mod expression;
 mod missing;
-mod path;
-mod pattern;
-mod syntax;
 #[cfg(test)]
 mod tests;
 
-pub use error::{SyntaxError, TooExpensive};
+pub use crate::types::json_path::{Document, JsonPath, SyntaxError, TooExpensive};
 pub use missing::MissingFields;
-pub use path::{Document, JsonPath};
 
 use crate::record::RecordView;
-use compare::{Operator, constant};
+use crate::types::json_path::{Operator, Pattern, TEXT_BYTES_MAX, WEIGHT_MAX, constant};
 use condition::{Condition, Evaluation, Subject, Term, Test};
 use expression::PatternParser;
-use path::TEXT_BYTES_MAX;
-use pattern::{Pattern, WEIGHT_MAX};
 
 const EXAMPLES: &str =
     "Examples: status=paid, total > 399 and name ~ Ann, title=\"War and Peace\", key=TEXT, header.NAME=TEXT";

@@ -7,11 +7,10 @@ use crate::console::request::PageRequest;
 use crate::error::HttpError;
 use crate::record::{BatchBuilder, BatchView, DECOMPRESSED_BYTES_MAX, RecordView};
 use crate::registry::InProcess;
-use crate::tools::filter::Document;
+use crate::tools::filter::{Document, JsonPath};
 use crate::tools::schema::{self, Part, Registry, Supplement, Tag, Tagged};
 use crate::types::{Offset, TimestampMs, is_internal};
 use serde_json::Value;
-use serde_json_path::JsonPath;
 use std::borrow::Cow;
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -199,9 +198,12 @@ impl Presenter {
         };
         // A path that was copied from a page can contain the name of a branch.
         let names_branch = |bare: &str| {
-            parse(bytes)
-                .zip(parse(bare.as_bytes()))
-                .is_none_or(|(named, bare)| self.paths().any(|path| path.query(&named).len() > path.query(&bare).len()))
+            parse(bytes).zip(parse(bare.as_bytes())).is_none_or(|(named, bare)| {
+                self.paths().any(|path| match (path.select(&named), path.select(&bare)) {
+                    (Ok(named), Ok(bare)) => named.len() > bare.len(),
+                    _ => true,
+                })
+            })
         };
         encoding.has_opaque_parts || !encoding.is_decoded() || value.bare_json.as_deref().is_some_and(names_branch)
     }
@@ -215,17 +217,21 @@ impl Presenter {
         if paths.is_empty() {
             return None;
         }
-        let Some(mut json) = parse(value) else {
+        let Ok(parsed) = Document::parse(value) else { return Some(MASK.into()) };
+        let Some(mut json) = parsed else {
             let is_plain =
                 |letter: char| !matches!(letter, '{' | '[' | '<') && (letter.is_whitespace() || !letter.is_control());
             return (!std::str::from_utf8(value).is_ok_and(|text| text.chars().all(is_plain))).then(|| MASK.into());
         };
         // All paths select before any replaces, because one may depend on a field that another masks.
         // Nodes are identified by address: their locations would each repeat all names above them.
-        let selected = paths.iter().flat_map(|path| path.query(&json).all());
-        let selected: HashSet<*const Value> = selected.map(std::ptr::from_ref).collect();
-        mask_nodes(&mut json, &selected);
-        (!selected.is_empty()).then(|| json.to_string().into_bytes())
+        let mut selected = HashSet::new();
+        for path in paths {
+            let Ok(nodes) = path.select(&json) else { return Some(MASK.into()) };
+            selected.extend(nodes.into_iter().map(std::ptr::from_ref));
+        }
+        mask_nodes(&mut json.root, &selected);
+        (!selected.is_empty()).then(|| json.root.to_string().into_bytes())
     }
 
     /// A batch with one record that has the masked headers; `None` if no rule changes them.
@@ -256,8 +262,8 @@ pub(super) fn registry_of(request: &PageRequest) -> Option<Arc<Result<Registry, 
 }
 
 /// `None` if the bytes are not JSON, or if their tree would take too much memory.
-fn parse(json: &[u8]) -> Option<Value> {
-    if Document::has_too_many_containers(json) { None } else { serde_json::from_slice(json).ok() }
+fn parse(json: &[u8]) -> Option<Document> {
+    Document::parse(json).ok().flatten()
 }
 
 fn mask_nodes(node: &mut Value, selected: &HashSet<*const Value>) {
@@ -308,6 +314,12 @@ mod tests {
         }
         assert!(masked(&["$.pin"], format!("[{}0]", "{},".repeat(1_000_000)).as_bytes()) == MASK);
         assert_eq!(masked(&["$.pin"], b"plain text\n"), "plain text\n");
+    }
+
+    #[test]
+    fn a_path_that_takes_too_much_work_masks_the_whole_value() {
+        let deep = format!("{}1{}", "[".repeat(100), "]".repeat(100));
+        assert_eq!(masked(&["$..*..*..*..*.pin"], deep.as_bytes()), MASK);
     }
 
     #[test]

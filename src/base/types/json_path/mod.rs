@@ -1,16 +1,25 @@
-//! Applies JSONPaths from users to records.
+//! Applies JSONPaths from users to records, for conditions, columns and masks.
 //!
 //! Invariant: every node that a path visits, selects or compares costs a step, and the steps are limited by the size of the record.
 //! The `serde_json_path` crate has no such limit, and compares integers as doubles.
 
-use super::error::{SyntaxError, TooExpensive};
-use super::pattern::MATCH_STEPS_MAX;
-use super::syntax::{Operand, Parser, Query, Segment, Selector, Test};
+mod compare;
+mod error;
+mod pattern;
+mod syntax;
+
+pub use compare::{Operator, constant};
+pub use error::{SyntaxError, TooExpensive};
+pub use pattern::{Pattern, WEIGHT_MAX};
+pub use syntax::DEPTH_MAX;
+
+use pattern::MATCH_STEPS_MAX;
 use serde_json::Value;
 use std::borrow::Cow;
+use syntax::{Operand, Parser, Query, Segment, Selector, Test};
 
 /// The length of a path or a condition.
-pub(super) const TEXT_BYTES_MAX: usize = 4096;
+pub const TEXT_BYTES_MAX: usize = 4096;
 /// Apart from its objects and arrays, a parsed document takes up to 32 times the memory of its text.
 const DOCUMENT_BYTES_MAX: usize = 16 << 20;
 /// Even the smallest object with a field takes about 650 bytes.
@@ -19,25 +28,34 @@ const STEPS_MIN: usize = 10_000;
 const STEPS_PER_BYTE: usize = 32;
 const STEPS_MAX: usize = 20_000_000;
 
-/// A JSONPath.
+/// A JSONPath. Two are equal if their texts are.
 #[derive(Clone, Debug)]
 pub struct JsonPath {
+    text: String,
     query: Query,
     /// Of its regular expressions.
-    pub(super) weight: usize,
+    pub weight: usize,
 }
+
+impl PartialEq for JsonPath {
+    fn eq(&self, other: &JsonPath) -> bool {
+        self.text == other.text
+    }
+}
+
+impl Eq for JsonPath {}
 
 /// A value of a record, parsed as JSON.
 #[derive(Debug)]
 pub struct Document {
-    pub(super) root: Value,
+    pub root: Value,
     steps_max: usize,
 }
 
 /// The work that a condition may still do on one record.
-pub(super) struct Budget {
+pub struct Budget {
     steps_used: usize,
-    pub(super) match_steps_left: usize,
+    pub match_steps_left: usize,
 }
 
 impl Default for Budget {
@@ -78,13 +96,14 @@ impl JsonPath {
     }
 
     /// Parses the path at the start of a text, and returns it with the rest.
-    pub(super) fn parse_start(text: &str) -> Result<(JsonPath, &str), SyntaxError> {
+    pub fn parse_start(text: &str) -> Result<(JsonPath, &str), SyntaxError> {
         if text.len() > TEXT_BYTES_MAX {
             return Err(SyntaxError::TooLong(TEXT_BYTES_MAX));
         }
         let mut parser = Parser::new(text);
         let query = parser.query()?;
-        Ok((JsonPath { query, weight: parser.weight }, parser.rest))
+        let text = text[..text.len() - parser.rest.len()].to_owned();
+        Ok((JsonPath { text, query, weight: parser.weight }, parser.rest))
     }
 
     /// The nodes that the path selects. Their size counts as work too, so callers may read all of them.
@@ -96,7 +115,7 @@ impl JsonPath {
     }
 
     /// Like [`select`](JsonPath::select), for paths that share their limits.
-    pub(super) fn select_within<'a>(
+    pub fn select_within<'a>(
         &self,
         document: &'a Document,
         budget: &mut Budget,

@@ -10,7 +10,7 @@ const SPARSE_DOUBLES: RangeInclusive<f64> = (1_u64 << 53) as f64..=u64::MAX as f
 
 /// An operator that compares two JSON values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Operator {
+pub enum Operator {
     Equal,
     Unequal,
     AtMost,
@@ -30,12 +30,12 @@ const OPERATORS: [(&str, Operator); 6] = [
 
 impl Operator {
     /// The operator at the start of a text, and the text after it.
-    pub(super) fn split(text: &str) -> Option<(Operator, &str)> {
+    pub fn split(text: &str) -> Option<(Operator, &str)> {
         OPERATORS.iter().find_map(|(sign, operator)| Some((*operator, text.strip_prefix(sign)?)))
     }
 
     /// `None` is a node that does not exist. It equals only another such node.
-    pub(super) fn holds(self, left: Option<&Value>, right: Option<&Value>) -> bool {
+    pub fn holds(self, left: Option<&Value>, right: Option<&Value>) -> bool {
         let order = match (left, right) {
             (Some(left), Some(right)) => order(left, right),
             (None, None) => Some(Ordering::Equal),
@@ -53,7 +53,7 @@ impl Operator {
 }
 
 /// Parses a constant in JSON. `None` if the text is not JSON.
-pub(super) fn constant(text: &str) -> Result<Option<Value>, SyntaxError> {
+pub fn constant(text: &str) -> Result<Option<Value>, SyntaxError> {
     let value = serde_json::from_str::<Value>(text).ok();
     let is_rounded = value.as_ref().is_some_and(Value::is_f64) && !text.contains(['.', 'e', 'E']) && text != "-0";
     if is_rounded {

@@ -14,6 +14,9 @@ pub enum SyntaxError {
     /// The text is not a regular expression.
     #[error("{0}")]
     Regex(String),
+    /// The standard allows a path as the second argument of `match` and `search`.
+    #[error("the regular expression must be a text in quotes")]
+    VariablePattern,
     /// The text has more bytes than this.
     #[error("it is longer than {0} bytes")]
     TooLong(usize),

@@ -11,7 +11,7 @@ use super::pattern::{Pattern, WEIGHT_MAX};
 use serde_json::Value;
 
 /// Of filters, parentheses and functions.
-pub(super) const DEPTH_MAX: usize = 16;
+pub const DEPTH_MAX: usize = 16;
 
 #[derive(Clone, Debug)]
 pub(super) struct Query {
@@ -171,6 +171,9 @@ impl<'a> Parser<'a> {
     fn matches(&mut self, before: &str, after: &str) -> Result<Test, SyntaxError> {
         let operand = self.operand()?;
         self.require(",")?;
+        if !self.rest.trim_ascii_start().starts_with(['\'', '"']) {
+            return self.operand().and(Err(SyntaxError::VariablePattern));
+        }
         let pattern = Pattern::parse(&format!("{before}{}{after}", self.string()?), WEIGHT_MAX - self.weight)?;
         self.weight += pattern.weight;
         Ok(Test::Matches(operand, pattern))

@@ -13,7 +13,7 @@ use regex_syntax::ParserBuilder;
 use regex_syntax::hir::{Class, Hir, HirKind};
 
 /// The weight of all expressions in one condition. A unit takes up to about 100 bytes when compiled, and `\w` has about 800.
-pub(super) const WEIGHT_MAX: usize = 100_000;
+pub const WEIGHT_MAX: usize = 100_000;
 /// The characters and classes of an expression, with repetitions written out. Matching takes at most this many steps for each byte.
 const POSITIONS_MAX: usize = 5000;
 /// The steps that the expressions of one condition may take on one record, in the worst case a few seconds. A match cannot be interrupted.
@@ -24,15 +24,15 @@ const DEPTH_MAX: u32 = 64;
 
 /// A compiled expression.
 #[derive(Clone, Debug)]
-pub(super) struct Pattern {
+pub struct Pattern {
     regex: Regex,
-    pub(super) weight: usize,
+    pub weight: usize,
     /// In the worst case.
     steps_per_byte: usize,
 }
 
 impl Pattern {
-    pub(super) fn parse(text: &str, weight_max: usize) -> Result<Pattern, SyntaxError> {
+    pub fn parse(text: &str, weight_max: usize) -> Result<Pattern, SyntaxError> {
         let class_weight = class_work(text) / (CLASS_WORK_MAX / WEIGHT_MAX);
         if class_weight > weight_max {
             return Err(SyntaxError::TooLarge);
@@ -50,12 +50,12 @@ impl Pattern {
     }
 
     /// With only the limits of the `regex` crate.
-    pub(super) fn parse_trusted(text: &str) -> Result<Pattern, SyntaxError> {
+    pub fn parse_trusted(text: &str) -> Result<Pattern, SyntaxError> {
         let regex = Regex::new(text).map_err(|error| SyntaxError::Regex(error.to_string()))?;
         Ok(Pattern { regex, weight: 0, steps_per_byte: 0 })
     }
 
-    pub(super) fn is_match(&self, bytes: &[u8], steps_left: &mut usize) -> Result<bool, TooExpensive> {
+    pub fn is_match(&self, bytes: &[u8], steps_left: &mut usize) -> Result<bool, TooExpensive> {
         *steps_left = steps_left.checked_sub(self.steps_per_byte.saturating_mul(bytes.len())).ok_or(TooExpensive)?;
         Ok(self.regex.is_match(bytes))
     }
