@@ -9,6 +9,7 @@ use crate::runtime::Disk;
 use crate::types::{Offset, PartitionIndex, TopicName, TopicPartition};
 use crate::valid_offset::is_valid_offset;
 use std::collections::BTreeMap;
+use std::fmt::Display;
 use std::fs::File;
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
@@ -185,23 +186,30 @@ pub(super) enum Protection {
 }
 
 /// Writes lines of topic, partition and offset, sorted.
-pub(super) fn write_offsets(disk: &Disk, path: &Path, offsets: &Offsets, protection: Protection) -> Result<(), Error> {
-    let lines = offset_lines(offsets);
-    let mut text = if protection == Protection::Checksum && !offsets.is_empty() {
-        format!("{VERSION}\n{}\n{CHECKSUM_ENTRY}{}\n", offsets.len() + 1, crc32c::crc32c(&lines)).into_bytes()
+pub(super) fn write_offsets<'a>(
+    disk: &Disk,
+    path: &Path,
+    offsets: impl IntoIterator<Item = (&'a TopicPartition, impl Display)>,
+    protection: Protection,
+) -> Result<(), Error> {
+    let (lines, count) = offset_lines(offsets);
+    let mut text = if protection == Protection::Checksum && count > 0 {
+        format!("{VERSION}\n{}\n{CHECKSUM_ENTRY}{}\n", count + 1, crc32c::crc32c(&lines)).into_bytes()
     } else {
-        format!("{VERSION}\n{}\n", offsets.len()).into_bytes()
+        format!("{VERSION}\n{count}\n").into_bytes()
     };
     text.extend_from_slice(&lines);
     replace(disk, path, &text)
 }
 
-fn offset_lines(offsets: &Offsets) -> Vec<u8> {
-    let mut lines = Vec::new();
+/// The lines and their number.
+fn offset_lines<'a>(offsets: impl IntoIterator<Item = (&'a TopicPartition, impl Display)>) -> (Vec<u8>, usize) {
+    let (mut lines, mut count) = (Vec::new(), 0);
     for (TopicPartition { topic, partition }, offset) in offsets {
         writeln!(lines, "{topic} {partition} {offset}").expect("a vector accepts all bytes");
+        count += 1;
     }
-    lines
+    (lines, count)
 }
 
 /// Reads a file that [`write_offsets`] or Kafka wrote.
@@ -230,7 +238,7 @@ pub(super) fn read_offsets(path: &Path) -> Result<(Offsets, Protection), Error> 
     }
     match checksum {
         None => Ok((offsets, Protection::None)),
-        Some(found) if found == crc32c::crc32c(&offset_lines(&offsets)).to_string() => {
+        Some(found) if found == crc32c::crc32c(&offset_lines(&offsets).0).to_string() => {
             Ok((offsets, Protection::Checksum))
         }
         Some(_) => Err(corrupt("wrong checksum".into())),

@@ -4,7 +4,6 @@
 //! Invariant: such a partition is in this file or in the checkpoint of high watermarks before it has a record. So a directory that is
 //! missing after a crash is not taken for one that never existed.
 
-use crate::checkpoint::Offsets;
 use crate::directory::partition_directory::parse_directory_name;
 use crate::runtime::{Disk, DiskMutex};
 use crate::types::{Offset, TopicPartition};
@@ -86,9 +85,13 @@ impl CreatedDirectories {
     }
 
     /// Drops the partitions that were removed, and those whose records a checkpoint shows.
-    pub(crate) fn prune(&self, disk: &Disk, high_watermarks: &Offsets) -> Result<(), Error> {
+    pub(crate) fn prune(
+        &self,
+        disk: &Disk,
+        high_watermark: impl Fn(&TopicPartition) -> Option<Offset>,
+    ) -> Result<(), Error> {
         let mut contents = self.contents.lock();
-        let is_needed = |name: &&TopicPartition| high_watermarks.get(*name) <= Some(&Offset::ZERO) && self.exists(name);
+        let is_needed = |name: &&TopicPartition| high_watermark(name) <= Some(Offset::ZERO) && self.exists(name);
         let names = BTreeSet::from_iter(contents.names.iter().filter(is_needed).cloned());
         let text = String::from_iter(names.iter().map(|name| format!("\n{name}")));
         if text.len() == contents.bytes {

@@ -136,7 +136,11 @@ pub fn back_up(from: &Path, to: &Path, now: SystemTime, guarantee: BackupTransac
     };
     let journal = journal?;
     if source.as_ref().is_ok_and(|source| *source == Provenance::PowerLoss) && was_stopped && meta.may_have_journal {
-        journal.raise_synced_ends(to, &mut copy.checkpoints.synced_ends);
+        for (name, end) in journal.synced_ends(to) {
+            let mut lines = copy.checkpoints.lines(&name);
+            lines.synced_end = lines.synced_end.max(Some(end));
+            copy.checkpoints.set(&name, lines);
+        }
     }
     // A journal without this mark shows the next start that an earlier version has changed the segments.
     let may_have_journal = journal.write_to_backup(&disk, to)? && meta.may_have_journal;

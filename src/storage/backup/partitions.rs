@@ -8,7 +8,7 @@
 use super::files::{CopiedFiles, OpenFiles};
 use crate::damage::scanner::{Scanned, Scanner};
 use crate::directory::boot;
-use crate::directory::checkpoint_files::{self, CheckpointFiles, LogStartsFile};
+use crate::directory::checkpoint_files::{self, CheckpointFiles, Lines, LogStartsFile};
 use crate::directory::partition_directory::{self, CLUSTER_METADATA};
 use crate::directory::provenance::{LastStop, Provenance};
 use crate::log::epochs::{self, LeaderEpochs};
@@ -75,7 +75,7 @@ impl<'a> CopiedPartitions<'a> {
             let id = partition_directory::known_topic_id(&copy)?;
             if id.is_some_and(|id| !topic_ids.contains(&id)) && partition_directory::known_topic_id(&original)? != id {
                 self.disk.remove_folder(&copy).map_err(Error::io("remove", &copy))?;
-                self.checkpoints.remove(&name);
+                self.checkpoints.set(&name, Lines::default());
                 self.logs.remove(&name);
             }
         }
@@ -90,23 +90,25 @@ impl<'a> CopiedPartitions<'a> {
     ) -> Result<(), Error> {
         // A backup may have lost `klamm.boot`.
         let is_backup = source == Provenance::Backup
-            || (!self.original_checkpoints.now(self.from)?.backup_ends.is_empty() && failed.is_empty());
-        // In a plain copy, they can be newer than the segments.
-        self.checkpoints.synced_ends.retain(|_, _| source != Provenance::Copy);
+            || (self.original_checkpoints.now(self.from)?.has_backup_ends() && failed.is_empty());
+        if source == Provenance::Copy {
+            // They can be newer than the segments.
+            self.checkpoints.clear_synced_ends();
+        }
         let is_complete = is_backup || !source.may_lack_records();
         let has_current_epochs = epochs_mark::holds(self.from, source);
         for (name, copy) in self.logs.iter().filter(|(name, _)| !failed.contains_key(name)) {
-            let lines = self.checkpoints.for_partition(name);
+            let lines = self.checkpoints.lines(name);
             if !has_current_epochs && lines.backup_end.is_none() {
                 trim_epochs(self.disk, &self.to.join(name.to_string()))?;
             }
-            let end = match lines.backup_end {
+            let backup_end = match lines.backup_end {
                 None if !is_complete => {
                     Some(intact_end(&self.to.join(name.to_string()), lines.recovery_point.unwrap_or(Offset::ZERO))?)
                 }
                 known => known.or(copy.end().max(lines.high_watermark.filter(|_| source.is_clean()))),
             };
-            self.checkpoints.backup_ends.extend(end.map(|end| (name.clone(), end)));
+            self.checkpoints.set(name, Lines { backup_end, ..lines });
         }
         if has_current_epochs {
             epochs_mark::create(self.disk, self.to)?;
@@ -114,7 +116,7 @@ impl<'a> CopiedPartitions<'a> {
         if is_complete {
             // Without its lines, a partition whose directory is lost would pass for an empty one.
             let original = self.original_checkpoints.now(self.from)?;
-            for name in original.high_watermarks.keys().chain(original.backup_ends.keys()) {
+            for (name, _) in original.all().filter(|(_, lines)| lines.high_watermark.or(lines.backup_end).is_some()) {
                 if !self.logs.contains_key(name) && !self.from.join(name.to_string()).exists() {
                     self.checkpoints.copy_lines(name, original);
                 }
@@ -143,15 +145,12 @@ impl<'a> CopiedPartitions<'a> {
 
     fn copy_lines(&mut self, partition: &TopicPartition) -> Result<(), Error> {
         let now = self.original_checkpoints.now(self.from)?;
-        if now.recovery_points.is_some() {
-            self.checkpoints.recovery_points.get_or_insert_default();
-        }
+        self.checkpoints.has_recovery_points |= now.has_recovery_points;
         if now.log_starts_file == LogStartsFile::Lost {
             self.checkpoints.log_starts_file = LogStartsFile::Lost;
         }
         self.checkpoints.predates_checksums |= now.predates_checksums;
-        self.checkpoints.remove(partition);
-        self.checkpoints.copy_lines(partition, now);
+        self.checkpoints.set(partition, now.lines(partition));
         Ok(())
     }
 }

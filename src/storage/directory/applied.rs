@@ -38,7 +38,7 @@ impl DataDirectory {
     /// A directory cannot be created.
     pub fn mark_missing_directories(&self, is_selected: impl Fn(&TopicPartition) -> bool) -> Result<(), Error> {
         // Otherwise a line of the checkpoint may belong to a deleted topic, whose successor has no directory yet.
-        let is_backup = self.provenance == Provenance::Backup || !self.checkpoints.lock().backup_ends.is_empty();
+        let is_backup = self.provenance == Provenance::Backup || self.checkpoints.lock().has_backup_ends();
         if !self.provenance.is_clean() && !self.has_applied_all && !is_backup {
             return Ok(());
         }
@@ -47,14 +47,15 @@ impl DataDirectory {
         if self.provenance == Provenance::Killed {
             let missing = self.shared.created.missing();
             let unlisted =
-                missing.iter().filter(|name| is_selected(name) && !checkpoints.high_watermarks.contains_key(name));
+                missing.iter().filter(|name| is_selected(name) && checkpoints.lines(name).high_watermark.is_none());
             let first_record = Lines { high_watermark: Some(Offset(1)), ..Lines::default() };
             let lines = Vec::from_iter(unlisted.map(|name| (name, first_record)));
             checkpoints.change(self.disk(), &self.path, &lines)?;
         }
-        for (name, offset) in checkpoints.backup_ends.iter().chain(&checkpoints.high_watermarks) {
+        for (name, lines) in checkpoints.all() {
+            let offset = lines.backup_end.max(lines.high_watermark).unwrap_or(Offset::ZERO);
             let path = self.path.join(name.to_string());
-            if *offset > Offset::ZERO && path.symlink_metadata().is_err() && is_selected(name) {
+            if offset > Offset::ZERO && path.symlink_metadata().is_err() && is_selected(name) {
                 let TopicPartition { topic, partition } = name;
                 error!(%topic, %partition, %offset, "the directory of this partition is missing; run `klamm cluster health`");
                 self.disk().create_folder(&path).map_err(Error::io("create", &path))?;

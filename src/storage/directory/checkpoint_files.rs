@@ -16,7 +16,7 @@ use crate::runtime::Disk;
 use crate::runtime::logging::warn;
 use crate::types::{Offset, TopicPartition};
 use crate::{Error, checkpoint};
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 use std::path::Path;
 
 pub(crate) const RECOVERY_POINTS: &str = "recovery-point-offset-checkpoint";
@@ -27,15 +27,48 @@ pub(crate) const SYNCED_ENDS: &str = "klamm.durable";
 const UNCONFIRMED: &str = "klamm.unconfirmed";
 
 /// The offset of one partition in each file; `None` if it has no line there.
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Lines {
-    pub(super) recovery_point: Option<Offset>,
-    pub(super) high_watermark: Option<Offset>,
-    pub(super) log_start: Option<Offset>,
-    pub(super) cleaned: Option<Offset>,
-    pub(super) unconfirmed: Option<Offset>,
-    pub(super) backup_end: Option<Offset>,
-    pub(super) synced_end: Option<Offset>,
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Lines {
+    pub(crate) recovery_point: Option<Offset>,
+    pub(crate) high_watermark: Option<Offset>,
+    pub(crate) log_start: Option<Offset>,
+    /// Only for a compacted log.
+    pub(crate) cleaned: Option<Offset>,
+    /// If the high watermark may be out of date: the end of the records that may be committed.
+    pub(crate) unconfirmed: Option<Offset>,
+    /// For a log of a backup that has not opened since: the offset below which all records were copied and synced.
+    pub(crate) backup_end: Option<Offset>,
+    /// The end of the synced records, if that is above the recovery point. Below it, a hole is not the work of a power failure.
+    pub(crate) synced_end: Option<Offset>,
+}
+
+struct File {
+    name: &'static str,
+    field: fn(&mut Lines) -> &mut Option<Offset>,
+    protection: Protection,
+}
+
+/// In the order in which they are written.
+const FILES: [File; 7] = [
+    File { name: RECOVERY_POINTS, field: |lines| &mut lines.recovery_point, protection: Protection::Checksum },
+    // Earlier versions expect a directory for each line. A wrong one changes no record: a single broker commits its whole log, and a
+    // log that ends below it stays offline.
+    File { name: HIGH_WATERMARKS, field: |lines| &mut lines.high_watermark, protection: Protection::None },
+    File { name: LOG_STARTS, field: |lines| &mut lines.log_start, protection: Protection::Checksum },
+    File { name: CLEANED, field: |lines| &mut lines.cleaned, protection: Protection::Checksum },
+    File { name: UNCONFIRMED, field: |lines| &mut lines.unconfirmed, protection: Protection::Checksum },
+    File { name: BACKUP_ENDS, field: |lines| &mut lines.backup_end, protection: Protection::Checksum },
+    File { name: SYNCED_ENDS, field: |lines| &mut lines.synced_end, protection: Protection::Checksum },
+];
+
+impl File {
+    fn named(name: &str) -> &'static File {
+        FILES.iter().find(|file| file.name == name).expect("the table has all files")
+    }
+
+    fn line(&self, mut lines: Lines) -> Option<Offset> {
+        *(self.field)(&mut lines)
+    }
 }
 
 impl Lines {
@@ -57,17 +90,11 @@ impl Lines {
         }
     }
 
-    fn at_most(self, end: Offset) -> Lines {
-        let lower = |line: Option<Offset>| line.map(|offset| offset.min(end));
-        Lines {
-            recovery_point: lower(self.recovery_point),
-            high_watermark: lower(self.high_watermark),
-            log_start: lower(self.log_start),
-            cleaned: lower(self.cleaned),
-            unconfirmed: lower(self.unconfirmed),
-            backup_end: lower(self.backup_end),
-            synced_end: lower(self.synced_end),
+    fn at_most(mut self, end: Offset) -> Lines {
+        for file in &FILES {
+            *(file.field)(&mut self) = file.line(self).map(|offset| offset.min(end));
         }
+        self
     }
 }
 
@@ -85,124 +112,102 @@ pub(crate) enum LogStartsFile {
 /// The contents of the checkpoint files.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct CheckpointFiles {
-    /// `None` if the file is missing or empty. If only the line of a log is missing, its recovery point is 0.
-    pub(crate) recovery_points: Option<Offsets>,
-    pub(crate) log_starts: Offsets,
+    /// Only partitions with at least one line.
+    partitions: BTreeMap<TopicPartition, Lines>,
+    /// `false` if that file is missing or empty. If only the line of a log is missing, its recovery point is 0.
+    pub(crate) has_recovery_points: bool,
     pub(crate) log_starts_file: LogStartsFile,
     /// A file has no checksum yet, or is damaged, so all of them are written at the next checkpoint.
     is_outdated: bool,
     /// This process has found the recovery points of an earlier version or of Kafka.
     pub(crate) predates_checksums: bool,
-    pub(crate) high_watermarks: Offsets,
-    /// Only compacted logs have a line.
-    pub(crate) cleaned: Offsets,
-    /// For logs whose high watermark may be out of date: the end of the records that may be committed.
-    pub(super) unconfirmed: Offsets,
-    /// For the logs of a backup that have not opened since: the offset below which all records were copied and synced.
-    pub(crate) backup_ends: Offsets,
-    /// For logs with synced records above the recovery point: the end of these. Below it, a hole is not the work of a power failure.
-    pub(crate) synced_ends: Offsets,
     /// The logs that were removed. The next change drops their lines, so that creating many of them again takes one write.
     pub(crate) removed: HashSet<TopicPartition>,
 }
 
 impl CheckpointFiles {
     pub(crate) fn read(directory: &Path) -> Result<CheckpointFiles, Error> {
-        let mut is_outdated = false;
-        let mut read = |name: &str| -> Result<Option<(Offsets, Protection)>, Error> {
-            let path = directory.join(name);
+        let mut files = CheckpointFiles::default();
+        for file in &FILES {
+            let path = directory.join(file.name);
             if !path.metadata().is_ok_and(|metadata| metadata.len() > 0) {
-                return Ok(None);
+                continue;
             }
-            let found = read_unless_damaged(&path)?;
-            let is_current =
-                |(offsets, found): &(Offsets, Protection)| offsets.is_empty() || *found == protection(name);
-            is_outdated |= !found.as_ref().is_some_and(is_current);
-            Ok(found)
-        };
-        let offsets = |found: Option<(Offsets, Protection)>| found.map(|(offsets, _)| offsets);
-        let recovery_points = read(RECOVERY_POINTS)?;
-        let log_starts = offsets(read(LOG_STARTS)?);
-        let had_log_starts = matches!(recovery_points, Some((_, Protection::Checksum)))
-            || directory.join(LOG_STARTS).metadata().is_ok_and(|metadata| metadata.len() > 0);
-        let log_starts_file = match log_starts {
-            Some(_) => LogStartsFile::Written,
-            None if had_log_starts => LogStartsFile::Lost,
-            None => LogStartsFile::Unwritten,
-        };
-        let predates_checksums = recovery_points.as_ref().is_some_and(predates_checksums);
-        let mut backup_ends = offsets(read(BACKUP_ENDS)?).unwrap_or_default();
-        let has_backup_ends = !backup_ends.is_empty();
-        if has_backup_ends && let Some(boot) = BootRecord::read(&directory.join(boot::FILE_NAME))? {
-            backup_ends.retain(|name, _| boot.keeps_backup_end(name));
+            let Some(found) = read_unless_damaged(&path)? else {
+                files.is_outdated = true;
+                if file.name == LOG_STARTS {
+                    files.log_starts_file = LogStartsFile::Lost;
+                }
+                continue;
+            };
+            files.is_outdated |= !found.0.is_empty() && found.1 != file.protection;
+            files.add(file, found, directory)?;
         }
-        Ok(CheckpointFiles {
-            predates_checksums,
-            backup_ends,
+        files.is_outdated |= files.log_starts_file == LogStartsFile::Lost;
+        Ok(files)
+    }
+
+    /// Takes over the lines of a file that was read.
+    fn add(&mut self, file: &File, found: (Offsets, Protection), directory: &Path) -> Result<(), Error> {
+        let is_old = predates_checksums(&found);
+        let (mut offsets, protection) = found;
+        match file.name {
+            RECOVERY_POINTS => {
+                (self.has_recovery_points, self.predates_checksums) = (true, is_old);
+                if protection == Protection::Checksum {
+                    // Until it is found.
+                    self.log_starts_file = LogStartsFile::Lost;
+                }
+            }
+            LOG_STARTS => self.log_starts_file = LogStartsFile::Written,
+            BACKUP_ENDS if !offsets.is_empty() => {
+                self.is_outdated = true;
+                if let Some(boot) = BootRecord::read(&directory.join(boot::FILE_NAME))? {
+                    offsets.retain(|name, _| boot.keeps_backup_end(name));
+                }
+            }
             // An earlier version leaves the lines of logs that it truncates.
-            synced_ends: offsets(read(SYNCED_ENDS)?).filter(|_| !predates_checksums).unwrap_or_default(),
-            recovery_points: offsets(recovery_points),
-            log_starts: log_starts.unwrap_or_default(),
-            log_starts_file,
-            high_watermarks: offsets(read(HIGH_WATERMARKS)?).unwrap_or_default(),
-            cleaned: offsets(read(CLEANED)?).unwrap_or_default(),
-            unconfirmed: offsets(read(UNCONFIRMED)?).unwrap_or_default(),
-            removed: HashSet::new(),
-            is_outdated: is_outdated || has_backup_ends || log_starts_file == LogStartsFile::Lost,
-        })
+            SYNCED_ENDS if self.predates_checksums => offsets.clear(),
+            _ => {}
+        }
+        offsets.iter().for_each(|(name, offset)| _ = self.set_line(file, name, Some(*offset)));
+        Ok(())
     }
 
     /// Whether it is enough to write the lines that change.
     pub(super) fn is_complete(&self) -> bool {
-        self.recovery_points.is_some() && !self.is_outdated
+        self.has_recovery_points && !self.is_outdated
     }
 
     /// Files with only these lines.
     pub(super) fn from_lines(lines: &[(&TopicPartition, Lines)]) -> CheckpointFiles {
-        let file = |line: fn(&Lines) -> Option<Offset>| -> Offsets {
-            lines.iter().filter_map(|(name, lines)| Some(((*name).clone(), line(lines)?))).collect()
-        };
-        CheckpointFiles {
-            recovery_points: Some(file(|lines| lines.recovery_point)),
-            log_starts: file(|lines| lines.log_start),
-            high_watermarks: file(|lines| lines.high_watermark),
-            cleaned: file(|lines| lines.cleaned),
-            unconfirmed: file(|lines| lines.unconfirmed),
-            synced_ends: file(|lines| lines.synced_end),
-            ..CheckpointFiles::default()
-        }
+        let mut files = CheckpointFiles { has_recovery_points: true, ..CheckpointFiles::default() };
+        lines.iter().for_each(|(name, lines)| files.set(name, *lines));
+        files
     }
 
     /// Writes the files whose contents have changed.
     pub(crate) fn replace(&mut self, disk: &Disk, now: CheckpointFiles, directory: &Path) -> Result<(), Error> {
-        let has_partitions = now.recovery_points.as_ref().is_some_and(|points| !points.is_empty());
+        let has_partitions = now.has_recovery_points && now.all().any(|(_, lines)| lines.recovery_point.is_some());
         if has_partitions
             && self.log_starts_file == LogStartsFile::Unwritten
             && now.log_starts_file != LogStartsFile::Lost
         {
             self.create_log_starts(disk, directory)?;
         }
-        if (self.is_outdated || self.recovery_points != now.recovery_points)
-            && let Some(offsets) = now.recovery_points
-        {
-            write(disk, directory, RECOVERY_POINTS, &offsets)?;
-            self.recovery_points = Some(offsets);
-        }
         let has_lost_starts = self.log_starts_file == LogStartsFile::Lost;
-        let files = [
-            (HIGH_WATERMARKS, &mut self.high_watermarks, now.high_watermarks),
-            (LOG_STARTS, &mut self.log_starts, now.log_starts),
-            (CLEANED, &mut self.cleaned, now.cleaned),
-            (UNCONFIRMED, &mut self.unconfirmed, now.unconfirmed),
-            (BACKUP_ENDS, &mut self.backup_ends, now.backup_ends),
-            (SYNCED_ENDS, &mut self.synced_ends, now.synced_ends),
-        ];
-        for (name, known, now) in files {
-            let is_outdated =
-                self.is_outdated && (directory.join(name).exists() || (name == LOG_STARTS && has_lost_starts));
-            if is_outdated || *known != now {
-                write(disk, directory, name, &now)?;
-                *known = now;
+        for file in now.written_files() {
+            let is_due = match file.name {
+                RECOVERY_POINTS => self.is_outdated || !self.has_recovery_points,
+                LOG_STARTS if has_lost_starts => self.is_outdated,
+                name => self.is_outdated && directory.join(name).exists(),
+            };
+            if is_due || !self.lines_of(file).eq(now.lines_of(file)) {
+                now.write(disk, directory, file)?;
+                // A later file may fail.
+                self.clear(file);
+                now.lines_of(file).for_each(|(name, offset)| _ = self.set_line(file, name, Some(offset)));
+                self.has_recovery_points |= file.name == RECOVERY_POINTS;
             }
         }
         if has_lost_starts {
@@ -215,60 +220,67 @@ impl CheckpointFiles {
 
     /// Writes the files of a backup. If its logs have no checksums yet, its recovery points get none either.
     pub(crate) fn write_copy(mut self, disk: &Disk, directory: &Path) -> Result<(), Error> {
-        if let Some(points) = self.recovery_points.take_if(|_| self.predates_checksums) {
-            checkpoint::write_offsets(disk, &directory.join(RECOVERY_POINTS), &points, Protection::None)?;
+        if self.predates_checksums && std::mem::take(&mut self.has_recovery_points) {
+            self.write(disk, directory, &File { protection: Protection::None, ..*File::named(RECOVERY_POINTS) })?;
         }
-        write(disk, directory, BACKUP_ENDS, &std::mem::take(&mut self.backup_ends))?;
+        self.write(disk, directory, File::named(BACKUP_ENDS))?;
+        self.clear(File::named(BACKUP_ENDS));
         CheckpointFiles::default().replace(disk, self, directory)
     }
 
     fn create_log_starts(&mut self, disk: &Disk, directory: &Path) -> Result<(), Error> {
-        write(disk, directory, LOG_STARTS, &self.log_starts)?;
+        self.write(disk, directory, File::named(LOG_STARTS))?;
         self.log_starts_file = LogStartsFile::Written;
         Ok(())
     }
 
     pub(crate) fn for_partition(&self, topic_partition: &TopicPartition) -> LogCheckpoints {
-        let of = |offsets: &Offsets| offsets.get(topic_partition).copied();
+        let Lines { recovery_point, high_watermark, log_start, cleaned, backup_end, synced_end, .. } =
+            self.lines(topic_partition);
         LogCheckpoints {
-            recovery_point: self.recovery_points.as_ref().map(|points| of(points).unwrap_or(Offset::ZERO)),
-            log_start: of(&self.log_starts),
+            recovery_point: self.has_recovery_points.then(|| recovery_point.unwrap_or(Offset::ZERO)),
+            log_start,
             predates_checksums: self.predates_checksums,
             lacks_log_start: self.log_starts_file == LogStartsFile::Lost,
-            high_watermark: of(&self.high_watermarks),
-            cleaned: of(&self.cleaned),
-            backup_end: of(&self.backup_ends),
-            synced_end: of(&self.synced_ends),
+            high_watermark,
+            cleaned,
+            backup_end,
+            synced_end,
         }
     }
 
-    pub(super) fn lines(&self, topic_partition: &TopicPartition) -> Lines {
-        let of = |offsets: &Offsets| offsets.get(topic_partition).copied();
-        Lines {
-            recovery_point: self.recovery_points.as_ref().and_then(of),
-            high_watermark: of(&self.high_watermarks),
-            log_start: of(&self.log_starts),
-            cleaned: of(&self.cleaned),
-            backup_end: of(&self.backup_ends),
-            synced_end: of(&self.synced_ends),
-            unconfirmed: of(&self.unconfirmed),
+    pub(crate) fn lines(&self, topic_partition: &TopicPartition) -> Lines {
+        self.partitions.get(topic_partition).copied().unwrap_or_default()
+    }
+
+    /// The partitions that have a line, sorted.
+    pub(crate) fn all(&self) -> impl Iterator<Item = (&TopicPartition, &Lines)> {
+        self.partitions.iter()
+    }
+
+    pub(crate) fn has_backup_ends(&self) -> bool {
+        self.all().any(|(_, lines)| lines.backup_end.is_some())
+    }
+
+    pub(crate) fn clear_synced_ends(&mut self) {
+        self.clear(File::named(SYNCED_ENDS));
+    }
+
+    /// Replaces the lines of a partition in memory.
+    pub(crate) fn set(&mut self, topic_partition: &TopicPartition, lines: Lines) {
+        if lines == Lines::default() {
+            self.partitions.remove(topic_partition);
+        } else {
+            self.partitions.insert(topic_partition.clone(), lines);
         }
     }
 
     /// Copies the lines of a partition from `before`, because its log is not open.
     pub(crate) fn copy_lines(&mut self, topic_partition: &TopicPartition, before: &CheckpointFiles) {
-        let copy = |now: &mut Offsets, before: &Offsets| {
-            now.extend(before.get(topic_partition).map(|offset| (topic_partition.clone(), *offset)));
-        };
-        if let (Some(now), Some(before)) = (&mut self.recovery_points, &before.recovery_points) {
-            copy(now, before);
+        let lines = before.lines(topic_partition);
+        for file in FILES.iter().filter(|file| file.line(lines).is_some()) {
+            self.set_line(file, topic_partition, file.line(lines));
         }
-        copy(&mut self.log_starts, &before.log_starts);
-        copy(&mut self.high_watermarks, &before.high_watermarks);
-        copy(&mut self.cleaned, &before.cleaned);
-        copy(&mut self.unconfirmed, &before.unconfirmed);
-        copy(&mut self.backup_ends, &before.backup_ends);
-        copy(&mut self.synced_ends, &before.synced_ends);
     }
 
     /// Lowers the offsets of each partition to at most its end, durably, before its log is truncated there.
@@ -278,13 +290,10 @@ impl CheckpointFiles {
         ends: &[(&TopicPartition, Offset)],
         directory: &Path,
     ) -> Result<(), Error> {
-        let is_above = |(topic_partition, end): &(&TopicPartition, Offset)| {
-            self.all().any(|offsets| offsets.get(*topic_partition).is_some_and(|offset| offset > end))
-        };
-        if !ends.iter().any(is_above) {
+        let lowered = Vec::from_iter(ends.iter().map(|(name, end)| (*name, self.lines(name).at_most(*end))));
+        if lowered.iter().all(|(name, lines)| *lines == self.lines(name)) {
             return Ok(());
         }
-        let lowered: Vec<_> = ends.iter().map(|(name, end)| (*name, self.lines(name).at_most(*end))).collect();
         self.change(disk, directory, &lowered)
     }
 
@@ -296,13 +305,13 @@ impl CheckpointFiles {
         directory: &Path,
     ) -> Result<(), Error> {
         self.removed.remove(topic_partition);
-        if !self.all().any(|offsets| offsets.contains_key(topic_partition)) {
+        if !self.partitions.contains_key(topic_partition) {
             return Ok(());
         }
         self.change(disk, directory, &[(topic_partition, Lines::default())])
     }
 
-    /// Changes the lines of some partitions durably. A missing file of recovery points stays missing.
+    /// Changes the lines of some partitions durably. After an error, the lines in memory are those on disk.
     pub(super) fn change(
         &mut self,
         disk: &Disk,
@@ -314,93 +323,58 @@ impl CheckpointFiles {
         {
             self.create_log_starts(disk, directory)?;
         }
-        let write = |file: &str, offsets: &mut Offsets, line: fn(&Lines) -> Option<Offset>| {
-            let removed = self.removed.iter().map(|name| (name, None));
-            let changed = changed.iter().map(|(name, lines)| (*name, line(lines)));
-            change_file(disk, (directory, file), offsets, removed.chain(changed))
-        };
-        if let Some(recovery_points) = &mut self.recovery_points {
-            write(RECOVERY_POINTS, recovery_points, |lines| lines.recovery_point)?;
+        let removed = Vec::from_iter(self.removed.iter().cloned());
+        for file in self.written_files() {
+            let mut replaced = Vec::new();
+            for (name, lines) in removed.iter().map(|name| (name, Lines::default())).chain(changed.iter().copied()) {
+                let before = self.set_line(file, name, file.line(lines));
+                replaced.extend((before != file.line(lines)).then_some((name, before)));
+            }
+            if !replaced.is_empty()
+                && let Err(error) = self.write(disk, directory, file)
+            {
+                replaced.into_iter().rev().for_each(|(name, before)| _ = self.set_line(file, name, before));
+                return Err(error);
+            }
         }
-        write(HIGH_WATERMARKS, &mut self.high_watermarks, |lines| lines.high_watermark)?;
-        write(LOG_STARTS, &mut self.log_starts, |lines| lines.log_start)?;
-        write(CLEANED, &mut self.cleaned, |lines| lines.cleaned)?;
-        write(UNCONFIRMED, &mut self.unconfirmed, |lines| lines.unconfirmed)?;
-        write(BACKUP_ENDS, &mut self.backup_ends, |lines| lines.backup_end)?;
-        write(SYNCED_ENDS, &mut self.synced_ends, |lines| lines.synced_end)?;
         self.removed.clear();
         Ok(())
     }
 
-    fn all(&self) -> impl Iterator<Item = &Offsets> {
-        let others = [
-            &self.log_starts,
-            &self.high_watermarks,
-            &self.cleaned,
-            &self.unconfirmed,
-            &self.backup_ends,
-            &self.synced_ends,
-        ];
-        others.into_iter().chain(&self.recovery_points)
+    /// A missing file of recovery points stays missing until all logs have a line.
+    fn written_files(&self) -> &'static [File] {
+        if self.has_recovery_points { &FILES } else { &FILES[1..] }
     }
 
-    /// Removes the lines of a partition in memory.
-    pub(crate) fn remove(&mut self, topic_partition: &TopicPartition) {
-        self.recovery_points.as_mut().map(|points| points.remove(topic_partition));
-        self.log_starts.remove(topic_partition);
-        self.high_watermarks.remove(topic_partition);
-        self.cleaned.remove(topic_partition);
-        self.unconfirmed.remove(topic_partition);
-        self.backup_ends.remove(topic_partition);
-        self.synced_ends.remove(topic_partition);
+    fn lines_of(&self, file: &File) -> impl Iterator<Item = (&TopicPartition, Offset)> {
+        self.all().filter_map(|(name, lines)| Some((name, file.line(*lines)?)))
+    }
+
+    /// Returns the previous line.
+    fn set_line(&mut self, file: &File, name: &TopicPartition, line: Option<Offset>) -> Option<Offset> {
+        let mut lines = self.lines(name);
+        let before = std::mem::replace((file.field)(&mut lines), line);
+        if before != line {
+            self.set(name, lines);
+        }
+        before
+    }
+
+    fn clear(&mut self, file: &File) {
+        self.partitions.retain(|_, lines| {
+            *(file.field)(lines) = None;
+            *lines != Lines::default()
+        });
+    }
+
+    fn write(&self, disk: &Disk, directory: &Path, file: &File) -> Result<(), Error> {
+        checkpoint::write_offsets(disk, &directory.join(file.name), self.lines_of(file), file.protection)
     }
 }
 
 /// Whether an earlier version or Kafka has written these recovery points.
 pub(crate) fn predates_checksums((points, protection): &(Offsets, Protection)) -> bool {
     *protection == Protection::None && !points.is_empty()
-}
-
-/// Sets or removes lines, and writes the file if that changes it. After an error, `offsets` is as before.
-fn change_file<'a>(
-    disk: &Disk,
-    (directory, file): (&Path, &str),
-    offsets: &mut Offsets,
-    lines: impl Iterator<Item = (&'a TopicPartition, Option<Offset>)>,
-) -> Result<(), Error> {
-    let mut replaced = Vec::new();
-    for (name, line) in lines {
-        let before = set_line(offsets, name, line);
-        if before != line {
-            replaced.push((name, before));
-        }
-    }
-    if replaced.is_empty() {
-        return Ok(());
-    }
-    let written = write(disk, directory, file, offsets);
-    if written.is_err() {
-        replaced.into_iter().rev().for_each(|(name, before)| _ = set_line(offsets, name, before));
-    }
-    written
-}
-
-/// Returns the previous line.
-fn set_line(offsets: &mut Offsets, name: &TopicPartition, line: Option<Offset>) -> Option<Offset> {
-    match line {
-        Some(offset) => offsets.insert(name.clone(), offset),
-        None => offsets.remove(name),
-    }
-}
-
-fn write(disk: &Disk, directory: &Path, name: &str, offsets: &Offsets) -> Result<(), Error> {
-    checkpoint::write_offsets(disk, &directory.join(name), offsets, protection(name))
-}
-
-/// Earlier versions expect a directory for each line of the high watermarks. A wrong one changes no record: a single broker commits its
-/// whole log, and a log that ends below it stays offline.
-fn protection(name: &str) -> Protection {
-    if name == HIGH_WATERMARKS { Protection::None } else { Protection::Checksum }
 }
 
 /// `None` if the file is damaged.

@@ -16,7 +16,7 @@ impl DataDirectory {
         let mut are_listed = true;
         for log in with_gaps {
             log.prepare_compaction();
-            are_listed &= self.checkpoints.lock().cleaned.contains_key(log.topic_partition());
+            are_listed &= self.checkpoints.lock().lines(log.topic_partition()).cleaned.is_some();
         }
         if are_listed { Ok(()) } else { self.checkpoint_changed(with_gaps, logs) }
     }
@@ -53,7 +53,7 @@ impl DataDirectory {
         let mut now = CheckpointFiles::from_lines(&lines);
         failed.failed_in_this_process().for_each(|(topic_partition, _)| now.copy_lines(topic_partition, &checkpoints));
         checkpoints.replace(&self.shared.disk, now, &self.path)?;
-        self.shared.created.prune(self.disk(), &checkpoints.high_watermarks)?;
+        self.shared.created.prune(self.disk(), |name| checkpoints.lines(name).high_watermark)?;
         drop(checkpoints);
         remove_passed_snapshots(logs.iter().map(Arc::as_ref), &lines);
         Ok(())
@@ -74,7 +74,7 @@ impl DataDirectory {
         let online: Vec<&Log> = changed.iter().copied().filter(|log| !log.is_offline()).collect();
         let lines: Vec<_> = online.iter().map(|log| (log.topic_partition(), Lines::for_log(log))).collect();
         checkpoints.change(self.disk(), &self.path, &lines)?;
-        self.shared.created.prune(self.disk(), &checkpoints.high_watermarks)?;
+        self.shared.created.prune(self.disk(), |name| checkpoints.lines(name).high_watermark)?;
         drop(checkpoints);
         remove_passed_snapshots(online.into_iter(), &lines);
         Ok(())

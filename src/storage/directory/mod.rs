@@ -429,7 +429,9 @@ impl DataDirectory {
     /// counts too, because it may have got records since.
     pub(crate) fn lacks_directories(&self) -> bool {
         let checkpoints = self.checkpoints.lock();
-        checkpoints.high_watermarks.keys().any(|partition| !self.path.join(partition.to_string()).exists())
+        checkpoints
+            .all()
+            .any(|(name, lines)| lines.high_watermark.is_some() && !self.path.join(name.to_string()).exists())
             || !self.shared.created.missing().is_empty()
     }
 

@@ -41,13 +41,13 @@ impl DataDirectory {
         clock: &Clock,
     ) -> Result<Log, Error> {
         let last_stop = self.last_stop_of(topic_partition);
-        let lacks_recovery_point = self.checkpoints.lock().recovery_points.is_none();
+        let lacks_recovery_point = !self.checkpoints.lock().has_recovery_points;
         let opened = self.recover_log(topic_partition, topic_id, config.into(), clock, Source::EarlierProcess);
         match &opened {
             Ok(log) => {
                 self.failed.lock().mark_opened(topic_partition);
                 let unconfirmed_end = match last_stop {
-                    LastStop::Clean => self.checkpoints.lock().unconfirmed.get(topic_partition).copied(),
+                    LastStop::Clean => self.checkpoints.lock().lines(topic_partition).unconfirmed,
                     LastStop::Killed | LastStop::Lost => Some(log.positions().log_end.offset),
                 };
                 log.set_unconfirmed_end(unconfirmed_end.unwrap_or(Offset::ZERO));
@@ -117,8 +117,8 @@ impl DataDirectory {
     /// Warns if the checkpoints list records of a partition that has no directory, and that this process has not removed.
     fn warn_about_missing_directory(&self, topic_partition: &TopicPartition) {
         let checkpoints = self.checkpoints.lock();
-        if let Some(offset) = checkpoints.high_watermarks.get(topic_partition)
-            && *offset > Offset::ZERO
+        if let Some(offset) = checkpoints.lines(topic_partition).high_watermark
+            && offset > Offset::ZERO
             && !checkpoints.removed.contains(topic_partition)
         {
             warn!(

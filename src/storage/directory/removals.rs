@@ -98,7 +98,7 @@ impl DataDirectory {
     }
 
     fn keep_log_start(&self, name: &TopicPartition, directory: &Path) {
-        let start = self.checkpoints.lock().log_starts.get(name).copied();
+        let start = self.checkpoints.lock().lines(name).log_start;
         if let Some(Err(error)) = start.map(|start| confirm_deleted(self.disk(), directory, start)) {
             warn!(%error, "could not keep the log start of a replica that is set aside; a put-back can return deleted records");
         }

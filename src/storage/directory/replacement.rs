@@ -93,7 +93,7 @@ impl DataDirectory {
 
     /// Whether the broker has created the directory of a partition itself, as far as that is known.
     pub fn was_hosted(&self, partition: &TopicPartition) -> bool {
-        self.checkpoints.lock().high_watermarks.contains_key(partition) || self.shared.created.contains(partition)
+        self.checkpoints.lock().lines(partition).high_watermark.is_some() || self.shared.created.contains(partition)
     }
 
     /// Whether the log of a partition has ever been compacted.

@@ -99,9 +99,11 @@ impl StoppedDirectory {
     /// The checkpoints cannot be read.
     pub fn had_directory(&self) -> Result<impl Fn(&TopicPartition) -> bool, Error> {
         // Unlike the high watermarks, they have a checksum.
-        let listed = CheckpointFiles::read(&self.path)?.recovery_points;
+        let listed = CheckpointFiles::read(&self.path)?;
         Ok(move |name: &TopicPartition| {
-            listed.as_ref().is_none_or(|listed| listed.contains_key(name)) || self.path.join(name.to_string()).exists()
+            listed.lines(name).recovery_point.is_some()
+                || !listed.has_recovery_points
+                || self.path.join(name.to_string()).exists()
         })
     }
 
