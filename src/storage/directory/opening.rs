@@ -8,13 +8,14 @@ use crate::config::LogConfig;
 use crate::damage::{exchange, gaps};
 use crate::directory::partition_directory;
 use crate::directory::provenance::{LastStop, Provenance};
-use crate::log::{Log, LogIdentity};
-use crate::recovery::{self, Opening};
+use crate::log::{Log, LogIdentity, Recovered};
+use crate::recovery::{self, LogCheckpoints, Opening};
 use crate::runtime::Clock;
 use crate::runtime::logging::warn;
 use crate::types::{Offset, TopicId, TopicPartition};
 use crate::{Error, Journal, LogReadError, checkpoint, checksums, segment};
 use std::io::ErrorKind;
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -160,77 +161,115 @@ impl DataDirectory {
         let journal = Journal::new(&self.shared);
         journal.expect_log((topic_id, topic_partition.partition));
         self.release_from_journal(topic_partition, topic_id)?;
-        let disk = &self.shared.disk;
         let directory = self.path.join(topic_partition.to_string());
-        let listed = partition_directory::names(&directory)?;
+        let identity = LogIdentity { topic_partition: topic_partition.clone(), topic_id, directory };
+        let listed = partition_directory::names(&identity.directory)?;
         let is_new = listed.is_none();
-        if is_new {
-            if start.is_none() {
-                self.warn_about_missing_directory(topic_partition);
-            }
-            // The checkpoints may still have lines of an earlier topic with this name.
-            self.checkpoints.lock().remove_durably(disk, topic_partition, &self.path)?;
-            disk.create_folder(&directory).map_err(Error::io("create", &directory))?;
-        } else {
-            // A removal may have failed to rename the directory.
-            self.checkpoints.lock().removed.remove(topic_partition);
+        if is_new && start.is_none() {
+            self.warn_about_missing_directory(topic_partition);
         }
-        let found_id = self.found_ids.lock().remove(topic_partition).filter(|_| !is_new);
-        let found_id = if found_id.is_some() { found_id } else { partition_directory::known_topic_id(&directory)? };
-        match found_id {
-            None => partition_directory::write_topic_id(disk, &directory, topic_id)?,
-            Some(found) if found == topic_id => {}
-            Some(found) if partition_directory::means(found, topic_id) => {
-                warn!(path = %directory.display(), "correcting a damaged topic id");
-                partition_directory::write_topic_id(disk, &directory, topic_id)?;
-            }
-            Some(found) => return Err(Error::OtherTopic { path: directory, found, expected: topic_id }),
-        }
-        let names = exchange::resume(disk, &directory, listed.unwrap_or_default())?;
-        if source == Source::EarlierProcess
-            && !is_new
-            && !names.iter().any(|name| segment::parse_file_name(name, segment::LOG).is_some() || name.ends_with(SWAP))
-            && let Some(end) = recovery::epochs::end_by_epochs(&directory)
-        {
-            // Recovery creates an empty segment, which the next start could not tell from a log without records.
-            self.save_synced_ends(&Offsets::from([(topic_partition.clone(), end)]))?;
+        self.prepare_directory(&identity, is_new)?;
+        let names = exchange::resume(self.disk(), &identity.directory, listed.unwrap_or_default())?;
+        if source == Source::EarlierProcess && !is_new {
+            self.save_end_without_segments(&identity, &names)?;
         }
         let mut checkpoints = self.checkpoints.lock().for_partition(topic_partition);
         if start.is_some() {
             (checkpoints.log_start, checkpoints.recovery_point) = (start, start);
         }
-        if names.iter().any(|name| name == gaps::OBSOLETE_COPY) {
-            checkpoint::remove(disk, &directory.join(gaps::OBSOLETE_COPY))?;
-        }
-        if names.iter().any(|name| name == gaps::FILE_NAME) {
-            checkpoints.mark_compacted();
-            if self.provenance == Provenance::Copy && last_stop == LastStop::Lost {
-                // It may have been copied in another round of the cleaner than the segments.
-                gaps::remove(disk, &directory)?;
-            }
-        }
-        let (directory_path, checked_bytes) = (&*directory, &self.checked_bytes);
+        self.check_gaps_file(&identity.directory, &names, last_stop, &mut checkpoints)?;
         let was_closed = self.failed.lock().closed.contains(topic_partition);
         // A live copy can have a marker that is newer than the bytes before it.
         let are_commits_proof = self.shared.tuning.syncs_before_commits
             && !(config.is_read_only() || checkpoints.predates_checksums || self.is_live_copy());
         let opening = Opening {
-            disk,
+            disk: self.disk(),
             topic_partition,
-            directory: directory_path,
+            directory: &identity.directory,
             names: &names,
             config: &config,
             last_stop,
             has_current_epochs: self.has_current_epochs || was_closed,
             are_commits_proof,
             checkpoints,
-            checked_bytes,
+            checked_bytes: &self.checked_bytes,
         };
-        let TopicPartition { topic, partition } = topic_partition;
-        let recovered = match recovery::recover(opening) {
-            Err(Error::Damaged { what, .. }) if self.provenance == Provenance::Copy && last_stop == LastStop::Lost => {
+        let recovered = self.recover_files(opening, source)?;
+        let log = Log::new(identity, config, clock.clone(), self.shared.clone(), recovered);
+        restore_transactions_and_gaps(&log, checkpoints.cleaned)?;
+        if is_new {
+            log.sync_state.record_new_directory();
+        } else if last_stop != LastStop::Clean {
+            resume_after_crash(&log, source, checkpoints.recovery_point)?;
+        }
+        finish_opening(&log, &names, checkpoints.high_watermark)?;
+        journal.set_aside_unplaced(topic_partition, topic_id, log.log_start().max(log.first_base_offset()))?;
+        Ok(log)
+    }
+
+    /// Creates the directory of a log if it `is_new`, and makes sure that it has the topic id.
+    fn prepare_directory(&self, identity: &LogIdentity, is_new: bool) -> Result<(), Error> {
+        let (disk, LogIdentity { topic_partition, topic_id, directory }) = (self.disk(), identity);
+        if is_new {
+            // The checkpoints may still have lines of an earlier topic with this name.
+            self.checkpoints.lock().remove_durably(disk, topic_partition, &self.path)?;
+            disk.create_folder(directory).map_err(Error::io("create", directory))?;
+        } else {
+            // A removal may have failed to rename the directory.
+            self.checkpoints.lock().removed.remove(topic_partition);
+        }
+        let found_id = self.found_ids.lock().remove(topic_partition).filter(|_| !is_new);
+        let found_id = if found_id.is_some() { found_id } else { partition_directory::known_topic_id(directory)? };
+        match found_id {
+            None => partition_directory::write_topic_id(disk, directory, *topic_id),
+            Some(found) if found == *topic_id => Ok(()),
+            Some(found) if partition_directory::means(found, *topic_id) => {
+                warn!(path = %directory.display(), "correcting a damaged topic id");
+                partition_directory::write_topic_id(disk, directory, *topic_id)
+            }
+            Some(found) => Err(Error::OtherTopic { path: directory.clone(), found, expected: *topic_id }),
+        }
+    }
+
+    /// Recovery gives a log without segments an empty one, which the next start could not tell from a log without records.
+    fn save_end_without_segments(&self, identity: &LogIdentity, names: &[String]) -> Result<(), Error> {
+        if !names.iter().any(|name| segment::parse_file_name(name, segment::LOG).is_some() || name.ends_with(SWAP))
+            && let Some(end) = recovery::epochs::end_by_epochs(&identity.directory)
+        {
+            self.save_synced_ends(&Offsets::from([(identity.topic_partition.clone(), end)]))?;
+        }
+        Ok(())
+    }
+
+    /// Takes a list of gaps as the proof of compaction, and removes those that cannot be used.
+    fn check_gaps_file(
+        &self,
+        directory: &Path,
+        names: &[String],
+        last_stop: LastStop,
+        checkpoints: &mut LogCheckpoints,
+    ) -> Result<(), Error> {
+        if names.iter().any(|name| name == gaps::OBSOLETE_COPY) {
+            checkpoint::remove(self.disk(), &directory.join(gaps::OBSOLETE_COPY))?;
+        }
+        if names.iter().any(|name| name == gaps::FILE_NAME) {
+            checkpoints.mark_compacted();
+            if self.provenance == Provenance::Copy && last_stop == LastStop::Lost {
+                // It may have been copied in another round of the cleaner than the segments.
+                gaps::remove(self.disk(), directory)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Runs recovery, a second time if a copy or a failed volume explains the damage that it finds.
+    fn recover_files(&self, opening: Opening<'_>, source: Source) -> Result<Recovered, Error> {
+        let TopicPartition { topic, partition } = opening.topic_partition;
+        let is_unclean_copy = self.provenance == Provenance::Copy && opening.last_stop == LastStop::Lost;
+        match recovery::recover(opening) {
+            Err(Error::Damaged { what, .. }) if is_unclean_copy => {
                 warn!(%topic, %partition, error = what, "copied files do not match the checkpoints; checking the whole log");
-                recovery::recover(opening.without_checkpoints())?
+                recovery::recover(opening.without_checkpoints())
             }
             Err(Error::Damaged { what, .. }) if source == Source::EarlierProcess && self.may_be_remounted(&opening) => {
                 let recovered = recovery::recover(opening.after_lost_writes())?;
@@ -242,57 +281,66 @@ impl DataDirectory {
                         "unsynced writes are missing, as after a failure of the volume; recovering as after a power failure"
                     );
                 }
-                recovered
+                Ok(recovered)
             }
-            other => other?,
-        };
-        let identity = LogIdentity { topic_partition: topic_partition.clone(), topic_id, directory };
-        let log = Log::new(identity, config, clock.clone(), self.shared.clone(), recovered);
-        log.lock().restore_open_transactions().map_err(|error| match error {
-            LogReadError::Failed(error) => error,
-            LogReadError::OutOfRange { .. } | LogReadError::Offline => {
-                unreachable!("the transactions are in the log, which was just opened")
-            }
-        })?;
-        if let Some(cleaned) = checkpoints.cleaned {
-            log.set_cleaned(cleaned);
-            gaps::Gaps::restore(&log, cleaned)?;
+            other => other,
         }
-        if is_new || last_stop != LastStop::Clean {
-            log.sync_state.record_new_directory();
-        }
-        // An empty segment can have a snapshot that no recovery point has covered.
-        let log_end = log.positions().log_end;
-        let is_proven = log.recovery_point() >= log_end.offset && log.active_start() < log_end.offset;
-        if source == Source::EarlierProcess && last_stop != LastStop::Clean && !is_new && !is_proven {
-            log.sync_state.set_unproven_end(Some(log_end.bytes));
-        }
-        if !is_new && last_stop != LastStop::Clean && checkpoints.recovery_point.is_none() {
-            // The whole log was checked, and missing offsets were accepted. With a recovery point, the next start can do better.
-            match log.flush_and_move_recovery_point() {
-                Ok(_) | Err(Error::NoSpaceToSync(_)) => {}
-                Err(error) => return Err(error),
-            }
-        }
-        if log.recovery_point() > Offset::ZERO && !names.iter().any(|name| name == checksums::FILE_NAME) {
-            // An earlier version has written the log, and it may stay idle.
-            match log.save_checksums(log.recovery_point()) {
-                Err(error) if error.is_disk_full() => {}
-                other => other?,
-            }
-        }
-        if let Some(high_watermark) = checkpoints.high_watermark
-            && let Err(error) = log.lock().set_high_watermark(high_watermark)
-        {
-            warn!(%topic, %partition, %error, "could not restore the high watermark");
-        }
-        if names.iter().any(|name| name.ends_with(SWAP)) {
-            log.complete_indexes();
-        }
-        if names.iter().any(|name| name == crate::damage::FILE_NAME) {
-            log.restore_damage()?;
-        }
-        journal.set_aside_unplaced(topic_partition, topic_id, log.log_start().max(log.first_base_offset()))?;
-        Ok(log)
     }
+}
+
+fn restore_transactions_and_gaps(log: &Log, cleaned: Option<Offset>) -> Result<(), Error> {
+    log.lock().restore_open_transactions().map_err(|error| match error {
+        LogReadError::Failed(error) => error,
+        LogReadError::OutOfRange { .. } | LogReadError::Offline => {
+            unreachable!("the transactions are in the log, which was just opened")
+        }
+    })?;
+    if let Some(cleaned) = cleaned {
+        log.set_cleaned(cleaned);
+        gaps::Gaps::restore(log, cleaned)?;
+    }
+    Ok(())
+}
+
+/// Notes what may be only in the page cache. `recovery_point` is from the checkpoints.
+fn resume_after_crash(log: &Log, source: Source, recovery_point: Option<Offset>) -> Result<(), Error> {
+    log.sync_state.record_new_directory();
+    // An empty segment can have a snapshot that no recovery point has covered.
+    let log_end = log.positions().log_end;
+    let is_proven = log.recovery_point() >= log_end.offset && log.active_start() < log_end.offset;
+    if source == Source::EarlierProcess && !is_proven {
+        log.sync_state.set_unproven_end(Some(log_end.bytes));
+    }
+    if recovery_point.is_some() {
+        return Ok(());
+    }
+    // The whole log was checked, and missing offsets were accepted. With a recovery point, the next start can do better.
+    match log.flush_and_move_recovery_point() {
+        Ok(_) | Err(Error::NoSpaceToSync(_)) => Ok(()),
+        Err(error) => Err(error),
+    }
+}
+
+/// Restores the high watermark, and does what the `names` of the log's files call for.
+fn finish_opening(log: &Log, names: &[String], high_watermark: Option<Offset>) -> Result<(), Error> {
+    if log.recovery_point() > Offset::ZERO && !names.iter().any(|name| name == checksums::FILE_NAME) {
+        // An earlier version has written the log, and it may stay idle.
+        match log.save_checksums(log.recovery_point()) {
+            Err(error) if error.is_disk_full() => {}
+            other => other?,
+        }
+    }
+    if let Some(high_watermark) = high_watermark
+        && let Err(error) = log.lock().set_high_watermark(high_watermark)
+    {
+        let TopicPartition { topic, partition } = log.topic_partition();
+        warn!(%topic, %partition, %error, "could not restore the high watermark");
+    }
+    if names.iter().any(|name| name.ends_with(SWAP)) {
+        log.complete_indexes();
+    }
+    if names.iter().any(|name| name == crate::damage::FILE_NAME) {
+        log.restore_damage()?;
+    }
+    Ok(())
 }
