@@ -18,22 +18,22 @@ use super::leadership::Leadership;
 use super::maintenance::flushes::{FlushQueue, FlushState, Flushable};
 use super::maintenance::rounds::{RoundMarks, RoundQueue};
 use super::replicas::follower_state::Followers;
-use super::replicas::full_copy::FullCopy;
+use super::replicas::following::Following;
 use super::replicas::isr_queue::IsrQueue;
 use super::usage::Usage;
 use super::waits::Waits;
 use super::{AppendError, ReadError, Role};
 use crate::config::LogConfig;
 use crate::metadata;
-use crate::remote::RemoteLog;
 use crate::runtime::metrics::{Counter, PerThread};
 use crate::runtime::timeout_at;
 use crate::storage::{self, LeaderBatch, Log, Positions};
 use crate::types::{BrokerId, LeaderEpoch, Offset, TimestampMs, TopicId, TopicPartition};
 use arc_swap::{ArcSwap, Guard};
+use offloaded::Bucket;
 use parking_lot::Mutex;
+use std::sync::Arc;
 use std::sync::atomic::AtomicI64;
-use std::sync::{Arc, OnceLock};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
@@ -82,31 +82,15 @@ pub struct Partition {
     pub(super) round_marks: RoundMarks,
     usage: PerThread<Usage>,
     pub(super) marks: Marks,
-    /// The high watermark in the leader's last response.
-    pub(super) leader_end: AtomicI64,
-    /// Set if this follower began with an empty log.
-    pub(super) full_copy: Mutex<Option<FullCopy>>,
+    pub(super) following: Following,
     /// The epoch of another leader that the applied metadata lacks.
     pub(super) newer_epoch: AtomicEpoch,
     /// The last leader epoch that has ended according to the newest image, which may not be applied yet.
     pub(super) ended_epoch: AtomicEpoch,
     /// The leader epoch in which an append found the disk full.
     pub(super) refused_in: AtomicEpoch,
-    /// The last epoch whose leader is known to have all committed records of this replica.
-    pub(super) matched_in: AtomicEpoch,
-    /// The last leader epoch in which this replica was in the ISR, or an eligible leader replica.
-    pub(super) electable_in: AtomicEpoch,
-    /// The epoch of a leader that has sent this follower to the bucket.
-    pub(super) needs_seed_in: AtomicEpoch,
-    /// The epoch in which this leader has an empty log, although the bucket may have records.
-    pub(super) awaits_bucket_in: AtomicEpoch,
-    remote: OnceLock<Arc<RemoteLog>>,
-    downloaded: Notify,
+    bucket: Bucket,
     pub(super) aged_end: Mutex<AgedEnd>,
-    /// The cleaner stays below this offset, up to which a backup is being uploaded.
-    pub(super) compaction_end: AtomicI64,
-    /// Held by the cleaner, or by an upload that needs the whole log unchanged.
-    pub(super) compacting: tokio::sync::Mutex<()>,
     pub(super) background: Arc<Background>,
 }
 
@@ -166,20 +150,12 @@ impl Partition {
             round_marks: RoundMarks::default(),
             usage: PerThread::default(),
             marks: Marks::default(),
-            leader_end: AtomicI64::default(),
-            full_copy: Mutex::default(),
+            following: Following::default(),
             newer_epoch: AtomicEpoch::default(),
             ended_epoch: AtomicEpoch::default(),
             refused_in: AtomicEpoch::default(),
-            matched_in: AtomicEpoch::default(),
-            electable_in: AtomicEpoch::default(),
-            needs_seed_in: AtomicEpoch::default(),
-            awaits_bucket_in: AtomicEpoch::default(),
-            remote: OnceLock::new(),
-            downloaded: Notify::new(),
+            bucket: Bucket::new(),
             aged_end: Mutex::default(),
-            compaction_end: AtomicI64::new(i64::MAX),
-            compacting: tokio::sync::Mutex::default(),
             background,
         };
         // Sync before the first read: after a crash, records may exist only in the page cache.
@@ -230,11 +206,11 @@ impl Partition {
             let may_have_lost_all =
                 metadata.placement.unclean_epoch.is_some() && log.positions().log_end.offset == Offset::ZERO;
             if is_new_leader && may_have_lost_all && log.config().tiering.is_enabled() && !leadership.leads_mirror {
-                self.awaits_bucket_in.set(leadership.epoch);
+                self.await_bucket_in(leadership.epoch);
             }
             self.update_match(metadata, local);
             if leadership.is_eligible || leadership.isr.contains(&local) {
-                self.electable_in.set(leadership.epoch);
+                self.following.set_electable(leadership.epoch);
             }
             self.leadership.store(Arc::new(leadership));
             self.move_acknowledgeable_end(&log);

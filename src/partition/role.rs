@@ -119,7 +119,7 @@ impl Partition {
             Some(Suspension::Replaced)
         } else if leadership.replicas.len() > 1 && !availability.proof.covers(leadership.successors()) {
             Some(Suspension::NoProof)
-        } else if leadership.epoch == self.awaits_bucket_in.get() && self.awaits_bucket() {
+        } else if self.awaits_bucket_in(leadership.epoch) {
             Some(Suspension::BehindBucket)
         } else if availability.disk.is_stuck() {
             Some(Suspension::DiskStuck)

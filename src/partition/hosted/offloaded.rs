@@ -4,14 +4,41 @@
 
 use super::Partition;
 use crate::ReadError;
+use crate::availability::AtomicEpoch;
 use crate::config::Tiering;
 use crate::remote::{Cache, Folder, RemoteLog, Store};
 use crate::runtime::timeout_at;
 use crate::storage::{Bound, FoundRecord, Log};
 use crate::types::{LeaderEpoch, Offset, TimestampMs};
-use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::{Arc, OnceLock};
+use tokio::sync::{Mutex, MutexGuard, Notify};
 use tokio::time::Instant;
+
+/// What a partition keeps for its records in a bucket.
+#[derive(Debug)]
+pub(super) struct Bucket {
+    remote: OnceLock<Arc<RemoteLog>>,
+    downloaded: Notify,
+    /// The epoch in which this leader has an empty log, although the bucket may have records.
+    awaits_bucket_in: AtomicEpoch,
+    /// The cleaner stays below this offset, up to which a backup is being uploaded.
+    compaction_end: AtomicI64,
+    /// Held by the cleaner, or by an upload that needs the whole log unchanged.
+    compacting: Mutex<()>,
+}
+
+impl Bucket {
+    pub(super) fn new() -> Bucket {
+        Bucket {
+            remote: OnceLock::new(),
+            downloaded: Notify::new(),
+            awaits_bucket_in: AtomicEpoch::default(),
+            compaction_end: AtomicI64::new(i64::MAX),
+            compacting: Mutex::default(),
+        }
+    }
+}
 
 impl Partition {
     /// Its log, for uploads and for offloading.
@@ -28,17 +55,17 @@ impl Partition {
             let wake_readers = move || {
                 if let Some(partition) = partition.upgrade().filter(|partition| partition.log.has_offloaded()) {
                     partition.waits.wake_all();
-                    partition.downloaded.notify_waiters();
+                    partition.bucket.downloaded.notify_waiters();
                 }
             };
             Arc::new(RemoteLog::new(folder, cache.clone(), wake_readers))
         };
-        self.remote.get_or_init(attach).clone()
+        self.bucket.remote.get_or_init(attach).clone()
     }
 
     /// The same, if [`attach_bucket`](Partition::attach_bucket) was called.
     pub fn remote_log(&self) -> Option<&Arc<RemoteLog>> {
-        self.remote.get()
+        self.bucket.remote.get()
     }
 
     /// Repeats a read for as long as it needs a download, at most until the deadline.
@@ -51,7 +78,7 @@ impl Partition {
         mut attempt: impl FnMut() -> F,
     ) -> Result<T, ReadError> {
         loop {
-            let downloaded = self.downloaded.notified();
+            let downloaded = self.bucket.downloaded.notified();
             let result = attempt().await;
             if !matches!(result, Err(ReadError::Downloading)) || timeout_at(deadline, downloaded).await.is_err() {
                 return result;
@@ -67,13 +94,13 @@ impl Partition {
         if !self.config().tiering.is_enabled() {
             return Ok(None);
         }
-        let manifest = self.remote.get().and_then(|remote| remote.manifest());
+        let manifest = self.bucket.remote.get().and_then(|remote| remote.manifest());
         Ok(Some(manifest.ok_or(ReadError::HighWatermarkUnknown)?.1.max(self.log_start())))
     }
 
     /// Whether a follower at this offset is empty, and should continue after the records in the bucket (KIP-1023).
     pub(crate) fn is_tiered_for_follower(&self, from: Offset) -> bool {
-        let Some(remote) = self.remote.get() else { return false };
+        let Some(remote) = self.bucket.remote.get() else { return false };
         let can_skip = || {
             let is_current = |manifest: &crate::remote::Manifest| {
                 manifest.is_tiered && manifest.leader_epoch == self.leadership().epoch
@@ -86,7 +113,7 @@ impl Partition {
 
     /// Asks `tier` to let this follower continue after the records in the bucket.
     pub fn request_seed(&self, epoch: LeaderEpoch) {
-        self.needs_seed_in.set(epoch);
+        self.following.request_seed(epoch);
         self.mark_changed();
     }
 
@@ -98,37 +125,62 @@ impl Partition {
 
     /// Whether the current leader, which may be this replica, has answered a fetch with OFFSET_MOVED_TO_TIERED_STORAGE.
     pub fn needs_seed(&self) -> bool {
-        self.needs_seed_in.get() == self.leadership().epoch
+        self.following.needs_seed_in(self.leadership().epoch)
     }
 
     /// Whether this leader must continue after the records in the bucket before it serves clients.
     pub fn awaits_bucket(&self) -> bool {
         let leadership = self.leadership.load();
-        leadership.is_local && self.awaits_bucket_in.get() == leadership.epoch && self.config().tiering.is_enabled()
+        leadership.is_local
+            && self.bucket.awaits_bucket_in.get() == leadership.epoch
+            && self.config().tiering.is_enabled()
+    }
+
+    /// The same, and cheap, for the leader of `epoch`.
+    pub(crate) fn awaits_bucket_in(&self, epoch: LeaderEpoch) -> bool {
+        self.bucket.awaits_bucket_in.get() == epoch && self.awaits_bucket()
+    }
+
+    pub(super) fn await_bucket_in(&self, epoch: LeaderEpoch) {
+        self.bucket.awaits_bucket_in.set(epoch);
     }
 
     /// Lets it serve them, because the bucket has no records.
     pub fn stop_awaiting_bucket(&self) {
-        self.awaits_bucket_in.set(LeaderEpoch::NONE);
+        self.bucket.awaits_bucket_in.set(LeaderEpoch::NONE);
         self.wake_all();
     }
 
     /// The end of its records in the bucket, including those that were set aside; `None` before this leader has written its manifest.
     pub fn bucket_end(&self) -> Option<Offset> {
-        let (manifest, _) =
-            self.remote.get()?.manifest().filter(|(manifest, _)| manifest.leader_epoch == self.leadership().epoch)?;
+        let (manifest, _) = self
+            .bucket
+            .remote
+            .get()?
+            .manifest()
+            .filter(|(manifest, _)| manifest.leader_epoch == self.leadership().epoch)?;
         let end = (manifest.start < manifest.end).then_some(manifest.end);
         Some(end.max(manifest.set_aside_end).unwrap_or(Offset::ZERO))
     }
 
     /// Keeps the cleaner from this log, after its current round.
-    pub async fn pause_compaction(&self) -> tokio::sync::MutexGuard<'_, ()> {
-        self.compacting.lock().await
+    pub async fn pause_compaction(&self) -> MutexGuard<'_, ()> {
+        self.bucket.compacting.lock().await
+    }
+
+    /// Begins a round of the cleaner, unless it is paused.
+    pub(crate) fn begin_compaction(&self) -> Option<MutexGuard<'_, ()>> {
+        self.bucket.compacting.try_lock().ok()
+    }
+
+    /// The offset below which the cleaner must stay.
+    pub(crate) fn compaction_end(&self) -> Offset {
+        Offset(self.bucket.compaction_end.load(Ordering::Relaxed))
     }
 
     /// Keeps the next rounds of the cleaner below an offset; `None` ends that.
     pub fn limit_compaction(&self, end: Option<Offset>) {
-        self.compaction_end.store(end.map_or(i64::MAX, |end| end.0), Ordering::Relaxed);
+        self.bucket.compaction_end.store(end.map_or(i64::MAX, |end| end.0), Ordering::Relaxed);
     }
 
     /// Removes the segments below an offset from the disk. Blocks on it.
@@ -166,6 +218,6 @@ impl Partition {
     }
 
     pub(super) fn remote(&self) -> Result<&Arc<RemoteLog>, ReadError> {
-        self.remote.get().ok_or(ReadError::Downloading)
+        self.bucket.remote.get().ok_or(ReadError::Downloading)
     }
 }

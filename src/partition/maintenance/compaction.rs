@@ -18,7 +18,6 @@ use crate::types::{Offset, TimestampMs, TopicPartition};
 use std::cmp::Reverse;
 use std::collections::HashSet;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 /// A thread takes further logs into its group until they have this size together.
@@ -115,11 +114,11 @@ impl Maintenance {
     /// Cleans a log once, below its `recovery_point`. Returns `false` if that is not possible now.
     fn clean(&self, partition: &Partition, recovery_point: Offset) -> Result<bool, storage::Error> {
         let Some(cleaner) = self.partitions.config().storage.cleaner else { return Ok(false) };
-        let Ok(_compacting) = partition.compacting.try_lock() else { return Ok(false) };
+        let Some(_compacting) = partition.begin_compaction() else { return Ok(false) };
         let log = partition.log();
         log.keep_tombstones_from(partition.full_copy_end());
         let Some(mut cleanable) = self.partitions.cleanable(partition) else { return Ok(false) };
-        cleanable.end = cleanable.end.min(recovery_point).min(Offset(partition.compaction_end.load(Ordering::Relaxed)));
+        cleanable.end = cleanable.end.min(recovery_point).min(partition.compaction_end());
         let (since, now) = (Instant::now(), self.partitions.clock.settled());
         // The clock is not trusted, and tombstones would get wrong delete horizons.
         if now == TimestampMs(0) {

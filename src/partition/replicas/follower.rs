@@ -16,7 +16,7 @@
 //!
 //! Source: `Partition.appendRecordsToFollowerOrFutureReplica`, `ReplicaFetcherThread`, `AbstractFetcherThread` (KIP-101, KIP-279, KIP-595).
 
-use super::full_copy::{self, FullCopy};
+use super::full_copy;
 use crate::acknowledgeable::SyncNeed;
 use crate::hosted::Partition;
 use crate::manager::PartitionManager;
@@ -27,7 +27,6 @@ use crate::runtime::simulation::{PlantedFault, has_planted};
 use crate::storage::{self, ActiveProducer, AppendError, FollowError, Log, Positions, Truncation};
 use crate::types::{BrokerId, LeaderEpoch, Offset, TimestampMs, TopicPartition};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 /// What a follower needs for its next fetch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -136,7 +135,7 @@ impl Partition {
         let last = positions.log_end.offset.0.checked_sub(1).filter(|last| *last >= positions.log_start.0);
         let last_epoch = match last {
             Some(last) => self.log().epoch_at(Offset(last)),
-            None if self.electable_in.get() == leadership.epoch || leadership.isr.contains(&local) => None,
+            None if self.following.is_electable_in(leadership.epoch) || leadership.isr.contains(&local) => None,
             None => self.last_deleted_epoch(leadership.epoch),
         };
         #[cfg(debug_assertions)]
@@ -183,7 +182,7 @@ impl Partition {
             // that was set aside. This replica may be in the ISR.
             return Continuation::WithGaps;
         }
-        let is_intact = self.full_copy.lock().is_some_and(|copy| copy.is_intact(&config, epoch, now));
+        let is_intact = self.following.has_intact_copy(&config, epoch, now);
         if is_intact || self.was_empty(&positions) || full_copy::is_recent(&config, self.log().newest_timestamp(), now)
         {
             return Continuation::WithGaps;
@@ -208,7 +207,7 @@ impl Partition {
         fetched: FetchedRecords<'_>,
         requested_at: TimestampMs,
     ) -> Result<(), FollowError> {
-        self.leader_end.store(fetched.high_watermark.0, Ordering::Relaxed);
+        self.following.set_leader_end(fetched.high_watermark);
         let (before, after) = {
             let mut log = self.log().lock();
             let leadership = self.leadership();
@@ -218,17 +217,13 @@ impl Partition {
             }
             let before = log.positions();
             self.append_copied(&mut log, epoch, fetched.records, requested_at)?;
-            if self.matched_in.get() != epoch {
-                self.matched_in.set(epoch);
-            }
-            if self.needs_seed_in.get() == epoch {
-                self.needs_seed_in.set(LeaderEpoch::NONE);
-            }
+            self.following.record_append(epoch);
             // A high watermark that cannot be found in the log matters only once this broker leads. It then logs an error of its own.
             let _ = log.set_high_watermark(fetched.high_watermark);
             (before, log.positions())
         };
-        self.track_full_copy(epoch, &before, fetched.high_watermark, requested_at);
+        let is_complete = after.log_end.offset >= fetched.high_watermark;
+        self.following.track_full_copy(epoch, requested_at, self.was_empty(&before), is_complete);
         // Consumers may read from this follower.
         self.notify_progress(&before, &after);
         self.follow_log_start(fetched.log_start);
@@ -274,20 +269,6 @@ impl Partition {
         self.waits().wake_all();
     }
 
-    fn track_full_copy(&self, epoch: LeaderEpoch, before: &Positions, leader_end: Offset, now: TimestampMs) {
-        let began_empty = self.was_empty(before);
-        let mut full_copy = self.full_copy.lock();
-        if began_empty {
-            *full_copy = Some(FullCopy::begin(epoch, now));
-        }
-        if let Some(copy) = &mut *full_copy {
-            copy.record_response(epoch, now);
-            if self.positions().log_end.offset >= leader_end {
-                copy.complete();
-            }
-        }
-    }
-
     /// Whether the log had neither records nor an open transaction at these positions, so that it needed no tombstone or marker.
     fn was_empty(&self, positions: &Positions) -> bool {
         let end = positions.log_end.offset;
@@ -298,7 +279,7 @@ impl Partition {
     /// How many committed records this follower lacks, according to the leader's last response; 0 on the leader.
     pub fn lag(&self) -> i64 {
         let is_local = self.leadership().is_local;
-        let behind = self.leader_end.load(Ordering::Relaxed) - self.positions().log_end.offset.0;
+        let behind = self.following.leader_end().0 - self.positions().log_end.offset.0;
         if is_local { 0 } else { behind.max(0) }
     }
 
@@ -316,7 +297,7 @@ impl Partition {
     /// Where the log starts again if a truncation to `end` leaves no record. A replica that can be elected must not end below the committed
     /// records that it has deleted, although its leader may still have them.
     pub(crate) fn start_after_truncation(&self, end: Offset, leader_start: Offset) -> Offset {
-        let can_be_elected = self.electable_in.get() == self.leadership().epoch;
+        let can_be_elected = self.following.is_electable_in(self.leadership().epoch);
         if can_be_elected && end == self.log_start() { leader_start.max(end) } else { leader_start }
     }
 }

@@ -13,7 +13,7 @@ impl Partition {
     /// Whether all records of this follower were deleted, and a comparison with its leader may start it again below its end.
     pub fn may_lose_its_end(&self) -> bool {
         let epoch = self.leadership().epoch;
-        if self.electable_in.get() == epoch || self.matched_in.get() == epoch {
+        if self.following.is_electable_in(epoch) || self.following.matches_in(epoch) {
             return false;
         }
         let positions = self.positions();
@@ -32,7 +32,7 @@ impl Partition {
     pub fn accept_leader_start(&self, epoch: LeaderEpoch, leader_start: Offset) -> bool {
         let is_accepted = leader_start >= self.positions().log_end.offset;
         if is_accepted {
-            self.matched_in.set(epoch);
+            self.following.set_matched(epoch);
         }
         is_accepted
     }
@@ -40,7 +40,7 @@ impl Partition {
     /// Must be called with new metadata, before it replaces the leadership.
     pub(crate) fn update_match(&self, next: &PartitionRegistration, local: BrokerId) {
         if (next.leader.is_some() && next.isr.contains(&local)) || self.matches_after(next) {
-            self.matched_in.set(next.leader_epoch);
+            self.following.set_matched(next.leader_epoch);
         }
     }
 
@@ -59,7 +59,7 @@ impl Partition {
         let leadership = self.leadership();
         // The ISR proves nothing if the metadata is older than the log.
         let is_known = self.last_record_epoch() <= Some(leadership.epoch);
-        is_known && self.matched_in.get() == leadership.epoch && is_clean_change(&leadership, next)
+        is_known && self.following.matches_in(leadership.epoch) && is_clean_change(&leadership, next)
     }
 }
 

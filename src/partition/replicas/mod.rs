@@ -3,7 +3,8 @@
 pub(super) mod follower;
 pub(super) mod follower_fetches;
 pub(super) mod follower_state;
-pub(super) mod full_copy;
+pub(super) mod following;
+mod full_copy;
 mod isr_changes;
 pub(super) mod isr_queue;
 mod leader;

@@ -156,7 +156,7 @@ impl PartitionManager {
         self.background.damage.found.send_if_modified(|()| set_aside > 0);
         let (name, background) = (old.topic_partition().clone(), self.background.clone());
         let partition = Arc::new(Partition::new(name, old.topic_id(), log, background, metadata, self.local)?);
-        partition.electable_in.set(old.electable_in.get().max(partition.electable_in.get()));
+        partition.following.inherit(&old.following);
         partition.begin_syncs();
         Ok(partition)
     }
