@@ -97,6 +97,7 @@ impl Acknowledgeable {
 
     /// Handles an append or a changed setting.
     pub(super) fn appended(&self, log_end: Position, synced: Offset, flush_records: u64) -> SyncNeed {
+        debug_assert!(self.end().max(synced) <= log_end.offset, "{self:?} or {synced} is beyond {log_end:?}");
         let sync = self.awaited(log_end.offset, synced, flush_records);
         if sync == SyncNeed::NotDue {
             self.raise(log_end);

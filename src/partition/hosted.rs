@@ -212,7 +212,7 @@ impl Partition {
             if leadership.is_eligible || leadership.isr.contains(&local) {
                 self.following.set_electable(leadership.epoch);
             }
-            self.leadership.store(Arc::new(leadership));
+            self.set_leadership(leadership);
             self.move_acknowledgeable_end(&log);
             self.advance_high_watermark(&mut log);
             if is_new_leader && metadata.leader_epoch.0 > 0 && metadata.replicas.len() > 1 {
@@ -421,6 +421,14 @@ impl Partition {
             }
             let after = log.positions();
             if after.log_end.offset > before.log_end.offset {
+                debug_assert_eq!(after.leader_epoch, leadership.epoch, "the epoch of the new batches");
+                debug_assert!(
+                    acks != Acks::All
+                        || leadership.isr.len() > 1
+                        || self.background.rounds.is_none()
+                        || after.high_watermark.offset <= before.high_watermark.offset.max(self.log.journaled()),
+                    "the only copy is committed before it is on disk: {after:?}"
+                );
                 self.mark_unsynced();
             }
             (before, after, appended, sync)
@@ -476,7 +484,13 @@ impl Partition {
         &self.followers
     }
 
+    /// Only for the holder of the append lock.
     pub(super) fn set_leadership(&self, leadership: Leadership) {
+        debug_assert!(
+            leadership.replicas.is_empty() || leadership.may_follow(&self.leadership()),
+            "{:?} becomes {leadership:?}",
+            self.leadership()
+        );
         self.leadership.store(Arc::new(leadership));
     }
 

@@ -67,6 +67,16 @@ impl Leadership {
         self.is_local && self.replicas.len() == 1
     }
 
+    /// Whether the replicas are consistent, the epochs have not fallen since `before`, and each epoch has one leader.
+    pub(super) fn may_follow(&self, before: &Leadership) -> bool {
+        let is_consistent = self.leader.is_none_or(|leader| self.isr.contains(&leader))
+            && self.isr.iter().all(|id| self.maximal_isr.contains(id))
+            && self.maximal_isr.iter().all(|id| self.replicas.contains(id));
+        is_consistent
+            && self.partition_epoch >= before.partition_epoch
+            && (self.epoch > before.epoch || (self.epoch, self.leader) == (before.epoch, before.leader))
+    }
+
     pub(super) fn new(partition: &metadata::PartitionRegistration, local: BrokerId) -> Leadership {
         Leadership {
             leader: partition.leader,

@@ -146,10 +146,16 @@ fn append(partition: &Arc<Partition>) -> Result<(), AppendError> {
     partition.append_as_leader(&mut [batch], Acks::Leader, NOW)
 }
 
+/// Only a new process can meet older metadata.
+fn restart_with(partition: &Partition, metadata: &PartitionRegistration) {
+    partition.set_leadership(crate::Leadership::unknown());
+    partition.apply_metadata(metadata, LOCAL).unwrap();
+}
+
 #[test]
 fn a_leader_in_an_earlier_epoch_than_its_log_serves_nothing_until_it_gets_a_later_one() {
     let (_root, partition) = follower();
-    partition.apply_metadata(&state(3, &[1, 2]), LOCAL).unwrap();
+    restart_with(&partition, &state(3, &[1, 2]));
     assert!(matches!(append(&partition), Err(AppendError::NotLeader)));
     assert!(matches!(partition.read(&Read::own(Offset(0), 100)), Err(ReadError::NotLeader)));
     assert_eq!(partition.isr_change(), None);
@@ -191,7 +197,7 @@ fn a_lower_min_insync_replicas_commits_records_only_if_the_broker_still_leads() 
 #[test]
 fn the_only_replica_leads_in_any_epoch() {
     let (_root, partition) = follower();
-    partition.apply_metadata(&state(3, &[1]), LOCAL).unwrap();
+    restart_with(&partition, &state(3, &[1]));
     append(&partition).unwrap();
 }
 
@@ -252,7 +258,7 @@ fn a_response_for_a_removed_replica_is_no_error() {
 fn a_moved_replica_is_kept_if_it_has_a_later_epoch_than_the_metadata() {
     let (_root, partition) = follower();
     assert!(partition.matches_after(&state(5, &[2])));
-    partition.apply_metadata(&state(1, &[2, 1]), LOCAL).unwrap();
+    restart_with(&partition, &state(1, &[2, 1]));
     assert!(!partition.matches_after(&state(2, &[2])));
 }
 

@@ -25,7 +25,7 @@ impl TransactionCoordinator {
                 let expired = shard.expired(&id, now.instant, |producer| self.is_fenced_by_restore(producer));
                 let fenced = expired.map(|known| known.fenced(protocol, now.time));
                 let is_fenced = fenced.is_some();
-                Ok::<_, TransactionError>(result(&id, fenced, is_fenced))
+                Ok::<_, TransactionError>(result(shard, &id, fenced, is_fenced))
             });
             match expired {
                 Ok(Done { value: true, end }) => {

@@ -83,7 +83,7 @@ impl TransactionCoordinator {
     fn append_completion(&self, id: &TransactionalId, slot: &Slot<Transactions>) -> Result<(), Unavailable> {
         let complete = |shard: &mut Transactions, now: Now| {
             let completed = shard.get(id).and_then(|known| known.completed(now.time));
-            slot.is_current().then(|| result(id, completed, ())).ok_or(Unavailable::NotCoordinator)
+            slot.is_current().then(|| result(shard, id, completed, ())).ok_or(Unavailable::NotCoordinator)
         };
         self.runtime.update(slot, Some(id), complete).map(drop)
     }

@@ -207,7 +207,7 @@ impl TransactionCoordinator {
         let Done { end, .. } = self.runtime.update(&slot, Some(id), |shard, now| {
             let known = shard.get(id).ok_or(TransactionError::InvalidProducerIdMapping)?;
             let next = known.with_partitions(producer, partitions, protocol, now.time)?;
-            Ok::<_, TransactionError>(result(id, next, ()))
+            Ok::<_, TransactionError>(result(shard, id, next, ()))
         })?;
         Ok(self.runtime.wait_until_replicated(&slot, end).await?)
     }
@@ -219,7 +219,7 @@ impl TransactionCoordinator {
                 let removed = self.runtime.update(slot, Some(&id), |shard, _| {
                     let known = shard.get(&id).filter(|known| !known.partitions.is_empty());
                     let next = known.map(|known| Transaction { partitions: BTreeSet::new(), ..known.clone() });
-                    Ok::<_, TransactionError>(result(&id, next, ()))
+                    Ok::<_, TransactionError>(result(shard, &id, next, ()))
                 });
                 if let Err(error) = removed {
                     warn!(transactional_id = %id, %error, "could not remove the partitions of a transaction");
@@ -308,7 +308,7 @@ impl TransactionCoordinator {
         let decide = |shard: &mut Transactions, now| {
             let (next, reply) = decide(shard, now)?;
             let is_ending = next.as_ref().is_some_and(|next| next.state.ending().is_some());
-            Ok::<_, TransactionError>(result(id, next, (reply, is_ending)))
+            Ok::<_, TransactionError>(result(shard, id, next, (reply, is_ending)))
         };
         let Done { value: (reply, is_ending), end } = self.runtime.update_or_refuse(&slot, id, decide).await?;
         let completed = is_ending.then(|| spawn(self.clone().complete_when_replicated(id.clone(), slot.clone(), end)));
@@ -357,7 +357,17 @@ impl TransactionCoordinator {
 }
 
 /// The result of an operation that changes a transaction to `next`, or leaves it as it is.
-fn result<T>(id: &TransactionalId, next: Option<Transaction>, reply: T) -> CoordinatorResult<TransactionRecord, T> {
+fn result<T>(
+    shard: &Transactions,
+    id: &TransactionalId,
+    next: Option<Transaction>,
+    reply: T,
+) -> CoordinatorResult<TransactionRecord, T> {
+    debug_assert!(
+        next.as_ref().is_none_or(|next| next.may_follow(shard.get(id))),
+        "{:?} becomes {next:?}",
+        shard.get(id)
+    );
     let record = |next| TransactionRecord { id: id.clone(), transaction: Some(next) };
     CoordinatorResult::new(next.map(record).into_iter().collect(), reply)
 }

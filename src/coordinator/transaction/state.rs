@@ -221,6 +221,24 @@ pub(super) fn begin(
 }
 
 impl Transaction {
+    /// Whether the state machine has a step to this state. A decision is final, and the epochs of a producer id only rise.
+    pub(super) fn may_follow(&self, known: Option<&Transaction>) -> bool {
+        use TransactionState::{CompleteAbort, CompleteCommit, Empty, Ongoing, PrepareAbort, PrepareCommit};
+        let Some(known) = known else { return self.state == Empty };
+        let is_step = match known.state {
+            Ongoing if self.state == Ongoing => (self.producer, self.started_at) == (known.producer, known.started_at),
+            Ongoing => self.state.ending().is_some() && self.partitions.is_superset(&known.partitions),
+            PrepareCommit => matches!(self.state, PrepareCommit | CompleteCommit),
+            PrepareAbort => matches!(self.state, PrepareAbort | CompleteAbort),
+            Empty | CompleteCommit | CompleteAbort => {
+                self.state == known.state || matches!(self.state, Empty | Ongoing | PrepareAbort)
+            }
+        };
+        let is_open = self.state == Ongoing || self.state.ending().is_some();
+        let keeps_order = self.producer.id != known.producer.id || self.producer.epoch >= known.producer.epoch;
+        is_step && keeps_order && (is_open || self.partitions.is_empty())
+    }
+
     /// The same state with exhausted epochs, so that the next producer gets a new id; `None` while a transaction is open.
     pub(super) fn exhausted(&self) -> Option<Transaction> {
         let is_open = self.state == TransactionState::Ongoing || self.state.ending().is_some();

@@ -220,6 +220,10 @@ impl Partition {
             self.following.record_append(epoch);
             // A high watermark that cannot be found in the log matters only once this broker leads. It then logs an error of its own.
             let _ = log.set_high_watermark(fetched.high_watermark);
+            debug_assert!(
+                before.log_end == log.positions().log_end || self.last_record_epoch() <= Some(epoch),
+                "the leader of epoch {epoch} has sent records of a later one"
+            );
             (before, log.positions())
         };
         let is_complete = after.log_end.offset >= fetched.high_watermark;

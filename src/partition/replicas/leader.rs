@@ -15,6 +15,8 @@ use crate::chores::Chore;
 use crate::hosted::{Partition, Read, ReadOutcome};
 use crate::leadership::Leadership;
 use crate::runtime::logging::warn;
+#[cfg(debug_assertions)]
+use crate::runtime::simulation::{PlantedFault, has_planted};
 use crate::storage::{self, Bound, Position};
 use crate::types::{BrokerId, LeaderEpoch, Offset, TopicPartition};
 use std::ops::Range;
@@ -167,6 +169,16 @@ impl Partition {
         };
         let common = self.followers().lock().common_end(own.offset, &leadership.maximal_isr, is_about_to_join);
         let Some(common) = common else { return };
+        #[cfg(debug_assertions)]
+        debug_assert!(
+            has_planted(PlantedFault::CommitsWithOneFollower)
+                || leadership.maximal_isr.iter().filter(|id| Some(**id) != leadership.leader).all(|id| {
+                    self.followers().lock().known.iter().any(|one| one.fetcher.id == *id && one.end >= Some(common))
+                })
+                || common <= log.positions().high_watermark.offset,
+            "a member of the ISR lacks records below {common}: {:?}",
+            self.followers()
+        );
         if common == own.offset {
             log.set_high_watermark_at(own);
         } else if let Err(error) = log.set_high_watermark(common) {

@@ -2,6 +2,7 @@
 //!
 //! Invariants:
 //! * log start ≤ last stable offset ≤ high watermark ≤ log end, in every value that a reader gets;
+//! * the last three never move back: a truncation replaces the log;
 //! * the log end is published after the bytes below it were stored and their segment was added to the list;
 //! * only the holder of the append lock writes.
 //!
@@ -57,6 +58,13 @@ impl Positions {
             Bound::LogEnd => self.log_end,
         }
     }
+
+    /// Whether no bound has moved back since `before`, and the bytes are in the order of the offsets.
+    fn follows(&self, before: &Positions) -> bool {
+        let bounds = [Bound::LastStable, Bound::HighWatermark, Bound::LogEnd];
+        bounds.iter().all(|bound| self.bound(*bound).offset >= before.bound(*bound).offset)
+            && bounds.is_sorted_by_key(|bound| self.bound(*bound).bytes)
+    }
 }
 
 /// The number of attempts before a reader yields its processor.
@@ -97,6 +105,7 @@ impl Published {
             && next.last_stable.offset <= next.high_watermark.offset
             && next.high_watermark.offset <= next.log_end.offset;
         assert!(ordered, "positions out of order: {next:?}");
+        debug_assert!(next.follows(&self.load()), "{:?} become {next:?}", self.load());
         let sequence = self.sequence.load(Ordering::Relaxed);
         self.sequence.store(sequence + 1, Ordering::Relaxed);
         fence(Ordering::Release);

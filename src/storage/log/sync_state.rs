@@ -109,6 +109,7 @@ impl SyncState {
 
     /// Records below `to` are on disk, thanks to a sync that began at `began`.
     pub(super) fn set_synced(&self, to: Position, began: TimestampMs) {
+        debug_assert!(to.offset >= self.synced(), "{to:?} is below the synced offset {}", self.synced());
         self.set_journaled(to, began);
         self.syncs.fetch_add(1, Ordering::Relaxed);
         self.synced.store(to.offset.0, Ordering::Release);
@@ -132,6 +133,8 @@ impl SyncState {
 
     /// Everything that recovery needs to start at `position` is on disk.
     pub(super) fn set_recovery_point(&self, position: Position) {
+        let allowed = self.recovery_point()..=self.synced();
+        debug_assert!(allowed.contains(&position.offset), "the recovery point {position:?} is outside {allowed:?}");
         self.recovery_point_bytes.store(position.bytes, Ordering::Release);
         self.recovery_point.store(position.offset.0, Ordering::Release);
     }

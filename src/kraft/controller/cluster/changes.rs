@@ -150,6 +150,7 @@ impl<'a> Changes<'a> {
             // An epoch of the partition is exhausted. It stays as it is.
             return false;
         }
+        debug_assert!(change.keeps_invariants(partition, &changed), "{change:?} turns {partition:?} into {changed:?}");
         let placement = &changed.placement;
         let is_moving = !placement.adding.is_empty() || !placement.removing.is_empty();
         let may_end_move =

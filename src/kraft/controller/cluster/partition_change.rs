@@ -141,6 +141,21 @@ impl PartitionChange {
         (record != PartitionChangeRecord::new(topic, index)).then_some(record)
     }
 
+    /// Whether this change may turn `before` into `after`. A leader that may lack committed records must be marked as recovering.
+    pub(super) fn keeps_invariants(&self, before: &PartitionRegistration, after: &PartitionRegistration) -> bool {
+        let has_all_records = |id: &BrokerId| {
+            let proposed = self.isr.as_deref().unwrap_or_default();
+            [&before.isr[..], &before.placement.eligible, proposed].iter().any(|known| known.contains(id))
+                || self.election == Election::Complete(*id)
+        };
+        let is_fit = |id| after.isr.contains(&id) && (after.placement.is_recovering || has_all_records(&id));
+        after.leader.is_none_or(is_fit)
+            && after.isr.iter().all(|id| after.replicas.contains(id) && !after.placement.eligible.contains(id))
+            && after.partition_epoch > before.partition_epoch
+            && (after.leader_epoch > before.leader_epoch
+                || (after.leader_epoch, after.leader) == (before.leader_epoch, before.leader))
+    }
+
     fn elect(&self, target: &Target, partition: &PartitionRegistration, conditions: &Conditions<'_>) -> Elected {
         let may_lead = |replica: &BrokerId| (conditions.may_lead)(*replica);
         match self.election {

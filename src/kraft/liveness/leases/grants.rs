@@ -59,6 +59,7 @@ impl Grants {
         }
         for id in losers(&before, image) {
             if let Some(holder) = self.holders.get_mut(&id) {
+                debug_assert!(holder.lost_at <= image.position.offset, "{holder:?} has a later loss");
                 holder.lost_at = image.position.offset;
                 holder.seen_at = now;
             }
@@ -93,6 +94,7 @@ impl Grants {
         holder.resigned_to = holder.resigned_to.max(Offset(request.resigned_to));
         let is_granted = holder.resigned_to >= holder.lost_at;
         if is_granted {
+            debug_assert!(holder.lease_end <= now + LEASE_TIME, "a renewal shortens {holder:?}");
             holder.lease_end = now + LEASE_TIME;
         }
         let those =
@@ -157,6 +159,10 @@ fn losers(before: &ClusterImage, after: &ClusterImage) -> BTreeSet<BrokerId> {
         }
         for (index, new) in topic.partitions.iter().enumerate() {
             let old = known.and_then(|known| known.partitions.get(index));
+            debug_assert!(
+                old.is_none_or(|old| old.leader_epoch < new.leader_epoch || old.leader == new.leader),
+                "{old:?} becomes {new:?} without an election"
+            );
             if new.leader_epoch.0 - 1 > old.map_or(LeaderEpoch::NONE, |old| old.leader_epoch).0 {
                 losers.extend(before.brokers.keys().chain(after.brokers.keys()));
                 return losers;

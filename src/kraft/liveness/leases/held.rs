@@ -42,6 +42,7 @@ impl Held {
         let ends = self.nodes.values().map(|node| node.voter_end).filter(|end| *end > self.majority_end);
         let reached = ends.filter(|end| self.has_majority(|node| node.voter_end >= *end)).max();
         self.majority_end = reached.unwrap_or(self.majority_end);
+        debug_assert!(self.nodes.values().all(|node| node.voter_end <= node.end), "a voter's lease outlasts its grant");
     }
 
     /// The end of the lease from this node.

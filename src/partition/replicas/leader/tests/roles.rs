@@ -55,7 +55,8 @@ fn each_combination_of_conditions_has_one_role_and_only_a_leader_appends() {
         let (_root, _directory, partition) = led(&[1, 2]);
         let mut leadership = Leadership::clone(&partition.leadership());
         conditions.iter().for_each(|condition| condition(&partition, &mut leadership));
-        partition.set_leadership(leadership);
+        // The conditions change single fields, which no metadata could.
+        partition.leadership.store(leadership.into());
         assert_eq!(partition.role(), *expected, "row {row}");
         assert_eq!(append(&partition, Acks::Leader).is_ok(), *expected == Role::Leader(LED_IN), "row {row}");
     }
