@@ -13,8 +13,9 @@ use axum::http::StatusCode;
 use maud::{Markup, html};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use similar::{ChangeTag, TextDiff};
-use std::time::Duration;
+use similar::ChangeTag;
+use similar::algorithms::{Capture, Replace, myers};
+use std::time::{Duration, Instant};
 
 /// Afterwards, the differences are coarser than they could be.
 const DIFF_TIME_MAX: Duration = Duration::from_millis(500);
@@ -130,8 +131,12 @@ fn list(request: &PageRequest, subjects: &[Version]) -> Markup {
 }
 
 fn differences(old: &str, new: &str) -> Markup {
-    let diff = TextDiff::configure().timeout(DIFF_TIME_MAX).diff_lines(old, new);
-    html! { pre.diff { @for change in diff.iter_all_changes() {
+    let [old, new] = [old, new].map(|text| Vec::from_iter(text.split_inclusive('\n')));
+    // `TextDiff` would compile all algorithms, each for several types.
+    let (mut steps, deadline) = (Replace::new(Capture::new()), Instant::now() + DIFF_TIME_MAX);
+    let Ok(()) = myers::diff_deadline_raw(&mut steps, &old, 0..old.len(), &new, 0..new.len(), Some(deadline));
+    let steps = steps.into_inner().into_ops();
+    html! { pre.diff { @for change in steps.iter().flat_map(|step| step.iter_changes(&old, &new)) {
         @match change.tag() {
             ChangeTag::Equal => { "  " (change.value()) }
             ChangeTag::Delete => { del { "- " (change.value()) } }
