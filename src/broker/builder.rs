@@ -267,7 +267,7 @@ impl Builder {
             };
             let mut names: Vec<String> = ["localhost", "127.0.0.1", "::1"].map(str::to_owned).into();
             names.extend(addresses.map(host).filter(|host| !host.is_empty()));
-            names.sort();
+            names.sort_unstable();
             names.dedup();
             let made = Identity::make(names).map_err(|error| BuildError::Certificate(error.to_string()))?;
             settings.push(("ssl.keystore.type".into(), "PEM".into()));

@@ -60,7 +60,8 @@ pub fn spawn_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'stat
             work()
         });
     }
-    tokio::task::spawn_blocking(work)
+    // tokio compiles its whole task once for each type of closure.
+    tokio::task::spawn_blocking(Box::new(work) as Box<dyn FnOnce() -> T + Send>)
 }
 
 /// Runs `work` on the pool of blocking threads, and passes its panic on. The work continues if the future is dropped.

@@ -8,6 +8,11 @@ pub type Task = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 /// Starts a task. Unlike with tokio's function, it belongs to the caller's process in a simulation.
 pub fn spawn<T: Send + 'static>(task: impl Future<Output = T> + Send + 'static) -> JoinHandle<T> {
+    spawn_boxed(Box::pin(task))
+}
+
+/// tokio compiles its whole task once for each type of future.
+fn spawn_boxed<T: Send + 'static>(task: Pin<Box<dyn Future<Output = T> + Send>>) -> JoinHandle<T> {
     let task = tokio::spawn(in_process(task));
     #[cfg(debug_assertions)]
     super::simulation::adopt(task.abort_handle());

@@ -112,7 +112,7 @@ async fn users(cluster: &mut Cluster) -> Result<Vec<(String, i8, i32)>, Failure>
         let infos = user.credential_infos.iter().map(|info| (user.user.to_string(), info.mechanism, info.iterations));
         users.extend(infos);
     }
-    users.sort();
+    users.sort_unstable();
     Ok(users)
 }
 

@@ -23,7 +23,7 @@ pub(super) fn names(connection: &ConnectionOptions, kind: NameKind) -> Vec<Strin
     // The lookup of a host name may still be running.
     runtime.shutdown_background();
     let mut names = found.ok().and_then(Result::ok).unwrap_or_default();
-    names.sort();
+    names.sort_unstable();
     names
 }
 

@@ -50,7 +50,7 @@ pub fn all() -> Vec<String> {
     let name = |entry: std::fs::DirEntry| Some(entry.file_name().to_str()?.strip_suffix(".properties")?.to_owned());
     let mut names: Vec<String> = entries.into_iter().flatten().flatten().filter_map(name).collect();
     names.retain(|name| name != DEFAULT && path(name).is_ok());
-    names.sort();
+    names.sort_unstable();
     names.insert(0, DEFAULT.to_owned());
     names
 }

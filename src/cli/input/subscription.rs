@@ -142,7 +142,7 @@ impl Subscription {
             let wanted = indexes.filter(|index| self.indexes.is_empty() || self.indexes.contains(index));
             partitions.extend(wanted.map(|index| (name.clone(), index)));
         }
-        partitions.sort();
+        partitions.sort_unstable();
         partitions.dedup();
         Ok(partitions)
     }

@@ -180,7 +180,7 @@ fn segments(path: &Path) -> io::Result<Vec<PathBuf>> {
     let entries = path.read_dir()?.map(|entry| entry.map(|entry| entry.path())).collect::<io::Result<Vec<_>>>()?;
     let mut segments: Vec<PathBuf> =
         entries.into_iter().filter(|path| path.extension().is_some_and(|ending| ending == "log")).collect();
-    segments.sort();
+    segments.sort_unstable();
     if segments.is_empty() {
         let reason = format!("{} has no segments: pass a partition directory, such as orders-0", path.display());
         return Err(io::Error::new(ErrorKind::NotFound, reason));

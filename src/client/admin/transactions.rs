@@ -58,7 +58,7 @@ impl Admin {
     /// The transactional IDs of all brokers, ordered by name.
     pub async fn all_transactions(&self) -> Result<Vec<ListedTransaction>, Error> {
         let mut all = ask_each(self.router.brokers(), |broker| self.list_transactions(broker, &[])).await.complete()?;
-        all.sort();
+        all.sort_unstable();
         Ok(all)
     }
 

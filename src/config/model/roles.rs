@@ -115,7 +115,7 @@ pub(crate) fn controller_config(settings: &Settings, listeners: &[Listener]) -> 
 /// The settings describe another role, or invalid voters.
 pub(crate) fn check(settings: &Settings) -> Result<(), Error> {
     let mut roles = settings.list("process.roles");
-    roles.sort();
+    roles.sort_unstable();
     if roles != ["broker", "controller"] {
         let reason = "use broker,controller for a single broker, broker for a member of a cluster, or controller for the \
                       controller of a cluster";

@@ -94,7 +94,7 @@ impl Environment {
     pub fn override_native(&mut self, name: &str, value: &str) {
         self.native.retain(|(other, _)| other != name);
         self.native.push((name.to_owned(), value.to_owned()));
-        self.native.sort();
+        self.native.sort_unstable();
     }
 
     /// The `KAFKA_*` variables as settings, and warnings about unknown ones.
@@ -217,8 +217,8 @@ impl FromIterator<(String, String)> for Environment {
                 environment.native.push((name, value));
             }
         }
-        environment.settings.sort();
-        environment.native.sort();
+        environment.settings.sort_unstable();
+        environment.native.sort_unstable();
         environment
     }
 }

@@ -61,7 +61,7 @@ fn literals(kind: &Kind, value: &Value) -> Vec<String> {
                 format!("{{ key: {}, value: {} }}", text(&key.clone().into()), text(value))
             };
             let mut entries = Vec::from_iter(map.iter().map(entry));
-            entries.sort();
+            entries.sort_unstable();
             return entries;
         }
     }]

@@ -253,7 +253,7 @@ impl Check {
                 }
             }
         }
-        self.groups.sort();
+        self.groups.sort_unstable();
         let unmatched = config.groups.included.unmatched(self.groups.iter().map(String::as_str));
         let unmatched = unmatched.into_iter().filter(|entry| *entry != ".*");
         self.notes.extend(
