@@ -18,6 +18,11 @@ fn main() {
     );
     let suffix = given.or_else(checked_out_commit).map(|commit| format!(" ({commit})")).unwrap_or_default();
     println!("cargo::rustc-env=KLAMM_VERSION={}{suffix}", env!("CARGO_PKG_VERSION"));
+    // The tests start the program thousands of times, and relocating its tables would be most of each start.
+    let is = |name, value| env::var(name).is_ok_and(|found| found == value);
+    if is("PROFILE", "debug") && is("TARGET", "x86_64-unknown-linux-gnu") {
+        println!("cargo::rustc-link-arg-bins=-no-pie");
+    }
 }
 
 /// The commit of this directory, with `-dirty` if files differ from it.
