@@ -32,6 +32,12 @@ impl Random {
 
 #[cfg(debug_assertions)]
 impl Random {
+    /// The first of `count` seeds for a generator whose runs repeat each other. CI moves on with `KLAMM_TEST_SLICE`.
+    pub fn slice_start(count: u64) -> u64 {
+        std::env::var("KLAMM_TEST_SLICE")
+            .map_or(0, |slice| slice.parse::<u64>().expect("the slice is a number") * count)
+    }
+
     /// Returns `KLAMM_TEST_SEED` or else `default`, and prints it.
     pub fn seed_or(default: u64) -> u64 {
         let seed = std::env::var("KLAMM_TEST_SEED").map_or(default, |seed| seed.parse().expect("the seed is a number"));

@@ -36,7 +36,7 @@ fn spread(overview: &Overview, measure: fn(&NodeSummary) -> u64) -> f64 {
 }
 
 proptest! {
-    #![proptest_config(Config { cases: 64, rng_seed: RngSeed::Fixed(1), ..Config::default() })]
+    #![proptest_config(Config { cases: 64, rng_seed: RngSeed::Fixed(1 + crate::types::Random::slice_start(1)), ..Config::default() })]
 
     #[test]
     fn new_brokers_are_filled_evenly_and_a_second_plan_is_empty(

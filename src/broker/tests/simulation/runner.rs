@@ -3,6 +3,7 @@
 use super::executor::simulate;
 use super::history;
 use super::plan::Plan;
+use crate::types::Random;
 use parking_lot::Mutex;
 use std::any::Any;
 use std::collections::BTreeMap;
@@ -20,12 +21,12 @@ struct Progress {
     printed_at: Instant,
 }
 
-/// The seeds that the environment asks for, or else the first `count`.
+/// The seeds that the environment asks for, or else a slice of `count`.
 pub(super) fn seeds(count: u64) -> Range<u64> {
     let number = |name: &str| std::env::var(name).ok().map(|text| text.parse::<u64>().expect("a number"));
     let first = number("KLAMM_TEST_SEED");
     let count = number("KLAMM_TEST_ROUNDS").unwrap_or(if first.is_some() { 1 } else { count });
-    let first = first.unwrap_or(0);
+    let first = first.unwrap_or(Random::slice_start(count));
     first..first + count
 }
 

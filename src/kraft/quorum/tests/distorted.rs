@@ -234,7 +234,8 @@ fn no_message_causes_a_panic() {
         }));
     });
     let number = |name: &str| std::env::var(name).ok().map(|text| text.parse::<u64>().expect("a number"));
-    let all = 0..number("KLAMM_TEST_ROUNDS").unwrap_or(ROUNDS);
+    let first = crate::types::Random::slice_start(ROUNDS);
+    let all = first..first + number("KLAMM_TEST_ROUNDS").unwrap_or(ROUNDS);
     let mut found = Vec::new();
     for seed in number("KLAMM_TEST_SEED").map_or(all, |seed| seed..seed + 1) {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build().unwrap();

@@ -20,7 +20,7 @@ struct Run {
 
 #[test]
 fn kafkas_invariants_hold_after_every_decision() {
-    let first = std::env::var("KLAMM_TEST_SEED").map_or(1, |seed| seed.parse().unwrap());
+    let first = Random::seed_or(1 + Random::slice_start(CASES));
     for seed in first..first + CASES {
         Run::new(seed).run();
     }

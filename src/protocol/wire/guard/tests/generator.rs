@@ -5,9 +5,9 @@ use crate::wire::api::Api;
 use crate::wire::codec::Format;
 use crate::wire::shape::{Field, Kind, Shape};
 
-/// The same numbers in each run, unless `KLAMM_TEST_SEED` is set.
+/// The same numbers in each run, unless `KLAMM_TEST_SEED` or `KLAMM_TEST_SLICE` is set.
 pub(super) fn seeded() -> Random {
-    Random::new(Random::seed_or(1))
+    Random::new(Random::seed_or(1 + Random::slice_start(1)))
 }
 
 /// The size of a generated request.
