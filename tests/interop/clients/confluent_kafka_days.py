@@ -33,6 +33,9 @@ def poll(client: Consumer) -> List[Message]:
     messages = client.consume(1000, 2 * PAUSE_SECONDS)
     for error in filter(None, (message.error() for message in messages)):
         assert not error.fatal(), error
+        if error.code() == KafkaError.NOT_COORDINATOR and "Failed to fetch committed offsets" in error.str():
+            # librdkafka never asks again (its issue 5586).
+            client.assign([TopicPartition(one.topic, one.partition) for one in client.assignment()])
     return [message for message in messages if message.error() is None]
 
 
