@@ -12,6 +12,7 @@ use super::hosted_topics::{HostedPartition, HostedTopic, HostedTopics};
 use super::manager::PartitionManager;
 use crate::config::LogConfig;
 use crate::metadata::{PartitionRegistration, directory_id};
+use crate::opening::sync_recovered;
 use crate::record::BatchView;
 use crate::runtime::Watched;
 use crate::runtime::logging::warn;
@@ -301,6 +302,7 @@ impl PartitionManager {
         let (before, config) = (self.hosted.load_full(), self.config_of(&topic.metadata));
         let (index, mut partitions) = (name.partition.0 as usize, topic.partitions.clone());
         partitions[index] = self.open(directory, &topic.metadata, index, &config);
+        sync_recovered(&partitions[index..=index]);
         let reopened = HostedTopic::new(topic.metadata.clone(), partitions, self.versions.next());
         let is_online = reopened.partition(name.partition).map(|one| one.log().complete_indexes()).is_ok();
         self.publish(

@@ -247,7 +247,7 @@ fn needs_directory(topic: &metadata::Topic, index: usize, local: BrokerId) -> bo
 }
 
 /// Syncs the recovered records of partitions without other replicas, so that the first reader finds all that were committed.
-fn sync_recovered(opened: &[HostedPartition]) {
+pub(super) fn sync_recovered(opened: &[HostedPartition]) {
     let online =
         opened.iter().filter_map(|hosted| if let HostedPartition::Online(one) = hosted { Some(one) } else { None });
     let waiting: Vec<_> =
