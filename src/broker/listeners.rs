@@ -96,6 +96,9 @@ pub(super) async fn serve_admin(
     listener_security: &[Arc<ListenerSecurity>],
     stop: &CancellationToken,
 ) -> Result<Option<Admin>, Error> {
+    for warning in config.admin.masks.iter().filter_map(|mask| mask.warning.as_ref()) {
+        warn!("{warning}");
+    }
     let has_console = cfg!(feature = "console");
     let of_admin = config.admin.listen.as_ref().zip(config.admin.key_only_for_console().map(|key| ("admin", key)));
     let of_registry = config.admin.registry_listen.as_ref().zip(Some(("registry", "listen")));

@@ -16,6 +16,8 @@ pub struct Mask {
     topics: String,
     /// The masked part.
     pub field: MaskedField,
+    /// Set if the rule masks more than its author has asked for.
+    pub warning: Option<String>,
 }
 
 /// A part of a record.
@@ -55,6 +57,7 @@ impl Mask {
         if topics.is_empty() || !name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte)) {
             return Err(invalid("before the colon, write the name of a topic, or a prefix followed by *"));
         }
+        let mut warning = None;
         let field = match (field, field.strip_prefix("header.")) {
             ("key", _) => MaskedField::Key,
             ("value", _) => MaskedField::Value,
@@ -66,11 +69,15 @@ impl Mask {
                     return Err(invalid(&format!("the JSONPath is invalid ({error}); separate rules with semicolons")));
                 }
                 // An error would stop a broker that started before an upgrade.
-                Err(_) => MaskedField::Value,
+                Err(error) => {
+                    warning =
+                        Some(format!("the mask '{rule}' hides whole values, until you simplify its JSONPath: {error}"));
+                    MaskedField::Value
+                }
             },
             _ => return Err(invalid("write key, value, header.NAME or a JSONPath such as $.customer.email")),
         };
-        Ok(Mask { topics: topics.to_owned(), field })
+        Ok(Mask { topics: topics.to_owned(), field, warning })
     }
 }
 
@@ -95,6 +102,7 @@ mod tests {
         assert!(matches!(field(&nested(15)), MaskedField::Path(_)));
         for path in [&nested(16), &nested(5000), "$[?match(@.a, @.b)]", "$[?@.a == 123456789012345678901234567890]"] {
             assert_eq!(field(path), MaskedField::Value, "{path}");
+            assert!(Mask::parse(path).unwrap().warning.unwrap().contains("hides whole values"));
         }
     }
 
