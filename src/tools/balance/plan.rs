@@ -21,6 +21,8 @@ const TOLERANCES: Load = [0.05, 0.25, 0.1];
 const AVERAGES_MIN: Load = [1e6, 1e5, 1.0];
 /// Moves may use this share of a broker's free space.
 const FREE_SHARE_MAX: f64 = 0.8;
+/// Without it, rounding would decide about equal loads, and differently in the next plan.
+const MARGIN: f64 = 1.001;
 const PASSES_MAX: usize = 16;
 
 /// What a plan must achieve beside an even load.
@@ -195,9 +197,9 @@ impl<'a> Planner<'a> {
                 continue;
             };
             let gap: Load = std::array::from_fn(|kind| source[kind] - self.brokers[&to].0[kind]);
-            // Without the margin, rounding could swap equal loads back and forth.
-            let is_gain = weighted(load, gap) > weighted(load, load) * 1.001;
-            let is_uneven = (0..gap.len()).any(|kind| load[kind] > 0.0 && gap[kind] > TOLERANCES[kind].max(load[kind]));
+            let is_gain = weighted(load, gap) > weighted(load, load) * MARGIN;
+            let is_uneven =
+                (0..gap.len()).any(|kind| load[kind] > 0.0 && gap[kind] > TOLERANCES[kind].max(load[kind]) * MARGIN);
             let keeps_racks = self.shares_rack(to, &staying) <= self.shares_rack(from, &staying);
             if is_gain && is_uneven && keeps_racks && self.place(partition, replicas, place, to) {
                 return true;
