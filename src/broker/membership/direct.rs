@@ -76,7 +76,7 @@ pub(crate) async fn register(
     now: TimestampMs,
 ) -> Result<(), crate::Error> {
     let id = registration.id;
-    let copy = directory.provenance().copy_kind();
+    let copy = directory.copy_kind();
     if copy.is_some() {
         controller.skip_used_epochs(id, LeaderEpoch::skipped_after_restore(now)).await?;
     }

@@ -201,7 +201,7 @@ pub(super) fn identity(
         may_lack_records,
         previous_epoch: stopped_in,
         crashed,
-        is_copy: directory.provenance().copy_kind().is_some(),
+        is_copy: directory.copy_kind().is_some(),
         backup: directory.backup_stamp(),
         endpoints: registration.endpoints,
         listener: cluster.to_brokers.listener.clone(),

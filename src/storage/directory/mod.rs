@@ -46,7 +46,7 @@ use crate::directory::disk_reserve::DiskReserve;
 use crate::directory::failed_partitions::FailedPartitions;
 use crate::directory::partition_directory::FoundPartition;
 use crate::directory::properties::{FormattedBy, MetaProperties};
-use crate::directory::provenance::{Completeness, Provenance};
+use crate::directory::provenance::{Completeness, CopyKind, Provenance};
 use crate::directory::registration::Registration;
 use crate::directory::startup_reserve::StartupReserve;
 use crate::epochs_mark;
@@ -370,10 +370,22 @@ impl DataDirectory {
         if self.has_lost_writes.load(Ordering::Relaxed) { Provenance::PowerLoss } else { self.provenance }
     }
 
+    /// `None` for an original. `cp data/*` leaves out the marker of a clean stop. Such a copy needs recovery, but its format version
+    /// still shows the stop, if a running broker has a journal.
+    pub fn copy_kind(&self) -> Option<CopyKind> {
+        let was_stopped = self.provenance == Provenance::Copy
+            && self.journal().is_some()
+            && self.meta.as_ref().is_some_and(|meta| !meta.may_have_journal)
+            && !self.checkpoints.lock().predates_checksums;
+        if was_stopped { Some(CopyKind::Move) } else { self.provenance.copy_kind() }
+    }
+
     /// Whether clients may have written or read records that it lacks.
     pub fn may_have_lost_records(&self) -> bool {
         let provenance = self.provenance();
-        self.last_written.is_some() && (provenance.may_lack_records() || provenance == Provenance::CleanBackup)
+        self.last_written.is_some()
+            && (provenance.may_lack_records() || provenance == Provenance::CleanBackup)
+            && self.copy_kind() != Some(CopyKind::Move)
     }
 
     /// The stamp of a backup whose logs have not been opened yet.

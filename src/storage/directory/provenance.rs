@@ -112,7 +112,7 @@ impl Provenance {
     }
 
     /// `None` for an original. Otherwise the cluster may have continued beyond the state of this directory.
-    pub fn copy_kind(self) -> Option<CopyKind> {
+    pub(super) fn copy_kind(self) -> Option<CopyKind> {
         match self {
             Provenance::Clean | Provenance::Killed | Provenance::PowerLoss => None,
             Provenance::Moved => Some(CopyKind::Move),

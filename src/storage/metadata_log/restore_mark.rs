@@ -32,7 +32,7 @@ impl RestoreMark {
             let kind = if contents == MOVED { CopyKind::Move } else { CopyKind::Restore };
             RestoreMark { disk: disk.clone(), path: path.clone(), kind, stamp: serde_json::from_slice(&contents).ok() }
         });
-        let Some(kind) = directory.provenance().copy_kind() else { return earlier };
+        let Some(kind) = directory.copy_kind() else { return earlier };
         // A move must not hide a restore that is not recorded yet.
         if kind == CopyKind::Move && earlier.is_some() {
             return earlier;
