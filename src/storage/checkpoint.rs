@@ -157,7 +157,14 @@ pub(super) fn format_lines(lines: impl ExactSizeIterator<Item = String>) -> Stri
 /// # Errors
 /// The file has a newer version, or another number of lines than it says.
 pub(super) fn read_lines(path: &Path) -> Result<Vec<String>, Error> {
-    let Some(text) = read_text(path)?.filter(|text| !text.is_empty()) else { return Ok(Vec::new()) };
+    parse_lines(path, &read_text(path)?.unwrap_or_default())
+}
+
+/// The same for the `text` of that file.
+pub(super) fn parse_lines(path: &Path, text: &str) -> Result<Vec<String>, Error> {
+    if text.is_empty() {
+        return Ok(Vec::new());
+    }
     let corrupt = |what: String| Error::Corrupt { path: path.to_owned(), what };
     let mut lines = text.lines();
     let number = |line: Option<&str>| line.and_then(|l| l.trim().parse::<i64>().ok());

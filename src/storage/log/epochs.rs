@@ -44,7 +44,12 @@ pub(crate) fn read_entries(path: &Path) -> Result<Vec<EpochStart>, Error> {
         let (epoch, start) = line.split_once(' ')?;
         Some(EpochStart { epoch: LeaderEpoch(epoch.parse().ok()?), start: Offset(start.parse().ok()?) })
     };
-    let parsed = checkpoint::read_lines(path)?.into_iter().map(|line| {
+    let text = checkpoint::read_text(path)?.unwrap_or_default();
+    // The file is replaced without a sync. A line that a power failure has cut can still look like an entry, with a smaller offset.
+    if !text.is_empty() && !text.ends_with('\n') {
+        return Err(Error::Corrupt { path: path.to_owned(), what: "the last line is incomplete".into() });
+    }
+    let parsed = checkpoint::parse_lines(path, &text)?.into_iter().map(|line| {
         parse(&line).ok_or_else(|| Error::Corrupt { path: path.to_owned(), what: format!("unexpected line '{line}'") })
     });
     parsed.collect()
@@ -290,6 +295,14 @@ mod tests {
         assert_eq!(end(-1), None);
         assert_eq!(epochs.epoch_at(Offset(9)), None);
         assert_eq!(epochs.epoch_at(Offset(20)), Some(LeaderEpoch(4)));
+    }
+
+    #[test]
+    fn a_file_that_is_cut_inside_its_last_offset_is_damaged() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join(FILE_NAME);
+        std::fs::write(&path, "0\n1\n0 3").unwrap();
+        assert!(matches!(read_entries(&path), Err(Error::Corrupt { .. })));
     }
 
     #[test]
