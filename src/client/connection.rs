@@ -14,6 +14,7 @@ use super::settings::Login;
 use super::tokens::Tokens;
 use super::transport::{self, Header, RawRequest, RawResponse, common_version, versions_with_topic_names};
 use super::{Error, Settings, check, scram, text, tls};
+use crate::runtime::{ConnectError, connect_by_name};
 use crate::wire::{ApiKey, ErrorCode};
 use bytes::{Bytes, BytesMut};
 use futures_util::FutureExt;
@@ -25,12 +26,16 @@ use socket2::SockRef;
 use std::collections::HashMap;
 use std::fmt;
 use std::marker::PhantomData;
+use std::net::SocketAddr;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
 use tokio_rustls::client::TlsStream;
+
+/// The longest wait for the lookup of a name, and then for the connection.
+const CONNECT_TIME_MAX: Duration = Duration::from_secs(10);
 
 /// A length above this limit means that the peer is not a Kafka broker.
 const RESPONSE_BYTES_MAX: u32 = 1 << 30;
@@ -95,6 +100,14 @@ impl Drop for Connection {
     }
 }
 
+/// Opens a socket to HOST:PORT. The lookup of the host and the connection each get the time `limit`.
+///
+/// # Errors
+/// The name has no address, or the host does not accept the connection in time.
+pub async fn open_socket(address: &str, limit: Duration) -> Result<TcpStream, ConnectError> {
+    connect_by_name(address, limit, |all: Vec<SocketAddr>| async move { TcpStream::connect(&all[..]).await }).await
+}
+
 /// How requests identify topics, for APIs that support both.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum TopicsBy {
@@ -121,16 +134,16 @@ impl Connection {
     }
 
     async fn connect(address: &str, settings: &Settings) -> Result<Connection, Error> {
+        let unreachable = |reason: String| Error::Unreachable { address: address.to_owned(), reason };
+        let limit = settings.timeout.min(CONNECT_TIME_MAX);
         #[cfg(debug_assertions)]
         if let Some(simulation) = crate::runtime::simulation::current() {
-            let stream = simulation.connect(&settings.client_id, address);
+            let open =
+                |at: Vec<SocketAddr>| std::future::ready(Ok(simulation.clone().connect(&settings.client_id, at[0])));
+            let stream = connect_by_name(address, limit, open).await.map_err(|error| unreachable(error.to_string()))?;
             return Connection::begin(Box::new(stream), address, settings).await;
         }
-        let unreachable = |reason: String| Error::Unreachable { address: address.to_owned(), reason };
-        let stream = match timeout(settings.timeout.min(Duration::from_secs(10)), TcpStream::connect(address)).await {
-            Err(_) => return Err(unreachable("the connection timed out".into())),
-            Ok(connected) => connected.map_err(|error| unreachable(error.to_string()))?,
-        };
+        let stream = open_socket(address, limit).await.map_err(|error| unreachable(error.to_string()))?;
         // Send small requests immediately, even while a response is outstanding.
         stream.set_nodelay(true).map_err(|error| unreachable(error.to_string()))?;
         let stream: Box<dyn Stream> = match settings.protocol.is_encrypted {

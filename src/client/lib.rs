@@ -61,7 +61,7 @@ use klamm_protocol::{metadata, wire};
 pub use admin::OffsetSpec;
 pub use chunk::Chunk;
 pub use cluster::Cluster;
-pub use connection::{Connection, Sent};
+pub use connection::{Connection, Sent, open_socket};
 pub use connections::{Connect, Connections};
 pub use discovery::IfMissing;
 pub use epochs::{epoch_end, epoch_end_request};

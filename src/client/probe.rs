@@ -1,8 +1,9 @@
 //! Finds out whether a process listens at an address. A bare connection needs neither TLS nor a login.
 
+use super::open_socket;
+use crate::runtime::ConnectError;
 use std::io;
 use std::time::Duration;
-use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 /// The result of a [`probe`].
@@ -18,17 +19,23 @@ pub enum Probe {
 
 /// Opens a connection and closes it.
 pub async fn probe(client_id: &str, address: &str, limit: Duration) -> Probe {
-    match timeout(limit, connect(client_id, address)).await {
+    match timeout(limit, connect(client_id, address, limit)).await {
         Ok(Ok(())) => Probe::Accepted,
-        Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused => Probe::Refused,
+        Ok(Err(ConnectError::Socket { error, .. })) if error.kind() == io::ErrorKind::ConnectionRefused => {
+            Probe::Refused
+        }
         Ok(Err(_)) | Err(_) => Probe::Unknown,
     }
 }
 
-async fn connect(#[cfg_attr(not(debug_assertions), allow(unused))] client_id: &str, address: &str) -> io::Result<()> {
+async fn connect(
+    #[cfg_attr(not(debug_assertions), allow(unused))] client_id: &str,
+    address: &str,
+    limit: Duration,
+) -> Result<(), ConnectError> {
     #[cfg(debug_assertions)]
     if let Some(simulation) = crate::runtime::simulation::current() {
-        return simulation.probe(client_id, address).await;
+        return crate::runtime::connect_by_name(address, limit, |at| simulation.clone().probe(client_id, at[0])).await;
     }
-    TcpStream::connect(address).await.map(drop)
+    open_socket(address, limit).await.map(drop)
 }

@@ -9,6 +9,7 @@ mod disk;
 mod disk_monitor;
 mod file_reader;
 mod file_slice;
+mod host_names;
 mod locks;
 mod logger_aliases;
 mod loggers;
@@ -33,6 +34,7 @@ pub use disk::{Change, Disk, DiskWatcher, ReadMode, cannot_allocate, is_disk_ful
 pub use disk_monitor::{DiskCondition, with_awaited_syncs};
 pub use file_reader::{FileReader, not_in_memory};
 pub use file_slice::{FileSlice, Presence};
+pub use host_names::{ConnectError, LookupError, connect_by_name};
 pub use locks::{DiskMutex, DiskRwLock};
 pub use loggers::{Loggers, ROOT_LOGGER};
 pub use outgoing::{Next, Outgoing};

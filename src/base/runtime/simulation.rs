@@ -4,6 +4,7 @@
 //! threads, and new ids follow from its seed. It can freeze the tasks of a process, and plant a fault in the code to test its own checks.
 //! `broker/tests/simulation` implements it.
 
+use super::host_names::{HostNames, LookupError};
 use crate::types::BrokerId;
 use futures_util::future::{BoxFuture, Either};
 use parking_lot::Mutex;
@@ -28,10 +29,13 @@ thread_local! {
 /// The surroundings of simulated nodes.
 pub trait Simulation: Send + Sync {
     /// Opens a connection for the node that has this client id.
-    fn connect(self: Arc<Self>, client_id: &str, address: &str) -> DuplexStream;
+    fn connect(self: Arc<Self>, client_id: &str, address: SocketAddr) -> DuplexStream;
 
     /// Opens a connection and closes it. `ConnectionRefused` means that no process listens.
-    fn probe(self: Arc<Self>, client_id: &str, address: &str) -> BoxFuture<'static, std::io::Result<()>>;
+    fn probe(self: Arc<Self>, client_id: &str, address: SocketAddr) -> BoxFuture<'static, std::io::Result<()>>;
+
+    /// Asks the name server.
+    fn look_up(self: Arc<Self>, host: &str) -> BoxFuture<'static, Result<Vec<SocketAddr>, LookupError>>;
 
     /// Waits until the failure detector of this node should lie, and returns the accused node. The active controller then fails over from
     /// that broker, as if it had died or were silent; a follower stops following that leader.
@@ -86,6 +90,7 @@ pub struct Freezer {
     /// While the process is frozen: the tasks that are ready to run.
     ready: Mutex<Option<Vec<Waker>>>,
     spawned: Mutex<Vec<AbortHandle>>,
+    names: Arc<HostNames>,
 }
 
 /// A task that runs only while its process is not frozen.
@@ -149,6 +154,11 @@ pub(super) fn adopt(task: AbortHandle) {
     if let Some(process) = PROCESS.with_borrow(Clone::clone) {
         process.spawned.lock().push(task);
     }
+}
+
+/// The addresses that the running process has looked up.
+pub(super) fn host_names() -> Option<Arc<HostNames>> {
+    PROCESS.with_borrow(|process| Some(process.as_ref()?.names.clone()))
 }
 
 /// The simulation that runs on this thread.

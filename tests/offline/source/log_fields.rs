@@ -36,6 +36,7 @@ const FIELDS: &[&str] = &[
     "group",
     "group_epoch",
     "high_watermark",
+    "host",
     "ignored",
     "instance",
     "isr",

@@ -8,6 +8,7 @@
 
 use super::world::{NODES, SOURCE, TIMEOUT, World};
 use crate::net::connected_pair;
+use crate::runtime::LookupError;
 use crate::runtime::logging::debug;
 use crate::types::BrokerId;
 use futures_util::future::BoxFuture;
@@ -38,6 +39,16 @@ pub(super) enum Link {
     Cut,
 }
 
+/// How the name server answers.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum NameServer {
+    #[default]
+    Healthy,
+    /// It takes longer than the timeouts of the nodes.
+    Slow,
+    Missing,
+}
+
 /// The connections that wait for a listener.
 pub(super) struct Backlog {
     sender: mpsc::Sender<(TcpStream, SocketAddr)>,
@@ -65,19 +76,39 @@ pub(super) fn host(id: BrokerId) -> IpAddr {
     Ipv4Addr::new(127, 0, 0, id.0.try_into().unwrap()).into()
 }
 
+/// The name by which the nodes know each other.
+pub(super) fn name(id: BrokerId) -> String {
+    format!("node-{id}")
+}
+
+pub(super) fn look_up(world: Arc<World>, name: &str) -> BoxFuture<'static, Result<Vec<SocketAddr>, LookupError>> {
+    let id = BrokerId(name.strip_prefix("node-").unwrap().parse().unwrap());
+    Box::pin(async move {
+        let server = *world.name_server.lock();
+        match server {
+            NameServer::Healthy => {}
+            NameServer::Slow => sleep(TIMEOUT * 2).await,
+            NameServer::Missing => {
+                sleep(TIMEOUT * 5).await;
+                return Err(LookupError::Unanswered);
+            }
+        }
+        Ok(vec![(host(id), 0).into()])
+    })
+}
+
 fn node_at(address: SocketAddr) -> BrokerId {
     NODES.into_iter().chain([SOURCE]).find(|id| host(*id) == address.ip()).expect("nodes connect only to each other")
 }
 
 /// Like `broker-1` or `controller-1`, the client id ends with the id of the node.
-fn route(client_id: &str, address: &str) -> Route {
+fn route(client_id: &str, address: SocketAddr) -> Route {
     let from = BrokerId(client_id.rsplit_once('-').unwrap().1.parse().unwrap());
-    let address: SocketAddr = address.parse().unwrap();
     Route { from, to: node_at(address), port: address.port() }
 }
 
 /// The machine of a dead process refuses a probe, and that of a frozen one accepts it. Over a cut link, there is no response.
-pub(super) fn probe(world: Arc<World>, client_id: &str, address: &str) -> BoxFuture<'static, io::Result<()>> {
+pub(super) fn probe(world: Arc<World>, client_id: &str, address: SocketAddr) -> BoxFuture<'static, io::Result<()>> {
     let route = route(client_id, address);
     Box::pin(async move {
         travel(&world, route).await.ok_or(io::ErrorKind::TimedOut)?;
@@ -87,7 +118,7 @@ pub(super) fn probe(world: Arc<World>, client_id: &str, address: &str) -> BoxFut
     })
 }
 
-pub(super) fn connect(world: Arc<World>, client_id: &str, address: &str) -> DuplexStream {
+pub(super) fn connect(world: Arc<World>, client_id: &str, address: SocketAddr) -> DuplexStream {
     let route = route(client_id, address);
     let (near, far) = tokio::io::duplex(PACKET_BYTES_MAX);
     if let Some(client) = world.process(route.from).map(|process| process.killed.clone()) {

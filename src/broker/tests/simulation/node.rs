@@ -2,7 +2,7 @@
 
 use super::bucket;
 use super::disk::{Mount, SimulatedDisk};
-use super::network::{BROKER_PORT, CONTROLLER_PORT, host};
+use super::network::{BROKER_PORT, CONTROLLER_PORT, host, name};
 use super::process::{Process, Started, TOPIC};
 use super::records::{self, Records};
 use super::world::{BLOCKING_DELAY_MAX, NODES, SOURCE, TIMEOUT, World};
@@ -14,7 +14,6 @@ use crate::storage;
 use crate::types::{BrokerId, ClusterId, TimestampMs};
 use std::collections::BTreeMap;
 use std::fs;
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::SystemTime;
@@ -148,14 +147,6 @@ impl Node {
         self.disk.cut_power(self.world.pick(("kept", id), &[0, 0, 30, 70]));
         // Nothing on the disk says yet that the new topic syncs each record.
         self.may_seem_incomplete |= !self.world.ledger.lock().hosts.contains(&id);
-        // Unlike a real power failure, this moves the ctime of the file, so that the folder looks like a copy.
-        for entry in fs::read_dir(&self.config.data_dir).into_iter().flatten() {
-            let topic_id = entry.unwrap().path().join("partition.metadata");
-            if topic_id.exists() && self.disk.is_torn(&topic_id) {
-                self.may_seem_incomplete = true;
-                advance_ctime(&topic_id);
-            }
-        }
         // Without this file, the next start counts as another boot of the machine.
         let _ = fs::remove_file(self.config.data_dir.join("klamm.boot"));
     }
@@ -205,17 +196,6 @@ impl Node {
     }
 }
 
-/// Makes this the file that has changed last. Otherwise, the ticks of the real clock would decide whether it is newer than others.
-fn advance_ctime(path: &Path) {
-    let touch = || {
-        fs::set_permissions(path, path.metadata().unwrap().permissions()).unwrap();
-        let file = path.metadata().unwrap();
-        (file.ctime(), file.ctime_nsec())
-    };
-    let first = touch();
-    while touch() == first {}
-}
-
 fn remove(directory: &Path) {
     if directory.exists() {
         fs::remove_dir_all(directory).unwrap();
@@ -234,12 +214,13 @@ fn copy(from: &Path, to: &Path) {
 }
 
 fn config(id: BrokerId, path: &Path) -> BrokerConfig {
-    let voter = |id| format!("{id}@{}:{CONTROLLER_PORT}", host(id));
+    let voter = |id| format!("{id}@{}:{CONTROLLER_PORT}", name(id));
     let voters = if id == SOURCE { voter(id) } else { NODES.map(voter).join(",") };
     let timeout_ms = TIMEOUT.as_millis();
     let overrides = vec![
         "process.roles=broker,controller".into(),
         format!("listeners=PLAINTEXT://{0}:{BROKER_PORT},CONTROLLER://{0}:{CONTROLLER_PORT}", host(id)),
+        format!("advertised.listeners=PLAINTEXT://{0}:{BROKER_PORT},CONTROLLER://{0}:{CONTROLLER_PORT}", name(id)),
         "controller.listener.names=CONTROLLER".into(),
         format!("controller.quorum.voters={voters}"),
         format!("controller.quorum.fetch.timeout.ms={timeout_ms}"),

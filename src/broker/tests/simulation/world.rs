@@ -1,12 +1,12 @@
 //! The running processes, the links between them, and the source of chance.
 
 use super::ledger::Ledger;
-use super::network::{self, Link};
+use super::network::{self, Link, NameServer};
 use super::plan::Plan;
 use super::process::Process;
 use crate::kraft::quorum::Quorum;
 use crate::runtime::simulation::{PlantedFault, Simulation};
-use crate::runtime::take_current;
+use crate::runtime::{LookupError, take_current};
 use crate::types::BrokerId;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
@@ -36,6 +36,7 @@ pub(super) struct World {
     start: Instant,
     ids: AtomicU64,
     links: Mutex<BTreeMap<(BrokerId, BrokerId), Link>>,
+    pub(super) name_server: Mutex<NameServer>,
     pub(super) processes: Mutex<BTreeMap<BrokerId, Arc<Process>>>,
     pub(super) ledger: Mutex<Ledger>,
     /// Lets the failure detectors of some nodes accuse a node at random.
@@ -45,9 +46,9 @@ pub(super) struct World {
 
 impl World {
     pub(super) fn new(plan: Plan) -> Arc<World> {
-        let (ids, links, processes, lies, events) = Default::default();
+        let (ids, links, name_server, processes, lies, events) = Default::default();
         let ledger = Mutex::new(Ledger::new(&plan));
-        Arc::new(World { plan, start: Instant::now(), ids, links, processes, ledger, lies, events })
+        Arc::new(World { plan, start: Instant::now(), ids, links, name_server, processes, ledger, lies, events })
     }
 
     pub(super) fn expect_no_violation(&self) {
@@ -112,6 +113,12 @@ impl World {
         }
     }
 
+    pub(super) fn set_name_server(&self, server: NameServer) {
+        if std::mem::replace(&mut *self.name_server.lock(), server) != server {
+            self.record(format_args!("name server: {server:?}"));
+        }
+    }
+
     /// Sets all links of a node.
     pub(super) fn isolate(&self, node: BrokerId, link: Link) {
         for other in NODES {
@@ -140,12 +147,16 @@ impl World {
 }
 
 impl Simulation for World {
-    fn connect(self: Arc<Self>, client_id: &str, address: &str) -> DuplexStream {
+    fn connect(self: Arc<Self>, client_id: &str, address: SocketAddr) -> DuplexStream {
         network::connect(self, client_id, address)
     }
 
-    fn probe(self: Arc<Self>, client_id: &str, address: &str) -> BoxFuture<'static, std::io::Result<()>> {
+    fn probe(self: Arc<Self>, client_id: &str, address: SocketAddr) -> BoxFuture<'static, std::io::Result<()>> {
         network::probe(self, client_id, address)
+    }
+
+    fn look_up(self: Arc<Self>, host: &str) -> BoxFuture<'static, Result<Vec<SocketAddr>, LookupError>> {
+        network::look_up(self, host)
     }
 
     fn false_accusation(self: Arc<Self>, accuser: BrokerId) -> BoxFuture<'static, BrokerId> {
