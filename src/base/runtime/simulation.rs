@@ -82,6 +82,8 @@ pub enum PlantedFault {
     IgnoresSyncs,
     /// A node leads and coordinates without proof that nobody has replaced it.
     ActsWithoutProof,
+    /// A follower fetches no partition while one of them waits for a sync.
+    FetcherWaitsForSyncs,
 }
 
 /// Suspends the tasks of one process, as SIGSTOP does. Their timers expire meanwhile, and their sockets receive bytes.

@@ -113,13 +113,20 @@ pub enum Continuation {
 }
 
 impl Partition {
+    /// Whether this replica follows, and must be synced before its next fetch.
+    pub fn awaits_sync_as_follower(&self) -> bool {
+        if self.acknowledgeable.covers(self.positions().log_end.offset) {
+            return false;
+        }
+        let leadership = self.leadership();
+        !leadership.is_local && !leadership.replicas.is_empty() && !self.log().is_offline()
+    }
+
     /// Waits until the next fetch may acknowledge the whole log, or this replica no longer follows.
     pub async fn wait_until_acknowledgeable(&self) {
         loop {
             let synced = self.may_be_acknowledged.notified();
-            let leadership = self.leadership();
-            let is_following = !leadership.is_local && !leadership.replicas.is_empty() && !self.log().is_offline();
-            if !is_following || self.acknowledgeable.covers(self.positions().log_end.offset) {
+            if !self.awaits_sync_as_follower() {
                 return;
             }
             synced.await;

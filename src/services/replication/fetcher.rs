@@ -3,13 +3,15 @@
 //! Invariants:
 //! * each fetch names the leader epoch from the local metadata. A leader with newer metadata rejects it, and the partition is retried until
 //!   it arrives here;
-//! * a partition that has moved to this leader interrupts the fetch that waits for records of the others;
+//! * a partition that has moved to this leader interrupts the fetch that waits for records of the others, once another connection is open;
+//! * a partition that waits for its sync is left out meanwhile, so that the others do not wait for the disk;
 //! * without partitions to copy, the fetcher closes its connection and waits for new metadata.
 //!
 //! Source: `AbstractFetcherThread`, `ReplicaFetcherThread`, `RemoteLeaderEndPoint`.
 
 mod empty_logs;
 mod response;
+mod syncs;
 
 use super::session::{FetchSession, Key};
 use super::stalls::Stalls;
@@ -56,6 +58,8 @@ pub(super) struct Fetcher {
     changed: IndexSet<Key>,
     /// The partitions that are not fetched before a point in time.
     delayed: HashMap<Key, Instant>,
+    /// The partitions whose next fetch would acknowledge records that must be synced first, and since when. The oldest comes first.
+    syncing: IndexMap<Key, Instant>,
     /// Whether the partitions must be looked up again.
     is_stale: bool,
     /// When they were last looked up.
@@ -88,6 +92,7 @@ impl Fetcher {
             skipped: HashSet::new(),
             changed: IndexSet::new(),
             delayed: HashMap::new(),
+            syncing: IndexMap::new(),
             is_stale: true,
             found_at: Instant::now(),
             requested_at: TimestampMs::NONE,
@@ -175,9 +180,7 @@ impl Fetcher {
         kept: &mut Option<Connection>,
         applied: &mut watch::Receiver<Offset>,
     ) -> Result<(), Error> {
-        for partition in self.changed.iter().filter_map(|key| self.partitions.get(key)) {
-            partition.wait_until_acknowledgeable().await;
-        }
+        self.check_syncs().await;
         self.throttle();
         self.check_log_starts();
         self.end_due_delays();
@@ -192,6 +195,8 @@ impl Fetcher {
         if self.session.is_empty() {
             let next = self.delayed.values().min().copied().unwrap_or_else(|| Instant::now() + RETRY_PAUSE);
             tokio::select! {
+                biased;
+                () = self.oldest_sync() => {}
                 () = sleep_until(next) => {}
                 _ = applied.changed() => self.is_stale = true,
             }
@@ -212,19 +217,25 @@ impl Fetcher {
         let may_be_interrupted = !std::mem::take(&mut self.was_interrupted);
         let has_moved =
             self.replication.wait_for_moved_partition(self.id, &self.partitions, self.cursor.clone(), applied.clone());
-        let is_outdated = async {
+        // Responses arrive in order, so only a new connection can overtake this fetch.
+        let replacement = async {
             tokio::select! {
                 biased;
                 () = has_moved => {}
                 () = self.replication.prober.health().next_repair() => {}
             }
+            loop {
+                match self.open().await {
+                    Ok(opened) => return opened,
+                    Err(_) => sleep(self.replication.cluster.replicas.backoff).await,
+                }
+            }
         };
         let response: FetchResponse = tokio::select! {
             biased;
             response = response => response?,
-            () = is_outdated, if may_be_interrupted => {
-                // Responses arrive in order, so only a new connection can overtake this fetch.
-                (*kept, self.was_interrupted) = (None, true);
+            opened = replacement, if may_be_interrupted => {
+                (*kept, self.was_interrupted) = (Some(opened), true);
                 self.session.replace();
                 return Ok(());
             }
@@ -247,18 +258,20 @@ impl Fetcher {
         Ok(())
     }
 
-    async fn connect<'a>(&mut self, kept: &'a mut Option<Connection>) -> Result<&'a mut Connection, Error> {
+    async fn connect<'a>(&self, kept: &'a mut Option<Connection>) -> Result<&'a mut Connection, Error> {
         match kept {
             Some(connection) => Ok(connection),
-            None => {
-                let timeout = self.replication.cluster.replicas.fetch_wait + RESPONSE_TIMEOUT;
-                let mut opened = self.replication.member.connect(self.id.0, timeout).await?;
-                opened.reuse_memory();
-                debug!(broker = %self.id.0, peer = opened.address(), "connected to a leader");
-                self.replication.prober.health().clear(self.id.0);
-                Ok(kept.insert(opened))
-            }
+            None => Ok(kept.insert(self.open().await?)),
         }
+    }
+
+    async fn open(&self) -> Result<Connection, Error> {
+        let timeout = self.replication.cluster.replicas.fetch_wait + RESPONSE_TIMEOUT;
+        let mut opened = self.replication.member.connect(self.id.0, timeout).await?;
+        opened.reuse_memory();
+        debug!(broker = %self.id.0, peer = opened.address(), "connected to a leader");
+        self.replication.prober.health().clear(self.id.0);
+        Ok(opened)
     }
 
     /// Delays throttled replicas while they exceed `follower.replication.throttled.rate`. Replicas in the ISR are exempt
@@ -299,7 +312,8 @@ impl Fetcher {
     fn update_session(&mut self) {
         let local = self.replication.member.membership().node_id;
         for key in std::mem::take(&mut self.changed) {
-            let partition = self.partitions.get(&key).filter(|_| !self.delayed.contains_key(&key));
+            let is_waiting = self.delayed.contains_key(&key) || self.syncing.contains_key(&key);
+            let partition = self.partitions.get(&key).filter(|_| !is_waiting);
             let from = partition.and_then(|partition| partition.fetch_state(local));
             let from = from.filter(|from| from.leader == self.id.0);
             let is_uncompared = from.is_some_and(|from| from.last_epoch.is_none())
@@ -328,10 +342,15 @@ impl Fetcher {
 
     fn request(&self) -> FetchRequest {
         let config = &self.replication.cluster.replicas;
-        // The leader must not hold the fetch beyond the retry of a partition, while a log start is saved, or while it cannot be
-        // interrupted.
+        // The leader must not hold the fetch beyond the retry of a partition, while a log start is saved or a log is synced, or while it
+        // cannot be interrupted.
         let saving = (!self.unsaved_starts.is_empty()).then(|| self.start_moved_at.elapsed().max(FIRST_RETRY_PAUSE));
-        let retries = self.delayed.values().map(|until| until.duration_since(Instant::now())).chain(saving);
+        let retries = self
+            .delayed
+            .values()
+            .map(|until| until.duration_since(Instant::now()))
+            .chain(saving)
+            .chain(self.sync_poll());
         let wait = if self.was_interrupted { Duration::ZERO } else { retries.fold(config.fetch_wait, Duration::min) };
         FetchRequest::default()
             .with_max_wait_ms(i32::try_from(wait.as_micros().div_ceil(1000)).unwrap_or(i32::MAX))
