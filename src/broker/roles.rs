@@ -97,7 +97,7 @@ impl Node<'_> {
 
     /// Times the operations of the disk, so that other nodes can take over if it hangs.
     fn monitor(&self, disk: Disk) -> Result<Disk, Error> {
-        let monitored = disk.monitored(&self.config.data_dir, self.supervisor.stop.clone());
+        let monitored = disk.monitored(self.supervisor.stop.clone());
         monitored.map_err(|error| Error::Cluster(format!("could not start the thread that monitors the disk: {error}")))
     }
 

@@ -72,5 +72,5 @@ use klamm_coordinator as coordinator;
 use klamm_kraft as kraft;
 use klamm_partition as partition;
 use klamm_partition::remote;
-use klamm_protocol::{metadata, quota, wire};
+use klamm_protocol::{metadata, peers, quota, wire};
 use klamm_storage as storage;

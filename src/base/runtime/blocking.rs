@@ -54,9 +54,9 @@ impl BlockingPermit<'_> {
 pub fn spawn_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> JoinHandle<T> {
     #[cfg(debug_assertions)]
     if let Some(simulation) = super::simulation::current() {
-        let delay = simulation.blocking_delay(std::any::type_name_of_val(&work));
+        let delay = simulation.delay_blocking(super::simulation::process(), std::any::type_name_of_val(&work));
         return super::task::spawn(async move {
-            tokio::time::sleep(delay).await;
+            delay.await;
             work()
         });
     }

@@ -11,9 +11,10 @@
 //! Reads change nothing, and tests damage files directly. Reads that may wait for the disk are reported nevertheless
 //! ([`FileReader`](super::FileReader)).
 
-use super::blocking::leave_worker;
-use super::disk_monitor::{DiskCondition, DiskMonitor, Operation, Operations};
+use super::blocking::{leave_worker, on_blocking_pool};
+use super::disk_monitor::{DiskCondition, DiskMonitor, HealthyPeers, Operation, Operations, are_syncs_awaited};
 use super::pinned_directory::PinnedDirectory;
+use super::sync_times::SyncTimes;
 use crate::runtime::Watched;
 use crate::system::{self, FileExt, Space};
 use parking_lot::Mutex;
@@ -25,6 +26,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 /// Whether a read may wait for the disk.
@@ -135,6 +137,7 @@ pub struct Disk {
     unmonitored: Arc<Operations>,
     pinned: Option<Arc<Vec<PinnedDirectory>>>,
     skips_syncs: bool,
+    sync_times: Arc<SyncTimes>,
 }
 
 impl Disk {
@@ -183,22 +186,53 @@ impl Disk {
         })
     }
 
-    /// The same disk, whose operations are timed until `stop` is cancelled. `directory` must be on it.
+    /// The same disk, whose operations are timed until `stop` is cancelled.
     ///
     /// # Errors
     /// The thread of the monitor cannot be started.
-    pub fn monitored(self, directory: &Path, stop: CancellationToken) -> io::Result<Disk> {
-        let (plain, path) = (self.clone(), directory.join(PROBE));
-        // Only the time counts. Errors show in the operations of the logs.
-        let probe = move |monitor| drop(Disk { monitor: Some(monitor), ..plain.clone() }.probe(&path));
-        Ok(Disk { monitor: Some(DiskMonitor::start(probe, stop)?), ..self })
+    pub fn monitored(self, stop: CancellationToken) -> io::Result<Disk> {
+        Ok(Disk { monitor: Some(DiskMonitor::start(stop)?), ..self })
     }
 
-    fn probe(&self, path: &Path) -> io::Result<()> {
+    /// Writes and syncs a small file in `directory`. Unlike that of other syncs, its duration can be compared between nodes.
+    pub async fn probe(&self, directory: &Path) {
+        let _running = self.monitor.as_ref().map(|monitor| monitor.begin_awaited_sync());
+        let (disk, path, began) = (self.clone(), directory.join(PROBE), Instant::now());
+        // Only the time counts. Errors show in the operations of the logs.
+        on_blocking_pool(move || drop(disk.write_probe(&path))).await;
+        self.sync_times.record_probe(began);
+    }
+
+    fn write_probe(&self, path: &Path) -> io::Result<()> {
         let file = self.create(path)?;
         self.remove_file(path)?;
         self.write_at(&file, b"klamm", 0)?;
         self.sync_data(&file)
+    }
+
+    /// The duration of recent [probes](Disk::probe), or of an older operation that is still running.
+    pub fn delay(&self) -> Duration {
+        let running = self.monitor.as_ref().map(|monitor| monitor.oldest_operation()).unwrap_or_default();
+        running.max(self.sync_times.probed())
+    }
+
+    /// The durations of recent syncs.
+    pub fn sync_times(&self) -> &SyncTimes {
+        &self.sync_times
+    }
+
+    /// Sets whether other nodes could take over if this disk hangs.
+    pub fn set_healthy_peers(&self, peers: HealthyPeers) {
+        self.monitor.iter().for_each(|monitor| monitor.set_peers(peers));
+    }
+
+    /// Counts the time of `sync` as that of an awaited sync. A simulation cannot block its only thread in a real one.
+    #[cfg(debug_assertions)]
+    pub async fn simulate_sync(&self, sync: impl Future<Output = ()>) {
+        let _running = self.monitor.as_ref().map(|monitor| monitor.begin_awaited_sync());
+        let began = Instant::now();
+        sync.await;
+        self.sync_times.record_awaited(began);
     }
 
     /// How the disk responds. Without a monitor, it always does in time.
@@ -211,7 +245,7 @@ impl Disk {
         self.monitor.as_ref().map_or_else(|| watch::channel(DiskCondition::Responsive).1, |monitor| monitor.subscribe())
     }
 
-    /// Whether the [condition](Disk::condition) is `Stuck`. Takes no lock.
+    /// Whether the [condition](Disk::condition) is `Stuck`, or a write hangs. Takes no lock.
     #[inline]
     pub fn is_stuck(&self) -> bool {
         self.monitor.as_ref().is_some_and(|monitor| monitor.is_stuck())
@@ -263,7 +297,16 @@ impl Disk {
     }
 
     fn sync(&self, change: Change<'_>, act: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
-        if self.skips_syncs { Ok(()) } else { self.change(change, act) }
+        if self.skips_syncs {
+            return Ok(());
+        }
+        let began = are_syncs_awaited().then(Instant::now);
+        let synced = self.change(change, act);
+        // A simulation has its own durations.
+        #[cfg(debug_assertions)]
+        let began = began.filter(|_| super::simulation::current().is_none());
+        began.into_iter().for_each(|began| self.sync_times.record_awaited(began));
+        synced
     }
 
     pub(super) fn reads(&self, file: &File, range: Range<u64>, read_mode: ReadMode) -> io::Result<()> {

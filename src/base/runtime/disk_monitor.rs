@@ -3,17 +3,22 @@
 //! Invariants:
 //! * an operation costs two atomic additions, and reads no clock. A thread that never touches the disk counts the ticks for which it runs,
 //!   so a pause of the whole process makes no operation look old;
-//! * a write, or a sync that a request waits for, is stuck after five seconds. A background sync may have gigabytes to write, so a probe
-//!   with a small file decides instead;
+//! * a write, or a sync that a request waits for, hangs after five seconds. A background sync may have gigabytes to write, so a
+//!   [probe](super::Disk::probe) with a small file decides instead;
+//! * a disk counts as stuck only if other nodes are better off. While only its syncs hang, the node can still take most records, so it
+//!   gives way only to a majority;
 //! * appends never occupy the last worker thread, and no further one while a write is late.
 
 use super::blocking::leave_worker;
 use crate::runtime::logging::{error, info};
+#[cfg(debug_assertions)]
+use crate::runtime::simulation::{PlantedFault, has_planted};
+use parking_lot::Mutex;
 use std::cell::Cell;
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::thread::{self, JoinHandle};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicUsize, Ordering};
+use std::thread;
 use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
@@ -31,7 +36,7 @@ const RECOVERY_TICKS: u32 = 30;
 const SLOW_RECOVERY_TICKS: u32 = 100;
 
 thread_local! {
-    /// Whether a request or a probe waits for the syncs of this thread.
+    /// Whether a request waits for the syncs of this thread.
     static ARE_SYNCS_AWAITED: Cell<bool> = const { Cell::new(false) };
 }
 
@@ -43,20 +48,36 @@ pub enum DiskCondition {
     Responsive,
     /// An operation has lately taken more than a second.
     Slow,
-    /// An operation has not ended for five seconds.
+    /// An operation has not ended for five seconds, and other nodes are better off.
     Stuck,
+}
+
+/// How many of the other brokers run, and have a disk that responds.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum HealthyPeers {
+    /// None.
+    None,
+    /// Up to half of them.
+    Few,
+    /// More than half of them, or the node cannot tell.
+    #[default]
+    Most,
 }
 
 /// The running operations of a disk.
 #[derive(Debug)]
 pub(super) struct DiskMonitor {
     writes: Operations,
+    awaited_syncs: Operations,
     background_syncs: Operations,
     /// The appends that run on worker threads, and their limit.
     on_workers: AtomicUsize,
     on_workers_max: usize,
     has_late_writes: AtomicBool,
     is_stuck: AtomicBool,
+    /// The ticks for which the oldest write or awaited sync has run.
+    oldest: AtomicU32,
+    peers: Mutex<HealthyPeers>,
     condition: watch::Sender<DiskCondition>,
 }
 
@@ -74,6 +95,7 @@ pub(super) struct Operation<'a>(&'a AtomicUsize);
 #[derive(Debug, Default)]
 struct Timers {
     write_age: u32,
+    awaited_age: u32,
     sync_age: u32,
     late_for: u32,
     slow_for: u32,
@@ -88,31 +110,42 @@ pub fn with_awaited_syncs<T>(work: impl FnOnce() -> T) -> T {
     done
 }
 
+pub(super) fn are_syncs_awaited() -> bool {
+    ARE_SYNCS_AWAITED.get()
+}
+
 impl DiskMonitor {
-    /// Monitors a disk for the current runtime until `stop` is cancelled. `probe` writes and syncs a small file.
-    pub(super) fn start(
-        probe: impl Fn(Arc<DiskMonitor>) + Clone + Send + 'static,
-        stop: CancellationToken,
-    ) -> io::Result<Arc<DiskMonitor>> {
+    /// Monitors a disk for the current runtime until `stop` is cancelled.
+    pub(super) fn start(stop: CancellationToken) -> io::Result<Arc<DiskMonitor>> {
         let runtime = Handle::current();
         let monitor = Arc::new(DiskMonitor::new(runtime.metrics().num_workers()));
+        let shared = monitor.clone();
         #[cfg(debug_assertions)]
         if super::simulation::current().is_some() {
+            super::spawn(stop.run_until_cancelled_owned(async move {
+                let mut timers = Timers::default();
+                loop {
+                    tokio::time::sleep(TICK).await;
+                    shared.tick(&mut timers);
+                }
+            }));
             return Ok(monitor);
         }
-        let shared = monitor.clone();
-        thread::Builder::new().name("disk-monitor".into()).spawn(move || shared.run(&runtime, &probe, &stop))?;
+        thread::Builder::new().name("disk-monitor".into()).spawn(move || shared.run(&runtime, &stop))?;
         Ok(monitor)
     }
 
     fn new(workers: usize) -> DiskMonitor {
         DiskMonitor {
             writes: Operations::default(),
+            awaited_syncs: Operations::default(),
             background_syncs: Operations::default(),
             on_workers: AtomicUsize::new(0),
             on_workers_max: workers.saturating_sub(1),
             has_late_writes: AtomicBool::new(false),
             is_stuck: AtomicBool::new(false),
+            oldest: AtomicU32::new(0),
+            peers: Mutex::default(),
             condition: watch::Sender::default(),
         }
     }
@@ -129,12 +162,25 @@ impl DiskMonitor {
         self.has_late_writes.load(Ordering::Relaxed)
     }
 
+    /// How long the oldest write or awaited sync has run, at least.
+    pub(super) fn oldest_operation(&self) -> Duration {
+        TICK * self.oldest.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn set_peers(&self, peers: HealthyPeers) {
+        *self.peers.lock() = peers;
+    }
+
     pub(super) fn begin_write(&self) -> Operation<'_> {
         self.writes.begin()
     }
 
     pub(super) fn begin_sync(&self) -> Operation<'_> {
-        if ARE_SYNCS_AWAITED.get() { self.writes.begin() } else { self.background_syncs.begin() }
+        if ARE_SYNCS_AWAITED.get() { self.begin_awaited_sync() } else { self.background_syncs.begin() }
+    }
+
+    pub(super) fn begin_awaited_sync(&self) -> Operation<'_> {
+        self.awaited_syncs.begin()
     }
 
     /// Permits an append on this worker thread; `None` if the worker's tasks must move first.
@@ -152,14 +198,8 @@ impl DiskMonitor {
         }
     }
 
-    fn run(
-        self: Arc<Self>,
-        runtime: &Handle,
-        probe: &(impl Fn(Arc<DiskMonitor>) + Clone + Send + 'static),
-        stop: &CancellationToken,
-    ) {
+    fn run(&self, runtime: &Handle, stop: &CancellationToken) {
         let mut timers = Timers::default();
-        let mut probing: Option<JoinHandle<()>> = None;
         while !stop.is_cancelled() {
             thread::sleep(TICK);
             self.tick(&mut timers);
@@ -167,40 +207,54 @@ impl DiskMonitor {
                 // The blocked worker may be the one that polls sockets and timers. An idle one takes that over when it wakes up.
                 drop(runtime.spawn(async {}));
             }
-            let is_probe_due = timers.sync_age > 0 && timers.sync_age.is_multiple_of(SLOW_TICKS);
-            if is_probe_due && probing.as_ref().is_none_or(JoinHandle::is_finished) {
-                let (probe, monitor) = (probe.clone(), self.clone());
-                let work = move || with_awaited_syncs(|| probe(monitor));
-                // Without a thread, the next attempt follows in a second.
-                probing = thread::Builder::new().name("disk-probe".into()).spawn(work).ok();
-            }
         }
     }
 
     fn tick(&self, timers: &mut Timers) {
         timers.write_age = self.writes.age(timers.write_age);
+        timers.awaited_age = self.awaited_syncs.age(timers.awaited_age);
         timers.sync_age = self.background_syncs.age(timers.sync_age);
-        let is_slow = timers.write_age.max(timers.sync_age) >= SLOW_TICKS;
-        let is_stuck = timers.write_age >= STUCK_TICKS || timers.sync_age >= BACKGROUND_STUCK_TICKS;
+        let oldest = timers.write_age.max(timers.awaited_age);
+        let is_slow = oldest.max(timers.sync_age) >= SLOW_TICKS;
+        let do_writes_hang = timers.write_age >= STUCK_TICKS;
+        let gives_way = match self.peers() {
+            HealthyPeers::None => false,
+            HealthyPeers::Few => do_writes_hang,
+            HealthyPeers::Most => oldest >= STUCK_TICKS || timers.sync_age >= BACKGROUND_STUCK_TICKS,
+        };
         // A disk that gets stuck again and again must not return between two writes.
-        let is_still_stuck = timers.stuck_for > 0 && timers.write_age >= SLOW_TICKS;
+        let is_still_stuck = timers.stuck_for > 0 && oldest >= SLOW_TICKS;
         timers.late_for = if timers.write_age > 0 { RECOVERY_TICKS } else { timers.late_for.saturating_sub(1) };
         timers.slow_for = if is_slow { SLOW_RECOVERY_TICKS } else { timers.slow_for.saturating_sub(1) };
-        timers.stuck_for = if is_stuck || is_still_stuck { RECOVERY_TICKS } else { timers.stuck_for.saturating_sub(1) };
+        timers.stuck_for =
+            if gives_way || is_still_stuck { RECOVERY_TICKS } else { timers.stuck_for.saturating_sub(1) };
         let condition = match timers {
             Timers { stuck_for: 1.., .. } => DiskCondition::Stuck,
             Timers { slow_for: 1.., .. } => DiskCondition::Slow,
             _ => DiskCondition::Responsive,
         };
+        self.oldest.store(oldest, Ordering::Relaxed);
         self.has_late_writes.store(timers.late_for > 0, Ordering::Relaxed);
-        let was_stuck = self.is_stuck.swap(condition == DiskCondition::Stuck, Ordering::Relaxed);
+        // An append that hangs holds locks, for which the workers must not wait.
+        let is_stuck = condition == DiskCondition::Stuck || do_writes_hang;
+        let was_stuck = self.is_stuck.swap(is_stuck, Ordering::Relaxed);
         // Before the log line, which may go to the same disk.
         self.condition.send_if_modified(|known| std::mem::replace(known, condition) != condition);
-        if self.is_stuck() && !was_stuck {
-            error!("disk does not respond; this node takes no records, and gives way to other nodes until it does");
-        } else if was_stuck && !self.is_stuck() {
+        if is_stuck && !was_stuck {
+            error!(
+                "disk does not respond; this node takes no records until it does, and gives way to nodes that are better off"
+            );
+        } else if was_stuck && !is_stuck {
             info!("disk responds again");
         }
+    }
+
+    fn peers(&self) -> HealthyPeers {
+        #[cfg(debug_assertions)]
+        if has_planted(PlantedFault::GivesWayToStuckPeers) {
+            return HealthyPeers::Most;
+        }
+        *self.peers.lock()
     }
 }
 
@@ -295,6 +349,25 @@ mod tests {
         assert_eq!(after(&monitor, timers, 10 * STUCK_TICKS), Slow);
         let _awaited = with_awaited_syncs(|| monitor.begin_sync());
         assert_eq!(after(&monitor, timers, STUCK_TICKS + 1), Stuck);
+    }
+
+    #[test]
+    fn a_node_gives_way_to_any_healthy_peer_if_its_writes_hang_and_to_a_majority_if_its_syncs_do() {
+        for (peers, with_syncs, with_writes) in
+            [(HealthyPeers::None, Slow, Slow), (HealthyPeers::Few, Slow, Stuck), (HealthyPeers::Most, Stuck, Stuck)]
+        {
+            let (monitor, timers) = (DiskMonitor::new(2), &mut Timers::default());
+            monitor.set_peers(peers);
+            let _sync = monitor.begin_awaited_sync();
+            assert_eq!(after(&monitor, timers, STUCK_TICKS + 1), with_syncs);
+            assert_eq!(monitor.is_stuck(), with_syncs == Stuck);
+            let write = monitor.begin_write();
+            assert_eq!(after(&monitor, timers, STUCK_TICKS + 1), with_writes);
+            assert!(monitor.is_stuck());
+            drop(write);
+            after(&monitor, timers, 1);
+            assert_eq!(monitor.is_stuck(), with_writes == Stuck, "a node that has not given way continues at once");
+        }
     }
 
     #[test]

@@ -22,6 +22,7 @@ pub mod polled;
 mod side_thread;
 #[cfg(debug_assertions)]
 pub mod simulation;
+mod sync_times;
 mod task;
 mod watched;
 
@@ -31,7 +32,7 @@ pub use clock::{Clock, WrongClock};
 pub use deadline::{READ_WITHIN, grace, overdue_by, sleep_until, timeout_at};
 pub use descriptors::{are_descriptors_scarce, are_descriptors_scarce_for_nodes};
 pub use disk::{Change, Disk, DiskWatcher, ReadMode, cannot_allocate, is_disk_full};
-pub use disk_monitor::{DiskCondition, with_awaited_syncs};
+pub use disk_monitor::{DiskCondition, HealthyPeers, with_awaited_syncs};
 pub use file_reader::{FileReader, not_in_memory};
 pub use file_slice::{FileSlice, Presence};
 pub use host_names::{ConnectError, LookupError, connect_by_name};
@@ -41,5 +42,6 @@ pub use outgoing::{Next, Outgoing};
 pub use parallel::{Parallel, in_parallel};
 pub use polled::polled;
 pub use side_thread::start_side_thread;
+pub use sync_times::SyncTimes;
 pub use task::{Task, in_process, spawn};
 pub use watched::{Watched, take_current};

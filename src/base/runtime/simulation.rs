@@ -47,8 +47,8 @@ pub trait Simulation: Send + Sync {
     /// Waits for the next connection to an address.
     fn accept(&self, address: SocketAddr) -> BoxFuture<'static, (TcpStream, SocketAddr)>;
 
-    /// How long blocking work of this type waits for its turn.
-    fn blocking_delay(&self, work: &'static str) -> Duration;
+    /// Waits for the turn of blocking work of this type, and for as long as its syncs take on the disk of its process.
+    fn delay_blocking(self: Arc<Self>, process: Option<Arc<Freezer>>, work: &'static str) -> BoxFuture<'static, ()>;
 
     /// How long a request waits before it goes to the active controller. tokio wakes the requests that have waited for an election in a
     /// random order, so requests of different APIs need different delays.
@@ -84,6 +84,8 @@ pub enum PlantedFault {
     ActsWithoutProof,
     /// A follower fetches no partition while one of them waits for a sync.
     FetcherWaitsForSyncs,
+    /// A node whose disk hangs gives way although those of the others hang too.
+    GivesWayToStuckPeers,
 }
 
 /// Suspends the tasks of one process, as SIGSTOP does. Their timers expire meanwhile, and their sockets receive bytes.
@@ -128,7 +130,7 @@ impl<F> InProcess<F> {
 
     /// A task of the process that is running. Without one, the task stays as it is, and costs no allocation.
     pub(super) fn inherit(task: F) -> Either<InProcess<F>, F> {
-        match PROCESS.with_borrow(Clone::clone) {
+        match process() {
             Some(process) => Either::Left(InProcess::new(task, process)),
             None => Either::Right(task),
         }
@@ -153,14 +155,19 @@ impl<F: Future> Future for InProcess<F> {
 
 /// Lets a new task end with the process that is running.
 pub(super) fn adopt(task: AbortHandle) {
-    if let Some(process) = PROCESS.with_borrow(Clone::clone) {
+    if let Some(process) = process() {
         process.spawned.lock().push(task);
     }
 }
 
 /// The addresses that the running process has looked up.
 pub(super) fn host_names() -> Option<Arc<HostNames>> {
-    PROCESS.with_borrow(|process| Some(process.as_ref()?.names.clone()))
+    Some(process()?.names.clone())
+}
+
+/// The process whose task is running.
+pub(super) fn process() -> Option<Arc<Freezer>> {
+    PROCESS.with_borrow(Clone::clone)
 }
 
 /// The simulation that runs on this thread.

@@ -23,6 +23,7 @@ mod process;
 mod records;
 mod recovery;
 mod runner;
+mod slow_disks;
 mod tier;
 mod world;
 

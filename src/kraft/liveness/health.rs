@@ -2,15 +2,17 @@
 //!
 //! Invariant: a suspicion only helps clients to find new leaders. It never causes a fence or an election.
 
+use super::messages::DiskStatus;
 use super::rules::newer_leaders::NewerLeaders;
 use crate::liveness::timings::VERDICT_WAIT_MAX;
 use crate::metadata::{Broker, ClusterImage, Published};
 use crate::peers::LinkFaults;
-use crate::runtime::Watched;
+use crate::runtime::{Disk, Watched};
 use crate::types::{BrokerEpoch, BrokerId, Offset};
 use arc_swap::ArcSwap;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::futures::Notified;
 use tokio::sync::{Notify, broadcast, watch};
 use tokio::time::{Instant, sleep_until};
@@ -26,6 +28,7 @@ pub struct PeerHealth {
     pub(super) link_faults: ArcSwap<LinkFaults>,
     pub(super) link_repaired: Notify,
     newer_leaders: ArcSwap<NewerLeaders>,
+    has_given_way: AtomicBool,
 }
 
 /// A connection to a broker has broken, and no new one has succeeded.
@@ -59,6 +62,7 @@ impl Default for PeerHealth {
             link_faults: ArcSwap::default(),
             link_repaired: Notify::new(),
             newer_leaders: ArcSwap::default(),
+            has_given_way: AtomicBool::new(false),
         }
     }
 }
@@ -67,6 +71,17 @@ impl PeerHealth {
     /// The faults of the links to other brokers.
     pub fn link_faults(&self) -> Arc<LinkFaults> {
         self.link_faults.load_full()
+    }
+
+    /// Sets whether this broker stays out of ISRs, because its disk is far slower than those of the others.
+    pub fn set_given_way(&self, has_given_way: bool) {
+        self.has_given_way.store(has_given_way, Ordering::Relaxed);
+    }
+
+    /// What this broker reports about its `disk`.
+    pub fn disk_status(&self, disk: &Disk) -> DiskStatus {
+        let delay_ms = u32::try_from(disk.delay().as_millis()).unwrap_or(u32::MAX);
+        DiskStatus { delay_ms, has_given_way: self.has_given_way.load(Ordering::Relaxed) }
     }
 
     /// Whether an active broker answers no probes.

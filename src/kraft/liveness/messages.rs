@@ -58,6 +58,15 @@ pub enum Finding {
     Responds,
 }
 
+/// What a broker says about its disk in the response to a probe.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DiskStatus {
+    /// How long a small sync takes.
+    pub delay_ms: u32,
+    /// Whether the broker asks to stay out of the ISRs that do not need it.
+    pub has_given_way: bool,
+}
+
 /// Encodes a message after `prefix`.
 pub fn encode(prefix: &[u8], message: &impl Serialize) -> Bytes {
     let mut bytes = prefix.to_vec();

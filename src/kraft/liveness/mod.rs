@@ -27,7 +27,7 @@ pub mod timings;
 
 pub use health::{PeerHealth, Silence};
 pub use leases::{Grantor, Leases};
-pub use messages::{Case, Finding, Ping, Pong, decode, encode};
+pub use messages::{Case, DiskStatus, Finding, Ping, Pong, decode, encode};
 pub use pings::{Loss, Pinger, Predecessor, Target, Witness};
 pub(crate) use prober::Examinations;
 pub use prober::{Links, Prober};

@@ -24,6 +24,7 @@ pub(super) struct Exits {
     for_disk: Vec<IsrExit>,
     pub(super) for_damage: Vec<IsrExit>,
     pub(super) for_links: Vec<IsrExit>,
+    pub(super) for_slowness: Vec<IsrExit>,
 }
 
 impl Replication {
@@ -40,6 +41,7 @@ impl Replication {
             .iter()
             .chain(&exits.for_links)
             .chain(&exits.for_damage)
+            .chain(&exits.for_slowness)
             .take(IsrExit::AT_ONCE_MAX)
             .copied()
             .collect();
@@ -48,7 +50,7 @@ impl Replication {
     /// Reports the disk until the broker stops.
     pub(super) async fn watch_disk(self: Arc<Self>) {
         // A check of the space may hang, too.
-        tokio::join!(self.report_condition(), self.report_space());
+        tokio::join!(self.report_condition(), self.report_space(), self.probe_disk(), self.compare_disks());
     }
 
     async fn report_condition(&self) {

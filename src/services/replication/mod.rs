@@ -22,6 +22,7 @@ mod outdated;
 mod paused_followers;
 mod repairs;
 mod session;
+mod slow_disk;
 mod stalls;
 mod unproven;
 

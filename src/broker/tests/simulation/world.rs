@@ -4,8 +4,9 @@ use super::ledger::Ledger;
 use super::network::{self, Link, NameServer};
 use super::plan::Plan;
 use super::process::Process;
+use super::slow_disks;
 use crate::kraft::quorum::Quorum;
-use crate::runtime::simulation::{PlantedFault, Simulation};
+use crate::runtime::simulation::{Freezer, PlantedFault, Simulation};
 use crate::runtime::{LookupError, take_current};
 use crate::types::BrokerId;
 use futures_util::future::BoxFuture;
@@ -37,6 +38,8 @@ pub(super) struct World {
     ids: AtomicU64,
     links: Mutex<BTreeMap<(BrokerId, BrokerId), Link>>,
     pub(super) name_server: Mutex<NameServer>,
+    /// How long a sync takes on the nodes with a slow disk.
+    pub(super) sync_times: Mutex<BTreeMap<BrokerId, Duration>>,
     pub(super) processes: Mutex<BTreeMap<BrokerId, Arc<Process>>>,
     pub(super) ledger: Mutex<Ledger>,
     /// Lets the failure detectors of some nodes accuse a node at random.
@@ -46,9 +49,20 @@ pub(super) struct World {
 
 impl World {
     pub(super) fn new(plan: Plan) -> Arc<World> {
-        let (ids, links, name_server, processes, lies, events) = Default::default();
+        let (ids, links, name_server, sync_times, processes, lies, events) = Default::default();
         let ledger = Mutex::new(Ledger::new(&plan));
-        Arc::new(World { plan, start: Instant::now(), ids, links, name_server, processes, ledger, lies, events })
+        Arc::new(World {
+            plan,
+            start: Instant::now(),
+            ids,
+            links,
+            name_server,
+            sync_times,
+            processes,
+            ledger,
+            lies,
+            events,
+        })
     }
 
     pub(super) fn expect_no_violation(&self) {
@@ -184,9 +198,17 @@ impl Simulation for World {
         network::accept(self, address)
     }
 
-    fn blocking_delay(&self, work: &'static str) -> Duration {
+    fn delay_blocking(self: Arc<Self>, process: Option<Arc<Freezer>>, work: &'static str) -> BoxFuture<'static, ()> {
         let is_slow = self.below(("slow", work), 8) == 0;
-        self.pause(work, if is_slow { BLOCKING_DELAY_MAX } else { BLOCKING_DELAY_MAX / 5 })
+        let turn = self.pause(work, if is_slow { BLOCKING_DELAY_MAX } else { BLOCKING_DELAY_MAX / 5 });
+        let is_owner = |one: &&Arc<Process>| process.as_ref().is_some_and(|own| Arc::ptr_eq(own, &one.freezer));
+        let owner = self.processes.lock().values().find(is_owner).cloned();
+        Box::pin(async move {
+            if let Some(owner) = owner {
+                slow_disks::wait_for_syncs(&self, &owner, work).await;
+            }
+            tokio::time::sleep(turn).await;
+        })
     }
 
     fn request_delay(&self, api_key: i16) -> Duration {

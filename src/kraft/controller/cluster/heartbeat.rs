@@ -9,7 +9,7 @@
 //! | unfenced | wants to shut down and leads nothing | fenced, and free to stop |
 //! | in controlled shutdown | leads nothing, and all others have applied that | fenced, and free to stop |
 //!
-//! An unfenced broker with a full disk or a failed link also names ISRs that it wants to leave ([`IsrExit`]).
+//! An unfenced broker with a slow or full disk, or a failed link, also names ISRs that it wants to leave ([`IsrExit`]).
 //!
 //! Source: `BrokerHeartbeatManager.calculateNextBrokerState`, `ReplicationControlManager.processBrokerHeartbeat`.
 
@@ -149,8 +149,9 @@ fn leave_isrs(changes: &mut Changes<'_>, broker: BrokerId, exits: impl Iterator<
     let before = changes.len();
     exits.for_each(|exit| leave_isr(changes, broker, exit));
     if changes.len() > before {
-        let cause =
-            format!("Broker {broker} gave way, because of a failed link, a full disk or damage. Its log says which.");
+        let cause = format!(
+            "Broker {broker} gave way, because of a failed link, a slow or full disk, or damage. Its log says which."
+        );
         changes.push(NoOpRecord { cause: Some(cause), ..NoOpRecord::EMPTY });
     }
 }

@@ -124,8 +124,9 @@ impl Peer {
 
     /// Returns why the broker is held back, when that is due to be logged.
     fn advance(&mut self, elapsed: Duration, fetch: Option<Duration>) -> Option<&'static str> {
-        let has_answered = self.probe.as_ref().is_some_and(LinkProbe::take_answer);
-        self.link.advance(elapsed, Arrivals { fetch, has_answered });
+        let answer = self.probe.as_ref().and_then(LinkProbe::take_answer);
+        self.link.advance(elapsed, Arrivals { fetch, has_answered: answer.is_some() });
+        self.link.disk = answer.map_or(self.link.disk, |answer| answer.disk);
         let before = std::mem::take(&mut self.held_back_for);
         let reason = self.link.reason_to_hold_back()?;
         self.held_back_for = before + elapsed;

@@ -4,15 +4,15 @@
 
 use super::Prober;
 use crate::client::{Connection, Error};
-use crate::liveness::Leases;
 use crate::liveness::timings::{OUTAGE_MIN, PROBE_INTERVAL, PROBE_TIMEOUT};
+use crate::liveness::{DiskStatus, Leases};
 use crate::runtime::logging::debug;
 use crate::types::BrokerId;
-use crate::wire::extensions::LEASE_TAG;
+use crate::wire::extensions::{DISK_TAG, LEASE_TAG, json};
 use kafka_protocol::messages::fetch_request::ReplicaState;
 use kafka_protocol::messages::{self, FetchRequest};
+use parking_lot::Mutex;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout_at};
 
@@ -22,19 +22,25 @@ const NO_SESSION: i32 = -1;
 /// The task that probes one broker. It ends when this is dropped.
 #[derive(Debug)]
 pub(super) struct LinkProbe {
-    has_answered: Arc<AtomicBool>,
+    answer: Arc<Mutex<Option<Answer>>>,
     task: JoinHandle<()>,
+}
+
+/// The response to a probe.
+#[derive(Debug)]
+pub(super) struct Answer {
+    pub(super) disk: Option<DiskStatus>,
 }
 
 impl LinkProbe {
     pub(super) fn start(prober: Arc<Prober>, broker: BrokerId) -> LinkProbe {
-        let has_answered = Arc::new(AtomicBool::new(false));
-        LinkProbe { has_answered: has_answered.clone(), task: crate::runtime::spawn(run(prober, broker, has_answered)) }
+        let answer = Arc::new(Mutex::new(None));
+        LinkProbe { answer: answer.clone(), task: crate::runtime::spawn(run(prober, broker, answer)) }
     }
 
-    /// Whether the broker has answered since the last call.
-    pub(super) fn take_answer(&self) -> bool {
-        self.has_answered.swap(false, Ordering::Relaxed)
+    /// The latest response, if there was one since the last call.
+    pub(super) fn take_answer(&self) -> Option<Answer> {
+        self.answer.lock().take()
     }
 }
 
@@ -44,7 +50,7 @@ impl Drop for LinkProbe {
     }
 }
 
-async fn run(prober: Arc<Prober>, broker: BrokerId, has_answered: Arc<AtomicBool>) {
+async fn run(prober: Arc<Prober>, broker: BrokerId, latest: Arc<Mutex<Option<Answer>>>) {
     let Some(leases) = &prober.leases else { return };
     let mut connection = None;
     let mut failing_since: Option<Instant> = None;
@@ -52,9 +58,9 @@ async fn run(prober: Arc<Prober>, broker: BrokerId, has_answered: Arc<AtomicBool
         let due = leases.brokers_due.notified();
         let sent_at = Instant::now();
         match send(&prober, leases, broker, connection.take()).await {
-            Ok(open) => {
+            Ok((open, answer)) => {
                 connection = Some(open);
-                has_answered.store(true, Ordering::Relaxed);
+                *latest.lock() = Some(answer);
                 if failing_since.take().is_some_and(|since| since.elapsed() >= OUTAGE_MIN) {
                     prober.health.link_repaired.notify_waiters();
                 }
@@ -73,7 +79,7 @@ async fn send(
     leases: &Leases,
     broker: BrokerId,
     kept: Option<Connection>,
-) -> Result<Connection, Error> {
+) -> Result<(Connection, Answer), Error> {
     let member = &prober.member;
     let mut connection = match kept {
         Some(connection) => connection,
@@ -87,8 +93,9 @@ async fn send(
         ..15 => request.with_replica_id(local),
         15.. => request.with_replica_state(state),
     };
-    if let Some(lease) = connection.ask(probe).await?.unknown_tagged_fields.get(&LEASE_TAG) {
+    let fields = connection.ask(probe).await?.unknown_tagged_fields;
+    if let Some(lease) = fields.get(&LEASE_TAG) {
         leases.record(lease, sent_at);
     }
-    Ok(connection)
+    Ok((connection, Answer { disk: json::decode(&fields, DISK_TAG) }))
 }

@@ -1,5 +1,6 @@
 //! The state of the link to one other broker, in both directions. This is pure: time passes only in [`Link::advance`].
 
+use crate::liveness::DiskStatus;
 use crate::liveness::timings::{
     ANSWERED_WITHIN, FIRST_HOLD, FLAPS_WITHIN, HOLD_MAX, IN_DOUBT, LINK_SILENCE_MAX, OVERDUE, PATIENT_SILENCE_LASTS,
     PATIENT_SILENCE_MAX, STEP_MAX,
@@ -41,6 +42,8 @@ pub struct Link {
     repaired_for: Option<Duration>,
     /// How long it must work before its broker joins ISRs.
     hold: Duration,
+    /// From its last response.
+    pub(crate) disk: Option<DiskStatus>,
 }
 
 impl Link {
@@ -79,6 +82,8 @@ impl Link {
             None
         } else if self.is_unreachable() {
             Some("this broker cannot reach its listener")
+        } else if self.has_slow_disk() {
+            Some("its disk is far slower than those of the others")
         } else {
             self.is_on_probation().then_some("the link to it has failed repeatedly")
         }
@@ -126,6 +131,15 @@ impl Link {
         self.unanswered >= IN_DOUBT
     }
 
+    fn has_slow_disk(&self) -> bool {
+        self.disk.is_some_and(|disk| disk.has_given_way)
+    }
+
+    /// How long the broker's disk takes, if it has said so lately.
+    fn disk_delay(&self) -> Option<Duration> {
+        self.disk.filter(|_| self.unanswered < OVERDUE).map(|disk| Duration::from_millis(disk.delay_ms.into()))
+    }
+
     fn is_on_probation(&self) -> bool {
         self.repaired_for.is_some_and(|time| time < self.hold)
     }
@@ -143,7 +157,8 @@ pub(crate) fn faults(links: &BTreeMap<BrokerId, &Link>) -> LinkFaults {
         cannot_connect: links.len() > 1 && links.values().all(|link| link.broken_end() == Some(OtherEnd::Unreachable)),
         silent,
         unreachable: those(|link| link.unanswered >= OVERDUE),
-        held_back: those(|link| link.is_unreachable() || link.is_on_probation()),
+        held_back: those(|link| link.is_unreachable() || link.is_on_probation() || link.has_slow_disk()),
+        disk_delays: links.iter().filter_map(|(id, link)| Some((*id, link.disk_delay()?))).collect(),
         answering: those(|link| link.missing().is_some() && link.is_answering()),
     }
 }

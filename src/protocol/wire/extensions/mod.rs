@@ -87,6 +87,8 @@ extensions! {
     COPIES_TAG = 10_012, AlterPartition, "ClusterAction", "unreleased";
     /// Request: the copy from which the broker starts (`BackupStamp` or null). Response: why it does not fit the others. Both in JSON
     BACKUP_TAG = 10_013, BrokerRegistration, "ClusterAction", "unreleased";
+    /// Response to a probe of another broker: how long the disk takes, and whether the broker stays out of ISRs because of that, in JSON
+    DISK_TAG = 10_014, Fetch, "ClusterAction", "unreleased";
     /// Query about mirrors (`mirror::query`)
     MIRROR_TAG = 10_030, DescribeLogDirs, "Describe; also Alter to check a source", "0.3.0";
     /// Request, for each topic: empty. A mirror extends its own topic. The field prevents mistakes, and replaces no permission

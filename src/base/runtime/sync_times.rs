@@ -1,0 +1,64 @@
+//! How long the syncs of a disk take.
+
+use parking_lot::Mutex;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// How long the durations count after the last awaited sync.
+const VALID_FOR: Duration = Duration::from_secs(30);
+
+/// The durations of recent syncs.
+#[derive(Debug, Default)]
+pub struct SyncTimes(Mutex<Recent>);
+
+#[derive(Debug, Default)]
+struct Recent {
+    /// The oldest comes first.
+    awaited: [Duration; 3],
+    ended_at: Option<Instant>,
+    probe: Duration,
+}
+
+impl SyncTimes {
+    /// How long requests have lately waited for a sync. It is a median, so one late sync does not count.
+    pub fn awaited(&self) -> Duration {
+        let recent = self.0.lock();
+        let mut sorted = recent.awaited;
+        sorted.sort_unstable();
+        if recent.ended_at.is_some_and(|at| at.elapsed() < VALID_FOR) { sorted[1] } else { Duration::ZERO }
+    }
+
+    pub(super) fn record_awaited(&self, began: Instant) {
+        let now = Instant::now();
+        let mut recent = self.0.lock();
+        recent.awaited = [recent.awaited[1], recent.awaited[2], now - began];
+        recent.ended_at = Some(now);
+    }
+
+    pub(super) fn last_probe(&self) -> Duration {
+        self.0.lock().probe
+    }
+
+    pub(super) fn record_probe(&self, began: Instant) {
+        self.0.lock().probe = began.elapsed();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tokio::time::advance;
+
+    #[tokio::test(start_paused = true)]
+    async fn two_slow_syncs_of_three_count_until_they_are_old() {
+        let times = SyncTimes::default();
+        for (milliseconds, expected) in [(900, 0), (1, 1), (700, 700), (2, 2), (800, 700)] {
+            let began = Instant::now();
+            advance(Duration::from_millis(milliseconds)).await;
+            times.record_awaited(began);
+            assert_eq!(times.awaited(), Duration::from_millis(expected));
+        }
+        advance(VALID_FOR).await;
+        assert_eq!(times.awaited(), Duration::ZERO);
+    }
+}
