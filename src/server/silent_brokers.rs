@@ -50,8 +50,10 @@ impl Server {
                 // The other brokers have disconnected these clients. This may be their last connection.
                 Ok(Silence::Returned) => self.reset_if(|client| !drops_unlisted_brokers(client)),
                 // A client requests metadata where it is connected, and may be connected only here.
-                Ok(Silence::Unproven) => {
-                    _ = self.clients.finish_if(|client: &Client| client.was_refused.load(Ordering::Relaxed))
+                Ok(Silence::Unproven(before)) => {
+                    let is_due =
+                        |client: &Client| client.was_refused.load(Ordering::Relaxed) && client.connected_at <= before;
+                    self.clients.finish_if(is_due);
                 }
                 Err(RecvError::Lagged(_)) => {}
                 Err(RecvError::Closed) => unreachable!("the membership holds the sender"),

@@ -50,8 +50,9 @@ pub enum Silence {
     GaveWay,
     /// This broker was cut off from all other nodes, and the network is back.
     Returned,
-    /// This broker has lacked proof for a while, so its metadata may be outdated. The report repeats.
-    Unproven,
+    /// This broker has lacked proof for a while, so its metadata may be outdated. The report repeats, for the connections that were opened
+    /// before this time.
+    Unproven(Instant),
 }
 
 impl Default for PeerHealth {

@@ -49,7 +49,7 @@ impl ClusterMembership {
     /// # Errors
     /// The broker is not registered, or does not have this listener. Or this broker has moved, and may be a copy whose metadata has
     /// the addresses of the original cluster.
-    fn broker_address(&self, broker: BrokerId) -> Result<String, Error> {
+    pub(crate) fn broker_address(&self, broker: BrokerId) -> Result<String, Error> {
         let image = self.image();
         let listener = &self.membership().listener;
         let own = image.brokers.get(&self.membership().node_id);

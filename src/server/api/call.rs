@@ -26,6 +26,8 @@ pub struct Client {
     pub listener: String,
     /// The client's address.
     pub peer: SocketAddr,
+    /// When the connection was accepted.
+    pub connected_at: tokio::time::Instant,
     /// The authenticated user, or the anonymous one.
     pub principal: Principal,
     /// Authorizes the client's requests.
@@ -60,6 +62,7 @@ impl Client {
         Client {
             listener: listener.to_owned(),
             peer,
+            connected_at: tokio::time::Instant::now(),
             principal: Principal::anonymous(),
             authorizer,
             has_quotas: true,

@@ -41,6 +41,7 @@ fn without_proof_a_leader_refuses_writes_groups_and_waiting_requests_until_its_f
     assert_eq!(leader.client().call(&join, 3).error_code, 0);
     let mut joining = leader.client();
     joining.send(&join, 3);
+    let consumers = [1, 100].map(|offset| (leader.client(), offset));
 
     controller.kill();
     follower.signal(Signal::STOP);
@@ -53,8 +54,7 @@ fn without_proof_a_leader_refuses_writes_groups_and_waiting_requests_until_its_f
     assert_eq!(leader.client().call(&offsets, 7).error_code, NOT_COORDINATOR);
     assert_eq!(values(&fetch(&mut leader.client(), 12, &topic, index, 0)), ["committed"]);
     assert!(readiness(&leader.console()).contains("503"));
-    for offset in [1, 100] {
-        let mut consumer = leader.client();
+    for (mut consumer, offset) in consumers {
         assert_eq!(fetch(&mut consumer, 12, &topic, index, offset).error_code, NOT_LEADER);
         consumer.expect_close();
     }

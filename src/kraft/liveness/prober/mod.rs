@@ -12,11 +12,12 @@ pub use examinations::Examinations;
 pub use links::Links;
 
 use super::{Leases, PeerHealth};
-use crate::client::Error;
-use crate::liveness::timings::PROBE_TIMEOUT;
+use crate::client::{Error, Probe, probe};
+use crate::liveness::timings::{PORT_TIMEOUT, PROBE_TIMEOUT};
 use crate::membership::ClusterMembership;
 use crate::types::BrokerId;
 use futures_util::Stream;
+use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
 use kafka_protocol::messages::{MetadataRequest, MetadataResponse};
 use std::sync::Arc;
@@ -45,6 +46,17 @@ impl Prober {
     /// The results so far.
     pub fn health(&self) -> &PeerHealth {
         &self.health
+    }
+
+    /// Returns `false` if the ports of all other brokers refuse connections.
+    pub async fn may_another_broker_run(&self) -> bool {
+        let image = self.member.image();
+        let membership = self.member.membership();
+        let others = image.brokers.keys().filter(|id| **id != membership.node_id).map(async |id| {
+            let Ok(address) = self.member.broker_address(*id) else { return Probe::Unknown };
+            probe(&membership.to_brokers.client_id, &address, PORT_TIMEOUT).await
+        });
+        join_all(others).await.into_iter().any(|found| found != Probe::Refused)
     }
 
     /// Asks a few brokers for all leaders, others in each round. Returns the responses as they arrive.
