@@ -1,15 +1,15 @@
 //! What `klamm cluster recover` and `rejoin` need from the settings of a node: its options, and its view of the other controllers.
 
-use crate::client::{Connection, Settings};
+use crate::client::{Connection, Settings, open_socket};
 use crate::config::BrokerConfig;
 use crate::controllers::other_controllers::OtherControllers;
 use crate::kraft::quorum::{OtherController, PeerSettings};
+use crate::runtime::{ConnectError, LookupError};
 use crate::wire::ErrorCode;
 use crate::wire::api::QUORUM_MESSAGE;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 const TIMEOUT: Duration = Duration::from_secs(3);
@@ -22,6 +22,8 @@ pub enum Neighbour {
     WithoutLog,
     /// Something accepts connections, but does not answer, for this reason.
     Unknown(String),
+    /// The name server does not answer, so the node may run.
+    Unresolved,
     Absent,
 }
 
@@ -57,8 +59,10 @@ pub async fn contact(config: &BrokerConfig, address: &str) -> Neighbour {
         None => Settings::default(),
     };
     settings.timeout = TIMEOUT;
-    if !matches!(timeout(TIMEOUT, TcpStream::connect(address)).await, Ok(Ok(_))) {
-        return Neighbour::Absent;
+    match open_socket(address, TIMEOUT).await {
+        Ok(_) => {}
+        Err(ConnectError::Lookup(LookupError::Unanswered)) => return Neighbour::Unresolved,
+        Err(ConnectError::Lookup(LookupError::Failed(_)) | ConnectError::Socket { .. }) => return Neighbour::Absent,
     }
     let transport = Arc::new(OtherControllers::with_settings(settings.clone(), QUORUM_MESSAGE));
     let peers = PeerSettings { timeout: TIMEOUT, transport: Some(transport), ..PeerSettings::default() };

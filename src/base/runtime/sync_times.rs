@@ -16,10 +16,13 @@ struct Recent {
     /// The oldest comes first.
     awaited: [Duration; 3],
     ended_at: Option<Instant>,
-    probe: Duration,
+    probes: [Duration; 2],
 }
 
 impl SyncTimes {
+    /// Longer syncs are a fault: producers with a short timeout begin to send their records again.
+    pub const FAULTY: Duration = Duration::from_millis(500);
+
     /// How long requests have lately waited for a sync. It is a median, so one late sync does not count.
     pub fn awaited(&self) -> Duration {
         let recent = self.0.lock();
@@ -35,12 +38,15 @@ impl SyncTimes {
         recent.ended_at = Some(now);
     }
 
-    pub(super) fn last_probe(&self) -> Duration {
-        self.0.lock().probe
+    /// The shorter of the last two probes, so one late sync does not count.
+    pub(super) fn probed(&self) -> Duration {
+        let [older, newer] = self.0.lock().probes;
+        older.min(newer)
     }
 
     pub(super) fn record_probe(&self, began: Instant) {
-        self.0.lock().probe = began.elapsed();
+        let mut recent = self.0.lock();
+        recent.probes = [recent.probes[1], began.elapsed()];
     }
 }
 

@@ -35,6 +35,7 @@ pub(crate) struct KraftMembership {
     leases: Option<Arc<Leases>>,
     cluster: ClusterConfig,
     is_replicating: AtomicBool,
+    started_at: tokio::time::Instant,
 }
 
 impl KraftMembership {
@@ -49,6 +50,7 @@ impl KraftMembership {
             member,
             cluster,
             is_replicating: AtomicBool::new(false),
+            started_at: tokio::time::Instant::now(),
         }
     }
 
@@ -181,6 +183,10 @@ impl Membership for KraftMembership {
 
     fn may_be_replaced(&self) -> bool {
         !self.member.has_contact() || self.member.state() != BrokerState::Serving
+    }
+
+    fn time_without_controller(&self) -> std::time::Duration {
+        self.member.time_since_heartbeat().unwrap_or_else(|| self.started_at.elapsed())
     }
 
     fn peer_health(&self) -> Option<&PeerHealth> {

@@ -31,6 +31,11 @@ pub trait Membership: Send + Sync {
     /// Whether the controllers may have given this broker's partitions to others without its knowledge.
     fn may_be_replaced(&self) -> bool;
 
+    /// How long no controller has responded to this process.
+    fn time_without_controller(&self) -> std::time::Duration {
+        std::time::Duration::ZERO
+    }
+
     /// What this broker has observed of the others; `None` if it connects to none.
     fn peer_health(&self) -> Option<&PeerHealth>;
 

@@ -2,6 +2,7 @@
 
 use crate::types::BrokerId;
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 /// The faults of the links between this broker and the other active ones.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

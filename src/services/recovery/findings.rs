@@ -6,8 +6,10 @@ use super::spares::list_settled;
 use crate::client::admin::partition_key;
 use crate::partition::{ActiveProducer, Partition, Suspension};
 use crate::record::HEADER_BYTES;
+use crate::runtime::SyncTimes;
 use crate::storage;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// Most transactions end sooner, so that their coordinators need not be asked.
 const IDLE_MS_MIN: u64 = 10_000;
@@ -29,6 +31,8 @@ impl LocalData {
                 .collect(),
             has_bucket: config.tier.url.is_some(),
             wrong_clocks: self.clock.wrong_clocks(),
+            without_controller_ms: self.without_controller.as_millis() as u64,
+            slow_sync_ms: self.slow_sync().map(|time| time.as_millis() as u64),
             ..Findings::default()
         };
         let is_full = self.partitions.lacks_space();
@@ -45,6 +49,12 @@ impl LocalData {
             }
         }
         Ok(findings)
+    }
+
+    fn slow_sync(&self) -> Option<Duration> {
+        let disk = self.partitions.disk();
+        let awaited = disk.sync_times().awaited();
+        if self.has_given_way { Some(disk.delay()) } else { (awaited > SyncTimes::FAULTY).then_some(awaited) }
     }
 
     fn has_idle_transaction(&self, partition: &Partition) -> bool {

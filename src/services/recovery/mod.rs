@@ -32,6 +32,10 @@ pub struct LocalData {
     pub image: Arc<ClusterImage>,
     pub clock: Clock,
     pub repairs: repair::Repairs,
+    /// How long no controller has responded.
+    pub without_controller: Duration,
+    /// Whether it stays out of ISRs, because its disk is far slower than those of the others.
+    pub has_given_way: bool,
 }
 
 impl LocalData {

@@ -72,6 +72,10 @@ pub struct Findings {
     pub refusing: Vec<(PartitionName, Obstacle)>,
     /// Those that it leads, and in which a transaction has been idle for a while.
     pub idle_transactions: Vec<PartitionName>,
+    /// How long no controller has responded.
+    pub without_controller_ms: u64,
+    /// How long its syncs take, if that is a fault.
+    pub slow_sync_ms: Option<u64>,
 }
 
 /// Why a leader accepts no record.

@@ -6,6 +6,7 @@ use super::overview::{PartitionState, is_caught_up};
 use crate::types::is_internal;
 use kafka_protocol::messages::describe_quorum_response::PartitionData;
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 /// What the nodes of a cluster report.
 #[derive(Clone, Debug, Default)]
@@ -22,6 +23,8 @@ pub struct Survey {
     pub refused: BTreeSet<(String, i32)>,
     /// Pairs of brokers of which the first gets no response from the second.
     pub failed_links: BTreeSet<(i32, i32)>,
+    /// How long no broker has reached a controller, as far as they say.
+    pub without_controller: Duration,
 }
 
 /// The response to a request for the active controller.
@@ -55,6 +58,8 @@ pub enum BrokerFault {
     LogFailed,
     /// It has no space for records.
     DiskFull,
+    /// Its syncs take this long, or did so a moment ago.
+    SlowDisk(Duration),
     /// It does not reach the active controller, although other brokers do.
     CutOff,
     /// It works, but some of its replicas are not in sync.
@@ -186,7 +191,9 @@ impl Survey {
     pub fn is_serving(&self, broker: i32) -> bool {
         use BrokerFault as Fault;
         self.brokers.get(&broker).is_some_and(|fault| match fault {
-            None | Some(Fault::LogFailed | Fault::DiskFull | Fault::CutOff | Fault::Behind) => true,
+            None | Some(Fault::LogFailed | Fault::DiskFull | Fault::SlowDisk(_) | Fault::CutOff | Fault::Behind) => {
+                true
+            }
             Some(Fault::Down(_) | Fault::Waiting | Fault::OtherCluster(_)) => false,
             Some(Fault::Fenced | Fault::FencedWithFailedDisk | Fault::DiskFailed) => false,
         })

@@ -1,5 +1,6 @@
 //! The words for each cause of a problem, and the next step.
 
+use crate::peers::{NO_MAJORITY, RECOVERY_ADVISED_AFTER};
 use crate::tools::balance::{BrokerFault, Cause, QuorumResponse, Survey};
 
 pub(super) fn describe(cause: &Cause) -> String {
@@ -18,6 +19,9 @@ pub(super) fn describe(cause: &Cause) -> String {
         Cause::Broker(id, BrokerFault::DiskFailed) => format!("broker {id} has a disk that fails or hangs"),
         Cause::Broker(id, BrokerFault::LogFailed) => format!("broker {id} has logs that are damaged or cannot be used"),
         Cause::Broker(id, BrokerFault::DiskFull) => format!("broker {id} has a full disk"),
+        Cause::Broker(id, BrokerFault::SlowDisk(time)) => {
+            format!("broker {id} has, or has just had, a slow disk: a sync takes {} ms", time.as_millis())
+        }
         Cause::Broker(id, BrokerFault::CutOff) => format!("broker {id} does not reach the active controller"),
         Cause::Broker(id, BrokerFault::Behind) => format!("broker {id} has replicas that are not in sync"),
         Cause::FailedLink(from, to) => format!("broker {from} does not reach broker {to}"),
@@ -53,6 +57,10 @@ pub(super) fn advice(cause: &Cause, survey: &Survey) -> String {
             format!("Check the log of broker {id}. If it reports a faulty disk, repair that, and restart the broker.")
         }
         Cause::Broker(id, BrokerFault::DiskFull) => format!("Free disk space on broker {id}, or shorten the retention."),
+        Cause::Broker(id, BrokerFault::SlowDisk(_)) => format!(
+            "Check the disk of broker {id}. Producers wait for fewer syncs with a larger \
+             batch.size, and for none with acks=1. With KLAMM_STORAGE_SYNC=background nobody waits, but a power failure can lose records."
+        ),
         Cause::Broker(id, BrokerFault::Behind) => {
             format!("Wait for broker {id} to catch up. If its lag in `klamm cluster` does not shrink, check its log and the network between the brokers.")
         }
@@ -70,11 +78,11 @@ pub(super) fn advice(cause: &Cause, survey: &Survey) -> String {
              just restart brokers or elect leaders: that can hide the fault, and lose records."
                 .into()
         }
-        Cause::NoController => {
-            "Start a majority of the controllers. If most of them are lost, stop a remaining one, and run `klamm cluster recover` there, \
-             with its --config or --data-dir."
-                .into()
-        }
+        Cause::NoController if survey.without_controller < RECOVERY_ADVISED_AFTER => NO_MAJORITY.into(),
+        Cause::NoController => format!(
+            "{NO_MAJORITY} If most of them are lost, stop a remaining one, and run `klamm cluster recover` there, with its --config or \
+             --data-dir."
+        ),
         Cause::Voter(id) => format!(
             "Start controller {id}, or check its log. If it is gone for good, run `klamm cluster remove-controller {id}`."
         ),
@@ -96,4 +104,19 @@ fn removal_step(id: i32, survey: &Survey) -> Option<String> {
             .then(|| format!("rebalance --drain {id}"));
     }
     Some(format!("{} {id}", if is_voter { "remove-controller" } else { "unregister" }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::time::Duration;
+
+    #[test]
+    fn a_recovery_is_advised_only_after_a_minute_without_a_controller() {
+        for (seconds, is_advised) in [(59, false), (60, true)] {
+            let survey = Survey { without_controller: Duration::from_secs(seconds), ..Survey::default() };
+            let text = advice(&Cause::NoController, &survey);
+            assert!(text.starts_with(NO_MAJORITY) && text.contains("klamm cluster recover") == is_advised, "{text}");
+        }
+    }
 }

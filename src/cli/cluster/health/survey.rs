@@ -11,7 +11,7 @@
 //! * partitions come from a broker that reaches the active controller, if any does.
 
 use super::findings::Examination;
-use crate::client::{Connection, Error, Settings, address, check, quorum_request, topic_name};
+use crate::client::{Connection, Error, Settings, address, check, open_socket, quorum_request, topic_name};
 use crate::cluster::nodes::{partition_states, setting_request};
 use crate::tools::balance::{BrokerFault, PartitionState, QuorumResponse, Survey};
 use crate::wire::{ErrorCode, failed_links, founding, refused_leads};
@@ -26,7 +26,6 @@ use kafka_protocol::messages::{
 use klamm_services::recovery::query::{Findings, Obstacle, Query};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 /// The first version of DescribeCluster that lists fenced brokers.
@@ -123,18 +122,23 @@ async fn ask_for_findings(
                 if found.refusing.iter().any(|(_, obstacle)| *obstacle == Obstacle::DiskFull) {
                     survey.brokers.entry(id).or_default().get_or_insert(BrokerFault::DiskFull);
                 }
+                if let Some(time) = found.slow_sync_ms.map(Duration::from_millis) {
+                    survey.brokers.entry(id).or_default().get_or_insert(BrokerFault::SlowDisk(time));
+                }
                 all.insert(id, Ok(found));
             }
             Err(error @ (Error::Unreachable { .. } | Error::Usage(_))) => drop(all.insert(id, Err(error.to_string()))),
             Ok(None) | Err(_) => {}
         }
     }
+    let silences = all.values().flatten().map(|found| Duration::from_millis(found.without_controller_ms));
+    survey.without_controller = silences.min().unwrap_or_default();
     all
 }
 
 /// Whether a process listens at this address.
 pub(super) async fn is_listening(address: &str) -> bool {
-    matches!(timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await, Ok(Ok(_)))
+    open_socket(address, CONNECT_TIMEOUT).await.is_ok()
 }
 
 /// A broker that starts binds its listeners first, but may need a controller before it responds.

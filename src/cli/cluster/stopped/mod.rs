@@ -131,7 +131,15 @@ impl StoppedNode<'_> {
                          stop it, or add --force"
                     )));
                 }
-                Neighbour::Unknown(_) | Neighbour::Absent => others.silent.push((*address).to_owned()),
+                Neighbour::Unresolved if !self.options.force => {
+                    return Err(refusal(format!(
+                        "the state of the node at {address} is unknown, because the lookup of its name gets no answer. Repair the name \
+                         server. If you know that the node does not run, add --force"
+                    )));
+                }
+                Neighbour::Unknown(_) | Neighbour::Unresolved | Neighbour::Absent => {
+                    others.silent.push((*address).to_owned())
+                }
             }
         }
         Ok(others)

@@ -5,6 +5,7 @@
 //! * a node takes no ID while controllers with metadata report different ones.
 
 use super::messages::Status;
+use crate::peers::{NO_MAJORITY, RECOVERY_ADVISED_AFTER};
 use crate::quorum::settings::{FailureKind, PeerSettings, SendFailure};
 use crate::runtime::logging::warn;
 use crate::types::{BrokerId, ClusterId};
@@ -25,6 +26,7 @@ pub(in crate::quorum) const SILENT_BOOTSTRAP: &str = "this node has no metadata 
 
 /// Logs why a node is waiting, once for each reason. Short waits are normal when a cluster starts.
 pub(in crate::quorum) struct Waiting {
+    began: Instant,
     quiet_until: Instant,
     logged: BTreeSet<String>,
 }
@@ -40,15 +42,19 @@ struct Survey {
 
 impl Waiting {
     pub(in crate::quorum) fn new(settings: &PeerSettings) -> Waiting {
-        Waiting { quiet_until: Instant::now() + settings.timeout, logged: BTreeSet::new() }
+        let began = Instant::now();
+        Waiting { began, quiet_until: began + settings.timeout, logged: BTreeSet::new() }
     }
 
-    /// For a node whose cluster has existed.
+    /// For a node whose cluster has existed. A recovery can split the cluster, so it is advised last.
     pub(in crate::quorum) fn report_no_majority(&mut self, settings: &PeerSettings) {
-        self.report(format!(
-            "no controller is active. Start the others. If most of them have lost their metadata, stop this node, and run `{}`",
-            settings.recover_command
-        ));
+        self.report(format!("no controller is active. {NO_MAJORITY}"));
+        if self.began.elapsed() >= RECOVERY_ADVISED_AFTER {
+            self.report(format!(
+                "no controller has been active for a minute. If most of them have lost their metadata, stop this node, and run `{}`",
+                settings.recover_command
+            ));
+        }
     }
 
     pub(in crate::quorum) fn report(&mut self, error: String) {
@@ -166,5 +172,23 @@ impl Survey {
             }
         }
         clusters
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::time::Duration;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_recovery_is_advised_only_after_a_minute_without_a_controller() {
+        let settings = PeerSettings { recover_command: "klamm cluster recover".into(), ..PeerSettings::default() };
+        let mut waiting = Waiting::new(&settings);
+        for (seconds, is_advised) in [(59, false), (1, true)] {
+            tokio::time::advance(Duration::from_secs(seconds)).await;
+            waiting.report_no_majority(&settings);
+            assert!(waiting.logged.iter().any(|line| line.contains("their disks")));
+            assert_eq!(waiting.logged.iter().any(|line| line.contains("cluster recover")), is_advised);
+        }
     }
 }

@@ -88,6 +88,10 @@ async fn recover(services: &Services, call: &Call<'_>, query: &[u8]) -> Result<V
         image: services.image(),
         clock: services.clock.clone(),
         repairs: services.repairs(),
+        without_controller: services.membership.time_without_controller(),
+        has_given_way: services
+            .peer_health()
+            .is_some_and(|health| health.disk_status(services.partitions.disk()).has_given_way),
     };
     let on_cluster = |operation| call.authorize(operation, Resource::Cluster);
     let on_topic = |operation, topic: &str| {

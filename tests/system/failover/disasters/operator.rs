@@ -9,7 +9,8 @@ use crate::failover::network::address;
 use crate::support::programs::advice::{command_in, follow};
 use crate::support::programs::shell::Shell;
 
-const TIMEOUT: Duration = Duration::from_secs(120);
+/// A node advises a recovery only after a minute, and a refused one needs another attempt.
+const TIMEOUT: Duration = Duration::from_secs(240);
 /// The operator acts on a report that has not changed for this long.
 const PATIENCE: Duration = Duration::from_millis(1500);
 /// And gives a majority up after this time.
