@@ -4,7 +4,7 @@
 
 use crate::client::{Cluster, Destination, Error, LeaderlessPartition, check, topic_name};
 use crate::output::{Output, Table, cells};
-use crate::types::{BrokerId, LeaderEpoch, PartitionIndex, TopicId};
+use crate::types::{BrokerId, LeaderEpoch, Offset, PartitionIndex, TopicId, is_internal};
 use crate::wire::ErrorCode;
 use crate::wire::extensions::ACCEPTED_LOGS_TAG;
 use crate::wire::replica_logs::ReplicaLog;
@@ -55,7 +55,17 @@ pub async fn run(cluster: &mut Cluster, arguments: &Arguments, output: Output) -
         }
     }
     if !offline.is_empty() || output.is_json() {
-        output.print(&table(&offline, output))?;
+        // Scripts get all rows. People would look for their topics among a hundred empty ones.
+        let is_summed_up =
+            |one: &&Offline| output.is_for_people() && arguments.topic.is_none() && one.is_empty_and_internal();
+        let (summed_up, listed): (Vec<_>, Vec<_>) = offline.iter().partition(is_summed_up);
+        if !listed.is_empty() || output.is_json() {
+            output.print(&table(&listed, output))?;
+        }
+        if !summed_up.is_empty() {
+            let count = units::plural(summed_up.len(), "partition");
+            eprintln!("not listed: {count} of internal topics, with no records on the running replicas");
+        }
     }
     if offline.is_empty() {
         eprintln!(
@@ -76,7 +86,7 @@ pub async fn run(cluster: &mut Cluster, arguments: &Arguments, output: Output) -
 
 async fn find_offline(cluster: &mut Cluster, arguments: &Arguments) -> Result<Vec<Offline>, Failure> {
     let mut topics = cluster.metadata(arguments.topic.as_deref().map(|name| vec![name])).await?.topics;
-    topics.sort_by(|one, other| one.name.cmp(&other.name));
+    topics.sort_by_key(|topic| (topic.is_internal, topic.name.clone()));
     let mut offline = Vec::new();
     for mut topic in topics {
         let name = topic.name.map(|name| name.to_string()).unwrap_or_default();
@@ -147,12 +157,18 @@ impl Offline {
         self.logs.iter().map(|log| log.end.offset.0.saturating_sub(end.0)).max()
     }
 
+    fn is_empty_and_internal(&self) -> bool {
+        is_internal(&self.partition.name)
+            && !self.logs.is_empty()
+            && self.logs.iter().all(|log| log.end.offset == Offset::ZERO)
+    }
+
     fn name(&self) -> String {
         printable(format!("{}-{}", self.partition.name, self.partition.index))
     }
 }
 
-fn table(offline: &[Offline], output: Output) -> Table {
+fn table(offline: &[&Offline], output: Output) -> Table {
     let mut table = Table::new(&["topic", "partition", "best replicas", "log end", "missing replicas", "known loss"]);
     for one in offline {
         let best = one.best();

@@ -47,6 +47,11 @@ pub async fn run(connection: &ConnectionOptions, output: Output) -> Result<ExitC
         eprintln!("klamm: the voters of the quorum were not checked, which needs KRaft and Describe on the cluster");
         eprintln!("klamm: {UNEXAMINED}");
     }
+    if matches!(&examined.survey.quorum, QuorumResponse::Described(quorum) if quorum.current_voters.len() == 2) {
+        eprintln!(
+            "klamm: this cluster survives no failure, because a majority of two controllers needs both. Add a third one"
+        );
+    }
     let diagnosis = examined.survey.diagnose();
     let mut findings = examined.problems();
     // Without its coordinator, a transaction only seems to hang.
