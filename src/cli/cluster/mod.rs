@@ -8,6 +8,7 @@ mod moves;
 pub(super) mod nodes;
 pub(super) mod readiness;
 mod rebalance;
+pub(super) mod replicas;
 pub(super) mod set_aside;
 mod skip_damage;
 pub(super) mod stopped;

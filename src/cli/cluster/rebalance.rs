@@ -69,7 +69,7 @@ async fn once(cluster: &mut Cluster, arguments: &Arguments, output: Output) -> R
         return Ok(ExitCode::from(FAILED));
     }
     let moves = checked_plan(&overview, arguments)?;
-    let mut throttled =
+    let throttled =
         throttle::throttled_topics(cluster, overview.partitions.keys().map(|(topic, _)| topic.as_str())).await?;
     let has_other_leaders = overview.partitions.values().any(|one| one.replicas.first() != Some(&one.leader));
     if !moves.is_empty() || output.is_json() {
@@ -78,14 +78,13 @@ async fn once(cluster: &mut Cluster, arguments: &Arguments, output: Output) -> R
     if moves.is_empty() && throttled.is_empty() && !has_other_leaders {
         return Ok(report_end(&overview, &moves, arguments, "nothing to move"));
     }
-    if !arguments.confirmation.confirm(&cost(&overview, &moves, arguments.throttle), "Rebalance the cluster?")? {
+    let count = plural(moves.len(), "partition");
+    let cost = cost(&overview, &moves, arguments.throttle);
+    let preview = format!("This moves {count}, and elects the preferred leader of every partition. {cost}");
+    if !arguments.confirmation.confirm(&preview, "Rebalance the cluster?")? {
         return Ok(ExitCode::SUCCESS);
     }
-    throttled.extend(moves.iter().filter(|one| one.bytes > 0).map(|one| one.partition.0.clone()));
-    throttle::set(cluster, &throttled, Some(arguments.throttle)).await?;
-    moves::start(cluster, &moves).await?;
-    moves::wait(cluster).await?;
-    throttle::set(cluster, &throttled, None).await?;
+    carry_out(cluster, &moves, throttled, arguments.throttle).await?;
     elect_preferred_leaders(cluster, &overview.partitions.keys().collect::<Vec<_>>()).await?;
     let targets = moves.iter().map(|one| (one.partition.clone(), one.to.clone())).collect();
     if report_abandoned(cluster, &targets).await? {
@@ -94,8 +93,22 @@ async fn once(cluster: &mut Cluster, arguments: &Arguments, output: Output) -> R
     Ok(report_end(&overview, &moves, arguments, "done; `klamm cluster` shows the result"))
 }
 
+/// Starts moves and waits for them. Afterwards, neither their topics nor those that were `throttled` before have a throttle.
+pub(super) async fn carry_out(
+    cluster: &mut Cluster,
+    moves: &[Move],
+    mut throttled: BTreeSet<String>,
+    rate: ByteSize,
+) -> Result<(), Failure> {
+    throttled.extend(moves.iter().filter(|one| one.bytes > 0).map(|one| one.partition.0.clone()));
+    throttle::set(cluster, &throttled, Some(rate)).await?;
+    moves::start(cluster, moves).await?;
+    moves::wait(cluster).await?;
+    throttle::set(cluster, &throttled, None).await
+}
+
 /// Reports ended moves that have not reached their targets. Returns whether there are any.
-async fn report_abandoned(cluster: &mut Cluster, targets: &Targets) -> Result<bool, Error> {
+pub(super) async fn report_abandoned(cluster: &mut Cluster, targets: &Targets) -> Result<bool, Error> {
     let count = moves::count_abandoned(cluster, targets).await?;
     if count > 0 {
         eprintln!("klamm: another command has cancelled or replaced {}", plural(count, "move"));
@@ -178,7 +191,7 @@ async fn elect_preferred_leaders(cluster: &mut Cluster, partitions: &[&Partition
 }
 
 /// Reads the cluster, and how fast each partition grows.
-async fn sample(cluster: &mut Cluster) -> Result<Overview, Failure> {
+pub(super) async fn sample(cluster: &mut Cluster) -> Result<Overview, Failure> {
     let since = Instant::now();
     let before = nodes::partitions(cluster).await?;
     sleep(SAMPLE_TIME).await;
@@ -196,11 +209,16 @@ fn checked_plan(overview: &Overview, arguments: &Arguments) -> Result<Vec<Move>,
     let replicas_min = arguments.replicas.unwrap_or(0).into();
     let goals = Goals { drained, replicas_min, bytes_max: arguments.max_bytes.map(|size| size.0) };
     let moves = plan(overview, &goals).map_err(usage)?;
+    check_writable(overview, &moves).map(|()| moves)
+}
+
+/// Fails if a topic would reject writes during these moves.
+pub(super) fn check_writable(overview: &Overview, moves: &[Move]) -> Result<(), Failure> {
     // `min.insync.replicas` is capped by the number of replicas, and a move raises that number at its start.
     let blocked =
         moves.iter().filter(|one| one.bytes > 0 && overview.partitions[&one.partition].min_isr > one.from.len());
     let topics: BTreeSet<(&str, usize)> = blocked.map(|one| (one.partition.0.as_str(), one.from.len())).collect();
-    let Some((topic, replicas)) = topics.first() else { return Ok(moves) };
+    let Some((topic, replicas)) = topics.first() else { return Ok(()) };
     let others: BTreeSet<&str> = topics.iter().map(|(other, _)| *other).filter(|other| other != topic).collect();
     let more = match Vec::from_iter(others)[..] {
         [] => String::new(),
@@ -213,7 +231,7 @@ fn checked_plan(overview: &Overview, arguments: &Arguments) -> Result<Vec<Move>,
     )))
 }
 
-fn table(moves: &[Move]) -> Table {
+pub(super) fn table(moves: &[Move]) -> Table {
     let mut table = Table::new(&["topic", "partition", "from", "to", "bytes"]);
     for Move { partition: (topic, index), from, to, bytes } in moves.iter().cloned() {
         table.row(cells![topic, index, from, to, bytes]);
@@ -222,7 +240,7 @@ fn table(moves: &[Move]) -> Table {
 }
 
 /// The busiest sender or receiver determines the time.
-fn cost(overview: &Overview, moves: &[Move], throttle: ByteSize) -> String {
+pub(super) fn cost(overview: &Overview, moves: &[Move], throttle: ByteSize) -> String {
     let traffic = |id: &i32| {
         let partition = |one: &Move| &overview.partitions[&one.partition];
         let sent: u64 = moves.iter().filter(|one| partition(one).leader == *id).map(|one| one.bytes).sum();
@@ -231,8 +249,7 @@ fn cost(overview: &Overview, moves: &[Move], throttle: ByteSize) -> String {
     };
     let seconds = overview.brokers.keys().map(traffic).max().unwrap_or(0).div_ceil(throttle.0);
     format!(
-        "This moves {}, and elects the preferred leader of every partition. Copying {} at {}/s takes about {}.",
-        plural(moves.len(), "partition"),
+        "Copying {} at {}/s takes about {}.",
         ByteSize(moves.iter().map(|one| one.bytes).sum()).display().si(),
         throttle.display().si(),
         humantime::format_duration(Duration::from_secs(seconds))

@@ -4,6 +4,7 @@ mod copy;
 pub(super) mod create;
 mod list;
 
+use super::cluster::replicas;
 use super::input::position::{Position, offsets_at, parse_position};
 use super::input::previewed::PreviewedTopics;
 use super::input::subscription::pattern;
@@ -88,6 +89,8 @@ the records of each key in order, use `klamm topic copy --partitions` instead."
         #[arg(short, long, value_name = "COUNT")]
         partitions: i32,
     },
+    /// Change the number of replicas of a topic, up or down.
+    SetReplicas(replicas::Arguments),
     /// Delete the records before an offset or a time.
     #[command(after_help = "POSITION is an offset, end, -10 (keep the last ten offsets of each partition),
 @2026-12-24T18:30 (UTC) or '@15min ago'.
@@ -141,6 +144,7 @@ pub(super) fn run(arguments: &ClusterCommand<Command>) -> ExitCode {
                 alter(cluster, ResourceType::Topic, topic, &[&configs[..], changes].concat()).await?
             }
             Command::AddPartitions { topic, partitions } => add_partitions(cluster, topic, *partitions).await?,
+            Command::SetReplicas(arguments) => return replicas::run(cluster, arguments, output).await,
             Command::Trim { topic, before, partition, confirmation } => {
                 trim(cluster, topic, before, partition, *confirmation).await?
             }

@@ -10,4 +10,4 @@ mod tests;
 
 pub use health::{BrokerFault, Cause, Diagnosis, IllPartition, Impact, QuorumResponse, Survey};
 pub use overview::{BrokerState, NodeSummary, Overview, PartitionState, is_caught_up};
-pub use plan::{Goals, Move, plan};
+pub use plan::{Goals, Move, plan, plan_replicas};

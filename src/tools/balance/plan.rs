@@ -65,7 +65,11 @@ pub fn plan(overview: &Overview, goals: &Goals) -> Result<Vec<Move>, String> {
     let mut all: Vec<_> =
         overview.partitions.iter().map(|(name, state)| (name, state, state.replicas.clone())).collect();
     all.sort_by_key(|(_, state, _)| Reverse(state.bytes()));
-    let mut planner = Planner::new(overview, goals)?;
+    let mut holders = overview.partitions.values().flat_map(|partition| &partition.replicas);
+    if let Some(id) = holders.find(|id| !overview.is_up(**id) && !goals.drained.contains(id)) {
+        return Err(format!("broker {id} is down; start it, or drain it"));
+    }
+    let mut planner = Planner::new(overview, goals);
     for ((topic, index), state, replicas) in &mut all {
         planner.make_necessary_moves(state, replicas, goals).ok_or_else(|| {
             format!("too few brokers are left for the replicas of {topic}-{index}, or they lack the disk space")
@@ -80,11 +84,48 @@ pub fn plan(overview: &Overview, goals: &Goals) -> Result<Vec<Move>, String> {
     all.sort_by_key(|(_, state, _)| Reverse(state.bytes_per_second));
     spread_leaders(all.iter_mut().map(|(.., replicas)| replicas).collect(), &goals.drained);
     all.sort_by_key(|(name, ..)| *name);
-    let moves = all.into_iter().filter(|(_, state, to)| state.replicas != *to).map(|(name, state, to)| {
+    Ok(all.into_iter().filter_map(|(name, state, to)| Move::new(name, state, to)).collect())
+}
+
+/// Plans the moves after which each partition of a topic has `count` replicas. No other replica moves, and no leader.
+///
+/// # Errors
+/// There are too few brokers, or a replica that must stay is down.
+pub fn plan_replicas(overview: &Overview, topic: &str, count: usize) -> Result<Vec<Move>, String> {
+    let mut planner = Planner::new(overview, &Goals::default());
+    let mut all: Vec<_> = overview.partitions.iter().filter(|((name, _), _)| name == topic).collect();
+    all.sort_by_key(|(_, state)| Reverse(state.bytes()));
+    let mut moves = Vec::new();
+    for (name @ (_, index), state) in all.into_iter().filter(|(_, state)| state.replicas.len() != count) {
+        if state.leader < 0 {
+            return Err(format!("{topic}-{index} has no leader; see `klamm cluster health`"));
+        }
+        let mut replicas = state.replicas.clone();
+        while replicas.len() > count {
+            planner.remove_replica(state, &mut replicas);
+        }
+        if let Some(id) = replicas.iter().find(|id| !overview.is_up(**id)) {
+            return Err(format!("broker {id} is down; start it, or drain it with `klamm cluster rebalance`"));
+        }
+        for place in replicas.len()..count {
+            let to = planner.target(state, &replicas, &replicas).ok_or_else(|| {
+                format!("too few brokers run for {count} replicas of {topic}-{index}, or they lack the disk space")
+            })?;
+            planner.place(state, &mut replicas, place, to);
+        }
+        moves.extend(Move::new(name, state, replicas));
+    }
+    moves.sort_by_key(|one| one.partition.1);
+    Ok(moves)
+}
+
+impl Move {
+    /// `None` if the partition has these replicas already.
+    fn new(name: &(String, i32), state: &PartitionState, to: Vec<i32>) -> Option<Move> {
         let added = to.iter().filter(|id| !state.replicas.contains(id)).count() as u64;
-        Move { partition: name.clone(), from: state.replicas.clone(), to, bytes: added * state.bytes() }
-    });
-    Ok(moves.collect())
+        let from = state.replicas.clone();
+        (from != to).then(|| Move { partition: name.clone(), from, to, bytes: added * state.bytes() })
+    }
 }
 
 fn absolute_load(partition: &PartitionState) -> Load {
@@ -92,11 +133,7 @@ fn absolute_load(partition: &PartitionState) -> Load {
 }
 
 impl<'a> Planner<'a> {
-    fn new(overview: &'a Overview, goals: &Goals) -> Result<Planner<'a>, String> {
-        let mut holders = overview.partitions.values().flat_map(|partition| &partition.replicas);
-        if let Some(id) = holders.find(|id| !overview.is_up(**id) && !goals.drained.contains(id)) {
-            return Err(format!("broker {id} is down; start it, or drain it"));
-        }
+    fn new(overview: &'a Overview, goals: &Goals) -> Planner<'a> {
         let usable = overview.brokers.iter().filter(|(id, _)| !goals.drained.contains(id));
         let brokers: BTreeMap<_, _> = usable
             .filter_map(|(id, broker)| Some((*id, ([0.0; 3], broker.free_bytes? as f64 * FREE_SHARE_MAX))))
@@ -110,7 +147,7 @@ impl<'a> Planner<'a> {
         for partition in overview.partitions.values() {
             partition.replicas.iter().for_each(|id| planner.add_load(*id, partition, 1.0));
         }
-        Ok(planner)
+        planner
     }
 
     fn load(&self, partition: &PartitionState) -> Load {
@@ -151,6 +188,22 @@ impl<'a> Planner<'a> {
         self.add_load(to, partition, 1.0);
         self.brokers.entry(to).and_modify(|(_, room)| *room -= partition.bytes() as f64);
         true
+    }
+
+    /// Removes the follower that is worth least: one that is down or behind, one that shares a rack, or else that with the most load.
+    /// The preferred leader stays if it can.
+    fn remove_replica(&mut self, partition: &PartitionState, replicas: &mut Vec<i32>) {
+        let load = self.load(partition);
+        let followers = (0..replicas.len()).filter(|place| replicas[*place] != partition.leader);
+        let rated = followers.map(|place| {
+            let id = replicas[place];
+            let shares_rack = self.shares_rack(id, &self.staying(replicas, place));
+            let rank = (!self.overview.is_up(id), !partition.isr.contains(&id), shares_rack, place > 0);
+            (rank, self.brokers.get(&id).map_or(0.0, |(own, _)| weighted(load, *own)), place)
+        });
+        let worst = rated.max_by(|one, two| one.0.cmp(&two.0).then(one.1.total_cmp(&two.1)));
+        let (.., place) = worst.expect("at least one replica remains, so there is a follower");
+        self.add_load(replicas.remove(place), partition, -1.0);
     }
 
     fn make_necessary_moves(

@@ -83,6 +83,28 @@ fn a_broker_is_drained_within_the_limits_even_if_it_is_down() {
 }
 
 #[test]
+fn one_topic_gets_more_replicas_on_other_racks_and_loses_its_least_useful_ones() {
+    let mut overview = cluster(4, &[1], &[10; 4]);
+    overview.partitions.insert(("other".into(), 0), partition(&[1], MB));
+    overview.brokers.iter_mut().for_each(|(id, broker)| broker.rack = Some(if *id < 3 { "a" } else { "b" }.into()));
+    let targets = |overview: &Overview, count| {
+        Vec::from_iter(plan_replicas(overview, "t", count).unwrap().into_iter().map(|one| one.to))
+    };
+    assert_eq!(targets(&overview, 2), [[1, 3], [1, 4], [1, 3], [1, 4]]);
+    assert!(targets(&overview, 1).is_empty());
+    assert!(plan_replicas(&overview, "t", 5).unwrap_err().starts_with("too few brokers"));
+
+    overview.partitions.retain(|(_, index), _| *index == 0);
+    let state = PartitionState { leader: 2, ..partition(&[1, 2, 3], MB) };
+    overview.partitions.insert(("t".into(), 0), state);
+    assert_eq!(targets(&overview, 2), [[2, 3]], "the leader stays, and so does the other rack");
+    assert_eq!(targets(&overview, 1), [[2]]);
+    overview.brokers.remove(&3);
+    assert_eq!(targets(&overview, 2), [[1, 2]]);
+    assert!(plan_replicas(&overview, "t", 4).unwrap_err().starts_with("broker 3 is down"));
+}
+
+#[test]
 fn a_node_may_restart_unless_the_quorum_or_a_partition_needs_it() {
     let mut overview = cluster(3, &[1, 2, 3], &[10]);
     assert_eq!(overview.restart_obstacles(1), ["no controller is active"]);
