@@ -18,6 +18,7 @@ mod ledger;
 mod mirror;
 mod network;
 mod node;
+mod partial;
 mod plan;
 mod process;
 mod records;
@@ -54,6 +55,11 @@ fn no_history_of_a_mirror_loses_or_changes_a_record() {
 #[test]
 fn no_history_with_a_bucket_loses_an_offloaded_record() {
     runner::run_all(seeds(4), |plan| runner::violation_in(|| tier::run(plan)));
+}
+
+#[test]
+fn no_partial_failure_stops_what_does_not_need_the_failed_part() {
+    runner::run_all(seeds(6), |plan| runner::violation_in(|| partial::run(plan)));
 }
 
 #[test]
@@ -110,6 +116,23 @@ fn the_histories_find_a_former_coordinator_that_serves_an_old_offset() {
 #[test]
 fn the_histories_find_a_replaced_leader_that_acknowledges_records() {
     expect_found(PlantedFault::ActsWithoutProof, |plan| !plan.fakes_deaths, "the replaced leader");
+}
+
+/// The same for the histories of partial failures whose seeds have this `remainder`.
+fn expect_no_progress(fault: PlantedFault, remainder: u64) {
+    let mut plans = (0..30).map(|round| Plan { planted: Some(fault), ..Plan::draw(3 * round + remainder) });
+    let stalls = |plan| runner::violation_in(|| partial::run(plan)).is_some_and(|found| found.contains("no progress"));
+    assert!(plans.any(stalls), "no history has found it");
+}
+
+#[test]
+fn the_histories_find_a_fetcher_that_waits_for_each_sync() {
+    expect_no_progress(PlantedFault::FetcherWaitsForSyncs, 0);
+}
+
+#[test]
+fn the_histories_find_nodes_that_all_give_way() {
+    expect_no_progress(PlantedFault::GivesWayToStuckPeers, 1);
 }
 
 #[test]
@@ -178,6 +201,7 @@ fn an_isolated_leader_is_fenced_and_later_truncates_its_log() {
 
         let is_fenced = async || world.active().is_some_and(|(_, quorum)| quorum.image().brokers[&first.id].fenced);
         cluster.wait_until("the leader is fenced", is_fenced).await;
+        cluster.wait_until("it has a successor", async || world.leader().is_some_and(|next| next.id != first.id)).await;
         cluster.recover().await;
         let log = Vec::from_iter(records::in_replica(&first.partition().unwrap()));
         assert!(log.starts_with(&shared) && !log.starts_with(&diverged));

@@ -1,7 +1,7 @@
 //! Founds a simulated cluster, injects its faults, and repairs them.
 
 use super::disk::SimulatedDisk;
-use super::network::Link;
+use super::network::{Link, NameServer};
 use super::node::{Exit, Node};
 use super::plan::{Flush, Plan};
 use super::process::{Process, TOPIC};
@@ -11,6 +11,7 @@ use crate::runtime::simulation;
 use crate::types::{BrokerId, TimestampMs};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 pub(super) struct Cluster {
     pub(super) world: Arc<World>,
@@ -184,6 +185,7 @@ impl Cluster {
     pub(super) fn has_fault(&self, id: BrokerId) -> bool {
         self.world.process(id).is_none_or(|process| process.freezer.is_frozen())
             || self.nodes[&id].disk.is_full()
+            || !self.world.sync_time(id).is_zero()
             || !NODES.into_iter().all(|other| self.world.are_connected(id, other))
     }
 
@@ -191,7 +193,9 @@ impl Cluster {
     pub(super) async fn repair_all_but(&mut self, spared: Option<BrokerId>) {
         let repaired: Vec<BrokerId> = NODES.into_iter().filter(|id| Some(*id) != spared).collect();
         self.world.record(format_args!("nodes {repaired:?} are repaired"));
+        self.world.set_name_server(NameServer::Healthy);
         for id in &repaired {
+            self.world.set_sync_time(*id, Duration::ZERO);
             repaired.iter().for_each(|other| self.world.set_link(*id, *other, Link::Healthy));
             self.world.process(*id).inspect(|process| process.freezer.thaw());
             self.node(*id).disk.repair();

@@ -5,8 +5,9 @@
 use super::applications::{Applications, OUTPUT};
 use super::clients;
 use super::cluster::Cluster;
-use super::network::Link;
+use super::network::{Link, NameServer};
 use super::plan::{Operator, Plan};
+use super::slow_disks::SYNC_TIMES;
 use super::world::{NODES, TIMEOUT, World};
 use crate::types::{BrokerId, OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use tokio::time::{Instant, sleep};
@@ -27,6 +28,9 @@ pub(super) enum Fault {
     Vanish,
     FailDisk,
     FillDisk,
+    SlowDisk,
+    SlowAllDisks,
+    Names(NameServer),
     Isolate(Link),
     CutLink,
     /// An isolation that lasts until the node has been replaced, while the others have no fault.
@@ -51,6 +55,10 @@ const FAULTS: &[Fault] = &[
     Fault::Vanish,
     Fault::FailDisk,
     Fault::FillDisk,
+    Fault::SlowDisk,
+    Fault::SlowAllDisks,
+    Fault::Names(NameServer::Slow),
+    Fault::Names(NameServer::Missing),
     Fault::Isolate(Link::Cut),
     Fault::Isolate(Link::Slow),
     Fault::CutLink,
@@ -154,6 +162,11 @@ pub(super) async fn inject(cluster: &mut Cluster, fault: Fault) {
         }
         Fault::FailDisk => cluster.disk(node).fail_after(world.below("changes", 12)),
         Fault::FillDisk => cluster.disk(node).set_full(true),
+        Fault::SlowDisk => world.set_sync_time(node, world.pick("sync time", &SYNC_TIMES)),
+        Fault::SlowAllDisks => {
+            NODES.into_iter().for_each(|id| world.set_sync_time(id, world.pick("sync time", &SYNC_TIMES)))
+        }
+        Fault::Names(server) => world.set_name_server(server),
         Fault::Isolate(link) => world.isolate(node, link),
         Fault::CutLink => world.set_link(node, world.pick("other", &others), Link::Cut),
         Fault::LongCut => replace_leader(cluster, |cluster, id| cluster.world.isolate(id, Link::Cut)).await,

@@ -3,7 +3,7 @@
 use super::network::{BROKER_PORT, Backlog, CONTROLLER_PORT};
 use crate::Broker;
 use crate::client::Router;
-use crate::kraft::controller::{Controller, Mode, NewTopic};
+use crate::kraft::controller::{Controller, Membership, Mode, NewTopic};
 use crate::kraft::quorum::Quorum;
 use crate::partition::{Partition, PartitionManager};
 use crate::quota::MutationQuota;
@@ -35,6 +35,7 @@ pub(super) struct Started {
     pub(super) controller: Arc<Controller>,
     pub(super) partitions: Arc<PartitionManager>,
     pub(super) router: Router,
+    membership: Arc<dyn Membership>,
     /// The broker has closed the connections of its clients.
     pub(super) stopped: CancellationToken,
 }
@@ -70,6 +71,7 @@ impl Process {
             controller: broker.controller.clone().unwrap(),
             partitions: broker.partitions.clone(),
             router: broker.services.router.clone(),
+            membership: broker.services.membership.clone(),
             stopped: broker.supervisor.stop.clone(),
         })
     }
@@ -81,6 +83,13 @@ impl Process {
     /// The broker, while it serves clients.
     pub(super) fn serving(&self) -> Option<&Started> {
         self.started.get().filter(|started| !started.stopped.is_cancelled() && !self.killed.is_cancelled())
+    }
+
+    /// Whether it stays out of ISRs because of its slow disk.
+    pub(super) fn has_given_way(&self) -> bool {
+        self.serving().is_some_and(|Started { membership, partitions, .. }| {
+            membership.peer_health().is_some_and(|health| health.disk_status(partitions.disk()).has_given_way)
+        })
     }
 
     pub(super) fn partition(&self) -> Option<Arc<Partition>> {

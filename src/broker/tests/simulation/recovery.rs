@@ -20,6 +20,8 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 const BOUND: Duration = Duration::from_secs(20);
+/// A node that has given way to faster disks stays away for this long.
+const AWAY_MIN: Duration = Duration::from_secs(60);
 
 impl Cluster {
     /// The nodes with a fault that the quorum can certainly do without.
@@ -48,6 +50,10 @@ impl Cluster {
         let is_missing = |id: &BrokerId| {
             if active.id == abandoned { !self.world.are_connected(*id, abandoned) } else { *id == abandoned }
         };
+        // Two faults: one replica is cut off from the controller, whose own replica is too slow for the ISR.
+        if active.id == abandoned && NODES.iter().any(is_missing) && !self.world.sync_time(abandoned).is_zero() {
+            return true;
+        }
         let may_be_incomplete = |id: &BrokerId| self.have_lost_data.contains(id) || self.nodes[id].may_seem_incomplete;
         let image = quorum.image();
         let partition = &image.topic(TOPIC).unwrap().partitions[0];
@@ -134,8 +140,12 @@ impl Cluster {
     }
 
     pub(super) async fn wait_until(&self, what: &str, holds: impl AsyncFn() -> bool) {
-        let deadline = Instant::now() + BOUND;
+        let mut deadline = Instant::now() + BOUND;
+        let mut is_extended = false;
         loop {
+            if !is_extended && self.world.running().iter().any(|process| process.has_given_way()) {
+                (deadline, is_extended) = (deadline + AWAY_MIN, true);
+            }
             let is_done = holds().await;
             self.world.expect_no_violation();
             if is_done {

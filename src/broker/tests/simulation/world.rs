@@ -40,6 +40,7 @@ pub(super) struct World {
     pub(super) name_server: Mutex<NameServer>,
     /// How long a sync takes on the nodes with a slow disk.
     pub(super) sync_times: Mutex<BTreeMap<BrokerId, Duration>>,
+    pub(super) disks_changed: Notify,
     pub(super) processes: Mutex<BTreeMap<BrokerId, Arc<Process>>>,
     pub(super) ledger: Mutex<Ledger>,
     /// Lets the failure detectors of some nodes accuse a node at random.
@@ -49,7 +50,7 @@ pub(super) struct World {
 
 impl World {
     pub(super) fn new(plan: Plan) -> Arc<World> {
-        let (ids, links, name_server, sync_times, processes, lies, events) = Default::default();
+        let (ids, links, name_server, sync_times, disks_changed, processes, lies, events) = Default::default();
         let ledger = Mutex::new(Ledger::new(&plan));
         Arc::new(World {
             plan,
@@ -58,6 +59,7 @@ impl World {
             links,
             name_server,
             sync_times,
+            disks_changed,
             processes,
             ledger,
             lies,
