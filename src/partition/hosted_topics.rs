@@ -116,7 +116,9 @@ impl HostedTopic {
     /// [`LookupError`] if this broker has no online replica of it.
     pub fn partition(&self, index: PartitionIndex) -> Result<&Arc<Partition>, LookupError> {
         match usize::try_from(index.0).ok().and_then(|i| self.partitions.get(i)) {
-            Some(HostedPartition::Online(partition)) if partition.log().is_offline() => Err(LookupError::Offline),
+            Some(HostedPartition::Online(partition)) if partition.log().has_failed() => Err(LookupError::Offline),
+            // It was moved away or deleted, or a truncation is replacing it.
+            Some(HostedPartition::Online(partition)) if partition.log().is_offline() => Err(LookupError::NotHosted),
             Some(HostedPartition::Online(partition)) => Ok(partition),
             Some(HostedPartition::Offline | HostedPartition::DiskFull) => Err(LookupError::Offline),
             Some(HostedPartition::NotHosted) => Err(LookupError::NotHosted),
