@@ -15,6 +15,7 @@ mod ordinary_days;
 mod owners;
 mod page_cache;
 mod power;
+mod slow_disk;
 mod small_writes;
 
 /// Fails unless the test runs as root.

@@ -9,7 +9,7 @@ use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use crate::support::broker::Broker;
-use crate::support::cluster::{CONTROLLER, Node, reserve_port};
+use crate::support::cluster::{CONTROLLER, Cluster, Node, Place, reserve_port};
 use crate::support::nodes::{BROKER_SETTINGS, id_of, quick_cluster};
 use crate::support::process::{Finished, run};
 use crate::support::programs::first_day;
@@ -213,6 +213,37 @@ fn a_rebalance_stops_if_the_earlier_moves_are_cancelled_and_continues_if_they_co
     let running = wait_for_a_move();
     two.restart();
     assert_eq!(std::iter::repeat_with(|| running.next_line()).find(|line| line.starts_with("exit")).unwrap(), "exit 0");
+}
+
+#[test]
+fn one_topic_gets_more_replicas_and_fewer_again() {
+    let [_controller, one, _two, _three] = quick_cluster().start([CONTROLLER, 1, 2, 3]);
+    create(&one, "orders", &[&[1], &[2]], &[]);
+    create(&one, "other", &[&[1]], &[]);
+    let shell = Shell::new(one.address());
+    shell.output("seq 100 | klamm produce orders");
+    let replicas = |topic: &str| {
+        let described = shell.json(&format!("klamm topic describe {topic}"));
+        Vec::from_iter(
+            described["partitions"].as_array().unwrap().iter().map(|one| one["replicas"].as_array().unwrap().len()),
+        )
+    };
+    shell.fails("klamm topic set-replicas orders -r 4 -y", 2, "too few brokers run for 4 replicas");
+    shell.output("klamm topic set-replicas orders -r 3 --dry-run");
+    assert_eq!(replicas("orders"), [1, 1]);
+    for count in [3, 3, 2] {
+        shell.output(&format!("klamm topic set-replicas orders -r {count} -y"));
+        assert_eq!((replicas("orders"), replicas("other")), (vec![count; 2], vec![1]));
+    }
+    assert!(!shell.output("klamm topic describe orders").contains("throttled"));
+    assert_eq!(shell.output("klamm consume orders --from start --until end").lines().count(), 100);
+}
+
+#[test]
+fn health_notes_that_two_controllers_survive_no_failure() {
+    let [one, _two] = Cluster::at([1, 2].map(|id| (id, Place::on_loopback()))).start([1, 2]);
+    expect_healthy(&one);
+    assert!(cluster(&one, "health").errors.contains("survives no failure"));
 }
 
 #[test]

@@ -3,6 +3,7 @@
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::time::Duration;
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
@@ -26,7 +27,7 @@ use crate::support::requests::{
     Topic, commit_request, create_request_on, fetch, metadata_request, new_name, produce, produce_request, topic_name,
     values,
 };
-use crate::support::{readiness, wait_until};
+use crate::support::{readiness, wait_until, wait_until_within};
 
 /// Which changes hang.
 type Hangs = fn(&Change<'_>) -> bool;
@@ -36,6 +37,7 @@ struct IllDisk {
     hangs: Mutex<Option<Hangs>>,
     thawed: Condvar,
     hanging: AtomicUsize,
+    has_slow_syncs: AtomicBool,
     is_full: AtomicBool,
     refuses_folders: AtomicBool,
 }
@@ -44,6 +46,9 @@ impl DiskWatcher for IllDisk {
     fn before(&self, change: &Change<'_>) -> io::Result<()> {
         if matches!(change, Change::CreateFolder(_)) && self.refuses_folders.load(Ordering::Relaxed) {
             return Err(io::ErrorKind::StorageFull.into());
+        }
+        if matches!(change, Change::SyncFile(_)) && self.has_slow_syncs.load(Ordering::Relaxed) {
+            std::thread::sleep(Duration::from_millis(250));
         }
         let mut hangs = self.hangs.lock();
         while hangs.is_some_and(|hangs| hangs(change)) {
@@ -219,6 +224,28 @@ fn a_node_whose_syncs_hang_gives_way_although_its_writes_succeed() {
     write(&nodes, &nodes[1], &topic, "second");
     nodes[1].wait_until_without(&topic, 1);
     write(&nodes, &nodes[1], &topic, "third");
+}
+
+#[test]
+fn a_node_with_a_slow_disk_leaves_the_isrs_that_can_spare_it_and_health_names_it() {
+    let nodes = start();
+    let request = create_request_on(&new_name(), &[&[3, 1, 2], &[1, 3, 2]], &[("flush.messages", "1")]);
+    let created = nodes[0].client().call(&request, 7).topics.remove(0);
+    let synced = Topic { name: created.name, id: created.topic_id };
+    let request = create_request_on(&new_name(), &[&[1, 2, 3]], &[("min.insync.replicas", "3")]);
+    let created = nodes[0].client().call(&request, 7).topics.remove(0);
+    let strict = Topic { name: created.name, id: created.topic_id };
+    nodes.iter().for_each(|node| node.wait_until_in_sync(&strict));
+    nodes[2].disk.has_slow_syncs.store(true, Ordering::Relaxed);
+    wait_until_within(Duration::from_secs(30), "the node gives way", || {
+        write(&nodes, &nodes[0], &synced, "slow");
+        nodes[0].partitions(&synced).iter().all(|(_, isr)| !isr.contains(&3))
+    });
+    write(&nodes, &nodes[0], &strict, "on all three");
+    let health = klamm(&["cluster", "health", "-b", nodes[0].broker.address()]);
+    assert!(health.code == Some(1) && health.output.starts_with("broker 3 has"), "{}", health.output);
+    assert!(health.output.contains("slow disk"), "{}", health.output);
+    nodes[2].disk.has_slow_syncs.store(false, Ordering::Relaxed);
 }
 
 #[test]

@@ -3,20 +3,20 @@
 use std::fs::{self, File};
 use std::io::Write;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::time::Duration;
 
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::Signal;
 
 use crate::external::apache_kafka::CLUSTER_ID;
 use crate::external::java::Tools;
 use crate::external::require;
 use crate::failover::disk::Disk;
 use crate::failover::network::{Network, address, place};
+use crate::slow_disk::SlowDisk;
 use crate::support::broker::program;
 use crate::support::cluster::{self as builder, Process, Role, open_log};
 use crate::support::process::{Finished, run};
-use crate::support::wait_until;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Program {
@@ -244,21 +244,11 @@ impl Node {
 
     /// Makes the disk slow for this time: each write and each sync takes `delay` longer.
     pub fn write_slowly(&self, time: Duration, delay: Duration) {
-        let id = self.process_id().to_string();
         // Apache Kafka uses the same system call for files and connections.
         let calls =
             if self.program == Program::Kafka { "write,pwrite64,fsync" } else { "pwrite64,pwritev,fsync,fdatasync" };
-        let slow = format!("inject={calls}:delay_enter={}", delay.as_micros());
-        let mut tracer = Command::new("strace");
-        let tracer =
-            tracer.args(["-qq", "-f", "-o", "/dev/null", "-e", &slow, "-p", &id]).stderr(Stdio::null()).spawn();
-        let mut tracer = tracer.expect("strace can be started");
+        let _slow = SlowDisk::begin(self.process_id(), calls, delay);
         std::thread::sleep(time);
-        // strace may miss a signal that arrives while it starts.
-        wait_until("strace ends", || {
-            kill_process(Pid::from_child(&tracer), Signal::INT).expect("the process can be signalled");
-            tracer.try_wait().expect("the process can be awaited").is_some()
-        });
     }
 
     /// Whether the process has exited unexpectedly.

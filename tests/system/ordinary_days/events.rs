@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::clients::Clients;
 use super::site::Site;
+use crate::slow_disk::SlowDisk;
 use crate::support::broker::Broker;
 use crate::support::process::run;
 use crate::support::random::Random;
@@ -22,6 +23,8 @@ pub enum Event {
     Maintenance(usize),
     /// After a clean stop, the data directory is replaced by a copy from this command.
     Move(Nodes, &'static str),
+    /// Each sync takes this many milliseconds longer, until all clients have made progress.
+    SlowDisks(Nodes, u64),
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -35,13 +38,14 @@ impl Event {
     pub fn plan(site: &Site, count: usize, random: &mut Random) -> Vec<Event> {
         let (mut plan, size) = (Vec::new(), site.nodes.len());
         while plan.len() < count {
-            let [restarted, killed, moved] =
-                [(); 3].map(|()| if random.one_in(2) { Nodes::All } else { Nodes::One(random.below(size)) });
+            let [restarted, killed, moved, slow] =
+                [(); 4].map(|()| if random.one_in(2) { Nodes::All } else { Nodes::One(random.below(size)) });
             let mut kinds = vec![
                 Event::Restart(restarted),
                 Event::Kill(killed),
                 Event::Chown,
                 Event::Move(moved, COPIES[random.below(COPIES.len())]),
+                Event::SlowDisks(slow, *random.pick(&[20, 200, 600])),
             ];
             kinds.extend((size > 1).then(|| Event::Maintenance(random.below(size))));
             while !kinds.is_empty() {
@@ -85,13 +89,25 @@ impl Event {
                 nodes.each(site, |node| shell(node, &format!("{copy} && rm -r data && mv new data")));
                 nodes.each(site, Broker::restart);
             }
+            Event::SlowDisks(nodes, milliseconds) => {
+                let slow = |node: &Broker| {
+                    SlowDisk::begin(node.process_id(), "fsync,fdatasync", Duration::from_millis(milliseconds))
+                };
+                let selected = site.nodes.iter().enumerate().filter(|(at, _)| nodes.contains(*at));
+                let _slow = Vec::from_iter(selected.map(|(_, node)| slow(node)));
+                clients.expect_progress(site, random);
+            }
         }
     }
 }
 
 impl Nodes {
+    fn contains(self, at: usize) -> bool {
+        !matches!(self, Nodes::One(one) if one != at)
+    }
+
     fn each(self, site: &mut Site, action: impl Fn(&mut Broker) + Sync) {
-        each(site, |at| !matches!(self, Nodes::One(one) if one != at), action);
+        each(site, |at| self.contains(at), action);
     }
 }
 

@@ -28,7 +28,7 @@ fn run(mut site: Site) {
     let random = &mut Random::new(seed(), 0);
     let mut clients = Clients::start(&site);
     clients.expect_progress(&site, random);
-    for (number, event) in Event::plan(&site, rounds(5), random).into_iter().enumerate() {
+    for (number, event) in Event::plan(&site, rounds(6), random).into_iter().enumerate() {
         println!("event {number}: {event:?}");
         event.run(&mut site, &mut clients, random);
         site.wait_until_in_sync();

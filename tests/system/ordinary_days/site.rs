@@ -62,7 +62,8 @@ impl Site {
     }
 
     pub fn wait_until_in_sync(&self) {
-        wait_until_within(PATIENCE, "all replicas are in sync", || {
+        // A node that has given way to faster disks stays away for a minute.
+        wait_until_within(2 * PATIENCE, "all replicas are in sync", || {
             let mut all =
                 [&self.orders, &self.logs].into_iter().flat_map(|topic| partitions(&mut self.client(), topic));
             all.all(|one| one.leader_id.0 > 0 && one.isr_nodes.len() == one.replica_nodes.len())
