@@ -20,6 +20,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
+/// Markers fail for less than this while a leader moves.
+const ELECTION_TIME: Duration = Duration::from_secs(5);
 const STUCK_PAUSE: Duration = Duration::from_millis(500);
 
 impl TransactionCoordinator {
@@ -46,7 +48,7 @@ impl TransactionCoordinator {
 
     /// Writes the markers of a transaction and completes it. Retries until the epoch of the slot ends.
     async fn complete_transaction(&self, id: &TransactionalId, slot: &Slot<Transactions>) {
-        let mut is_first = true;
+        let mut warn_at = Some(Instant::now() + ELECTION_TIME);
         let mut retries = Retries::new(self.runtime.partitions());
         // The transaction of the last attempt, and the partitions that still lack its marker.
         let mut attempted: Option<(Transaction, BTreeSet<TopicPartition>)> = None;
@@ -68,9 +70,9 @@ impl TransactionCoordinator {
             match self.write_markers(&mut missing, &marker, slot, &retries).await {
                 Ok(()) if self.append_completion(id, slot).is_ok() => return,
                 Ok(()) => {}
-                Err(error) if is_first => {
+                Err(error) if warn_at.is_some_and(|at| at <= Instant::now()) => {
                     warn!(transactional_id = %id, error, "could not write all markers of a transaction; will retry");
-                    is_first = false;
+                    warn_at = None;
                 }
                 Err(_) => {}
             }

@@ -151,7 +151,8 @@ impl Observer {
                     let is_new = (active.is_some() || self.high_watermark < 0) && self.repeated_errors.is_new(&error);
                     match active {
                         Some(_) if is_new => {
-                            warn!(%error, "active controller unavailable; looking for the new one")
+                            // It may have stopped on purpose. The heartbeats warn if no other one follows.
+                            info!(%error, "active controller unavailable; looking for the new one")
                         }
                         None if is_new => {
                             warn!(%error, "no active controller found; retrying. {}", join_errors::CLOSED_LISTENER)

@@ -13,7 +13,7 @@ use super::store::committed_log::CommittedLog;
 use super::supervision::Failure;
 use crate::metadata::Published;
 use crate::runtime::Watched;
-use crate::runtime::logging::{info, warn};
+use crate::runtime::logging::info;
 use crate::storage::MetadataSnapshots;
 use crate::types::{BrokerId, LeaderEpoch, Offset};
 use parking_lot::Mutex;
@@ -204,7 +204,8 @@ impl Node {
             Some(Leader { id, epoch, .. }) => {
                 info!(controller = %id, leader_epoch = %epoch, "found the active controller")
             }
-            None => warn!("no active controller; an election needs a majority of the controllers"),
+            // It may have stopped on purpose. `joining` warns if no election follows.
+            None => info!("no active controller; an election needs a majority of the controllers"),
         }
         self.role.leader.send_replace(leader);
         self.role.changed.notify_waiters();

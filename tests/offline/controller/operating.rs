@@ -247,6 +247,25 @@ fn health_notes_that_two_controllers_survive_no_failure() {
 }
 
 #[test]
+fn a_clean_rolling_restart_warns_of_no_missing_controller() {
+    let mut nodes = Cluster::combined().start([1, 2, 3]);
+    create(&nodes[0], "orders", &[&[1, 2, 3], &[2, 3, 1], &[3, 1, 2]], &[]);
+    let started = nodes.each_ref().map(|node| node.log().len());
+    for node in &mut nodes {
+        expect_healthy(node);
+        assert!(node.stop().0.success());
+        node.restart();
+    }
+    for (node, from) in nodes.iter().zip(started) {
+        let log = node.log();
+        let is_false_alarm = |line: &&str| {
+            line.contains(" WARN ") && ["could not", "active controller"].iter().any(|words| line.contains(words))
+        };
+        assert_eq!(log[from..].lines().find(is_false_alarm), None);
+    }
+}
+
+#[test]
 fn add_controller_waits_for_a_broker_to_become_a_controller() {
     let [controller, one, two] = quick_cluster().start([CONTROLLER, 1, 2]);
     let shell = Shell::new(one.address());

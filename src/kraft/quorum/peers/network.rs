@@ -37,6 +37,8 @@ fn snapshot_part_bytes() -> usize {
     if cfg!(test) { TESTED_BYTES } else { 1 << 20 }
 }
 
+/// A controller that is away for less than this may only be restarting.
+const RESTART_TIME: Duration = Duration::from_secs(60);
 /// How long the report of a slow disk counts. Pings repeat it.
 const SLOW_DISK_REPORT_TIME: Duration = Duration::from_secs(1);
 /// A slow disk multiplies the timeout by this. A commit waits for a write and a sync on the leader, and then on a follower.
@@ -71,6 +73,8 @@ pub(in crate::quorum) struct Contact {
     pub(in crate::quorum) log_end: Option<Offset>,
     /// Why the last request has failed.
     pub(in crate::quorum) error: Option<String>,
+    /// When that error is to be logged as a warning; `None` afterwards.
+    warn_at: Option<Instant>,
 }
 
 /// Another controller.
@@ -171,16 +175,24 @@ impl Peer {
         }
     }
 
-    /// Records the result of a request, and logs each new problem once.
+    /// Records the result of a request, and logs each new problem once. It becomes a warning when it outlasts a restart.
     fn record<T>(&self, vote: &Vote, result: Result<T, String>) -> Result<T, Unreachable> {
         let controller = node_id(self.id);
         self.update_contact(vote, |contact| {
             match (&result, contact.error.take()) {
+                (Ok(_), None) => {}
                 (Ok(_), Some(_)) => info!(%controller, "a controller follows the metadata log again"),
-                (Err(error), before) if before.as_ref() != Some(error) => {
-                    warn!(%controller, error, "could not replicate metadata to a controller; retrying");
+                (Err(error), before) => {
+                    if before.is_none() {
+                        contact.warn_at = Some(Instant::now() + RESTART_TIME);
+                    }
+                    let is_new = before.as_ref() != Some(error);
+                    if contact.warn_at.take_if(|at| *at <= Instant::now()).is_some() || (is_new && contact.warn_at.is_none()) {
+                        warn!(%controller, error, "could not replicate metadata to a controller for a minute; retrying");
+                    } else if is_new {
+                        info!(%controller, error, "could not replicate metadata to a controller; retrying");
+                    }
                 }
-                _ => {}
             }
             match &result {
                 Ok(_) => contact.responded_at = Some(Instant::now()),
