@@ -10,10 +10,11 @@
 //! Source: Kafka's `LeaderEpochFileCache` (KIP-101, KIP-279, KIP-320).
 
 use crate::Error;
-use crate::runtime::Disk;
 use crate::runtime::logging::warn;
+use crate::runtime::{Disk, DiskRwLock};
 use crate::types::{LeaderEpoch, Offset};
 use crate::{checkpoint, epochs_mark};
+use parking_lot::RwLockWriteGuard;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -36,6 +37,8 @@ pub(crate) struct LeaderEpochs {
     saved: Vec<EpochStart>,
     is_saved: bool,
     is_synced: bool,
+    /// Counts the replacements of the file.
+    version: u64,
 }
 
 /// The entries in the file, without any check of their order; none if there is no file.
@@ -53,6 +56,11 @@ pub(crate) fn read_entries(path: &Path) -> Result<Vec<EpochStart>, Error> {
         parse(&line).ok_or_else(|| Error::Corrupt { path: path.to_owned(), what: format!("unexpected line '{line}'") })
     });
     parsed.collect()
+}
+
+fn sync_file_and_name(disk: &Disk, path: &Path) -> Result<(), Error> {
+    checkpoint::sync_file(disk, path)?;
+    path.parent().map_or(Ok(()), |directory| checkpoint::sync_directory(disk, directory))
 }
 
 /// The leader epoch of an offset; `None` if it lies before the first entry.
@@ -81,6 +89,7 @@ impl LeaderEpochs {
             saved: Vec::new(),
             is_saved: true,
             is_synced: true,
+            version: 0,
         }
     }
 
@@ -212,6 +221,7 @@ impl LeaderEpochs {
     pub(crate) fn save(&mut self) -> Result<(), Error> {
         let was_saved = std::mem::replace(&mut self.is_saved, false);
         self.is_synced = false;
+        self.version += 1;
         let lines = self.entries.iter().map(|e| format!("{} {}", e.epoch, e.start));
         match checkpoint::replace_unsynced(&self.disk, &self.path, checkpoint::format_lines(lines).as_bytes()) {
             Ok(()) => {
@@ -251,15 +261,33 @@ impl LeaderEpochs {
     /// Makes the contents and the name of the file durable, unless the disk is full. Recovery does not look for epochs in batches below the
     /// recovery point.
     pub(crate) fn sync(&mut self) -> Result<(), Error> {
-        if !self.is_saved {
-            self.save()?;
-        }
-        if self.is_saved && !self.is_synced {
-            checkpoint::sync_file(&self.disk, &self.path)?;
-            self.path.parent().map_or(Ok(()), |directory| checkpoint::sync_directory(&self.disk, directory))?;
+        if self.needs_sync()? {
+            sync_file_and_name(&self.disk, &self.path)?;
             self.is_synced = true;
         }
         Ok(())
+    }
+
+    /// As [`sync`](Self::sync), but appends and fetches get the lock while the disk works.
+    pub(super) fn sync_unlocked(epochs: &DiskRwLock<LeaderEpochs>) -> Result<(), Error> {
+        let mut locked = epochs.write();
+        if locked.needs_sync()? {
+            let (disk, path, version) = (locked.disk.clone(), locked.path.clone(), locked.version);
+            RwLockWriteGuard::unlocked(&mut locked, || sync_file_and_name(&disk, &path))?;
+            // A replacement of the file may have come too late for the sync.
+            if locked.version != version {
+                return locked.sync();
+            }
+            locked.is_synced = true;
+        }
+        Ok(())
+    }
+
+    fn needs_sync(&mut self) -> Result<bool, Error> {
+        if !self.is_saved {
+            self.save()?;
+        }
+        Ok(self.is_saved && !self.is_synced)
     }
 
     /// Changes the path after the directory was renamed.

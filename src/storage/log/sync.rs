@@ -12,6 +12,7 @@
 
 use crate::checksums::{self, Checksums};
 use crate::directory::partition_directory;
+use crate::log::epochs::LeaderEpochs;
 use crate::log::segment_list::index_of;
 use crate::log::{Log, epochs};
 use crate::producer::aborted_transactions::AbortedTransaction;
@@ -257,7 +258,7 @@ impl Log {
         self.sync_segments()?;
         self.copy_first_epoch()?;
         self.sync_names()?;
-        self.epochs.write().sync()?;
+        LeaderEpochs::sync_unlocked(&self.epochs)?;
         self.sync_state.set_synced(position, began);
         Ok(())
     }
