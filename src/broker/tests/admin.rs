@@ -43,7 +43,7 @@ pub(super) async fn commit(broker: &Broker, group: &str, topic: &str, offset: i6
     };
     let commit = Commit { topic: TopicName::new(topic).unwrap(), partition: PartitionIndex(0), committed };
     let until = Instant::now() + Duration::from_secs(10);
-    while groups.commit(&group.into(), &claim, crate::coordinator::Committers::All, vec![commit.clone()]).await
+    while groups.commit(&group.into(), &claim, crate::coordinator::Committers::All, vec![commit.clone()], || {}).await
         != Ok(vec![Ok(())])
     {
         assert!(Instant::now() < until, "the group has no coordinator");

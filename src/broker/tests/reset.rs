@@ -98,7 +98,7 @@ async fn a_reset_broker_has_its_initial_topics_and_clients_continue() {
         assert_eq!(refusal.error, GroupError::UnknownMember);
         let claim = Claim { member_id: "m".into(), instance_id: None, generation: Generation(joined.epoch.0) };
         assert_eq!(
-            groups.commit(&"consumers".into(), &claim, crate::coordinator::Committers::All, Vec::new()).await,
+            groups.commit(&"consumers".into(), &claim, crate::coordinator::Committers::All, Vec::new(), || {}).await,
             Err(GroupError::UnknownMember)
         );
         broker.reset().await.unwrap();

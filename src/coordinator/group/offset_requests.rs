@@ -33,7 +33,7 @@ pub enum Committers {
 }
 
 impl GroupCoordinator {
-    /// Commits offsets. Returns an outcome for each.
+    /// Commits offsets. Returns an outcome for each. After the call of `before_wait`, no later commit can overtake this one.
     ///
     /// # Errors
     /// The client may not commit offsets for this group, or they could not be replicated.
@@ -43,10 +43,12 @@ impl GroupCoordinator {
         claim: &Claim,
         committers: Committers,
         mut commits: Vec<Commit>,
+        before_wait: impl FnOnce(),
     ) -> Result<Vec<Result<(), GroupError>>, GroupError> {
         let image = self.images.load_full();
         let cx = |now| ShardContext { config: &self.config, image: &image, now };
         let committed = self.runtime.update_and_replicate(group, |shard, now| {
+            before_wait();
             self.prepare_commits(shard, group, claim, &mut commits);
             let is_refused = committers == Committers::Classic
                 && shard.group(group).is_some_and(|group| group.has_member_with_epoch(&claim.member_id));

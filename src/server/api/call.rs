@@ -42,6 +42,8 @@ pub struct Client {
     pub activity: Activity,
     /// Whether a Produce request of the client is being handled at this moment.
     pub is_appending: AtomicBool,
+    /// Set by the handler of a commit when only its wait remains, so that the next one can begin.
+    pub has_taken_effect: AtomicBool,
     /// Chooses the compressed batches of the client that are checked in full.
     pub sampler: Sampler,
     /// The position in the metadata log of the last Metadata response.
@@ -71,6 +73,7 @@ impl Client {
             activity: Activity::default(),
             metadata_offset: AtomicI64::new(-1),
             is_appending: AtomicBool::new(false),
+            has_taken_effect: AtomicBool::new(false),
             sampler: Sampler::default(),
             link: OnceLock::new(),
             has_pinged: AtomicBool::new(false),

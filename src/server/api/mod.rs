@@ -38,6 +38,7 @@ use crate::security::{Operation, Resource};
 use crate::wire::api::{HandledBy, NodeRole, each_api};
 use crate::wire::{self, ApiKey, EncodeError, ErrorCode, Malformed};
 use finish::{Used, finish, finish_sending};
+use futures_util::future::poll_immediate;
 use response::{AnyResponse, milliseconds, throttle_ms};
 use std::pin::pin;
 use std::time::{Duration, Instant};
@@ -86,8 +87,30 @@ pub async fn respond(
     body: &[u8],
     out: &mut Outgoing,
 ) -> Result<Option<Duration>, RequestError> {
+    respond_and_report_wait(handlers, call, body, out, |_| {}).await
+}
+
+/// As [`respond`]. If the handler has to wait, `before_wait` gets the earlier responses in `out`.
+///
+/// # Errors
+/// As `respond`.
+pub async fn respond_and_report_wait(
+    handlers: &Handlers,
+    call: &Call<'_>,
+    body: &[u8],
+    out: &mut Outgoing,
+    before_wait: impl FnOnce(&mut Outgoing),
+) -> Result<Option<Duration>, RequestError> {
     let is_timed = handlers.quotas.has(QuotaKind::Request);
-    let (answer, spent) = polled(is_timed, pin!(handle(handlers, call, body))).await;
+    let handler = pin!(handle(handlers, call, body));
+    let mut handling = pin!(polled(is_timed, handler));
+    let (answer, spent) = match poll_immediate(handling.as_mut()).await {
+        Some(handled) => handled,
+        None => {
+            before_wait(out);
+            handling.await
+        }
+    };
     complete(handlers, call, answer, spent, out)
 }
 

@@ -11,6 +11,7 @@ use std::time::Duration;
 impl Connection {
     /// Handles EndTxn.
     pub(super) async fn end_transaction(&mut self, call: &Call<'_>, body: &[u8]) -> Result<(), CloseReason> {
+        self.flush().await?;
         let handled = tokio::select! {
             biased;
             () = abandoned(call.client, &mut self.stream) => return Err(CloseReason::Closed),

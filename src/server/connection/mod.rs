@@ -2,9 +2,10 @@
 //!
 //! Invariants:
 //! * consecutive Produce requests are appended as one run. Each is validated and appended before the next; only their waits for replicas
-//!   overlap. Any other request is a barrier: it starts after all earlier responses and ends before the next request (like the muted
-//!   channel in Kafka);
-//! * at most 64 Produce requests, or 8 MiB of them, may be unanswered. Then reading stops;
+//!   and the disk overlap. So do those of consecutive commits. Any other request is a barrier: it starts after all earlier responses and
+//!   ends before the next request (like the muted channel in Kafka);
+//! * reading stops while too many bytes are [unanswered](waiting);
+//! * no finished response waits while a later request does;
 //! * a connection that waits (long poll, replicas, full socket, memory budget, controller) holds no lock and no worker thread, and the
 //!   wait ends when the broker stops;
 //! * a client that exceeds its quota is muted after the response that reports the throttle time. Until then, nothing is read or handled,
@@ -12,19 +13,23 @@
 //! * a client that never pauses yields to other connections, and its responses are sent before too many accumulate.
 
 pub(super) mod authentication;
+mod commit;
 mod end_txn;
 mod faults;
 mod login;
 mod produce;
 pub(super) mod session;
+mod waiting;
 
 use super::admission::Admission;
 use super::requests::{Answered, Requests};
 use super::{LoginWarnings, Server};
 use crate::api::finish::finish_sending;
 use crate::api::records::fetch;
-use crate::api::records::produce::DelayedProduce;
-use crate::api::{Call, Client, Handlers, RequestError, envelope, forward, is_forwarded, respond, waits_for_others};
+use crate::api::{
+    Call, Client, Handlers, RequestError, envelope, forward, is_forwarded, respond, respond_and_report_wait,
+    waits_for_others,
+};
 use crate::net::{Budget, Expects, FrameError, Input, Sent, Stream, send, send_at_once};
 use crate::quota::QuotaKind;
 use crate::runtime::logging::{debug, info, warn};
@@ -36,7 +41,6 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use session::Session;
-use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::io;
 use std::pin::{Pin, pin};
@@ -46,16 +50,13 @@ use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::time::{Instant, Sleep};
 use tokio_util::sync::WaitForCancellationFutureOwned;
+use waiting::{Answer, Waiting};
 
-/// Produce requests that may be unanswered at a time.
-const UNANSWERED_MAX: usize = 64;
-/// Bytes of Produce requests that may be unanswered at a time.
-const UNANSWERED_BYTES_MAX: usize = 8 << 20;
 /// Responses are sent when they exceed this size, because a request of twenty bytes may have a response of a megabyte.
 const UNSENT_BYTES_MAX: u64 = 256 << 10;
 /// Bytes of requests that one connection handles before it yields its worker thread.
 const SHARE_BYTES: usize = 1 << 20;
-/// The minimum that each request counts towards [`SHARE_BYTES`].
+/// The minimum that each request counts towards [`SHARE_BYTES`], and towards the unanswered bytes.
 const REQUEST_COST_BYTES: usize = 4 << 10;
 /// The interval for checking whether other connections need the memory reserved for a stalled request.
 const CONTENTION_PAUSE: Duration = Duration::from_secs(1);
@@ -77,7 +78,7 @@ pub(super) struct Connection {
     warnings: Arc<LoginWarnings>,
     input: Input,
     out: Outgoing,
-    waiting: VecDeque<DelayedProduce>,
+    waiting: Waiting,
     requests: Arc<Requests>,
     /// Requests whose responses are in `out`.
     unsent: Vec<Answered>,
@@ -143,7 +144,7 @@ impl Connection {
         Connection {
             input: Input::new(network.request_bytes_max as usize),
             out: Outgoing::default(),
-            waiting: VecDeque::new(),
+            waiting: Waiting::default(),
             requests: requests.clone(),
             unsent: Vec::new(),
             idle_time_max,
@@ -234,7 +235,7 @@ impl Connection {
     /// Handles the requests that have arrived, sends the responses and waits for more.
     async fn serve_next(&mut self) -> Result<(), CloseReason> {
         while self.input.unread_bytes() > 0
-            && self.may_take_more()
+            && self.waiting.has_room()
             && self.muted_until.is_none()
             && self.handle_next().await?
         {
@@ -243,8 +244,14 @@ impl Connection {
             }
             self.yield_worker().await?;
         }
+        let had_room = self.waiting.has_room();
+        // A client that keeps sending would otherwise get these responses only at the limit.
+        self.take_ready_answers()?;
         self.flush().await?;
-        if !self.may_take_more() || self.muted_until.is_some() {
+        if !had_room && self.waiting.has_room() {
+            return Ok(());
+        }
+        if !had_room || self.muted_until.is_some() {
             return self.wait().await;
         }
         if self.input.must_be_charged() && self.park(Expects::More).await? == Prepared::NotYet {
@@ -284,19 +291,14 @@ impl Connection {
         }
     }
 
-    fn may_take_more(&self) -> bool {
-        self.waiting.len() < UNANSWERED_MAX
-            && self.waiting.iter().map(|w| w.request_bytes).sum::<usize>() < UNANSWERED_BYTES_MAX
-    }
-
-    /// Waits for input, for the response to a Produce request, or for a reason to close the connection.
+    /// Waits for input, for the response to an earlier request, or for a reason to close the connection.
     async fn wait(&mut self) -> Result<(), CloseReason> {
         self.share_used = 0;
         if self.waiting.is_empty() && self.muted_until.is_none() && self.input.unread_bytes() == 0 {
             self.input.park(Expects::More, &self.budget).await;
             return self.wait_for_request().await;
         }
-        let may_read = self.may_take_more() && self.muted_until.is_none();
+        let may_read = self.waiting.has_room() && self.muted_until.is_none();
         let muted_until = self.muted_until;
         let may_hang_up = muted_until.is_some() && self.input.bytes().is_empty();
         let unmuted = async {
@@ -332,10 +334,7 @@ impl Connection {
         };
         let waited = tokio::select! {
             biased;
-            answer = front_answer(&mut self.waiting, &self.handlers, &self.client) => {
-                self.take_answer(answer);
-                Ok(())
-            }
+            answer = self.waiting.next(&self.handlers, &self.client) => self.take_answer(answer),
             ready = ready => ready,
             () = &mut self.stop => Err(CloseReason::Stopped),
             () = unmuted => {
@@ -389,9 +388,8 @@ impl Connection {
         tokio::select! {
             biased;
             () = self.input.park(expects, &self.budget) => Ok(Prepared::Yes),
-            answer = front_answer(&mut self.waiting, &self.handlers, &self.client) => {
-                self.take_answer(answer);
-                Ok(Prepared::NotYet)
+            answer = self.waiting.next(&self.handlers, &self.client) => {
+                self.take_answer(answer).map(|()| Prepared::NotYet)
             }
             () = &mut self.stop => Err(CloseReason::Stopped),
             () = sleep_until(self.last_activity + self.idle_time_max), if expects == Expects::More => Err(CloseReason::Idle),
@@ -402,7 +400,7 @@ impl Connection {
         if self.out.is_empty() {
             // Requests without a response, such as Produce with acks=0.
             if !self.unsent.is_empty() {
-                self.record_sent(Instant::now());
+                record_sent(&mut self.unsent, &self.requests, Instant::now());
             }
             return Ok(());
         }
@@ -425,7 +423,7 @@ impl Connection {
         }
         // Like Kafka, count the time of the response as activity.
         self.last_activity = Instant::now();
-        self.record_sent(self.last_activity);
+        record_sent(&mut self.unsent, &self.requests, self.last_activity);
         Ok(())
     }
 
@@ -438,8 +436,15 @@ impl Connection {
             return Ok(true);
         }
         let role = self.handlers.role;
-        if role == NodeRole::Broker && self.next_api() == Some(ApiKey::Produce.code()) && self.handle_produce().await? {
-            return Ok(true);
+        if let Some(api) = self.next_api().and_then(ApiKey::from_code).filter(|_| role == NodeRole::Broker) {
+            if !self.waiting.admits(api) {
+                self.answer_waiting().await?;
+            }
+            if api == ApiKey::Produce && self.handle_produce().await?
+                || commit::is_commit(api) && self.handle_commit().await?
+            {
+                return Ok(true);
+            }
         }
         let Some(range) = self.input.frame(0)? else { return Ok(false) };
         self.answer_waiting().await?;
@@ -506,9 +511,15 @@ impl Connection {
             self.input.consume(consumed);
             self.answer_after_wait(&call, &body).await?;
         } else {
+            let send_earlier = |out: &mut Outgoing| {
+                // The next attempt gets the same error.
+                if send_at_once(&mut self.stream, out).is_ok_and(|sent| sent == Sent::All) {
+                    record_sent(&mut self.unsent, &self.requests, Instant::now());
+                }
+            };
             let handled = tokio::select! {
                 biased;
-                handled = respond(&self.handlers, &call, body, &mut self.out) => handled,
+                handled = respond_and_report_wait(&self.handlers, &call, body, &mut self.out, send_earlier) => handled,
                 // A change that the controller has started is completed without this connection.
                 () = &mut self.stop => return Err(CloseReason::Stopped),
             };
@@ -589,32 +600,43 @@ impl Connection {
         }
     }
 
-    /// Waits until all earlier Produce requests are answered.
+    /// Waits until all earlier requests are answered.
     async fn answer_waiting(&mut self) -> Result<(), CloseReason> {
-        if !self.waiting.is_empty() {
+        while !self.waiting.is_empty() {
             // Send finished responses first: the next one may take a while.
             self.flush().await?;
-        }
-        while !self.waiting.is_empty() {
             let answer = tokio::select! {
                 biased;
-                answer = front_answer(&mut self.waiting, &self.handlers, &self.client) => answer,
+                answer = self.waiting.next(&self.handlers, &self.client) => answer,
                 () = &mut self.stop => return Err(CloseReason::Stopped),
             };
-            self.take_answer(answer);
+            self.take_answer(answer)?;
         }
         Ok(())
     }
 
-    /// Takes the response to the first Produce request, and those that are ready behind it. A producer that gets them together also
-    /// sends its next requests together, and the followers copy these with one fetch.
-    fn take_answer(&mut self, first: (Vec<u8>, Answered)) {
-        let mut next = Some(first);
-        while let Some((answer, answered)) = next {
-            self.out.bytes.extend_from_slice(&answer);
-            self.record_answered(answered);
-            next = front_answer(&mut self.waiting, &self.handlers, &self.client).now_or_never();
+    /// Takes the response to the first request, and those that are ready behind it. A producer that gets them together also sends its
+    /// next requests together, and the followers copy these with one fetch.
+    fn take_answer(&mut self, first: Answer) -> Result<(), CloseReason> {
+        self.push_answer(first)?;
+        self.take_ready_answers()
+    }
+
+    fn take_ready_answers(&mut self) -> Result<(), CloseReason> {
+        while self.waiting.is_next_ready()
+            && let Some(answer) = self.waiting.next(&self.handlers, &self.client).now_or_never()
+        {
+            self.push_answer(answer)?;
         }
+        Ok(())
+    }
+
+    fn push_answer(&mut self, answer: Answer) -> Result<(), CloseReason> {
+        // Responses come in order, so none may follow a missing one.
+        let (frame, answered) = answer.inspect_err(|_| self.waiting = Waiting::default())?;
+        self.out.bytes.extend_from_slice(&frame);
+        self.record_answered(answered);
+        Ok(())
     }
 
     /// Records that the response to these requests is in `out`.
@@ -624,12 +646,11 @@ impl Connection {
             self.unsent.push(answered);
         }
     }
+}
 
-    #[inline]
-    fn record_sent(&mut self, sent: Instant) {
-        self.unsent.iter().for_each(|answered| self.requests.record(answered, sent));
-        self.unsent.clear();
-    }
+#[inline]
+fn record_sent(unsent: &mut Vec<Answered>, requests: &Requests, sent: Instant) {
+    unsent.drain(..).for_each(|answered| requests.record(&answered, sent));
 }
 
 /// Updates the client ID if it has changed.
@@ -637,18 +658,6 @@ fn update_client_id(known: &mut Option<Arc<str>>, client_id: Option<&str>) {
     if known.as_deref() != client_id {
         *known = client_id.map(Arc::from);
     }
-}
-
-/// Waits for the response to the first unanswered Produce request. Never returns if there is none.
-async fn front_answer(
-    waiting: &mut VecDeque<DelayedProduce>,
-    handlers: &Handlers,
-    client: &Client,
-) -> (Vec<u8>, Answered) {
-    let Some(front) = waiting.front_mut() else { return std::future::pending().await };
-    let answer = front.complete(handlers.services(), client).await;
-    let DelayedProduce { version, received_at, since, .. } = waiting.pop_front().expect("the queue has a front");
-    (answer, Answered { api: ApiKey::Produce, version, received_at, waited: since.elapsed(), count: 1 })
 }
 
 /// Keeps the read buffer released, or its content charged, while the connection waits for something else. Later requests may have to wait

@@ -2,10 +2,8 @@
 //!
 //! The connection finds their frames, keeps the responses in order, and waits. `api::records::produce` decides the rest.
 
-use super::{
-    Answered, CloseReason, Connection, UNANSWERED_BYTES_MAX, UNANSWERED_MAX, front_answer, keep_parked,
-    update_client_id,
-};
+use super::waiting::PRODUCE_BYTES_MAX;
+use super::{Answered, CloseReason, Connection, keep_parked, update_client_id};
 use crate::api::finish::is_limited;
 use crate::api::records::produce;
 use crate::api::records::produce::{Blocked, Clearance, Handled};
@@ -15,6 +13,9 @@ use crate::quota::QuotaKind;
 use crate::wire::{ApiKey, parse_header};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
+
+/// The number of requests that are appended together.
+const RUN_MAX: usize = 64;
 
 impl Connection {
     /// The API key of the frame at the front, if the frame is complete.
@@ -39,7 +40,7 @@ impl Connection {
         let mut clearance = Clearance::default();
         loop {
             self.wait_until_cleared(&mut blocked, &services, &mut clearance).await?;
-            if !self.may_take_more() {
+            if !self.waiting.has_room() {
                 return Ok(true);
             }
             match self.handle_produce_run(&mut clearance)?.blocked {
@@ -63,7 +64,7 @@ impl Connection {
                 biased;
                 () = &mut self.stop => return Err(CloseReason::Stopped),
                 () = blocked.wait(services, clearance) => return Ok(()),
-                answer = front_answer(&mut self.waiting, &self.handlers, &self.client) => self.take_answer(answer),
+                answer = self.waiting.next(&self.handlers, &self.client) => self.take_answer(answer)?,
                 never = keep_parked(&mut self.input, &self.budget) => match never {},
             }
         }
@@ -78,7 +79,7 @@ impl Connection {
         let mut frames = Vec::new();
         let mut count = 0;
         let mut is_last = false;
-        while !is_last && count + self.waiting.len() < UNANSWERED_MAX && bytes < UNANSWERED_BYTES_MAX {
+        while !is_last && count < RUN_MAX && bytes < PRODUCE_BYTES_MAX {
             // An invalid length behind valid frames ends the connection once these are handled.
             let Ok(Some(range)) = self.input.frame(bytes) else { break };
             let (frame_bytes, size) = (range.len(), Input::size_bytes(&range));
@@ -95,7 +96,7 @@ impl Connection {
                 None => first = Some((call, body)),
                 Some(first) if count == 1 => {
                     // Enough for all frames if they are as large as the first.
-                    frames = Vec::with_capacity((self.input.unread_bytes() / bytes).clamp(2, UNANSWERED_MAX));
+                    frames = Vec::with_capacity((self.input.unread_bytes() / bytes).clamp(2, RUN_MAX));
                     frames.extend([first, (call, body)]);
                 }
                 Some(_) => frames.push((call, body)),
@@ -107,16 +108,17 @@ impl Connection {
         let Some((first, _)) = frames.first() else { return Ok(Handled::default()) };
         let (api, version) = (first.api, first.version);
         update_client_id(&mut self.client_id, first.client_id);
-        let (answered, waiting) = (Answered::new(first, Duration::ZERO), self.waiting.len());
-        let (out, unanswered) = (&mut self.out.bytes, &mut self.waiting);
+        let answered = Answered::new(first, Duration::ZERO);
+        let (services, out) = (self.handlers.services(), &mut self.out.bytes);
         self.client.is_appending.store(true, Ordering::Relaxed);
-        let handled = produce::handle(self.handlers.services(), frames, clearance, out, unanswered);
+        let (handled, delayed) =
+            self.waiting.add_produces(|waiting| produce::handle(services, frames, clearance, out, waiting));
         self.client.is_appending.store(false, Ordering::Relaxed);
         let handled = handled.map_err(|refusal| CloseReason::Refused { api, version, refusal })?;
         if handled.count < frames.len() {
             bytes = frames[..handled.count].iter().map(|(call, _)| Input::size_bytes(&(0..call.bytes))).sum();
         }
-        let at_once = handled.count - (self.waiting.len() - waiting);
+        let at_once = handled.count - delayed;
         if at_once > 0 {
             // All requests of a client have the same version.
             self.record_answered(Answered { count: at_once as u64, ..answered });

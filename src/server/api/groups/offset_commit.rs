@@ -20,6 +20,7 @@ use crate::security::{Operation, Resource};
 use crate::types::{Generation, GroupId, LeaderEpoch, MemberId, Offset, TimestampMs, TopicId, TopicPartition};
 use crate::wire::ErrorCode;
 use crate::wire::offset_commit::{Partition, Request};
+use std::sync::atomic::Ordering;
 
 /// The first version whose clients understand STALE_MEMBER_EPOCH (KIP-848) and GROUP_ID_NOT_FOUND.
 const VERSION_MEMBER_EPOCH: i16 = 9;
@@ -51,7 +52,8 @@ pub(crate) async fn handle<'a>(
         };
         let count = commits.len();
         let committers = if call.version < VERSION_MEMBER_EPOCH { Committers::Classic } else { Committers::All };
-        let committed = services.groups.commit(&group, &claim, committers, commits).await;
+        let before_wait = || call.client.has_taken_effect.store(true, Ordering::Relaxed);
+        let committed = services.groups.commit(&group, &claim, committers, commits, before_wait).await;
         let committed = committed.unwrap_or_else(|error| vec![Err(error); count]);
         let code = |error| match error {
             GroupError::UnknownGroup if call.version < VERSION_MEMBER_EPOCH => ErrorCode::IllegalGeneration,

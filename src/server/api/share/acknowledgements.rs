@@ -17,6 +17,7 @@ use kafka_protocol::messages::GroupId;
 use kafka_protocol::protocol::StrBytes;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 /// The length of a UUID as text.
 pub(super) const MEMBER_ID_LENGTH_MAX: usize = 36;
@@ -72,7 +73,10 @@ pub(super) async fn acknowledge(
     consumer: &ShareConsumer,
     (batches, may_renew): (BTreeMap<PartitionId, Vec<AckBatch>>, bool),
 ) -> Outcomes<()> {
+    let last = batches.keys().next_back().copied();
     let acknowledge = |(id, batches): (PartitionId, Vec<AckBatch>)| async move {
+        // The partitions begin in order, and each applies its acknowledgements before its first wait.
+        call.client.has_taken_effect.store(Some(id) == last, Ordering::Relaxed);
         let outcome = async {
             let partition = find_partition(services, call, id)?;
             let acks = parse(&batches, may_renew).ok_or(plain(ErrorCode::InvalidRequest))?;

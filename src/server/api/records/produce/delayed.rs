@@ -51,6 +51,11 @@ pub(super) struct Wait {
 }
 
 impl DelayedProduce {
+    /// Whether nothing is left to wait for.
+    pub fn is_acknowledged(&self) -> bool {
+        self.waits.iter().all(|wait| wait.partition.is_acknowledged(wait.end, wait.acks))
+    }
+
     /// Waits for the replicas and the disk, at most for the timeout of the request, and returns the response.
     pub async fn complete(&mut self, services: &Services, client: &Client) -> Vec<u8> {
         for wait in &self.waits {
