@@ -27,6 +27,7 @@ mod damage;
 mod deletion;
 mod error;
 mod full_disk;
+mod gathering;
 mod hosted;
 mod hosted_topics;
 mod leadership;
@@ -60,6 +61,7 @@ pub use crate::storage::{
 pub use chores::Chore;
 pub use damage::{DamagedLog, Repair};
 pub use error::{AppendError, Error, LookupError, ReadError};
+pub use gathering::WaitingRequest;
 pub use hosted::{Acks, EpochEnd, Partition, Read, ReadOutcome, Replica, TimestampOffset, Unacknowledged};
 pub use hosted_topics::{HostedTopic, HostedTopics, LogHealth};
 pub use leadership::Leadership;

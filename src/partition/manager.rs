@@ -85,7 +85,9 @@ impl PartitionManager {
         }
         let background = Background {
             flushes: Arc::new(FlushQueue::new(config.storage.flush_delay)),
-            rounds: directory.journal().map(|journal| Arc::new(RoundQueue::new(journal, config.storage.flush_delay))),
+            rounds: directory.journal().map(|journal| {
+                Arc::new(RoundQueue::new(journal, directory.disk().clone(), config.storage.flush_delay))
+            }),
             recovery_points: Arc::default(),
             deletions: Arc::default(),
             isr: Arc::default(),

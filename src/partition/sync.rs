@@ -11,6 +11,7 @@
 
 use super::acknowledgeable::{ALL_SYNCED, SyncNeed};
 use super::chores::Chore;
+use super::gathering::WaitingRequest;
 use super::hosted::Partition;
 use super::maintenance::flushes::{Due, FlushState, Flushable};
 use crate::config::LogConfig;
@@ -20,7 +21,6 @@ use crate::types::{TRANSACTIONS_TOPIC, TimestampMs};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
-use tokio::time::Instant;
 
 impl Partition {
     /// Changes the settings of the log, from the next append on.
@@ -57,9 +57,9 @@ impl Partition {
         let recovery_point = self.log.recovery_point();
         let flushed = match self.awaited_sync() {
             SyncNeed::Due => {
-                let began = Instant::now();
+                self.background.rounds.iter().for_each(|rounds| rounds.gathering.wait());
                 let flushed = with_awaited_syncs(|| self.log.flush());
-                self.background.rounds.iter().for_each(|rounds| rounds.check_duration_in_place(began.elapsed()));
+                self.background.rounds.iter().for_each(|rounds| rounds.end_awaited_sync());
                 flushed
             }
             SyncNeed::NotDue => self.log.flush(),
@@ -69,6 +69,16 @@ impl Partition {
         }
         self.request_checkpoint_of_sync();
         self.finish_sync(flushed)
+    }
+
+    /// Counts a request that waits for this partition, if that waits for its disk. Syncs then know how many requests to expect.
+    pub fn count_waiting_request(&self) -> Option<WaitingRequest> {
+        let rounds = self
+            .background
+            .rounds
+            .as_ref()
+            .filter(|_| !self.acknowledgeable.covers(self.positions().log_end.offset))?;
+        Some(rounds.gathering.add_request())
     }
 
     /// Lets recovery tell synced records that the disk has lost from those that a power failure has left unwritten.

@@ -1,18 +1,19 @@
 //! Collects the partitions that the next round of the journal syncs, and runs the rounds.
 //!
 //! Invariants:
-//! * a round that a request waits for has no timer: it takes whatever has arrived during the previous one;
+//! * a round that a request waits for takes whatever has arrived during the previous one, and during the [gathering](Gathering);
 //! * other records join the first round after `flush_delay`, however many partitions have some;
 //! * a partition that the journal leaves out goes to the [queue of syncs in place](super::flushes), and returns after its sync.
 
 use super::Maintenance;
 use crate::acknowledgeable::SyncNeed;
+use crate::gathering::Gathering;
 use crate::hosted::Partition;
 use crate::runtime::logging::warn;
-use crate::runtime::{on_blocking_pool, with_awaited_syncs};
+use crate::runtime::{Disk, SyncTimes, on_blocking_pool, with_awaited_syncs};
 use crate::storage::Journal;
 use parking_lot::Mutex;
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::Notify;
@@ -22,10 +23,8 @@ use tokio::time::{Instant, sleep, timeout_at};
 const IDLE: Duration = Duration::from_secs(1);
 /// The pause after the journal could get no room.
 const RETRY_PAUSE: Duration = Duration::from_secs(5);
-/// The disk is slow if [`SLOW_ROUNDS`] consecutive rounds take this long.
-const SLOW: Duration = Duration::from_millis(10);
-const SLOW_IN_PLACE: Duration = Duration::from_millis(50);
-const SLOW_ROUNDS: u32 = 16;
+/// The warning about slow syncs repeats after this time.
+const WARNING_INTERVAL: Duration = Duration::from_secs(600);
 
 /// In which lists of the [`RoundQueue`] a partition is.
 #[derive(Debug, Default)]
@@ -41,8 +40,9 @@ pub(crate) struct RoundQueue {
     lists: Mutex<Lists>,
     requested: Notify,
     needs_room: Notify,
-    /// Stays at [`SLOW_ROUNDS`] after the warning.
-    slow_rounds: AtomicU32,
+    pub(crate) gathering: Arc<Gathering>,
+    disk: Disk,
+    warned_at: Mutex<Option<Instant>>,
 }
 
 #[derive(Debug, Default)]
@@ -53,14 +53,16 @@ struct Lists {
 }
 
 impl RoundQueue {
-    pub(crate) fn new(journal: Journal, delay: Option<Duration>) -> RoundQueue {
+    pub(crate) fn new(journal: Journal, disk: Disk, delay: Option<Duration>) -> RoundQueue {
         RoundQueue {
             journal,
             delay,
             lists: Mutex::default(),
             requested: Notify::new(),
             needs_room: Notify::new(),
-            slow_rounds: AtomicU32::new(0),
+            gathering: Arc::default(),
+            disk,
+            warned_at: Mutex::default(),
         }
     }
 
@@ -103,8 +105,11 @@ impl RoundQueue {
         if lists.awaited.is_empty() { lists.background_due } else { Some(Instant::now()) }
     }
 
-    /// Takes the partitions of the next round; `None` if none is due.
+    /// Takes the partitions of the next round; `None` if none is due. Blocks.
     fn take(&self) -> Option<(Vec<Arc<Partition>>, SyncNeed)> {
+        if !self.lists.lock().awaited.is_empty() {
+            self.gathering.wait();
+        }
         let mut lists = self.lists.lock();
         let awaited = std::mem::take(&mut lists.awaited);
         let is_due = lists.background_due.take_if(|due| *due <= Instant::now()).is_some();
@@ -126,19 +131,20 @@ impl RoundQueue {
         (!partitions.is_empty()).then_some((partitions, need))
     }
 
-    /// Records the time of an awaited sync in place, which can have much to write.
-    pub(crate) fn check_duration_in_place(&self, duration: Duration) {
-        self.check_duration(duration, SLOW_IN_PLACE);
-    }
-
-    fn check_duration(&self, duration: Duration, slow: Duration) {
-        let is_slow = duration >= slow;
-        let next = |count| (count < SLOW_ROUNDS).then_some(if is_slow { count + 1 } else { 0 });
-        if self.slow_rounds.fetch_update(Ordering::Relaxed, Ordering::Relaxed, next) == Ok(SLOW_ROUNDS - 1) && is_slow {
+    /// To be called after a round or a sync in place that requests have waited for, before they are answered.
+    pub(crate) fn end_awaited_sync(&self) {
+        let duration = self.disk.sync_times().awaited();
+        self.gathering.expect_return(duration);
+        if duration <= SyncTimes::FAULTY {
+            return;
+        }
+        let mut warned_at = self.warned_at.lock();
+        if warned_at.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
+            *warned_at = Some(Instant::now());
             warn!(
                 milliseconds = duration.as_millis(),
-                "disk syncs are slow, and clients wait for them. Use a faster disk; or set sync = \"background\" in [storage], with which a \
-                 power failure can lose acknowledged records"
+                "disk syncs are slow, and clients wait for them; producers that time out send their records again. Use a faster disk, a \
+                 larger batch.size or acks=1; or KLAMM_STORAGE_SYNC=background, with which a power failure can lose acknowledged records"
             );
         }
     }
@@ -152,7 +158,6 @@ impl Maintenance {
             partitions.retain(|partition| !partition.is_syncing_in_place());
             let logs: Vec<_> = partitions.iter().map(|partition| partition.log()).collect();
             let oldest = partitions.iter().filter_map(|partition| partition.unsynced_since()).min();
-            let began = Instant::now();
             let journaled = match need {
                 SyncNeed::Due => with_awaited_syncs(|| rounds.journal.sync(&logs)),
                 SyncNeed::NotDue => rounds.journal.sync(&logs),
@@ -160,7 +165,7 @@ impl Maintenance {
             if let Some(oldest) = oldest.filter(|_| journaled.iter().any(Option::is_some)) {
                 flushes.check_age(self.age(oldest));
                 if need == SyncNeed::Due {
-                    rounds.check_duration(began.elapsed(), SLOW);
+                    rounds.end_awaited_sync();
                 }
             }
             for (partition, journaled) in partitions.iter().zip(journaled) {

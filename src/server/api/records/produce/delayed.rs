@@ -5,7 +5,7 @@
 use crate::api::errors::unacknowledged;
 use crate::api::records::leaders::Leaders;
 use crate::api::{Client, Services};
-use crate::partition::{Acks, Partition};
+use crate::partition::{Acks, Partition, WaitingRequest};
 use crate::types::Offset;
 use crate::wire::{ApiKey, ErrorCode};
 use bytes::Bytes;
@@ -25,6 +25,7 @@ pub struct DelayedProduce {
     /// The response. An error code may still change.
     pub(super) frame: Vec<u8>,
     pub(super) waits: Vec<Wait>,
+    pub(super) _counted: Option<WaitingRequest>,
     pub(super) deadline: Instant,
     /// Whether a wait has ended with an error.
     pub(super) has_failed: bool,

@@ -181,6 +181,10 @@ fn respond(
     let deadline = since + if is_unset { SYNC_TIMEOUT } else { milliseconds(request.timeout_ms) };
     waiting.push_back(DelayedProduce {
         waits,
+        _counted: batches
+            .iter()
+            .filter(|checked| must_wait(checked))
+            .find_map(|checked| checked.partition.count_waiting_request()),
         frame: encoded,
         deadline,
         has_failed: false,
