@@ -25,6 +25,8 @@ const READ_BYTES: usize = 4 << 20;
 pub enum Writer {
     /// The coordinator.
     Coordinator,
+    /// The coordinator, with records that nothing depends on until later ones are on disk. They get no sync of their own.
+    CoordinatorWithoutSync,
     /// A producer, in its transaction.
     Producer(ProducerId, ProducerEpoch, TransactionRole),
 }
@@ -32,7 +34,7 @@ pub enum Writer {
 impl Writer {
     pub fn producer(self) -> Option<ProducerId> {
         match self {
-            Writer::Coordinator => None,
+            Writer::Coordinator | Writer::CoordinatorWithoutSync => None,
             Writer::Producer(id, ..) => Some(id),
         }
     }
@@ -47,7 +49,9 @@ pub fn append<R: LogRecord>(
     now: TimestampMs,
 ) -> Result<(), Unavailable> {
     let (begin, role) = match writer {
-        Writer::Coordinator => (BatchBuilder::new(Offset::ZERO), TransactionRole::Records),
+        Writer::Coordinator | Writer::CoordinatorWithoutSync => {
+            (BatchBuilder::new(Offset::ZERO), TransactionRole::Records)
+        }
         Writer::Producer(id, epoch, role) => {
             (BatchBuilder::new(Offset::ZERO).producer(id, epoch, Sequence::NONE).transactional(), role)
         }
@@ -62,7 +66,8 @@ pub fn append<R: LogRecord>(
     }
     built.push(batch.build());
     let batches = built.iter().map(|bytes| batch_of(bytes, role)).collect();
-    append_batches(partition, epoch, batches, now)
+    let acks = if matches!(writer, Writer::CoordinatorWithoutSync) { Acks::Leader } else { Acks::All };
+    append_batches(partition, epoch, batches, acks, now)
 }
 
 /// Appends the end marker of a transaction. The inner error is final: the partition knows a newer producer or coordinator.
@@ -88,9 +93,10 @@ fn append_batches(
     partition: &Arc<Partition>,
     epoch: LeaderEpoch,
     mut batches: Vec<LeaderBatch<'_>>,
+    acks: Acks,
     now: TimestampMs,
 ) -> Result<(), Unavailable> {
-    let appended = partition.append_in_epoch(Some(epoch), &mut batches, Acks::All, now);
+    let appended = partition.append_in_epoch(Some(epoch), &mut batches, acks, now);
     let refused = batches.iter().find_map(|batch| match batch.outcome {
         Outcome::Refused(refusal) => Some(refusal),
         Outcome::Pending | Outcome::Appended { .. } | Outcome::Duplicate { .. } => None,

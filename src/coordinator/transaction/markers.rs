@@ -12,6 +12,7 @@ use crate::record::{EndMarker, TransactionEnd};
 use crate::runtime::Slot;
 use crate::runtime::retries::Retries;
 use crate::runtime::shard::Now;
+use crate::runtime::shard_log::Writer;
 use crate::types::{LeaderEpoch, OFFSETS_TOPIC, Offset, TopicPartition, TransactionalId};
 use futures_util::future::join_all;
 use klamm_base::runtime::logging::warn;
@@ -81,13 +82,14 @@ impl TransactionCoordinator {
         }
     }
 
-    /// Nothing waits for the replication of this record: the next transaction begins with a later one, and waits for that.
+    /// Nothing waits for this record: the next transaction begins with a later one, and waits for that. If it is lost, the markers are
+    /// written again.
     fn append_completion(&self, id: &TransactionalId, slot: &Slot<Transactions>) -> Result<(), Unavailable> {
         let complete = |shard: &mut Transactions, now: Now| {
             let completed = shard.get(id).and_then(|known| known.completed(now.time));
             slot.is_current().then(|| result(shard, id, completed, ())).ok_or(Unavailable::NotCoordinator)
         };
-        self.runtime.update(slot, Some(id), complete).map(drop)
+        self.runtime.update_as(slot, Some(id), Writer::CoordinatorWithoutSync, complete).map(drop)
     }
 
     /// Writes the markers that are `missing`, to all brokers at once, and removes those from it that are replicated.
