@@ -12,7 +12,9 @@
 //! ([`FileReader`](super::FileReader)).
 
 use super::blocking::{leave_worker, on_blocking_pool};
-use super::disk_monitor::{DiskCondition, DiskMonitor, HealthyPeers, Operation, Operations, are_syncs_awaited};
+use super::disk_monitor::{
+    DiskCondition, DiskMonitor, HealthyPeers, Operation, Operations, are_syncs_awaited, with_awaited_syncs,
+};
 use super::pinned_directory::PinnedDirectory;
 use super::sync_times::SyncTimes;
 use crate::runtime::Watched;
@@ -22,8 +24,10 @@ use std::fmt::Debug;
 use std::fs::{self, File};
 use std::io::{self, IoSlice};
 use std::ops::Range;
+use std::panic::resume_unwind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::thread;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -478,6 +482,21 @@ impl Disk {
     /// Errors of the system.
     pub fn sync_folder(&self, path: &Path) -> io::Result<()> {
         self.sync(Change::SyncFolder(path), || system::sync_folder(path))
+    }
+
+    /// Runs two series of syncs, in no certain order. If a request waits for them, they run at the same time.
+    pub fn sync_both<T: Send>(&self, first: impl FnOnce() -> T, second: impl Fn() -> T + Sync) -> [T; 2] {
+        // Tests that count changes need the same order in each run.
+        if !are_syncs_awaited() || self.watcher.is_some() {
+            return [first(), second()];
+        }
+        thread::scope(|scope| {
+            // The process may have a limit of threads.
+            let other = thread::Builder::new().spawn_scoped(scope, || with_awaited_syncs(&second)).ok();
+            let join =
+                |other: thread::ScopedJoinHandle<'_, T>| other.join().unwrap_or_else(|panic| resume_unwind(panic));
+            [first(), other.map_or_else(&second, join)]
+        })
     }
 
     /// Makes everything on the file system of `directory` durable (`syncfs`).

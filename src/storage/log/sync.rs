@@ -255,12 +255,23 @@ impl Log {
         if self.synced() >= position.offset {
             return Ok(());
         }
-        self.sync_segments()?;
+        if self.sync_state.has_unsynced_directory() {
+            self.sync_with_new_directory()?;
+        } else {
+            self.sync_segments()?;
+        }
         self.copy_first_epoch()?;
         self.sync_names()?;
         LeaderEpochs::sync_unlocked(&self.epochs)?;
         self.sync_state.set_synced(position, began);
         Ok(())
+    }
+
+    /// The first record of a partition needs six syncs. Their order does not matter, because the kernel may write anything earlier.
+    fn sync_with_new_directory(&self) -> Result<(), Error> {
+        let contents = || self.sync_segments().and_then(|()| LeaderEpochs::sync_unlocked(&self.epochs));
+        let errors = self.shared.disk.sync_both(|| self.sync_names(), contents).into_iter().filter_map(Result::err);
+        errors.min_by_key(Error::can_repeat_sync).map_or(Ok(()), Err)
     }
 
     /// With its second segment, a log can lose its first one. Two files must show that, also before the recovery point has moved.

@@ -113,8 +113,8 @@ fn a_new_partition_has_its_topic_id_and_all_names_on_disk_before_its_first_recor
     synced.0.lock().clear();
     log.flush().unwrap();
     let root = disk.root.path().file_name().unwrap().to_str().unwrap();
-    let expected = ["00000000000000000000.log", "partition.metadata", "orders-0", root];
-    assert_eq!(*synced.0.lock(), expected, "contents before names, and inner folders before outer ones");
+    let expected = ["partition.metadata", "orders-0", root, "00000000000000000000.log"];
+    assert_eq!(*synced.0.lock(), expected, "the topic id before the names, and inner folders before outer ones");
     synced.0.lock().clear();
     append(&log, &[batch(1, 10)]);
     log.flush().unwrap();
