@@ -33,8 +33,9 @@ const TIMES_EVERY: usize = 6;
 pub(super) struct Sample {
     /// Rates per second since the previous sample.
     pub(super) rate: Volume,
-    /// The 99th percentile of processing time, without waits; `None` if there were no requests.
+    /// The 99th percentile, with the waits for replicas and the disk; `None` if there were no requests.
     pub(super) produce_time: Option<Duration>,
+    /// The same without waits, because a fetch waits for records on purpose.
     pub(super) fetch_time: Option<Duration>,
     /// The share of time in which the worker threads were busy.
     pub(super) busy: f64,
@@ -118,12 +119,12 @@ impl History {
         let now = Counters::now(&self.traffic, context.server.requests());
         let time = now.at - self.last.at;
         let requests = since(&now.requests, Some(&self.last.requests));
-        let p99 = |api| requests.iter().find(|requests| requests.api == api)?.local_time.quantile(0.99);
+        let of = |api| requests.iter().find(|requests| requests.api == api);
         let workers = Handle::current().metrics().num_workers() as f64;
         let sample = Sample {
             rate: now.sum.rate_since(&self.last.sum, time),
-            produce_time: p99(ApiKey::Produce),
-            fetch_time: p99(ApiKey::Fetch),
+            produce_time: of(ApiKey::Produce).and_then(|requests| requests.total.quantile(0.99)),
+            fetch_time: of(ApiKey::Fetch).and_then(|requests| requests.local_time.quantile(0.99)),
             busy: ((now.busy_time.saturating_sub(self.last.busy_time)).as_secs_f64() / time.as_secs_f64() / workers)
                 .min(1.0),
             metadata_end: context.quorum_state().log_end.0,

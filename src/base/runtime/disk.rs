@@ -304,12 +304,18 @@ impl Disk {
         if self.skips_syncs {
             return Ok(());
         }
-        let began = are_syncs_awaited().then(Instant::now);
+        let began = Instant::now();
         let synced = self.change(change, act);
         // A simulation has its own durations.
         #[cfg(debug_assertions)]
-        let began = began.filter(|_| super::simulation::current().is_none());
-        began.into_iter().for_each(|began| self.sync_times.record_awaited(began));
+        if super::simulation::current().is_some() {
+            return synced;
+        }
+        if are_syncs_awaited() {
+            self.sync_times.record_awaited(began);
+        } else {
+            self.sync_times.record_background(began);
+        }
         synced
     }
 

@@ -42,6 +42,6 @@ pub use outgoing::{Next, Outgoing};
 pub use parallel::{Parallel, in_parallel};
 pub use polled::polled;
 pub use side_thread::start_side_thread;
-pub use sync_times::SyncTimes;
+pub use sync_times::{SyncTimes, SyncTotal};
 pub use task::{Task, in_process, spawn};
 pub use watched::{Watched, take_current};

@@ -17,6 +17,24 @@ struct Recent {
     awaited: [Duration; 3],
     ended_at: Option<Instant>,
     probes: [Duration; 2],
+    awaited_total: SyncTotal,
+    background_total: SyncTotal,
+}
+
+/// Syncs since the start.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct SyncTotal {
+    /// Their number.
+    pub count: u64,
+    /// The sum of their durations.
+    pub time: Duration,
+}
+
+impl SyncTotal {
+    fn add(&mut self, time: Duration) {
+        self.count += 1;
+        self.time += time;
+    }
 }
 
 impl SyncTimes {
@@ -36,6 +54,17 @@ impl SyncTimes {
         let mut recent = self.0.lock();
         recent.awaited = [recent.awaited[1], recent.awaited[2], now - began];
         recent.ended_at = Some(now);
+        recent.awaited_total.add(now - began);
+    }
+
+    pub(super) fn record_background(&self, began: Instant) {
+        self.0.lock().background_total.add(began.elapsed());
+    }
+
+    /// The syncs that requests have waited for, and the others.
+    pub fn totals(&self) -> [SyncTotal; 2] {
+        let recent = self.0.lock();
+        [recent.awaited_total, recent.background_total]
     }
 
     /// The shorter of the last two probes, so one late sync does not count.

@@ -3,7 +3,7 @@
 use super::super::RunningBroker;
 use super::super::snapshot::Snapshot;
 use super::super::summary::Figure;
-use super::Page;
+use super::{NoLabels, Page};
 use crate::kraft::membership::BrokerState;
 use crate::security::ListenerSecurity;
 use crate::system;
@@ -131,6 +131,7 @@ fn disk(page: &mut Page<'_>, running: &RunningBroker, snapshot: &Snapshot) -> fm
     }
     let age = running.context.maintenance.oldest_unsynced().map_or(0.0, |age| age.as_secs_f64());
     page.gauge("klamm_oldest_unsynced_seconds", "The age of the oldest record that is not flushed to disk", age)?;
+    syncs(page, running)?;
     let name = "kafka_log_logcleanermanager_uncleanable_partitions_count";
     let help = "Compacted logs that cannot be cleaned and keep growing";
     // OpenMetrics reserves the suffix `_count`, so this is not declared as a gauge.
@@ -149,6 +150,18 @@ fn disk(page: &mut Page<'_>, running: &RunningBroker, snapshot: &Snapshot) -> fm
         leftovers.strays,
     )?;
     page.gauge("klamm_lost_files", "Files with data cut from damaged logs", leftovers.lost_files)
+}
+
+fn syncs(page: &mut Page<'_>, running: &RunningBroker) -> fmt::Result {
+    let [awaited, background] = running.context.services.partitions.disk().sync_times().totals();
+    let totals = [([("kind", "awaited")], awaited), ([("kind", "background")], background)];
+    let help = "Syncs of the disk that requests have waited for, and others";
+    page.counters("klamm_disk_syncs", help, totals.map(|(labels, total)| (labels, total.count)))?;
+    let help = "The sum of the durations of these syncs";
+    let mut family = page.0.encode_descriptor("klamm_disk_sync_seconds", help, None, MetricType::Counter)?;
+    totals.iter().try_for_each(|(labels, total)| {
+        family.encode_family(labels)?.encode_counter::<NoLabels, _, u64>(&total.time.as_secs_f64(), None)
+    })
 }
 
 fn load(page: &mut Page<'_>, running: &RunningBroker) -> fmt::Result {

@@ -113,7 +113,7 @@ fn load(request: &PageRequest, snapshot: &Snapshot, reports: &Reports) -> Load {
             sum("Records written", Unit::RecordsPerSecond, |load| &load.records),
             sum("Bytes written", Unit::BytesPerSecond, |load| &load.written_bytes),
             sum("Bytes read by consumers", Unit::BytesPerSecond, |load| &load.sent_bytes),
-            slowest("Produce processing time, p99", |load| &load.produce_micros),
+            slowest("Produce latency, p99", |load| &load.produce_micros),
             slowest("Fetch processing time, p99", |load| &load.fetch_micros),
         ],
         lacks_brokers: !reports.silent().is_empty(),
