@@ -79,6 +79,9 @@ pub(super) struct Produce {
     /// Send up to this many requests to each broker before waiting for a response.
     #[arg(long, value_name = "COUNT", default_value_t = 5)]
     in_flight: usize,
+    /// Wait for all in-sync replicas and, where it applies, the disk; or only for the leader [default: all]
+    #[arg(long, value_parser = ["all", "-1", "1"], allow_negative_numbers = true)]
+    acks: Option<String>,
 }
 
 pub(super) fn run(arguments: &ClusterCommand<Command>) -> ExitCode {
@@ -187,7 +190,9 @@ async fn write_all(cluster: &mut Cluster, topic: &str, arguments: &Produce) -> R
             pipelines.insert(*leader, Pipeline { connection, sent: VecDeque::new() });
         }
     }
-    let acks = if cluster.settings().acks == 0 { 1 } else { cluster.settings().acks };
+    // Without responses, there would be nothing to measure.
+    let is_all = arguments.acks.as_ref().map_or(cluster.settings().acks == -1, |acks| acks != "1");
+    let acks = if is_all { -1 } else { 1 };
     let interval = arguments.rate.map(|rate| Duration::from_secs_f64(count as f64 / rate));
     let began = Instant::now();
     let mut latencies = Vec::new();
