@@ -51,4 +51,6 @@ USER root
 RUN cd /etc/kafka/docker && ln -s run launch && touch bash-config && echo exit > configure && chmod +x configure
 RUN ln -s kafka /etc/confluent && ln -s /usr/bin/env /__cacert_entrypoint.sh
 RUN mkdir -p /opt/kafka && chown -R klamm /etc/kafka /var/lib/kafka && chmod 1777 /opt/kafka /usr/sbin
+# Test data need not survive a power failure, and a sync takes 20 ms in Docker on a laptop.
+ENV KLAMM_STORAGE_SYNC=background
 USER 1000

@@ -54,6 +54,20 @@ fn the_image_for_production_starts_without_the_rights_that_testcontainers_need()
 }
 
 #[test]
+fn only_the_image_for_tests_does_not_wait_for_the_disk() {
+    let dockerfile = Path::new(env!("CARGO_MANIFEST_DIR")).join("config/docker/Dockerfile");
+    let dockerfile = std::fs::read_to_string(dockerfile).unwrap();
+    let (production, test) = dockerfile.split_once(" AS test\n").unwrap();
+    assert!(!production.contains("KLAMM_STORAGE_SYNC"));
+    let root = image();
+    let mut command = command(root.path(), &["/etc/kafka/docker/run"]);
+    command.envs(test.lines().filter_map(|step| step.strip_prefix("ENV ")?.split_once('=')));
+    command.env("KAFKA_LISTENERS", "PLAINTEXT://127.0.0.1:0");
+    let log = Broker::start_by(root, command).0.log();
+    assert!(log.contains("acknowledgements do not wait for the disk"), "{log}");
+}
+
+#[test]
 fn a_container_with_an_invalid_variable_exits_before_it_is_ready() {
     let root = image();
     let output =
