@@ -33,7 +33,9 @@ pub mod record {
 }
 
 pub mod runtime {
-    pub use klamm_base::runtime::{Change, Clock, Disk, DiskWatcher, FileReader, ReadMode, Space, not_in_memory};
+    pub use klamm_base::runtime::{
+        Change, Clock, Disk, DiskWatcher, FileReader, ReadMode, Space, not_in_memory, with_awaited_syncs,
+    };
 }
 
 #[cfg(feature = "schemas")]
@@ -48,7 +50,7 @@ pub mod security {
 pub mod storage {
     pub use klamm_storage::{
         AppendError, Bound, DataDirectory, Error, LeaderBatch, Log, MetadataLog, Minimum, Outcome, Position, SetAside,
-        Slice, StoredMetadata, TransactionRole, Tuning, Verifier, evict_directory_from_page_cache,
+        Slice, StoredMetadata, TransactionRole, Tuning, Verifier, free_in_steps,
     };
 }
 

@@ -3,9 +3,10 @@
 use std::fs::File;
 use std::io::{self, Write};
 use std::os::unix::fs::FileExt;
+use std::path::Path;
 
-use klamm::internal::runtime::{Disk, FileReader, ReadMode};
-use klamm::internal::storage::evict_directory_from_page_cache;
+use klamm::internal::runtime::{Disk, FileReader, ReadMode, with_awaited_syncs};
+use klamm::internal::storage::free_in_steps;
 use rustix::fs::{Advice, fadvise};
 
 const MIB: u64 = 1 << 20;
@@ -64,10 +65,38 @@ fn a_large_file_is_evicted_from_the_page_cache_before_it_is_deleted_and_stays_re
     std::fs::write(&path, &bytes).unwrap();
     let file = File::open(&path).unwrap();
     file.sync_all().unwrap();
-    evict_directory_from_page_cache(directory.path());
+    free_in_steps(&Disk::system(), directory.path());
     assert!(!Disk::system().is_in_memory(&file, 16 << 20, 1), "{NOT_EVICTED}");
     assert!(!Disk::system().is_in_memory(&file, 0, 1));
     let mut found = vec![0; bytes.len()];
     file.read_exact_at(&mut found, 0).unwrap();
     assert!(found == bytes);
+}
+
+#[test]
+fn a_file_is_shortened_only_while_syncs_are_awaited_and_nobody_else_can_read_it() {
+    let (root, disk) = (tempfile::tempdir_in(ON_DISK).unwrap(), Disk::system());
+    let [folder, link, other] = ["folder", "link", "other"].map(|name| root.path().join(name));
+    let path = folder.join("segment");
+    std::fs::create_dir(&folder).unwrap();
+    File::create(&path).unwrap().set_len(2 * MIB + 1).unwrap();
+    let is_whole_after = |removed: &Path| {
+        free_in_steps(&disk, removed);
+        path.metadata().unwrap().len() > 2 * MIB
+    };
+    assert!(is_whole_after(&folder));
+    let is_whole_when_busy = |removed: &Path| {
+        with_awaited_syncs(|| disk.sync_folder(&folder)).unwrap();
+        is_whole_after(removed)
+    };
+    let reader = File::open(&path).unwrap();
+    assert!(is_whole_when_busy(&folder));
+    drop(reader);
+    std::fs::hard_link(&path, &other).unwrap();
+    assert!(is_whole_when_busy(&folder));
+    std::fs::remove_file(&other).unwrap();
+    std::os::unix::fs::symlink(&folder, &link).unwrap();
+    assert!(is_whole_when_busy(&link));
+    // A child that another test starts holds this process's descriptors for a moment.
+    assert!((0..1000).any(|_| !is_whole_when_busy(&folder)));
 }

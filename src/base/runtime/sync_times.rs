@@ -49,6 +49,11 @@ impl SyncTimes {
         if recent.ended_at.is_some_and(|at| at.elapsed() < VALID_FOR) { sorted[1] } else { Duration::ZERO }
     }
 
+    /// Whether a request has waited for a sync in the last second.
+    pub fn is_awaited(&self) -> bool {
+        self.0.lock().ended_at.is_some_and(|at| at.elapsed() < Duration::from_secs(1))
+    }
+
     pub(super) fn record_awaited(&self, began: Instant) {
         let now = Instant::now();
         let mut recent = self.0.lock();

@@ -49,6 +49,10 @@ calls! {
     fn disable_read_ahead(map: &memmap2::MmapRaw) -> io::Result<()>;
     /// Allows the kernel to evict a range of a file from memory, unless it is dirty or mapped. Only a hint.
     fn evict_from_page_cache(file: &File, position: u64, length: u64);
+    /// Begins to write a range of a file to the disk. Only a hint: the next sync reports its errors.
+    fn write_back(file: &File, position: u64, length: u64);
+    /// Whether a file is known to have no other name, and to be neither open nor mapped elsewhere, in any process.
+    fn is_used_only_here(file: &File) -> bool;
     /// Lets reads of this descriptor go to the disk, if the file system can. They must then be aligned to 4 KiB, also in memory.
     fn bypass_page_cache(file: &File);
     /// The next range at or after `position` that may have written data, in a file of this length.

@@ -131,6 +131,22 @@ pub(super) fn evict_from_page_cache(file: &File, position: u64, length: u64) {
     let _ = fadvise(file, position, NonZeroU64::new(length), Advice::DontNeed);
 }
 
+pub(super) fn write_back(file: &File, position: u64, length: u64) {
+    // SAFETY: the descriptor stays open while `file` is borrowed, and the call has no pointers.
+    unsafe { libc::sync_file_range(file.as_raw_fd(), position as _, length as _, libc::SYNC_FILE_RANGE_WRITE) };
+}
+
+/// The kernel grants a write lease only to the last user. Opening the file meanwhile sends a signal, which must be one that is ignored.
+pub(super) fn is_used_only_here(file: &File) -> bool {
+    const F_SETSIG: libc::c_int = 10;
+    // SAFETY: the descriptor stays open while `file` is borrowed, and these commands take a number.
+    let set = |command, value: libc::c_int| unsafe { libc::fcntl(file.as_raw_fd(), command, value) } == 0;
+    rustix::fs::fstat(file).is_ok_and(|found| found.st_nlink == 1)
+        && set(F_SETSIG, libc::SIGURG)
+        && set(libc::F_SETLEASE, libc::F_WRLCK)
+        && set(libc::F_SETLEASE, libc::F_UNLCK)
+}
+
 pub(super) fn bypass_page_cache(file: &File) {
     let _ = rustix::fs::fcntl_setfl(file, rustix::fs::OFlags::DIRECT);
 }

@@ -52,6 +52,12 @@ pub(super) fn disable_read_ahead(_: &memmap2::MmapRaw) -> io::Result<()> {
 
 pub(super) fn evict_from_page_cache(_: &File, _: u64, _: u64) {}
 
+pub(super) fn write_back(_: &File, _: u64, _: u64) {}
+
+pub(super) fn is_used_only_here(_: &File) -> bool {
+    false
+}
+
 pub(super) fn bypass_page_cache(_: &File) {}
 
 pub(super) fn next_stored(_: &File, position: u64, length: u64) -> io::Result<Option<Range<u64>>> {

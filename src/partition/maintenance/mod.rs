@@ -18,7 +18,7 @@ use super::hosted::Partition;
 use super::manager::PartitionManager;
 use super::visits::Visits;
 use crate::runtime::logging::error;
-use crate::storage::{self, Log, evict_directory_from_page_cache};
+use crate::storage::{self, Log, free_in_steps};
 use crate::types::{TimestampMs, TopicPartition};
 use compaction_state::CompactionState;
 use flushes::DueFlushes;
@@ -91,7 +91,7 @@ impl Maintenance {
         // Without the lock, because it takes time.
         let due =
             self.partitions.directory.lock().as_ref().map(|directory| directory.removals_due(now)).unwrap_or_default();
-        due.iter().for_each(|path| evict_directory_from_page_cache(path));
+        due.iter().for_each(|path| free_in_steps(self.partitions.disk(), path));
         match self.partitions.directory.lock().as_ref().map(|directory| directory.delete_due(now)) {
             Some(Ok(at)) => next.extend(at),
             Some(Err(e)) => error!(error = %e, "could not delete the directory of a removed partition"),

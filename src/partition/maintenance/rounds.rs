@@ -175,6 +175,7 @@ impl Maintenance {
                     None => flushes.request_overdue(partition),
                 }
             }
+            logs.iter().for_each(|log| log.write_back());
             if rounds.journal.needs_room() {
                 rounds.needs_room.notify_one();
             }

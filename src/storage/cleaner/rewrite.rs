@@ -12,13 +12,13 @@ use super::batch_reader::{BatchReader, unreadable};
 use super::keys::{Keys, Seen};
 use super::swap::{self, CleanedSegment};
 use super::throttle::Throttle;
-use crate::Error;
 use crate::damage::gaps::Gaps;
 use crate::log::Log;
 use crate::record::{BatchInfo, BatchView, Compacted, Malformed, RecordAction, compact, emptied};
 use crate::segment::index::{Index, IndexProgress};
 use crate::segment::{self, Segment};
 use crate::types::{Offset, ProducerId, TimestampMs};
+use crate::{Error, system};
 use std::collections::{BTreeSet, HashSet};
 use std::fs::File;
 use std::io;
@@ -267,6 +267,8 @@ impl<'a> Output<'a> {
     fn write(&mut self) -> Result<(), Error> {
         let written = self.log.shared.disk.write_at(&self.file, &self.block, self.written);
         written.map_err(Error::io("write", &self.path))?;
+        // The final sync would otherwise write the whole segment at once, while producers wait for theirs.
+        system::write_back(&self.file, self.written, self.block.len() as u64);
         self.written += self.block.len() as u64;
         self.block.clear();
         Ok(())

@@ -21,7 +21,7 @@ use crate::segment::headers::Headers;
 use crate::segment::index::IndexProgress;
 use crate::segment::{self, ENDINGS, Segment};
 use crate::types::Offset;
-use crate::{Error, checkpoint, page_cache};
+use crate::{Error, checkpoint, freeing};
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -122,7 +122,7 @@ impl Log {
         }
         drop((syncs, removals));
         // The old file is deleted. Evict its pages now; otherwise the thread that closes it last waits while the kernel frees them.
-        old[0].own_file().iter().for_each(|file| page_cache::evict_file(file));
+        old[0].own_file().iter().for_each(|file| freeing::evict_file(file));
         Ok(new.bytes)
     }
 

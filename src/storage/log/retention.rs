@@ -10,11 +10,11 @@
 //!
 //! Source: Kafka's `UnifiedLog.deleteOldSegments`. Called by a maintenance task that may block.
 
+use crate::freeing;
 use crate::log::appender::Appender;
 use crate::log::cleanable::Cleanable;
 use crate::log::segment_limits::milliseconds;
 use crate::log::{Log, epochs};
-use crate::page_cache;
 use crate::runtime::logging::{info, warn};
 use crate::runtime::{Disk, is_disk_full};
 use crate::segment::{self, Segment};
@@ -205,7 +205,7 @@ impl Log {
         let (due, next) = self.deletions.take_due(now);
         let mut result = Ok(next);
         for path in due {
-            page_cache::evict_path(&path);
+            freeing::free_in_steps(&self.shared.disk, &path);
             if let Err(error) = checkpoint::remove(&self.shared.disk, &path) {
                 result = Err(error);
             }

@@ -62,6 +62,11 @@ impl Log {
             < self.shared.tuning.journal_below_bytes
     }
 
+    /// Begins to write journaled records to their place, so that the next sync of the segment is short. May block.
+    pub fn write_back(&self) {
+        self.segments.load().last().inspect(|active| active.write_back());
+    }
+
     /// The active segment, if its new bytes are all that a sync would have to write. Needs the lock of syncs.
     pub(crate) fn only_unsynced_segment(&self) -> Option<Arc<Segment>> {
         let active = self.segments.load().last()?.clone();

@@ -25,7 +25,6 @@ pub(super) mod reader;
 mod segment_index;
 pub(super) mod writer;
 
-use crate::Error;
 use crate::record::BatchInfo;
 use crate::runtime::{DiskRwLock, FileReader, ReadMode, not_in_memory};
 use crate::segment::age::Age;
@@ -36,6 +35,7 @@ use crate::segment::map::Map;
 use crate::shared::Shared;
 use crate::types::{Offset, TimestampMs};
 use crate::valid_offset::is_valid_offset;
+use crate::{Error, system};
 use arc_swap::ArcSwapOption;
 use parking_lot::Mutex;
 use std::fs::File;
@@ -59,6 +59,9 @@ pub(super) const ENDINGS: [&str; 5] = [LOG, INDEX, TIME_INDEX, TRANSACTION_INDEX
 pub(super) const DELETED: &str = ".deleted";
 /// Appended to the names of files that recovery cut off a damaged log.
 pub(super) const LOST: &str = ".lost";
+
+/// Measured at 50 MB/s: the p99 of a round is 0.5 ms with these steps, 1.3 ms with 1 MiB, and 68 ms with one sync for 64 MiB.
+const WRITE_BACK_BYTES: u64 = 256 << 10;
 
 /// The path of a file of the segment at `base_offset` (`LogFileUtils.filenamePrefixFromOffset`).
 pub(super) fn file_path(directory: &Path, base_offset: Offset, ending: &str) -> PathBuf {
@@ -90,6 +93,7 @@ pub(super) struct Segment {
     is_compacted: bool,
     /// The value of `end` before the last sync.
     synced_end: AtomicU64,
+    written_back_end: AtomicU64,
     /// The file was trimmed, and a power cut could undo that.
     has_unsynced_length: AtomicBool,
     file: ArcSwapOption<File>,
@@ -118,6 +122,7 @@ impl Segment {
             end: AtomicU64::new(end),
             is_compacted: false,
             synced_end: AtomicU64::new(end),
+            written_back_end: AtomicU64::new(0),
             has_unsynced_length: AtomicBool::new(false),
             file: ArcSwapOption::empty(),
             kept_file: ArcSwapOption::empty(),
@@ -184,6 +189,18 @@ impl Segment {
     /// Records a sync of the bytes below `end`.
     pub(super) fn record_sync(&self, end: u64) {
         self.synced_end.store(end, Ordering::Relaxed);
+    }
+
+    /// Begins to write the complete steps of unsynced bytes to the disk. In one piece, they would hold up the rounds of the journal.
+    pub(super) fn write_back(&self) {
+        let from = self.written_back_end.load(Ordering::Relaxed).max(self.synced_end.load(Ordering::Relaxed));
+        let to = self.end() / WRITE_BACK_BYTES * WRITE_BACK_BYTES;
+        if to > from
+            && let Some(file) = self.own_file()
+        {
+            system::write_back(&file, from, to - from);
+            self.written_back_end.store(to, Ordering::Relaxed);
+        }
     }
 
     /// Records the sync of a closed segment, and drops its descriptor. The file cache then decides how long the file stays open.
