@@ -24,6 +24,7 @@ mod power_cuts;
 mod queues;
 mod recorder;
 mod refusals;
+mod shared_syncs;
 mod slow;
 mod slow_commits;
 mod transactions;
