@@ -23,6 +23,8 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 const CLEANED_BYTES: u64 = 1_000_000_000;
 const CLEANS_WITHIN: Duration = Duration::from_secs(120);
 const BACKOFF: (&str, &str) = ("log.cleaner.backoff.ms", "100");
+pub const BEFORE_COMPACTION: [(&str, &str); 3] =
+    [("segment.bytes", "134217728"), ("retention.ms", "-1"), ("min.cleanable.dirty.ratio", "0.01")];
 const PARTITIONS: usize = 50;
 /// Distinct keys in each partition.
 const KEYS: u64 = 1000;
@@ -115,30 +117,37 @@ fn send(
 }
 
 fn clean(bench: &mut Bench, peer: &Peer) -> Result<Vec<f64>> {
-    let settings = [("segment.bytes", "134217728"), ("retention.ms", "-1"), ("min.cleanable.dirty.ratio", "0.01")];
-    bench.with_topic(peer, 2 * CLEANED_BYTES, 1, &settings, |topic| {
-        const RECORDS: usize = 64;
-        let count = (CLEANED_BYTES / 65_000) as usize;
-        let mut frames = updates(topic, 100_000, RECORDS, count);
-        send(peer, &mut frames, count, None, &AtomicBool::new(false))?;
-        drop(frames);
-        rustix::fs::sync();
-        let folder = peer.data().join(format!("{topic}-0"));
-        let (bytes, end) = closed_segments(&folder)?;
-        let mut admin = Admin::connect(peer.address)?;
-        admin.set(None, BACKOFF.0, BACKOFF.1)?;
-        let (begun, processor_time) = (Instant::now(), peer.processor_time()?);
-        admin.set(Some(topic), "cleanup.policy", "compact")?;
-        while cleaned_to(peer, topic)? < end {
-            if begun.elapsed() > CLEANS_WITHIN {
-                return Err(format!("the log was not compacted up to {end} within {CLEANS_WITHIN:?}").into());
-            }
-            std::thread::sleep(Duration::from_millis(2));
-        }
-        let (passed, used) = (begun.elapsed(), peer.processor_time()? - processor_time);
-        let gigabytes = bytes as f64 / 1e9;
-        Ok(vec![used.as_secs_f64() / gigabytes, gigabytes * 1e3 / passed.as_secs_f64()])
+    bench.with_topic(peer, 2 * CLEANED_BYTES, 1, &BEFORE_COMPACTION, |topic| {
+        fill(peer, topic)?;
+        compact(peer, topic)
     })
+}
+
+/// Writes 1 GB with 100,000 keys.
+pub fn fill(peer: &Peer, topic: &str) -> Result<()> {
+    const RECORDS: usize = 64;
+    let count = (CLEANED_BYTES / 65_000) as usize;
+    send(peer, &mut updates(topic, 100_000, RECORDS, count), count, None, &AtomicBool::new(false))?;
+    rustix::fs::sync();
+    Ok(())
+}
+
+/// Makes a topic compacted, and waits for the cleaner. Returns the figures of [`CLEANING`].
+pub fn compact(peer: &Peer, topic: &str) -> Result<Vec<f64>> {
+    let (bytes, end) = closed_segments(&peer.data().join(format!("{topic}-0")))?;
+    let mut admin = Admin::connect(peer.address)?;
+    admin.set(None, BACKOFF.0, BACKOFF.1)?;
+    let (begun, processor_time) = (Instant::now(), peer.processor_time()?);
+    admin.set(Some(topic), "cleanup.policy", "compact")?;
+    while cleaned_to(peer, topic)? < end {
+        if begun.elapsed() > CLEANS_WITHIN {
+            return Err(format!("the log was not compacted up to {end} within {CLEANS_WITHIN:?}").into());
+        }
+        std::thread::sleep(Duration::from_millis(2));
+    }
+    let (passed, used) = (begun.elapsed(), peer.processor_time()? - processor_time);
+    let gigabytes = bytes as f64 / 1e9;
+    Ok(vec![used.as_secs_f64() / gigabytes, gigabytes * 1e3 / passed.as_secs_f64()])
 }
 
 /// The size of all segments except the active one, and the base offset of the active one.

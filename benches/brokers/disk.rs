@@ -24,8 +24,8 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-const COLD_BYTES: u64 = 1_500_000_000;
-const DELETED_BYTES: u64 = 4 << 30;
+pub const COLD_BYTES: u64 = 1_500_000_000;
+pub const DELETED_BYTES: u64 = 4 << 30;
 const PACE: AppendSpeed = AppendSpeed { content: RECORD_1K, per_second: 5000, time: Duration::from_secs(4) };
 const SETTLES_IN: Duration = Duration::from_secs(2);
 /// The largest unit of the page cache.
@@ -93,8 +93,7 @@ fn produce_during_cold_reads(bench: &mut Bench, peer: &Peer, consumers: usize) -
         let during = during?;
         Ok(vec![alone, during, during / alone, megabytes_per_second?])
     });
-    Admin::connect(peer.address)?.delete_topic(&cold)?;
-    peer.wait_until_gone(&cold)?;
+    delete_topic(peer, &cold)?;
     measured
 }
 
@@ -107,19 +106,29 @@ fn with_filled_topic(
     action: impl FnOnce(&str) -> Result<Vec<f64>>,
 ) -> Result<Vec<f64>> {
     bench.with_topic(peer, bytes, 1, &[], |topic| {
-        let settings = [("file.delete.delay.ms", "0"), ("segment.bytes", "1073741824")];
-        Admin::connect(peer.address)?.create_topic(filled, 1, &settings)?;
-        let load = Load { bytes_max: bytes, time_max: Duration::from_secs(120), ..Load::single(BATCH_64K, 8) };
-        produce::run(peer, filled, &load)?;
-        // Pending writes, and the broker's work after a load, would slow down the first measurement.
-        rustix::fs::sync();
-        std::thread::sleep(SETTLES_IN);
+        fill_topic(peer, filled, bytes)?;
         action(topic)
     })
 }
 
+pub fn fill_topic(peer: &Peer, topic: &str, bytes: u64) -> Result<()> {
+    let settings = [("file.delete.delay.ms", "0"), ("segment.bytes", "1073741824")];
+    Admin::connect(peer.address)?.create_topic(topic, 1, &settings)?;
+    let load = Load { bytes_max: bytes, time_max: Duration::from_secs(120), ..Load::single(BATCH_64K, 8) };
+    produce::run(peer, topic, &load)?;
+    // Pending writes, and the broker's work after a load, would slow down the first measurement.
+    rustix::fs::sync();
+    std::thread::sleep(SETTLES_IN);
+    Ok(())
+}
+
+pub fn delete_topic(peer: &Peer, topic: &str) -> Result<()> {
+    Admin::connect(peer.address)?.delete_topic(topic)?;
+    peer.wait_until_gone(topic)
+}
+
 /// Reads the complete topic from the disk, repeatedly until `is_over`. Returns MB/s.
-fn read_cold(peer: &Peer, topic: &str, consumers: usize, is_over: &AtomicBool) -> Result<f64> {
+pub fn read_cold(peer: &Peer, topic: &str, consumers: usize, is_over: &AtomicBool) -> Result<f64> {
     let (mut bytes, mut time) = (0, Duration::ZERO);
     while !is_over.load(Ordering::Relaxed) {
         drop_from_page_cache(peer, topic)?;
@@ -191,10 +200,9 @@ fn produce_during_deletion(bench: &mut Bench, peer: &Peer) -> Result<Vec<f64>> {
     })
 }
 
-fn delete(peer: &Peer, topic: &str, until: Instant) -> Result<()> {
+pub fn delete(peer: &Peer, topic: &str, until: Instant) -> Result<()> {
     std::thread::sleep(DELETES_AFTER);
-    Admin::connect(peer.address)?.delete_topic(topic)?;
-    peer.wait_until_gone(topic)?;
+    delete_topic(peer, topic)?;
     match Instant::now() < until {
         true => Ok(()),
         false => Err("the files were not deleted within the measured time".into()),

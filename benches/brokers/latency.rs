@@ -8,6 +8,7 @@ use crate::frames::{
 };
 use crate::link::{self, Link};
 use crate::peer::Peer;
+use crate::wire::RECORD_100B;
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
@@ -226,6 +227,23 @@ pub fn long_polls_at(peer: &Peer, copy: &Peer, topic: &str, pace: &AppendSpeed) 
         producing.send_due()?;
     }
     Ok(samples.finish(peer.processor_time()? - since.ok_or("nothing was measured")?))
+}
+
+/// Writes one small record to each partition, one after the other, and returns the time of each.
+pub fn first_records(peer: &Peer, topic: &str, partitions: usize) -> Result<Vec<Duration>> {
+    let (mut link, mut frame, mut ready) = (peer.connect()?, ProduceFrame::new(topic, RECORD_100B), Vec::new());
+    let write = |partition: usize| {
+        let begun = Instant::now();
+        link.send(frame.patch(0, partition as i32, None))?;
+        loop {
+            link::wait_for_answers(std::iter::once(&link), &mut ready)?;
+            link.fill()?;
+            if let Some(answer) = link.next_frame() {
+                return produce_answer(link.bytes(answer)).map(|_| begun.elapsed());
+            }
+        }
+    };
+    (0..partitions).map(write).collect()
 }
 
 /// By default, the kernel may wake up a sleeping thread 50 µs late.

@@ -34,10 +34,12 @@ mod report;
 mod rows;
 #[path = "../../tests/support/queues/share_session.rs"]
 mod share_session;
+mod slow_disk;
 #[allow(dead_code, reason = "the benchmark needs no internal topics")]
 #[path = "../../tests/support/streams_member.rs"]
 mod streams_member;
 mod synced;
+mod tail;
 mod tier;
 mod tools;
 mod transactions;
@@ -122,7 +124,8 @@ fn main() -> Result<()> {
     let is_named = |row: &Row| arguments.rows.is_empty() || arguments.rows.iter().any(|key| row.key.starts_with(key));
     let is_chosen = |row: &&Row| is_named(row) && !arguments.skipped.iter().any(|part| row.key.contains(part));
     let chosen: Vec<&Row> = rows::all().filter(is_chosen).collect();
-    let synced: Vec<&Row> = synced::ROWS.iter().filter(is_chosen).collect();
+    let synced: Vec<&Row> =
+        [synced::ROWS, slow_disk::ROWS, tail::ROWS].into_iter().flatten().filter(is_chosen).collect();
     let replicated: Vec<&Row> = cluster::rows().filter(is_chosen).collect();
     let mirrored: Vec<&Row> = cluster::mirror::ROWS.iter().filter(is_chosen).collect();
     let tiered: Vec<&Row> = tier::ROWS.iter().filter(is_chosen).collect();
@@ -172,7 +175,9 @@ fn main() -> Result<()> {
         let mut recipes = recipes_for(&bench, Role::SingleBroker, &given);
         recipes.retain(|recipe| recipe.name != report::FLOOR);
         recipes.insert(1, recipes::unsynced(&recipes[0]));
-        let start = |recipe: &Recipe| Peer::start(recipe, &root.path().join(format!("synced-{}", recipe.name)));
+        let start = |recipe: &Recipe| {
+            Peer::start(&recipes::with_quick_retention(recipe), &root.path().join(format!("synced-{}", recipe.name)))
+        };
         let peers: Vec<Peer> = recipes.iter().map(start).collect::<Result<_>>()?;
         for peer in peers.iter().filter(|peer| peer.name == KAFKA || arguments.virtual_machines.contains(&peer.name)) {
             warm_up(&mut bench, peer, wire::warm_up)?;

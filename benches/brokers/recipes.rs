@@ -2,6 +2,7 @@
 
 use crate::peer::Recipe;
 use std::path::Path;
+use std::time::Duration;
 
 pub const KLAMM: &str = "klamm";
 /// Klamm with `sync = "background"`.
@@ -55,6 +56,22 @@ pub fn klamm(binary: &Path, role: Role<'_>) -> Recipe {
 /// The same Klamm, whose acknowledgements do not wait for the disk.
 pub fn unsynced(klamm: &Recipe) -> Recipe {
     Recipe { name: UNSYNCED.into(), command: format!("export KLAMM_STORAGE_SYNC=background; {}", klamm.command) }
+}
+
+/// The same broker, each of whose syncs takes `delay` longer.
+pub fn with_slow_syncs(broker: &Recipe, delay: Duration) -> Recipe {
+    let (calls, micros) = ("fdatasync,fsync", delay.as_micros());
+    let tracer = format!(
+        "exec strace -D -f -qq --seccomp-bpf -o /dev/null -e trace={calls} -e inject={calls}:delay_enter={micros} "
+    );
+    Recipe { name: broker.name.clone(), command: broker.command.replacen("exec ", &tracer, 1) }
+}
+
+/// The same Klamm or Apache Kafka, which applies retention each second.
+pub fn with_quick_retention(broker: &Recipe) -> Recipe {
+    let setting = "log.retention.check.interval.ms=1000";
+    let command = broker.command.replace(QUICK_DELETION, &format!("{QUICK_DELETION} {setting}"));
+    Recipe { name: broker.name.clone(), command: command.replace(" serve ", &format!(" serve --override {setting} ")) }
 }
 
 /// Starts Apache Kafka from this class path, and formats its directory first if that is new.

@@ -8,6 +8,7 @@ mod sizes;
 pub use nodes::start_all;
 
 use crate::Result;
+use crate::latency::{AppendSpeed, acknowledgements};
 use crate::minimal::MINIMAL;
 use crate::peer::Peer;
 use crate::produce::Load;
@@ -42,6 +43,12 @@ const ROWS: &[Row] = &[
         &[latency("p50", &[]), latency("p99", &[]), cost(CPU_PER_REQUEST, &[Ratio(MINIMAL, 1.8), Ratio(KAFKA, 0.2)])],
         |b, p| b.acknowledgements(p, 1000),
     ),
+    row(
+        "cluster-tail",
+        "three replicas, acknowledgement at 20 MB/s in requests of 16 KB",
+        &[latency("p99", &[Ratio(KAFKA, 0.5)]), latency("p99.9", &[Ratio(KAFKA, 0.5)])],
+        tail,
+    ),
     row("cluster-transactions", "three replicas, transactions of 16 producers", synced::TRANSACTIONS, |b, p| {
         if p.name == MINIMAL { Ok(Vec::new()) } else { synced::transaction_rates(b, p) }
     }),
@@ -56,6 +63,15 @@ pub fn rows() -> impl Iterator<Item = &'static Row> {
 pub fn warm_up(bench: &mut Bench, peer: &Peer) -> Result<()> {
     let tiny = Load { bytes_max: 10_000_000, ..Load::single(RECORD_100B, 1) };
     [LARGE, SMALL, SPREAD, tiny].iter().try_for_each(|load| bench.produce(peer, load).map(drop))
+}
+
+fn tail(bench: &mut Bench, peer: &Peer) -> Result<Vec<f64>> {
+    let pace = AppendSpeed { content: BATCH_16K, per_second: 1250, time: Duration::from_secs(10) };
+    let measured = bench.with_topic(peer, 0, 1, &[], |topic| {
+        acknowledgements(peer, topic, &AppendSpeed { time: Duration::from_secs(4), ..pace })?;
+        acknowledgements(peer, topic, &pace)
+    })?;
+    Ok(vec![measured.quantile(0.99), measured.quantile(0.999)])
 }
 
 fn replicate(bench: &mut Bench, peer: &Peer, load: &Load) -> Result<Vec<f64>> {
