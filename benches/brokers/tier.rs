@@ -73,7 +73,9 @@ const fn speed(name: &'static str) -> Figure {
 
 fn measure(bench: &mut Bench, template: &Peer) -> Result<Vec<f64>> {
     let (_directory, data) = new_directory(bench)?;
-    let store = start_store(bench.minio.as_deref().ok_or("the row needs --minio")?, &data.with_file_name("store"))?;
+    // A real store does not take the broker's disk.
+    let memory = tempfile::tempdir_in("/dev/shm")?;
+    let store = start_store(bench.minio.as_deref().ok_or("the row needs --minio")?, &memory.path().join("store"))?;
     let broker = Peer::start(template.recipe(), &data)?;
     let (plain, plain_memory) = with_backlog(bench, &broker, |topic| run_clients(&broker, topic))?;
     let command = format!(
