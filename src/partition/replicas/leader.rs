@@ -218,7 +218,7 @@ impl Partition {
     /// Whether the link to a follower lets it join the ISR.
     pub(super) fn admits(&self, follower: BrokerId, leadership: &Leadership) -> bool {
         let faults = self.background.isr.link_faults.load();
-        link_faults::admits(&faults, follower, &leadership.isr, self.required_in_sync(leadership))
+        link_faults::admits(&faults, follower, leadership, self.required_in_sync(leadership))
     }
 }
 

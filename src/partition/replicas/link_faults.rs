@@ -9,6 +9,7 @@
 //! This is pure. `kraft::liveness` finds the faults, and `isr_changes` acts on them.
 
 use super::follower_state::{Follower, Followers};
+use crate::leadership::Leadership;
 use crate::peers::{LinkFaults, Missing};
 use crate::types::BrokerId;
 use std::time::Duration;
@@ -50,9 +51,10 @@ pub(super) fn remedy(faults: &LinkFaults, followers: &Followers, isr: &[BrokerId
     can_follow.then_some(Remedy::GiveWay(silent))
 }
 
-/// Whether a follower that has caught up may join an `isr` that needs `required` replicas.
-pub(super) fn admits(faults: &LinkFaults, follower: BrokerId, isr: &[BrokerId], required: usize) -> bool {
-    let is_needed = || isr.iter().filter(|id| !faults.silent.contains_key(id)).count() < required.max(2);
+/// Whether a follower that has caught up may join an ISR that needs `required` replicas. A reassignment needs those that it adds.
+pub(super) fn admits(faults: &LinkFaults, follower: BrokerId, leadership: &Leadership, required: usize) -> bool {
+    let responding = || leadership.isr.iter().filter(|id| !faults.silent.contains_key(id)).count();
+    let is_needed = || responding() < required.max(2) || leadership.adding.contains(&follower);
     let is_silent = faults.silent.get(&follower) == Some(&Missing::Probes);
     !is_silent && (!faults.held_back.contains(&follower) || is_needed())
 }

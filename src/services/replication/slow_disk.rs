@@ -133,6 +133,7 @@ impl Pace {
 fn may_leave(partition: &PartitionRegistration, required: usize, local: BrokerId, faster: &BTreeSet<BrokerId>) -> bool {
     // Another leader might not report its disk, and then would not keep this broker out either.
     partition.isr.contains(&local)
+        && !partition.placement.adding.contains(&local)
         && partition.leader.is_some_and(|leader| leader == local || faster.contains(&leader))
         && partition.isr.iter().filter(|id| faster.contains(id)).count() >= required.max(2)
 }

@@ -446,6 +446,8 @@ fn a_follower_that_is_held_back_delays_nothing_and_joins_only_if_it_is_needed() 
     let held_back = |faults| LinkFaults { held_back: [BrokerId(3)].into(), ..faults };
     fetch(&partition, 3, 0).unwrap();
     assert_eq!(with_faults(&partition, held_back(LinkFaults::default())), (None, None));
+    let moving = Leadership { adding: ids(&[3]), ..Leadership::clone(&partition.leadership()) };
+    assert!(partition.admits(BrokerId(3), &moving), "a reassignment waits for it");
     append(&partition, Acks::All).unwrap();
     fetch(&partition, 2, 1).unwrap();
     assert_eq!(high_watermark(&partition), 1);
