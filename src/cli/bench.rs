@@ -70,7 +70,7 @@ pub(super) struct Produce {
     /// Set the approximate size of a batch, which has at least one record.
     #[arg(long, value_name = "BYTES", default_value_t = 64 << 10)]
     batch: usize,
-    /// Limit the rate to this many records per second.
+    /// Limit the rate to this many records per second. A batch then has at most those of 0.1 s.
     #[arg(long, value_name = "RECORDS")]
     rate: Option<f64>,
     /// Set the number of partitions of the temporary topic.
@@ -170,7 +170,9 @@ async fn write_all(cluster: &mut Cluster, topic: &str, arguments: &Produce) -> R
     let value = payload(arguments.size);
     let mut batch = BatchBuilder::new(Offset::ZERO).compression(cluster.settings().compression);
     let mut count = 0_u64;
-    while count == 0 || batch.records_bytes() + arguments.size < arguments.batch {
+    // At a low rate, one full batch would take longer than the whole run.
+    let count_max = arguments.rate.map_or(u64::MAX, |rate| (rate / 10.0) as u64);
+    while count == 0 || count < count_max && batch.records_bytes() + arguments.size < arguments.batch {
         batch.append(TimestampMs(position::now()), None, Some(&value), &[]);
         count += 1;
     }
