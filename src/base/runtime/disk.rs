@@ -341,6 +341,23 @@ impl Disk {
         File::options().read(true).write(true).open(path)
     }
 
+    /// Opens a file for reading and writing, or creates it. If another thread does the same, its bytes stay.
+    ///
+    /// # Errors
+    /// Errors of the system.
+    pub fn open_or_create(&self, path: &Path) -> io::Result<File> {
+        let create = || File::options().read(true).write(true).create_new(true).open(path);
+        match self.open(path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                match self.change(Change::CreateFile(path), create) {
+                    Err(error) if error.kind() == io::ErrorKind::AlreadyExists => self.open(path),
+                    created => created,
+                }
+            }
+            opened => opened,
+        }
+    }
+
     /// Creates or replaces a file with these contents.
     ///
     /// # Errors

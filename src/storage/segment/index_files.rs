@@ -197,11 +197,7 @@ fn time_bytes(entries: &[TimeEntry]) -> Vec<u8> {
 }
 
 fn write_at(disk: &Disk, path: &Path, bytes: &[u8], position: u64) -> Result<(), Error> {
-    let file = match disk.open(path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => disk.create(path),
-        other => other,
-    };
-    file.and_then(|file| disk.write_at(&file, bytes, position)).map_err(Error::io("write", path))
+    disk.open_or_create(path).and_then(|file| disk.write_at(&file, bytes, position)).map_err(Error::io("write", path))
 }
 
 fn cut(disk: &Disk, path: &Path, length: u64) -> Result<(), Error> {

@@ -189,3 +189,29 @@ fn the_producers_of_deleted_segments_are_on_disk() {
     assert_eq!(log.delete_old_segments(NOW).unwrap(), 1);
     assert!(*watcher.0.lock());
 }
+
+/// Closes the active segment just before a sync creates its time index.
+#[derive(Debug, Default)]
+struct RollingDisk(parking_lot::Mutex<Option<Arc<Log>>>);
+
+impl DiskWatcher for RollingDisk {
+    fn before(&self, change: &Change<'_>) -> std::io::Result<()> {
+        let is_index =
+            matches!(change, Change::CreateFile(path) if path.extension().is_some_and(|ending| ending == "timeindex"));
+        let log = self.0.lock().take_if(|_| is_index);
+        log.inspect(|log| log.lock().close_active().unwrap());
+        Ok(())
+    }
+}
+
+#[test]
+fn a_sync_keeps_the_index_that_a_roll_writes_at_the_same_time() {
+    let (disk, rolling) = (Disk::new(1 << 20), Arc::new(RollingDisk::default()));
+    let directory = disk.open_watched(rolling.clone()).unwrap();
+    let log = Arc::new(disk.open_log(&directory).unwrap());
+    append(&log, &[batch(1, 10)]);
+    *rolling.0.lock() = Some(log.clone());
+    log.flush_and_move_recovery_point().unwrap();
+    assert!(rolling.0.lock().is_none());
+    assert_eq!(log.directory().join("00000000000000000000.timeindex").metadata().unwrap().len(), 12);
+}
