@@ -235,7 +235,9 @@ impl Lifecycle {
             };
             let is_duplicate = code == ErrorCode::DuplicateBrokerRegistration.code();
             // A controller whose quorum has failed stops. If it is this node's, its reason must be the last line.
-            let has_failed = code == ErrorCode::UnknownServerError.code();
+            // One whose disk is full may get space again, or a successor.
+            let has_failed =
+                [ErrorCode::UnknownServerError.code(), ErrorCode::KafkaStorageError.code()].contains(&code);
             if !(is_duplicate || has_failed) || since.elapsed() > SESSION_MAX {
                 return Err(join_errors::registration_error(code, &self.membership));
             }
