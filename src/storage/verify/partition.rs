@@ -29,7 +29,9 @@ pub(super) fn verify(context: &PartitionContext<'_>, reporter: &mut Reporter<'_>
     check_topic_id(context, reporter);
     check_stray_files(context, &names, &bases, reporter);
     let Some(first) = bases.first() else {
-        let known_end = end_by_epochs(context.directory).max(context.recovery_point).max(context.backup_end);
+        let written_end =
+            end_by_epochs(context.directory).map(|end| reporter.synced_end.map_or(end, |synced| synced.max(end)));
+        let known_end = written_end.max(context.recovery_point).max(context.backup_end);
         reporter.report_unexplained(Finding::new(
             if known_end > context.log_start.or(Some(Offset::ZERO)) {
                 Severity::Problem
