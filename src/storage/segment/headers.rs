@@ -46,7 +46,8 @@ impl Fault {
 #[derive(Debug)]
 pub(crate) struct Headers<'a> {
     file: &'a File,
-    reader: FileReader,
+    /// Most callers choose one. The default would cost each fetch two allocations.
+    reader: Option<FileReader>,
     map: Option<&'a Map>,
     map_end: u64,
     position: u64,
@@ -61,10 +62,9 @@ pub(crate) struct Headers<'a> {
 impl<'a> Headers<'a> {
     /// Reads from `position`, the start of a batch, up to `end`, the end of one. Uses the map if there is one.
     pub(crate) fn new(file: &'a File, map: Option<&'a Map>, position: u64, end: u64) -> Headers<'a> {
-        let reader = FileReader::default();
         Headers {
             file,
-            reader,
+            reader: None,
             map,
             map_end: end,
             position,
@@ -78,7 +78,7 @@ impl<'a> Headers<'a> {
 
     /// Uses another file reader, and the map only below `map_end`.
     pub(crate) fn by(self, reader: &FileReader, map_end: u64) -> Headers<'a> {
-        Headers { reader: reader.clone(), map_end, ..self }
+        Headers { reader: Some(reader.clone()), map_end, ..self }
     }
 
     /// Returns the headers as they are stored, for callers that do not use their timestamps.
@@ -139,7 +139,7 @@ impl<'a> Headers<'a> {
             return Ok(Vec::new());
         }
         let mut bytes = vec![0; size];
-        self.reader.read_exact_at(self.file, &mut bytes, position).map_err(Fault::Io)?;
+        self.reader.clone().unwrap_or_default().read_exact_at(self.file, &mut bytes, position).map_err(Fault::Io)?;
         Ok(bytes)
     }
 
@@ -154,7 +154,10 @@ impl<'a> Headers<'a> {
             let length = usize::try_from(self.end - position).unwrap_or(BLOCK_BYTES).min(BLOCK_BYTES);
             self.block.resize(length, 0);
             self.block_start = position;
-            self.reader.read_exact_at(self.file, &mut self.block, position).map_err(Fault::Io)?;
+            self.reader
+                .get_or_insert_default()
+                .read_exact_at(self.file, &mut self.block, position)
+                .map_err(Fault::Io)?;
         }
         let start = (position - self.block_start) as usize;
         Ok(&self.block[start..start + HEADER_BYTES])
