@@ -49,7 +49,7 @@ impl GroupCoordinator {
         let cx = |now| ShardContext { config: &self.config, image: &image, now };
         let committed = self.runtime.update_and_replicate(group, |shard, now| {
             before_wait();
-            self.prepare_commits(shard, group, claim, &mut commits);
+            self.prepare_commits(shard, group, &mut commits);
             let is_refused = committers == Committers::Classic
                 && shard.group(group).is_some_and(|group| group.has_member_with_epoch(&claim.member_id));
             if is_refused { Err(GroupError::StaleMemberEpoch) } else { shard.commit(group, claim, commits, &cx(now)) }
@@ -84,7 +84,7 @@ impl GroupCoordinator {
         let writer = Writer::Producer(producer.id, producer.epoch, role);
         let Done { value, end } = self.runtime.update_as(&slot, Some(group), writer, |shard, now| {
             let cx = ShardContext { config: &self.config, image: &image, now };
-            self.prepare_commits(shard, group, claim, &mut commits);
+            self.prepare_commits(shard, group, &mut commits);
             shard.commit_in_transaction(group, claim, commits, &cx)
         })?;
         self.runtime.wait_until_replicated(&slot, end).await.map_err(GroupError::from)?;

@@ -15,19 +15,16 @@ use parking_lot::Mutex;
 use super::verify::expect_no_problem;
 use super::{rounds, wait_until};
 use crate::support::StopOnDrop;
-use crate::support::batch::Batch;
 use crate::support::broker::Broker;
 use crate::support::group_member::{GroupMember, HEARTBEAT};
 use crate::support::random::Random;
 use crate::support::raw::Client;
-use crate::support::requests::{Topic, produce_at, text};
+use crate::support::requests::{Topic, text};
 
 const ROUNDS: usize = 4;
 const MEMBERS: usize = 8;
 const PARTITIONS: i32 = 12;
 const KILL_WITHIN_MS: u64 = 400;
-/// More than a partition gets in a round.
-const COMMITS_MAX: usize = 5000;
 const STABLE_WITHIN: Duration = Duration::from_secs(5);
 /// Errors of a commit while the group is loading, or while the member has an old epoch.
 const RETRIABLE: [i16; 5] = [14, 15, 16, 22, 113];
@@ -158,17 +155,6 @@ fn consumer_groups_continue_after_kills_at_random_moments() {
     for round in 0..rounds(ROUNDS) {
         let moment = Duration::from_millis(100) + random.milliseconds(KILL_WITHIN_MS);
         let address = broker.address().to_owned();
-        // After a kill, a member's offset beyond the log end would count as a sign of lost records.
-        let mut producer = Client::connect(&address);
-        for partition in 0..PARTITIONS {
-            produce_at(
-                &mut producer,
-                &topic,
-                partition,
-                Batch::of(&[""; COMMITS_MAX]).build(),
-                (round * COMMITS_MAX) as i64,
-            );
-        }
         std::thread::scope(|scope| {
             for (number, member) in members.iter_mut().enumerate() {
                 // Some members leave at random moments and are replaced in the next round.

@@ -12,7 +12,6 @@ use crate::support::batch::Batch;
 use crate::support::broker::{Broker, DATA};
 use crate::support::files::damage::{before_power_failure, simulate_machine_crash};
 use crate::support::files::directory::copy;
-use crate::support::group_member::GroupMember;
 use crate::support::nodes::back_up;
 use crate::support::programs::shell::Shell;
 use crate::support::random::{Random, seed};
@@ -200,25 +199,6 @@ fn a_commit_beyond_the_log_end_is_lowered_after_a_restore_and_not_after_a_move()
         assert_eq!([&old, &new].map(|topic| commit_in(client, "g", topic, 0, 42)), [expected, 42]);
         assert_eq!(broker.log().contains("lowered it"), expected == 2);
     }
-}
-
-#[test]
-fn after_a_kill_only_a_members_commit_beyond_the_log_end_is_lowered() {
-    let mut broker = Broker::start_ours(&["offsets.topic.num.partitions=1"]);
-    let topic = Topic::create(&mut broker.client(), 1, &[]);
-    produce_at(&mut broker.client(), &topic, 0, Batch::of(&["a"; 2]).build(), 0);
-    let group = new_group(&mut broker.client());
-    let mut member = GroupMember::new("member", &group, std::slice::from_ref(&topic.name));
-    member.apply(&broker.client().call(&member.heartbeat(), 1)).unwrap();
-    // As if the member had read three more records, which a failed volume has taken.
-    broker.kill_and_restart(&[]);
-    let client = &mut broker.client();
-    assert_eq!(commit_in(client, "tool", &topic, 0, 5), 5);
-    let commit = crate::support::requests::commit_request(&group, &topic, 5)
-        .with_member_id(member.id.clone())
-        .with_generation_id_or_member_epoch(member.epoch);
-    assert_eq!(client.call(&commit, 9).topics[0].partitions[0].error_code, 0);
-    assert_eq!(committed(client, &group, &topic), 2);
 }
 
 /// Stops a broker, and starts another one from a copy of its directory.

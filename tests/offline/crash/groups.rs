@@ -13,16 +13,13 @@ use kafka_protocol::protocol::StrBytes;
 
 use super::verify::expect_no_problem;
 use super::{rounds, wait_until};
-use crate::support::batch::Batch;
 use crate::support::broker::Broker;
 use crate::support::random::Random;
 use crate::support::raw::Client;
-use crate::support::requests::{Topic, produce_at, text};
+use crate::support::requests::{Topic, text};
 
 const ROUNDS: usize = 4;
 const KILL_WITHIN_MS: u64 = 400;
-/// More than a consumer sends in a round.
-const COMMITS_MAX: usize = 30_000;
 const LOADING: i16 = 14;
 
 /// A consumer that commits increasing offsets. Every other one is a member of a group.
@@ -105,9 +102,6 @@ fn acknowledged_commits_survive_kills_at_random_moments_and_groups_continue() {
     for round in 0..rounds(ROUNDS) {
         let moment = Duration::from_millis(350) + random.milliseconds(KILL_WITHIN_MS);
         let address = broker.address().to_owned();
-        // After a kill, a member's offset beyond the log end would count as a sign of lost records.
-        let records = Batch::of(&vec![""; COMMITS_MAX]).build();
-        produce_at(&mut Client::connect(&address), &topic, 0, records, (round * COMMITS_MAX) as i64);
         std::thread::scope(|scope| {
             for consumer in &mut consumers {
                 scope.spawn(|| consumer.run(&address, &topic));

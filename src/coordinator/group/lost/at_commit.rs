@@ -2,17 +2,13 @@
 //!
 //! Invariant: a commit is stored as it was sent, whatever leader epoch it names; some clients always send 0. The one exception is an
 //! offset beyond the log end just after a start that may have lost records. It comes from a consumer that has run through the failure.
-//!
-//! A volume that fails and is mounted again can take unsynced records without a trace, so that the start looks like one after a kill. Then
-//! only members of a group are affected: they commit what they have read, whereas tools and seeded images may commit any offset.
 
 use super::{epoch_before_loss, own_partition};
 use crate::GroupCoordinator;
-use crate::group::classic::Claim;
 use crate::group::schema::CommittedOffset;
 use crate::group::shard::{Commit, Groups};
 use crate::partition::Partition;
-use crate::types::{Generation, GroupId, LeaderEpoch, Offset};
+use crate::types::{GroupId, LeaderEpoch, Offset};
 use klamm_base::runtime::logging::warn;
 use std::time::Duration;
 
@@ -21,14 +17,14 @@ const LOWERING_TIME: Duration = Duration::from_secs(300);
 
 impl GroupCoordinator {
     /// Prepares the commits of a client for their append.
-    pub(crate) fn prepare_commits(&self, shard: &Groups, group: &GroupId, claim: &Claim, commits: &mut [Commit]) {
-        self.check_beyond_end(shard, group, claim, commits);
+    pub(crate) fn prepare_commits(&self, shard: &Groups, group: &GroupId, commits: &mut [Commit]) {
+        self.check_beyond_end(shard, group, commits);
         self.set_commit_epochs(commits);
     }
 
     /// Lowers the commits of consumers that have read lost records, and marks other commits beyond the end of a log as deliberate. Covers
     /// the logs whose replica on this broker is in sync, because it has all records that a consumer can have read.
-    fn check_beyond_end(&self, shard: &Groups, group: &GroupId, claim: &Claim, commits: &mut [Commit]) {
+    fn check_beyond_end(&self, shard: &Groups, group: &GroupId, commits: &mut [Commit]) {
         let partitions = self.runtime.partitions();
         let hosted = partitions.hosted();
         for Commit { topic, partition, committed } in commits {
@@ -42,9 +38,7 @@ impl GroupCoordinator {
             if committed.offset <= found.positions().log_end.offset || !is_in_sync() {
                 continue;
             }
-            let shows_loss = claim.generation != Generation::NONE && !partitions.was_cleanly_stopped();
-            let follows_loss =
-                (shows_loss || partitions.may_have_lost_records()) && self.started_at.elapsed() < LOWERING_TIME;
+            let follows_loss = partitions.may_have_lost_records() && self.started_at.elapsed() < LOWERING_TIME;
             let stored =
                 shard.committed_offset(group, topic, *partition).filter(|stored| stored.has_topic_of(committed));
             match follows_loss.then(|| first_unread(found, stored)).flatten() {
