@@ -21,6 +21,7 @@ use crate::server::Server;
 use crate::server::api::Handlers;
 use crate::storage;
 use crate::tier::{self, LocalBroker, Tier};
+use klamm_base::system::release_free_memory;
 use std::sync::Arc;
 
 impl Broker {
@@ -81,6 +82,7 @@ impl Broker {
             broker.load().await?;
             broker.start_tasks().await?;
             broker.prepare_logins().await;
+            release_free_memory();
             Ok::<_, Error>(broker)
         };
         let broker = disconnect_clients_during(closing, Box::pin(prepare)).await?;

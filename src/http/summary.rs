@@ -20,6 +20,7 @@ pub(super) enum Figure {
     UnderMinIsr,
     AtMinIsr,
     RetentionBlocked,
+    Producers,
     SizeBytes,
 }
 
@@ -156,6 +157,7 @@ impl Figures {
             if_led(in_sync < required),
             if_led(in_sync == required),
             u64::from(partition.is_retention_blocked()),
+            partition.stored_log().producer_count() as u64,
             partition.size_bytes(),
         ])
     }

@@ -371,7 +371,7 @@ impl PartitionManager {
             error!(topic = %topic.name, error = %e, "invalid topic configuration; using the broker's defaults");
             broker.log.clone()
         });
-        Arc::new(config.with_mirror(&topic.configs))
+        Arc::new(config.with_mirror(&topic.configs).with_topic(topic.name.as_str(), &topic.configs))
     }
 
     /// Takes the partitions whose ISR may have to change; waits until there is one.

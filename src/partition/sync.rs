@@ -99,7 +99,7 @@ impl Partition {
     /// # Errors
     /// As [`sync`](Partition::sync).
     pub(super) fn move_recovery_point(self: &Arc<Self>) -> Result<(), storage::Error> {
-        if self.log.recovery_point() >= self.log.positions().log_end.offset {
+        if !self.log.has_changed_since_recovery_point() {
             return Ok(());
         }
         self.finish_move(self.log.flush_and_move_recovery_point())

@@ -71,7 +71,7 @@ use klamm_config as config;
 pub use backup::cluster::{ClusterAccess, NodeMetadata};
 pub use backup::signals::BackupSignal;
 pub use backup::{Backup, BackupTransactions, back_up};
-pub use cleaner::CompactionBacklog;
+pub use cleaner::{CompactionBacklog, CompactionResult};
 pub use damage::download::Download;
 pub use damage::files::{Excerpt, LogFiles, ReadCursor};
 pub use damage::selection::{Selection, SourceKind};

@@ -24,8 +24,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 const STEP_MS_MAX: i64 = 60_000;
 /// How long a larger jump ahead is ignored, in case it is a mistake. Expired data occupies the disk for that much longer.
 const SETTLES_AFTER_MS: i64 = 60 * 60_000;
-/// A start after a longer pause is treated like a jump ahead.
-const PAUSE_MS_MAX: i64 = 60 * 60_000;
+/// A shorter pause, such as a night or a holiday, is no reason to suspect the clock.
+const SUSPECT_PAUSE: Duration = Duration::from_secs(30 * 24 * 3600);
 
 /// A clock. Cheap to clone. Clones of a manual clock show the same time.
 #[derive(Clone, Debug)]
@@ -83,6 +83,9 @@ struct Settled {
 }
 
 impl Clock {
+    /// A start after a longer pause is treated like a jump ahead.
+    pub const PAUSE_MAX: Duration = Duration::from_secs(3600);
+
     /// The system's clock.
     pub fn system() -> Clock {
         Clock::new(TimeSource::System)
@@ -200,15 +203,21 @@ impl Clock {
 
     /// Lets [`settled`](Clock::settled) treat a long time since `previous`, the last time of the previous process, like a jump ahead.
     pub fn continue_from(&self, previous: TimestampMs) {
-        let pause_ms = self.now().0.saturating_sub(previous.0);
-        if pause_ms > PAUSE_MS_MAX {
+        let pause = Duration::from_millis(u64::try_from(self.now().0.saturating_sub(previous.0)).unwrap_or(0));
+        if pause <= Clock::PAUSE_MAX {
+            return;
+        }
+        let seconds = pause.as_secs();
+        if pause > SUSPECT_PAUSE {
             info!(
-                seconds = pause_ms / 1000,
+                seconds,
                 "data directory was last written long ago by the system clock; data that has expired since is kept for another hour. If \
                  the clock is wrong, correct it by then, and before the next start"
             );
-            *self.0.late_start.lock() = Some(LateStart { previous, at: self.0.source.steady() });
+        } else {
+            info!(seconds, "data that has expired while the broker was stopped is kept for another hour");
         }
+        *self.0.late_start.lock() = Some(LateStart { previous, at: self.0.source.steady() });
     }
 
     fn ignore_jump(&self) -> TimestampMs {

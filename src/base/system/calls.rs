@@ -78,6 +78,8 @@ calls! {
     fn open_descriptors_min() -> u64;
     /// Lets other threads of the process go before this one.
     fn lower_thread_priority();
+    /// Returns free memory of the allocator to the system, after a peak. Takes up to milliseconds.
+    fn release_free_memory();
 
     /// Receives once without blocking, and tells the runtime when the socket is drained.
     fn receive(socket: &TcpStream, buffer: &mut [u8]) -> io::Result<usize>;

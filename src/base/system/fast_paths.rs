@@ -227,6 +227,15 @@ pub(super) fn lower_thread_priority() {
     let _ = rustix::process::setpriority_process(None, NICENESS);
 }
 
+/// By itself, glibc returns only the top of each heap.
+pub(super) fn release_free_memory() {
+    // SAFETY: the call takes the allocator's locks, and touches no allocated memory.
+    #[cfg(target_env = "gnu")]
+    unsafe {
+        libc::malloc_trim(0);
+    }
+}
+
 #[inline]
 pub(super) fn receive(socket: &TcpStream, buffer: &mut [u8]) -> io::Result<usize> {
     // A short read means that the socket is drained. Reporting `WouldBlock` to the runtime saves another system call to find that out.

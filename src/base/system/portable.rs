@@ -111,6 +111,8 @@ pub(super) fn open_descriptors_min() -> u64 {
 /// On macOS, `nice` would lower the whole process.
 pub(super) fn lower_thread_priority() {}
 
+pub(super) fn release_free_memory() {}
+
 pub(super) fn receive(socket: &TcpStream, buffer: &mut [u8]) -> io::Result<usize> {
     socket.try_read(buffer)
 }

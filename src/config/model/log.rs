@@ -9,14 +9,18 @@ use crate::sources::settings::Settings;
 use crate::tables::setting::InvalidConfig;
 use crate::tables::topic_table;
 use crate::tables::value::Value;
-use crate::types::TargetCompression;
-use crate::types::TimestampType;
+use crate::types::{OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC, TargetCompression, TimestampType};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 /// The default of `max.decompressed.message.bytes`, the largest array of Java.
 const RECORD_BYTES_UNLIMITED: u32 = 2_147_483_639;
+
+/// Kafka's default for the segments of the coordinators' topics, which is stored when they are created.
+const COORDINATOR_SEGMENT_BYTES: &str = "104857600";
+/// A start reads the whole active segment of each of their partitions, because only closed segments are cleaned.
+const COORDINATOR_ROLL_BYTES: u32 = 2 << 20;
 
 /// How a log is compacted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,6 +40,8 @@ pub struct Compaction {
 pub struct LogConfig {
     /// `segment.bytes`: a segment is rolled before it grows beyond this many bytes.
     pub segment_bytes: u32,
+    /// A smaller size for that, which does not limit a batch.
+    pub early_roll_bytes: Option<u32>,
     /// `segment.ms`: a segment that is not empty is rolled at this age. For a compacted log at most `max.compaction.lag.ms`
     /// (KIP-354).
     pub segment_age_max: Duration,
@@ -114,6 +120,16 @@ impl LogConfig {
         self
     }
 
+    /// Keeps the log small if the topic is a coordinator's, unless the user has chosen its segment size.
+    #[must_use]
+    pub fn with_topic(mut self, name: &str, overrides: &BTreeMap<String, String>) -> LogConfig {
+        let is_default = overrides.get("segment.bytes").is_none_or(|bytes| bytes == COORDINATOR_SEGMENT_BYTES);
+        if is_default && [OFFSETS_TOPIC, TRANSACTIONS_TOPIC, SHARE_STATE_TOPIC].contains(&name) {
+            self.early_roll_bytes = Some(COORDINATOR_ROLL_BYTES);
+        }
+        self
+    }
+
     /// Whether only a mirror may append to the log.
     pub fn is_read_only(&self) -> bool {
         self.mirrored.as_deref().is_some_and(Mirrored::is_read_only)
@@ -139,6 +155,7 @@ impl LogConfig {
                 Some(bytes) => bytes,
                 None => layers.count("segment.bytes")?,
             },
+            early_roll_bytes: None,
             segment_age_max: lag_max.map_or(segment_age_max, |lag_max| lag_max.min(segment_age_max)),
             segment_jitter_max: layers.duration("segment.jitter.ms")?,
             segment_index_bytes: layers.count("segment.index.bytes")?,

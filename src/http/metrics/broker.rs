@@ -137,6 +137,8 @@ fn disk(page: &mut Page<'_>, running: &RunningBroker, snapshot: &Snapshot) -> fm
     // OpenMetrics reserves the suffix `_count`, so this is not declared as a gauge.
     let mut family = page.0.encode_descriptor(name, help, None, MetricType::Unknown)?;
     family.encode_gauge(&running.context.maintenance.uncleanable_count())?;
+    let help = "Idempotent producers, counted in each replica until producer.id.expiration.ms after their last record";
+    page.gauge("klamm_producers", help, snapshot.replicas.figures[Figure::Producers])?;
     let held_up = snapshot.replicas.figures[Figure::RetentionBlocked];
     page.gauge(
         "klamm_retention_held_up",

@@ -12,8 +12,9 @@ use super::Maintenance;
 use super::compaction_state::{Claim, Key, key};
 use crate::chores::Chore;
 use crate::hosted::Partition;
-use crate::runtime::logging::{info, warn};
-use crate::storage::{self, CompactionBacklog};
+use crate::runtime::logging::{debug, info, warn};
+use crate::storage::{self, CompactionBacklog, CompactionResult};
+use crate::system::release_free_memory;
 use crate::types::{Offset, TimestampMs, TopicPartition};
 use std::cmp::Reverse;
 use std::collections::HashSet;
@@ -76,6 +77,7 @@ impl Maintenance {
             }
             self.checkpoint();
             self.schedule_deletions();
+            release_free_memory();
         }
     }
 
@@ -128,10 +130,14 @@ impl Maintenance {
             return Ok(false);
         };
         let TopicPartition { topic, partition } = partition.topic_partition();
-        info!(
-            %topic, %partition, offset = %cleaned.to, bytes_before = cleaned.bytes_before, bytes_after = cleaned.bytes_after,
-            milliseconds = since.elapsed().as_millis(), "compacted log"
-        );
+        let CompactionResult { to: offset, bytes_before, bytes_after } = cleaned;
+        let milliseconds = since.elapsed().as_millis();
+        // The small segments of the coordinators are cleaned many times a day.
+        if cleanable.config.early_roll_bytes.is_some() {
+            debug!(%topic, %partition, %offset, bytes_before, bytes_after, milliseconds, "compacted log");
+        } else {
+            info!(%topic, %partition, %offset, bytes_before, bytes_after, milliseconds, "compacted log");
+        }
         Ok(true)
     }
 }

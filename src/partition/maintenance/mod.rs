@@ -19,6 +19,7 @@ use super::manager::PartitionManager;
 use super::visits::Visits;
 use crate::runtime::logging::error;
 use crate::storage::{self, Log, free_in_steps};
+use crate::system::release_free_memory;
 use crate::types::{TimestampMs, TopicPartition};
 use compaction_state::CompactionState;
 use flushes::DueFlushes;
@@ -114,19 +115,33 @@ impl Maintenance {
     /// Removes the state of producers that were idle for too long.
     pub fn expire_producers(&self) {
         let (now, expiry) = (self.partitions.clock.settled(), self.partitions.config().storage.producer_expiry);
+        let mut has_expired = false;
         for partition in self.partitions.visits(Chore::Producers).partitions {
-            partition.log().expire_producers(now, expiry);
+            if partition.log().expire_producers(now, expiry) > 0 {
+                has_expired = true;
+                [Chore::RecoveryPoint, Chore::Summary].into_iter().for_each(|chore| partition.mark_for(chore));
+            }
             if partition.log().has_producers() {
                 partition.mark_for(Chore::Producers);
             }
+        }
+        if has_expired {
+            release_free_memory();
         }
     }
 
     /// Syncs the logs that have changed and advances their recovery points, below which recovery after a crash need not read. Blocks on
     /// the disk.
     pub fn move_recovery_points(&self) {
-        let is_behind = |partition: &Partition| partition.log().recovery_point() < partition.positions().log_end.offset;
-        let partitions = self.partitions.pending(Chore::RecoveryPoint, is_behind);
+        let changed = self
+            .partitions
+            .pending(Chore::RecoveryPoint, |partition| partition.log().has_changed_since_recovery_point());
+        let (partitions, only_synced): (Vec<_>, Vec<_>) =
+            changed.into_iter().partition(|partition| partition.log().pays_for_snapshot());
+        for partition in only_synced.iter().filter(|one| one.log().synced() < one.positions().log_end.offset) {
+            partition.mark_for(Chore::Checkpoint);
+            partition.sync().unwrap_or_else(|error| log_failure(partition, &error, "could not sync log"));
+        }
         let logs: Vec<_> = partitions.iter().map(|partition| &**partition.log()).collect();
         for (partition, synced) in partitions.iter().zip(Log::move_recovery_points_together(&logs)) {
             let moved = match synced {
@@ -141,6 +156,14 @@ impl Maintenance {
             error!(%error, "could not free the journal");
         }
         self.checkpoint();
+    }
+
+    /// Lets the next start see that this process was running now, even if it has written nothing. Blocks on the disk.
+    fn record_uptime(&self) {
+        let now = self.partitions.clock.settled();
+        if let Some(directory) = self.partitions.directory.lock().as_ref().filter(|_| now > TimestampMs(0)) {
+            directory.set_last_written(now);
+        }
     }
 
     /// Waits until a checkpoint is due: a large sync has advanced a recovery point, or a broker of a cluster has opened or removed a log.

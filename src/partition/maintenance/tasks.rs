@@ -7,7 +7,7 @@
 
 use super::{Maintenance, rounds};
 use crate::runtime::logging::warn;
-use crate::runtime::{Task, on_blocking_pool, spawn_blocking};
+use crate::runtime::{Clock, Task, on_blocking_pool, spawn_blocking};
 use crate::storage::Log;
 use crate::system::lower_thread_priority;
 use crate::types::Offset;
@@ -58,6 +58,7 @@ impl Maintenance {
             every(storage.retention_check_interval, Maintenance::delete_old_segments),
             every(storage.producer_expiry_check_interval, Maintenance::expire_producers),
             every(checkpoint_interval, Maintenance::move_recovery_points),
+            every(Clock::PAUSE_MAX / 2, Maintenance::record_uptime),
             every(room_check_interval, |maintenance| maintenance.partitions().reopen_after_full_disk()),
         ]
     }

@@ -1,6 +1,7 @@
 //! Begins and ends the journal of a data directory.
 //!
-//! Invariant: while the journal has entries, `meta.properties` has a format version that releases without a journal refuse.
+//! Invariant: from a start to the clean stop, `meta.properties` has a format version that releases without a journal refuse. That holds
+//! without a journal too, because the version also tells the copy of a stopped broker from that of a running one.
 
 use super::DataDirectory;
 use super::properties::{self, MetaProperties};
@@ -42,10 +43,9 @@ impl DataDirectory {
     }
 
     pub(super) fn begin_journal(&self) -> Result<(), Error> {
-        let Some(journal) = self.journal() else { return Ok(()) };
         let outdated = self.meta.clone().filter(|meta| !meta.may_have_journal);
         match outdated.map_or(Ok(()), |meta| self.replace_meta(&MetaProperties { may_have_journal: true, ..meta })) {
-            Ok(()) => journal.start(),
+            Ok(()) => self.journal().iter().for_each(Journal::start),
             Err(error) if error.is_disk_full() => {
                 warn!(%error, "no space for a journal; syncing each log until the next start")
             }
@@ -56,8 +56,11 @@ impl DataDirectory {
 
     /// Lets earlier versions open the directory again, after the journal was removed.
     pub(super) fn allow_earlier_versions(&self) -> Result<(), Error> {
-        let marked = self.meta.clone().filter(|meta| meta.may_have_journal || self.journal().is_some());
-        match marked.map_or(Ok(()), |meta| self.replace_meta(&MetaProperties { may_have_journal: false, ..meta })) {
+        match self
+            .meta
+            .clone()
+            .map_or(Ok(()), |meta| self.replace_meta(&MetaProperties { may_have_journal: false, ..meta }))
+        {
             Err(error) if error.is_disk_full() => {
                 warn!(%error, "earlier versions of Klamm refuse the data directory until a stop with free disk space");
                 Ok(())

@@ -80,6 +80,8 @@ use tokio::sync::watch;
 const CHECK: &str = "klamm.check";
 /// Files of release bc0de13f.
 pub(crate) const OBSOLETE: [&str; 2] = ["klamm.loss", "klamm.summary"];
+/// The files whose times show when a process last ran.
+const LAST_WRITTEN: [&str; 3] = [clean_shutdown::FILE_NAME, HIGH_WATERMARKS, boot::FILE_NAME];
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A directory of logs, locked by this process.
@@ -358,7 +360,7 @@ impl DataDirectory {
             node_id: self.node_id,
             directory_id: Some(directory_id),
             formatted_by: FormattedBy::Us,
-            may_have_journal: self.journal().is_some(),
+            may_have_journal: true,
         };
         meta.write(&self.shared.disk, &self.path.join(properties::FILE_NAME))?;
         (self.meta, self.meta_damage) = (Some(meta), None);
@@ -371,10 +373,9 @@ impl DataDirectory {
     }
 
     /// `None` for an original. `cp data/*` leaves out the marker of a clean stop. Such a copy needs recovery, but its format version
-    /// still shows the stop, if a running broker has a journal.
+    /// still shows the stop.
     pub fn copy_kind(&self) -> Option<CopyKind> {
         let was_stopped = self.provenance == Provenance::Copy
-            && self.journal().is_some()
             && self.meta.as_ref().is_some_and(|meta| !meta.may_have_journal)
             && !self.checkpoints.lock().predates_checksums;
         if was_stopped { Some(CopyKind::Move) } else { self.provenance.copy_kind() }
@@ -396,6 +397,13 @@ impl DataDirectory {
     /// When an earlier process last wrote a checkpoint, started or stopped; `None` if the directory is new.
     pub fn last_written(&self) -> Option<TimestampMs> {
         self.last_written
+    }
+
+    /// Sets that time for the next process. A failure only delays its expiry of data.
+    pub fn set_last_written(&self, now: TimestampMs) {
+        let time = UNIX_EPOCH + Duration::from_millis(now.0.unsigned_abs());
+        let file = LAST_WRITTEN.iter().find_map(|name| self.disk().open(&self.path.join(name)).ok());
+        let _ = file.map(|file| file.set_modified(time));
     }
 
     /// Whether the previous process left partitions that it had not closed.
@@ -521,8 +529,7 @@ impl DataDirectory {
 
 /// Takes the first file that exists, not the newest: one that is rarely replaced may have its time from a clock that was ahead.
 fn last_written(directory: &Path) -> Option<TimestampMs> {
-    let names = [clean_shutdown::FILE_NAME, HIGH_WATERMARKS, boot::FILE_NAME];
-    names.iter().find_map(|name| modified(&directory.join(name)))
+    LAST_WRITTEN.iter().find_map(|name| modified(&directory.join(name)))
 }
 
 fn modified(path: &Path) -> Option<TimestampMs> {

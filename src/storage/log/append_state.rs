@@ -5,6 +5,7 @@ use crate::log::positions::Positions;
 use crate::log::segment_limits::{SegmentLimits, milliseconds, segment_bytes};
 use crate::producer::producers::{PendingProducers, Producers};
 use crate::producer::refused::RefusedBatches;
+use crate::producer::snapshot;
 use crate::producer::unstable_transactions::UnstableTransactions;
 use crate::segment::Segment;
 use crate::segment::index::IndexProgress;
@@ -43,6 +44,13 @@ pub(crate) struct AppendState {
 }
 
 impl AppendState {
+    /// The size at which the active segment is rolled. An early roll must pay for its snapshot of the producers.
+    #[inline(always)]
+    pub(super) fn roll_bytes(&self) -> u64 {
+        let early = self.config.early_roll_bytes.map_or(u64::MAX, u64::from);
+        early.max(2 * snapshot::size_bytes(self.producers.entries.len())).min(segment_bytes(&self.config))
+    }
+
     /// What the active segment can still take.
     #[inline(always)]
     pub(crate) fn limits(&self, now: TimestampMs) -> SegmentLimits {
@@ -54,7 +62,7 @@ impl AppendState {
         SegmentLimits {
             base_offset: self.active.base_offset,
             stored_bytes: self.active.end(),
-            bytes_max: segment_bytes(config),
+            bytes_max: self.roll_bytes(),
             timestamp_max: match self.first_timestamp {
                 Some(first) if first.0 >= 0 => first.0.saturating_add(age_max),
                 _ if is_old => i64::MIN,

@@ -19,6 +19,7 @@ use crate::producer::snapshot;
 use crate::record::{self, HEADER_BYTES, TransactionEnd};
 use crate::runtime::is_disk_full;
 use crate::runtime::logging::debug;
+use crate::segment::file_cache::active_key;
 use crate::segment::index::{self, Index};
 use crate::segment::writer::{Moment, Origin, Writer};
 use crate::segment::{self, Segment};
@@ -29,6 +30,7 @@ use parking_lot::MutexGuard;
 use std::fs::File;
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::thread;
 
 /// The right to change a log. Held briefly, and never across an `await`.
@@ -201,7 +203,7 @@ impl<'a> Appender<'a> {
         bytes: u64,
         now: TimestampMs,
     ) -> Result<(), AppendError> {
-        let segment_bytes = segment_bytes(&self.state.config);
+        let segment_bytes = self.state.roll_bytes();
         let file = self.writable_file().map_err(|error| self.append_error(bytes, error))?;
         let writer = self.state.writer.as_mut().expect("it was created with the file");
         if let Err(source) = writer.reserve(&file, bytes, segment_bytes, now) {
@@ -314,6 +316,7 @@ impl<'a> Appender<'a> {
         }
         state.active.set_largest(state.progress.largest);
         state.producers.commit(&mut state.pending);
+        self.log.producer_count.store(state.producers.entries.len(), Ordering::Relaxed);
         let writer = state.writer.as_mut().expect("it stored the bytes");
         writer.publish(&state.active);
         state.active.set_end(state.active.end() + bytes);
@@ -364,6 +367,7 @@ impl<'a> Appender<'a> {
         closed.age.record_close(self.state.progress.largest);
         closed.set_map(None);
         *closed.index().write() = None;
+        self.log.shared.files.remove(active_key(closed.key));
         let origin = self.origin();
         let state = &mut *self.state;
         state.writer = Some(Writer::new(&file, 0, origin, &self.log.shared).into());

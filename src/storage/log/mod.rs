@@ -59,7 +59,7 @@ use arc_swap::{ArcSwap, Guard};
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, AtomicUsize, Ordering};
 use std::time::Duration;
 
 const NEVER_CLEANED: i64 = -1;
@@ -81,6 +81,10 @@ pub struct Log {
     pub(super) aborted: AbortedTransactions,
     /// The [fingerprint](crate::checksums::Checksums::fingerprint) of `klamm.checksums`.
     saved_checksums: AtomicU32,
+    /// The number of producers, for readers that must not wait for the append lock.
+    producer_count: AtomicUsize,
+    /// The producers that have expired since the recovery point last moved. Its snapshot would bring them back.
+    expired_producers: AtomicUsize,
     /// Files of segments that left the log.
     pub(super) deletions: PendingDeletions,
     pub(super) damage: KnownDamage,
@@ -163,6 +167,7 @@ impl Log {
         let LogIdentity { topic_partition, topic_id, directory } = identity;
         let Recovered { segments, positions, recovery_point, saved_index, snapshots, .. } = recovered;
         let sync_state = SyncState::new(recovery_point, saved_index, snapshots, clock.steady());
+        let producer_count = AtomicUsize::new(recovered.producers.entries.len());
         let state = AppendState {
             config: config.clone(),
             positions,
@@ -195,6 +200,8 @@ impl Log {
             sync_state,
             aborted: recovered.aborted,
             saved_checksums: AtomicU32::new(recovered.saved_checksums),
+            producer_count,
+            expired_producers: AtomicUsize::new(0),
             deletions: PendingDeletions::default(),
             damage: KnownDamage::default(),
             has_files: AtomicBool::new(true),
@@ -394,7 +401,15 @@ impl Log {
     pub fn expire_producers(&self, now: TimestampMs, age_max: Duration) -> usize {
         let state = &mut *self.state.lock();
         state.refused.expire(&state.producers, now, age_max);
-        state.producers.expire(now, age_max)
+        let expired = state.producers.expire(now, age_max);
+        self.producer_count.store(state.producers.entries.len(), Ordering::Relaxed);
+        self.expired_producers.fetch_add(expired, Ordering::Relaxed);
+        expired
+    }
+
+    /// The number of idempotent producers.
+    pub fn producer_count(&self) -> usize {
+        self.producer_count.load(Ordering::Relaxed)
     }
 
     /// Whether it has the state of any idempotent producer.

@@ -18,6 +18,7 @@ use crate::log::{Log, epochs};
 use crate::producer::aborted_transactions::AbortedTransaction;
 use crate::producer::snapshot;
 use crate::runtime::logging::warn;
+use crate::segment::index::EntryCounts;
 use crate::segment::index_checksums::{IndexChecksums, Prefix};
 use crate::segment::index_files::{SavedIndex, Unsaved};
 use crate::segment::{self, Segment};
@@ -28,6 +29,11 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+
+/// A snapshot of up to one block costs no more than an empty one.
+const FREE_SNAPSHOT_BYTES: u64 = 4096;
+/// A snapshot is written again when one in so many of its producers has expired.
+const EXPIRED_PART: usize = 8;
 
 /// Everything that recovery needs to start at a position, copied while nothing was appended.
 struct RecoveryState {
@@ -64,6 +70,18 @@ impl Log {
 
     pub(super) fn is_recovery_point_far(&self, log_end: Position) -> bool {
         log_end.bytes - self.sync_state.recovery_point_bytes() >= self.shared.tuning.recovery_bytes_max
+    }
+
+    /// Whether records were appended or producers have expired since the recovery point last moved.
+    pub fn has_changed_since_recovery_point(&self) -> bool {
+        self.recovery_point() < self.positions().log_end.offset || self.expired_producers.load(Ordering::Relaxed) > 0
+    }
+
+    /// Whether these changes pay for a snapshot, which has all producers. Until then, recovery reads less than a snapshot's worth of log.
+    pub fn pays_for_snapshot(&self) -> bool {
+        let appended = self.positions().log_end.bytes.saturating_sub(self.sync_state.recovery_point_bytes());
+        let expired = snapshot::size_bytes(EXPIRED_PART * self.expired_producers.load(Ordering::Relaxed));
+        appended + expired + FREE_SNAPSHOT_BYTES >= snapshot::size_bytes(self.producer_count())
     }
 
     /// As [`flush`](Log::flush), but always moves the recovery point. If the disk is too full for that, the recovery point stays where
@@ -119,7 +137,7 @@ impl Log {
         let mut saved = self.sync_state.lock();
         self.complete_shared_sync(pending.position, pending.began).ok()?;
         if self.recovery_point() < pending.position.offset {
-            *saved = pending.saved;
+            self.record_saved_index(&mut saved, pending.saved);
             self.sync_state.set_recovery_point(pending.position);
         }
         Some(pending.position)
@@ -148,11 +166,16 @@ impl Log {
         let synced =
             self.sync_to(position, began).and_then(|()| self.sync_closed_segments()).and_then(|()| self.sync_names());
         synced.inspect_err(|error| self.fail_sync(error))?;
-        *saved = state.unsaved.saved_with();
+        self.record_saved_index(saved, state.unsaved.saved_with());
         if self.epochs.read().is_saved() {
             self.sync_state.set_recovery_point(position);
         }
         Ok(position)
+    }
+
+    fn record_saved_index(&self, saved: &mut SavedIndex, now: SavedIndex) {
+        *saved = now;
+        self.segments.load().last().inspect(|active| active.unload_index(now));
     }
 
     /// To be called under the lock of [`SyncState`](super::sync_state::SyncState), before anything is synced.
@@ -171,6 +194,7 @@ impl Log {
     fn copy_recovery_state(&self, saved: &SavedIndex) -> RecoveryState {
         let mut appender = self.lock();
         let position = appender.positions().log_end;
+        self.expired_producers.store(0, Ordering::Relaxed);
         let state = appender.state();
         let active = state.active.clone();
         let index = active.index().read();
@@ -193,7 +217,12 @@ impl Log {
         let path = |ending| state.active.path(&directory, ending);
         let snapshot_path = segment::file_path(&directory, state.position.offset, segment::SNAPSHOT);
         state.unsaved.append(disk, &path(segment::INDEX), &path(segment::TIME_INDEX))?;
-        disk.write_file(&snapshot_path, &state.producers).map_err(Error::io("write", &snapshot_path))?;
+        if state.position.offset == self.recovery_point() {
+            // Only producers have expired, and recovery needs the old file until the new one is whole.
+            checkpoint::replace(disk, &snapshot_path, &state.producers)?;
+        } else {
+            disk.write_file(&snapshot_path, &state.producers).map_err(Error::io("write", &snapshot_path))?;
+        }
         self.sync_state.add_snapshot(state.position.offset);
         self.extend_checksums()?;
         self.save_checksums(state.position.offset)
@@ -213,6 +242,7 @@ impl Log {
         if let [active] = &segments[index_of(&segments, self.recovery_point().plus(-1))..]
             && !self.aborted.entries().last().is_some_and(is_recent)
             && let Some(index) = &*active.index().read()
+            && index.unloaded == EntryCounts::default()
         {
             let [offsets, times] = index.to_bytes().map(|bytes| Prefix::of(&bytes));
             active.set_checksums(IndexChecksums { offsets, times, ..active.checksums() });
@@ -463,6 +493,10 @@ impl Log {
             .as_ref()
             .is_none_or(|index| saved.has_all(index) && index.covers(largest));
         let has_snapshot = self.recovery_point() >= log_end && snapshot_path.exists();
+        if has_snapshot && self.expired_producers.load(Ordering::Relaxed) > 0 {
+            // After a failure, they only expire again.
+            let _ = checkpoint::replace(disk, &snapshot_path, &snapshot::encode(&appender.state().producers));
+        }
         let is_written = length == appender.state().active.end() && is_indexed && has_snapshot;
         let changed = appender.state().writer.is_some() || !is_written;
         if changed {

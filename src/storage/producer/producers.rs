@@ -110,7 +110,8 @@ pub(crate) struct ProducerState {
 
 impl ProducerState {
     pub(crate) fn new(epoch: ProducerEpoch) -> ProducerState {
-        let batches = Vec::with_capacity(BATCHES_MAX);
+        // Many producers write only once.
+        let batches = Vec::with_capacity(1);
         let last_timestamp = TimestampMs::NONE;
         ProducerState { epoch, batches, last_timestamp, coordinator_epoch: -1, transaction_start: None, ended: 0 }
     }
@@ -349,6 +350,7 @@ impl Producers {
             }
             entry.transaction_start.is_some() || now.0.saturating_sub(entry.last_timestamp.0) < age_max
         });
+        self.entries.shrink_to(2 * self.entries.len());
         before - self.entries.len()
     }
 

@@ -60,6 +60,11 @@ pub(super) fn decode(bytes: &[u8], path: &Path) -> Result<Producers, Error> {
     Ok(producers)
 }
 
+/// The size of the file for this many producers.
+pub(crate) fn size_bytes(producers: usize) -> u64 {
+    (HEADER_BYTES + producers * ENTRY_BYTES) as u64
+}
+
 /// The contents of the file.
 pub(crate) fn encode(producers: &Producers) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(HEADER_BYTES + producers.entries.len() * ENTRY_BYTES);

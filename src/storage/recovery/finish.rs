@@ -88,6 +88,7 @@ impl Recovery<'_> {
         if self.last_stop == LastStop::Clean && !is_covered {
             segments[segments.len() - 1].extend_checksums(self.directory.path)?;
         }
+        segments[segments.len() - 1].unload_index(saved_index);
         let saved_checksums = self.replace_wrong_checksums(&segments, &epochs, recovery_point)?;
         Ok(Recovered {
             tiered_start: files.tiered_start,

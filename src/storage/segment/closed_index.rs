@@ -2,7 +2,7 @@
 
 use crate::Error;
 use crate::runtime::FileReader;
-use crate::segment::index::{Index, OFFSET_ENTRY_BYTES, OffsetEntry, offset_entry};
+use crate::segment::index::{Index, OFFSET_ENTRY_BYTES, OffsetEntry, Search, offset_entry};
 use crate::system::FileExt;
 use std::fs::File;
 use std::io;
@@ -17,19 +17,11 @@ pub(crate) enum ClosedIndex {
 }
 
 impl ClosedIndex {
-    /// As [`Index::position_for`].
-    pub(super) fn position_for(&self, relative: u32, reader: &FileReader) -> io::Result<u64> {
+    /// The position that a search finds; 0 if there is no such entry.
+    pub(super) fn find(&self, search: Search, reader: &FileReader) -> io::Result<u64> {
         match self {
-            ClosedIndex::OnDisk(file) => file.position_for(relative, reader),
-            ClosedIndex::InMemory(index) => Ok(index.position_for(relative)),
-        }
-    }
-
-    /// As [`Index::position_before`].
-    pub(crate) fn position_before(&self, position: u64, reader: &FileReader) -> io::Result<u64> {
-        match self {
-            ClosedIndex::OnDisk(file) => file.position_before(position, reader),
-            ClosedIndex::InMemory(index) => Ok(index.position_before(position)),
+            ClosedIndex::OnDisk(file) => file.find(search, reader),
+            ClosedIndex::InMemory(index) => Ok(index.find(search).unwrap_or(0)),
         }
     }
 }
@@ -56,36 +48,32 @@ impl IndexFile {
         Ok(IndexFile { file, entries, last: offset_entry(&last) })
     }
 
-    /// As [`Index::position_for`].
-    pub(super) fn position_for(&self, relative: u32, reader: &FileReader) -> io::Result<u64> {
-        self.last_position_up_to(relative.into(), |e| e.relative.into(), reader)
+    pub(super) fn find(&self, search: Search, reader: &FileReader) -> io::Result<u64> {
+        self.find_among(self.entries, self.last, search, reader)
     }
 
-    /// As [`Index::position_before`].
-    pub(crate) fn position_before(&self, position: u64, reader: &FileReader) -> io::Result<u64> {
-        self.last_position_up_to(position, |e| e.position.into(), reader)
-    }
-
-    /// The position of the last entry whose `key` is at most `wanted`; 0 if there is none. Starts where the entry would be if all batches
-    /// had the same size, which is usually close.
-    fn last_position_up_to(
+    /// Searches the first `entries`, which end near the entry `last`. Starts where the result would be if all batches had the same size,
+    /// which is usually close.
+    pub(super) fn find_among(
         &self,
-        wanted: u64,
-        key: impl Fn(&OffsetEntry) -> u64,
+        entries: u64,
+        last: OffsetEntry,
+        search: Search,
         reader: &FileReader,
     ) -> io::Result<u64> {
-        let likely = u128::from(wanted) * u128::from(self.entries) / u128::from(key(&self.last).max(1));
+        let wanted = search.wanted();
+        let likely = u128::from(wanted) * u128::from(entries) / u128::from(search.key(&last).max(1));
         let likely = u64::try_from(likely).unwrap_or(u64::MAX).saturating_sub(SEARCH_BLOCK / 2);
-        let mut start = likely.min(self.entries.saturating_sub(SEARCH_BLOCK));
+        let mut start = likely.min(entries.saturating_sub(SEARCH_BLOCK));
         // All entries up to `low` match (if `low` is not 0), and the entry at `high` does not.
-        let (mut low, mut high) = (0, self.entries);
+        let (mut low, mut high) = (0, entries);
         let mut block = [0; (SEARCH_BLOCK * OFFSET_ENTRY_BYTES) as usize];
         loop {
             let end = high.min(start + SEARCH_BLOCK);
             let block = &mut block[..((end - start) * OFFSET_ENTRY_BYTES) as usize];
             reader.read_exact_at(&self.file, block, start * OFFSET_ENTRY_BYTES)?;
             let entries = block.chunks_exact(OFFSET_ENTRY_BYTES as usize).map(offset_entry);
-            match entries.take_while(|entry| key(entry) <= wanted).enumerate().last() {
+            match entries.take_while(|entry| search.key(entry) <= wanted).enumerate().last() {
                 None if start > low => high = start,
                 Some((place, _)) if start + place as u64 + 1 == end && end < high => low = end - 1,
                 found => return Ok(found.map_or(0, |(_, entry)| entry.position.into())),

@@ -18,6 +18,11 @@ pub(crate) struct OpenSegment {
     pub(crate) index: ClosedIndex,
 }
 
+/// The key of a segment while it is active, for the [older entries](super::unloaded) of its index.
+pub(crate) fn active_key(key: u64) -> u64 {
+    key | 1 << 63
+}
+
 #[derive(Debug)]
 pub(crate) struct FileCache {
     capacity: usize,
@@ -68,7 +73,7 @@ impl FileCache {
 
     /// Removes a segment that no longer belongs to its log.
     pub(crate) fn remove(&self, key: u64) {
-        let removed = self.slots.lock().open.remove(&key);
+        let removed = [key, active_key(key)].map(|key| self.slots.lock().open.remove(&key));
         drop(removed);
     }
 }

@@ -35,6 +35,39 @@ pub(crate) struct TimeEntry {
 pub(crate) struct Index {
     pub(crate) offsets: Vec<OffsetEntry>,
     pub(crate) times: Vec<TimeEntry>,
+    /// The entries before these, which only the files have. Only an active segment [unloads](super::unloaded) any.
+    pub(crate) unloaded: EntryCounts,
+}
+
+/// A number of entries of each index.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct EntryCounts {
+    pub(crate) offsets: usize,
+    pub(crate) times: usize,
+}
+
+/// A search for the last offset entry that is not beyond a value.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Search {
+    Relative(u32),
+    Position(u64),
+}
+
+impl Search {
+    pub(super) fn wanted(self) -> u64 {
+        match self {
+            Search::Relative(relative) => relative.into(),
+            Search::Position(position) => position,
+        }
+    }
+
+    /// The value of an entry that is compared with the wanted one.
+    pub(super) fn key(self, entry: &OffsetEntry) -> u64 {
+        match self {
+            Search::Relative(_) => entry.relative.into(),
+            Search::Position(_) => entry.position.into(),
+        }
+    }
 }
 
 /// The state of indexing after a batch.
@@ -113,9 +146,16 @@ impl Index {
 
     /// True if the index files would exceed `bytes_max` with another entry.
     pub(crate) fn is_full(&self, bytes_max: u32) -> bool {
-        let bytes_max = u64::from(bytes_max);
-        self.offsets.len() as u64 >= bytes_max / OFFSET_ENTRY_BYTES
-            || self.times.len() as u64 + 1 >= bytes_max / TIME_ENTRY_BYTES
+        let (bytes_max, EntryCounts { offsets, times }) = (u64::from(bytes_max), self.counts());
+        offsets as u64 >= bytes_max / OFFSET_ENTRY_BYTES || times as u64 + 1 >= bytes_max / TIME_ENTRY_BYTES
+    }
+
+    /// The number of all entries, including the unloaded ones.
+    pub(crate) fn counts(&self) -> EntryCounts {
+        EntryCounts {
+            offsets: self.unloaded.offsets + self.offsets.len(),
+            times: self.unloaded.times + self.times.len(),
+        }
     }
 
     /// The last entry at or below the relative offset.
@@ -124,15 +164,16 @@ impl Index {
         after.checked_sub(1).map(|i| self.offsets[i])
     }
 
-    /// The position at which a search for the relative offset starts.
-    pub(super) fn position_for(&self, relative: u32) -> u64 {
-        self.entry_for(relative).map_or(0, |entry| entry.position.into())
+    /// The position of the entry in memory that a search finds.
+    #[inline]
+    pub(crate) fn find(&self, search: Search) -> Option<u64> {
+        let after = self.offsets.partition_point(|entry| search.key(entry) <= search.wanted());
+        after.checked_sub(1).map(|i| self.offsets[i].position.into())
     }
 
     /// The last position in the index that is at or before `position`.
     pub(crate) fn position_before(&self, position: u64) -> u64 {
-        let after = self.offsets.partition_point(|e| u64::from(e.position) <= position);
-        after.checked_sub(1).map_or(0, |i| self.offsets[i].position.into())
+        self.find(Search::Position(position)).unwrap_or(0)
     }
 
     /// The relative offset up to which all records are earlier than `timestamp`.

@@ -2,7 +2,7 @@
 //!
 //! [`checksums`](crate::checksums) stores them.
 
-use crate::segment::index::{Index, OFFSET_ENTRY_BYTES, TIME_ENTRY_BYTES};
+use crate::segment::index::{EntryCounts, Index, OFFSET_ENTRY_BYTES, TIME_ENTRY_BYTES};
 use crate::segment::{self, INDEX_ENDINGS};
 use crate::types::Offset;
 use crate::{Error, checkpoint};
@@ -29,8 +29,16 @@ pub(crate) struct Prefix {
 impl IndexChecksums {
     /// Whether the checksums reach the last entries of an index. They do not after an earlier version has written it.
     pub(crate) fn cover(&self, index: &Index) -> bool {
-        self.offsets.bytes as u64 >= index.offsets.len() as u64 * OFFSET_ENTRY_BYTES
-            && self.times.bytes as u64 >= index.times.len() as u64 * TIME_ENTRY_BYTES
+        let (covered, counts) = (self.covered(), index.counts());
+        covered.offsets >= counts.offsets && covered.times >= counts.times
+    }
+
+    /// The entries that the checksums reach.
+    pub(super) fn covered(&self) -> EntryCounts {
+        EntryCounts {
+            offsets: self.offsets.bytes / OFFSET_ENTRY_BYTES as usize,
+            times: self.times.bytes / TIME_ENTRY_BYTES as usize,
+        }
     }
 
     /// Adds the bytes that were appended to the files of a segment.

@@ -2,8 +2,8 @@
 //!
 //! Invariant: files are not trusted. Reading stops at the first invalid entry, and the caller completes the index from the log.
 //!
-//! Klamm keeps both indexes of the active segment in memory. Their files have the entries up to the recovery point, but
-//! may lack later ones. Klamm writes the remaining entries when the segment is rolled and when the log is closed.
+//! The files of the active segment have the entries up to the recovery point. Klamm keeps the later ones in memory, and writes them when
+//! the recovery point moves, the segment is rolled, or the log is closed.
 //!
 //! When Klamm opens a segment, it reads the batch headers after the last entry of `.index`, and adds any missing
 //! entries. If `.index` is missing, it reads all headers. It rebuilds both indexes from the segment's start if one of
@@ -13,7 +13,7 @@
 use crate::runtime::Disk;
 use crate::runtime::logging::warn;
 use crate::segment::index::{
-    Index, OFFSET_ENTRY_BYTES, OffsetEntry, TIME_ENTRY_BYTES, TimeEntry, offset_entry, time_entry,
+    EntryCounts, Index, OFFSET_ENTRY_BYTES, OffsetEntry, TIME_ENTRY_BYTES, TimeEntry, offset_entry, time_entry,
 };
 use crate::segment::index_checksums::IndexChecksums;
 use crate::types::{Offset, TimestampMs};
@@ -22,7 +22,7 @@ use std::io;
 use std::path::Path;
 
 impl Index {
-    /// The contents of `.index` and `.timeindex`.
+    /// The entries in memory, as in `.index` and `.timeindex`.
     pub(crate) fn to_bytes(&self) -> [Vec<u8>; 2] {
         [offset_bytes(&self.offsets), time_bytes(&self.times)]
     }
@@ -30,9 +30,10 @@ impl Index {
     /// Writes both files in place, so that entries that are already on disk stay there. Does not sync them. They must be synced before the
     /// recovery point passes these entries: after a power cut, the files may contain data that only looks like entries.
     pub(crate) fn write(&self, disk: &Disk, offsets: &Path, times: &Path) -> Result<(), Error> {
-        for (path, bytes) in [offsets, times].into_iter().zip(self.to_bytes()) {
-            write_at(disk, path, &bytes, 0)?;
-            cut(disk, path, bytes.len() as u64)?;
+        let starts = [self.unloaded.offsets as u64 * OFFSET_ENTRY_BYTES, self.unloaded.times as u64 * TIME_ENTRY_BYTES];
+        for ((path, bytes), start) in [offsets, times].into_iter().zip(self.to_bytes()).zip(starts) {
+            write_at(disk, path, &bytes, start)?;
+            cut(disk, path, start + bytes.len() as u64)?;
         }
         Ok(())
     }
@@ -75,6 +76,7 @@ impl IndexFiles {
         Index {
             offsets: self.index.offsets.clone(),
             times: if is_whole { self.index.times.clone() } else { Vec::new() },
+            unloaded: EntryCounts::default(),
         }
     }
 
@@ -92,6 +94,8 @@ impl IndexFiles {
         if !checksums.offsets.matches(&offsets) || !checksums.times.matches(&times) {
             return Ok(IndexFiles { index, offset_bytes, time_bytes, is_damaged: true });
         }
+        index.offsets.reserve_exact(offsets.len() / OFFSET_ENTRY_BYTES as usize);
+        index.times.reserve_exact(times.len() / TIME_ENTRY_BYTES as usize);
         for entry in offsets.chunks_exact(OFFSET_ENTRY_BYTES as usize) {
             let entry = offset_entry(entry);
             let rises = (index.offsets.last())
@@ -157,14 +161,18 @@ impl SavedIndex {
 
     /// Whether the files have as many entries as `index`.
     pub(crate) fn has_all(&self, index: &Index) -> bool {
-        (self.offsets, self.times) == (index.offsets.len(), index.times.len())
+        index.counts() == EntryCounts { offsets: self.offsets, times: self.times }
     }
 
     /// The entries of the active segment's index that are not in the files.
     pub(crate) fn unsaved(&self, base_offset: Offset, index: &Index) -> Unsaved {
-        let saved =
-            if self.base_offset == base_offset { *self } else { SavedIndex { base_offset, offsets: 0, times: 0 } };
-        let (offsets, times) = (index.offsets[saved.offsets..].to_vec(), index.times[saved.times..].to_vec());
+        let EntryCounts { offsets, times } = index.unloaded;
+        let mut saved = SavedIndex { base_offset, offsets, times };
+        if self.base_offset == base_offset {
+            (saved.offsets, saved.times) = (self.offsets.max(offsets), self.times.max(times));
+        }
+        let (offsets, times) =
+            (index.offsets[saved.offsets - offsets..].to_vec(), index.times[saved.times - times..].to_vec());
         Unsaved { saved, offsets, times }
     }
 }
@@ -217,6 +225,7 @@ mod tests {
     use super::*;
     use crate::runtime::FileReader;
     use crate::segment::closed_index::IndexFile;
+    use crate::segment::index::Search;
     use proptest::prelude::*;
     use std::fs;
 
@@ -257,12 +266,12 @@ mod tests {
             for probe in probes {
                 let by_offset = index.offsets.iter().rev().find(|e| e.relative <= probe / 20);
                 let expected = by_offset.map_or(0, |e| e.position.into());
-                prop_assert_eq!(index.position_for(probe / 20), expected);
-                prop_assert_eq!(file.position_for(probe / 20, &reader).unwrap(), expected);
+                prop_assert_eq!(index.find(Search::Relative(probe / 20)).unwrap_or(0), expected);
+                prop_assert_eq!(file.find(Search::Relative(probe / 20), &reader).unwrap(), expected);
                 let by_position = index.offsets.iter().rev().find(|e| e.position <= probe);
                 let expected = by_position.map_or(0, |e| e.position.into());
                 prop_assert_eq!(index.position_before(probe.into()), expected);
-                prop_assert_eq!(file.position_before(probe.into(), &reader).unwrap(), expected);
+                prop_assert_eq!(file.find(Search::Position(probe.into()), &reader).unwrap(), expected);
                 let time = TimestampMs(i64::from(probe) / 300);
                 let by_time = index.times.iter().rev().find(|e| e.timestamp < time);
                 prop_assert_eq!(index.relative_before(time), by_time.map_or(0, |e| e.relative));

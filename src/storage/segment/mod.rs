@@ -2,7 +2,8 @@
 //!
 //! Invariants:
 //! * bytes below `end` are whole batches and never change; `end` rises after they are stored;
-//! * the index is in memory while the segment is active, and only in its file after it is closed;
+//! * the newest index entries are in memory while the segment is active. The [older ones](unloaded), and those of a closed segment, are
+//!   only in its files;
 //! * a segment has its own file descriptor while it is in use as the active one or has unsynced bytes, so that a failed sync is reported
 //!   there. [`OwnFiles`](own_files::OwnFiles) limits their number. Closed segments are read through the bounded
 //!   [`FileCache`](file_cache::FileCache);
@@ -23,10 +24,11 @@ mod map;
 pub(super) mod own_files;
 pub(super) mod reader;
 mod segment_index;
+mod unloaded;
 pub(super) mod writer;
 
 use crate::record::BatchInfo;
-use crate::runtime::{DiskRwLock, FileReader, ReadMode, not_in_memory};
+use crate::runtime::{DiskRwLock, ReadMode, not_in_memory};
 use crate::segment::age::Age;
 use crate::segment::file_cache::OpenSegment;
 use crate::segment::index::{Index, IndexProgress};
@@ -39,7 +41,6 @@ use crate::{Error, system};
 use arc_swap::ArcSwapOption;
 use parking_lot::Mutex;
 use std::fs::File;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
@@ -306,34 +307,6 @@ impl Segment {
     pub(super) fn cached_batch(&self, offset: Offset) -> Option<(u64, BatchInfo)> {
         let cached = *self.next_batch.lock();
         cached.filter(|(_, batch)| (batch.base_offset..=batch.last_offset()).contains(&offset))
-    }
-
-    /// The position at which a search for `offset` starts, at or before the batch that holds it.
-    pub(super) fn position_for(&self, offset: Offset, source: &SegmentSource, reader: &FileReader) -> io::Result<u64> {
-        // After a compaction, the offset may lie in a gap before this segment.
-        let relative = index::relative(self.base_offset, offset.max(self.base_offset)).unwrap_or(i32::MAX as u32);
-        match source {
-            SegmentSource::Closed(open) => open.index.position_for(relative, reader),
-            // If the segment was closed in the meantime, this search starts at its beginning.
-            SegmentSource::Active { .. } => {
-                Ok(self.index.read().as_ref().map_or(0, |index| index.position_for(relative)))
-            }
-        }
-    }
-
-    /// The position of an indexed batch at or before `position`.
-    pub(super) fn position_before(
-        &self,
-        position: u64,
-        source: &SegmentSource,
-        reader: &FileReader,
-    ) -> io::Result<u64> {
-        match source {
-            SegmentSource::Closed(open) => open.index.position_before(position, reader),
-            SegmentSource::Active { .. } => {
-                Ok(self.index.read().as_ref().map_or(0, |index| index.position_before(position)))
-            }
-        }
     }
 }
 

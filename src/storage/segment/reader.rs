@@ -7,6 +7,7 @@ use crate::log::read::{FoundRecord, Minimum, Slice};
 use crate::record::{BatchInfo, BatchView};
 use crate::runtime::{FileReader, FileSlice, Presence, ReadMode};
 use crate::segment::headers::Headers;
+use crate::segment::index::{self, Search};
 use crate::segment::{self, Segment, SegmentSource};
 use crate::types::{Offset, TimestampMs};
 use crate::{Error, LogReadError};
@@ -95,8 +96,20 @@ impl SegmentReader<'_> {
         Ok(None)
     }
 
+    /// The position at which a search for `offset` starts, at or before the batch that holds it.
     fn position_for(&self, offset: Offset) -> Result<u64, LogReadError> {
-        self.segment.position_for(offset, &self.source, self.reader).map_err(|e| self.read_error(e))
+        // After a compaction, the offset may lie in a gap before this segment.
+        let base_offset = self.segment.base_offset;
+        self.indexed(Search::Relative(index::relative(base_offset, offset.max(base_offset)).unwrap_or(i32::MAX as u32)))
+    }
+
+    #[inline]
+    fn indexed(&self, search: Search) -> Result<u64, LogReadError> {
+        let found = match &self.source {
+            SegmentSource::Closed(open) => open.index.find(search, self.reader),
+            SegmentSource::Active { file, .. } => self.segment.find_in_active(search, self.log, file, self.reader),
+        };
+        found.map_err(|e| self.read_error(e))
     }
 
     fn next(&self, headers: &mut Headers<'_>) -> Result<Option<(u64, BatchInfo)>, LogReadError> {
@@ -130,8 +143,7 @@ impl SegmentReader<'_> {
     /// The end of the last batch that ends at or before `limit`, and the offset of the batch after it. `known_end` is the end of a
     /// batch that fits.
     fn last_end_before(&self, limit: u64, known_end: u64) -> Result<(u64, Option<Offset>), LogReadError> {
-        let indexed = self.segment.position_before(limit, &self.source, self.reader);
-        let indexed = indexed.map_err(|e| self.read_error(e))?;
+        let indexed = self.indexed(Search::Position(limit))?;
         let mut headers = self.headers(indexed.max(known_end));
         let mut end = indexed.max(known_end);
         while let Some((position, batch)) = self.next(&mut headers)? {
@@ -178,7 +190,11 @@ impl SegmentReader<'_> {
         log_start: Offset,
         directory: &Path,
     ) -> Result<Option<FoundRecord>, LogReadError> {
-        let in_memory = || self.segment.index().read().as_ref().map(|index| index.relative_before(at));
+        let in_memory = || {
+            let index = self.segment.index().read();
+            let index = index.as_ref().filter(|index| index.unloaded.times == 0 || index.times[0].timestamp < at)?;
+            Some(index.relative_before(at))
+        };
         let indexed = match self.segment.age.relative_before(at).or_else(in_memory) {
             Some(relative) => relative,
             None => self.segment.read_index_files(directory)?.relative_before(at),

@@ -348,13 +348,15 @@ fn a_transaction_that_begins_after_a_restore_is_aborted_when_its_old_producer_is
 
 #[test]
 fn a_transaction_continues_after_a_move_or_a_change_of_mode() {
-    for script in [
-        "chmod -R g+w data",
-        "cp -a data copy && cp -a copy/. data",
-        "cp -a data copy && rm -r data && mv copy data",
-        "mkdir copy && cp -a data/* copy && rm -r data && mv copy data",
+    let without_hidden_files = "mkdir copy && cp -a data/* copy && rm -r data && mv copy data";
+    for (script, sync) in [
+        ("chmod -R g+w data", "acks"),
+        ("cp -a data copy && cp -a copy/. data", "acks"),
+        ("cp -a data copy && rm -r data && mv copy data", "acks"),
+        (without_hidden_files, "acks"),
+        (without_hidden_files, "background"),
     ] {
-        let mut broker = Broker::start_ours(&SETTINGS[..1]);
+        let mut broker = Broker::start_by_file(tempfile::tempdir().unwrap(), &format!("[storage]\nsync = \"{sync}\""));
         let topic = Topic::create(&mut broker.client(), 1, &[]);
         let producer = abort_commit_and_begin(&mut broker.client(), &topic);
         broker.stop();
