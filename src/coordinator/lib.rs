@@ -63,7 +63,7 @@ pub use group::modern::HeartbeatAction;
 pub use group::offset_requests::{Committers, Stability};
 pub use group::offsets::restored::RestoredOffsets;
 pub use group::schema::CommittedOffset;
-pub use group::shard::{Commit, ListedGroup};
+pub use group::shard::{Activity, Commit, ListedGroup};
 pub use group::share::{DescribedShareMember, SHARE_ASSIGNOR, ShareHeartbeat};
 pub use group::streams::{
     CopartitionGroup, DescribedStreamsMember, EndpointPartitions, InternalTopic, STREAMS_ASSIGNOR, StatusCode,

@@ -5,8 +5,9 @@ use crate::runtime::Done;
 use crate::runtime::grace::GracePeriod;
 use crate::runtime::shard::Shard as _;
 use crate::runtime::timers::Wake;
+use crate::system::release_free_memory;
 use crate::{GroupCoordinator, GroupError, Unavailable};
-use klamm_base::runtime::logging::{info, warn};
+use klamm_base::runtime::logging::{debug, info, warn};
 use klamm_base::runtime::spawn_blocking;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -15,6 +16,9 @@ use tokio::time::Instant;
 
 /// How much later a deadline applies while the coordinator is suspended.
 const SUSPENDED_PAUSE: Duration = Duration::from_secs(1);
+
+/// The groups that the log line of an expiry names.
+const NAMED_MAX: usize = 10;
 
 impl GroupCoordinator {
     /// Removes members whose sessions have ended, and continues rebalances after their timeouts. Never returns.
@@ -63,6 +67,7 @@ impl GroupCoordinator {
         // A restore can have stored it.
         let retention = self.runtime.partitions().config().groups.offset_retention.max(self.config.offset_retention);
         let now = self.runtime.clock().settled();
+        let (mut groups, mut offsets, mut named) = (0, 0, Vec::new());
         for slot in self.runtime.slots().iter().flatten() {
             let Ok(ids) = slot.read(|shard, _| shard.ids()) else { continue };
             // One operation for each group, so that requests to others need not wait.
@@ -72,9 +77,15 @@ impl GroupCoordinator {
                 let expire = |shard: &mut Groups, _| shard.expire_offsets(&group, now, retention);
                 let expired = self.runtime.update(slot, None, expire);
                 if let Ok(Done { value: count @ 1.., .. }) = expired {
-                    info!(%group, offsets = count, "deleted expired offsets");
+                    debug!(%group, offsets = count, "deleted the expired offsets of a group");
+                    (groups, offsets) = (groups + 1, offsets + count);
+                    named.extend((groups <= NAMED_MAX).then(|| group.to_string()));
                 }
             }
+        }
+        if groups > 0 {
+            info!(groups, offsets, first = named.join(", "), "deleted expired offsets");
+            release_free_memory();
         }
     }
 }

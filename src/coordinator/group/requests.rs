@@ -137,10 +137,14 @@ impl Group {
         }
     }
 
-    /// The time from which the retention of an offset counts; `None` while offsets do not expire.
-    pub fn unused_since(&self, committed_at: TimestampMs) -> Option<TimestampMs> {
+    /// The time from which the retention of an offset counts; `None` while offsets do not expire. `changed_at` is the time
+    /// of the group's last record.
+    ///
+    /// Kafka counts from the commit for the newer protocols. A group on a quiet topic then loses its offsets in a short redeployment.
+    pub fn unused_since(&self, committed_at: TimestampMs, changed_at: TimestampMs) -> Option<TimestampMs> {
         match self {
             Group::Classic(group) => group.unused_since(committed_at),
+            Group::Consumer(_) | Group::Streams(_) if self.is_empty() => Some(committed_at.max(changed_at)),
             Group::Consumer(_) | Group::Streams(_) => Some(committed_at),
             Group::Share(_) => None,
         }

@@ -23,7 +23,9 @@ use crate::metadata::ClusterImage;
 use crate::record::{EndMarker, TransactionEnd};
 use crate::runtime::result::CoordinatorResult;
 use crate::runtime::shard::{JavaHash, Now, Shard, Unavailable};
-use crate::types::{GroupId, GroupKind, OFFSETS_TOPIC, Offset, PartitionIndex, ProducerId, TopicName, TopicPartition};
+use crate::types::{
+    GroupId, GroupKind, OFFSETS_TOPIC, Offset, PartitionIndex, ProducerId, TimestampMs, TopicName, TopicPartition,
+};
 use std::collections::HashMap;
 use tokio::time::Instant;
 
@@ -51,6 +53,9 @@ struct Entry {
     offsets: Offsets,
     /// The time of the group's earliest timer.
     timer: Option<Instant>,
+    /// When a record other than an offset was last written. For a group without members, that is when the last one left.
+    changed_at: TimestampMs,
+    activity: Activity,
 }
 
 /// The outcome for each offset or member of a request.
@@ -86,9 +91,32 @@ pub struct ListedGroup {
     pub protocol_type: String,
     /// Kafka's name of the group's state.
     pub state: &'static str,
+    pub members: usize,
+    pub activity: Activity,
+}
+
+/// The times of a group's oldest and newest commit or change of members, as far as its log still has them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Activity {
+    pub first: TimestampMs,
+    pub last: TimestampMs,
+}
+
+impl Activity {
+    const NONE: Activity = Activity { first: TimestampMs(i64::MAX), last: TimestampMs::NONE };
+
+    fn record(&mut self, time: TimestampMs) {
+        (self.first, self.last) = (self.first.min(time), self.last.max(time));
+    }
 }
 
 impl Entry {
+    fn apply(&mut self, record: Record, now: Now) {
+        self.group.apply(record, now.instant);
+        self.changed_at = now.time;
+        self.activity.record(now.time);
+    }
+
     /// Ends the group's timer if its time has come. Returns whether the group is due.
     fn take_timer(&mut self, now: Instant) -> bool {
         self.timer = self.timer.filter(|timer| *timer > now);
@@ -120,6 +148,14 @@ impl Shard for Groups {
         }
     }
 
+    fn begin_replay(&mut self) {
+        self.unreplicated.is_replaying = true;
+    }
+
+    fn replay(&mut self, record: Record, producer: Option<ProducerId>, written_at: TimestampMs, now: Now) {
+        self.apply(record, producer, Now { time: written_at, ..now });
+    }
+
     fn end_transaction(&mut self, marker: &EndMarker, now: Now) {
         match marker.end {
             TransactionEnd::Abort => self.pending.abort(marker.producer_id),
@@ -132,6 +168,7 @@ impl Shard for Groups {
     }
 
     fn take_over(&mut self, now: Now) {
+        self.unreplicated.is_replaying = false;
         self.groups.values_mut().for_each(|entry| entry.group.restart_deadlines(now.instant));
     }
 
@@ -169,8 +206,12 @@ impl Groups {
             self.pending.supersede(&group, &key);
         }
         // A consumer that assigns its partitions itself commits offsets without a group record.
-        let entry = match committed {
-            Some(_) => Some(self.entry(&group, now)),
+        let entry = match &committed {
+            Some(committed) => {
+                let entry = self.entry(&group, now);
+                entry.activity.record(committed.committed_at);
+                Some(entry)
+            }
             None => self.groups.get_mut(&group),
         };
         let before = entry.and_then(|entry| entry.offsets.apply(&key.topic, partition, committed));
@@ -183,6 +224,8 @@ impl Groups {
             group: Group::new(GroupKind::Classic, id.clone(), now),
             offsets: Offsets::default(),
             timer: None,
+            changed_at: TimestampMs::NONE,
+            activity: Activity::NONE,
         };
         self.groups.entry(id.clone()).or_insert_with(new)
     }
@@ -191,15 +234,15 @@ impl Groups {
         let Some((id, effect)) = RecordEffect::for_record(&record) else { return };
         match effect {
             RecordEffect::Write(kind) => {
-                let group = &mut self.entry(&id, now).group;
-                if group.kind() != kind {
-                    *group = Group::new(kind, id, now);
+                let entry = self.entry(&id, now);
+                if entry.group.kind() != kind {
+                    entry.group = Group::new(kind, id, now);
                 }
-                group.apply(record, now.instant);
+                entry.apply(record, now);
             }
             RecordEffect::DeletePart => {
-                if let Some(group) = self.group_mut(&id) {
-                    group.apply(record, now.instant);
+                if let Some(entry) = self.groups.get_mut(&id) {
+                    entry.apply(record, now);
                 }
             }
             RecordEffect::Delete(kind) => self.remove_group(&id, kind, now),
@@ -214,7 +257,11 @@ impl Groups {
         if let Some(entry) = self.groups.remove(id)
             && !entry.offsets.is_empty()
         {
-            self.entry(id, now).offsets = entry.offsets;
+            let kept = self.entry(id, now);
+            (kept.offsets, kept.activity) = (entry.offsets, entry.activity);
+        }
+        if self.groups.len() < self.groups.capacity() / 8 {
+            self.groups.shrink_to_fit();
         }
     }
 
@@ -290,6 +337,8 @@ impl Groups {
             kind: entry.group.kind(),
             protocol_type: entry.group.protocol_type().to_owned(),
             state: entry.group.state(),
+            members: entry.group.member_count(),
+            activity: entry.activity,
         };
         self.groups.iter().map(list).collect()
     }

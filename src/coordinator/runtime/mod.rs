@@ -30,10 +30,11 @@ pub(super) mod timers;
 use crate::metadata::ClusterImage;
 use crate::partition::{Acks, Bound, Partition, PartitionManager, ProducerError, Unacknowledged};
 use crate::record::EndMarker;
+use crate::system::release_free_memory;
 use crate::types::{BrokerId, LeaderEpoch, Offset, PartitionIndex, TopicPartition};
 use arc_swap::{ArcSwap, Guard};
 use klamm_base::runtime::logging::{error, info};
-use klamm_base::runtime::{Clock, DiskMutex, Task, spawn_blocking};
+use klamm_base::runtime::{Clock, DiskMutex, Task, on_blocking_pool, spawn};
 use parking_lot::{Mutex, MutexGuard};
 use result::CoordinatorResult;
 use shard::{JavaHash, Now, Shard, Unavailable};
@@ -43,7 +44,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use timers::Timers;
-use tokio::sync::{Notify, oneshot};
+use tokio::sync::{Notify, Semaphore, oneshot};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout_at};
 
@@ -135,6 +136,8 @@ pub(super) struct Runtime<S: Shard> {
     hosting: Mutex<()>,
     /// Notifies when the slots have changed, or one has been loaded.
     slots_changed: Notify,
+    /// Limits the shards that are loaded at once to the number of cores. More would only take memory.
+    loads: Semaphore,
     standbys: Standbys<S>,
     pub(super) timers: Timers<S::Id>,
 }
@@ -155,6 +158,7 @@ impl<S: Shard> Runtime<S> {
             slots: ArcSwap::default(),
             hosting: Mutex::default(),
             slots_changed: Notify::new(),
+            loads: Semaphore::new(std::thread::available_parallelism().map_or(1, usize::from)),
             standbys: Standbys::default(),
             timers: Timers::default(),
         }
@@ -224,7 +228,7 @@ impl<S: Shard> Runtime<S> {
         }
         loop {
             let changed = self.slots_changed.notified();
-            if !self.slots().iter().flatten().any(|slot| slot.is_loading.load(Ordering::Acquire)) {
+            if !self.is_loading() {
                 return;
             }
             changed.await;
@@ -234,12 +238,24 @@ impl<S: Shard> Runtime<S> {
     fn load(self: &Arc<Self>, slot: Arc<Slot<S>>) -> Loading<S> {
         let runtime = self.clone();
         let filled = slot.clone();
-        let fill = move || {
-            runtime.fill(&filled);
-            filled.is_loading.store(false, Ordering::Release);
-            runtime.slots_changed.notify_waiters();
+        let fill = async move {
+            let _permit = runtime.loads.acquire().await;
+            let loader = runtime.clone();
+            on_blocking_pool(move || {
+                loader.fill(&filled);
+                filled.is_loading.store(false, Ordering::Release);
+                loader.slots_changed.notify_waiters();
+                if !loader.is_loading() {
+                    release_free_memory();
+                }
+            })
+            .await;
         };
-        (slot, spawn_blocking(fill))
+        (slot, spawn(fill))
+    }
+
+    fn is_loading(&self) -> bool {
+        self.slots().iter().flatten().any(|slot| slot.is_loading.load(Ordering::Acquire))
     }
 
     fn fill(&self, slot: &Slot<S>) {

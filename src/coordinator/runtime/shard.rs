@@ -52,6 +52,14 @@ pub trait Shard: fmt::Debug + Default + Send + 'static {
     /// Applies a record after the append or at replay. `producer` is set if the record belongs to a transaction.
     fn apply(&mut self, record: Self::Record, producer: Option<ProducerId>, now: Now);
 
+    /// Called before the records of a log are applied, up to [`take_over`](Shard::take_over).
+    fn begin_replay(&mut self) {}
+
+    /// Applies a record at replay. It was appended at `written_at`.
+    fn replay(&mut self, record: Self::Record, producer: Option<ProducerId>, _written_at: TimestampMs, now: Now) {
+        self.apply(record, producer, now);
+    }
+
     /// Applies the end of a producer's transaction, if producers write to the topic.
     fn end_transaction(&mut self, _marker: &EndMarker, _now: Now) {}
 

@@ -18,7 +18,7 @@ use std::sync::Arc;
 
 /// A batch ends when its records exceed this size.
 const BATCH_BYTES: usize = 512 << 10;
-const READ_BYTES: usize = 4 << 20;
+const READ_BYTES: usize = 256 << 10;
 
 /// The writer of a record batch.
 #[derive(Clone, Copy, Debug)]
@@ -173,6 +173,7 @@ pub fn load<S: Shard>(
     }
     let start = partition.log_start();
     let mut replayed = Replayed { shard: S::default(), read_from: start, end: start, last_epoch: None };
+    replayed.shard.begin_replay();
     replayed.advance(partition, bound, Gaps::Accepted, now)?;
     Ok(replayed)
 }
@@ -210,7 +211,6 @@ impl<S: Shard> Replayed<S> {
                 self.last_epoch = Some(batch.info().leader_epoch).filter(|epoch| *epoch != LeaderEpoch::NONE);
                 rest = &rest[batch.bytes().len()..];
             }
-            self.shard.update_offsets(self.end, self.end);
         }
         Ok(self.end >= end)
     }
@@ -227,7 +227,7 @@ fn replay<S: Shard>(shard: &mut S, batch: &BatchView<'_>, now: Now) -> Result<()
     while let Some(record) = records.next_record() {
         let record = record?;
         match S::Record::read(record.key.unwrap_or_default(), record.value) {
-            Ok(Some(read)) => shard.apply(read, producer, now),
+            Ok(Some(read)) => shard.replay(read, producer, info.max_timestamp, now),
             Ok(None) => {}
             Err(error) => {
                 let offset = info.base_offset.plus(record.offset_delta.into());

@@ -5,6 +5,7 @@ use super::{TransactionCoordinator, TransactionError, result};
 use crate::runtime::Done;
 use crate::runtime::result::CoordinatorResult;
 use crate::runtime::timers::Wake;
+use klamm_base::runtime::logging::debug;
 use klamm_base::runtime::logging::info;
 use klamm_base::runtime::spawn;
 use std::sync::Arc;
@@ -44,6 +45,7 @@ impl TransactionCoordinator {
         loop {
             sleep(self.config.expiry_check_interval).await;
             let unused_since = self.runtime.clock().settled().0.saturating_sub(self.config.id_expiry_ms);
+            let mut count = 0;
             for slot in self.runtime.slots().iter().flatten() {
                 for id in slot.read(|shard, _| shard.unused(unused_since)).unwrap_or_default() {
                     let deleted = self.runtime.update(slot, Some(&id), |shard, _| {
@@ -52,9 +54,13 @@ impl TransactionCoordinator {
                         Ok::<_, TransactionError>(CoordinatorResult::new(tombstone.into_iter().collect(), is_unused))
                     });
                     if deleted.is_ok_and(|done| done.value) {
-                        info!(transactional_id = %id, "deleted an unused transactional id");
+                        debug!(transactional_id = %id, "deleted an unused transactional id");
+                        count += 1;
                     }
                 }
+            }
+            if count > 0 {
+                info!(count, "deleted unused transactional ids");
             }
         }
     }

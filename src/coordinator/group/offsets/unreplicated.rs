@@ -16,7 +16,11 @@ use std::collections::{HashMap, VecDeque};
 const IDLE_CAPACITY_MAX: usize = 1024;
 
 #[derive(Debug, Default)]
-pub struct UnreplicatedOffsets(VecDeque<Change>);
+pub struct UnreplicatedOffsets {
+    changes: VecDeque<Change>,
+    /// The log is being loaded.
+    pub(crate) is_replaying: bool,
+}
 
 #[derive(Debug)]
 struct Change {
@@ -30,19 +34,21 @@ struct Change {
 impl UnreplicatedOffsets {
     /// Adds a change of the current operation.
     pub fn push(&mut self, group: GroupId, partition: TopicPartition, before: Option<CommittedOffset>) {
-        self.0.push_back(Change { end: None, group, partition, before });
+        if !self.is_replaying {
+            self.changes.push_back(Change { end: None, group, partition, before });
+        }
     }
 
     /// Ends the current operation, and drops the changes that are replicated.
     pub(crate) fn update_offsets(&mut self, log_end: Offset, high_watermark: Offset) {
-        let new = self.0.iter_mut().rev().take_while(|change| change.end.is_none());
+        let new = self.changes.iter_mut().rev().take_while(|change| change.end.is_none());
         new.for_each(|change| change.end = Some(log_end));
-        while self.0.front().is_some_and(|change| !change.is_after(high_watermark)) {
-            self.0.pop_front();
+        while self.changes.front().is_some_and(|change| !change.is_after(high_watermark)) {
+            self.changes.pop_front();
         }
-        if self.0.is_empty() && self.0.capacity() > IDLE_CAPACITY_MAX {
-            // Loading a log or deleting topics causes many changes at once.
-            self.0 = VecDeque::new();
+        if self.changes.is_empty() && self.changes.capacity() > IDLE_CAPACITY_MAX {
+            // Deleting topics causes many changes at once.
+            self.changes = VecDeque::new();
         }
     }
 
@@ -53,7 +59,7 @@ impl UnreplicatedOffsets {
         high_watermark: Offset,
     ) -> HashMap<&TopicPartition, &Option<CommittedOffset>> {
         // If an offset has changed several times, the oldest change comes last and wins.
-        let later = self.0.iter().rev().take_while(|change| change.is_after(high_watermark));
+        let later = self.changes.iter().rev().take_while(|change| change.is_after(high_watermark));
         later.filter(|change| change.group == *group).map(|change| (&change.partition, &change.before)).collect()
     }
 }

@@ -203,7 +203,7 @@ impl Groups {
             let expires = !group.subscribes_to(topic.as_str())
                 && !self.pending.has(id, &TopicPartition { topic: topic.clone(), partition })
                 && group
-                    .unused_since(committed.committed_at)
+                    .unused_since(committed.committed_at, entry.changed_at)
                     .is_some_and(|since| is_expired(committed, since, now, retention));
             left += usize::from(!expires);
             expires
