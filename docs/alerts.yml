@@ -124,9 +124,11 @@ groups:
             The disk is slower than the producers, and a power failure would lose these records. Remove this rule if flush_delay is 0.
       - alert: KlammGroupFallsBehind
         # By time, so that it works for busy and for quiet topics. The group klamm-redrive only stores the progress of redrives.
+        # A group whose consumers are gone alerts for a day.
         expr: >-
           kafka_consumergroup_group_max_lag_seconds{group!="klamm-redrive"} > 300
           and deriv(kafka_consumergroup_group_max_lag_seconds[10m]) > 0
+          unless klamm_consumergroup_idle_seconds > 24 * 3600
         for: 10m
         annotations:
           summary: "Group {{ $labels.group }} is {{ $value | humanizeDuration }} behind, and its lag grows"

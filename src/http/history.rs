@@ -113,7 +113,7 @@ impl History {
         }
     }
 
-    /// Takes a sample. `groups` are those that this broker coordinates.
+    /// Takes a sample. `groups` are those that this broker monitors.
     pub(super) fn sample(&mut self, context: &AdminContext, groups: &[GroupLag]) {
         self.traffic.update(&context.services.partitions);
         let now = Counters::now(&self.traffic, context.server.requests());

@@ -25,15 +25,15 @@ pub(super) struct Lags {
 }
 
 impl Lags {
-    /// The lag of all loaded groups, ordered by name.
+    /// The lag of these groups, ordered by name.
     pub(super) fn update(
         &mut self,
+        mut listed: Vec<ListedGroup>,
         groups: &GroupCoordinator,
         hosted: &HostedTopics,
         broker: BrokerId,
     ) -> Vec<GroupLag> {
         let mut last = std::mem::take(&mut self.last);
-        let mut listed = groups.list().unwrap_or_default();
         listed.sort_unstable_by(|a, b| a.id.as_str().cmp(b.id.as_str()));
         let lag = |listed: ListedGroup| {
             let (members, offsets) = group_offsets(&listed.id, groups)?;

@@ -30,6 +30,7 @@ mod history;
 mod lag;
 mod listener;
 mod metrics;
+mod monitored;
 #[cfg(feature = "console")]
 mod registry;
 mod reset;
@@ -271,7 +272,7 @@ impl Admin {
 /// Samples the history until the broker stops.
 async fn sample_history(running: Arc<RunningBroker>, stop: CancellationToken) {
     while timeout(history::INTERVAL, stop.cancelled()).await.is_err() {
-        let mut groups = blocking(running.clone(), |running| snapshot::groups(running)).await;
+        let mut groups = blocking(running.clone(), |running| snapshot::monitored_groups(running)).await;
         // Without a replica on this broker, the lag in a partition stays unknown if its leader does not respond.
         let _ = stop.run_until_cancelled(running.admin_client().add_ends(&mut groups)).await;
         blocking(running.clone(), move |running| running.history.lock().sample(&running.context, &groups)).await;

@@ -1,8 +1,9 @@
 //! The state of a broker at one moment, from which metrics and pages of the console are rendered.
 
 use super::summary::{ClusterSummary, ReplicaSummary};
-use super::{AdminContext, RunningBroker};
+use super::{AdminContext, RunningBroker, monitored};
 use crate::client::admin::GroupLag;
+use crate::coordinator::ListedGroup;
 use crate::kraft::controller::QuorumState;
 use crate::metadata::{self, ClusterImage};
 use crate::partition::{Leadership, LookupError, Partition, Role};
@@ -76,8 +77,21 @@ pub(super) fn has_other_leader(image: &ClusterImage, name: &TopicPartition, node
 
 /// All groups with their lag, ordered by name.
 pub(super) fn groups(running: &RunningBroker) -> Vec<GroupLag> {
+    lags(running, listed_groups(running))
+}
+
+/// The same for the [monitored](monitored::split) groups.
+pub(super) fn monitored_groups(running: &RunningBroker) -> Vec<GroupLag> {
+    lags(running, monitored::split(listed_groups(running), running.context.services.clock.now()).0)
+}
+
+fn listed_groups(running: &RunningBroker) -> Vec<ListedGroup> {
+    running.context.services.broker.as_ref().and_then(|services| services.groups.list().ok()).unwrap_or_default()
+}
+
+fn lags(running: &RunningBroker, listed: Vec<ListedGroup>) -> Vec<GroupLag> {
     let Some(services) = &running.context.services.broker else { return Vec::new() };
-    running.history.lock().lags.update(&services.groups, &services.partitions.hosted(), services.config.node_id)
+    running.history.lock().lags.update(listed, &services.groups, &services.partitions.hosted(), services.config.node_id)
 }
 
 /// The state of a broker.
@@ -88,7 +102,10 @@ pub(super) struct Snapshot {
     pub(super) quorum_state: QuorumState,
     pub(super) replicas: ReplicaSummary,
     pub(super) cluster: ClusterSummary,
+    /// The lag of the monitored groups.
     pub(super) groups: Vec<GroupLag>,
+    pub(super) monitored_groups: Vec<ListedGroup>,
+    pub(super) other_groups: Vec<ListedGroup>,
     /// The space of the data directory's file system; `None` if it does not respond.
     pub(super) space: Option<Space>,
 }
@@ -99,13 +116,16 @@ impl Snapshot {
         let replicas = running.summaries.lock().update_replicas(&context.services.partitions);
         let image = context.services.image();
         let cluster = running.summaries.lock().update_cluster(&image, context.services.config.node_id);
+        let (monitored_groups, other_groups) = monitored::split(listed_groups(running), context.services.clock.now());
         Snapshot {
             node_id: context.services.config.node_id,
             image,
             quorum_state: context.quorum_state(),
             replicas,
             cluster,
-            groups: groups(running),
+            groups: lags(running, monitored_groups.clone()),
+            monitored_groups,
+            other_groups,
             space: context.services.partitions.space().ok(),
         }
     }

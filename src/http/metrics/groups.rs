@@ -51,10 +51,23 @@ pub(super) fn write(
     page.gauges("klamm_consumergroup_uncommitted_partitions", help, uncommitted)?;
     let members = groups.iter().map(|group| ([("consumergroup", group.id.as_str())], group.members));
     page.gauges(&name("members"), "Members of a group", members)?;
+    let idle = snapshot
+        .monitored_groups
+        .iter()
+        .filter(|group| group.members == 0)
+        .map(|group| ([("group", group.id.as_str())], now.0.saturating_sub(group.activity.last.0).max(0) / 1000));
+    page.gauges(
+        "klamm_consumergroup_idle_seconds",
+        "The time since a group without members had one, or committed",
+        idle,
+    )?;
+    let help = "Groups without members that have no series, because too many were active more recently";
+    page.gauge("klamm_consumergroups_left_out", help, snapshot.other_groups.len())?;
+    let all = || snapshot.monitored_groups.iter().chain(&snapshot.other_groups);
     let name = |state: &str| format!("kafka_coordinator_group_groupmetadatamanager_numgroups{state}");
-    page.gauge(&name(""), "Groups that this broker coordinates", groups.len())?;
+    page.gauge(&name(""), "Groups that this broker coordinates", all().count())?;
     for state in GroupState::ALL {
-        let count = groups.iter().filter(|group| group.state == state.name()).count();
+        let count = all().filter(|group| group.state == state.name()).count();
         let help = format!("Groups in state {} that this broker coordinates", state.name());
         page.gauge(&name(&state.name().to_lowercase()), &help, count)?;
     }

@@ -57,7 +57,8 @@ pub(super) fn build(request: &PageRequest) -> Result<Overview, HttpError> {
     let reports = Reports::from_all(request, &query);
     let mut snapshot = Snapshot::take(&request.running);
     let Groups { consumers, shared } = groups::all(request, std::mem::take(&mut snapshot.groups), |_| true);
-    let group_count = consumers.len() + shared.len();
+    let idle = snapshot.other_groups.iter().filter(|group| request.may_describe(Resource::Group(group.id.as_str())));
+    let group_count = consumers.len() + shared.len() + idle.count();
     snapshot.groups = consumers;
     let is_listed = |name: &str| !topics::is_internal(name) && request.may_describe(Resource::Topic(name));
     let listed: Vec<&Topic> =
