@@ -43,6 +43,7 @@ pub use model::compression::CompressedBatches;
 pub use model::groups::{
     ConsumerGroupsConfig, ConsumerTimes, GroupsConfig, MigrationPolicy, ShareGroupsConfig, StreamsGroupSettings,
 };
+pub use model::limits::{MaxMemory, MaxSize};
 pub use model::listeners::listener::{HostPort, Listener, Protocol};
 pub use model::listeners::outgoing::OutgoingConfig;
 pub use model::listeners::password::Password;

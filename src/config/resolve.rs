@@ -9,6 +9,7 @@ use super::model::broker::{
     TopicsConfig, TransactionsConfig,
 };
 use super::model::groups::GroupsConfig;
+use super::model::limits::MaxMemory;
 use super::model::listeners::node_listeners::{ListenersFor, listeners};
 use super::model::listeners::security;
 use super::model::log::{self, LogConfig};
@@ -44,6 +45,8 @@ impl BrokerConfig {
             admin,
             compressed_batches,
             reserve_bytes,
+            max_size: self.storage.max_size,
+            max_memory: self.max_memory,
             flush_delay,
             check_interval,
             check_rate,
@@ -91,7 +94,8 @@ impl BrokerConfig {
                 .map(PathBuf::from),
             rack: settings.string("broker.rack").map(str::trim).filter(|rack| !rack.is_empty()).map(str::to_owned),
             listeners,
-            network: network(&settings)?,
+            max_memory: native.max_memory,
+            network: network(&settings, native.max_memory)?,
             topics: TopicsConfig {
                 partitions: settings.count("num.partitions"),
                 replication_factor: u16::try_from(settings.number("default.replication.factor"))
@@ -134,7 +138,8 @@ impl BrokerConfig {
                 recovery_threads: settings.count("num.recovery.threads.per.data.dir"),
                 producer_expiry: settings.duration("producer.id.expiration.ms"),
                 producer_expiry_check_interval: settings.duration("producer.id.expiration.check.interval.ms"),
-                cleaner: cleaner(&settings),
+                cleaner: cleaner(&settings, native.max_memory),
+                max_size: native.max_size,
                 reserve_bytes: native.reserve_bytes,
                 flush_delay: native.flush_delay,
                 check_interval: native.check_interval,
@@ -193,14 +198,16 @@ fn check_bucket(settings: &Settings, native: &Native) -> Result<(), Error> {
     }
 }
 
-fn cleaner(settings: &Settings) -> Option<CleanerConfig> {
+fn cleaner(settings: &Settings, memory: MaxMemory) -> Option<CleanerConfig> {
     /// With less memory, the cleaner would need very many passes.
     const KEY_MEMORY_BYTES_MIN: u64 = 1 << 20;
     let threads = settings.count("log.cleaner.threads");
     if threads == 0 || !settings.boolean("log.cleaner.enable") {
         return None;
     }
-    let memory_bytes = u64::try_from(settings.number("log.cleaner.dedupe.buffer.size")).unwrap_or(0);
+    let name = "log.cleaner.dedupe.buffer.size";
+    let bytes = u64::try_from(settings.number(name)).unwrap_or(0);
+    let memory_bytes = if settings.assigned(name).is_some() { bytes } else { memory.cleaner_bytes(bytes) };
     let bytes_per_second = settings.fraction("log.cleaner.io.max.bytes.per.second");
     let limits = CleanerLimits {
         key_memory_bytes: (memory_bytes / u64::from(threads)).max(KEY_MEMORY_BYTES_MIN),
@@ -224,7 +231,7 @@ fn data_dir(settings: &Settings) -> Result<PathBuf, Error> {
     }
 }
 
-fn network(settings: &Settings) -> Result<NetworkConfig, Error> {
+fn network(settings: &Settings, memory: MaxMemory) -> Result<NetworkConfig, Error> {
     let request_bytes_max = settings.count("socket.request.max.bytes");
     let connections_per_address_max = settings.count("max.connections.per.ip");
     let connections_per_address_overrides = per_address(settings)?;
@@ -235,7 +242,7 @@ fn network(settings: &Settings) -> Result<NetworkConfig, Error> {
     }
     Ok(NetworkConfig {
         request_bytes_max,
-        request_memory_bytes: request_memory(settings, request_bytes_max)?,
+        request_memory_bytes: request_memory(settings, request_bytes_max, memory)?,
         idle_time_max: u64::try_from(settings.number("connections.max.idle.ms")).ok().map(Duration::from_millis),
         connections_per_second_max: settings.count("max.connection.creation.rate"),
         connections_max: settings.count("max.connections"),
@@ -252,12 +259,12 @@ fn network(settings: &Settings) -> Result<NetworkConfig, Error> {
 /// The default backlog. If it is full, Linux drops the connection attempt, and the client retries a second later.
 const LISTEN_BACKLOG: u32 = 4096;
 
-fn request_memory(settings: &Settings, request_bytes_max: u32) -> Result<u64, Error> {
+fn request_memory(settings: &Settings, request_bytes_max: u32, memory: MaxMemory) -> Result<u64, Error> {
     let name = "queued.max.request.bytes";
     let least = u64::from(request_bytes_max);
     let given = settings.assigned(name).and_then(|_| u64::try_from(settings.number(name)).ok()).filter(|n| *n > 0);
     match given {
-        None => Ok(broker_table::REQUEST_MEMORY_BYTES.max(least)),
+        None => Ok(memory.request_bytes(broker_table::REQUEST_MEMORY_BYTES.max(least))),
         Some(bytes) if bytes >= least => Ok(bytes),
         Some(bytes) => {
             let reason = format!("{name} ({bytes}) must be larger or equal to socket.request.max.bytes ({least})");

@@ -2,12 +2,14 @@
 
 #![allow(unsafe_code)]
 
-#[cfg(feature = "cli")]
 use super::values::ServiceState;
 use super::values::Usage;
 use rustix::param::{clock_ticks_per_second, page_size};
 use rustix::process::{Resource, getrlimit};
 use std::fs;
+#[cfg(feature = "cli")]
+use std::path::Path;
+use std::sync::LazyLock;
 use std::time::Duration;
 
 /// A file system in memory.
@@ -28,6 +30,30 @@ pub fn time_since_boot() -> Duration {
 pub fn boot_id() -> Option<String> {
     let id = fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
     Some(id.trim().to_owned()).filter(|id| !id.is_empty())
+}
+
+/// The lowest memory limit of this process's cgroup and its parents, when it was first asked.
+pub fn memory_limit() -> Option<u64> {
+    static LIMIT: LazyLock<Option<u64>> =
+        LazyLock::new(|| cgroup_limit(&fs::read_to_string("/proc/self/cgroup").ok()?, Path::new("/sys/fs/cgroup")));
+    *LIMIT
+}
+
+/// A container may see only its own cgroup, at the root, although `cgroups` has the host's path.
+fn cgroup_limit(cgroups: &str, root: &Path) -> Option<u64> {
+    /// Version 1 shows no limit as a number near 2^63.
+    const UNLIMITED_MIN: u64 = 1 << 60;
+    let mut files = Vec::new();
+    for (controllers, path) in cgroups.lines().filter_map(|line| line.split_once(':')?.1.split_once(":/")) {
+        let (root, name) = match controllers {
+            "" => (root.to_owned(), "memory.max"),
+            "memory" => (root.join("memory"), "memory.limit_in_bytes"),
+            _ => continue,
+        };
+        files.extend(Path::new(path).ancestors().map(|cgroup| root.join(cgroup).join(name)));
+    }
+    let limits = files.iter().filter_map(|file| fs::read_to_string(file).ok()?.trim().parse().ok());
+    limits.filter(|bytes| *bytes < UNLIMITED_MIN).min()
 }
 
 /// The resources that this process uses; `None` if the system does not report them.
@@ -94,6 +120,22 @@ mod tests {
         assert!((now - 3600.0..now + 2.0).contains(&usage.started_at_seconds), "{usage:?}");
         assert!(usage.open_files >= 3 && usage.open_files_max > Some(usage.open_files), "{usage:?}");
         assert!((1 << 20..1 << 33).contains(&usage.resident_bytes), "{usage:?}");
+    }
+
+    #[test]
+    fn the_memory_limit_is_the_lowest_of_a_cgroup_and_its_parents() {
+        let root = tempfile::tempdir().unwrap();
+        let limit_with = |file: &str, limit: &str, cgroups: &str| {
+            fs::create_dir_all(root.path().join(file).parent().unwrap()).unwrap();
+            fs::write(root.path().join(file), limit).unwrap();
+            cgroup_limit(cgroups, root.path())
+        };
+        assert_eq!(limit_with("pod/app/memory.max", "max\n", "0::/pod/app\n"), None);
+        assert_eq!(limit_with("pod/memory.max", "900\n", "0::/pod/app\n"), Some(900));
+        assert_eq!(limit_with("memory.max", "800\n", "0::/\n"), Some(800));
+        let old = "5:cpu,cpuacct:/docker/1\n4:memory:/docker/1\n";
+        assert_eq!(limit_with("memory/memory.limit_in_bytes", "9223372036854771712\n", old), None);
+        assert_eq!(limit_with("memory/memory.limit_in_bytes", "700\n", old), Some(700));
     }
 
     #[test]

@@ -26,6 +26,10 @@ pub fn boot_id() -> Option<String> {
     (result == 0 && !id.is_empty()).then(|| id.to_owned())
 }
 
+pub fn memory_limit() -> Option<u64> {
+    None
+}
+
 pub fn process_usage() -> Option<Usage> {
     None
 }

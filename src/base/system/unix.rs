@@ -40,6 +40,11 @@ pub fn space(path: &Path) -> io::Result<Space> {
     })
 }
 
+/// The space that a file takes on its disk.
+pub fn allocated_bytes(file: &Metadata) -> u64 {
+    file.blocks() * 512
+}
+
 impl FileStatus {
     /// That of an open file.
     pub fn of(file: &File) -> io::Result<FileStatus> {

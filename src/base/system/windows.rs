@@ -125,6 +125,10 @@ pub fn sync_folder(path: &Path) -> io::Result<()> {
     path.metadata().map(drop)
 }
 
+pub fn allocated_bytes(file: &std::fs::Metadata) -> u64 {
+    file.len()
+}
+
 pub fn space(path: &Path) -> io::Result<Space> {
     let name: Vec<u16> = path.join("").as_os_str().encode_wide().chain([0]).collect();
     let (mut free_bytes, mut total_bytes) = (0, 0);
@@ -242,6 +246,10 @@ pub fn time_since_boot() -> Duration {
 pub fn boot_id() -> Option<String> {
     static ID: LazyLock<Uuid> = LazyLock::new(Uuid::new_v4);
     Some(ID.to_string())
+}
+
+pub fn memory_limit() -> Option<u64> {
+    None
 }
 
 pub fn process_usage() -> Option<Usage> {

@@ -9,6 +9,7 @@ use super::authorizer::AuthorizerConfig;
 use super::cluster::{self, ClusterConfig, ReplicasConfig};
 use super::compression::CompressedBatches;
 use super::groups::GroupsConfig;
+use super::limits::{MaxMemory, MaxSize};
 use super::listeners::listener::Listener;
 use super::log::LogConfig;
 use super::mirror::MirrorConfig;
@@ -39,6 +40,8 @@ pub struct BrokerConfig {
     pub rack: Option<String>,
     /// `listeners` with `advertised.listeners`: at least one.
     pub listeners: Vec<Listener>,
+    /// The memory from which the defaults of buffers follow. Not a setting of Kafka's.
+    pub max_memory: MaxMemory,
     /// Limits on connections and requests.
     pub network: NetworkConfig,
     /// Creation and deletion of topics.
@@ -144,7 +147,7 @@ impl BrokerConfig {
 pub struct NetworkConfig {
     /// `socket.request.max.bytes`: the largest request, without its length field.
     pub request_bytes_max: u32,
-    /// `queued.max.request.bytes`: the memory for all requests together; at least `request_bytes_max`.
+    /// `queued.max.request.bytes`: the memory for all requests together. A larger one is read alone.
     pub request_memory_bytes: u64,
     /// `connections.max.idle.ms`. `None`: idle connections stay open.
     pub idle_time_max: Option<Duration>,
@@ -243,6 +246,8 @@ pub struct StorageConfig {
     pub producer_expiry_check_interval: Duration,
     /// The log cleaner. `None`: disabled by `log.cleaner.enable` or `log.cleaner.threads`.
     pub cleaner: Option<CleanerConfig>,
+    /// The most that the data directory may take. Not a setting of Kafka's.
+    pub max_size: Option<MaxSize>,
     /// Disk space that clients' records leave free. Not a setting of Kafka's.
     pub reserve_bytes: u64,
     /// The delay between an append and a background flush. `None`: no background flush. Not a setting of Kafka's.

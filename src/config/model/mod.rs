@@ -6,6 +6,7 @@ pub(super) mod broker;
 pub(super) mod cluster;
 pub(super) mod compression;
 pub(super) mod groups;
+pub(super) mod limits;
 pub(super) mod listeners;
 pub(super) mod log;
 pub(super) mod mask;

@@ -8,6 +8,7 @@ use super::units;
 use crate::model::admin::{AdminConfig, PartitionMetrics};
 use crate::model::broker::SyncMode;
 use crate::model::compression::CompressedBatches;
+use crate::model::limits::{MaxMemory, MaxSize};
 use crate::model::listeners::listener::HostPort;
 use crate::model::listeners::password::Password;
 use crate::model::mask::Mask;
@@ -24,6 +25,8 @@ pub(crate) struct Native {
     pub(crate) admin: AdminConfig,
     pub(crate) compressed_batches: CompressedBatches,
     pub(crate) reserve_bytes: u64,
+    pub(crate) max_size: Option<MaxSize>,
+    pub(crate) max_memory: MaxMemory,
     pub(crate) flush_delay: Option<Duration>,
     pub(crate) check_interval: Option<Duration>,
     pub(crate) check_rate: u64,
@@ -42,6 +45,8 @@ impl Default for Native {
             admin: AdminConfig::default(),
             compressed_batches: CompressedBatches::default(),
             reserve_bytes: 64 << 20,
+            max_size: None,
+            max_memory: MaxMemory::default(),
             flush_delay: Some(Duration::from_millis(100)),
             check_interval: Some(Duration::from_secs(7 * 24 * 60 * 60)),
             check_rate: 16 << 20,
@@ -116,6 +121,8 @@ impl Native {
             ("storage", "reserve") => {
                 self.reserve_bytes = text.parse().map_err(|_| "write a size, or 0 for no reserve".to_owned())?;
             }
+            ("storage", "max_size") => self.max_size = MaxSize::parse(text)?,
+            ("node", "max_memory") => self.max_memory = MaxMemory::parse(text)?,
             ("storage", "flush_delay") => {
                 let milliseconds: u64 =
                     text.parse().map_err(|_| "write a duration, or 0 to disable background flushes")?;
@@ -157,6 +164,8 @@ pub(crate) enum Form {
     Duration,
     /// A number with a unit of size, a number of bytes, or −1 for no limit.
     Size,
+    /// A size, or a text that the key itself checks, such as a percentage.
+    Limit,
     /// `true` or `false`.
     Truth,
     /// One of these words.
@@ -224,6 +233,8 @@ impl NativeKey {
             (Form::Size, DeValue::String(text)) => units::bytes(text).map(|number| Some(number.to_string())),
             (Form::Size, DeValue::Integer(integer)) => whole_number(integer).map(|number| Some(number.to_string())),
             (Form::Size, _) => Err("write a size, such as \"1GiB\", or a number of bytes".into()),
+            (Form::Limit, DeValue::Integer(integer)) => whole_number(integer).map(|number| Some(number.to_string())),
+            (Form::Limit, value) => Ok(Some(value.as_str().unwrap_or_default().to_owned())),
             (Form::Truth, DeValue::Boolean(truth)) => Ok(Some(truth.to_string())),
             (Form::Truth, _) => Err("write true or false".into()),
             (Form::Word(words), value) => {
@@ -245,11 +256,13 @@ pub static KEYS: &[NativeKey] = &[
     key("node", "id", Form::Number).sets("node.id"),
     key("node", "data_dir", Form::String).sets("log.dirs"),
     key("node", "rack", Form::String).sets("broker.rack"),
+    key("node", "max_memory", Form::Limit),
     key("topics", "partitions", Form::Number).sets("num.partitions"),
     key("topics", "replication", Form::Number).sets("default.replication.factor"),
     key("topics", "retention", Form::Duration).sets("log.retention.ms"),
     key("topics", "retention_bytes", Form::Size).sets("log.retention.bytes"),
     key("topics", "segment", Form::Size).sets("log.segment.bytes"),
+    key("storage", "max_size", Form::Limit),
     key("storage", "reserve", Form::Size),
     key("storage", "sync", Form::Word(&["acks", "background"])),
     key("storage", "flush_delay", Form::Duration),
