@@ -1,7 +1,7 @@
 //! Opens the directory of a partition: finds out what is valid, and repairs or rebuilds the rest.
 //!
 //! Invariants:
-//! * below the recovery point only one batch and a few headers are read: those that lead to it ([`synced_part`]) and those of the last 16 MiB
+//! * below the recovery point only one batch and a few headers are read: those that lead to it ([`synced_part`]) and those of up to 16 MiB
 //!   ([`state`]). Above it, every batch is checked: length, magic, CRC and consecutive offsets;
 //! * *records are never lost silently*. If data that was on disk is damaged, the partition stays offline and its files stay
 //!   unchanged. Only what the failure of a machine or a volume can explain is cut off. It is kept under another

@@ -334,6 +334,15 @@ impl Producers {
         }
     }
 
+    /// Whether that could add anything to a producer whose last batch ends at or after `from`.
+    pub(crate) fn lack_earlier_batches(&self, from: Offset) -> bool {
+        self.entries.values().any(|entry| {
+            let (Some(first), Some(last)) = (entry.batches.first(), entry.batches.last()) else { return false };
+            let has_all = entry.batches.len() == BATCHES_MAX || first.base_sequence == Sequence(0);
+            last.last_offset >= from && (!has_all || entry.last_timestamp <= TimestampMs(0))
+        })
+    }
+
     /// The open transactions: producer and first offset.
     pub(crate) fn open_transactions(&self) -> impl Iterator<Item = (ProducerId, Offset)> {
         self.entries.iter().filter_map(|(id, entry)| Some((*id, entry.transaction_start?)))

@@ -25,6 +25,8 @@ use std::sync::Arc;
 /// The number of bytes that are searched for batches that producers may send again: enough for the last five batches of three producers,
 /// all of the largest size.
 const DUPLICATES_BYTES: u64 = 16 << 20;
+/// The search begins with these, and takes four times as many while a producer lacks batches.
+const FIRST_DUPLICATES_BYTES: u64 = DUPLICATES_BYTES >> 8;
 
 /// The part of a log below a position.
 pub(super) struct LogPart<'a> {
@@ -70,8 +72,15 @@ impl LogPart<'_> {
     /// Restores the producers, with the batches that they may send again.
     pub(super) fn producers(&self, snapshots: &BTreeSet<Offset>) -> Result<Producers, Error> {
         let mut producers = self.producers_at(self.end, snapshots)?;
-        if !producers.entries.is_empty() {
-            producers.add_earlier_batches(&self.latest_producers());
+        let (mut bytes, oldest) = (FIRST_DUPLICATES_BYTES, self.oldest_searched());
+        while !producers.entries.is_empty() {
+            producers.add_earlier_batches(&self.latest_producers(bytes));
+            if bytes >= self.pieces().map(|(_, end)| end).sum::<u64>().min(DUPLICATES_BYTES)
+                || !producers.lack_earlier_batches(oldest)
+            {
+                break;
+            }
+            bytes *= 4;
         }
         Ok(producers)
     }
@@ -178,15 +187,24 @@ impl LogPart<'_> {
         Ok(())
     }
 
+    /// No batch below this offset is among the last [`DUPLICATES_BYTES`].
+    fn oldest_searched(&self) -> Offset {
+        let start = self.position.checked_sub(DUPLICATES_BYTES);
+        let entry = start.and_then(|start| self.index.offsets.iter().rfind(|entry| u64::from(entry.position) <= start));
+        entry.map_or(Offset::ZERO, |entry| {
+            self.segments[self.segments.len() - 1].base_offset.plus(entry.relative.into())
+        })
+    }
+
     /// The producers according to the last batches. A snapshot lacks their earlier batches, which may arrive again if the response was
     /// lost. Read errors are ignored here: all batches that must be readable were read before.
-    fn latest_producers(&self) -> Producers {
+    fn latest_producers(&self, bytes_max: u64) -> Producers {
         let (mut pieces, mut bytes) = (Vec::new(), 0);
         for (segment, end) in self.pieces().rev() {
-            let start = end.saturating_sub(DUPLICATES_BYTES - bytes);
+            let start = end.saturating_sub(bytes_max - bytes);
             pieces.push((segment, start, end));
             bytes += end - start;
-            if bytes >= DUPLICATES_BYTES {
+            if bytes >= bytes_max {
                 break;
             }
         }
