@@ -24,6 +24,15 @@ impl Partition {
         &self.background.availability.disk
     }
 
+    /// Marks a partition whose log start has moved. If no record is left, its space is freed at once.
+    pub(super) fn mark_trimmed(&self) {
+        self.mark_changed();
+        if let Some(reserve) = self.background.availability.reserve.as_ref().filter(|_| self.log().has_trimmed_active())
+        {
+            reserve.size_limit().wake_retention();
+        }
+    }
+
     /// Whether this follower must not fetch, because its disk is full, and the partition works without it or has records that do not fit.
     pub fn waits_for_space(&self, local: BrokerId) -> bool {
         if !self.background.availability.is_full.load(Ordering::Relaxed) {
@@ -72,7 +81,7 @@ impl PartitionManager {
 
     /// Whether the disk lacks space for users' records. Blocks on the disk.
     pub fn lacks_space(&self) -> bool {
-        self.background.availability.reserve.as_ref().is_some_and(|reserve| reserve.is_short(self.now()))
+        self.reserve.is_short(self.now())
     }
 
     /// Finds that out, for the replicas of a cluster. Blocks on the disk.

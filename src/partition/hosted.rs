@@ -548,7 +548,7 @@ impl Partition {
             return Err(ReadError::OutOfRange { log_start: positions.log_start, end: positions.high_watermark.offset });
         }
         self.log.advance_log_start(to.max(positions.log_start))?;
-        self.mark_changed();
+        self.mark_trimmed();
         self.waits.wake_all();
         Ok(self.requested_start())
     }

@@ -15,6 +15,7 @@ use super::hosted::{Background, Partition};
 use super::hosted_topics::{HostedTopic, HostedTopics};
 use super::maintenance::backup_pause::BackupPause;
 use super::maintenance::flushes::FlushQueue;
+use super::maintenance::max_size::SizeReport;
 use super::maintenance::rounds::RoundQueue;
 use super::replicas::isr_queue::{IsrChanges, IsrCriteria};
 use super::topic_cursor::{ChangedTopics, Plan, TopicCursor, TopicVersions};
@@ -45,6 +46,9 @@ pub struct PartitionManager {
     config: watch::Sender<Arc<BrokerConfig>>,
     pub(super) clock: Clock,
     pub(super) disk: Disk,
+    pub(super) reserve: Arc<storage::DiskReserve>,
+    /// The result of the last round of `max_size`.
+    pub(super) size_report: watch::Sender<Option<Arc<SizeReport>>>,
     may_have_lost_records: AtomicBool,
     /// The start has taken a loss of power for a kill, and the controllers still believe that.
     pub(super) has_unreported_loss: AtomicBool,
@@ -104,6 +108,8 @@ impl PartitionManager {
             config: watch::Sender::new(config),
             clock,
             disk: directory.disk().clone(),
+            reserve: directory.disk_reserve(),
+            size_report: watch::Sender::new(None),
             provenance: directory.provenance(),
             may_have_lost_records: AtomicBool::new(directory.may_have_lost_records()),
             has_unreported_loss: AtomicBool::new(false),

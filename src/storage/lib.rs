@@ -62,6 +62,7 @@ mod stray_files;
 #[cfg(test)]
 mod tests;
 mod tuning;
+mod usage;
 mod valid_offset;
 mod verify;
 
@@ -83,6 +84,7 @@ pub use directory::partition_directory::FoundPartition;
 pub use directory::provenance::{Completeness, CopyKind, Provenance};
 pub use directory::registration::{Registration, RegistrationFile};
 pub use directory::seed::Seed;
+pub use directory::size_limit::SizeLimit;
 pub use directory::unreplayed::UnreplayedJournals;
 pub use directory::{DataDirectory, Truncated, Truncation};
 pub use error::{AppendError, Error, LogReadError};
@@ -110,4 +112,5 @@ pub use producer::replay::ProducerReplay;
 pub use set_aside::{SetAside, SetAsideChunk, SetAsideKind};
 pub use stray_files::StrayFiles;
 pub use tuning::{Allocation, Tuning};
+pub use usage::{DirectoryUsage, SegmentUsage};
 pub use verify::{Verifier, VerifierEvent, VerifierSummary};

@@ -1,6 +1,6 @@
 //! Thresholds that were measured, and that tests and benchmarks change.
 
-use crate::config::{BrokerConfig, SyncMode};
+use crate::config::{BrokerConfig, MaxSize, SyncMode};
 use crate::system::descriptor_limit;
 
 /// Thresholds of the storage layer. The defaults were measured.
@@ -46,6 +46,8 @@ pub struct Tuning {
     pub allocation: Allocation,
     /// Disk space that records of users leave free.
     pub reserve_bytes: u64,
+    /// The most that the directory may take.
+    pub max_size: Option<MaxSize>,
 }
 
 /// Whether the file of the active segment is longer than its contents.
@@ -69,8 +71,15 @@ impl Tuning {
             journal_file_bytes_max,
             syncs_before_commits,
             reserve_bytes: config.storage.reserve_bytes,
+            max_size: config.storage.max_size,
             ..Tuning::default()
         }
+    }
+
+    /// Lets the two files of the journal take at most a sixteenth of a directory with this limit.
+    pub(crate) fn within(self, max_bytes: Option<u64>) -> Tuning {
+        let allowed = max_bytes.map_or(u64::MAX, |bytes| (bytes / 32).next_multiple_of(1 << 20));
+        Tuning { journal_file_bytes_max: self.journal_file_bytes_max.min(allowed), ..self }
     }
 }
 
@@ -94,6 +103,7 @@ impl Default for Tuning {
             syncs_before_commits: false,
             allocation: Allocation::Ahead,
             reserve_bytes: 0,
+            max_size: None,
         }
     }
 }

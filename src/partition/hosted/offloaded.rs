@@ -26,6 +26,10 @@ pub(super) struct Bucket {
     compaction_end: AtomicI64,
     /// Held by the cleaner, or by an upload that needs the whole log unchanged.
     compacting: Mutex<()>,
+    /// `max_size` wants the records below this offset in the bucket now, and off the disk if the topic is tiered.
+    urgent_end: AtomicI64,
+    /// The backup has had the records below this offset.
+    backed_up_end: AtomicI64,
 }
 
 impl Bucket {
@@ -36,6 +40,8 @@ impl Bucket {
             awaits_bucket_in: AtomicEpoch::default(),
             compaction_end: AtomicI64::new(i64::MAX),
             compacting: Mutex::default(),
+            urgent_end: AtomicI64::new(0),
+            backed_up_end: AtomicI64::new(0),
         }
     }
 }
@@ -161,6 +167,28 @@ impl Partition {
             .filter(|(manifest, _)| manifest.leader_epoch == self.leadership().epoch)?;
         let end = (manifest.start < manifest.end).then_some(manifest.end);
         Some(end.max(manifest.set_aside_end).unwrap_or(Offset::ZERO))
+    }
+
+    /// The end of the records that `max_size` wants in the bucket now.
+    pub fn urgent_end(&self) -> Offset {
+        Offset(self.bucket.urgent_end.load(Ordering::Relaxed))
+    }
+
+    pub(crate) fn request_upload(&self, end: Offset) {
+        self.bucket.urgent_end.fetch_max(end.0, Ordering::Relaxed);
+        self.mark_for(crate::Chore::Tier);
+    }
+
+    /// The end of the records that are known to be in the backup.
+    pub fn backed_up_end(&self) -> Offset {
+        let manifest = self.bucket.remote.get().and_then(|remote| remote.manifest());
+        let known = Offset(self.bucket.backed_up_end.load(Ordering::Relaxed));
+        manifest.map_or(known, |(_, agreed_end)| agreed_end.max(known))
+    }
+
+    /// For a follower, which has no manifest of its own.
+    pub fn set_backed_up_end(&self, end: Offset) {
+        self.bucket.backed_up_end.store(end.0, Ordering::Relaxed);
     }
 
     /// Keeps the cleaner from this log, after its current round.

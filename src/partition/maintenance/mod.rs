@@ -10,7 +10,9 @@ mod cleanable;
 mod compaction;
 mod compaction_state;
 pub(super) mod flushes;
+pub(super) mod max_size;
 pub(super) mod rounds;
+mod size_plan;
 mod tasks;
 
 use super::chores::Chore;
@@ -50,6 +52,18 @@ impl Maintenance {
         &self.partitions
     }
 
+    /// Runs all kinds of retention. Returns whether the disk is full, so that the next round is due soon. Blocks on the disk.
+    pub fn apply_retention(&self) -> bool {
+        let reserve = &self.partitions.reserve;
+        self.delete_old_segments();
+        self.limit_size();
+        if !reserve.has_shortage() && !reserve.size_limit().is_refusing() {
+            return false;
+        }
+        self.delete_files(TimestampMs(i64::MAX));
+        self.partitions.lacks_space()
+    }
+
     /// Removes the segments that retention no longer keeps. [`delete_due`](Maintenance::delete_due) deletes their files later. Blocks on
     /// the disk.
     pub fn delete_old_segments(&self) {
@@ -81,7 +95,11 @@ impl Maintenance {
 
     /// Deletes the files and directories whose delay has passed, and returns the time until the next ones are due. Blocks on the disk.
     pub fn delete_due(&self) -> Option<Duration> {
-        let now = self.partitions.clock.steady();
+        self.delete_files(self.partitions.clock.steady())
+    }
+
+    /// The same at any time of the steady clock. Readers need no delay, because they have their files open.
+    fn delete_files(&self, now: TimestampMs) -> Option<Duration> {
         let mut next = Vec::new();
         for partition in self.partitions.pending(Chore::Files, |partition| partition.log().has_removed_files()) {
             match partition.log().delete_due(now) {

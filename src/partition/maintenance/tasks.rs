@@ -28,6 +28,11 @@ const CHECKPOINT_PAUSE: Duration = Duration::from_secs(1);
 /// The pause is that much longer for this many partitions, because the files have a line for each.
 const PARTITIONS_PER_PAUSE: f64 = 10_000.0;
 
+/// The least time between the beginnings of two rounds of retention.
+const WAKE_PAUSE: Duration = Duration::from_millis(20);
+/// How often retention runs while the disk is full.
+const FULL_DISK_INTERVAL: Duration = Duration::from_secs(1);
+
 /// Stands for "no time limit".
 const FOREVER: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 
@@ -55,7 +60,7 @@ impl Maintenance {
         let checkpoint_interval = storage.recovery_point_checkpoint_interval.min(storage.log_start_checkpoint_interval);
         let room_check_interval = storage.retention_check_interval.min(ROOM_CHECK_INTERVAL);
         vec![
-            every(storage.retention_check_interval, Maintenance::delete_old_segments),
+            Box::pin(apply_retention(self.clone())),
             every(storage.producer_expiry_check_interval, Maintenance::expire_producers),
             every(checkpoint_interval, Maintenance::move_recovery_points),
             every(Clock::PAUSE_MAX / 2, Maintenance::record_uptime),
@@ -85,6 +90,25 @@ async fn repeat(interval: Duration, work: impl Fn() + Clone + Send + 'static) {
     loop {
         ticks.tick().await;
         on_blocking_pool(work.clone()).await;
+    }
+}
+
+/// Applies retention at its interval, and at once when space is short.
+async fn apply_retention(maintenance: Arc<Maintenance>) {
+    let (partitions, limit) = (&maintenance.partitions, maintenance.partitions.reserve.size_limit());
+    let interval = partitions.config().storage.retention_check_interval.clamp(INTERVAL_MIN, FOREVER);
+    if limit.max_bytes().is_some() {
+        // Logs that are not open yet would count as spared.
+        partitions.wait_applied(Offset(1)).await;
+        limit.wake_retention();
+    }
+    let mut pause = interval;
+    loop {
+        let _ = tokio::time::timeout(pause, limit.retention_due()).await;
+        let (shared, earliest) = (maintenance.clone(), Instant::now() + WAKE_PAUSE);
+        let is_full = on_blocking_pool(move || shared.apply_retention()).await;
+        pause = if is_full { FULL_DISK_INTERVAL.min(interval) } else { interval };
+        tokio::time::sleep_until(earliest).await;
     }
 }
 

@@ -10,6 +10,7 @@ use super::folder::Folder;
 use super::manifest::{PART_BYTES, Part};
 use super::throttle::Throttle;
 use crate::config::BrokerConfig;
+use crate::config::MaxSize;
 use crate::runtime::{Disk, Watched, on_blocking_pool};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -61,14 +62,19 @@ enum Progress {
     Reading,
 }
 
+fn download_bytes(config: &BrokerConfig) -> u64 {
+    config.max_memory.transfer_bytes().min(DOWNLOAD_BYTES_MAX)
+}
+
 impl Cache {
     pub fn new(config: watch::Receiver<Arc<BrokerConfig>>) -> Cache {
+        let memory = Semaphore::new(download_bytes(&config.current()) as usize);
         Cache {
             config,
             entries: Mutex::default(),
             queue: tokio::sync::Mutex::default(),
             freed: Notify::new(),
-            memory: Semaphore::new(DOWNLOAD_BYTES_MAX as usize),
+            memory,
             throttle: Throttle::default(),
         }
     }
@@ -129,7 +135,12 @@ impl Cache {
     }
 
     fn limits(&self) -> (usize, u64) {
-        let bytes_max = self.config.current().tier.cache_bytes;
+        let config = self.config.current();
+        let allowed = match config.storage.max_size {
+            Some(MaxSize::Bytes(bytes)) => (bytes / 8).max(2 * PART_BYTES),
+            Some(MaxSize::Percent(_)) | None => u64::MAX,
+        };
+        let bytes_max = config.tier.cache_bytes.min(allowed);
         (PARTS_MAX.max((bytes_max / (PART_BYTES / 2)) as usize), bytes_max)
     }
 
@@ -177,8 +188,8 @@ impl Cache {
 
     async fn download(&self, folder: &Folder, part: &Part) -> Result<CachedPart, Error> {
         self.throttle.admit(part.bytes, || self.config.current().tier_limits().download_bytes_per_second).await;
-        let _memory = self.memory.acquire_many(part.bytes.min(DOWNLOAD_BYTES_MAX) as u32).await;
         let config = self.config.current();
+        let _memory = self.memory.acquire_many(part.bytes.min(download_bytes(&config)) as u32).await;
         let directory = config.data_dir.clone();
         let free_bytes = on_blocking_pool(move || Disk::system().space(&directory)).await?.free_bytes;
         let spare_bytes = free_bytes.saturating_sub(config.storage.reserve_bytes);

@@ -275,7 +275,7 @@ impl Partition {
             let TopicPartition { topic, partition } = self.topic_partition();
             warn!(%topic, %partition, offset = %start, %error, "could not advance the log start offset to the leader's");
         }
-        self.mark_changed();
+        self.mark_trimmed();
         // Consumers may read from this follower.
         self.waits().wake_all();
     }

@@ -166,7 +166,7 @@ impl Context {
             statuses: Mutex::default(),
             logged_at: Mutex::default(),
             rates: Mutex::default(),
-            upload_memory: UploadMemory::new(),
+            upload_memory: UploadMemory::new(config.max_memory.transfer_bytes()),
             upload_throttle: Throttle::default(),
             disk_permits: Semaphore::new(4),
             sweep_permits: Semaphore::new(4),

@@ -17,9 +17,10 @@ pub(super) struct UploadMemory {
 }
 
 impl UploadMemory {
-    pub(super) fn new() -> UploadMemory {
-        let pool = |bytes| Arc::new(Semaphore::new(bytes as usize));
-        UploadMemory { small: pool(PART_BYTES), large: pool(POOL_BYTES), stalled: pool(POOL_BYTES) }
+    /// For large uploads of `bytes` together, which must be at least two parts. What exceeds a full pool is for stalled ones.
+    pub(super) fn new(bytes: u64) -> UploadMemory {
+        let (pool, large) = (|bytes| Arc::new(Semaphore::new(bytes as usize)), bytes.min(POOL_BYTES));
+        UploadMemory { small: pool(PART_BYTES), large: pool(large), stalled: pool(bytes - large) }
     }
 
     pub(super) async fn reserve(&self, bytes: u64) -> OwnedSemaphorePermit {
@@ -50,7 +51,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn uploads_that_hang_give_way_up_to_a_limit() {
-        let (memory, since) = (UploadMemory::new(), Instant::now());
+        let (memory, since) = (UploadMemory::new(2 * POOL_BYTES), Instant::now());
         for _ in 0..6 {
             let (reserved, memory) = (memory.reserve(PART_BYTES).await, memory.clone());
             tokio::spawn(async move { memory.hold(reserved, std::future::pending::<()>()).await });

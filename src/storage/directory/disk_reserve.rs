@@ -6,13 +6,17 @@
 //! * the operating system is asked for free space when files are allocated, not for each append, and at most once in
 //!   [`LOOK_INTERVAL_MS`] while space is short;
 //! * the log has one line when a shortage begins, and one when it ends. It ends when the last refused append would fit, and at least
-//!   [`RESUME_BYTES_MIN`] are free, so that it does not begin and end with each record.
+//!   [`RESUME_BYTES_MIN`] are free, so that it does not begin and end with each record;
+//! * a shortage wakes retention. A directory that is refused records for its [`SizeLimit`] has one too.
 //!
 //! Called under the append lock of a log. No other lock is taken under the one here.
 
+use super::size_limit::SizeLimit;
+use crate::config::MaxSize;
 use crate::runtime::logging::{debug, error, info};
 use crate::runtime::{Disk, DiskMutex, Space, is_disk_full};
 use crate::types::TimestampMs;
+use crate::usage::DirectoryUsage;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -30,6 +34,7 @@ pub struct DiskReserve {
     path: PathBuf,
     reserve_bytes: u64,
     known: DiskMutex<SpaceState>,
+    size_limit: SizeLimit,
 }
 
 #[derive(Debug, Default)]
@@ -62,7 +67,37 @@ pub(crate) struct Grant {
 
 impl DiskReserve {
     pub(crate) fn new(disk: Disk, path: &Path, reserve_bytes: u64) -> DiskReserve {
-        DiskReserve { disk, path: path.to_owned(), reserve_bytes, known: DiskMutex::default() }
+        DiskReserve {
+            disk,
+            path: path.to_owned(),
+            reserve_bytes,
+            known: DiskMutex::default(),
+            size_limit: SizeLimit::new(None),
+        }
+    }
+
+    pub(super) fn with_max_size(mut self, max_size: Option<MaxSize>) -> DiskReserve {
+        self.size_limit = SizeLimit::new(max_size);
+        self.resolve_limit();
+        self
+    }
+
+    pub fn size_limit(&self) -> &SizeLimit {
+        &self.size_limit
+    }
+
+    /// Measures a directory that has a limit, and returns that too. Blocks on the disk.
+    pub fn measure(&self) -> Option<(DirectoryUsage, u64)> {
+        self.resolve_limit();
+        let max_bytes = self.size_limit.max_bytes()?;
+        self.size_limit.begin_measurement();
+        Some((DirectoryUsage::measure(&self.path), max_bytes))
+    }
+
+    fn resolve_limit(&self) {
+        if self.size_limit.is_set() {
+            self.size_limit.set_file_system(self.space().map_or(0, |space| space.total_bytes));
+        }
     }
 
     /// Grants as much space as there is, between `needed` and `wanted` bytes.
@@ -101,7 +136,7 @@ impl DiskReserve {
     pub fn is_short(&self, now: TimestampMs) -> bool {
         let space = self.space();
         let mut known = self.known.lock();
-        let Some(free) = space.map(|space| self.beyond_reserve(space)) else { return known.shortage.is_some() };
+        let Some(free) = self.usable(space) else { return known.shortage.is_some() };
         match known.shortage {
             None if free == 0 => {
                 known.space = space;
@@ -118,7 +153,7 @@ impl DiskReserve {
     }
 
     /// Whether a shortage has begun and not ended. Does not ask the operating system.
-    pub(crate) fn has_shortage(&self) -> bool {
+    pub fn has_shortage(&self) -> bool {
         self.known.lock().shortage.is_some()
     }
 
@@ -137,7 +172,9 @@ impl DiskReserve {
     fn begin_shortage(&self, known: &mut SpaceState, needed: u64, now: TimestampMs, pause_ms: i64) {
         let shortage =
             Shortage { resume_bytes: needed.max(RESUME_BYTES_MIN), until: TimestampMs(now.0.saturating_add(pause_ms)) };
-        if known.shortage.replace(shortage).is_none() {
+        // Retention has decided a refusal for the limit itself, and has logged the cause.
+        if known.shortage.replace(shortage).is_none() && !self.size_limit.is_refusing() {
+            self.size_limit.wake_retention();
             let (free_bytes, reserve_bytes) =
                 known.space.map_or((0, self.reserve_bytes), |space| (space.free_bytes, self.reserve_in(space)));
             error!(
@@ -151,8 +188,13 @@ impl DiskReserve {
         known.asked = Some(now);
         known.space = self.space();
         // If the free space is unknown, a full disk is detected when writing.
-        known.free_bytes = known.space.map_or(u64::MAX, |space| self.beyond_reserve(space));
+        known.free_bytes = self.usable(known.space).unwrap_or(u64::MAX);
         known.free_bytes
+    }
+
+    /// What users' records may take.
+    fn usable(&self, space: Option<Space>) -> Option<u64> {
+        if self.size_limit.is_refusing() { Some(0) } else { space.map(|space| self.beyond_reserve(space)) }
     }
 
     fn reserve_in(&self, space: Space) -> u64 {
@@ -177,6 +219,7 @@ impl DiskReserve {
 
     fn refusal(&self) -> io::Error {
         let what = match self.reserve_bytes {
+            _ if self.size_limit.is_refusing() => "the data directory has reached its max_size",
             0 => "the disk is full",
             _ => "the disk is full except for its reserve",
         };

@@ -32,6 +32,7 @@ mod removals;
 mod replacement;
 mod salvage;
 pub(super) mod seed;
+pub(super) mod size_limit;
 pub(super) mod startup_reserve;
 mod truncation;
 pub(crate) mod unreplayed;
@@ -190,7 +191,9 @@ impl DataDirectory {
             boot.log_origin(path);
         }
         let failed = boot.as_ref().map(|boot| FailedPartitions::from_boot_record(&boot.failed));
-        let tuning = Tuning { allocation: allocation_for(path, tuning.allocation), ..tuning };
+        let disk_reserve = DiskReserve::new(disk.clone(), path, tuning.reserve_bytes).with_max_size(tuning.max_size);
+        let tuning = Tuning { allocation: allocation_for(path, tuning.allocation), ..tuning }
+            .within(disk_reserve.size_limit().max_bytes());
         Ok(DataDirectory {
             path: system::literal_path(path),
             node_id,
@@ -214,7 +217,7 @@ impl DataDirectory {
             found_ids: Mutex::default(),
             startup_reserve: Mutex::new(StartupReserve::find(&disk, path)),
             shared: Arc::new(Shared {
-                disk_reserve: Arc::new(DiskReserve::new(disk.clone(), path, tuning.reserve_bytes)),
+                disk_reserve: Arc::new(disk_reserve),
                 file_system: FileSystemSync::open(path).map_err(Error::io("open", path))?,
                 files: FileCache::new(tuning.open_segments_max),
                 own_files: OwnFiles::new(tuning.own_files_max),

@@ -33,6 +33,8 @@ pub(crate) struct AppendState {
     pub(crate) first_timestamp: Option<TimestampMs>,
     /// When the active segment was created, or the log was opened.
     pub(crate) created: TimestampMs,
+    /// The size at which `max_size` rolls this segment.
+    pub(super) limited_bytes: u64,
     /// This segment's share of `segment.jitter.ms`, in units of 2⁻³².
     pub(super) jitter: u32,
     /// The checkpoint may lack the current leader epoch, which has no record yet.
@@ -47,7 +49,7 @@ impl AppendState {
     /// The size at which the active segment is rolled. An early roll must pay for its snapshot of the producers.
     #[inline(always)]
     pub(super) fn roll_bytes(&self) -> u64 {
-        let early = self.config.early_roll_bytes.map_or(u64::MAX, u64::from);
+        let early = self.config.early_roll_bytes.map_or(u64::MAX, u64::from).min(self.limited_bytes);
         early.max(2 * snapshot::size_bytes(self.producers.entries.len())).min(segment_bytes(&self.config))
     }
 

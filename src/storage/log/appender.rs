@@ -16,7 +16,7 @@ use crate::log::segment_limits::segment_bytes;
 use crate::producer::aborted_transactions::AbortedTransaction;
 use crate::producer::producers::Verdict;
 use crate::producer::snapshot;
-use crate::record::{self, HEADER_BYTES, TransactionEnd};
+use crate::record::{self, BatchInfo, HEADER_BYTES, TransactionEnd};
 use crate::runtime::is_disk_full;
 use crate::runtime::logging::debug;
 use crate::segment::file_cache::active_key;
@@ -56,6 +56,10 @@ impl Log {
 fn accepted<'s, 'b: 's>(batches: &'s mut [impl AsMut<LeaderBatch<'b>>]) -> impl Iterator<Item = &'s LeaderBatch<'b>> {
     let batches = batches.iter_mut().map(|batch| &*batch.as_mut());
     batches.filter(|batch| matches!(batch.outcome, Outcome::Appended { .. }))
+}
+
+fn is_marker(header: &[u8]) -> bool {
+    BatchInfo::parse_header(header).is_ok_and(|info| info.attributes.is_control())
 }
 
 impl<'a> Appender<'a> {
@@ -98,8 +102,10 @@ impl<'a> Appender<'a> {
         batches: &mut [impl AsMut<LeaderBatch<'b>>],
         now: TimestampMs,
     ) -> Result<(), AppendError> {
-        if !self.log.has_files() {
-            self.create_files_for_append(now)?;
+        if !self.log.has_files()
+            && let Some(first) = batches.first_mut()
+        {
+            self.create_files_for_append(&first.as_mut().info, now)?;
         }
         if self.state.has_unsaved_epoch {
             self.save_epoch()?;
@@ -153,7 +159,7 @@ impl<'a> Appender<'a> {
                 if bytes > 0 {
                     break;
                 }
-                self.check_disk_space(info.size_bytes.into(), now)?;
+                self.check_disk_space(info, now)?;
                 self.roll_for_append(now)?;
                 limits = self.state.limits(now);
             }
@@ -206,7 +212,11 @@ impl<'a> Appender<'a> {
         let segment_bytes = self.state.roll_bytes();
         let file = self.writable_file().map_err(|error| self.append_error(bytes, error))?;
         let writer = self.state.writer.as_mut().expect("it was created with the file");
-        if let Err(source) = writer.reserve(&file, bytes, segment_bytes, now) {
+        let mut reserved = writer.reserve(&file, bytes, segment_bytes, now);
+        if reserved.as_ref().is_err_and(is_disk_full) && headers.chunks_exact(HEADER_BYTES).all(is_marker) {
+            reserved = writer.take_from_reserve(&file, bytes);
+        }
+        if let Err(source) = reserved {
             return Err(self.append_error(bytes, self.io_error("allocate", source)));
         }
         let pieces = headers.chunks_exact(HEADER_BYTES).zip(accepted);
@@ -223,10 +233,11 @@ impl<'a> Appender<'a> {
     }
 
     /// Checks for space before a new segment is created: its index and snapshot files would use the reserve.
-    fn check_disk_space(&self, bytes: u64, now: TimestampMs) -> Result<(), AppendError> {
-        if self.origin() == Origin::Internal {
+    fn check_disk_space(&self, first: &BatchInfo, now: TimestampMs) -> Result<(), AppendError> {
+        if self.origin() == Origin::Internal || first.attributes.is_control() {
             return Ok(());
         }
+        let bytes = first.size_bytes.into();
         match self.log.shared.disk_reserve.request(bytes, bytes, now) {
             Ok(_) => Ok(()),
             Err(source) => Err(AppendError::DiskFull { bytes, source }),
@@ -235,8 +246,8 @@ impl<'a> Appender<'a> {
 
     /// As for a [roll](Appender::roll_for_append), a refusal counts as a shortage of space.
     #[cold]
-    pub(super) fn create_files_for_append(&mut self, now: TimestampMs) -> Result<(), AppendError> {
-        self.check_disk_space(HEADER_BYTES as u64, now)?;
+    pub(super) fn create_files_for_append(&mut self, first: &BatchInfo, now: TimestampMs) -> Result<(), AppendError> {
+        self.check_disk_space(first, now)?;
         self.create_files().map_err(|error| {
             if error.is_disk_full() {
                 self.log.shared.disk_reserve.record_rejection(0, now);
@@ -375,6 +386,8 @@ impl<'a> Appender<'a> {
         state.progress = progress;
         state.first_timestamp = None;
         state.created = now;
+        state.limited_bytes =
+            self.log.shared.disk_reserve.size_limit().roll_bytes(base_bytes - self.log.segments.load()[0].base_bytes);
         state.jitter = random_jitter();
         let TopicPartition { topic, partition } = &self.log.topic_partition;
         debug!(%topic, %partition, offset = %base_offset, "rolled a new segment");

@@ -94,7 +94,7 @@ impl Appender<'_> {
             return Err(AppendError::Offline.into());
         }
         if !self.log().has_files() {
-            self.create_files_for_append(now)?;
+            self.create_files_for_append(&batches[0].info, now)?;
         }
         let first = &batches[0].info;
         let (epoch, base_offset) = (first.leader_epoch, first.base_offset);

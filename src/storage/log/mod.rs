@@ -180,6 +180,7 @@ impl Log {
             progress: recovered.progress,
             first_timestamp: recovered.first_timestamp,
             created: clock.now(),
+            limited_bytes: shared.disk_reserve.size_limit().roll_bytes(positions.log_end.bytes),
             jitter: random_jitter(),
             refused: Default::default(),
             has_unsaved_epoch: false,

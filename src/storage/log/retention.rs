@@ -14,8 +14,9 @@ use crate::freeing;
 use crate::log::appender::Appender;
 use crate::log::cleanable::Cleanable;
 use crate::log::segment_limits::milliseconds;
+use crate::log::together::sync_each;
 use crate::log::{Log, epochs};
-use crate::runtime::logging::{info, warn};
+use crate::runtime::logging::{debug, info, warn};
 use crate::runtime::{Disk, is_disk_full};
 use crate::segment::{self, Segment};
 use crate::types::{Offset, TimestampMs, TopicPartition};
@@ -29,6 +30,32 @@ use std::time::Duration;
 const CLOCK_SKEW_MS_MAX: i64 = 60_000;
 /// After the age of this many bytes is confirmed, their segments are removed before more are read: the disk may be nearly full.
 const CONFIRMED_BYTES_MAX: u64 = 1 << 30;
+/// Kafka Streams trims its topics to their ends twice a minute. A smaller active segment stays.
+const TRIMMED_BYTES_MIN: u64 = 1 << 20;
+
+/// Why segments leave a log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Reason {
+    Time,
+    Size,
+    LogStart,
+    /// The log start has reached the log end.
+    Trim,
+    MaxSize,
+    Offload,
+}
+
+impl Reason {
+    fn name(self) -> &'static str {
+        match self {
+            Reason::Time => "retention time",
+            Reason::Size => "retention size",
+            Reason::LogStart | Reason::Trim => "log start offset",
+            Reason::MaxSize => "max_size",
+            Reason::Offload => "local retention",
+        }
+    }
+}
 
 impl Log {
     /// Removes segments that are too old, exceed the size limit or lie below the log start. Their files are renamed now, and deleted
@@ -99,31 +126,56 @@ impl Log {
             return Ok(0);
         }
         self.unmark_tiered()?;
-        let mut count = self.delete_while(now, "retention time", |segment, end| {
+        let mut count = self.delete_while(now, Reason::Time, |segment, end| {
             let Some(cleanable) = cleanable.filter(|_| segment.age.is_confirmed()) else { return Ok(false) };
             self.is_expired(segment, end, cleanable, now)
         })?;
         if let Some(bytes_max) = cleanable.and_then(|cleanable| cleanable.config.retention_bytes) {
             let mut surplus = self.size_bytes().saturating_sub(bytes_max);
-            count += self.delete_while(now, "retention size", |segment, _| {
+            count += self.delete_while(now, Reason::Size, |segment, _| {
                 let fits = segment.end() <= surplus;
                 surplus -= if fits { segment.end() } else { 0 };
                 Ok(fits)
             })?;
         }
-        // On a full disk, no append would ever close the active segment.
-        let may_close_active = self.shared.disk_reserve.has_shortage();
-        count += self.delete_while(now, "log start offset", |_, end| {
-            Ok(end <= self.local_start() && (may_close_active || end <= self.active_start()))
+        let reason = if self.has_trimmed_active() { Reason::Trim } else { Reason::LogStart };
+        count += self.delete_while(now, reason, |_, end| {
+            Ok(end <= self.local_start() && (reason == Reason::Trim || end <= self.active_start()))
         })?;
         Ok(count)
+    }
+
+    /// Whether all records of the active segment were deleted, and it is worth a roll. On a full disk, no append would ever close it.
+    pub fn has_trimmed_active(&self) -> bool {
+        let bytes = self.segments.load().last().map_or(0, |active| active.end());
+        self.local_start() >= self.positions().log_end.offset
+            && (bytes >= TRIMMED_BYTES_MIN || (bytes > 0 && self.shared.disk_reserve.has_shortage()))
+    }
+
+    /// Removes the segments below `end`, for `max_size`. Their files are due at once.
+    ///
+    /// # Errors
+    /// As [`delete_old_segments`](Log::delete_old_segments).
+    pub fn shorten(&self, end: Offset, now: TimestampMs) -> Result<usize, Error> {
+        let _removals = self.segments.lock_removals();
+        self.check_online()?;
+        if self.has_offloaded() {
+            return Ok(0);
+        }
+        self.unmark_tiered()?;
+        self.delete_while(now, Reason::MaxSize, |_, segment_end| Ok(segment_end <= end))
+    }
+
+    /// [Shortens](Log::shorten) many logs, whose syncs then overlap.
+    pub fn shorten_together(logs: &[(&Log, Offset)], now: TimestampMs) -> Vec<Result<usize, Error>> {
+        sync_each(logs, |(log, end)| log.shorten(*end, now))
     }
 
     /// Deletes segments, oldest first, while `is_due` returns true for the segment and its end.
     fn delete_while(
         &self,
         now: TimestampMs,
-        reason: &'static str,
+        reason: Reason,
         is_due: impl FnMut(&Segment, Offset) -> Result<bool, Error>,
     ) -> Result<usize, Error> {
         let count = self.lock().pass_due_segments(now, is_due)?;
@@ -131,7 +183,7 @@ impl Log {
             return Ok(0);
         }
         self.sync_epochs_and_copy()?;
-        self.lock().remove_first(count, reason, self.deletion_time())
+        self.lock().remove_first(count, reason)
     }
 
     /// Without the lock of the epochs, so that appends and reads continue.
@@ -332,13 +384,8 @@ impl Appender<'_> {
         self.raise_log_start(segment.base_offset, Position { offset: segment.base_offset, bytes: segment.base_bytes })
     }
 
-    /// Removes the oldest segments. Their files are deleted when they are `due`.
-    pub(super) fn remove_first(
-        &mut self,
-        count: usize,
-        reason: &'static str,
-        due: TimestampMs,
-    ) -> Result<usize, Error> {
+    /// Removes the oldest segments. Their files are deleted later.
+    pub(super) fn remove_first(&mut self, count: usize, reason: Reason) -> Result<usize, Error> {
         let log = self.log();
         log.check_online()?;
         let segments = log.segments.load_full();
@@ -348,10 +395,19 @@ impl Appender<'_> {
         self.start_at(first_kept)?;
         log.segments.remove_first(count);
         log.aborted.remove_below(first_kept.base_offset);
+        let due = match reason {
+            Reason::Time | Reason::Size | Reason::LogStart => log.deletion_time(),
+            Reason::Trim | Reason::MaxSize | Reason::Offload => log.clock.steady(),
+        };
         for segment in deleted {
             let TopicPartition { topic, partition } = &log.topic_partition;
             let (offset, bytes) = (segment.base_offset, segment.end());
-            info!(%topic, %partition, %offset, bytes, reason, "deleted a segment");
+            if reason == Reason::MaxSize {
+                // These are many, and the topic gets a line of its own.
+                debug!(%topic, %partition, %offset, bytes, reason = reason.name(), "deleted a segment");
+            } else {
+                info!(%topic, %partition, %offset, bytes, reason = reason.name(), "deleted a segment");
+            }
             log.delete_files_at(segment, due).inspect_err(|error| log.take_offline(error))?;
         }
         if log.synced() < first_kept.base_offset {

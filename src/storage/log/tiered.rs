@@ -10,6 +10,7 @@
 use crate::config::Threshold;
 use crate::log::Log;
 use crate::log::epochs::EpochStart;
+use crate::log::retention::Reason;
 use crate::log::segment_limits::milliseconds;
 use crate::record::BatchInfo;
 use crate::runtime::Disk;
@@ -177,7 +178,7 @@ impl Log {
         self.flush_and_move_recovery_point()?;
         let mut appender = self.lock();
         let count = self.segments.load()[1..].partition_point(|next| next.base_offset <= end);
-        appender.remove_first(count, "local retention", self.clock.steady())?;
+        appender.remove_first(count, Reason::Offload)?;
         Ok(())
     }
 

@@ -2,7 +2,8 @@
 //!
 //! Invariants:
 //! * space in the file is allocated before it is used, so that a full disk is an error here and not a signal during a store;
-//! * users' records only take disk space that the [`DiskReserve`](crate::directory::disk_reserve::DiskReserve) has granted;
+//! * users' records only take disk space that the [`DiskReserve`](crate::directory::disk_reserve::DiskReserve) has granted. Markers
+//!   may take more, because an open transaction holds up consumers and retention;
 //! * `end` moves only after all bytes of a write are in the file. After a failed write, the file is cut there if the disk was full;
 //!   otherwise the caller takes the log offline;
 //! * bytes are readable after [`Writer::publish`];
@@ -164,6 +165,7 @@ impl Writer {
             // Without preallocation, the previous write succeeded in taking its space.
             let grant = self.request(bytes, bytes, now)?;
             grant.inspect(|grant| self.shared.disk_reserve.record_allocation(*grant));
+            self.shared.disk_reserve.size_limit().record_growth(bytes);
             return Ok(());
         };
         if needed > allocated {
@@ -190,6 +192,17 @@ impl Writer {
         Ok(())
     }
 
+    /// Allocates exactly `bytes` more, even from the reserve.
+    ///
+    /// # Errors
+    /// As [`reserve`](Writer::reserve).
+    pub(crate) fn take_from_reserve(&mut self, file: &File, bytes: u64) -> io::Result<()> {
+        match self.allocated {
+            Some(allocated) if allocated < self.end + bytes => self.allocate(file, allocated, self.end + bytes),
+            Some(_) | None => Ok(()),
+        }
+    }
+
     fn request(&self, needed: u64, wanted: u64, now: TimestampMs) -> io::Result<Option<Grant>> {
         match self.origin {
             Origin::Users => self.shared.disk_reserve.request(needed, wanted, now).map(Some),
@@ -199,6 +212,7 @@ impl Writer {
 
     fn allocate(&mut self, file: &File, from: u64, to: u64) -> io::Result<()> {
         self.disk.allocate(file, from, to)?;
+        self.shared.disk_reserve.size_limit().record_growth(to - from);
         self.allocated = Some(to);
         if let MapState::Mapped(map) = &mut self.map
             && map.set_allocated(file, to).is_err()

@@ -1,5 +1,6 @@
 //! Tests of whole logs, and what they share: a directory, batches, and functions that read everything back.
 
+mod aged;
 mod ages;
 pub(super) mod compaction;
 mod concurrency;

@@ -2,6 +2,7 @@
 
 use super::session::{Occasion, Session};
 use crate::config::Threshold;
+use crate::partition::Partition;
 use crate::remote::{ClusterRecord, Manifest};
 use crate::storage::Cleanable;
 use crate::tier::context::Access;
@@ -30,7 +31,23 @@ impl Session {
             self.check_no_gap(&manifest, agreed_end)?;
             self.restore_epochs(&manifest).await?;
         }
-        if self.role.access.generation().is_some() { self.offload_as_follower(occasion).await } else { Ok(()) }
+        if self.role.access.generation().is_none() {
+            return Ok(());
+        }
+        self.find_backed_up_end().await?;
+        self.offload_as_follower(occasion).await
+    }
+
+    /// Finds out which records `max_size` may remove, if it is short of those.
+    async fn find_backed_up_end(&mut self) -> Result<(), Failure> {
+        let is_wanted = |partition: &Partition| partition.urgent_end() > partition.backed_up_end();
+        if self.backs_up() && !self.partition.config().tiering.is_enabled() && is_wanted(&self.partition) {
+            if let Some(manifest) = self.leaders_manifest().await? {
+                self.partition.set_backed_up_end(self.agreed_end(&manifest).await?);
+            }
+            self.is_changed |= is_wanted(&self.partition);
+        }
+        Ok(())
     }
 
     /// Gives the readers a manifest.

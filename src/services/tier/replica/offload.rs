@@ -31,7 +31,7 @@ impl Session {
         } else if limit <= self.log().local_start() {
             Ok(self.log().local_start())
         } else {
-            Ok(self.due_end(threshold).await?.min(limit))
+            Ok(self.due_end(threshold).await?.max(self.partition.urgent_end()).min(limit))
         }
     }
 

@@ -113,7 +113,7 @@ impl Session {
         // Records beyond a cut may be set aside after a restore, so they wait for the next one, unless that fails to come.
         let expects_cut = target.is_some_and(|target| target.round.abs_diff(self.cx.round()) <= 1);
         let in_cut = target.map_or(Offset::ZERO, |target| target.end.min(committed));
-        let is_passed = self.log().log_start() > in_cut.max(self.manifest().end);
+        let is_passed = self.log().log_start().max(self.partition.urgent_end()) > in_cut.max(self.manifest().end);
         if self.backs_up() && (is_passed || (occasion == Occasion::Interval && !expects_cut)) {
             return Ok(committed);
         }

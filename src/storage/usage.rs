@@ -1,0 +1,95 @@
+//! Measures the space that a data directory takes, by its blocks: preallocation counts, and so does every file that is not a log's.
+//!
+//! Files come and go meanwhile. One that cannot be read counts as empty.
+
+use crate::Log;
+use crate::directory::partition_directory::DELETE;
+use crate::log::segment_limits::milliseconds;
+use crate::segment::{self, DELETED, ENDINGS};
+use crate::system::allocated_bytes;
+use crate::types::{Offset, TimestampMs};
+use std::collections::HashMap;
+use std::fs::{self, Metadata};
+use std::path::Path;
+use std::time::UNIX_EPOCH;
+
+/// The space of a data directory.
+#[derive(Debug, Default)]
+pub struct DirectoryUsage {
+    /// Everything but the `leaving_bytes`.
+    pub bytes: u64,
+    /// The files that wait for their deletion.
+    pub leaving_bytes: u64,
+    /// The files of segments, by the name of their directory.
+    files: HashMap<String, Vec<SegmentFile>>,
+}
+
+/// The space of a segment, with its indexes and snapshots.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SegmentUsage {
+    /// The offset after its last record.
+    pub end: Offset,
+    pub bytes: u64,
+    /// When its log file was last written. Producers choose the timestamps of records, so those cannot compare partitions.
+    pub written_at: TimestampMs,
+}
+
+#[derive(Debug)]
+struct SegmentFile {
+    offset: Offset,
+    bytes: u64,
+    written_at: TimestampMs,
+}
+
+impl DirectoryUsage {
+    /// Blocks on the disk.
+    pub(super) fn measure(path: &Path) -> DirectoryUsage {
+        let mut usage = DirectoryUsage::default();
+        usage.add(path, None);
+        usage
+    }
+
+    /// The segments of a log, oldest first. An empty one is left out.
+    pub fn segments(&self, log: &Log) -> Vec<SegmentUsage> {
+        let (segments, log_end) = (log.segments.load_full(), log.positions().log_end.offset);
+        let ends = segments.iter().skip(1).map(|next| next.base_offset).chain([log_end]);
+        let mut all = Vec::from_iter(ends.map(|end| SegmentUsage { end, bytes: 0, written_at: TimestampMs::NONE }));
+        for file in self.files.get(&log.topic_partition().to_string()).into_iter().flatten() {
+            if let Some(at) = segments.partition_point(|segment| segment.base_offset <= file.offset).checked_sub(1) {
+                all[at].bytes += file.bytes;
+                all[at].written_at = all[at].written_at.max(file.written_at);
+            }
+        }
+        // A segment without files was created after the measurement.
+        let is_empty = segments.last().is_some_and(|active| active.end() == 0);
+        all.truncate(all.len() - usize::from(is_empty));
+        all.into_iter().take_while(|segment| segment.written_at != TimestampMs::NONE).collect()
+    }
+
+    /// Adds the contents of the data directory, or of the directory `within` it.
+    fn add(&mut self, path: &Path, within: Option<&str>) {
+        let mut files = Vec::new();
+        for entry in fs::read_dir(path).into_iter().flatten().flatten() {
+            let Ok(found) = entry.metadata() else { continue };
+            let (name, bytes) = (entry.file_name().to_string_lossy().into_owned(), allocated_bytes(&found));
+            if name.ends_with(DELETED) || within.is_some_and(|directory| directory.ends_with(DELETE)) {
+                self.leaving_bytes += bytes;
+                continue;
+            }
+            self.bytes += bytes;
+            if found.is_dir() {
+                self.add(&entry.path(), Some(&name));
+            } else if let Some(offset) = ENDINGS.iter().find_map(|ending| segment::parse_file_name(&name, ending)) {
+                let written_at = if name.ends_with(segment::LOG) { modified(&found) } else { TimestampMs::NONE };
+                files.push(SegmentFile { offset, bytes, written_at });
+            }
+        }
+        if let Some(directory) = within {
+            self.files.entry(directory.to_owned()).or_default().extend(files);
+        }
+    }
+}
+
+fn modified(file: &Metadata) -> TimestampMs {
+    TimestampMs(file.modified().ok().and_then(|time| time.duration_since(UNIX_EPOCH).ok()).map_or(0, milliseconds))
+}
