@@ -104,6 +104,7 @@ impl Broker {
         self.supervisor.run(self.maintenance.flush_task());
         if let Some(broker) = self.starting() {
             log_sync_mode(self.config.storage.sync);
+            log_memory_budget(&self.config);
             self.lifecycle.load(broker).await?;
             broker.services.shares.states().local().host();
         }
@@ -200,6 +201,25 @@ fn log_sync_mode(mode: SyncMode) {
         SyncMode::Background => {
             info!("acknowledgements do not wait for the disk; a power failure can lose acknowledged records")
         }
+    }
+}
+
+fn log_memory_budget(config: &BrokerConfig) {
+    let memory = config.max_memory;
+    let Some(limit_bytes) = memory.bytes() else { return };
+    let cleaner = config.storage.cleaner.map_or(0, |one| one.limits.key_memory_bytes * u64::from(one.threads));
+    let budget = format!(
+        "{} MiB for requests, {} for the cleaner, {} for uploads, {} for delayed records; recompressions: {}, searches: {}",
+        config.network.request_memory_bytes >> 20,
+        cleaner >> 20,
+        memory.transfer_bytes() >> 20,
+        memory.delayed_bytes() >> 20,
+        memory.recompressions(),
+        memory.searches(),
+    );
+    info!(limit_bytes, result = budget, "sized the buffers for the memory limit");
+    if let Some(warning) = memory.warning(config.network.request_bytes_max) {
+        klamm_base::runtime::logging::warn!("{warning}");
     }
 }
 

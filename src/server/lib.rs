@@ -91,8 +91,8 @@ impl Server {
         let memory = usize::try_from(network.request_memory_bytes).unwrap_or(usize::MAX);
         Server {
             limits: Arc::new(Limits::new(config)),
-            budget: Budget::new(memory, network.request_bytes_max as usize),
-            node_budget: Budget::new(memory, network.request_bytes_max as usize),
+            budget: Budget::new(memory),
+            node_budget: Budget::new(memory),
             requests: Arc::default(),
             clients: Clients::default(),
             login_warnings: Arc::default(),

@@ -45,9 +45,9 @@ pub struct Charge {
 }
 
 impl Budget {
-    /// Creates a budget of `bytes`, or of one request of the maximum size if that is larger.
-    pub fn new(bytes: usize, frame_bytes_max: usize) -> Budget {
-        let units = bytes.max(frame_bytes_max).div_ceil(UNIT_BYTES);
+    /// Creates a budget of `bytes`. A larger request takes all of it.
+    pub fn new(bytes: usize) -> Budget {
+        let units = bytes.div_ceil(UNIT_BYTES);
         let total = u32::try_from(units.min(Semaphore::MAX_PERMITS)).unwrap_or(u32::MAX);
         Budget { units: Arc::new(Semaphore::new(total as usize)), total, waiting: Arc::default() }
     }
@@ -55,6 +55,11 @@ impl Budget {
     /// Whether the budget is used up. Memory that is returned goes to connections that wait.
     pub fn is_exhausted(&self) -> bool {
         self.units.available_permits() == 0
+    }
+
+    /// Whether so much is charged that buffers should not be larger than their contents.
+    pub(super) fn is_scarce(&self) -> bool {
+        self.units.available_permits() < self.total as usize / 4 * 3
     }
 
     /// Waits until `bytes` are free, in the order of calls.
@@ -77,7 +82,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_frame_waits_until_the_budget_has_room_for_it() {
-        let budget = Budget::new(10 * UNIT_BYTES, 4 * UNIT_BYTES);
+        let budget = Budget::new(10 * UNIT_BYTES);
         let first = budget.charge(8 * UNIT_BYTES).await;
         let second = tokio::spawn({
             let budget = budget.clone();

@@ -192,7 +192,7 @@ impl Input {
     /// Prepares for a wait: shrinks the buffer to the unhandled bytes and charges them to the budget, which may wait until there is room.
     /// With [`Expects::More`], the charge covers the whole incomplete frame.
     pub async fn park(&mut self, expects: Expects, budget: &Budget) {
-        self.release();
+        self.release(budget);
         let held = self.unread_bytes();
         let wanted = match expects {
             Expects::More => self.length_at(self.start).ok().flatten().unwrap_or(0).max(held),
@@ -214,9 +214,10 @@ impl Input {
     }
 
     /// Returns an empty buffer to the pool, or moves a small rest to a buffer of its exact size.
-    fn release(&mut self) {
+    fn release(&mut self, budget: &Budget) {
         let held = self.unread_bytes();
-        if held < BUFFER_BYTES / 4 && (held == 0 || self.buffer.len() >= BUFFER_BYTES) {
+        let is_small = held < BUFFER_BYTES / 4 || (held < self.buffer.len() / 2 && budget.is_scarce());
+        if is_small && (held == 0 || self.buffer.len() >= BUFFER_BYTES) {
             let remainder = self.buffer[self.start..self.end].to_vec();
             keep(std::mem::replace(&mut self.buffer, remainder));
             (self.start, self.end) = (0, held);
@@ -304,7 +305,7 @@ mod tests {
                 }
             }
         });
-        let budget = Budget::new(4 << 20, 4 << 20);
+        let budget = Budget::new(4 << 20);
         let mut input = Input::new(4 << 20);
         for (i, size) in sizes.iter().enumerate() {
             let frame = read_frame(&mut input, &mut server, &budget).await;
@@ -319,7 +320,7 @@ mod tests {
         client.write_all(&100_000_000u32.to_be_bytes()).await.unwrap();
         let mut input = Input::new(100 << 20);
         server.readable().await.unwrap();
-        let budget = Budget::new(100 << 20, 100 << 20);
+        let budget = Budget::new(100 << 20);
         assert_eq!(input.fill(&mut server, &budget).unwrap(), 4);
         assert!(input.frame(0).unwrap().is_none() && input.must_be_charged());
         input.park(Expects::More, &budget).await;
@@ -330,7 +331,7 @@ mod tests {
     async fn an_exhausted_budget_limits_reads_until_there_is_room() {
         let (mut client, mut server) = pair().await;
         client.write_all(&[&(300u32 << 10).to_be_bytes()[..], &[7; 100 << 10]].concat()).await.unwrap();
-        let budget = Budget::new(1 << 20, 1 << 20);
+        let budget = Budget::new(1 << 20);
         let all = budget.charge(1 << 20).await;
         let mut input = Input::new(1 << 20);
         server.readable().await.unwrap();

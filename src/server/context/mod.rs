@@ -44,7 +44,6 @@ use klamm_services::recovery::repair::{Repairs, Schedule};
 use observers::Observers;
 use producer_ids::ProducerIds;
 pub use schema_registry::SchemaRegistry;
-use std::num::NonZeroUsize;
 use std::ops::Deref;
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock, Weak};
@@ -198,7 +197,7 @@ impl Services {
             transactions: Arc::new(transactions),
             shares,
             client_metrics: ClientMetrics::default(),
-            recompression: BlockingPermits::new(std::thread::available_parallelism().map_or(1, NonZeroUsize::get)),
+            recompression: BlockingPermits::new(config.max_memory.recompressions()),
             append_speed: AppendSpeed::new(),
             replication: Arc::new(ReplicationTraffic::new(replication_windows(config))),
             reporter: OnceLock::new(),

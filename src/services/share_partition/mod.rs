@@ -98,6 +98,8 @@ impl SharePartitions {
         states: StateStore,
     ) -> SharePartitions {
         let cold_reads = BlockingPermits::new(COLD_READS_AT_ONCE_MAX);
+        let waiting_memory =
+            Arc::new(window::WaitingMemory::new(partitions.config().max_memory.delayed_bytes() as usize));
         let cx = Arc::new(ShareContext {
             clock,
             partitions,
@@ -106,7 +108,7 @@ impl SharePartitions {
             states,
             cold_reads,
             batches: BatchCache::default(),
-            waiting_memory: Arc::default(),
+            waiting_memory,
         });
         SharePartitions {
             cx,

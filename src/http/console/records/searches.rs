@@ -14,8 +14,6 @@ use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
-/// Concurrent searches.
-const SEARCHES_MAX: usize = 8;
 /// Concurrent searches of one viewer.
 const OWN_SEARCHES_MAX: usize = 4;
 
@@ -45,7 +43,7 @@ impl SearchSlot {
         let mut running = request.running.searches.0.lock();
         let viewer = request.viewer.user().map_or_else(|| request.viewer.peer.ip().to_string(), str::to_owned);
         let own = running.values().filter(|search| search.viewer == viewer).count();
-        if running.len() >= SEARCHES_MAX || own >= OWN_SEARCHES_MAX {
+        if running.len() >= request.services().config.max_memory.searches() || own >= OWN_SEARCHES_MAX {
             let sentence = "Too many searches are running. Stop one of them, or try again in a moment.";
             return Err(HttpError::new(StatusCode::SERVICE_UNAVAILABLE, sentence));
         }

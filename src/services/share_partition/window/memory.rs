@@ -5,8 +5,6 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// The limit for a broker.
-const BYTES_MAX: usize = 512 << 20;
 const GUARANTEED_BYTES: usize = 128 << 10;
 
 /// The memory that the waiting records of all share partitions take.
@@ -23,14 +21,15 @@ pub(super) struct Reservation {
     bytes: usize,
 }
 
+#[cfg(test)]
 impl Default for WaitingMemory {
     fn default() -> WaitingMemory {
-        WaitingMemory::new(BYTES_MAX)
+        WaitingMemory::new(usize::MAX)
     }
 }
 
 impl WaitingMemory {
-    pub(super) fn new(bytes_max: usize) -> WaitingMemory {
+    pub(crate) fn new(bytes_max: usize) -> WaitingMemory {
         WaitingMemory { used_bytes: AtomicUsize::new(0), bytes_max }
     }
 

@@ -3,7 +3,7 @@
 //! Invariants:
 //! * a worker thread recompresses only uncompressed batches, 16 KiB for each run of requests, so that other connections wait for a
 //!   few milliseconds at most even at the slowest compression level. The cost of a compressed batch is not known in advance;
-//! * everything else is recompressed on a blocking thread (see [`BlockingPermits`](crate::runtime::BlockingPermits)). There are as many permits as processors: this
+//! * everything else is recompressed on a blocking thread (see [`BlockingPermits`](crate::runtime::BlockingPermits)). There is at most one permit for each processor: this
 //!   bounds the memory, and leaves the workers at least half of the processor time;
 //! * requests of a connection stay in order, because the same call checks, recompresses and appends them.
 //!
