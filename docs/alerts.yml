@@ -115,6 +115,17 @@ groups:
           summary: "{{ $labels.instance }} has {{ $value | humanize1024 }}B of disk space left"
           description: >-
             Enlarge the disk, or shorten the retention (retention.ms, retention.bytes). Klamm rejects writes before the disk is full.
+      - alert: KlammMaxSizeRunsFull
+        expr: klamm_max_size_spared_bytes > 0.7 * klamm_max_size_bytes
+        for: 1m
+        annotations:
+          summary: "Data that must be kept fills most of max_size on {{ $labels.instance }}"
+          description: At four fifths, Klamm rejects writes. Raise max_size, or delete data of compacted topics and those without retention.
+      - alert: KlammGroupMissedRecords
+        expr: klamm_max_size_missed_records > 0
+        annotations:
+          summary: "Records of {{ $labels.topic }} were deleted before group {{ $labels.group }} had read them"
+          description: Raise max_size or the retention, or speed up the consumers.
       - alert: KlammDiskBehind
         expr: klamm_oldest_unsynced_seconds > 10
         for: 1m

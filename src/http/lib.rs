@@ -37,6 +37,7 @@ mod reset;
 mod snapshot;
 mod summary;
 mod traffic;
+mod unread;
 mod viewer;
 #[cfg(not(feature = "console"))]
 mod without_console;
@@ -145,6 +146,7 @@ struct RunningBroker {
     context: AdminContext,
     history: Mutex<History>,
     summaries: Mutex<summary::Summaries>,
+    missed_records: unread::MissedRecords,
     #[cfg(feature = "console")]
     searches: Arc<Searches>,
     /// The registry of `[admin] schema_registry`, or why its settings are invalid.
@@ -255,6 +257,7 @@ impl Admin {
             context,
             history,
             summaries: Mutex::default(),
+            missed_records: unread::MissedRecords::default(),
             #[cfg(feature = "console")]
             searches: Arc::default(),
             redrive: Mutex::default(),
@@ -265,6 +268,9 @@ impl Admin {
             let _ = services.reporter.set(Arc::<RunningBroker>::downgrade(&running));
         }
         let _ = self.state.running.set(running.clone());
+        if running.context.services.config.storage.max_size.is_some() {
+            tokio::spawn(self.state.stop.clone().run_until_cancelled_owned(unread::watch(running.clone())));
+        }
         tokio::spawn(sample_history(running, self.state.stop.clone()));
     }
 }

@@ -45,8 +45,11 @@ tests:
   - name: groups that fall behind, and groups that do not
     interval: 1m
     input_series:
-      # Stopped on a quiet topic, the progress of redrives, steadily late, and reading with pauses.
+      # Stopped on a quiet topic, gone for a day, the progress of redrives, steadily late, and reading with pauses.
       - {series: 'kafka_consumergroup_group_max_lag_seconds{group="stopped"}', values: "0+60x60"}
+      - {series: 'klamm_consumergroup_idle_seconds{group="stopped"}', values: "0+60x60"}
+      - {series: 'kafka_consumergroup_group_max_lag_seconds{group="abandoned"}', values: "90000+60x60"}
+      - {series: 'klamm_consumergroup_idle_seconds{group="abandoned"}', values: "90000+60x60"}
       - {series: 'kafka_consumergroup_group_max_lag_seconds{group="klamm-redrive"}', values: "0+60x60"}
       - {series: 'kafka_consumergroup_group_max_lag_seconds{group="late"}', values: "900x60"}
       - {series: 'kafka_consumergroup_group_max_lag_seconds{group="well"}', values: "0 5 1 3 0 4 2 5 1 0 3 5 2 0 1 4 3 5 0 2 1 0 5 3 4 1 2 0 5 3"}
@@ -54,6 +57,18 @@ tests:
       - eval_time: 29m
         expr: count by (group) (ALERTS{alertname="KlammGroupFallsBehind", alertstate="firing"})
         exp_samples: [{labels: '{group="stopped"}', value: 1}]
+
+  - name: max_size
+    interval: 1m
+    input_series:
+      - {series: 'klamm_max_size_bytes{instance="a"}', values: "100x5"}
+      - {series: 'klamm_max_size_spared_bytes{instance="a"}', values: "60 60 75 75 75"}
+      - {series: 'klamm_max_size_missed_records{group="slow"}', values: "_ _ 1 1 1"}
+    promql_expr_test:
+      - {eval_time: 1m, expr: 'count(ALERTS{alertname=~"KlammMaxSizeRunsFull|KlammGroupMissedRecords"})', exp_samples: []}
+      - eval_time: 4m
+        expr: count(ALERTS{alertname=~"KlammMaxSizeRunsFull|KlammGroupMissedRecords", alertstate="firing"})
+        exp_samples: [{labels: '{}', value: 2}]
 
   - name: producers that stop, and a broker that never had any
     interval: 5m

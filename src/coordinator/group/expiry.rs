@@ -84,7 +84,7 @@ impl GroupCoordinator {
             }
         }
         if groups > 0 {
-            info!(groups, offsets, first = named.join(", "), "deleted expired offsets");
+            info!(count = groups, offsets, groups = named.join(", "), "deleted expired offsets");
             release_free_memory();
         }
     }

@@ -17,6 +17,7 @@ pub(super) fn write(page: &mut Page<'_>, running: &RunningBroker, snapshot: &Sna
     cluster(page, running, snapshot)?;
     quorum(page, running, snapshot)?;
     disk(page, running, snapshot)?;
+    max_size(page, running)?;
     load(page, running)?;
     listener_security(page, running)?;
     // Without /proc there are no process metrics.
@@ -152,6 +153,20 @@ fn disk(page: &mut Page<'_>, running: &RunningBroker, snapshot: &Snapshot) -> fm
         leftovers.strays,
     )?;
     page.gauge("klamm_lost_files", "Files with data cut from damaged logs", leftovers.lost_files)
+}
+
+fn max_size(page: &mut Page<'_>, running: &RunningBroker) -> fmt::Result {
+    let services = &running.context.services;
+    let (Some(report), now) = (services.partitions.size_report(), services.clock.now()) else { return Ok(()) };
+    page.gauge("klamm_max_size_bytes", "The most that the data directory may take", report.max_bytes)?;
+    let help = "The part of the data directory that max_size may not remove. Above four fifths, records are refused";
+    page.gauge("klamm_max_size_spared_bytes", help, report.spared_bytes)?;
+    let reaches = report.shortened.iter().map(|(topic, one)| ([("topic", topic.as_str())], one.reach(now).as_secs()));
+    page.gauges("klamm_max_size_reach_seconds", "How far back a topic reaches that max_size has shortened", reaches)?;
+    let missed = running.missed_records.recent(now);
+    let missed = missed.iter().map(|(group, topic)| ([("group", group.as_str()), ("topic", topic.as_str())], 1));
+    let help = "1 if records were deleted in the last hour that a group with members had not read";
+    page.gauges("klamm_max_size_missed_records", help, missed)
 }
 
 fn syncs(page: &mut Page<'_>, running: &RunningBroker) -> fmt::Result {

@@ -81,6 +81,8 @@ pub(in crate::console) struct TopicDetails {
     /// The size of each partition that the broker leads; `None` if its log is offline.
     pub sizes: BTreeMap<i32, Option<u64>>,
     pub rates: Vec<TopicRates>,
+    /// How far back the topic reaches, if `max_size` has shortened it.
+    pub reach_seconds: Option<u64>,
     /// The busiest first.
     pub clients: Vec<TopicClient>,
 }

@@ -6,6 +6,7 @@ use crate::console::groups::{self, GroupRow, Groups};
 use crate::console::html::chart::{Chart, Unit, charts};
 use crate::console::html::layout::{Head, Precision, Tone, badge, live, moment, tile};
 use crate::console::html::table::{Column, first, paged, table};
+use crate::console::html::text::duration;
 use crate::console::html::text::{bytes, count, list, name};
 use crate::console::page::Page;
 use crate::console::partition::AnyPartition;
@@ -19,12 +20,15 @@ use crate::types::TimestampMs;
 use maud::{Markup, html};
 use serde::Serialize;
 use std::collections::HashMap;
+use std::time::Duration;
 
 #[derive(Serialize)]
 pub(super) struct TopicPage {
     topic: TopicRow,
     id: String,
     created_ms: i64,
+    /// How far back it reaches, if `max_size` has shortened it.
+    reach_seconds: Option<u64>,
     charts: Vec<Chart>,
     groups: Vec<GroupRow>,
     /// `None` for a viewer who may not describe the cluster.
@@ -60,6 +64,7 @@ pub(super) fn build(request: &PageRequest, name: &str) -> Result<TopicPage, Http
         topic: rows(request, &[&*topic], &reports).remove(0),
         id: topic.id.to_string(),
         created_ms: topic.created_at.0,
+        reach_seconds: reports.all().filter_map(|report| report.topic.reach_seconds).min(),
         charts: vec![
             chart("Records written", Unit::RecordsPerSecond, |rates| rates.records),
             chart("Bytes written", Unit::BytesPerSecond, |rates| rates.written_bytes),
@@ -114,6 +119,9 @@ impl Page for TopicPage {
                     (tile("Replicas", self.topic.replication_factor))
                     (tile("Records", self.topic.record_count()))
                     (tile("Size", self.topic.size()))
+                    @if let Some(seconds) = self.reach_seconds {
+                        (tile("Shortened by max_size to", duration(Duration::from_secs(seconds))))
+                    }
                     (tile("Created", moment(TimestampMs(self.created_ms), Precision::Minute)))
                 }
             }))
