@@ -1,8 +1,9 @@
 //! Counts the allocations of a broker that runs in this process, on its own threads, and the bytes that a thread holds.
 
+use klamm::internal::runtime::{Clock, Disk};
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
 use klamm::broker::Broker;
 use klamm::internal::config::{BrokerConfig, Flags};
@@ -36,11 +37,20 @@ pub fn peak_bytes(work: impl FnOnce()) -> usize {
     PEAK.get() as usize
 }
 
+/// The bytes that all threads have allocated and not freed.
+static HEAP_BYTES: AtomicUsize = AtomicUsize::new(0);
+
+pub fn heap_bytes() -> usize {
+    HEAP_BYTES.load(Ordering::Relaxed)
+}
+
 fn count_release(size: usize) {
+    HEAP_BYTES.fetch_sub(size, Ordering::Relaxed);
     LIVE.set(LIVE.get().wrapping_sub_unsigned(size));
 }
 
 fn count_allocation(size: usize) {
+    HEAP_BYTES.fetch_add(size, Ordering::Relaxed);
     LIVE.set(LIVE.get().wrapping_add_unsigned(size));
     PEAK.set(PEAK.get().max(LIVE.get()));
     let _ = COUNT.try_with(|count| {
@@ -100,6 +110,10 @@ impl Counted {
 
     /// Also serves metrics at `admin_listen`, unless that is empty.
     pub fn start_with_admin(settings: &str, overrides: Vec<String>, admin_listen: &str) -> Counted {
+        Counted::start_with_clock(settings, overrides, admin_listen, Clock::system())
+    }
+
+    pub fn start_with_clock(settings: &str, overrides: Vec<String>, admin_listen: &str, clock: Clock) -> Counted {
         let count: &'static Totals = Box::leak(Box::default());
         let runtime = runtime_of(count);
         let data = crate::support::files::memory_directory::make();
@@ -111,7 +125,7 @@ impl Counted {
             ..Flags::default()
         };
         let config = BrokerConfig::parse("klamm.toml", settings, &flags).expect("the configuration is valid");
-        let broker = runtime.block_on(Broker::start(config)).expect("the broker starts");
+        let broker = runtime.block_on(Broker::start_with(config, clock, Disk::system())).expect("the broker starts");
         let target = Target { address: broker.bound()[0].address.to_string(), process_id: std::process::id() };
         Counted { target, count, broker: Some(broker), runtime, data }
     }

@@ -12,6 +12,7 @@
 #[path = "../support/mod.rs"]
 mod support;
 
+mod aged;
 mod allocations;
 mod idle_partitions;
 mod limits;
