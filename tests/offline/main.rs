@@ -17,6 +17,7 @@ mod differential;
 mod disk;
 mod documents;
 mod image;
+mod limits;
 mod mirror;
 mod mutations;
 mod protocol;

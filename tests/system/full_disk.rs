@@ -289,3 +289,15 @@ fn a_small_batch_does_not_overtake_the_refused_first_one_of_its_producer() {
     assert_eq!(send(&batches[1]), 0);
     assert_eq!(send(&Batch::of(&["unknown"]).by(producer + 1, 0, 7)), 0);
 }
+
+#[test]
+fn with_default_settings_a_shorter_retention_ends_a_shortage_at_once() {
+    let disk = Small::mount();
+    let broker = Broker::start_in(disk.folder(), &[]);
+    let client = &mut broker.client();
+    let topic = Topic::create(client, 1, &[]);
+    fill(client, &topic, 0);
+    crate::support::requests::set(client, &topic, "retention.ms", Some("1"));
+    let within = std::time::Duration::from_secs(15);
+    crate::support::wait_until_within(within, "records are accepted", || can_produce(client, &topic));
+}
