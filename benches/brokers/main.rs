@@ -6,6 +6,7 @@
 //! `docs/internals/benchmarks.md` describes the options.
 
 mod admin;
+mod aged;
 #[path = "../../tests/support/certificates.rs"]
 #[allow(dead_code)]
 mod certificates;
@@ -21,6 +22,7 @@ mod frames;
 mod group_member;
 mod groups;
 mod latency;
+mod limits;
 mod link;
 mod members;
 mod memory;

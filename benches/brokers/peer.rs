@@ -244,17 +244,18 @@ impl Peer {
     }
 
     pub fn memory(&self) -> Result<Memory> {
-        let status = fs::read_to_string(format!("/proc/{}/status", self.process))?;
-        let field = |name: &str| -> Result<u64> {
-            let line = status.lines().find(|line| line.starts_with(name)).ok_or("the field is missing")?;
-            Ok(line.split_whitespace().nth(1).ok_or("the field is empty")?.parse::<u64>()? << 10)
-        };
-        let mut all = Memory { anonymous: field("RssAnon:")?, resident: field("VmRSS:")? };
+        let mut all = memory_of(self.process)?;
         for other in &self.others {
             let Memory { anonymous, resident } = other.memory()?;
             all = Memory { anonymous: all.anonymous + anonymous, resident: all.resident + resident };
         }
         Ok(all)
+    }
+
+    /// The most anonymous memory that the process has during `action`, sampled every millisecond.
+    pub fn memory_peak(&mut self, action: impl FnOnce(&mut Peer) -> Result<()>) -> Result<u64> {
+        let process = self.process;
+        peak(Duration::from_millis(1), || memory_of(process).map_or(0, |memory| memory.anonymous), || action(self))
     }
 
     /// Bytes read from the disk since the start.
@@ -288,6 +289,33 @@ pub fn pin(process: u32, processors: &[usize]) -> Result<()> {
         let _ = sched_setaffinity(Pid::from_raw(id), &set);
     }
     Ok(())
+}
+
+fn memory_of(process: u32) -> Result<Memory> {
+    let status = fs::read_to_string(format!("/proc/{process}/status"))?;
+    let field = |name: &str| -> Result<u64> {
+        let line = status.lines().find(|line| line.starts_with(name)).ok_or("the field is missing")?;
+        Ok(line.split_whitespace().nth(1).ok_or("the field is empty")?.parse::<u64>()? << 10)
+    };
+    Ok(Memory { anonymous: field("RssAnon:")?, resident: field("VmRSS:")? })
+}
+
+/// The highest result of `sample` while `action` runs.
+pub fn peak(pause: Duration, sample: impl Fn() -> u64 + Sync, action: impl FnOnce() -> Result<()>) -> Result<u64> {
+    let is_over = AtomicBool::new(false);
+    std::thread::scope(|scope| {
+        let sampler = scope.spawn(|| {
+            let mut highest = sample();
+            while !is_over.load(Relaxed) {
+                std::thread::sleep(pause);
+                highest = highest.max(sample());
+            }
+            highest
+        });
+        let done = action();
+        is_over.store(true, Relaxed);
+        done.map(|()| sampler.join().expect("sampling does not panic"))
+    })
 }
 
 /// A free port. The port 1000 above it is free, too, because some brokers use it.

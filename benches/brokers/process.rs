@@ -5,7 +5,7 @@
 
 use crate::Result;
 use crate::admin::Admin;
-use crate::frames::{Content, FetchFrame, FetchLimits, ProduceFrame, Session, fetch_answer, produce_answer};
+use crate::frames::{Content, FetchFrame, FetchLimits, ProduceFrame, Session, fetch_answer};
 use crate::group_member::GroupMember;
 use crate::groups;
 use crate::link::{self, Link};
@@ -28,7 +28,7 @@ const ASKS_EVERY: Duration = Duration::from_micros(100);
 /// Leaves out what a broker does after its start or after a load.
 const SETTLES_IN: Duration = Duration::from_secs(3);
 /// `log.cleaner.backoff.ms` plus the time of a cleaner run.
-const CLEANER_PAUSE: Duration = Duration::from_secs(18);
+pub const CLEANER_PAUSE: Duration = Duration::from_secs(18);
 const IDLE: Duration = Duration::from_secs(10);
 const PARTITIONS: usize = 1000;
 const CONNECTIONS: usize = 1000;
@@ -182,7 +182,7 @@ fn start_after(bench: &mut Bench, of: &Peer, before: Before) -> Result<Vec<f64>>
     let begun = Instant::now();
     let mut peer = Peer::spawn(of.recipe(), &data, port)?;
     peer.wait_until_ready(ASKS_EVERY)?.create_topic("first", 1, &[])?;
-    acknowledged_record(&peer)?;
+    acknowledged_record(&peer, "first")?;
     let passed = begun.elapsed();
     peer.stop()?;
     Ok(vec![passed.as_secs_f64() * 1e3])
@@ -241,17 +241,8 @@ fn bytes_in(folder: &Path) -> u64 {
     logs.filter_map(|file| file.metadata().ok()).map(|found| found.len()).sum()
 }
 
-fn acknowledged_record(peer: &Peer) -> Result<()> {
-    let mut link = peer.connect()?;
-    link.send(ProduceFrame::new("first", RECORD_100B).patch(1, 0, None))?;
-    let mut ready = Vec::new();
-    let answer = loop {
-        link::wait_for_answers(std::iter::once(&link), &mut ready)?;
-        link.fill()?;
-        if let Some(frame) = link.next_frame() {
-            break produce_answer(link.bytes(frame))?;
-        }
-    };
+pub fn acknowledged_record(peer: &Peer, topic: &str) -> Result<()> {
+    let answer = produce::one(&mut peer.connect()?, ProduceFrame::new(topic, RECORD_100B).patch(1, 0, None))?;
     match answer.base_offset {
         0 => Ok(()),
         offset => Err(format!("the first record is at offset {offset}").into()),

@@ -61,6 +61,18 @@ impl Load {
     }
 }
 
+/// Sends one request, and waits for its response.
+pub fn one(link: &mut Link, frame: &[u8]) -> Result<crate::frames::ProduceAnswer> {
+    link.send(frame)?;
+    loop {
+        link::wait_for_answers(std::iter::once(&*link), &mut Vec::new())?;
+        link.fill()?;
+        if let Some(frame) = link.next_frame() {
+            return produce_answer(link.bytes(frame));
+        }
+    }
+}
+
 /// Produces to an existing topic and checks the result. Returns what was acknowledged in the measured time.
 pub fn run(peer: &Peer, topic: &str, load: &Load) -> Result<Served> {
     let mut admin = Admin::connect(peer.address)?;

@@ -1,5 +1,5 @@
 //! The definition of a row, and what it needs to run. The rows themselves are in [`wire`], [`encryption`], [`process`],
-//! [`controller`], [`disk`], [`cleaning`], [`queues`] and [`tools`].
+//! [`controller`], [`disk`], [`cleaning`], [`queues`], [`tools`], [`aged`] and [`limits`].
 
 use crate::Result;
 use crate::admin::Admin;
@@ -8,7 +8,7 @@ use crate::peer::{self, Peer, Recipe};
 use crate::report::Better::Lower;
 use crate::report::Compared::{Best, Median};
 use crate::report::{Better, Bound, Compared, Figure};
-use crate::{cleaning, controller, disk, encryption, process, queues, tools, wire};
+use crate::{aged, cleaning, controller, disk, encryption, limits, process, queues, tools, wire};
 use std::path::{Path, PathBuf};
 
 /// A row: the figures of one measurement.
@@ -47,7 +47,7 @@ pub struct Bench {
 /// All rows in the order of the table.
 pub fn all() -> impl Iterator<Item = &'static Row> {
     let files = [process::ROWS, controller::ROWS, disk::ROWS, cleaning::ROWS, queues::ROWS, tools::ROWS];
-    [wire::ROWS, encryption::ROWS].into_iter().chain(files).flatten()
+    [wire::ROWS, encryption::ROWS].into_iter().chain(files).chain([aged::ROWS, limits::ROWS]).flatten()
 }
 
 pub const CPU_PER_GB: &str = "CPU-s/GB";
