@@ -28,6 +28,9 @@ persistence:
   # Empty for the default class.
   storageClass: ""
 
+# The most that a node keeps on its volume, such as "80%" or "15GiB". The largest topics then give up their oldest records.
+maxSize: ""
+
 racks:
   # Spreads the pods over zones, and makes the zone of each its rack. Needs Kubernetes 1.35.
   enabled: false
@@ -95,7 +98,8 @@ settings: {}
 # The content of a klamm.toml, for Klamm's own keys, such as those of mirrors. It is stored in a ConfigMap.
 config: ""
 
-# These go into the pods as they are.
+# These go into the pods as they are. A node with 1,000 partitions needs under 64 MB, also at its start. The rest is for buffers, which
+# take up to 400 MiB, or follow a memory limit.
 resources:
   requests: { cpu: 250m, memory: 512Mi }
 podSecurityContext:

@@ -13,6 +13,9 @@
 - name: KLAMM_ADMIN_PASSWORD
   valueFrom:
     secretKeyRef: { name: {{ .Values.console.secretName | default (printf "%s-console" $name) }}, key: password, optional: true }
+{{- with .Values.maxSize }}
+- { name: KLAMM_STORAGE_MAX_SIZE, value: {{ quote . }} }
+{{- end }}
 {{- if .Values.console.write }}
 - { name: KLAMM_ADMIN_WRITE, value: "true" }
 {{- end }}
