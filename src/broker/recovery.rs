@@ -5,6 +5,7 @@ use crate::config::BrokerConfig;
 use crate::controllers::other_controllers::OtherControllers;
 use crate::kraft::quorum::{OtherController, PeerSettings};
 use crate::runtime::{ConnectError, LookupError};
+use crate::types::quoted;
 use crate::wire::ErrorCode;
 use crate::wire::api::QUORUM_MESSAGE;
 use std::path::Path;
@@ -43,12 +44,6 @@ pub fn command_options(data_dir: &Path, file: Option<&Path>, controllers: &[Stri
         [("config", file.map(absolute)), ("data-dir", Some(absolute(data_dir))), ("controllers", controllers)];
     Vec::from_iter(options.into_iter().filter_map(|(name, value)| Some(format!("--{name} {}", quoted(&value?)))))
         .join(" ")
-}
-
-/// One word for a shell.
-pub fn quoted(word: &str) -> String {
-    let is_plain = word.chars().all(|c| c.is_ascii_alphanumeric() || "/._-:@,".contains(c));
-    if is_plain { word.into() } else { format!("'{}'", word.replace('\'', "'\\''")) }
 }
 
 /// Contacts an address with this node's settings for controllers.

@@ -15,6 +15,7 @@ mod name;
 mod number;
 mod random;
 mod regex_work;
+mod shell;
 mod similar;
 
 pub use backup_stamp::BackupStamp;
@@ -33,4 +34,5 @@ pub use number::{
 };
 pub use random::Random;
 pub use regex_work::{CLASS_WORK_MAX, class_work};
+pub use shell::quoted;
 pub use similar::most_similar;

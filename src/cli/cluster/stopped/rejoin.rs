@@ -6,10 +6,10 @@
 
 use super::{NodeOptions, StoppedNode, refusal};
 use crate::Failure;
-use crate::broker::recovery::quoted;
 use crate::kraft::quorum::{History, Recovery, SKIPPED_EPOCHS};
 use crate::storage::{FoundPartition, LogOrigin, QuorumStateFile, StoredMetadata};
 use crate::types::LeaderEpoch;
+use crate::types::quoted;
 use std::process::ExitCode;
 
 pub async fn run(options: &NodeOptions) -> Result<ExitCode, Failure> {
