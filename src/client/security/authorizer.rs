@@ -48,6 +48,13 @@ impl Authorizer {
         self.decide(principal, host, resource).allows(operation)
     }
 
+    /// Whether an ACL of any user applies to `resource`.
+    pub fn is_protected(&self, resource: Resource<'_>) -> bool {
+        let (kind, name) = resource.parts();
+        let any_host = IpAddr::from([0; 4]);
+        self.0.as_ref().is_some_and(|by| by.images.load().acls.index().decide("", any_host, kind, name).is_protected)
+    }
+
     /// The operations that a client may do on `resource`, as the bit field of Metadata and DescribeCluster.
     pub fn allowed(&self, principal: &Principal, host: IpAddr, resource: Resource<'_>) -> i32 {
         let decision = self.decide(principal, host, resource);

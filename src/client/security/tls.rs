@@ -16,10 +16,11 @@ use crate::system::FileStatus;
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use rustls::crypto::{CryptoProvider, aws_lc_rs};
-use rustls::pki_types::CertificateDer;
+use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::ResolvesServerCertUsingSni;
+use rustls::server::danger::ClientCertVerifier;
 use rustls::sign::SingleCertAndKey;
-use rustls::{ServerConfig, SupportedCipherSuite};
+use rustls::{ServerConfig, SupportedCipherSuite, SupportedProtocolVersion};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -45,9 +46,12 @@ pub struct Tls {
 }
 
 /// The parts that come from files.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Loaded {
     server: Arc<ServerConfig>,
+    versions: Vec<&'static SupportedProtocolVersion>,
+    /// `None` if the listener asks for no client certificates.
+    verifier: Option<Arc<ClientVerifier>>,
     expires_at: SystemTime,
     is_withdrawn: bool,
 }
@@ -107,11 +111,8 @@ impl Tls {
     pub fn withdraw(&self) {
         let mut server = ServerConfig::clone(&self.server());
         server.cert_resolver = Arc::new(ResolvesServerCertUsingSni::new());
-        self.current.store(Arc::new(Loaded {
-            server: Arc::new(server),
-            expires_at: self.expires_at(),
-            is_withdrawn: true,
-        }));
+        let current = Loaded::clone(&self.current.load());
+        self.current.store(Arc::new(Loaded { server: Arc::new(server), is_withdrawn: true, ..current }));
     }
 
     /// Whether all handshakes fail, because the certificates were [withdrawn](Tls::withdraw).
@@ -122,6 +123,29 @@ impl Tls {
     /// The configuration for the next connection.
     pub fn server(&self) -> Arc<ServerConfig> {
         self.current.load().server.clone()
+    }
+
+    /// The same, but it asks for a client certificate in any case. Only [`verify`](Tls::verify) says whether a listener trusts that.
+    pub fn server_asking_for_certificate(&self) -> Arc<ServerConfig> {
+        let Loaded { server, versions, verifier, .. } = &**self.current.load();
+        if verifier.is_some() {
+            return server.clone();
+        }
+        let mut asking = ServerConfig::builder_with_provider(server.crypto_provider().clone())
+            .with_protocol_versions(versions)
+            .expect("the listener has these versions")
+            .with_client_cert_verifier(Arc::new(ClientVerifier::only_asking()))
+            .with_cert_resolver(server.cert_resolver.clone());
+        asking.send_tls13_tickets = server.send_tls13_tickets;
+        Arc::new(asking)
+    }
+
+    /// The user for certificates from a handshake elsewhere; `None` unless this listener would ask for them and accept them now.
+    pub fn verify(&self, certificates: &[CertificateDer<'_>]) -> Option<Principal> {
+        let (own, intermediates) = certificates.split_first()?;
+        let verifier = self.current.load().verifier.clone().filter(|_| !self.is_withdrawn())?;
+        verifier.verify_client_cert(own, intermediates, UnixTime::now()).ok()?;
+        self.principal(certificates)
     }
 
     /// The first expiry date in the broker's certificate chain.
@@ -194,15 +218,16 @@ impl Loaded {
         let expires_at = expires_at(&identity.cert);
         let builder = ServerConfig::builder_with_provider(provider);
         let builder = builder.with_protocol_versions(&versions).map_err(settings)?;
-        let builder = match verifier(config)? {
-            Some(verifier) => builder.with_client_cert_verifier(Arc::new(verifier)),
+        let verifier = verifier(config)?.map(Arc::new);
+        let builder = match verifier.clone() {
+            Some(verifier) => builder.with_client_cert_verifier(verifier),
             None => builder.with_no_client_auth(),
         };
         // Not `with_single_cert`, which rejects certificates of version 1. Clients accept them, and openssl makes them.
         let mut server = builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(identity)));
         // kafka-python 2.3 mistakes a ticket for an unexpected response and closes the connection.
         server.send_tls13_tickets = 0;
-        Ok(Loaded { server: Arc::new(server), expires_at, is_withdrawn: false })
+        Ok(Loaded { server: Arc::new(server), versions, verifier, expires_at, is_withdrawn: false })
     }
 }
 

@@ -221,7 +221,8 @@ pub fn signature_schemes() -> Vec<SignatureScheme> {
 /// Validates client certificates.
 #[derive(Debug)]
 pub(super) struct ClientVerifier {
-    trusted: TrustStore,
+    /// `None`: any certificate passes if the client has its key. It names no user until another verifier has accepted it.
+    trusted: Option<TrustStore>,
     /// Validates chains. `None`: the trust store contains no authority.
     chains: Option<Arc<dyn ClientCertVerifier>>,
     is_mandatory: bool,
@@ -240,7 +241,12 @@ impl ClientVerifier {
         let certificates = trusted.certificates.iter().filter_map(|der| X509Certificate::from_der(der).ok());
         let names = certificates.flat_map(|(_, one)| [one.subject(), one.issuer()].map(|name| name.as_raw().to_vec()));
         let hints = names.collect::<BTreeSet<_>>().into_iter().map(DistinguishedName::from).collect();
-        Ok(ClientVerifier { trusted, chains, is_mandatory: client_auth == ClientAuth::Required, hints })
+        Ok(ClientVerifier { trusted: Some(trusted), chains, is_mandatory: client_auth == ClientAuth::Required, hints })
+    }
+
+    /// Asks for a certificate, and checks only that the client has its key.
+    pub(super) fn only_asking() -> ClientVerifier {
+        ClientVerifier { trusted: None, chains: None, is_mandatory: false, hints: Vec::new() }
     }
 }
 
@@ -259,7 +265,8 @@ impl ClientCertVerifier for ClientVerifier {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        match (self.trusted.verify_without_chain(certificate, Peer::Client, now), &self.chains) {
+        let Some(trusted) = &self.trusted else { return Ok(ClientCertVerified::assertion()) };
+        match (trusted.verify_without_chain(certificate, Peer::Client, now), &self.chains) {
             (Some(verified), _) => verified.map(|()| ClientCertVerified::assertion()),
             (None, Some(chains)) => chains.verify_client_cert(certificate, intermediates, now),
             (None, None) => Err(CertificateError::UnknownIssuer.into()),

@@ -14,7 +14,7 @@ mod plain;
 pub mod scram;
 
 use crate::config::{SaslConfig, SaslMechanism};
-use crate::metadata::ClusterImage;
+use crate::metadata::{ClusterImage, ScramMechanism};
 use keys::Keys;
 use std::time::Duration;
 
@@ -94,6 +94,26 @@ impl Sasl {
         if let Some(keys) = &self.keys {
             keys.start().await;
         }
+    }
+
+    /// Whether a client could log in with this name and password, by PLAIN or SCRAM. Takes considerable processor time.
+    pub fn is_password(&self, image: &ClusterImage, user: &str, password: &str) -> bool {
+        self.config.mechanisms.keys().any(|mechanism| match mechanism {
+            SaslMechanism::Plain => {
+                plain::check(format!("\0{user}\0{password}").as_bytes(), &self.config.plain_users).is_ok()
+            }
+            SaslMechanism::ScramSha256 => scram::is_password_by(ScramMechanism::Sha256, image, user, password),
+            SaslMechanism::ScramSha512 => scram::is_password_by(ScramMechanism::Sha512, image, user, password),
+            SaslMechanism::OAuthBearer => false,
+        })
+    }
+
+    /// The user of a bearer token.
+    ///
+    /// # Errors
+    /// OAUTHBEARER would refuse the token.
+    pub async fn token_user(&self, token: &str) -> Result<String, LoginError> {
+        oauth_bearer::verify(token, self).await.map(|(user, _)| user)
     }
 
     /// The names of the enabled mechanisms.

@@ -20,15 +20,19 @@ const LIFETIME_MAX: Duration = Duration::from_secs(10 * 365 * 24 * 60 * 60);
 
 /// Parses and checks a client's message: `n,[a=ID],` and `auth=Bearer TOKEN`, separated by characters with the code 1.
 pub(super) async fn check(message: &[u8], sasl: &Sasl) -> Result<LoginStep, LoginError> {
-    let refused = |user: Option<&str>, reason: String| LoginError {
-        user: user.map(str::to_owned),
-        client_message: format!("Authentication failed: invalid token: {reason}"),
-        reason: format!("invalid token: {reason}"),
-    };
-    let config = sasl.config.tokens.as_ref().ok_or_else(|| refused(None, "the listener has no token keys".into()))?;
     let Some((wanted, token)) = parse(message) else {
         return Err(refused(None, "the client's message does not have one".into()));
     };
+    let (user, valid_for) = verify(token, sasl).await?;
+    if wanted.is_some_and(|wanted| wanted != user) {
+        return Err(refused(Some(&user), "the client asked to log in as another user".into()));
+    }
+    Ok(LoginStep::Done { user, response: Vec::new(), valid_for })
+}
+
+/// The user of a valid token, and how long it stays valid.
+pub(super) async fn verify(token: &str, sasl: &Sasl) -> Result<(String, Option<Duration>), LoginError> {
+    let config = sasl.config.tokens.as_ref().ok_or_else(|| refused(None, "the listener has no token keys".into()))?;
     let claims = match &sasl.keys {
         Some(keys) => signed(token, keys, config).await,
         None => unsigned(token, config).map_err(str::to_owned),
@@ -38,11 +42,16 @@ pub(super) async fn check(message: &[u8], sasl: &Sasl) -> Result<LoginStep, Logi
     let Some(user) = user else {
         return Err(refused(None, format!("its claim '{}' does not name a user", config.user_claim)));
     };
-    if wanted.is_some_and(|wanted| wanted != user) {
-        return Err(refused(Some(user), "the client asked to log in as another user".into()));
-    }
     let valid_for = claims.get("exp").and_then(Value::as_f64).map(|end| session_lifetime(end, now_seconds()));
-    Ok(LoginStep::Done { user: user.to_owned(), response: Vec::new(), valid_for })
+    Ok((user.to_owned(), valid_for))
+}
+
+fn refused(user: Option<&str>, reason: String) -> LoginError {
+    LoginError {
+        user: user.map(str::to_owned),
+        client_message: format!("Authentication failed: invalid token: {reason}"),
+        reason: format!("invalid token: {reason}"),
+    }
 }
 
 /// The authorization ID, if there is one, and the token.

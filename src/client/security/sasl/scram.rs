@@ -87,11 +87,14 @@ pub fn derive(mechanism: ScramMechanism, salt: Vec<u8>, iterations: u32, passwor
 
 /// Whether a clear-text password belongs to the user. The check takes as long for unknown users.
 pub fn is_password(image: &ClusterImage, user: &str, password: &str) -> bool {
-    let known = image.scram_users.get(user).and_then(|credentials| credentials.iter().next());
-    let (mechanism, kept) = match known {
-        Some((mechanism, credential)) => (*mechanism, credential.clone()),
-        None => (ScramMechanism::Sha256, decoy(user, ScramMechanism::Sha256)),
-    };
+    let first = image.scram_users.get(user).and_then(|credentials| credentials.keys().next());
+    is_password_by(first.copied().unwrap_or(ScramMechanism::Sha256), image, user, password)
+}
+
+/// The same with the user's credential for one mechanism.
+pub(super) fn is_password_by(mechanism: ScramMechanism, image: &ClusterImage, user: &str, password: &str) -> bool {
+    let known = image.scram_users.get(user).and_then(|credentials| credentials.get(&mechanism));
+    let kept = known.cloned().unwrap_or_else(|| decoy(user, mechanism));
     let given = derive(mechanism, kept.salt, kept.iterations, password);
     bool::from(given.stored_key.ct_eq(&kept.stored_key)) && known.is_some()
 }
