@@ -60,8 +60,8 @@ struct Reference {
 
 /// Why a server has not returned what was asked for.
 enum Failure {
-    /// The user may not read this schema, but perhaps others.
-    Forbidden,
+    /// The user may not read this schema, but perhaps others. With the remedy.
+    Forbidden(String),
     /// The id means another schema for this subject.
     Refused(String),
     /// The server does not know the path.
@@ -243,8 +243,8 @@ impl Api {
             for server in &self.servers {
                 let reason = match server.get(path) {
                     Ok(found) => return Ok(found),
-                    Err(Failure::Forbidden) => {
-                        let reason = "403 Forbidden: check the user's permissions at the registry".to_owned();
+                    Err(Failure::Forbidden(remedy)) => {
+                        let reason = format!("403 Forbidden: {remedy}");
                         if let Some(tag) = tag {
                             return Err(Error::Schema(tag, reason));
                         }
@@ -335,7 +335,10 @@ impl Server {
                 "{status}: check the URL; that of Apicurio ends with /apis/ccompat/v6 or v7"
             ))),
             StatusCode::UNAUTHORIZED => Err(Failure::Other(format!("{status}: check the user and password"))),
-            StatusCode::FORBIDDEN => Err(Failure::Forbidden),
+            StatusCode::FORBIDDEN => {
+                let of_klamm = error["message"].as_str().filter(|_| matches!(self.route, Route::BuiltIn(_)));
+                Err(Failure::Forbidden(of_klamm.unwrap_or("check the user's permissions at the registry").into()))
+            }
             StatusCode::UNPROCESSABLE_ENTITY if error["error_code"] == NOT_PERMITTED => Err(Failure::Refused(message)),
             StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE => Err(Failure::Busy(reason, retry_after)),
             _ => Err(Failure::Other(reason)),
@@ -362,7 +365,7 @@ fn explain(error: ureq::Error) -> String {
 }
 
 /// The context of a subject, such as `:.test:` in `:.test:orders-value`. It is empty if the subject names none.
-fn context_of(subject: &str) -> &str {
+pub fn context_of(subject: &str) -> &str {
     let length = subject.strip_prefix(":.").and_then(|rest| rest.find(':')).map_or(0, |at| at + 3);
     &subject[..length]
 }

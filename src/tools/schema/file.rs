@@ -1,6 +1,6 @@
 //! Schemas from `.avsc` and `.proto` files, for plain Avro and Protobuf without a registry.
 
-use super::{ColumnType, Error, Format, Tagged, avro, protobuf};
+use super::{ColumnType, Error, Format, ProtoFile, Tagged, avro, protobuf};
 use std::path::Path;
 
 /// A schema from a file.
@@ -89,21 +89,14 @@ impl SchemaFile {
     }
 }
 
-/// Avro's parser for Java accepts comments, so many files begin with their licence.
-fn after_comments(mut text: &str) -> &str {
-    let mut after = |(start, end)| text.trim_start().strip_prefix(start)?.split_once(end).map(|(_, rest)| text = rest);
-    while [("/*", "*/"), ("//", "\n")].into_iter().find_map(&mut after).is_some() {}
-    text
-}
-
 impl Codec {
     fn open(path: &Path, message: Option<&str>) -> Result<Codec, String> {
         match path.extension().unwrap_or_default().to_ascii_lowercase().to_str() {
             Some("avsc") if message.is_some() => Err("it is Avro, and only Protobuf schemas have messages".into()),
-            Some("avsc") => avro::Schema::parse(after_comments(&read_text(path)?), &[]).map(Codec::Avro),
+            Some("avsc") => avro::Schema::parse(&read_text(path)?, &[]).map(Codec::Avro),
             Some("proto") => {
                 let text = read_text(path)?;
-                let schema = protobuf::Schema::parse(&text, &read_imports(path, &text)?)?;
+                let schema = protobuf::Schema::parse(&text, &read_imports(path, &text, |_| true)?)?;
                 schema.message(message)?;
                 Ok(Codec::Protobuf(schema, message.map(str::to_owned)))
             }
@@ -142,16 +135,27 @@ fn read_text(path: &Path) -> Result<String, String> {
     Ok(text.trim_start_matches('\u{feff}').to_owned())
 }
 
-/// The names and texts of all imports that are in the schema's directory or one above it. The compiler has or reports the others.
-fn read_imports(path: &Path, text: &str) -> Result<Vec<(String, String)>, String> {
-    let path = path.canonicalize().map_err(|error| error.to_string())?;
+/// The names and texts of the wanted imports of a Protobuf schema, also indirect ones, that are in its directory or one above it. The
+/// compiler has or reports the others.
+///
+/// # Errors
+/// Why one is unreadable.
+pub fn read_imports(
+    path: &Path,
+    text: &str,
+    is_wanted: impl Fn(&str) -> bool,
+) -> Result<Vec<(String, String)>, String> {
+    // A pipe has no such path.
+    let path = path.canonicalize().unwrap_or_default();
     let mut found: Vec<(String, String)> = Vec::new();
-    let mut wanted = super::proto_file::imports(text);
+    let mut wanted = ProtoFile::imports(text);
     while let Some(name) = wanted.pop() {
         let file = path.ancestors().skip(1).map(|directory| directory.join(&name)).find(|file| file.is_file());
-        let Some(file) = file.filter(|_| found.iter().all(|(other, _)| *other != name)) else { continue };
+        let Some(file) = file.filter(|_| is_wanted(&name) && found.iter().all(|(other, _)| *other != name)) else {
+            continue;
+        };
         let text = read_text(&file).map_err(|reason| format!("import {name}: {reason}"))?;
-        wanted.extend(super::proto_file::imports(&text));
+        wanted.extend(ProtoFile::imports(&text));
         found.push((name, text));
     }
     Ok(found)

@@ -28,19 +28,22 @@ mod proto_text;
 mod proto_zeros;
 mod protobuf;
 mod registry;
+mod subjects;
 mod supplement;
 mod tag;
 #[cfg(test)]
 mod tests;
 
 pub use crate::config::RegistryConfig;
-pub use api::{Transport, path_segment};
+pub use api::{Transport, context_of, path_segment};
+pub use avro::without_comments;
 pub use codec::Encoder;
 pub use column::ColumnType;
-pub use file::{FileContent, SchemaFile};
+pub use file::{FileContent, SchemaFile, read_imports};
 pub use json_tree::Json;
 pub use proto_file::ProtoFile;
 pub use registry::Registry;
+pub use subjects::ask_briefly;
 pub use supplement::Supplement;
 pub use tag::{Part, Tag, Tagged};
 

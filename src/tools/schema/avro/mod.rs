@@ -10,11 +10,13 @@
 //!
 //! The `apache-avro` crate is not used because its limits for untrusted data are global to the process, and Klamm is also a library.
 
+mod comments;
 pub(super) mod decode;
 pub(super) mod encode;
 mod logical;
 mod schema;
 
+pub use comments::without_comments;
 pub(super) use decode::decode;
 pub(super) use encode::encode;
 pub(super) use schema::Schema;

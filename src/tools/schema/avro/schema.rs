@@ -53,7 +53,8 @@ impl Schema {
     pub fn parse(text: &str, references: &[(String, String)]) -> Result<Schema, String> {
         let mut parser = Parser::default();
         let mut parse = |text: &str| {
-            let json = serde_json::from_str(text).map_err(|error| format!("it is not JSON: {error}"))?;
+            let json = serde_json::from_str(&super::without_comments(text))
+                .map_err(|error| format!("it is not JSON: {error}"))?;
             parser.parse(&json, "")
         };
         for (name, text) in references {
