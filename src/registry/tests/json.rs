@@ -1,7 +1,7 @@
 //! The checks and the compatibility of JSON Schema.
 
 use super::{Registry, assert_conflicts, assert_error};
-use serde_json::json;
+use serde_json::{Value, json};
 
 #[test]
 fn the_reader_must_accept_all_that_the_writer_does() {
@@ -20,6 +20,20 @@ fn the_reader_must_accept_all_that_the_writer_does() {
             (nullable, r#""type":["string","null"]"#, ""),
             (nullable, r#""oneOf":[{"type":"string"},{"type":"array"},{"type":"null"}]"#, ""),
             (nullable, r#""oneOf":[{"type":"string"}]"#, "branch"),
+            (r#""type":["string","null"]"#, nullable, ""),
+            (r#""anyOf":[{"type":"string"},{"type":"null"}]"#, nullable, ""),
+            (
+                r#""type":["string","null"],"maxLength":5"#,
+                r#""anyOf":[{"type":"string","maxLength":5},{"type":"null"}]"#,
+                "",
+            ),
+            (r#""type":["string","null"]"#, r#""anyOf":[{"type":"string","maxLength":5},{"type":"null"}]"#, "branch"),
+            (r#""type":["integer","null"]"#, r#""anyOf":[{"type":"integer","minimum":0},{"type":"null"}]"#, "branch"),
+            (
+                r#""type":["integer","null"]"#,
+                r#""oneOf":[{"type":"integer"},{"type":"number"},{"type":"null"}]"#,
+                "branch",
+            ),
             ("", r#""properties":{"a":{"type":"string"}}"#, "At /a: only the reader has this property"),
             (
                 r#""additionalProperties":false"#,
@@ -83,6 +97,44 @@ fn the_lenient_policy_lets_optional_properties_come_and_go() {
             version
         );
     }
+}
+
+#[test]
+fn the_lenient_policy_sees_a_property_in_each_part_of_a_schema() {
+    let object = |name: &str, kind: &str| json!({"type": "object", "properties": {name: {"type": kind}}});
+    let base = || object("id", "string");
+    let shapes: [&dyn Fn(Value) -> Value; 5] = [
+        &|own| json!({"allOf": [base(), own]}),
+        &|own| json!({"allOf": [{"$ref": "#/$defs/b"}], "properties": own["properties"], "$defs": {"b": base()}}),
+        &|own| json!({"anyOf": [base(), own]}),
+        &|own| json!({"type": "object", "oneOf": [own, {"type": "null"}]}),
+        &|own| json!({"allOf": [{"properties": {"in": base()}}, {"properties": {"in": own}}]}),
+    ];
+    let mut extended = object("amount", "string");
+    extended["properties"]["note"] = json!({"type": "integer"});
+    for shape in shapes {
+        let mut registry = Registry::default();
+        registry.send("PUT /config", &json!({"compatibility": "FULL", "compatibilityPolicy": "LENIENT"}));
+        registry.register("s", "JSON", shape(object("amount", "string")));
+        assert_error(&registry.register("s", "JSON", shape(object("amount", "integer"))), 409, "At /");
+        assert_eq!(registry.register("s", "JSON", shape(extended.clone()))["version"], 2);
+    }
+}
+
+#[test]
+fn the_lenient_policy_handles_a_union_of_many_events() {
+    let union = |more: usize| {
+        let event = |number: usize| {
+            let own = (0..10 + more).map(|field| (format!("f{field}"), json!({"type": "string"})));
+            let properties = Value::from_iter(own.chain([("kind".into(), json!({"const": number}))]));
+            json!({"type": "object", "properties": properties, "required": ["kind"]})
+        };
+        json!({"oneOf": Value::from_iter((0..60).map(event))})
+    };
+    let mut registry = Registry::default();
+    registry.send("PUT /config", &json!({"compatibilityPolicy": "LENIENT"}));
+    registry.register("s", "JSON", union(0));
+    assert_eq!(registry.register("s", "JSON", union(1))["version"], 2);
 }
 
 #[test]

@@ -1,13 +1,15 @@
 //! Whether a JSON Schema accepts all documents of another.
 //!
 //! A schema is a list of conditions: its own keywords, those behind `$ref` and `allOf`, and each `anyOf` or `oneOf`. Each condition of the
-//! reader must follow from one of the writer. As in Confluent's registry, a `oneOf` may grow, and a default makes up for a required property.
+//! reader must follow from one of the writer, for all types at once or for each in turn.
+//! As in Confluent's registry, a `oneOf` may grow, and a default makes up for a required property.
 
-use super::limits::{self, can_have, stricter};
-use super::{ANYTHING, Node, Schema, Targets, one_or_many};
+use super::limits::{self, stricter};
+use super::places::{Place, Places, Step};
+use super::types::{Types, constants};
+use super::{Node, Schema, Targets, one_or_many};
 use crate::formats::{Rules, Verdict, refuse, within};
 use indexmap::IndexSet;
-use regex::bytes::RegexBuilder;
 use serde_json::Value;
 use std::collections::HashSet;
 
@@ -16,40 +18,94 @@ const MONOTONE: [&str; 6] = ["propertyNames", "contains", "then", "else", "uneva
 /// A schema with only these keywords is no condition of its own.
 const LINKS: [&str; 10] =
     ["$ref", "allOf", "anyOf", "oneOf", "$defs", "definitions", "$schema", "$id", "title", "description"];
-const DEPENDENCIES: [&str; 3] = ["dependencies", "dependentRequired", "dependentSchemas"];
-const REGEX_BYTES_MAX: usize = 256 << 10;
-const STEPS_PER_REGEX: usize = 2000;
+const ITEMS: Step<'_> = Step::Keywords(&["items", "prefixItems", "additionalItems", "unevaluatedItems"]);
 
 #[derive(Clone, Copy)]
-enum Condition<'a> {
+pub(super) enum Condition<'a> {
     Keywords(Node<'a>),
     /// With its keyword.
     Choice(Node<'a>, &'static str),
 }
 
-struct Comparison<'a> {
+/// The values that are being compared.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+struct Focus {
+    /// `None` unless the policy is lenient.
+    place: Option<Place>,
+    /// Those of other types do not count.
+    types: Types,
+}
+
+pub(super) struct Comparison<'a> {
     /// Those of the reader and of the writer.
     targets: [Targets<'a>; 2],
-    rules: Rules<'a>,
+    pub(super) rules: Rules<'a>,
     /// The pairs that are compatible if those are that are still being compared.
-    assumed: IndexSet<(*const Value, *const Value)>,
+    assumed: IndexSet<(*const Value, *const Value, Focus)>,
+    places: Places<'a>,
+    focus: Focus,
 }
 
 pub(in crate::formats) fn can_read(reader: &Schema, writer: &Schema, rules: Rules<'_>) -> Verdict {
-    Comparison { targets: [reader.targets(), writer.targets()], rules, assumed: IndexSet::new() }
-        .compare(reader.root(), writer.root())
+    let targets = [reader.targets(), writer.targets()];
+    Comparison {
+        targets,
+        rules,
+        assumed: IndexSet::new(),
+        places: Places::default(),
+        focus: Focus { place: None, types: Types::ALL },
+    }
+    .compare_apart(reader.root(), writer.root())
+}
+
+impl<'a> Condition<'a> {
+    /// The schema, unless this is a choice.
+    pub(super) fn keywords(self) -> Option<Node<'a>> {
+        if let Condition::Keywords(node) = self { Some(node) } else { None }
+    }
 }
 
 impl<'a> Comparison<'a> {
+    /// Compares the schemas of a value within the present one.
+    pub(super) fn compare_inner(&mut self, step: Step<'a>, reader: Node<'a>, writer: Node<'a>) -> Verdict {
+        let place = self.inner_place(step);
+        self.with_focus(Focus { place, types: Types::ALL }, |this| this.compare(reader, writer))
+    }
+
+    /// Compares two schemas as if no other one described their values.
+    pub(super) fn compare_apart(&mut self, reader: Node<'a>, writer: Node<'a>) -> Verdict {
+        let is_needed = self.rules.is_lenient && *reader.value != true;
+        let place = is_needed.then(|| self.places.with([vec![reader], vec![writer]]));
+        self.with_focus(Focus { place, types: Types::ALL }, |this| this.compare(reader, writer))
+    }
+
+    /// All that the reader and the writer declare for a property of the present value; `None` unless the policy is lenient.
+    pub(super) fn declarations(&mut self, name: &'a str) -> Option<&[Vec<Node<'a>>; 2]> {
+        let place = self.inner_place(Step::Property(name))?;
+        Some(self.places.declarations(place))
+    }
+
+    fn inner_place(&mut self, step: Step<'a>) -> Option<Place> {
+        Some(self.places.follow(self.focus.place?, step, &self.targets, self.rules.budget))
+    }
+
+    fn with_focus(&mut self, focus: Focus, compare: impl FnOnce(&mut Self) -> Verdict) -> Verdict {
+        let outer = std::mem::replace(&mut self.focus, focus);
+        let verdict = compare(self);
+        self.focus = outer;
+        verdict
+    }
+
     fn compare(&mut self, reader: Node<'a>, writer: Node<'a>) -> Verdict {
         let choices = |node: Node<'_>| ["anyOf", "oneOf"].map(|keyword| node.value[keyword].get(1).is_some());
-        if choices(writer) == [true, false] && choices(reader) == [false, true] {
+        if choices(writer) == [true, false] && choices(reader) == [false, true] && self.has_overlapping_types(reader) {
             // It refuses a value that fits two branches.
             self.rules.budget.spend(1);
             return stricter("oneOf");
         }
         let count = self.assumed.len();
-        if !self.rules.budget.spend(1) || *reader.value == true || !self.assumed.insert((reader.value, writer.value)) {
+        let pair = (&raw const *reader.value, &raw const *writer.value, self.focus);
+        if !self.rules.budget.spend(1) || *reader.value == true || !self.assumed.insert(pair) {
             return Ok(());
         }
         let known = self.conditions(writer, 1);
@@ -60,6 +116,33 @@ impl<'a> Comparison<'a> {
             self.assumed.truncate(count);
         }
         verdict
+    }
+
+    /// Whether two branches of the reader's `oneOf` allow the same type.
+    fn has_overlapping_types(&self, reader: Node<'a>) -> bool {
+        let mut seen = Types::NONE;
+        reader.list("oneOf").map(|branch| self.own_types(&self.conditions(branch, 0))).any(|types| {
+            let overlaps = seen & types != Types::NONE;
+            seen = seen | types;
+            overlaps
+        })
+    }
+
+    /// The types that these conditions of the writer allow.
+    fn written_types(&self, known: &[Condition<'a>]) -> Types {
+        known.iter().fold(self.own_types(known), |types, condition| {
+            let Condition::Choice(node, keyword) = *condition else { return types };
+            let branches = node.list(keyword).map(|branch| self.own_types(&self.conditions(branch, 1)));
+            types & branches.fold(Types::NONE, |all, one| all | one)
+        })
+    }
+
+    /// The types that conditions allow, whatever their choices say.
+    fn own_types(&self, conditions: &[Condition<'a>]) -> Types {
+        let schemas = conditions.iter().filter_map(|one| Some(one.keywords()?.value));
+        let size = |schema: &Value| constants(schema).map_or(0, <[_]>::len) + one_or_many(&schema["type"]).len();
+        let affordable = schemas.take_while(|schema| self.rules.budget.spend(size(schema)));
+        affordable.fold(Types::ALL, |types, schema| types & Types::possible(schema))
     }
 
     /// `unevaluatedProperties` closes an object across all of its conditions.
@@ -88,9 +171,7 @@ impl<'a> Comparison<'a> {
                 let choices = ["anyOf", "oneOf"].into_iter().filter(|keyword| node.value[keyword].is_array());
                 all.extend(choices.map(|keyword| Condition::Choice(node, keyword)));
                 pending.extend(node.list("allOf"));
-                let address =
-                    node.value["$ref"].as_str().filter(|address| self.rules.budget.read(address.len()).is_ok());
-                pending.extend(address.and_then(|address| self.targets[side].resolve(node, address)));
+                pending.extend(self.targets[side].follow(node, self.rules.budget));
             }
         }
         if all.is_empty() {
@@ -102,41 +183,57 @@ impl<'a> Comparison<'a> {
 
     /// Whether a condition holds for all documents of a `writer` with the `known` conditions.
     fn follows(&mut self, needed: Condition<'a>, writer: Node<'a>, known: &[Condition<'a>]) -> Verdict {
-        self.rules.budget.descend(|| {
-            let from_parts = any(known.iter().filter_map(|known| match (needed, *known) {
-                (Condition::Keywords(reader), Condition::Keywords(writer)) => {
-                    Some(self.compare_keywords(reader, writer))
-                }
-                (Condition::Choice(..), Condition::Keywords(_)) => None,
-                (_, Condition::Choice(writer, keyword)) => Some(
-                    writer
-                        .list(keyword)
-                        .try_for_each(|branch| self.follows(needed, branch, &self.conditions(branch, 1))),
-                ),
-            }));
-            let Condition::Choice(reader, keyword) = needed else { return from_parts };
-            let from_whole = reader.list(keyword).map(|branch| self.compare(branch, writer));
-            any([from_parts].into_iter().chain(from_whole))
-        })
-    }
-
-    fn compare_keywords(&mut self, reader: Node<'a>, writer: Node<'a>) -> Verdict {
-        if *writer.value == false || !self.rules.budget.spend(1) {
+        let focus = Focus { types: self.focus.types & self.written_types(known), ..self.focus };
+        if focus.types == Types::NONE {
             return Ok(());
         }
-        limits::compare(reader.value, writer.value, self.rules.budget)?;
-        if can_have(writer.value, "object") {
-            self.compare_properties(reader, writer)?;
+        self.rules.budget.descend(|| self.with_focus(focus, |this| this.derive(needed, writer, known)))
+    }
+
+    /// The same, once the focus has only types that the writer allows.
+    fn derive(&mut self, needed: Condition<'a>, writer: Node<'a>, known: &[Condition<'a>]) -> Verdict {
+        let from_parts = any(known.iter().filter_map(|part| match (needed, *part) {
+            (Condition::Keywords(reader), Condition::Keywords(writer)) => {
+                Some(self.compare_keywords(reader, writer, known))
+            }
+            (Condition::Choice(..), Condition::Keywords(_)) => None,
+            (_, Condition::Choice(writer, keyword)) => Some(
+                writer.list(keyword).try_for_each(|branch| self.follows(needed, branch, &self.conditions(branch, 1))),
+            ),
+        }));
+        let Condition::Choice(reader, keyword) = needed else { return from_parts };
+        let from_whole = reader.list(keyword).map(|branch| self.compare(branch, writer));
+        let Err(mismatch) = any([from_parts].into_iter().chain(from_whole)) else { return Ok(()) };
+        // A list of types is a choice too, so each type may fit another branch.
+        let parts = self.focus.types.split();
+        if parts.len() == 1 || (keyword == "oneOf" && self.has_overlapping_types(reader)) {
+            return Err(mismatch);
+        }
+        let by_type = parts.into_iter().try_for_each(|types| {
+            self.with_focus(Focus { types, ..self.focus }, |this| this.derive(needed, writer, known))
+        });
+        any([Err(mismatch), by_type].into_iter())
+    }
+
+    /// The `writer` is one of the `known` conditions.
+    fn compare_keywords(&mut self, reader: Node<'a>, writer: Node<'a>, known: &[Condition<'a>]) -> Verdict {
+        if !self.rules.budget.spend(1) {
+            return Ok(());
+        }
+        let types = self.focus.types;
+        limits::compare(reader.value, writer.value, types, self.rules.budget)?;
+        if types.has("object") {
+            self.compare_properties(reader, writer, known)?;
             self.compare_requirements(reader, writer)?;
         }
-        if can_have(writer.value, "array") {
+        if types.has("array") {
             self.compare_items(reader, writer)?;
         }
         for keyword in ["if", "not", "contains"].into_iter().filter(|keyword| reader.value.get(keyword).is_some()) {
             writer.value.get(keyword).map_or_else(|| stricter(keyword), |_| Ok(()))?;
             if keyword != "contains" || reader.value.get("maxContains").is_some() {
                 self.targets.swap(0, 1);
-                let reversed = self.compare(writer.child(keyword), reader.child(keyword));
+                let reversed = self.compare_apart(writer.child(keyword), reader.child(keyword));
                 self.targets.swap(0, 1);
                 reversed.or_else(|_| stricter(keyword))?;
             }
@@ -144,111 +241,7 @@ impl<'a> Comparison<'a> {
         MONOTONE
             .iter()
             .chain(&["if"])
-            .try_for_each(|keyword| within(keyword, self.compare(reader.child(keyword), writer.child(keyword))))
-    }
-
-    fn compare_properties(&mut self, reader: Node<'a>, writer: Node<'a>) -> Verdict {
-        const REMEDY: &str = "Set additionalProperties to false from the first version on, or the subject's compatibilityPolicy to LENIENT";
-        for (name, read) in reader.members("properties") {
-            let verdict = match writer.value["properties"].get(name) {
-                Some(written) => self.compare(read, writer.with(written)),
-                None if self.rules.is_lenient => Ok(()),
-                None => self.compare(read, self.other_property(writer, name)).or_else(|_| {
-                    refuse(format!(
-                        "only the reader has this property, and the writer allows other values under its name. {REMEDY}"
-                    ))
-                }),
-            };
-            within(name, verdict)?;
-        }
-        for (name, written) in writer.members("properties") {
-            if self.rules.budget.spend(1) {
-                let verdict = self.compare_by_patterns(reader, writer, name, written).or_else(|_| {
-                    refuse("the reader refuses this property. Keep it in both schemas, or set the subject's compatibilityPolicy to LENIENT")
-                });
-                within(name, verdict)?;
-            }
-        }
-        let for_pattern = |node: Node<'a>, pattern: &str| {
-            node.value["patternProperties"].get(pattern).map_or(node.others(), |value| node.with(value))
-        };
-        for (pattern, _) in reader.members("patternProperties").chain(writer.members("patternProperties")) {
-            within(pattern, self.compare(for_pattern(reader, pattern), for_pattern(writer, pattern)))?;
-            // A new pattern may overlap any other.
-            let (budget, is_new) = (self.rules.budget, writer.value["patternProperties"].get(pattern).is_none());
-            for (_, written) in writer.members("patternProperties").take_while(|_| is_new && budget.spend(1)) {
-                within(pattern, self.compare(for_pattern(reader, pattern), written))?;
-            }
-        }
-        let others = self.compare(reader.others(), writer.others());
-        if reader.value["additionalProperties"] == false {
-            others.or_else(|_| stricter("additionalProperties"))
-        } else {
-            within("*", others)
-        }
-    }
-
-    /// What is known about a property that is not in the writer's `properties`.
-    fn other_property(&self, writer: Node<'a>, name: &str) -> Node<'a> {
-        let found =
-            writer.members("patternProperties").find_map(|(pattern, schema)| match self.matches(pattern, name) {
-                Some(is_match) => is_match.then_some(schema),
-                None => Some(writer.with(&ANYTHING)),
-            });
-        found.unwrap_or(writer.others())
-    }
-
-    /// Compares a property of the writer with all that the reader demands of it outside its `properties`.
-    fn compare_by_patterns(&mut self, reader: Node<'a>, writer: Node<'a>, name: &str, written: Node<'a>) -> Verdict {
-        let mut is_covered = self.rules.is_lenient || reader.value["properties"].get(name).is_some();
-        let budget = self.rules.budget;
-        for (pattern, read) in reader.members("patternProperties").take_while(|_| budget.spend(1)) {
-            let is_new = writer.value["patternProperties"].get(pattern).is_none();
-            let is_match = if is_new || !is_covered { self.matches(pattern, name) } else { None };
-            is_covered |= is_match == Some(true);
-            if is_new && is_match != Some(false) {
-                self.compare(read, written)?;
-            }
-        }
-        if is_covered { Ok(()) } else { self.compare(reader.others(), written) }
-    }
-
-    /// `None` if that is unknown, as with a lookahead.
-    fn matches(&self, pattern: &str, name: &str) -> Option<bool> {
-        self.rules.budget.spend(STEPS_PER_REGEX + pattern.len() + name.len()).then_some(())?;
-        // Classes of Unicode make a pattern much larger.
-        let regex = RegexBuilder::new(pattern).unicode(!name.is_ascii()).size_limit(REGEX_BYTES_MAX).build().ok()?;
-        Some(regex.is_match(name.as_bytes()))
-    }
-
-    fn compare_requirements(&mut self, reader: Node<'a>, writer: Node<'a>) -> Verdict {
-        let budget = self.rules.budget;
-        let missing = |needed: &'a Value, present: &Value| {
-            let present: HashSet<_> = one_or_many(present).iter().filter_map(Value::as_str).collect();
-            let names = one_or_many(needed).iter().filter_map(Value::as_str).chain(present.iter().copied());
-            budget.spend(present.len() + one_or_many(needed).len());
-            let _ = budget.read(names.map(str::len).sum());
-            Vec::from_iter(one_or_many(needed).iter().filter_map(Value::as_str).filter(|name| !present.contains(name)))
-        };
-        let lacks_default = |name: &&str| reader.value["properties"][name].get("default").is_none();
-        if let Some(name) =
-            missing(&reader.value["required"], &writer.value["required"]).into_iter().find(lacks_default)
-        {
-            return within(
-                name,
-                refuse("only the reader requires this property. Give it a default, or make it optional"),
-            );
-        }
-        for keyword in DEPENDENCIES {
-            for (name, needed) in reader.members(keyword) {
-                let present = writer.with(writer.value[keyword].get(name).unwrap_or(&ANYTHING));
-                if !missing(needed.value, present.value).is_empty() {
-                    return within(name, stricter(keyword));
-                }
-                within(name, self.compare(needed, present))?;
-            }
-        }
-        Ok(())
+            .try_for_each(|keyword| within(keyword, self.compare_apart(reader.child(keyword), writer.child(keyword))))
     }
 
     fn compare_items(&mut self, reader: Node<'a>, writer: Node<'a>) -> Verdict {
@@ -264,12 +257,12 @@ impl<'a> Comparison<'a> {
         self.rules.budget.spend(read.len() + written.len());
         let item = |all: &[Node<'a>], at: usize| all[at.min(all.len() - 1)];
         (0..read.len().max(written.len()))
-            .try_for_each(|at| within("items", self.compare(item(&read, at), item(&written, at))))
+            .try_for_each(|at| within("items", self.compare_inner(ITEMS, item(&read, at), item(&written, at))))
     }
 }
 
 /// The first success, or else the mismatch that has got deepest.
-fn any(verdicts: impl Iterator<Item = Verdict>) -> Verdict {
+pub(super) fn any(verdicts: impl Iterator<Item = Verdict>) -> Verdict {
     let mut deepest: Option<crate::formats::Mismatch> = None;
     for verdict in verdicts {
         let Err(mismatch) = verdict else { return Ok(()) };

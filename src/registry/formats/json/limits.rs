@@ -1,5 +1,6 @@
 //! Compares the keywords of two JSON Schemas that contain no other schema.
 
+use super::types::{Types, constants};
 use super::{TYPES, one_or_many};
 use crate::formats::{Budget, Verdict, refuse};
 use serde_json::Value;
@@ -21,27 +22,30 @@ pub(super) const BOUNDS: [(&str, &str); 10] = [
 /// A reader may drop these, but not change them.
 const FIXED: [(&str, &str); 2] = [("string", "pattern"), ("array", "uniqueItems")];
 
-pub(super) fn compare(reader: &Value, writer: &Value, budget: &Budget) -> Verdict {
+/// Only the writer's values with these `types` count.
+pub(super) fn compare(reader: &Value, writer: &Value, types: Types, budget: &Budget) -> Verdict {
     budget.spend(
         [reader, writer].iter().map(|one| constants(one).map_or(0, <[_]>::len) + one_or_many(&one["type"]).len()).sum(),
     );
-    if let Some(kind) = TYPES.iter().find(|kind| can_have(writer, kind) && !has_type(reader, kind)) {
+    let declared = Types::declared(reader);
+    if let Some(kind) = TYPES.iter().find(|kind| types.has(kind) && !declared.has(kind)) {
         return refuse(format!("only the writer allows the type {kind}. Keep the type, or let the reader allow both"));
     }
     if let Some(allowed) = constants(reader) {
         let text = |value: &Value| Some(value.to_string()).filter(|text| budget.read(text.len()).is_ok());
         let allowed: HashSet<String> = allowed.iter().map_while(text).collect();
         let Some(written) = constants(writer) else { return stricter("enum") };
-        if let Some(value) = written.iter().map_while(text).find(|value| !allowed.contains(value)) {
+        let written = written.iter().filter(|value| Types::of_value(value) & types != Types::NONE);
+        if let Some(value) = written.map_while(text).find(|value| !allowed.contains(value)) {
             return refuse(format!("the reader lacks the value {value:.200}. Both schemas need it"));
         }
     }
-    for (_, keyword) in BOUNDS.iter().filter(|(kind, _)| can_have(writer, kind)) {
+    for (_, keyword) in BOUNDS.iter().filter(|(kind, _)| types.has(kind)) {
         if tightness(reader, keyword) > tightness(writer, keyword) {
             return stricter(keyword);
         }
     }
-    for (_, keyword) in FIXED.iter().filter(|(kind, _)| can_have(writer, kind)) {
+    for (_, keyword) in FIXED.iter().filter(|(kind, _)| types.has(kind)) {
         if reader.get(keyword).is_some_and(|value| *value != false && *value != writer[keyword]) {
             return stricter(keyword);
         }
@@ -51,37 +55,15 @@ pub(super) fn compare(reader: &Value, writer: &Value, budget: &Budget) -> Verdic
             .as_f64()
             .is_some_and(|other| other >= step && (other / step - (other / step).round()).abs() < 1e-9)
     };
-    if can_have(writer, "integer") && !reader["multipleOf"].as_f64().is_none_or(divides) {
+    if types.has("integer") && !reader["multipleOf"].as_f64().is_none_or(divides) {
         stricter("multipleOf")
     } else {
         Ok(())
     }
 }
 
-/// Whether a valid document can have this type. For `integer`, any number counts.
-pub(super) fn can_have(schema: &Value, kind: &str) -> bool {
-    let is_of_kind = |value: &Value| match value {
-        Value::Null => kind == "null",
-        Value::Bool(_) => kind == "boolean",
-        Value::Number(number) => kind == "integer" || (kind == "number" && number.is_f64()),
-        Value::String(_) => kind == "string",
-        Value::Array(_) => kind == "array",
-        Value::Object(_) => kind == "object",
-    };
-    has_type(schema, kind) && constants(schema).is_none_or(|values| values.iter().any(is_of_kind))
-}
-
 pub(super) fn stricter(keyword: &str) -> Verdict {
     refuse(format!("the reader's `{keyword}` refuses values of the writer. Keep it, or only loosen it in the reader"))
-}
-
-fn has_type(schema: &Value, kind: &str) -> bool {
-    let allows = |name: &Value| name == kind || (name == "number" && kind == "integer");
-    *schema != false && schema.get("type").is_none_or(|names| one_or_many(names).iter().any(allows))
-}
-
-fn constants(schema: &Value) -> Option<&[Value]> {
-    schema.get("const").map(std::slice::from_ref).or_else(|| schema["enum"].as_array().map(Vec::as_slice))
 }
 
 /// A value that is higher for a stricter bound, with whether the bound is exclusive.

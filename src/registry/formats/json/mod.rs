@@ -4,10 +4,13 @@
 
 mod compare;
 mod limits;
+mod places;
+mod properties;
+mod types;
 
 pub(super) use compare::can_read;
 
-use super::Form;
+use super::{Budget, Form};
 use klamm_tools::schema::Json;
 use percent_encoding::percent_decode_str;
 use serde_json::Value;
@@ -133,6 +136,10 @@ impl<'a> Node<'a> {
         self.with(self.value.get(keyword).unwrap_or(&ANYTHING))
     }
 
+    fn property(self, name: &str) -> Option<Node<'a>> {
+        self.value["properties"].get(name).map(|value| self.with(value))
+    }
+
     /// The schema of the properties that no name and no pattern covers.
     fn others(self) -> Node<'a> {
         let evaluating = ["additionalProperties", "$ref", "allOf", "anyOf", "oneOf", "if", "dependentSchemas"];
@@ -173,6 +180,11 @@ impl<'a> Node<'a> {
 }
 
 impl<'a> Targets<'a> {
+    /// The target of a schema's `$ref`.
+    fn follow(&self, from: Node<'a>, budget: &Budget) -> Option<Node<'a>> {
+        self.resolve(from, from.value["$ref"].as_str().filter(|address| budget.read(address.len()).is_ok())?)
+    }
+
     fn resolve(&self, from: Node<'a>, address: &'a str) -> Option<Node<'a>> {
         let (name, fragment) = address.split_once('#').unwrap_or((address, ""));
         if ["http://json-schema.org/", "https://json-schema.org/"].iter().any(|known| name.starts_with(known)) {
