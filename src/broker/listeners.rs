@@ -137,9 +137,9 @@ pub(super) async fn serve_registry(
 ) -> Result<Option<crate::http::RegistryListener>, Error> {
     let is_broker = config.listeners.iter().any(|listener| !listener.is_for_controllers);
     let Some(wanted) = config.admin.registry_listen.as_ref().filter(|_| is_broker) else { return Ok(None) };
-    let security = listener_security.get(config.listeners.len()).cloned();
-    let served =
-        bind_http(wanted).await.and_then(|listener| crate::http::RegistryListener::serve(listener, config, security));
+    let served = bind_http(wanted)
+        .await
+        .and_then(|listener| crate::http::RegistryListener::serve(listener, config, listener_security));
     let registry = served.map_err(|source| Error::Listen { address: wanted.to_string(), source })?;
     info!(address = %registry.address(), "schema registry ready");
     Ok(Some(registry))

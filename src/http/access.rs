@@ -70,7 +70,7 @@ impl Access {
     }
 
     /// Checks the credentials of a request, and delays a failure. There is no `image` before the broker has started.
-    pub(super) async fn log_in(
+    async fn log_in(
         &self,
         headers: &HeaderMap,
         image: Option<Arc<ClusterImage>>,
@@ -80,8 +80,7 @@ impl Access {
         if login.as_ref().is_err_and(|error| error.status == StatusCode::UNAUTHORIZED)
             && headers.contains_key(AUTHORIZATION)
         {
-            self.log_failed_login(headers, peer);
-            tokio::time::sleep(PAUSE).await;
+            self.penalize(headers, peer, "the console").await;
         }
         login
     }
@@ -90,7 +89,12 @@ impl Access {
         self.config.applies_acls || !self.config.users.is_empty()
     }
 
-    async fn check(&self, headers: &HeaderMap, image: Option<Arc<ClusterImage>>) -> Result<Login, HttpError> {
+    /// Checks the credentials of a request, without a delay.
+    pub(super) async fn check(
+        &self,
+        headers: &HeaderMap,
+        image: Option<Arc<ClusterImage>>,
+    ) -> Result<Login, HttpError> {
         if !self.has_logins() {
             return self.check_local(headers).map(|()| Login::Operator);
         }
@@ -106,7 +110,8 @@ impl Access {
         }
         let image = image.ok_or_else(HttpError::starting)?;
         let (user, given) = (String::from_utf8_lossy(&user).into_owned(), String::from_utf8_lossy(&given).into_owned());
-        if !user.is_empty() && self.is_password(image, user.clone(), given).await {
+        let name = user.clone();
+        if !user.is_empty() && self.check_in_turn(move || scram::is_password(&image, &name, &given)).await {
             if self.config.users.contains(&user) {
                 return Ok(Login::NamedOperator(Principal::user(&user)));
             }
@@ -118,16 +123,18 @@ impl Access {
         Err(HttpError::new(StatusCode::UNAUTHORIZED, sentence))
     }
 
-    fn log_failed_login(&self, headers: &HeaderMap, peer: SocketAddr) {
+    /// Logs a failed login at a `service`, and delays the response.
+    pub(super) async fn penalize(&self, headers: &HeaderMap, peer: SocketAddr, service: &str) {
         let (user, password) = credentials(headers);
         // A name without a password may be the password, typed into the wrong field.
         let name = if password.is_empty() { &[][..] } else { &user[..] };
         let user: String = String::from_utf8_lossy(name).chars().take(LOGGED_CHARACTERS).collect();
         if self.login_warnings.is_new(peer.ip(), user.clone()) {
-            warn!(%peer, user, "login at the console failed");
+            warn!(%peer, user, "login at {service} failed");
         } else {
-            debug!(%peer, user, "login at the console failed again");
+            debug!(%peer, user, "login at {service} failed again");
         }
+        tokio::time::sleep(PAUSE).await;
     }
 
     fn check_local(&self, headers: &HeaderMap) -> Result<(), HttpError> {
@@ -143,9 +150,10 @@ impl Access {
         }
     }
 
-    async fn is_password(&self, image: Arc<ClusterImage>, user: String, given: String) -> bool {
+    /// Runs the check of a password after those before it.
+    pub(super) async fn check_in_turn(&self, is_password: impl FnOnce() -> bool + Send + 'static) -> bool {
         let _turn = self.turn.lock().await;
-        let checked = tokio::task::spawn_blocking(move || scram::is_password(&image, &user, &given)).await;
+        let checked = tokio::task::spawn_blocking(is_password).await;
         checked.unwrap_or_else(|e| std::panic::resume_unwind(e.into_panic()))
     }
 }
@@ -157,7 +165,7 @@ fn is_console_password(given: &[u8], password: &str) -> bool {
 }
 
 /// The user and the password of basic authentication. What is missing is empty.
-fn credentials(headers: &HeaderMap) -> (Vec<u8>, Vec<u8>) {
+pub(super) fn credentials(headers: &HeaderMap) -> (Vec<u8>, Vec<u8>) {
     let given = headers.get(AUTHORIZATION).and_then(|given| given.to_str().ok()?.strip_prefix("Basic "));
     let given = given.and_then(|given| BASE64_STANDARD.decode(given).ok()).unwrap_or_default();
     let (user, rest) = given.split_at(given.iter().position(|byte| *byte == b':').unwrap_or(given.len()));

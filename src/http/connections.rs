@@ -18,6 +18,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
+use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_util::sync::CancellationToken;
 
 /// A browser opens six connections per page, Prometheus one.
@@ -30,6 +31,8 @@ pub(super) struct Peer {
     pub(super) address: SocketAddr,
     /// Cancelled when the connection must close, or has closed.
     pub(super) closed: CancellationToken,
+    /// The client has the key of the first one. Nobody may have checked who signed it.
+    pub(super) certificates: Arc<[CertificateDer<'static>]>,
     activity: Arc<Mutex<Activity>>,
 }
 
@@ -84,7 +87,12 @@ impl Connections {
             }
         }
         let activity = Activity { requests: 0, active_at: Instant::now(), blocked_since: None };
-        let peer = Peer { address, closed: CancellationToken::new(), activity: Arc::new(Mutex::new(activity)) };
+        let peer = Peer {
+            address,
+            closed: CancellationToken::new(),
+            certificates: Arc::default(),
+            activity: Arc::new(Mutex::new(activity)),
+        };
         self.0.push(peer.clone());
         peer
     }

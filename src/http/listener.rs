@@ -17,6 +17,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsAcceptor;
+use tokio_rustls::rustls::ServerConfig;
 use tokio_rustls::server::TlsStream;
 use tokio_util::either::Either;
 use tokio_util::sync::{DropGuard, WaitForCancellationFutureOwned};
@@ -36,6 +37,7 @@ pub(super) struct LimitedListener {
     count_max: usize,
     /// The TLS configuration; `None` for plain HTTP.
     security: Option<Arc<ListenerSecurity>>,
+    server_config: fn(&Tls) -> Arc<ServerConfig>,
     /// TLS handshakes in progress. They do not delay other connections.
     handshakes: JoinSet<Option<(Connection, SocketAddr)>>,
 }
@@ -52,8 +54,14 @@ impl LimitedListener {
             count_max,
             connections: Connections::default(),
             security,
+            server_config: Tls::server,
             handshakes: JoinSet::new(),
         }
+    }
+
+    /// Lets each client of TLS present a certificate, which its [`Peer`] then has.
+    pub(super) fn asking_for_certificates(self) -> LimitedListener {
+        LimitedListener { server_config: Tls::server_asking_for_certificate, ..self }
     }
 
     fn tls(&self) -> Option<&Tls> {
@@ -85,16 +93,19 @@ impl Listener for LimitedListener {
             };
             // Pages of records are sent in pieces, which must not wait for acknowledgements. A failure only slows them down.
             let _ = stream.set_nodelay(true);
-            let place = Place::new(self.connections.admit(address, self.count_max), permit);
+            let mut place = Place::new(self.connections.admit(address, self.count_max), permit);
             let Some(tls) = self.tls() else {
                 return (Connection { stream: Either::Left(stream), place }, address);
             };
-            let handshake = timeout(HANDSHAKE_TIMEOUT, TlsAcceptor::from(tls.server()).accept(stream));
+            let handshake = timeout(HANDSHAKE_TIMEOUT, TlsAcceptor::from((self.server_config)(tls)).accept(stream));
             self.handshakes.spawn(async move {
                 let closed = place.peer.closed.clone();
                 let finished = closed.run_until_cancelled(handshake).await?.ok()?;
                 match finished {
-                    Ok(stream) => Some((Connection { stream: Either::Right(Box::new(stream)), place }, address)),
+                    Ok(stream) => {
+                        place.peer.certificates = stream.get_ref().1.peer_certificates().unwrap_or_default().into();
+                        Some((Connection { stream: Either::Right(Box::new(stream)), place }, address))
+                    }
                     Err(error) => {
                         debug!(peer = %address, %error, "TLS handshake on the admin listener failed; use https:// to open the console");
                         None

@@ -1,5 +1,6 @@
 //! The errors of the REST API. Clients match their codes, and some the first words of their messages.
 
+use crate::Right;
 use serde_json::{Value, json};
 
 /// Why a request fails.
@@ -11,6 +12,9 @@ pub enum Error {
     Unauthorized(String),
     #[error("{0}")]
     Forbidden(String),
+    /// With the topic name in the ACL that would allow it.
+    #[error("This needs the permission {0:?} on the topic {1}")]
+    Denied(Right, String),
     #[error("HTTP 404 Not Found")]
     NoRoute,
     #[error("Subject '{0}' not found.")]
@@ -63,7 +67,7 @@ impl Error {
         match self {
             Error::BadRequest(_) => 400,
             Error::Unauthorized(_) => 401,
-            Error::Forbidden(_) => 40301,
+            Error::Forbidden(_) | Error::Denied(..) => 40301,
             Error::NoRoute => 404,
             Error::NoSubject(_) => 40401,
             Error::NoVersion(_) => 40402,

@@ -4,7 +4,7 @@
 //! with its response. `http` appends them only if the log still ends where the state does, so brokers need no election.
 //!
 //! Invariants:
-//! * the id of a new schema is above all that its context has ever had;
+//! * the id of a new schema is above all that its context has ever had, and far above if the topic may lack some;
 //! * a stored schema is never reformatted, and is served even if it cannot be parsed;
 //! * no request reads a file or opens a connection, and each has a limit of size, depth and steps.
 
@@ -19,7 +19,8 @@ mod subject;
 #[cfg(test)]
 mod tests;
 
-pub use api::{BODY_BYTES_MAX, Decision, Request, Right};
+pub use api::{BODY_BYTES_MAX, Decision, LEVELS, Request, Right};
 pub use error::Error;
 pub use records::Record;
-pub use state::State;
+pub use state::{Counts, InvalidRecord, State};
+pub use subject::RESERVED_SUBJECT;

@@ -68,8 +68,7 @@ pub(crate) struct SchemaValue {
 
 impl Key {
     /// `None` for the types that do not concern Klamm.
-    pub(crate) fn parse(text: &str) -> Option<Key> {
-        let key: Value = serde_json::from_str(text).ok()?;
+    pub(crate) fn parse(key: &Value) -> Option<Key> {
         let subject = Subject::parse(key["subject"].as_str().unwrap_or_default(), "");
         Some(match key["keytype"].as_str()? {
             "SCHEMA" => Key::Schema(subject, key["version"].as_i64()?.try_into().ok()?),

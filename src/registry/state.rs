@@ -6,15 +6,15 @@ use crate::formats::Forms;
 use crate::records::{Key, Record, SchemaValue, Setting, subject_deletion};
 use crate::subject::Subject;
 use serde_json::{Map, Value};
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::{Arc, OnceLock};
 use uuid::Uuid;
 
-const RANGES: u128 = 1000;
-pub(crate) const IDS_PER_RANGE: i32 = 1_000_000;
+/// The version of the reserved subject that lists the causes of the last skip of ids.
+pub(crate) const SKIP_VERSION: i32 = 2;
 
 /// A subject and the number of one of its versions.
-type Place = (Subject, i32);
+pub(crate) type Place = (Subject, i32);
 
 /// All schemas and settings.
 #[derive(Clone, Default)]
@@ -24,8 +24,8 @@ pub struct State {
     by_guid: HashMap<Uuid, BTreeSet<Place>>,
     /// By context.
     highest_ids: HashMap<String, i32>,
-    /// New ids are above this one.
-    skipped_ids: i32,
+    /// By context: the events for which its ids have skipped ahead.
+    skip_causes: HashMap<String, Vec<String>>,
     settings: HashMap<(Setting, Subject), Map<String, Value>>,
     /// The keys that other registries have written in another way than [`Key::encode`].
     spellings: HashMap<Key, BTreeSet<String>>,
@@ -41,10 +41,31 @@ pub(crate) struct Version {
     pub(crate) forms: OnceLock<Option<Forms>>,
 }
 
+/// Why a record was skipped.
+#[derive(Debug, thiserror::Error)]
+pub enum InvalidRecord {
+    #[error(transparent)]
+    Value(#[from] serde_json::Error),
+    /// If two of its nodes write at once, Redpanda ignores the later record.
+    #[error("Redpanda wrote it for offset {0}, and ignores it at any other")]
+    Misplaced(i64),
+}
+
+/// What is registered and not deleted.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Counts {
+    pub subjects: usize,
+    pub schemas: usize,
+}
+
 impl State {
-    /// An empty state for a cluster whose records may carry ids that the topic lacks. `seed` selects a range of ids far from those.
-    pub fn beside_unknown_ids(seed: u128) -> State {
-        State { skipped_ids: (1 + (seed % RANGES) as i32) * IDS_PER_RANGE, ..State::default() }
+    /// Takes as long as a list of all versions.
+    pub fn count(&self) -> Counts {
+        let live = || self.all().filter(|one| !one.value.deleted);
+        Counts {
+            subjects: HashSet::<_>::from_iter(live().map(|one| &one.subject)).len(),
+            schemas: HashSet::<_>::from_iter(live().map(|one| (&one.subject.context, one.value.id))).len(),
+        }
     }
 
     /// The records that delete each subject softly, and all settings.
@@ -60,14 +81,25 @@ impl State {
     /// Applies the next record of the topic.
     ///
     /// # Errors
-    /// Its value is invalid, and was skipped.
-    pub fn apply(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<(), serde_json::Error> {
+    /// It was skipped.
+    pub fn apply(&mut self, offset: i64, key: &[u8], value: Option<&[u8]>) -> Result<(), InvalidRecord> {
         let text = str::from_utf8(key).unwrap_or_default();
-        let Some(key) = Key::parse(text) else { return Ok(()) };
+        let fields: Value = serde_json::from_str(text).unwrap_or_default();
+        let Some(key) = Key::parse(&fields) else { return Ok(()) };
         if key.encode() != text {
             self.spellings.entry(key.clone()).or_default().insert(text.to_owned());
         }
         let value = value.filter(|bytes| !bytes.is_empty()).map(serde_json::from_slice::<Map<_, _>>).transpose()?;
+        if let (Key::Schema(subject, _), Some(value)) = (&key, &value) {
+            // Even a record that is skipped has used its id.
+            let id = serde_json::from_value(value.get("id").cloned().unwrap_or_default())?;
+            let highest = self.highest_ids.entry(subject.context.clone()).or_default();
+            *highest = i32::max(*highest, id);
+        }
+        let redpanda_offset = fields["seq"].as_i64();
+        if let Some(meant) = redpanda_offset.filter(|meant| *meant != offset && value.is_some()) {
+            return Err(InvalidRecord::Misplaced(meant));
+        }
         match (key, value) {
             (Key::Schema(subject, number), Some(value)) => self.insert((subject, number), value)?,
             (Key::Schema(subject, number), None) => self.remove(&(subject, number)),
@@ -77,7 +109,9 @@ impl State {
             }
             (Key::Setting(kind, subject), None) => drop(self.settings.remove(&(kind, subject))),
             (Key::DeleteSubject(subject), Some(mut value)) => {
-                let last = serde_json::from_value(value.remove("version").unwrap_or_default())?;
+                // Redpanda deletes all versions, whether or not it names one.
+                let last = value.remove("version").filter(|_| redpanda_offset.is_none());
+                let last = last.map_or(Ok(i32::MAX), serde_json::from_value)?;
                 for (_, version) in self.versions.range_mut((subject.clone(), i32::MIN)..=(subject, last)) {
                     Arc::make_mut(version).value.deleted = true;
                 }
@@ -92,11 +126,13 @@ impl State {
     }
 
     fn insert(&mut self, place: Place, value: Map<String, Value>) -> Result<(), serde_json::Error> {
-        // Even a value that is otherwise invalid has used its id.
-        let id = serde_json::from_value(value.get("id").cloned().unwrap_or_default())?;
-        let highest = self.highest_ids.entry(place.0.context.clone()).or_default();
-        *highest = i32::max(*highest, id);
         if place.0.is_reserved() {
+            if place.1 == SKIP_VERSION {
+                let mut schema: Map<_, _> =
+                    serde_json::from_str(value.get("schema").and_then(Value::as_str).unwrap_or_default())?;
+                self.skip_causes
+                    .insert(place.0.context, serde_json::from_value(schema.remove("causes").unwrap_or_default())?);
+            }
             return Ok(());
         }
         let mut value = SchemaValue { version: place.1, ..serde_json::from_value(value.into())? };
@@ -104,7 +140,7 @@ impl State {
         let stored_guid = value.unknown.get("guid").and_then(|guid| guid.as_str()?.parse().ok());
         let guid = stored_guid.unwrap_or_else(|| value.content.guid());
         self.remove(&place);
-        self.by_id.entry(id).or_default().insert(place.clone());
+        self.by_id.entry(value.id).or_default().insert(place.clone());
         self.by_guid.entry(guid).or_default().insert(place.clone());
         let version = Version { subject: place.0.clone(), value, guid, forms: OnceLock::new() };
         self.versions.insert(place, Arc::new(version));
@@ -163,9 +199,8 @@ impl State {
         self.highest_ids.get(context).copied().unwrap_or(0)
     }
 
-    /// The highest id that a record may carry.
-    pub(crate) fn used_ids(&self, context: &str) -> i32 {
-        self.highest_id(context).max(self.skipped_ids)
+    pub(crate) fn has_skipped_for(&self, context: &str, cause: &str) -> bool {
+        self.skip_causes.get(context).is_some_and(|causes| causes.iter().any(|known| known == cause))
     }
 
     pub(crate) fn own_settings(&self, kind: Setting, scope: &Subject) -> Option<&Map<String, Value>> {

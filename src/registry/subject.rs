@@ -3,11 +3,9 @@
 use crate::Error;
 use std::fmt;
 
-/// Its only version keeps the highest id of a context after a permanent deletion. No response has it.
-const RESERVED: &str = "_klamm_highest_id";
+/// Its versions keep the highest id of a context after a permanent deletion, and the causes of its last skip. No response has it.
+pub const RESERVED_SUBJECT: &str = "_klamm_highest_id";
 const BYTES_MAX: usize = 1000;
-/// The topic whose ACLs apply where a subject names none.
-pub(crate) const OWN_TOPIC: &str = "_schemas";
 
 /// With an empty name, it stands for its context.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -32,16 +30,16 @@ impl Subject {
     }
 
     pub(crate) fn reserved(&self) -> Subject {
-        Subject { context: self.context.clone(), name: RESERVED.into() }
+        Subject { context: self.context.clone(), name: RESERVED_SUBJECT.into() }
     }
 
     pub(crate) fn is_reserved(&self) -> bool {
-        self.name == RESERVED
+        self.name == RESERVED_SUBJECT
     }
 
-    /// The topic whose ACLs decide about it.
-    pub(crate) fn topic(&self) -> &str {
-        self.name.strip_suffix("-value").or_else(|| self.name.strip_suffix("-key")).unwrap_or(OWN_TOPIC)
+    /// The topic whose keys or values it describes, by its name.
+    pub(crate) fn topic(&self) -> Option<&str> {
+        self.name.strip_suffix("-value").or_else(|| self.name.strip_suffix("-key"))
     }
 
     /// Checks that a record can have it.

@@ -1,10 +1,12 @@
-//! The built-in registry with franz-go's client, and beside the `apache-avro` crate.
+//! The built-in registry with real clients, and beside the `apache-avro` crate.
 
-use crate::external::{go, kept};
+use crate::external::{go, kept, python};
 use crate::support::built_in_registry::BuiltIn;
 use crate::support::cluster::Node;
 use crate::support::process::run;
+use crate::support::programs::shell::Shell;
 use crate::support::random::Random;
+use crate::support::secured::Secured;
 use proptest::prelude::*;
 use proptest::sample::{select, subsequence};
 use proptest::strategy::ValueTree;
@@ -23,6 +25,37 @@ fn franz_go_manages_schemas() {
     let (program, registry) = (go::program(), BuiltIn::reserve());
     let _broker = registry.on(Node::new(1)).start();
     run(Command::new(program).args([&registry.url, "schemas"]), b"", TIMEOUT).expect_success("schemas");
+}
+
+#[test]
+fn confluents_client_logs_in_with_the_passwords_tokens_and_certificates_of_kafka_users() {
+    let registry = BuiltIn::reserve();
+    let secured = Secured::start(&format!(
+        "authorizer.class.name = 'org.apache.kafka.metadata.authorizer.StandardAuthorizer'\nsuper.users = 'User:alice'\n{}\n\
+         [admin]\ntls = true\npassword = 'sesame'",
+        registry.section()
+    ));
+    secured.shell_of_alice().output(
+        "echo bob-secret | klamm user set bob
+         for user in bob carol dora DUKE; do klamm acl create --user $user --operation write --topic $user; done",
+    );
+    let mut client = python::program_in("schemas", "schema_logins");
+    run(client.arg(registry.url.replace("http:", "https:")).arg(secured.folder()), b"", TIMEOUT)
+        .expect_success("logins");
+}
+
+#[test]
+fn the_program_of_the_guide_writes_a_record_with_a_schema() {
+    let program =
+        include_str!("../../docs/guide/schemas.md").split("```python\n").nth(1).unwrap().split("```").next().unwrap();
+    let registry = BuiltIn::reserve();
+    let broker = registry.on(Node::new(1)).start();
+    let shell = Shell::new(broker.address());
+    shell.write("order.avsc", r#"{"type": "record", "name": "Order", "fields": [{"name": "id", "type": "int"}]}"#);
+    shell.write("program.py", program);
+    let python = python::environment_folder("schemas").join("bin/python");
+    shell.output(&format!("KLAMM_SCHEMA_REGISTRY={} '{}' program.py", registry.url, python.display()));
+    assert_eq!(shell.output("klamm consume orders --exit"), "{\"id\":8}\n");
 }
 
 #[test]

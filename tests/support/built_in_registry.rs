@@ -34,6 +34,11 @@ impl BuiltIn {
         node.env("KLAMM_REGISTRY_LISTEN", self.url.trim_start_matches("http://"))
     }
 
+    /// The same as a section of a configuration file.
+    pub fn section(&self) -> String {
+        format!("[registry]\nlisten = '{}'", self.url.trim_start_matches("http://"))
+    }
+
     pub fn with_header(&self, name: &'static str, value: &str) -> BuiltIn {
         BuiltIn { headers: [&self.headers[..], &[(name, value.into())]].concat(), ..self.clone() }
     }

@@ -3,6 +3,7 @@
 use super::broker::Broker;
 use super::certificates::Authority;
 use super::cluster::three_nodes;
+use super::programs::shell::Shell;
 use aws_lc_rs::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair};
 use jsonwebtoken::jwk::{Jwk, JwkSet};
 use jsonwebtoken::{Algorithm, EncodingKey, Header, encode};
@@ -94,6 +95,16 @@ impl Secured {
         );
         let listeners = ["SASL_SSL", "SASL_PLAINTEXT", "PLAINTEXT", "SSL"];
         Secured { broker: Broker::start_listening(directory, &listeners, &text), authority }
+    }
+
+    /// A shell whose commands log in as `alice`.
+    pub fn shell_of_alice(&self) -> Shell {
+        let shell = Shell::new(&self.broker.address_of("SASL_PLAINTEXT"));
+        shell.output(
+            "klamm profile set default security.protocol=SASL_PLAINTEXT sasl.mechanism=SCRAM-SHA-512 sasl.username=alice \
+             sasl.password=alice-secret",
+        );
+        shell
     }
 
     /// The path of a file beside the data.

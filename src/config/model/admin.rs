@@ -33,7 +33,7 @@ pub struct AdminConfig {
     pub masks: Vec<Mask>,
     /// The URL of a schema registry. It may contain a password.
     pub schema_registry: Option<Password>,
-    /// `[registry] listen`: the address of the built-in schema registry, which has these logins and this TLS. `None`: disabled.
+    /// `[registry] listen`: the address of the built-in schema registry, which also has these logins, and this TLS. `None`: disabled.
     pub registry_listen: Option<HostPort>,
     /// The TLS configuration. `None`: unencrypted.
     pub tls: Option<TlsConfig>,

@@ -61,7 +61,7 @@ fn get<T: DeserializeOwned>(request: &PageRequest, target: String) -> Result<T, 
     let off = || HttpError::new(StatusCode::NOT_FOUND, "The schema registry is off. Set listen under [registry].");
     let registry = request.running.context.registry.as_ref().ok_or_else(off)?;
     let call = RestRequest { method: "GET".into(), target, body: String::new() };
-    let body = request.wait(registry.answer(call, request.viewer.clone())).map_err(|error| {
+    let body = request.wait(registry.answer(call, request.viewer.clone().into())).map_err(|error| {
         HttpError::new(StatusCode::from_u16(error.status()).expect("each error has a valid status"), error.to_string())
     })?;
     serde_json::from_str(&body).map_err(HttpError::conflict)

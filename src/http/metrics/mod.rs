@@ -7,6 +7,8 @@ mod broker;
 mod clients;
 mod groups;
 mod mirrors;
+#[cfg(feature = "console")]
+mod registry;
 mod replicas;
 mod requests;
 mod share_groups;
@@ -125,6 +127,8 @@ impl Collector for Metrics {
         clients::write(page, &self.running)?;
         mirrors::write(page, &self.running)?;
         tier::write(page, &self.running)?;
+        #[cfg(feature = "console")]
+        registry::write(page, &self.running)?;
         match names_partitions {
             true => topics::write_partitions(page, &self.running, &self.snapshot),
             false => topics::write_sizes(page, &self.snapshot),

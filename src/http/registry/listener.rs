@@ -1,17 +1,14 @@
-//! The HTTP listener of the registry, with the console's TLS and logins.
+//! The HTTP listener of the registry, with the console's TLS.
 //!
-//! Invariants:
-//! * without logins, a client has the ACLs of an anonymous one, and other machines have no more access than through a Kafka listener;
-//! * no web page can change the registry through a browser.
+//! Invariant: no web page can change the registry through a browser.
 
+use super::logins::Logins;
 use super::{Registry, with_status};
-use crate::access::Access;
-use crate::config::{BrokerConfig, ClientAuth, Listener};
+use crate::config::BrokerConfig;
 use crate::connections::{self, Peer};
 use crate::listener::LimitedListener;
-use crate::security::{ListenerSecurity, Principal};
+use crate::security::ListenerSecurity;
 use crate::server::api::Services;
-use crate::viewer::{Login, Viewer};
 use crate::wire::extensions::schemas::RestRequest;
 use axum::Router;
 use axum::body::to_bytes;
@@ -41,36 +38,26 @@ pub struct RegistryListener {
 
 struct Shared {
     registry: OnceLock<Arc<Registry>>,
-    access: Access,
-    admits_anonymous: bool,
+    logins: Logins,
 }
 
 impl RegistryListener {
-    /// Serves requests on `listener`. They fail until [`open`](RegistryListener::open) is called.
+    /// Serves requests on `listener`. They fail until [`open`](RegistryListener::open) is called. `security` has the
+    /// settings of each listener in `config`, and then those of the console if it has TLS.
     ///
     /// # Errors
     /// The listener has no address.
     pub fn serve(
         listener: TcpListener,
         config: &BrokerConfig,
-        security: Option<Arc<ListenerSecurity>>,
+        security: &[Arc<ListenerSecurity>],
     ) -> io::Result<RegistryListener> {
         let (address, end) = (listener.local_addr()?, CancellationToken::new());
-        let needs_login = |one: &Listener| {
-            one.sasl.is_some() || one.tls.as_ref().is_some_and(|tls| tls.client_auth == ClientAuth::Required)
-        };
-        let for_clients =
-            || config.listeners.iter().filter(|one| !one.is_for_controllers && !config.is_only_for_nodes(&one.name));
-        let is_secured =
-            for_clients().any(needs_login) && for_clients().all(|one| needs_login(one) || one.bind.is_loopback());
-        let admits_anonymous = !is_secured || config.admin.is_open || address.ip().is_loopback();
-        let shared = Arc::new(Shared {
-            registry: OnceLock::new(),
-            access: Access::new(config.admin.clone(), address.ip()),
-            admits_anonymous,
-        });
+        let logins = Logins::new(config, security, address.ip());
+        let listener = LimitedListener::new(listener, security.get(config.listeners.len()).cloned(), CONNECTIONS_MAX);
+        let listener = if logins.takes_certificates() { listener.asking_for_certificates() } else { listener };
+        let shared = Arc::new(Shared { registry: OnceLock::new(), logins });
         let router = Router::new().fallback(respond).layer(from_fn(connections::track)).with_state(shared.clone());
-        let listener = LimitedListener::new(listener, security, CONNECTIONS_MAX);
         let served = axum::serve(listener, router.into_make_service_with_connect_info::<Peer>());
         let served = tokio::spawn(served.with_graceful_shutdown(end.clone().cancelled_owned()).into_future());
         Ok(RegistryListener { address, shared, served, end: end.drop_guard() })
@@ -98,7 +85,10 @@ async fn respond(
     ConnectInfo(peer): ConnectInfo<Peer>,
     request: Request,
 ) -> Response {
-    let (status, body) = with_status(shared.answer(request, peer.address).await);
+    let (status, body) = match shared.registry.get() {
+        Some(registry) => registry.finish(shared.answer(registry, request, &peer).await),
+        None => with_status(Err(Error::Storage("the broker is starting".into()))),
+    };
     let status = StatusCode::from_u16(status).expect("each error has a valid status");
     let headers = [(CONTENT_TYPE, "application/vnd.schemaregistry.v1+json"), (X_CONTENT_TYPE_OPTIONS, "nosniff")];
     let challenge = (status == StatusCode::UNAUTHORIZED).then_some([(WWW_AUTHENTICATE, "Basic realm=\"Klamm\"")]);
@@ -106,26 +96,17 @@ async fn respond(
 }
 
 impl Shared {
-    async fn answer(&self, request: Request, peer: SocketAddr) -> Result<String, Error> {
-        let registry = self.registry.get().ok_or_else(|| Error::Storage("the broker is starting".into()))?;
+    async fn answer(&self, registry: &Registry, request: Request, peer: &Peer) -> Result<String, Error> {
         let (head, body) = request.into_parts();
         let method = if head.method == Method::HEAD { Method::GET } else { head.method };
         if method != Method::GET && head.headers.contains_key(ORIGIN) {
             return Err(Error::Forbidden("A web page cannot change the registry. Send no header Origin".into()));
         }
-        let login = if self.access.has_logins() {
-            let checked = self.access.log_in(&head.headers, Some(registry.services.image()), peer).await;
-            checked.map_err(|error| Error::Unauthorized(error.message))?
-        } else if self.admits_anonymous {
-            Login::User(Principal::anonymous())
-        } else {
-            let text = "Clients of this broker must log in, so the registry is closed. Set password, users or acls under [admin]";
-            return Err(Error::Forbidden(text.into()));
-        };
+        let sender = self.logins.check(&head.headers, peer, registry.services.image()).await?;
         let too_large = |_| Error::TooLarge(format!("the request is incomplete, or exceeds {BODY_BYTES_MAX} bytes"));
         let body = String::from_utf8(to_bytes(body, BODY_BYTES_MAX).await.map_err(too_large)?.into());
         let body = body.map_err(|_| Error::BadRequest("it is not UTF-8".into()))?;
         let target = head.uri.path_and_query().map(ToString::to_string).unwrap_or_default();
-        registry.answer(RestRequest { method: method.to_string(), target, body }, Viewer { login, peer }).await
+        registry.answer(RestRequest { method: method.to_string(), target, body }, sender).await
     }
 }

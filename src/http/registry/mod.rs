@@ -4,10 +4,12 @@
 //! * a response reflects all that any broker had acknowledged before its request. Only while the topic is unavailable, the schema of an
 //!   id comes from the last known state;
 //! * records are appended only to the log from which they were decided;
-//! * there is no background work, so the first request reads the topic.
+//! * there is no background work, so the first request or scrape reads the topic.
 
 mod listener;
+mod logins;
 mod reading;
+mod sender;
 mod writing;
 
 pub use listener::RegistryListener;
@@ -15,17 +17,19 @@ pub use listener::RegistryListener;
 use crate::config::Mirrored;
 use crate::runtime::logging::{info, warn};
 use crate::runtime::on_blocking_pool;
-use crate::security::{Operation, Principal, Resource};
+use crate::security::{Principal, Resource};
 use crate::server::api::{SchemaRegistry, Services};
 use crate::tools::schema::Transport;
-use crate::viewer::{Login, Viewer};
+use crate::viewer::Viewer;
 use crate::wire::extensions::schemas::SCHEMAS_TOPIC;
 use crate::wire::extensions::schemas::{Appended, RestRequest};
 use futures_util::future::BoxFuture;
-use klamm_registry::{Decision, Error, Request, Right, State};
+use klamm_registry::{Counts, Decision, Error, Request};
 use reading::{Reader, Snapshot};
+use sender::Sender;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::{Mutex, Semaphore};
@@ -39,6 +43,8 @@ const RETRY_PAUSE_MIN: Duration = Duration::from_millis(2);
 const RETRY_PAUSE_MAX: Duration = Duration::from_millis(100);
 /// Limits the threads and the memory for parsing schemas.
 const DECISIONS_MAX: usize = 4;
+/// The reasons by which metrics count refusals. A subject or schema that does not exist is none.
+const REASONS: [&str; 6] = ["login", "permission", "incompatible", "invalid", "not_permitted", "unavailable"];
 
 /// The registry of a running broker.
 pub struct Registry {
@@ -48,13 +54,15 @@ pub struct Registry {
     writing: Mutex<()>,
     /// For requests without a body and with one, so that large schemas do not delay consumers.
     decisions: [Arc<Semaphore>; 2],
+    /// For each of [`REASONS`].
+    refusals: [AtomicU64; REASONS.len()],
     runtime: Handle,
 }
 
 /// A request with its sender.
 struct Call {
     request: RestRequest,
-    viewer: Viewer,
+    sender: Sender,
 }
 
 /// The registry as the console's decoder reaches it.
@@ -67,6 +75,7 @@ impl Registry {
             services,
             writing: Mutex::default(),
             decisions: [(); 2].map(|()| Arc::new(Semaphore::new(DECISIONS_MAX))),
+            refusals: Default::default(),
             runtime: Handle::current(),
         });
         let _ = registry.services.registry.set(Arc::<Registry>::downgrade(&registry));
@@ -74,13 +83,13 @@ impl Registry {
     }
 
     /// The body of the response.
-    pub(crate) async fn answer(&self, request: RestRequest, viewer: Viewer) -> Result<String, Error> {
+    pub(crate) async fn answer(&self, request: RestRequest, sender: Sender) -> Result<String, Error> {
         let is_lookup = request.method == "GET"
             && ["/schemas/ids/", "/schemas/guids/"].iter().any(|path| request.target.contains(path));
-        let call = Arc::new(Call { request, viewer });
+        let call = Arc::new(Call { request, sender });
         if is_lookup {
             let is_current = matches!(timeout(LOOKUP_TIMEOUT, self.reader.catch_up()).await, Ok(Ok(_)));
-            let found = self.decide(&call, self.reader.last_state()).await;
+            let found = self.decide(&call, self.reader.last()).await;
             if is_current || found.is_ok() {
                 return found.map(|decision| decision.body);
             }
@@ -111,7 +120,7 @@ impl Registry {
             };
             let decision = match decided.take().filter(|(earlier, _)| earlier.position == snapshot.position) {
                 Some((_, decision)) => decision,
-                None => self.decide(call, snapshot.state.clone()).await?,
+                None => self.decide(call, snapshot.clone()).await?,
             };
             if decision.records.is_empty() {
                 return Ok(Ok(decision.body));
@@ -127,7 +136,7 @@ impl Registry {
             turn = Some(guard);
         };
         drop(snapshot.state);
-        let Call { request: RestRequest { method, target, .. }, viewer } = &**call;
+        let Call { request: RestRequest { method, target, .. }, sender: Sender { viewer, .. } } = &**call;
         match writing::append(&self.services, snapshot.position, records).await? {
             Appended::Committed => {
                 info!(principal = %viewer.principal(), peer = %viewer.peer, operation = method, path = target, "changed the schema registry");
@@ -145,18 +154,61 @@ impl Registry {
         }
     }
 
-    async fn decide(&self, call: &Arc<Call>, state: Arc<State>) -> Result<Decision, Error> {
+    async fn decide(&self, call: &Arc<Call>, Snapshot { state, position }: Snapshot) -> Result<Decision, Error> {
         let permit = self.decisions[usize::from(!call.request.body.is_empty())].clone().acquire_owned().await;
-        let (call, authorizer, image) = (call.clone(), self.services.authorizer.clone(), self.services.image());
+        let (call, services, reader) = (call.clone(), self.services.clone(), self.reader.clone());
         let decide = move || {
             let _permit = permit;
-            let Call { request: RestRequest { method, target, body }, viewer } = &*call;
-            let allows = |right, topic: &str| viewer.allows(&authorizer, operation(right), Resource::Topic(topic));
+            let Call { request: RestRequest { method, target, body }, sender } = &*call;
+            let image = services.image();
             let is_copy = |topic: &str| image.topic(topic).is_some_and(|one| one.configs.contains_key(Mirrored::STATE));
-            let is_foreign = |topic: &str| is_copy(topic) && !is_copy(SCHEMAS_TOPIC);
-            state.answer(Request { method, target, body, allows: &allows, is_foreign: &is_foreign })
+            let request = Request {
+                allows: &|right, topic| sender.allows(&services, right, topic),
+                has_acls: &|topic| services.authorizer.is_protected(Resource::Topic(topic)),
+                is_foreign: &|topic| is_copy(topic) && !is_copy(SCHEMAS_TOPIC),
+                skip_causes: &position
+                    .filter(|_| method == "POST")
+                    .map(|at| reader.skip_causes(at))
+                    .unwrap_or_default(),
+                ..Request::new(method, target, body)
+            };
+            state.answer(request).map_err(|error| sender.explain(error))
         };
         on_blocking_pool(decide).await
+    }
+
+    /// The status and the body of the response to a client. Counts a refusal.
+    fn finish(&self, result: Result<String, Error>) -> (u16, String) {
+        let reason = result.as_ref().err().and_then(|error| match (error.status(), error) {
+            (401, _) => Some("login"),
+            (403, _) => Some("permission"),
+            (404, _) => None,
+            (409, _) => Some("incompatible"),
+            (500, _) => Some("unavailable"),
+            (_, Error::NotPermitted(_) | Error::Referenced(..)) => Some("not_permitted"),
+            _ => Some("invalid"),
+        });
+        if let Some(at) = REASONS.iter().position(|one| Some(*one) == reason) {
+            self.refusals[at].fetch_add(1, Ordering::Relaxed);
+        }
+        with_status(result)
+    }
+
+    /// The refused requests of clients since the start, by their reason.
+    pub(crate) fn refusals(&self) -> impl Iterator<Item = (&'static str, u64)> {
+        REASONS.into_iter().zip(&self.refusals).map(|(reason, count)| (reason, count.load(Ordering::Relaxed)))
+    }
+
+    /// The last known numbers; `None` if the topic could not be read yet. Blocks for a moment at most.
+    pub(crate) fn count(&self) -> Option<Counts> {
+        if self.services.image().topic(SCHEMAS_TOPIC).is_none() {
+            return Some(Counts::default());
+        }
+        let (reader, (sender, done)) = (self.reader.clone(), std::sync::mpsc::sync_channel(1));
+        self.runtime.spawn(async move { sender.send(reader.catch_up().await.is_ok()) });
+        let _ = done.recv_timeout(LOOKUP_TIMEOUT);
+        let Snapshot { state, position } = self.reader.last();
+        position.map(|_| state.count())
     }
 }
 
@@ -167,7 +219,7 @@ impl SchemaRegistry for Registry {
         principal: Principal,
         peer: SocketAddr,
     ) -> BoxFuture<'static, (u16, String)> {
-        Box::pin(async move { with_status(self.answer(request, Viewer { login: Login::User(principal), peer }).await) })
+        Box::pin(async move { self.finish(self.answer(request, Sender::user(principal, peer)).await) })
     }
 
     fn reset(&self) -> BoxFuture<'_, Result<(), String>> {
@@ -192,7 +244,7 @@ impl Transport for InProcess {
         let request = RestRequest { method: method.into(), target: path.into(), body: body.into() };
         let viewer = self.1.clone();
         let (registry, (sender, response)) = (self.0.clone(), std::sync::mpsc::sync_channel(1));
-        self.0.runtime.spawn(async move { sender.send(registry.answer(request, viewer).await) });
+        self.0.runtime.spawn(async move { sender.send(registry.answer(request, viewer.into()).await) });
         response.recv_timeout(2 * REQUEST_TIMEOUT).map(with_status).map_err(|_| "it is busy, or stops".into())
     }
 }
@@ -205,12 +257,4 @@ impl std::fmt::Debug for InProcess {
 
 fn with_status(result: Result<String, Error>) -> (u16, String) {
     result.map_or_else(|error| (error.status(), error.to_json().to_string()), |body| (200, body))
-}
-
-fn operation(right: Right) -> Operation {
-    match right {
-        Right::Describe => Operation::Describe,
-        Right::Write => Operation::Write,
-        Right::Alter => Operation::Alter,
-    }
 }

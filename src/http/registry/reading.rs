@@ -56,8 +56,27 @@ impl Reader {
         Reader { services, last: Arc::default(), first_topic: OnceLock::new(), reading: tokio::sync::Mutex::default() }
     }
 
-    pub(super) fn last_state(&self) -> Arc<State> {
-        self.last.lock().state.clone()
+    pub(super) fn last(&self) -> Snapshot {
+        self.last.lock().clone()
+    }
+
+    /// The events after which records or serializers can have ids that the topic lacks. A move of the data directory is none.
+    pub(super) fn skip_causes(&self, Position { topic_id, start, .. }: Position) -> Vec<String> {
+        let image = self.services.image();
+        let copy = image.topic(SCHEMAS_TOPIC).and_then(|topic| Mirrored::from_configs(&topic.configs));
+        let replaced = self.first_topic.get().filter(|first| **first != topic_id).map(ToString::to_string);
+        let has_mirror = !self.services.config.mirrors.is_empty()
+            || image.topics().any(|topic| topic.configs.contains_key(Mirrored::STATE));
+        let causes = [
+            image.first_producer_id_after_restore().map(|first| format!("restore {}", first.0)),
+            image.deleted_schemas().map(str::to_owned).or(replaced).map(|topic| format!("deletion of {topic}")),
+            (start > Offset::ZERO).then(|| format!("trim to {start}")),
+            // A copy takes no schema before its promotion.
+            copy.as_ref().map(|copy| format!("promotion in epoch {}", copy.first_epoch.0)),
+            (has_mirror && copy.is_none()).then(|| "mirror".into()),
+        ];
+        // A mirror also copies the causes of its source.
+        causes.into_iter().flatten().map(|cause| format!("{cause} in {}", image.cluster_id)).collect()
     }
 
     /// A state with all records that were committed before the call. The read continues if the caller gives up.
@@ -92,25 +111,11 @@ impl Reader {
             return Ok(());
         }
         let start = at(Offset(offsets.start));
-        let state = Arc::new(self.empty_state(start));
-        let new = Arc::new(Mutex::new(Snapshot { state, position: Some(start) }));
+        self.first_topic.get_or_init(|| topic.id);
+        let new = Arc::new(Mutex::new(Snapshot { state: Arc::default(), position: Some(start) }));
         self.apply(&new, start, Offset(offsets.end)).await?;
         std::mem::swap(&mut *self.last.lock(), &mut *new.lock());
         Ok(())
-    }
-
-    /// Records may carry unknown ids if the topic has lost its beginning or replaced another, or if a mirror has left it out.
-    fn empty_state(&self, Position { topic_id, start, .. }: Position) -> State {
-        let image = self.services.image();
-        let is_successor = *self.first_topic.get_or_init(|| topic_id) != topic_id || image.has_deleted_schemas();
-        let copies =
-            Vec::from_iter(image.topics().filter(|one| one.configs.contains_key(Mirrored::STATE)).map(|one| one.id));
-        let has_mirror = !copies.is_empty() || !self.services.config.mirrors.is_empty();
-        if is_successor || start > Offset::ZERO || (has_mirror && !copies.contains(&topic_id)) {
-            State::beside_unknown_ids(topic_id.0.as_u128().wrapping_add(start.0 as u128))
-        } else {
-            State::default()
-        }
     }
 
     /// Applies the records from a position up to `end`. Returns `false` if the state that serves requests meets a gap.
@@ -141,8 +146,8 @@ impl Reader {
                 target.position = Some(position);
                 let state = Arc::make_mut(&mut target.state);
                 let applied = chunk.each(|offset, _, record| {
-                    if let Err(error) = state.apply(record.key.unwrap_or_default(), record.value) {
-                        warn!(topic = SCHEMAS_TOPIC, %offset, %error, "schema registry skips an invalid record; register its schema again");
+                    if let Err(error) = state.apply(offset.0, record.key.unwrap_or_default(), record.value) {
+                        warn!(topic = SCHEMAS_TOPIC, %offset, %error, "schema registry skips a record; if a schema is missing, register it again");
                     }
                     ControlFlow::Continue(())
                 });

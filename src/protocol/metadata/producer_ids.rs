@@ -57,7 +57,12 @@ impl ClusterImage {
 
     /// Whether a restore has been recorded since this id was given out.
     pub fn is_fenced_by_restore(&self, id: ProducerId) -> bool {
-        self.restore_setting(FENCED_KEY).and_then(|end| end.parse().ok()).is_some_and(|end| id.0 < end)
+        self.first_producer_id_after_restore().is_some_and(|first| id.0 < first.0)
+    }
+
+    /// `None` if no restore was recorded. Each restore has another one, also if it begins from the same backup.
+    pub fn first_producer_id_after_restore(&self) -> Option<ProducerId> {
+        self.restore_setting(FENCED_KEY)?.parse().ok().map(ProducerId)
     }
 
     fn after_gaps(&self, count: i32, now: TimestampMs) -> ProducerId {

@@ -7,6 +7,7 @@ use super::{ClusterImage, MirrorNotes, Topic};
 use crate::wire::extensions::schemas::SCHEMAS_TOPIC;
 
 const RESOURCE: &str = "__klamm_registry";
+const KEY: &str = "deleted";
 
 /// Whether the settings of this group are notes of Klamm.
 pub fn is_note_resource(group: &str) -> bool {
@@ -14,16 +15,16 @@ pub fn is_note_resource(group: &str) -> bool {
 }
 
 impl ClusterImage {
-    /// Whether a topic `_schemas` was ever deleted.
-    pub fn has_deleted_schemas(&self) -> bool {
-        self.group_configs.contains_key(RESOURCE)
+    /// The id of the last topic `_schemas` that was deleted.
+    pub fn deleted_schemas(&self) -> Option<&str> {
+        Some(self.group_configs.get(RESOURCE)?.get(KEY)?)
     }
 }
 
 /// The record that goes with the deletion of a topic.
 pub(super) fn note_deletion(topic: &Topic) -> Option<MetadataRecord> {
     (topic.name.as_str() == SCHEMAS_TOPIC).then(|| {
-        let (resource_name, name, value) = (RESOURCE.into(), "deleted".into(), Some(topic.id.to_string()));
+        let (resource_name, name, value) = (RESOURCE.into(), KEY.into(), Some(topic.id.to_string()));
         ConfigRecord { resource_type: resource_type::GROUP, resource_name, name, value }.into()
     })
 }

@@ -2,7 +2,7 @@
 
 use super::{Call, Decision};
 use crate::Error;
-use crate::records::{Content, Key, Record, SchemaValue, Setting, subject_deletion};
+use crate::records::{Key, Record, SchemaValue, Setting, subject_deletion};
 use crate::state::Version;
 use crate::subject::Subject;
 use serde_json::json;
@@ -60,22 +60,5 @@ impl Call<'_> {
         let has_highest = versions.iter().any(|one| one.value.id == self.state.highest_id(&subject.context));
         let tombstones = versions.iter().flat_map(|one| self.state.tombstones(&one.key()));
         Ok(has_highest.then(|| self.keep_highest_id(subject)).into_iter().chain(tombstones).collect())
-    }
-
-    /// After compaction, any registry would give the highest id out again. So a soft-deleted schema takes the next one.
-    fn keep_highest_id(&self, subject: &Subject) -> Record {
-        let reserved = subject.reserved();
-        let id = self.next_id(&subject.context).unwrap_or(i32::MAX);
-        let schema = format!(r#"{{"type":"fixed","name":"KlammHighestId{id}","size":1}}"#);
-        let content = Content { schema, ..Content::default() };
-        let value = SchemaValue {
-            subject: reserved.to_string(),
-            version: 1,
-            id,
-            content,
-            deleted: true,
-            ..SchemaValue::default()
-        };
-        Key::Schema(reserved, 1).with(&value)
     }
 }

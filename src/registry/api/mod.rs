@@ -1,18 +1,24 @@
 //! The routes of the REST API.
 
 mod delete;
+mod ids;
 mod read;
 mod register;
 mod resolve;
+mod rights;
 mod settings;
+
+pub use settings::LEVELS;
 
 use crate::Error;
 use crate::records::{Record, Setting};
-use crate::state::{State, Version};
+use crate::state::{Place, State, Version};
 use crate::subject::Subject;
 use percent_encoding::percent_decode_str;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
+use std::cell::OnceCell;
+use std::collections::HashSet;
 
 /// A schema needs more room as a JSON string, or in base64.
 pub const BODY_BYTES_MAX: usize = 2 << 20;
@@ -28,8 +34,27 @@ pub struct Request<'a> {
     pub body: &'a str,
     /// Whether its sender has a right on a topic.
     pub allows: &'a dyn Fn(Right, &str) -> bool,
+    /// Whether any ACL applies to a topic name.
+    pub has_acls: &'a dyn Fn(&str) -> bool,
     /// Whether a topic has records that were written with another registry.
     pub is_foreign: &'a dyn Fn(&str) -> bool,
+    /// The events after which `_schemas` may lack ids that are in use. New ids skip ahead once for each.
+    pub skip_causes: &'a [String],
+}
+
+impl<'a> Request<'a> {
+    /// A request with all rights, to a registry that has all its ids.
+    pub fn new(method: &'a str, target: &'a str, body: &'a str) -> Request<'a> {
+        Request {
+            method,
+            target,
+            body,
+            allows: &|_, _| true,
+            has_acls: &|_| true,
+            is_foreign: &|_| false,
+            skip_causes: &[],
+        }
+    }
 }
 
 /// The operation of an ACL that a request needs on the topic of its subject.
@@ -57,6 +82,7 @@ struct Call<'a> {
     /// That of the base URL.
     context: &'a str,
     query: Vec<(String, String)>,
+    readable_references: OnceCell<HashSet<Place>>,
 }
 
 impl State {
@@ -74,7 +100,8 @@ impl State {
             route => ("", route),
         };
         let query = serde_urlencoded::from_str(query).map_err(|error| Error::BadRequest(error.to_string()))?;
-        let decision = Call { state: self, request, context, query }.route(route)?;
+        let decision =
+            Call { state: self, request, context, query, readable_references: OnceCell::new() }.route(route)?;
         let is_new = request.method != "DELETE";
         if is_new && decision.records.iter().flat_map(|(_, value)| value).any(|value| value.len() > VALUE_BYTES_MAX) {
             return Err(Error::TooLarge(format!(
@@ -94,7 +121,9 @@ impl From<Value> for Decision {
 impl<'a> Call<'a> {
     fn route(&self, route: &[&str]) -> Result<Decision, Error> {
         let readable = |name| self.subject(name, Right::Describe);
-        let version = |name, number| self.version(&readable(name)?, number, self.flag("deleted"));
+        let version = |name, number| {
+            self.read(&self.follow_alias(name), |subject| self.version(subject, number, self.flag("deleted")))
+        };
         let body = match (self.request.method, route) {
             ("GET" | "POST", []) => json!({}),
             ("GET", ["contexts"]) => self.contexts(),
@@ -110,8 +139,12 @@ impl<'a> Call<'a> {
             ("GET", ["subjects", name, "versions"]) => self.version_numbers(&readable(name)?)?,
             ("GET", ["subjects", name, "versions", number]) => self.describe(version(name, number)?)?,
             ("GET", ["subjects", name, "versions", number, "schema"]) => return self.only_text(version(name, number)?),
-            ("GET", ["subjects", name, "versions", number, "referencedby"]) => self.referrers(version(name, number)?),
-            ("POST", ["subjects", name]) => self.describe(self.look_up(&readable(name)?)?)?,
+            ("GET", ["subjects", name, "versions", number, "referencedby"]) => {
+                self.referrers(self.version(&readable(name)?, number, self.flag("deleted"))?)
+            }
+            ("POST", ["subjects", name]) => {
+                self.describe(self.read(&self.follow_alias(name), |subject| self.look_up(subject))?)?
+            }
             ("POST", ["subjects", name, "versions"]) => return self.register(&self.subject(name, Right::Write)?),
             ("POST", ["compatibility", "subjects", name, "versions", number @ ..]) if number.len() <= 1 => {
                 self.test_compatibility(&readable(name)?, number.first().copied())?
@@ -129,26 +162,16 @@ impl<'a> Call<'a> {
         Ok(body.into())
     }
 
-    /// The subject of a path, or the one for which it is an alias.
     fn subject(&self, name: &str, right: Right) -> Result<Subject, Error> {
+        let subject = self.follow_alias(name);
+        self.authorize(right, &subject).map(|()| subject)
+    }
+
+    /// The subject of a path, or the one for which it is an alias.
+    fn follow_alias(&self, name: &str) -> Subject {
         let named = Subject::parse(name, self.context);
         let alias = self.state.own_settings(Setting::Config, &named).and_then(|own| own.get("alias")?.as_str());
-        let subject = alias.filter(|alias| !alias.is_empty()).map(|alias| Subject::parse(alias, &named.context));
-        let subject = subject.unwrap_or(named);
-        self.authorize(right, subject.topic()).map(|()| subject)
-    }
-
-    fn authorize(&self, right: Right, topic: &str) -> Result<(), Error> {
-        let is_allowed = (self.request.allows)(right, topic);
-        if is_allowed {
-            Ok(())
-        } else {
-            Err(Error::Forbidden(format!("This needs the permission {right:?} on the topic {topic}")))
-        }
-    }
-
-    fn may_read(&self, version: &Version) -> bool {
-        (self.request.allows)(Right::Describe, version.subject.topic())
+        alias.filter(|alias| !alias.is_empty()).map(|alias| Subject::parse(alias, &named.context)).unwrap_or(named)
     }
 
     /// `number` is that of a path.

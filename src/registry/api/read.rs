@@ -1,10 +1,12 @@
 //! The requests that read schemas and subjects. A list has only those that its sender may describe.
 
+use super::ids::SKIP_MIN;
+use super::rights::denial;
 use super::{Call, Decision, Right};
 use crate::Error;
 use crate::formats::Budget;
 use crate::records::SchemaValue;
-use crate::state::{IDS_PER_RANGE, Version};
+use crate::state::Version;
 use crate::subject::Subject;
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -12,7 +14,11 @@ use std::collections::BTreeSet;
 
 impl<'a> Call<'a> {
     pub(super) fn contexts(&self) -> Value {
-        let used = self.state.all().filter(|one| self.may_read(one)).map(|one| one.subject.context.as_str());
+        let used = self
+            .state
+            .all()
+            .filter(|one| self.allows(Right::Describe, &one.subject))
+            .map(|one| one.subject.context.as_str());
         self.page(BTreeSet::from_iter(used.chain([""])).iter().map(|context| format!(".{context}")))
     }
 
@@ -57,7 +63,7 @@ impl<'a> Call<'a> {
             Some(in_any_context) => name.starts_with(in_any_context),
             None => *context == prefix.context && name.starts_with(&prefix.name),
         };
-        self.state.all().filter(|one| matches(&one.subject) && self.may_read(one)).collect()
+        self.state.all().filter(|one| matches(&one.subject) && self.allows(Right::Describe, &one.subject)).collect()
     }
 
     /// At least one version. A subject without a context selects the first context in which it has this id.
@@ -69,13 +75,10 @@ impl<'a> Call<'a> {
         let found = versions.iter().copied().find(|one| is_open && one.subject.name == hint.name);
         let context = found.map_or(&hint.context, |one| &one.subject.context);
         versions.retain(|one| one.subject.context == *context);
-        // Every registry begins with the first range of ids.
-        let is_ambiguous = versions.iter().all(|one| one.subject.name != hint.name && one.value.id < IDS_PER_RANGE);
+        // Every registry begins with the same ids.
+        let is_ambiguous = versions.iter().all(|one| one.subject.name != hint.name && one.value.id < SKIP_MIN);
         let readable = self.readable(id, versions)?;
-        if is_ambiguous
-            && (self.request.allows)(Right::Describe, hint.topic())
-            && (self.request.is_foreign)(hint.topic())
-        {
+        if is_ambiguous && self.allows(Right::Describe, &hint) && hint.topic().is_some_and(self.request.is_foreign) {
             return Err(Error::NotPermitted(format!(
                 "The topic was mirrored without _schemas, and id {id} belongs to another subject here. Use the source's registry"
             )));
@@ -131,12 +134,16 @@ impl<'a> Call<'a> {
     }
 
     fn readable(&self, id: &str, mut versions: Vec<&'a Version>) -> Result<Vec<&'a Version>, Error> {
-        versions.first().ok_or_else(|| Error::NoId(id.into()))?;
+        let first = *versions.first().ok_or_else(|| Error::NoId(id.into()))?;
         versions.retain(|one| self.may_read(one));
-        versions
-            .first()
-            .ok_or_else(|| Error::Forbidden(format!("Schema {id} needs the permission Describe on its topic")))?;
-        Ok(versions)
+        match (versions.first(), first.subject.topic()) {
+            (Some(_), _) => Ok(versions),
+            // The names of topics stay hidden.
+            (None, Some(_)) => Err(Error::Forbidden(format!(
+                "Schema {id} needs the permission Describe on its topic. Grant it with `klamm acl create`"
+            ))),
+            (None, None) => Err(denial(Right::Describe, &first.subject)),
+        }
     }
 
     fn is_listed(&self, version: &Version) -> bool {

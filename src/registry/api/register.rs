@@ -5,10 +5,10 @@
 use super::read::to_json;
 use super::{Call, Decision, Right};
 use crate::Error;
-use crate::formats::{Budget, Form, Mismatch, Parsed, Rules};
+use crate::formats::{Budget, Defaults, Form, Mismatch, Parsed, Rules};
 use crate::records::{Content, Key, SchemaValue, Setting, context_record};
 use crate::state::Version;
-use crate::subject::{OWN_TOPIC, Subject};
+use crate::subject::Subject;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -58,9 +58,10 @@ impl<'a> Call<'a> {
             other => other.transpose()?,
         };
         let candidate = self.candidate(subject)?;
-        let is_known = self.equal_versions(&candidate).iter().any(|one| !one.value.deleted);
+        let equal = self.equal_versions(&candidate);
+        let is_known = equal.iter().any(|one| !one.value.deleted);
         if !is_known {
-            candidate.parsed.check()?;
+            self.check(&candidate, equal.first().copied())?;
         }
         let conflict = if is_known && chosen.is_none() { None } else { self.find_conflict(&candidate, chosen)? };
         let mut response = json!({"is_compatible": conflict.is_none()});
@@ -88,7 +89,7 @@ impl<'a> Call<'a> {
             last.checked_add(1).ok_or_else(|| Error::NotPermitted("The subject has used its last version".into()));
         let version = candidate.version.map_or(next.clone(), Ok)?;
         let (id, content) = if self.writable_mode(subject)? == "IMPORT" {
-            self.import(&candidate, version)?
+            self.import(&candidate, version).map(|(id, content)| (Some(id), content))?
         } else if candidate.id.is_some() || Ok(version) != next {
             return Err(Error::NotPermitted(format!(
                 "Subject {subject} is not in import mode. Send no id and no version"
@@ -96,17 +97,13 @@ impl<'a> Call<'a> {
         } else {
             self.admit(candidate, equal.first().copied())?
         };
+        let (id, skip) = id.map_or_else(|| self.next_id(subject), |id| Ok((id, None)))?;
         let value = SchemaValue { subject: subject.to_string(), version, id, content, ..SchemaValue::default() };
         let is_new_context = !subject.context.is_empty() && self.state.highest_id(&subject.context) == 0;
         let mut records = Vec::from_iter(is_new_context.then(|| context_record(&subject.context)));
+        records.extend(skip);
         records.push(Key::Schema(subject.clone(), version).with(&value));
         Ok(Decision { records, ..to_json(&value, value.content.guid()).into() })
-    }
-
-    /// The id that the next new schema of a context gets.
-    pub(super) fn next_id(&self, context: &str) -> Result<i32, Error> {
-        let next = self.state.used_ids(context).checked_add(1);
-        next.ok_or_else(|| Error::NotPermitted("The context has used its last id. Use another context".into()))
     }
 
     fn candidate<'s>(&self, subject: &'s Subject) -> Result<Candidate<'s>, Error> {
@@ -160,10 +157,20 @@ impl<'a> Call<'a> {
         [equal, sorted].concat()
     }
 
-    /// Checks a new version, and chooses its id and stored form. `earlier` is an equal one in its subject.
-    fn admit(&self, mut new: Candidate<'_>, earlier: Option<&Version>) -> Result<(i32, Content), Error> {
+    /// The checks that only a new schema must pass. `earlier` is an equal one in its subject.
+    fn check(&self, new: &Candidate<'_>, earlier: Option<&Version>) -> Result<(), Error> {
+        let is_stored = || earlier.is_some() || self.state.with_guid(new.content.guid()).next().is_some();
+        if matches!(new.parsed, Parsed::Edition(_)) && is_stored() {
+            return Ok(());
+        }
+        let setting = &new.config["validateNewSchemas"];
+        new.parsed.check(if *setting == false || *setting == "false" { Defaults::Unchecked } else { Defaults::Checked })
+    }
+
+    /// Checks a new version, and returns its stored form, with its id if that exists. `earlier` is an equal one in its subject.
+    fn admit(&self, mut new: Candidate<'_>, earlier: Option<&Version>) -> Result<(Option<i32>, Content), Error> {
         let context = &new.subject.context;
-        new.parsed.check()?;
+        self.check(&new, earlier)?;
         self.check_references(&new.content, context)?;
         if let Some(conflict) = self.find_conflict(&new, None)? {
             return Err(Error::Incompatible(new.subject.to_string(), conflict));
@@ -178,14 +185,14 @@ impl<'a> Call<'a> {
         let mut others = self.state.with_guid(new.content.guid());
         match earlier.or_else(|| others.find(|one| one.subject.context == *context && one.value.content == new.content))
         {
-            Some(equal) => Ok((equal.value.id, equal.value.content.clone())),
-            None => Ok((self.next_id(context)?, new.content)),
+            Some(equal) => Ok((Some(equal.value.id), equal.value.content.clone())),
+            None => Ok((None, new.content)),
         }
     }
 
     /// The ids belong to all subjects, so only an administrator may choose one.
     fn import(&self, new: &Candidate<'_>, version: i32) -> Result<(i32, Content), Error> {
-        self.authorize(Right::Alter, OWN_TOPIC)?;
+        self.authorize(Right::Alter, &Subject::default())?;
         let subject = new.subject;
         let id =
             new.id.ok_or_else(|| Error::NotPermitted(format!("Subject {subject} is in import mode. Send an id")))?;

@@ -1,6 +1,6 @@
 //! Collects the schemas that one refers to, and parses it with them.
 
-use super::{Call, Right};
+use super::Call;
 use crate::Error;
 use crate::formats::{Budget, Parsed};
 use crate::records::{Content, Reference};
@@ -33,11 +33,14 @@ impl<'a> Call<'a> {
         }
         for reference in &mut content.references {
             let subject = Subject::parse(&reference.subject, context);
-            self.authorize(Right::Describe, subject.topic())?;
-            if reference.version == -1 {
-                reference.version =
-                    self.state.live(&subject).next_back().ok_or_else(|| missing(reference))?.value.version;
-            }
+            let find = |subject: &Subject| {
+                let found = match reference.version {
+                    -1 => self.state.live(subject).next_back(),
+                    number => self.state.version(subject, number),
+                };
+                found.ok_or_else(|| missing(reference))
+            };
+            reference.version = self.read(&subject, find)?.value.version;
         }
         self.parse(content, context, budget)
     }

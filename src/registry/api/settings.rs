@@ -6,14 +6,15 @@ use crate::records::{Key, Setting};
 use crate::subject::Subject;
 use serde_json::{Map, Value, json};
 
-const LEVELS: [&str; 7] =
+/// The levels of compatibility.
+pub const LEVELS: [&str; 7] =
     ["NONE", "BACKWARD", "BACKWARD_TRANSITIVE", "FORWARD", "FORWARD_TRANSITIVE", "FULL", "FULL_TRANSITIVE"];
 const MODES: [&str; 4] = ["READWRITE", "READONLY", "READONLY_OVERRIDE", "IMPORT"];
 const POLICIES: [&str; 2] = ["STRICT", "LENIENT"];
 /// They would add rules or metadata to new schemas.
 const UNSUPPORTED: [&str; 4] = ["defaultMetadata", "overrideMetadata", "defaultRuleSet", "overrideRuleSet"];
 /// Clients send them unasked.
-const IGNORED: [&str; 4] = ["validateFields", "validateRules", "validateNewSchemas", "aliasForDeks"];
+const IGNORED: [&str; 3] = ["validateFields", "validateRules", "aliasForDeks"];
 
 impl Call<'_> {
     pub(super) fn settings(&self, kind: Setting, scope: &Subject) -> Result<Decision, Error> {
@@ -22,7 +23,7 @@ impl Call<'_> {
         let present = Value::from(self.state.settings(kind, scope));
         if self.request.method == "GET" {
             if is_of_subject {
-                self.authorize(Right::Describe, scope.topic())?;
+                self.authorize(Right::Describe, scope)?;
             }
             return match kind {
                 _ if !is_of_subject || own.is_some() || self.flag("defaultToGlobal") => Ok(present.into()),
@@ -30,7 +31,7 @@ impl Call<'_> {
                 Setting::Mode => Err(Error::NoMode(scope.to_string())),
             };
         }
-        self.authorize(Right::Alter, scope.topic())?;
+        self.authorize(Right::Alter, scope)?;
         scope.check()?;
         if kind == Setting::Config {
             self.writable_mode(scope)?;
@@ -91,7 +92,7 @@ impl Call<'_> {
                 name if UNSUPPORTED.contains(&name) => {
                     return Err(invalid("is not supported. Send it with each schema"));
                 }
-                "normalize" | "alias" | "compatibilityGroup" => {}
+                "normalize" | "alias" | "compatibilityGroup" | "validateNewSchemas" => {}
                 name if IGNORED.contains(&name) => {}
                 _ => return Err(invalid("is unknown. The level is called compatibility")),
             }

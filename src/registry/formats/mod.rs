@@ -28,6 +28,13 @@ pub(crate) enum Form {
     Normalized,
 }
 
+/// Whether the default of an Avro field must be a value of its type.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Defaults {
+    Checked,
+    Unchecked,
+}
+
 /// The hash of a schema in each form.
 #[derive(Clone, Copy)]
 pub(crate) struct Forms([[u8; 16]; 2]);
@@ -67,12 +74,16 @@ impl Parsed {
     }
 
     /// The checks that only a new schema must pass. Other registries may have stored worse ones.
-    pub(crate) fn check(&self) -> Result<(), Error> {
-        match self {
-            Parsed::Avro(schema) => schema.check().map_err(Error::InvalidSchema),
-            Parsed::Json(schema) => schema.check().map_err(Error::InvalidSchema),
-            Parsed::Protobuf(_) | Parsed::Edition(_) => Ok(()),
-        }
+    pub(crate) fn check(&self, defaults: Defaults) -> Result<(), Error> {
+        let checked = match self {
+            Parsed::Avro(schema) => schema.check(defaults),
+            Parsed::Json(schema) => schema.check(),
+            Parsed::Protobuf(_) => Ok(()),
+            Parsed::Edition(_) => Err("it or an import has a Protobuf edition, which Klamm can neither compare nor \
+                decode. Use syntax = \"proto3\" or \"proto2\""
+                .into()),
+        };
+        checked.map_err(Error::InvalidSchema)
     }
 
     pub(crate) fn print(&self, form: Form) -> String {

@@ -88,3 +88,36 @@ fn a_schema_is_found_as_javas_serializer_spells_it() {
         );
     }
 }
+
+#[test]
+fn comments_make_no_new_version_and_are_not_stored() {
+    let plain = record(r#"{"name":"a","type":"int","doc":"http://localhost/*/"}"#);
+    let mut registry = Registry::default();
+    let commented =
+        format!("/*\r\n * Licence\r\n */\r\n{} // the end", plain.replace("\"fields", "// \"one\r\n\"fields"));
+    assert_eq!(registry.register("s", "AVRO", commented)["schema"], plain);
+    assert_eq!(registry.register("s", "AVRO", plain)["version"], 1);
+    assert_error(&registry.register("s", "AVRO", "/*\n*/\n{,}"), 42201, "line 3");
+}
+
+#[test]
+fn a_subject_with_a_wrong_default_evolves_once_new_schemas_are_not_validated() {
+    let old = r#"{"name":"a","type":"string","default":null}"#;
+    let mut registry = Registry::default();
+    registry.send("PUT /mode/s", &json!({"mode": "IMPORT"}));
+    registry.send("POST /subjects/s/versions", &json!({"schema": record(old), "id": 1}));
+    registry.ask("DELETE /mode/s");
+    let with = |field: &str| record(&format!("{old},{field}"));
+    let new = with(r#"{"name":"b","type":"int","default":0}"#);
+    assert_error(&registry.register("s", "AVRO", &new), 42201, "set validateNewSchemas to false");
+    let config =
+        json!({"validateNewSchemas": false, "validateFields": true, "validateRules": false, "aliasForDeks": "x"});
+    assert_eq!(registry.send("PUT /config/s", &config), config);
+    assert_eq!(
+        registry.send("POST /compatibility/subjects/s/versions", &json!({"schema": new}))["is_compatible"],
+        true
+    );
+    assert_eq!(registry.register("s", "AVRO", &new)["version"], 2);
+    assert_error(&registry.register("s", "AVRO", with(r#"{"name":"c","type":"int"}"#)), 409, "default");
+    assert_error(&registry.register("s", "AVRO", with(old)), 42201, "twice");
+}

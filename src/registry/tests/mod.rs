@@ -1,8 +1,11 @@
 //! Requests against a state whose log is a list.
 
 mod avro;
+mod ids;
 mod json;
+mod json_documents;
 mod protobuf;
+mod rights;
 mod routes;
 
 use crate::{Record, Request, Right, State};
@@ -12,12 +15,13 @@ use serde_json::{Value, json};
 struct Registry {
     state: State,
     log: Vec<Record>,
+    skip_causes: Vec<String>,
 }
 
 impl Registry {
     fn append(&mut self, records: impl IntoIterator<Item = Record>) {
         for (key, value) in records {
-            self.state.apply(key.as_bytes(), value.as_deref().map(str::as_bytes)).unwrap();
+            self.state.apply(self.log.len() as i64, key.as_bytes(), value.as_deref().map(str::as_bytes)).unwrap();
             self.log.push((key, value));
         }
     }
@@ -25,7 +29,7 @@ impl Registry {
     /// What a broker loads after compaction has removed all that it may.
     fn compacted(&self) -> Registry {
         let is_last = |at: &usize| self.log[at + 1..].iter().all(|(key, _)| *key != self.log[*at].0);
-        let mut loaded = Registry::default();
+        let mut loaded = Registry { skip_causes: self.skip_causes.clone(), ..Registry::default() };
         loaded.append(
             (0..self.log.len()).filter(is_last).map(|at| self.log[at].clone()).filter(|(_, value)| value.is_some()),
         );
@@ -35,7 +39,12 @@ impl Registry {
     /// `line` has the method and the target. Returns the body of the response, also that of an error.
     fn send_as(&mut self, allows: &dyn Fn(Right, &str) -> bool, line: &str, body: &Value) -> Value {
         let (method, target) = line.split_once(' ').unwrap();
-        match self.state.answer(Request { method, target, body: &body.to_string(), allows, is_foreign: &|_| false }) {
+        let body = body.to_string();
+        match self.state.answer(Request {
+            allows,
+            skip_causes: &self.skip_causes,
+            ..Request::new(method, target, &body)
+        }) {
             Ok(decision) => {
                 self.append(decision.records);
                 serde_json::from_str(&decision.body).unwrap_or(decision.body.into())

@@ -106,9 +106,40 @@ fn fields_match_by_number() {
         &[
             ("message M {}", "message M { required int32 a = 1; }", "required field"),
             ("package a;", "package b;", "Keep the package"),
-            ("message M {}", "/* new */ edition = \"2023\"; message M {}", "editions"),
         ],
     );
+}
+
+#[test]
+fn an_edition_is_refused_unless_it_is_stored_or_imported() {
+    let text = "/* new */ edition = \"2023\"; message M {}";
+    let body = json!({"schemaType": "PROTOBUF", "schema": text});
+    let mut registry = Registry::default();
+    for line in ["POST /subjects/s/versions", "POST /compatibility/subjects/s/versions"] {
+        assert_error(&registry.send(line, &body), 42201, "edition");
+    }
+    registry.send("PUT /mode/s", &json!({"mode": "IMPORT"}));
+    registry.send("POST /subjects/s/versions", &json!({"schemaType": "PROTOBUF", "schema": text, "id": 7}));
+    registry.ask("DELETE /mode/s");
+    assert_eq!(registry.ask("GET /schemas/ids/7")["schema"], text);
+    assert_eq!(registry.register("s", "PROTOBUF", text)["version"], 1);
+    assert_error(&registry.register("s", "PROTOBUF", proto3("message M {}")), 409, "editions");
+    registry.ask("DELETE /subjects/s");
+    for subject in ["s", "other"] {
+        assert_eq!(registry.register(subject, "PROTOBUF", text)["id"], 7);
+    }
+}
+
+#[test]
+fn an_error_has_its_line() {
+    for (body, cause) in [
+        ("message M {\n int32 a = ;\n}", "line 3: expected"),
+        ("message M {\r\n\r\n Missing a = 1;\r\n}", "line 4: name 'Missing' is not defined"),
+        ("message M {\n int32 a = 1;\n int32 b = 1;\n}", "line 4: field number '1'"),
+        ("\nimport \"a.proto\";", "line 3: import 'a.proto' not found"),
+    ] {
+        assert_error(&Registry::default().register("s", "PROTOBUF", proto3(&format!("\n{body}"))), 42201, cause);
+    }
 }
 
 #[test]

@@ -1,7 +1,6 @@
 //! References, deletions, levels, modes, contexts, permissions, and the logs of other registries.
 
 use super::{Registry, assert_error, record};
-use crate::Right;
 use proptest::prelude::*;
 use serde_json::{Value, json};
 use std::collections::HashMap;
@@ -108,28 +107,6 @@ fn each_context_has_its_own_ids() {
     assert_eq!(lines.map(|line| registry.ask(line)), ["int", "long", "long"]);
     assert_eq!(registry.ask("GET /contexts"), json!([".", ".test"]));
     assert_eq!(registry.ask("GET /subjects?offset=1&limit=-1"), json!([":.test:b"]));
-}
-
-#[test]
-fn a_user_reaches_only_the_subjects_of_its_topics() {
-    let mut registry = Registry::default();
-    let guid = registry.register("secret-value", "AVRO", record(""))["guid"].take();
-    let mut send = |line: &str, body| registry.send_as(&|_: Right, topic: &str| topic == "own", line, &body);
-    assert_eq!(send("POST /subjects/own-value/versions", json!({"schema": "\"int\""}))["id"], 2);
-    assert_eq!(send("GET /subjects", Value::Null), json!(["own-value"]));
-    send("PUT /config/own-key", json!({"alias": "secret-value"}));
-    let references = json!([{"name": "R", "subject": "secret-value", "version": 1}]);
-    send("PUT /mode/own-value?force=true", json!({"mode": "IMPORT"}));
-    for (line, body) in [
-        ("GET /schemas/ids/1", Value::Null),
-        (&format!("GET /schemas/guids/{}", guid.as_str().unwrap()), Value::Null),
-        ("GET /subjects/own-key/versions/1", Value::Null),
-        ("POST /subjects/own-value", json!({"schema": "\"R\"", "references": references})),
-        ("POST /subjects/own-value/versions", json!({"schema": "\"long\"", "id": i32::MAX})),
-        ("PUT /config", json!({"compatibility": "NONE"})),
-    ] {
-        assert_eq!(send(line, body)["error_code"], 40301, "{line}");
-    }
 }
 
 #[test]

@@ -1,20 +1,25 @@
 //! The rules of Avro's specification without which Java cannot parse a schema, or use its defaults.
 
 use super::{Attributes, Body, Field, Named, PRIMITIVES, Schema, Type, attribute, split_name};
-use crate::formats::Budget;
+use crate::formats::{Budget, Defaults};
 use klamm_tools::schema::Json;
 use std::collections::HashSet;
 
 impl Schema {
-    pub(in crate::formats) fn check(&self) -> Result<(), String> {
+    pub(in crate::formats) fn check(&self, defaults: Defaults) -> Result<(), String> {
         let budget = Budget::default();
         for named in &self.named[self.referenced_count..] {
-            self.check_named(named, &budget).map_err(|cause| format!("{}: {cause}", named.name))?;
+            self.check_named(named, defaults, &budget).map_err(|cause| format!("{}: {cause}", named.name))?;
         }
         self.check_unions(&self.root)
     }
 
-    fn check_named(&self, Named { name, body, attributes, .. }: &Named, budget: &Budget) -> Result<(), String> {
+    fn check_named(
+        &self,
+        Named { name, body, attributes, .. }: &Named,
+        defaults: Defaults,
+        budget: &Budget,
+    ) -> Result<(), String> {
         let (namespace, short) = split_name(name);
         // Connectors have long put hyphens into namespaces.
         namespace.split_terminator('.').try_for_each(|part| check_names([&*format!("_{}", part.replace('-', "_"))]))?;
@@ -24,7 +29,7 @@ impl Schema {
             Body::Record(fields) => {
                 check_names(fields.iter().map(|field| field.name.as_str()))?;
                 fields.iter().try_for_each(|one| {
-                    self.check_field(one, budget).map_err(|cause| format!("field {}: {cause}", one.name))
+                    self.check_field(one, defaults, budget).map_err(|cause| format!("field {}: {cause}", one.name))
                 })
             }
             Body::Enum(symbols) if attribute(attributes, "default").is_some_and(|value| !is_among(value, symbols)) => {
@@ -35,15 +40,24 @@ impl Schema {
         }
     }
 
-    fn check_field(&self, Field { kind, attributes, .. }: &Field, budget: &Budget) -> Result<(), String> {
+    fn check_field(
+        &self,
+        Field { kind, attributes, .. }: &Field,
+        defaults: Defaults,
+        budget: &Budget,
+    ) -> Result<(), String> {
         self.check_unions(kind).and(check_aliases(attributes))?;
         if attribute(attributes, "order").is_some_and(|order| !matches!(order.as_str(), Some("descending" | "ignore")))
         {
             return Err("its order must be ascending, descending or ignore".into());
         }
-        if attribute(attributes, "default").is_some_and(|value| !self.has_value(kind, value, budget)) {
+        let default = attribute(attributes, "default").filter(|_| defaults == Defaults::Checked);
+        if default.is_some_and(|value| !self.has_value(kind, value, budget)) {
             budget.check().map_err(|_| "its default is too large to check")?;
-            return Err(format!("its default is no value of its type {}", self.name(kind)));
+            return Err(format!(
+                "its default is no value of its type {}. Correct it, or set validateNewSchemas to false with PUT /config/SUBJECT",
+                self.name(kind)
+            ));
         }
         Ok(())
     }

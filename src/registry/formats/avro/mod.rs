@@ -8,7 +8,7 @@ mod print;
 
 pub(super) use compare::can_read;
 
-use klamm_tools::schema::Json;
+use klamm_tools::schema::{Json, without_comments};
 use std::collections::HashMap;
 
 const PRIMITIVES: [&str; 8] = ["null", "boolean", "int", "long", "float", "double", "bytes", "string"];
@@ -87,8 +87,9 @@ impl Schema {
 impl Parser {
     fn parse_text(&mut self, text: &str) -> Result<Type, String> {
         self.first = self.named.len();
+        let text = without_comments(text);
         // The decoder has the depth limit of this parser.
-        let json = serde_json::from_str::<serde_json::Value>(text).and_then(|_| Json::parse(text.as_bytes()));
+        let json = serde_json::from_str::<serde_json::Value>(&text).and_then(|_| Json::parse(text.as_bytes()));
         self.parse(json.map_err(|error| format!("it is not JSON: {error}"))?, "")
     }
 

@@ -1,0 +1,77 @@
+//! The rights of whoever sends a request to the registry, and the way to those that are missing.
+//!
+//! Invariant: the logins of a read-only console delete and configure nothing, unless the ACLs of the same user allow it.
+
+use crate::security::{Operation, Principal, Resource};
+use crate::server::api::Services;
+use crate::types::quoted;
+use crate::viewer::{Login, Viewer};
+use crate::wire::extensions::schemas::SCHEMAS_TOPIC;
+use klamm_registry::{Error, Right};
+use std::net::SocketAddr;
+
+#[derive(Clone)]
+pub(crate) struct Sender {
+    pub(super) viewer: Viewer,
+    /// Set if a login of the console is also valid at a Kafka listener with ACLs.
+    pub(super) kafka_user: Option<Principal>,
+}
+
+impl From<Viewer> for Sender {
+    fn from(viewer: Viewer) -> Sender {
+        Sender { viewer, kafka_user: None }
+    }
+}
+
+impl Sender {
+    /// One whose ACLs decide.
+    pub(super) fn user(principal: Principal, peer: SocketAddr) -> Sender {
+        Viewer { login: Login::User(principal), peer }.into()
+    }
+
+    pub(super) fn allows(&self, services: &Services, right: Right, topic: &str) -> bool {
+        let (operation, resource) = (operation(right).0, Resource::Topic(topic));
+        if right != Right::Alter || self.viewer.is_limited() || services.config.admin.may_write {
+            return self.viewer.allows(&services.authorizer, operation, resource);
+        }
+        let host = self.viewer.peer.ip().to_canonical();
+        self.kafka_user.as_ref().is_some_and(|user| services.authorizer.allows(user, host, operation, resource))
+    }
+
+    /// Adds the remedy to an error about a missing right.
+    pub(super) fn explain(&self, error: Error) -> Error {
+        let Error::Denied(right, topic) = &error else { return error };
+        if !self.viewer.is_limited() && self.kafka_user.is_none() {
+            return Error::Forbidden(
+                "The logins of a read-only console cannot delete, configure or import. Log in as a Kafka user, or set \
+                 write = true under [admin]"
+                    .into(),
+            );
+        }
+        // Whoever names a subject must not get an administrator to give away all topics or all schemas.
+        if topic == "*" || (topic == SCHEMAS_TOPIC && *right == Right::Write) {
+            return error;
+        }
+        let principal = self.viewer.principal();
+        let user = match principal.name() {
+            name if name.contains(':') => option("user", &principal.to_string()),
+            name => option("user", name),
+        };
+        let grant = format!("klamm acl create {user} --operation {} {}", operation(*right).1, option("topic", topic));
+        let login = if principal == Principal::anonymous() { "Log in, or grant" } else { "Grant" };
+        Error::Forbidden(format!("{error}. {login} it with `{grant}`"))
+    }
+}
+
+/// With its name for `klamm acl`.
+fn operation(right: Right) -> (Operation, &'static str) {
+    match right {
+        Right::Describe => (Operation::Describe, "describe"),
+        Right::Write => (Operation::Write, "write"),
+        Right::Alter => (Operation::Alter, "alter"),
+    }
+}
+
+fn option(name: &str, value: &str) -> String {
+    format!("--{name}{}{}", if value.starts_with('-') { '=' } else { ' ' }, quoted(value))
+}
