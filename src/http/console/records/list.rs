@@ -231,7 +231,7 @@ fn render_event(event: &SearchEvent, (topic, has_content): (&str, bool), address
 fn row(record: &Record, topic: &str, has_content: bool) -> Markup {
     html! {
         tr.record {
-            td.value { details { summary { (record.outcome_badge()) (record.failure_badge()) (record.value_line()) } (record.render_content()) } }
+            td.value { details { summary { (record.outcome_badge()) (record.failure_badge()) (record.schema_badge()) (record.value_line()) } (record.render_content()) } }
             @for cell in &record.cells { td.cell { (cell.as_ref().map_or(String::new(), |cell| line(cell.text().as_bytes(), 100))) } }
             @if has_content { td.key { (record.key_line()) } }
             td.time { (moment(record.time, Precision::Millisecond)) }

@@ -19,6 +19,7 @@ mod searches;
 mod send;
 mod single;
 mod stream;
+mod subjects;
 mod timeline;
 
 use super::page::named_page;

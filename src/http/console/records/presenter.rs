@@ -2,11 +2,11 @@
 //!
 //! Invariant: if a rule masks fields of a value that cannot be parsed, and the value could have fields, all of it is masked.
 
+use super::subjects::{SubjectVersion, Subjects, registry_of};
 use crate::config::MaskedField;
 use crate::console::request::PageRequest;
 use crate::error::HttpError;
 use crate::record::{BatchBuilder, BatchView, DECOMPRESSED_BYTES_MAX, RecordView};
-use crate::registry::InProcess;
 use crate::tools::filter::{Document, JsonPath};
 use crate::tools::schema::{self, Part, Registry, Supplement, Tag, Tagged};
 use crate::types::{Offset, TimestampMs, is_internal};
@@ -25,6 +25,8 @@ pub(super) struct Encoding {
     has_opaque_parts: bool,
     /// `None` without a registry.
     pub(super) decoded: Option<Result<schema::Format, schema::Error>>,
+    /// Set only for a record on a page.
+    pub(super) version: Option<SubjectVersion>,
 }
 
 impl Encoding {
@@ -77,6 +79,7 @@ pub(super) struct Presenter {
     is_internal: bool,
     masks: Vec<MaskedField>,
     pub(super) hides_records: bool,
+    pub(super) subjects: Subjects,
 }
 
 impl Presenter {
@@ -88,6 +91,7 @@ impl Presenter {
             is_internal: is_internal(topic),
             masks: admin.masks.iter().filter(|mask| mask.applies_to(topic)).map(|mask| mask.field.clone()).collect(),
             hides_records: !admin.shows_records,
+            subjects: Subjects::new(request, topic),
         }
     }
 
@@ -182,7 +186,7 @@ impl Presenter {
             Some(Err(error)) => (unchanged, Some(Err(error))),
             None => (unchanged, None),
         };
-        Field { encoding: Some(Encoding { tag: tagged.tag, has_opaque_parts, decoded }), ..field }
+        Field { encoding: Some(Encoding { tag: tagged.tag, has_opaque_parts, decoded, version: None }), ..field }
     }
 
     fn paths(&self) -> impl Iterator<Item = &JsonPath> {
@@ -251,14 +255,6 @@ impl Presenter {
         let headers: Vec<(&str, Option<&[u8]>)> = masked.iter().map(|(name, value)| (&**name, *value)).collect();
         Some(BatchBuilder::new(Offset::ZERO).append(TimestampMs(0), None, None, &headers).build().to_vec())
     }
-}
-
-/// The configured registry, or else the built-in one with the viewer's rights.
-pub(super) fn registry_of(request: &PageRequest) -> Option<Arc<Result<Registry, schema::Error>>> {
-    request.running.registry.clone().or_else(|| {
-        let transport = InProcess(request.running.context.registry.clone()?, request.viewer.clone());
-        Some(Arc::new(Ok(Registry::built_in(transport))))
-    })
 }
 
 /// `None` if the bytes are not JSON, or if their tree would take too much memory.

@@ -3,6 +3,7 @@
 use super::columns::{self, Cell};
 use super::outcomes::Outcome;
 use super::presenter::{Encoding, Presenter, Shown};
+use super::subjects::Subjects;
 use crate::console::html::layout::{Tone, badge};
 use crate::console::html::text::{FormattedBytes, bytes, count, line};
 use crate::record::{BatchInfo, RecordView};
@@ -91,6 +92,8 @@ pub(super) struct Record {
     header_count: usize,
     key_encoding: Option<Encoding>,
     value_encoding: Option<Encoding>,
+    /// Whether its key and its value name no schema, although the topic has a subject for them.
+    lacks_schema: [bool; 2],
     /// The fields with which a download becomes the stored bytes again.
     supplements: Vec<(String, Value)>,
 }
@@ -118,6 +121,7 @@ impl Record {
             header_count: record.headers.len(),
             key_encoding: shown.key_encoding.clone(),
             value_encoding: shown.value_encoding.clone(),
+            lacks_schema: [false; 2],
             supplements: Vec::new(),
         }
     }
@@ -125,6 +129,20 @@ impl Record {
     pub(super) fn with_supplements(mut self, shown: &Shown<'_>, presenter: &Presenter) -> Record {
         for (part, name) in [(Part::Key, "key"), (Part::Value, "value")] {
             self.supplements.extend(presenter.supplement(shown, part).unwrap_or_default().to_json_fields(name));
+        }
+        self
+    }
+
+    /// Adds what a page shows about its subjects. May wait for the schema registry.
+    pub(super) fn with_subjects(mut self, shown: &Shown<'_>, subjects: &Subjects) -> Record {
+        let stored = shown.stored;
+        let parts =
+            [(Part::Key, stored.key, &mut self.key_encoding), (Part::Value, stored.value, &mut self.value_encoding)];
+        for (part, bytes, encoding) in parts.into_iter().filter(|_| !shown.is_hidden) {
+            self.lacks_schema[part as usize] = subjects.ignored_by(part, bytes, stored.headers).is_some();
+            if let Some(encoding) = encoding.as_mut().filter(|encoding| encoding.is_decoded()) {
+                encoding.version = subjects.version(part, encoding.tag);
+            }
         }
         self
     }
@@ -185,10 +203,14 @@ impl Record {
         let mut object = self.to_json(topic);
         let encoding = self.value_encoding.as_ref().filter(|_| self.content.is_some());
         let error = encoding.and_then(|encoding| encoding.decoded.as_ref()?.as_ref().err());
+        let version = encoding.and_then(|encoding| encoding.version.as_ref());
         object.extend([
             ("value_bytes".into(), self.value_bytes.into()),
             ("is_truncated".into(), self.is_truncated.into()),
             ("encoding".into(), encoding.map(Encoding::label).into()),
+            ("subject".into(), version.map(|found| found.subject.as_str()).into()),
+            ("subject_version".into(), version.map(|found| found.version).into()),
+            ("lacks_schema".into(), self.lacks_schema.contains(&true).into()),
             ("decoding_error".into(), error.map(ToString::to_string).into()),
             ("columns".into(), self.cells.iter().map(|cell| cell.as_ref().map(Cell::to_json)).collect()),
             ("transaction".into(), self.outcome.map(Outcome::name).into()),
@@ -209,6 +231,15 @@ impl Record {
     /// A label with the reason, if the record is a dead letter.
     pub(super) fn failure_badge(&self) -> Markup {
         html! { @if let Some(reason) = self.failure() { (badge(Tone::Warning, &line(reason, 60))) " " } }
+    }
+
+    /// A label for a record that consumers with the topic's schemas cannot read.
+    pub(super) fn schema_badge(&self) -> Markup {
+        match self.lacks_schema {
+            [_, true] => html! { (badge(Tone::Warning, "no schema")) " " },
+            [true, false] => html! { (badge(Tone::Warning, "key without a schema")) " " },
+            [false, false] => html! {},
+        }
     }
 
     fn failure(&self) -> Option<&[u8]> {
@@ -278,6 +309,7 @@ fn part(name: &str, field: Option<&[u8]>, encoding: Option<&Encoding>, absent: &
     html! {
         dt { (name) @if let Some(encoding) = encoding { " " (badge(Tone::Neutral, &encoding.label())) } }
         dd {
+            @if let Some(version) = encoding.and_then(|encoding| encoding.version.as_ref()) { p { (version.render()) } }
             @match encoding.map(|encoding| &encoding.decoded) {
                 Some(Some(Err(error))) => p.error { "Not decoded: " (error) "." },
                 Some(None) => p.note { "To decode it, set schema_registry under [admin]." },

@@ -138,6 +138,8 @@ impl Search {
                 let mut record = Record::new(partition, batch, shown, self.detail);
                 if self.detail == Detail::Whole {
                     record = record.with_supplements(shown, &self.presenter);
+                } else if self.detail == Detail::Preview {
+                    record = record.with_subjects(shown, &self.presenter.subjects);
                 }
                 record.with_columns(shown, &self.columns, self.detail)
             };

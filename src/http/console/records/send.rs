@@ -1,8 +1,9 @@
 //! Sends a record: a new one, or an edited copy.
 
-use super::presenter::{Presenter, registry_of};
+use super::presenter::Presenter;
 use super::read::{find_partition, with_record};
 use super::record::RecordContent;
+use super::subjects::{Subjects, registry_of};
 use crate::client::ProduceError;
 use crate::config::LogConfig;
 use crate::console::address::{Address, Fields, encoded};
@@ -30,6 +31,8 @@ use serde::Serialize;
 
 /// Records larger than this cannot be edited in a form.
 const EDITED_BYTES_MAX: usize = 256 << 10;
+/// The checkbox that confirms a record without a schema.
+const PLAIN: &str = "plain";
 
 /// Appends one record at the leader of its partition, compressed if it fits only then. The viewer must have the permission. Blocks the calling thread.
 pub(super) fn append(
@@ -111,12 +114,15 @@ pub(super) struct Draft {
     headers: String,
     /// The id of the schema with which the value, which then is JSON, is encoded.
     schema: Option<u32>,
+    /// The subject with which the value of a new record is encoded.
+    subject: Option<String>,
 }
 
 pub(super) fn build(request: &PageRequest, topic: &str) -> Result<Draft, HttpError> {
     topics::find(request, topic, Operation::Write)?;
     let mut record = RecordContent { value: Some(Vec::new()), ..RecordContent::default() };
-    if let (Ok(partition), Ok(offset)) = (request.param("partition").parse(), request.param("offset").parse()) {
+    let original = request.param("partition").parse().ok().zip(request.param("offset").parse().ok());
+    if let Some((partition, offset)) = original {
         Presenter::new(request, topic).check_unchanged("edit them")?;
         let partition = find_partition(request, topic, partition)?;
         record = with_record(&Quota::for_read(request)?, &partition, Offset(offset), |_, record| {
@@ -146,6 +152,7 @@ pub(super) fn build(request: &PageRequest, topic: &str) -> Result<Draft, HttpErr
         key: record.key.as_deref().map(|key| coding.encode(key)),
         headers: record.headers.iter().map(header).collect(),
         schema: decoded.as_ref().map(|(id, _)| id.0),
+        subject: original.is_none().then(|| Subjects::new(request, topic).of_topic(Part::Value)).flatten(),
         value: decoded.map(|(_, json)| json).or_else(|| record.value.map(|value| coding.encode(&value))),
     })
 }
@@ -185,7 +192,11 @@ impl Page for Draft {
     fn render(&self, request: &PageRequest) -> Markup {
         let form = Form::new(request, "send");
         let tick = |is_ticked| if is_ticked { "1" } else { "" };
-        let schema = self.schema.map(|id| id.to_string()).unwrap_or_default();
+        let schema = self.schema.map(|id| id.to_string()).or_else(|| self.subject.clone()).unwrap_or_default();
+        let asks_for_consent = request
+            .rejection
+            .as_deref()
+            .is_some_and(|rejected| rejected.error.field == Some(PLAIN) || rejected.fields.has(PLAIN));
         let coding = if self.coding == Coding::Base64 { "base64" } else { "text" };
         form.post(&format!("topics/{}/send", self.topic), html! {
             (form.field("key", "Key").value(self.key.as_deref().unwrap_or_default()).hint("none").class("whole code").area(1))
@@ -198,6 +209,7 @@ impl Page for Draft {
             @if registry_of(request).is_some() {
                 (form.field("schema", "Encode the JSON value with schema").value(&schema).hint("ID or subject").class("wide").text())
             }
+            @if asks_for_consent { (form.field(PLAIN, "Send without a schema").checkbox()) }
             button { "Send record" }
         })
     }
@@ -240,6 +252,21 @@ fn encode(request: &PageRequest, schema: &str, json: &[u8]) -> Result<Vec<u8>, H
     encoder.map_err(failed("schema"))?.encode(json).map_err(failed("value"))
 }
 
+/// Consumers that expect a schema fail at a record without one.
+fn check_subjects(subjects: &Subjects, record: &RecordContent) -> Result<(), HttpError> {
+    for (part, name, bytes) in [(Part::Value, "value", &record.value), (Part::Key, "key", &record.key)] {
+        let headers = record.headers.iter().map(|(name, value)| (name.as_slice(), value.as_deref()));
+        if let Some(subject) = subjects.ignored_by(part, bytes.as_deref(), headers) {
+            let sentence = format!(
+                "This topic has the subject {subject}, so its consumers may fail at a {name} without a schema. Encode the \
+                 {name}, or tick “Send without a schema”."
+            );
+            return Err(HttpError::invalid(PLAIN, sentence));
+        }
+    }
+    Ok(())
+}
+
 pub(super) async fn send(Path(topic): Path<String>, submission: Submission) -> Response {
     let name = topic.clone();
     let sent = submission.blocking(move |submission| try_send(submission, &name)).await;
@@ -253,6 +280,9 @@ fn try_send(submission: &Submission, topic: &str) -> Result<String, HttpError> {
     let mut record = parse(&submission.fields)?;
     if let Some(value) = record.value.as_mut().filter(|_| !submission.text("schema").is_empty()) {
         *value = encode(request, submission.text("schema"), value)?;
+    }
+    if !submission.fields.has(PLAIN) {
+        check_subjects(&Subjects::new(request, topic), &record)?;
     }
     let is_led = |index: &PartitionIndex| {
         request.services().partitions.find(topic, *index).is_ok_and(|found| found.role().is_elected())

@@ -43,7 +43,9 @@ pub(super) async fn show(request: PageRequest, Path((topic, index, offset)): Pat
         let presenter = Presenter::new(request, &topic);
         let (mut record, outcome) =
             with_record(&Quota::for_read(request)?, &partition, Offset(offset), |batch, stored| {
-                let record = presenter.present(stored, |shown| Record::new(index, batch, shown, Detail::Page));
+                let record = presenter.present(stored, |shown| {
+                    Record::new(index, batch, shown, Detail::Page).with_subjects(shown, &presenter.subjects)
+                });
                 (record, Outcomes::default().find(&partition, batch, batch.size_bytes as usize))
             })?;
         record.outcome = outcome?;
@@ -79,6 +81,7 @@ impl Page for RecordPage {
                     }
                 }
             }
+            (self.record.schema_badge())
             (self.record.render_content())
         }
     }
